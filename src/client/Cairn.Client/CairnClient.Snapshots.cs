@@ -1,5 +1,6 @@
-using Cairn.Maps.Commands;
-using Cairn.Maps.Snapshots;
+using Cairn.Client.Snapshots;
+using Cairn.Maps.Namespaces;
+using Cairn.Objects.Operations;
 
 namespace Cairn.Client;
 
@@ -9,10 +10,13 @@ public sealed partial class CairnClient
     /// <param name="namespaces">Which: at most 1,000.</param>
     /// <param name="cancellationToken">Ends the wait; the snapshot may be made all the same.</param>
     /// <returns>
-    /// The snapshot. All that was answered before the call is in it, nothing that this client sends from now on; and if a write is in it,
-    /// so is every write whose answer the same client had before it sent that. Clients that tell each other of their writes by other ways
-    /// than the cluster have to stop for the moment.
+    /// The snapshot. All that was answered before the call is in it, and nothing that this client sends from now on. If a write is in it,
+    /// so is every write that was answered before that one was sent, whichever clients made the two.
     /// </returns>
+    /// <remarks>
+    /// Operations on the namespaces wait for some milliseconds, and the call waits until every PG of their pools serves. Volumes that
+    /// one process writes need neither.
+    /// </remarks>
     /// <exception cref="CommandRefusedException">The monitors refused it, as they do while a daemon runs an older program.</exception>
     public Task<SnapshotInfo> CreateSnapshotAsync(IEnumerable<PoolContext> namespaces, CancellationToken cancellationToken = default)
     {
@@ -26,13 +30,9 @@ public sealed partial class CairnClient
         IReadOnlyList<PoolContext> namespaces,
         CancellationToken cancellationToken)
     {
-        SnapshotCreate create = new();
-        create.Namespaces.AddRange(namespaces.Select(static n => n.NameOnWire));
-        CommandResult made = await monitors.CommandAsync(new Command { SnapshotCreate = create }, cancellationToken).ConfigureAwait(false);
-        Snapshot? snapshot = objecter.Map!.SnapshotsOf(namespaces[0].PoolId, namespaces[0].Namespace).All
-            .Where(s => s.Id == made.Snapshot).Select(static s => (Snapshot?)s).FirstOrDefault();
-        return snapshot is { } found
-            ? PoolContext.InfoOf(found)
-            : throw new SnapshotNotFoundException($"snapshot {made.Snapshot} was made, and somebody has removed it by now");
+        NamespaceId[] ids = [.. namespaces.Select(static n => new NamespaceId(n.PoolId, n.Namespace)).Distinct()];
+        ArgumentOutOfRangeException.ThrowIfZero(ids.Length, nameof(namespaces));
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(ids.Length, PauseOp.NamespacesMax, nameof(namespaces));
+        return PoolContext.InfoOf(await new SnapshotMaker(monitors, objecter, ids).MakeAsync(cancellationToken).ConfigureAwait(false));
     }
 }

@@ -33,7 +33,7 @@ public sealed partial class PoolContext
         return new(_objecter, PoolId, PoolName, Namespace, _monitors, (ulong)snapshot);
     }
 
-    /// <summary>Keeps the namespace as it is. Nobody has to pause for it, and it copies nothing.</summary>
+    /// <summary>Keeps the namespace as it is. It copies nothing, and operations wait for some milliseconds.</summary>
     /// <param name="cancellationToken">Ends the wait; the snapshot may be made all the same.</param>
     /// <inheritdoc cref="CairnClient.CreateSnapshotAsync(IEnumerable{PoolContext}, CancellationToken)" path="/returns"/>
     /// <inheritdoc cref="CairnClient.CreateSnapshotAsync(IEnumerable{PoolContext}, CancellationToken)" path="/exception"/>

@@ -16,16 +16,15 @@ public sealed partial class VolumePool
 
     private SnapshotDirectory Snapshots => field ??= new SnapshotDirectory(_directory);
 
-    /// <summary>Keeps volumes as they are at one instant. Nobody has to pause for it.</summary>
+    /// <summary>Keeps volumes as they are at one instant. If several hosts write them, they wait for some milliseconds.</summary>
     /// <param name="volumes">Pools of one client, and names of volumes there: at most 1,000.</param>
     /// <param name="name">
     /// What the snapshots are to be called: letters, digits, '-', '_', '.', '+' and ':'. Null: they have their number only.
     /// </param>
     /// <param name="cancellationToken">Ends the wait; they may be made all the same.</param>
     /// <returns>
-    /// The snapshots, in the order of the volumes. What was answered before the call is in them; and if a write is, so is every write whose
-    /// answer the same process had before it sent that. If several hosts write the volumes and tell each other of it, stop them for the
-    /// moment: what one of them wrote because of another's write may be in without that.
+    /// The snapshots, in the order of the volumes. What was answered before the call is in them; and if a write is, so is every write that
+    /// was answered before that one was sent, on whichever host.
     /// </returns>
     /// <exception cref="VolumeNotFoundException">There is no such volume. No snapshot was made.</exception>
     /// <exception cref="VolumeExistsException">A volume has a snapshot of this name.</exception>
@@ -167,8 +166,7 @@ public sealed partial class VolumePool
 
     /// <summary>
     /// Waits until every OSD that leads a PG of the pool knows the newest snapshot: what anybody begins to write from then on is not in it.
-    /// A PG
-    /// that does not answer can't be written either, and knows it when it can.
+    /// A PG that does not answer can't be written either, and knows it when it can.
     /// </summary>
     private async Task WhenAllKnowAsync(StoredVolume volume, CancellationToken cancellationToken)
     {

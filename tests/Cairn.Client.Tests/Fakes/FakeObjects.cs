@@ -19,6 +19,9 @@ internal sealed partial class FakeObjects
     /// <summary>Requests in the order in which they were applied.</summary>
     public List<RequestId> History { get; } = [];
 
+    /// <summary>So many pauses will have ended before their client ends them.</summary>
+    public int PausesToLose { get; set; }
+
     public int Count
     {
         get
@@ -97,6 +100,12 @@ internal sealed partial class FakeObjects
                     State? before = StateAt(op.Object!, s.Snapshot);
                     exists = before is not null;
                     (data, xattrs, omap) = before is null ? ([], xattrs, omap) : (before.Data, before.Xattrs, before.Omap);
+                    break;
+                case ResumeOp when PausesToLose > 0:
+                    PausesToLose--;
+                    result = new StepResult(OpStatus.NotFound);
+                    break;
+                case PauseOp or ResumeOp:
                     break;
                 case FindObjectsOp s:
                     result = Find(op.Pg, s);

@@ -35,16 +35,31 @@ public sealed class SnapshotTests
     }
 
     [Fact]
+    public async Task A_snapshot_that_may_be_torn_is_not_kept()
+    {
+        await using FakeCluster cluster = new();
+        cluster.Objects.PausesToLose = 1;
+        SnapshotInfo made = await cluster.Pool.CreateSnapshotAsync().WaitAsync(Limit);
+        Assert.Equal(2, made.Id);
+        Assert.Equal([made], cluster.Pool.GetSnapshots());
+
+        cluster.Objects.PausesToLose = int.MaxValue;
+        await Assert.ThrowsAsync<CairnException>(() => cluster.Pool.CreateSnapshotAsync().WaitAsync(Limit));
+        Assert.Equal([made], cluster.Pool.GetSnapshots());
+    }
+
+    [Fact]
     public async Task What_was_can_not_be_written_and_nothing_is_sent()
     {
         await using FakeCluster cluster = new();
         SnapshotInfo snapshot = await cluster.Pool.CreateSnapshotAsync().WaitAsync(Limit);
         PoolContext then = cluster.Pool.AtSnapshot(snapshot.Id).WithNamespace("other");
         Assert.Equal(snapshot.Id, then.Snapshot);
+        int received = cluster.Osds.Sum(static o => o.Received);
         await Assert.ThrowsAsync<InvalidOperationException>(() => then.WriteFullAsync("a", "1"u8.ToArray()).WaitAsync(Limit));
         await Assert.ThrowsAsync<InvalidOperationException>(
             () => then.OperateAsync("a", new ObjectOperation().AssertExists().Remove()).WaitAsync(Limit));
-        Assert.Equal(0, cluster.Osds.Sum(static o => o.Received));
+        Assert.Equal(received, cluster.Osds.Sum(static o => o.Received));
     }
 
     [Fact]

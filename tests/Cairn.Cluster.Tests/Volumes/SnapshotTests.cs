@@ -1,5 +1,7 @@
 using System.Text.Json;
+using Cairn.Client;
 using Cairn.Cluster.Tests.Harness;
+using Cairn.Volumes;
 
 namespace Cairn.Cluster.Tests.Volumes;
 
@@ -29,6 +31,57 @@ public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeC
         finally
         {
             folder.Delete(recursive: true);
+        }
+    }
+
+    /// <summary>Two hosts count in turn, each on a volume of its own, and only this test tells one what the other has done.</summary>
+    [Fact]
+    public async Task Volumes_of_several_hosts_are_kept_at_one_instant()
+    {
+        await volumes.CreateAsync("first", "4M");
+        await volumes.CreateAsync("second", "4M");
+        await using CairnClient admin = await Cluster.ConnectAsync(), one = await Cluster.ConnectAsync(),
+            two = await Cluster.ConnectAsync();
+        await using Volume first = await (await VolumePool.OpenAsync(one, "vms")).OpenAsync("first");
+        await using Volume second = await (await VolumePool.OpenAsync(two, "vms")).OpenAsync("second");
+        VolumePool pool = await VolumePool.OpenAsync(admin, "vms");
+        long count = 0;
+        await CountAsync();
+        Task<List<long>> making = MakeAsync();
+        while (!making.IsCompleted)
+        {
+            await CountAsync();
+        }
+
+        foreach (long snapshot in await making)
+        {
+            Assert.InRange(await ReadAsync("first", snapshot) - await ReadAsync("second", snapshot), 0, 1);
+        }
+
+        async Task CountAsync()
+        {
+            byte[] next = BitConverter.GetBytes(++count);
+            await first.WriteAsync(0, next);
+            await second.WriteAsync(0, next);
+        }
+
+        async Task<List<long>> MakeAsync()
+        {
+            List<long> made = [];
+            while (made.Count < 40)
+            {
+                made.Add((await VolumePool.CreateSnapshotsAsync([(pool, "first"), (pool, "second")]))[0].Id);
+            }
+
+            return made;
+        }
+
+        async Task<long> ReadAsync(string volume, long snapshot)
+        {
+            await using Volume then = await pool.OpenSnapshotAsync(volume, $"{snapshot}");
+            byte[] number = new byte[sizeof(long)];
+            await then.ReadAsync(0, number);
+            return BitConverter.ToInt64(number);
         }
     }
 

@@ -33,6 +33,7 @@ public class FrameCodecTests
         new FindObjectsOp("n", ["a"]) { Snapshot = 0 }, new ListObjectsOp(null, 1, "n") { Snapshot = 7 }, new ListChangedOp(
             null, 3, "", 0, ObjectId.Head),
         new ListChangedOp(new ObjectId(3, "n", "m"), 3, "n", 5, 1UL << 63), new MapChangesOp(0, 1, 2), new RestoreOp(9),
+        new PauseOp(["", "n"]), new ResumeOp(["n"], new Eversion(new Epoch(4), 9)),
     ];
 
     [Theory]

@@ -24,7 +24,10 @@ public sealed class StepTraitsTests
 
     /// <summary>On a PG, or on an object with snapshots.</summary>
     private static readonly Type[] Elsewhere =
-        [typeof(ListObjectsOp), typeof(FindObjectsOp), typeof(ListChangedOp), typeof(MapChangesOp), typeof(RestoreOp)];
+    [
+        typeof(ListObjectsOp), typeof(FindObjectsOp), typeof(ListChangedOp), typeof(MapChangesOp), typeof(RestoreOp), typeof(PauseOp),
+        typeof(ResumeOp),
+    ];
 
     [Theory]
     [MemberData(nameof(Steps))]

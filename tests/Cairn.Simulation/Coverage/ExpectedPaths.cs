@@ -93,6 +93,7 @@ public static class ExpectedPaths
         ("path", "volume taken over", true),
         ("path", "Removal reservation granted", true),
         ("path", "snapshot made", true),
+        ("path", "snapshot made in a pause", true),
         ("path", "snapshot read", true),
         ("path", "object restored", true),
 

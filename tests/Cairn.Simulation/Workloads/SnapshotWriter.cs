@@ -21,6 +21,7 @@ internal sealed class SnapshotWriter
     private readonly SnapshotWriters _all;
     private readonly long _untilUs;
     private readonly List<State> _states;
+    private readonly SortedDictionary<int, int> _heard = [];
     private int _values;
 
     /// <summary>What the objects are if the operation under way is applied; null: there is none.</summary>
@@ -53,7 +54,12 @@ internal sealed class SnapshotWriter
         (state < _states.Count ? _states[state] : _next) is { } found && found.Values.SequenceEqual(values);
 
     /// <summary>Of other writers, the newest states that this one had seen by then.</summary>
-    public IReadOnlyDictionary<int, int> SeenBy(int state) => (state < _states.Count ? _states[state] : _next!).Seen;
+    /// <param name="orHeard">Also those that it was told of.</param>
+    public IEnumerable<KeyValuePair<int, int>> SeenBy(int state, bool orHeard)
+    {
+        State then = state < _states.Count ? _states[state] : _next!;
+        return orHeard ? then.Seen.Concat(then.Heard) : then.Seen;
+    }
 
     public string Describe(int state) => Describe(_states[state].Values);
 
@@ -100,11 +106,15 @@ internal sealed class SnapshotWriter
             return;
         }
 
+        Hear(_random.Pick(_all.Writers));
         int index = _random.Below(Objects.Count);
         ObjectValue before = _states[^1].Values[index];
         (IReadOnlyList<ObjectOp> steps, ObjectValue after) = Choose(index, before);
         State last = _states[^1];
-        _next = last with { Values = [.. last.Values.Select((v, i) => i == index ? after : v)] };
+        _next = last with
+        {
+            Values = [.. last.Values.Select((v, i) => i == index ? after : v)], Heard = new SortedDictionary<int, int>(_heard),
+        };
         Client.Ask(Objects[index], steps, reply => OnAnswer(index, reply, steps));
     }
 
@@ -146,6 +156,9 @@ internal sealed class SnapshotWriter
         _next = null;
         _world.Events.After(_random.Between(0, 150_000), Next);
     }
+
+    /// <summary>Another writer tells this one how far it has come, by a way that the cluster knows nothing of.</summary>
+    private void Hear(SnapshotWriter other) => _heard[other.Number] = other._states.Count - 1;
 
     /// <summary>What this writer does from now on follows from what it has seen of another.</summary>
     private void Look(SnapshotWriter other)
@@ -204,5 +217,9 @@ internal sealed class SnapshotWriter
 
     /// <param name="Values">Of the writer's objects.</param>
     /// <param name="Seen">Of other writers, the newest states that were seen before.</param>
-    internal sealed record State(ObjectValue[] Values, IReadOnlyDictionary<int, int> Seen);
+    internal sealed record State(ObjectValue[] Values, IReadOnlyDictionary<int, int> Seen)
+    {
+        /// <summary>Of other writers, the newest states that they had told of before.</summary>
+        public IReadOnlyDictionary<int, int> Heard { get; init; } = new SortedDictionary<int, int>();
+    }
 }

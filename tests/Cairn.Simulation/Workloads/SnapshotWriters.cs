@@ -1,5 +1,6 @@
 using Cairn.Maps;
 using Cairn.Maps.Commands;
+using Cairn.Maps.Namespaces;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Simulation.Chance;
@@ -125,7 +126,15 @@ public sealed class SnapshotWriters(int writers, int objects, long meanGapUs) : 
                 Deafen(world, random.Pick(world.Osds).Address, random.Between(50_000, 1_500_000));
             }
 
-            Create(world, random.Pick(_writers), pool);
+            SnapshotWriter by = random.Pick(_writers);
+            if (random.Chance(0.5))
+            {
+                CreatePaused(world, by, pool);
+            }
+            else
+            {
+                Create(world, by, pool, static _ => { });
+            }
         }
     }
 
@@ -135,7 +144,39 @@ public sealed class SnapshotWriters(int writers, int objects, long meanGapUs) : 
         world.Events.After(lengthUs, () => world.Network.Unblock(Address.Monitor, who));
     }
 
-    private void Create(World world, SnapshotWriter by, long pool)
+    /// <summary>As the client library does for several writers. A snapshot whose pause did not last is judged as one without.</summary>
+    private void CreatePaused(World world, SnapshotWriter by, long pool)
+    {
+        PgId[] pgs = [.. TakeOver.PgsToAnswer(by.Client.Map, pool)];
+        List<(PgId Pg, Eversion Name)> paused = [];
+        foreach (PgId pg in pgs)
+        {
+            by.Client.Ask(pg, new PauseOp([Namespace]), reply =>
+            {
+                paused.Add((pg, reply.Version));
+                if (paused.Count == pgs.Length)
+                {
+                    Create(world, by, pool, Resume);
+                }
+            });
+        }
+
+        void Resume(Cut cut)
+        {
+            int stood = 0;
+            paused.ForEach(pause => by.Client.Ask(pause.Pg, new ResumeOp([Namespace], pause.Name), reply =>
+            {
+                if (reply.Status == OpStatus.Ok && ++stood == by.Client.Map.Pools[pool].PgNum)
+                {
+                    world.Coverage.Count("path", "snapshot made in a pause");
+                    cut.WasPaused = true;
+                }
+            }));
+        }
+    }
+
+    /// <param name="then">Called when the writer has the snapshot's map.</param>
+    private void Create(World world, SnapshotWriter by, long pool, Action<Cut> then)
     {
         int[] answered = [.. _writers.Select(static w => w.States.Count - 1)];
         var command = new Command
@@ -149,7 +190,11 @@ public sealed class SnapshotWriters(int writers, int objects, long meanGapUs) : 
                 world.Coverage.Count("path", "snapshot made");
                 var cut = new Cut(result.Snapshot, answered);
                 _cuts.Add(cut);
-                WhenMapped(world, by, new Epoch(result.Epoch), () => cut.NotAfter[by.Number] = by.States.Count - (by.IsIdle ? 1 : 0));
+                WhenMapped(world, by, new Epoch(result.Epoch), () =>
+                {
+                    cut.NotAfter[by.Number] = by.States.Count - (by.IsIdle ? 1 : 0);
+                    then(cut);
+                });
             }
         });
     }
@@ -237,7 +282,7 @@ public sealed class SnapshotWriters(int writers, int objects, long meanGapUs) : 
 
         foreach (SnapshotWriter writer in _writers)
         {
-            foreach (var (other, seen) in writer.SeenBy(at[writer.Number].First))
+            foreach (var (other, seen) in writer.SeenBy(at[writer.Number].First, orHeard: cut.WasPaused))
             {
                 if (seen > at[other].Last)
                 {
@@ -334,6 +379,9 @@ public sealed class SnapshotWriters(int writers, int objects, long meanGapUs) : 
     {
         /// <summary>Of the writer that asked: the newest state that it had begun when it knew of the snapshot.</summary>
         public Dictionary<int, int> NotAfter { get; } = [];
+
+        /// <summary>Every PG was paused while it was made: it has to hold for what writers told each other, too.</summary>
+        public bool WasPaused { get; set; }
 
         public bool IsRemoved { get; set; }
 

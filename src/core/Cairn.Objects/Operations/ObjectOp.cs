@@ -18,7 +18,7 @@ public abstract record ObjectOp
     public bool IsWrite => (Traits & StepTraits.Writes) != 0;
 
     /// <summary>What its client must be allowed to do.</summary>
-    public Access Needs => IsWrite ? Access.Write : Access.Read;
+    public virtual Access Needs => IsWrite ? Access.Write : Access.Read;
 
     /// <summary>Data and values that it carries beside the header, bytes.</summary>
     public virtual long PayloadBytes => 0;
@@ -34,6 +34,9 @@ public abstract record ObjectOp
 
     /// <summary>The omap entries that it is about.</summary>
     public virtual IReadOnlyList<string> OmapKeys => [];
+
+    /// <summary>The namespaces that a step on a PG is about; none: all of them.</summary>
+    public virtual IReadOnlyList<string> Namespaces => [];
 
     /// <summary>All names and keys that it carries.</summary>
     public virtual IReadOnlyList<string> Names => Xattr is { } name ? [name] : OmapKeys;

@@ -50,7 +50,9 @@ public sealed record ListObjectsOp(ObjectId? After, int Max, string? Namespace) 
 
     public override long AnswerBytes => AnswerSize.Names;
 
-    public override IReadOnlyList<string> Names => Namespace is { } name ? [name] : [];
+    public override IReadOnlyList<string> Namespaces => Namespace is { } name ? [name] : [];
+
+    public override IReadOnlyList<string> Names => Namespaces;
 
     public override string? Fault => Max <= 0 ? $"the most entries to list must be positive, not {Max}"
         : Snapshot != ObjectId.Head && Namespace is null ? "a snapshot is of one namespace, and none is named"
@@ -71,7 +73,9 @@ public sealed record ListChangedOp(ObjectId? After, int Max, string Namespace, u
 
     public override long AnswerBytes => AnswerSize.Names;
 
-    public override IReadOnlyList<string> Names => [Namespace];
+    public override IReadOnlyList<string> Namespaces => [Namespace];
+
+    public override IReadOnlyList<string> Names => Namespaces;
 
     public override string? Fault => Max <= 0 ? $"the most entries to list must be positive, not {Max}"
         : Since >= Snapshot ? $"snapshot {Since} is not before {Snapshot}"
@@ -95,6 +99,8 @@ public sealed record FindObjectsOp(string Namespace, IReadOnlyList<string> Sough
     public override StepTraits Traits => StepTraits.Returns | StepTraits.OfPg;
 
     public override long AnswerBytes => (Sought.Count / 8) + 1;
+
+    public override IReadOnlyList<string> Namespaces => [Namespace];
 
     public override IReadOnlyList<string> Names => [Namespace, .. Sought];
 

@@ -35,12 +35,11 @@ public static class ClientGate
             return null;
         }
 
-        // A listing is not of one object; what it lists is of one namespace, or of all.
-        string? ns = op.Object is { } target
-            ? target.Namespace
-            : op.Steps.Count > 0 ? NamespaceOf(op.Steps[0]) : null;
         // The wire lets an object be of another pool than its PG: no capability for a pool is one for that.
-        return (op.Object is null || op.Object.Pool == op.Pg.Pool) && caps.Allows(needed, pool.Name, ns, op.Object?.Name)
+        bool isAllowed = op.Object is { } target
+            ? target.Pool == op.Pg.Pool && caps.Allows(needed, pool.Name, target.Namespace, target.Name)
+            : AllowsOnPg(caps, needed, pool.Name, op.Steps.Count > 0 ? op.Steps[0].Namespaces : []);
+        return isAllowed
             ? null
             : Refuse(
                 op,
@@ -48,13 +47,8 @@ public static class ClientGate
                 $"{by.Entity} may not {Verb(needed)} there: its capability is osd '{ClientCaps.Of(map, by.Entity).Osd}'");
     }
 
-    private static string? NamespaceOf(ObjectOp step) => step switch
-    {
-        ListObjectsOp list => list.Namespace,
-        FindObjectsOp find => find.Namespace,
-        ListChangedOp list => list.Namespace,
-        _ => null,
-    };
+    private static bool AllowsOnPg(OsdCaps caps, Access needed, string pool, IReadOnlyList<string> namespaces) =>
+        namespaces.Count == 0 ? caps.Allows(needed, pool, null, null) : namespaces.All(ns => caps.Allows(needed, pool, ns, null));
 
     private static Access Needed(OsdOp op)
     {

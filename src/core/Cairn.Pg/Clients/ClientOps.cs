@@ -28,6 +28,7 @@ internal sealed class ClientOps
     private readonly OpReplies _replies;
     private readonly ClientReads _reads;
     private readonly ClientWrites _writes;
+    private readonly Pauses _pauses;
     private readonly List<WaitingOp> _takenBack = [];
     private List<WaitingOp> _waitingForService = [];
 
@@ -44,13 +45,14 @@ internal sealed class ClientOps
         var data = new ObjectReads(pg, recovery);
         _reads = new ClientReads(pg, lease, replication, Counts, executor, gates, _replies, data);
         _writes = new ClientWrites(pg, replication, Counts, executor, gates, _replies, data);
+        _pauses = new Pauses(pg, gates, _replies);
     }
 
     public OpCounts Counts { get; } = new();
 
     public bool HasReadsWaiting => _reads.AreAnyWaiting;
 
-    public int WaitingCount => _waitingForService.Count + _gates.WaitingCount;
+    public int WaitingCount => _waitingForService.Count + _pauses.HeldCount + _gates.WaitingCount;
 
     private bool CanServe => _pg.IsActive && _pg.HasMinSize && _lease.MayServe && !_pg.Map.Flags.HasFlag(OsdMapFlags.Pause);
 
@@ -81,11 +83,13 @@ internal sealed class ClientOps
             .. _reads.TakeUnderWay(),
             .. _gates.All.SelectMany(static g => g.Value.Waiting),
             .. _reads.TakeListings(),
+            .. _pauses.Held,
             .. _waitingForService, // Came last: while the cluster is paused, say, what had begun is under way still.
         ];
         _takenBack.Clear();
         _reads.ForgetLeaseWaits();
         _gates.Clear();
+        _pauses.Clear();
     }
 
     /// <summary>A write whose interval ended before it was committed. It may be in the log of the next one, or not.</summary>
@@ -142,6 +146,7 @@ internal sealed class ClientOps
     public void OnTick()
     {
         OnServing();
+        _pauses.OnTick();
         _gates.OnTick();
     }
 
@@ -166,6 +171,11 @@ internal sealed class ClientOps
         foreach (WaitingOp op in _waitingForService)
         {
             yield return (op.Op.Id, "the PG to be active");
+        }
+
+        foreach (WaitingOp op in _pauses.Held)
+        {
+            yield return (op.Op.Id, "a snapshot that is being made");
         }
 
         foreach (var (id, gate) in _gates.All)
@@ -258,7 +268,18 @@ internal sealed class ClientOps
                 }
             }
 
-            _gates.Enter(op, id.Family);
+            if (!_pauses.TryHold(op))
+            {
+                _gates.Enter(op, id.Family);
+            }
+        }
+        else if (op.Op.Steps[0] is PauseOp pause)
+        {
+            _pauses.Begin(op, pause);
+        }
+        else if (op.Op.Steps[0] is ResumeOp resume)
+        {
+            _pauses.End(op, resume);
         }
         else
         {

@@ -42,6 +42,8 @@ internal static class StepCodec
         },
         MapChangesOp s => new(Code.MapChanges) { Since = s.Since, Offset = s.Offset, Length = s.Length },
         RestoreOp s => new(Code.Restore) { Snapshot = s.Snapshot },
+        PauseOp s => new(Code.Pause) { Keys = s.Paused },
+        ResumeOp s => new(Code.Resume) { Keys = s.Paused, VersionEpoch = s.Pause.Epoch.Value, Version = s.Pause.Version },
         _ => throw new NotSupportedException($"{step.GetType().Name} has no form on the wire"),
     };
 
@@ -76,6 +78,8 @@ internal static class StepCodec
         Code.ListChanged => new ListChangedOp(form.After, form.Max, NameOf(form), SinceOf(form), form.Snapshot ?? ObjectId.Head),
         Code.MapChanges => new MapChangesOp(SinceOf(form), form.Offset, form.Length),
         Code.Restore => new RestoreOp(form.Snapshot ?? throw new FrameFormatException($"{form.Code} without a snapshot")),
+        Code.Pause => new PauseOp(form.Keys ?? []),
+        Code.Resume => new ResumeOp(form.Keys ?? [], new Eversion(new Epoch(form.VersionEpoch), form.Version)),
         _ => throw new FrameFormatException($"unknown operation code {(int)form.Code}"),
     };
 
