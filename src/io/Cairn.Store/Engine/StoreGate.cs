@@ -30,8 +30,8 @@ internal sealed class StoreGate
 
     /// <summary>
     /// Lets one of those who wait have the lock first. .NET's monitors prefer a thread that is awake, which is the one that has just left
-    /// the lock: without this, writes waited 10 ms for the destager, twice a second. A checkpoint does not call it. While many write all
-    /// the time, it would take so long that the next start has far more WAL to read.
+    /// the lock: without this, writes waited 10 ms for the destager, twice a second. A checkpoint takes turns by time instead. While many
+    /// write all the time, this would make it so long that the next start has far more WAL to read.
     /// </summary>
     public void LetOthersIn()
     {

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using Cairn.Store.Commit;
 using Cairn.Store.Engine;
 using Cairn.Store.Index;
@@ -13,6 +14,11 @@ internal sealed class Checkpointer(EngineContext engine, CommitQueue commits, Ru
 {
     private const int RecordsPerHold = 128;
     private const int OnodesPerHold = 16;
+
+    /// <summary>How long the checkpoint and the clients have the store's lock in turn.</summary>
+    private static readonly TimeSpan Turn = TimeSpan.FromMilliseconds(1);
+
+    private long _gaveWayAt;
 
     /// <summary>
     /// Where the WAL begins that a start from the last checkpoint needs. That is right behind the checkpoint if no data was staged at that
@@ -83,6 +89,8 @@ internal sealed class Checkpointer(EngineContext engine, CommitQueue commits, Ru
             {
                 more = engine.Catalog.WriteFrozen(OnodesPerHold);
             }
+
+            GiveWay();
         }
 
         engine.Index.SortFrozen();
@@ -103,11 +111,25 @@ internal sealed class Checkpointer(EngineContext engine, CommitQueue commits, Ru
             }
 
             writer.WriteFullBlocks();
+            GiveWay();
         }
 
         IndexRun run = writer.Finish();
         BytesWritten += run.Bytes;
         return run;
+    }
+
+    /// <summary>
+    /// Leaves the lock to clients for a moment, if they have waited for it. Without this the checkpoint takes it again and again before
+    /// they are awake, and nothing finishes until it is done. It pauses by time, not for each of them, so that it ends however many write.
+    /// </summary>
+    private void GiveWay()
+    {
+        if (engine.Gate.IsWantedByOthers && Stopwatch.GetElapsedTime(_gaveWayAt) >= Turn)
+        {
+            Thread.Sleep(Turn);
+            _gaveWayAt = Stopwatch.GetTimestamp();
+        }
     }
 
     /// <summary>
