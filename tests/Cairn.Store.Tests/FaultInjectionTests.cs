@@ -515,6 +515,7 @@ public sealed class FaultInjectionTests
         var states = new List<string> { model.Describe() };
         var history = new History(seed, largeBytesMax: 100_000);
         int acknowledged = 0;
+        var ring = new FaultRing();
         ObjectStore? store = null;
         try
         {
@@ -524,7 +525,7 @@ public sealed class FaultInjectionTests
                 (PgId pg, StoreTransaction transaction) = history.Next();
                 model.Apply(pg, transaction);
                 states.Add(model.Describe());
-                await store.SubmitAsync(pg, transaction, CancellationToken.None);
+                await (seed % 2 == 0 ? ring.CommitAsync(store, pg, transaction) : store.SubmitAsync(pg, transaction, default).AsTask());
                 acknowledged = i + 1;
                 if (i % 17 == 9)
                 {

@@ -145,7 +145,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
             FetchHistory = (pg, from) => _ = _follower.FetchHistoryAsync(pg, from),
             WantMap = _follower.Want,
         };
-        _shards.Start(options.ShardCount, (loop, number) => new Shard(services, number, loop, OnBug));
+        _shards.Start(options.ShardCount, options.UsesIoUring, (loop, number) => new Shard(services, number, loop, OnBug));
     }
 
     /// <summary>Completes, with the reason, when the OSD must stop at once.</summary>
@@ -376,6 +376,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
             Disk = _disk,
         };
         _pace.Describe(stat);
+        stat.DiskIo = _shards.DiskIo;
         stat.HeartbeatPeers.AddRange(_heartbeats.Peers.Select(static o => o.Value));
         return stat;
     }

@@ -62,6 +62,8 @@ internal sealed record OsdOptions
     /// <summary>Loops that PGs and connections are spread over.</summary>
     public required int ShardCount { get; init; }
 
+    public bool UsesIoUring { get; init; }
+
     public required PgOptions Pg { get; init; }
 
     /// <exception cref="ConfigException">An option has no usable value.</exception>
@@ -84,6 +86,7 @@ internal sealed record OsdOptions
         RequestsMax = config.GetInt("osd_client_message_cap"),
         ShardCount = config.GetInt("osd_op_num_shards") is > 0 and var shards ? shards
             : Math.Clamp(Environment.ProcessorCount / 2, 1, ShardsMax),
+        UsesIoUring = config.GetFlag("osd_io_uring"),
         BackfillsMax = RecoveringPgs(config),
         DiskTimeout = config.GetDuration("osd_disk_timeout"),
         OpComplaintTime = config.GetDuration("osd_op_complaint_time"),

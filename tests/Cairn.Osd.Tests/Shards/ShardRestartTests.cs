@@ -357,7 +357,8 @@ public sealed class ShardRestartTests : IDisposable
             FetchHistory = (pg, from) => shards.Of(pg).Post(new HistoryWork(pg, maps.Range(from, maps.Newest.Epoch) ?? [])),
             WantMap = static _ => { },
         };
-        shards.Start(_shardCount, (loop, number) => new Shard(services, number, loop, bug => _bug.TrySetException(bug)));
+        shards.Start(
+            _shardCount, usesRings: true, (loop, number) => new Shard(services, number, loop, bug => _bug.TrySetException(bug)));
         foreach (PgId pg in store.ListCollections())
         {
             Epoch epoch = PlacementGroup.StoredEpochOf(store, pg)!.Value;

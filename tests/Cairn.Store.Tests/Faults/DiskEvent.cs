@@ -9,7 +9,11 @@ internal sealed record WriteEvent(FaultInode Inode, int Offset, byte[] Data) : D
     public void Apply() => Inode.Write(Offset, Data);
 }
 
-internal sealed record SyncEvent(FaultInode Inode) : DiskEvent;
+/// <summary>What was written from one byte of the file to another is durable; mostly all of it.</summary>
+internal sealed record SyncEvent(FaultInode Inode, long From = 0, long To = long.MaxValue) : DiskEvent
+{
+    public bool Covers(WriteEvent write) => write.Data.Length == 0 || (write.Offset < To && write.Offset + write.Data.Length > From);
+}
 
 /// <param name="Inode">Null: the name was removed.</param>
 internal sealed record NameEvent(string Name, FaultInode? Inode) : DiskEvent;

@@ -66,12 +66,16 @@ internal sealed class FaultFile(FaultStorage storage, string name, FaultInode in
         Put(offset, data);
     }
 
-    public void Sync()
+    public FilePlace? Find(long offset, int length, bool isToWrite) => new(this, offset);
+
+    public void Sync() => Sync(0, long.MaxValue);
+
+    public void Sync(long offset, long length)
     {
         storage.Fault?.Invoke(DiskCall.Sync, name);
         if (storage.Honest)
         {
-            storage.Record(new SyncEvent(inode));
+            storage.Record(new SyncEvent(inode, offset, offset + length));
         }
     }
 

@@ -40,7 +40,7 @@ internal sealed class FaultStorage : IBlockStorage
             DiskEvent twin = happened switch
             {
                 WriteEvent write => write with { Inode = Twin(write.Inode) },
-                SyncEvent sync => new SyncEvent(Twin(sync.Inode)),
+                SyncEvent sync => sync with { Inode = Twin(sync.Inode) },
                 NameEvent { Inode: { } inode } created => created with { Inode = Twin(inode) },
                 RenameEvent renamed => renamed with { Inode = Twin(renamed.Inode) },
                 _ => happened,

@@ -97,11 +97,12 @@ internal sealed class PowerCut(IReadOnlyList<DiskEvent> events)
                 (_pending.TryGetValue(write.Inode, out List<WriteEvent>? writes) ? writes : _pending[write.Inode] = []).Add(write);
                 break;
             case SyncEvent sync:
-                if (_pending.Remove(sync.Inode, out List<WriteEvent>? synced))
+                if (_pending.TryGetValue(sync.Inode, out List<WriteEvent>? unsynced))
                 {
                     FaultInode durable = _durable.TryGetValue(sync.Inode, out FaultInode? known) ? known
                         : _durable[sync.Inode] = new FaultInode();
-                    synced.ForEach(w => durable.Write(w.Offset, w.Data));
+                    unsynced.FindAll(sync.Covers).ForEach(w => durable.Write(w.Offset, w.Data));
+                    unsynced.RemoveAll(sync.Covers);
                 }
 
                 break;

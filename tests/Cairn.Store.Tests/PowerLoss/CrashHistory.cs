@@ -87,6 +87,9 @@ internal sealed class CrashHistory
     /// <summary>How many different disks were looked at.</summary>
     public int DisksSeen => _found.Count;
 
+    /// <summary>It writes what it can of three histories in five.</summary>
+    public FaultRing Ring { get; } = new();
+
     /// <summary>Runs the whole history on a new disk.</summary>
     public async Task<FaultStorage> Record(bool honest)
     {
@@ -124,7 +127,17 @@ internal sealed class CrashHistory
         for (int i = done; i < done + count; i++)
         {
             (PgId pg, StoreTransaction transaction) = _transactions[i];
-            store.Submit(pg, transaction, sink, (ulong)(i + 1));
+            if (_seed % 5 < 2)
+            {
+                store.Submit(pg, transaction, sink, (ulong)(i + 1));
+            }
+            else
+            {
+                // As an OSD's loop does.
+                store.Submit(pg, transaction, sink, (ulong)(i + 1), more: true);
+                Ring.AsLoop(store.Kick);
+            }
+
             if (random.Next(_churn ? 8 : 2) == 0)
             {
                 await sink.WaitFor(i + 1);

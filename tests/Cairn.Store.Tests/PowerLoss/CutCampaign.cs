@@ -12,6 +12,8 @@ internal sealed class CutCampaign(int seed, bool onDevice = false, bool churn = 
 
     public int DisksSeen => _history.DisksSeen;
 
+    public int RingWrites => _history.Ring.Writes;
+
     /// <returns>How many cut points were tried.</returns>
     public async Task<int> Run(bool honest)
     {

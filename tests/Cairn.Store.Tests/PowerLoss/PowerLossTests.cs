@@ -17,6 +17,7 @@ public sealed class PowerLossTests
         int seed = FirstSeed - 1;
         int cuts = 0;
         int disks = 0;
+        int ringWrites = 0;
         TimeSpan before = Environment.CpuUsage.TotalTime;
         await Task.WhenAll(Enumerable.Range(0, Environment.ProcessorCount).Select(_ => Task.Run(async () =>
         {
@@ -28,11 +29,14 @@ public sealed class PowerLossTests
                 int done = await campaign.Run(honest: true);
                 Interlocked.Add(ref cuts, done);
                 Interlocked.Add(ref disks, campaign.DisksSeen);
+                Interlocked.Add(ref ringWrites, campaign.RingWrites);
             }
         })));
         double cpuMs = (Environment.CpuUsage.TotalTime - before).TotalMilliseconds / cuts;
         TestContext.Current.TestOutputHelper?.WriteLine(
-            $"{cuts} cut points in histories {FirstSeed} to {seed}, {disks} different disks, {cpuMs:f2} ms of CPU each");
+            $"{cuts} cut points in histories {FirstSeed} to {seed}, {disks} different disks, {ringWrites} commits by a ring, "
+            + $"{cpuMs:f2} ms of CPU each");
+        Assert.NotEqual(0, ringWrites);
     }
 
     [Theory]

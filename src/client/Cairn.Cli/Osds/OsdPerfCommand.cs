@@ -30,7 +30,8 @@ internal sealed record OsdPerfView(IReadOnlyList<OsdPerfView.Pace> Osds)
         ulong SlowestHeartbeatMs,
         ulong ReadErrors,
         string Version,
-        string Status);
+        string Status,
+        string DiskIo);
 
     public static OsdPerfView Of(DfReply reply) => new(
         [.. reply.Osds.Select(o => new Pace(
@@ -43,12 +44,13 @@ internal sealed record OsdPerfView(IReadOnlyList<OsdPerfView.Pace> Osds)
             o.Stat?.SlowestHeartbeatMs ?? 0,
             o.Stat?.ReadErrors ?? 0,
             o.Stat?.Version ?? "",
-            o.Up ? "up" : "down"))]);
+            o.Up ? "up" : "down",
+            o.Stat?.DiskIo ?? ""))]);
 
     public void Write(TextWriter output)
     {
         TextTable table = new TextTable(
-            "ID", "CLASS", "COMMIT", "READ", "COMMIT/2MIN", "READ/2MIN", "HEARTBEAT", "READ ERRORS", "VERSION", "STATUS")
+            "ID", "CLASS", "COMMIT", "READ", "COMMIT/2MIN", "READ/2MIN", "HEARTBEAT", "READ ERRORS", "VERSION", "STATUS", "DISK I/O")
             .Right(0, 2, 3, 4, 5, 6, 7);
         foreach (Pace row in Osds)
         {
@@ -62,7 +64,8 @@ internal sealed record OsdPerfView(IReadOnlyList<OsdPerfView.Pace> Osds)
                 Time(row.SlowestHeartbeatMs),
                 row.ReadErrors.ToString(CultureInfo.InvariantCulture),
                 row.Version,
-                row.Status);
+                row.Status,
+                row.DiskIo);
         }
 
         table.Write(output);

@@ -2,6 +2,7 @@ using System.Globalization;
 using Cairn.Maps;
 using Cairn.Messaging.DataPlane.Loops;
 using Cairn.Pg.Hosting;
+using Cairn.Store.Rings;
 
 namespace Cairn.Osd.Shards;
 
@@ -17,12 +18,18 @@ internal sealed class ShardSet
     /// <summary>Which map each shard has reached.</summary>
     public PgShards Progress { get; private set; } = new(1);
 
+    /// <summary>How small reads and commits reach the disk, and why if not by io_uring.</summary>
+    public string DiskIo { get; private set; } = "";
+
     /// <summary>Makes the shards, each with a loop of its own as its home.</summary>
-    public void Start(int count, Func<EventLoop, int, Shard> create)
+    /// <param name="usesRings">Whether the loops are to get an io_uring each, if the kernel allows it.</param>
+    public void Start(int count, bool usesRings, Func<EventLoop, int, Shard> create)
     {
+        DiskIo = usesRings ? "io_uring" : "threads (osd_io_uring is false)";
         _loops =
         [
-            .. Enumerable.Range(0, count).Select(static i => new EventLoop(string.Create(CultureInfo.InvariantCulture, $"shard-{i}"))),
+            .. Enumerable.Range(0, count).Select(i => new EventLoop(
+                string.Create(CultureInfo.InvariantCulture, $"shard-{i}"), usesRings ? TryMakeRing() : null)),
         ];
         Progress = new PgShards(count);
         _shards = [.. _loops.Select(create)];
@@ -48,6 +55,19 @@ internal sealed class ShardSet
 
     /// <summary>Has the shards finish what was posted to them, and then do nothing more. After that their store can be closed.</summary>
     public Task StopAsync() => VisitAsync(static shard => shard.Stop());
+
+    private LoopRing? TryMakeRing()
+    {
+        try
+        {
+            return new LoopRing(new KernelRing());
+        }
+        catch (IOException e)
+        {
+            DiskIo = $"threads ({e.Message})";
+            return null;
+        }
+    }
 
     private Task VisitAsync(Action<Shard> visit) => Task.WhenAll(_shards.Select(shard =>
     {

@@ -56,6 +56,8 @@ public static partial class KnownOptions
         {
             Min = 1, Max = 64,
         },
+        new("osd_io_uring", OptionKind.Flag, "true",
+            "Small reads and commits go through io_uring where the kernel offers it; false: through threads. 'cairn osd perf' tells."),
         new("osd_op_num_shards", OptionKind.Number, "0",
             "Loops that an OSD's PGs and connections are spread over, each a thread; 0: half the processors, at most 8.")
         {

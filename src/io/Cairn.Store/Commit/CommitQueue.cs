@@ -1,21 +1,21 @@
 using System.Diagnostics;
 using Cairn.Store.Devices;
 using Cairn.Store.Engine;
-using Cairn.Store.Segments;
+using Cairn.Store.Rings;
 using Cairn.Store.Wal;
 
 namespace Cairn.Store.Commit;
 
 /// <summary>
-/// Group commit: makes transactions durable in the order in which they were applied. One thread at a time is the writer. It writes a batch
-/// of transactions to the WAL with one sync, and tells their submitters. Meanwhile others fill the next batch.
+/// Group commit: makes transactions durable in the order in which they were applied. One <see cref="Writer"/> at a time writes a batch of
+/// them to the WAL, and tells their submitters. Meanwhile others fill the next batch. This type decides who writes when.
 /// </summary>
 /// <remarks>
-/// Normally the writer is the commit thread. But submitters that await a commit often submit again as soon as they are told. Then the
-/// thread that has told them writes the next batch, since waking the commit thread can take half as long as the disk does. Meanwhile the
-/// commit thread stands by. Large data is written to segments before the batch that names it, by <see cref="BulkWriter"/>.
+/// Waking the commit thread can take half as long as the disk does, so two others write where they can. An event loop has its
+/// <see cref="DiskRing"/> write what it has submitted. And a thread that has told awaiting submitters writes what these submit next.
+/// <c>docs/threads.md</c> shows the whole.
 /// </remarks>
-internal sealed class CommitQueue : IAsyncDisposable
+internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
 {
     /// <summary>
     /// A batch is written together with its large data if that is at most this much. More would take longer than the other transactions
@@ -24,78 +24,35 @@ internal sealed class CommitQueue : IAsyncDisposable
     private const int BulkAwaitedMax = 1 << 20;
 
     /// <summary>
-    /// Up to this number, waiters are told by one thread, which then writes what they have submitted. With more it is faster if several
-    /// threads tell them while the commit thread writes.
-    /// </summary>
-    private const int WaitersTogether = 64;
-
-    /// <summary>While waiters are being told, the commit thread begins when at least this many transactions have gathered.</summary>
-    private const int WorthSync = 16;
-
-    /// <summary>
-    /// How often an idle writer lets itself be held back by a submitter that has more to come. It can't wait for all of them: somebody may
-    /// be submitting at any time.
+    /// How often the commit thread lets itself be held back by a submitter that has more to come. It can't wait for all of them: somebody
+    /// may be submitting at any time.
     /// </summary>
     private const int KicksMax = 2;
 
-    /// <summary>
-    /// How long the commit thread waits for those being told. The code behind their <c>await</c> may work for long, or wait for what it has
-    /// just submitted.
-    /// </summary>
-    private static readonly TimeSpan TellingLongest = TimeSpan.FromMilliseconds(1);
+    /// <summary>The commit thread looks after a ring this often, in case the ring's thread is held up by something else.</summary>
+    private static readonly TimeSpan RingUnwatchedMax = TimeSpan.FromMilliseconds(100);
 
     private readonly EngineContext _engine;
-    private readonly WalWriter _wal;
-    private readonly WriteGroup _writes = new();
     private readonly BulkWriter _bulk;
+    private readonly WalCommit _commit;
+    private readonly WaitingTransactions _waiting;
+    private readonly TellingRound _round = new();
     private readonly Action _committed;
     private readonly Func<WaiterBatch, WaiterBatch?> _told;
-    private readonly int _bulkAwaitedMax;
-
-    /// <summary>
-    /// Guards the queue and the next batch. It is held for moments only, since submitters also hold the store's lock then.
-    /// </summary>
-    private readonly object _lock = new();
-
-    /// <summary>
-    /// Transactions that can't be in the next batch: it has no room for them, or their large data is not written yet. Those submitted later
-    /// wait behind them.
-    /// </summary>
-    private readonly Queue<PendingTransaction> _queue = [];
     private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    /// <summary>The batch that submitters fill. The lock guards it.</summary>
-    private CommitBatch _next = new();
+    /// <summary>Guards all state here. It is held for moments only, since submitters also hold the store's lock then.</summary>
+    private readonly object _lock = new();
 
-    /// <summary>The batch that is being written. Only the writer uses it.</summary>
-    private CommitBatch _batch = new();
+    private Writer _writer;
+    private Sleep _sleep;
+    private Life _life;
 
-    /// <summary>How many waiters are being told in this round. They are about to submit again.</summary>
-    private int _telling;
-    private long _round;
-
-    /// <summary>The commit thread waits, and lets the thread that tells the waiters be the writer.</summary>
-    private bool _standsBy;
-
-    /// <summary>Such a thread is the writer now.</summary>
-    private bool _isLent;
-
-    /// <summary>There are so few submitters that one thread does best to tell them and to write.</summary>
-    private bool _areFew;
+    /// <summary>The ring that is the writer, and where it writes.</summary>
+    private (DiskRing Ring, FilePlace Place) _onRing;
 
     /// <summary>The last submitter has more to come. To wait for it saves the disk a batch.</summary>
     private bool _moreComes;
-    private bool _isIdle;
-    private bool _stopping;
-    private bool _hasEnded;
-    private int _inFlight;
-    private long _inFlightBytes;
-    private long _walBytes;
-    private long _bytesWritten;
-    private ulong _durableSequence;
-
-    /// <summary>Whether the last batch of the WAL has none behind it: see <see cref="Seal"/>. Only the writer uses this.</summary>
-    private bool _unsealed;
 
     /// <param name="engine">What the parts of the store share.</param>
     /// <param name="committed">Called after each batch, without any lock held.</param>
@@ -104,43 +61,93 @@ internal sealed class CommitQueue : IAsyncDisposable
         _engine = engine;
         _committed = committed;
         _told = Told;
-        _wal = new WalWriter(engine.Superblock.Salt, engine.Superblock.WalFileBytes, engine.WalFiles);
-        _durableSequence = engine.Sequence;
-        _walBytes = engine.WalFiles.InUseBytes;
-        _unsealed = _walBytes > 0;
         Pool = new PendingPool(engine.Buffers);
-        _bulkAwaitedMax = engine.Storage.SyncsAsOne ? BulkAwaitedMax : 0;
-        _bulk = new BulkWriter(syncs: !engine.Storage.SyncsAsOne, _bulkAwaitedMax, BulkWritten, Stop);
+        int bulkAwaitedMax = engine.Storage.SyncsAsOne ? BulkAwaitedMax : 0;
+        var wal = new WalWriter(engine.Superblock.Salt, engine.Superblock.WalFileBytes, engine.WalFiles);
+        _waiting = new WaitingTransactions(Math.Min(2 << 20, wal.RecordBytesMax), bulkAwaitedMax);
+        _bulk = new BulkWriter(syncs: !engine.Storage.SyncsAsOne, bulkAwaitedMax, BulkWritten, Stop);
+        _commit = new WalCommit(engine, wal, _bulk, AwaitBulk);
         new Thread(Run) { IsBackground = true, Name = "store-commit" }.Start();
+    }
+
+    /// <summary>Who has the batch that is being written.</summary>
+    private enum Writer
+    {
+        Nobody,
+        CommitThread,
+
+        /// <summary>The thread that has told the waiters of the batch before.</summary>
+        Teller,
+
+        /// <summary>The ring of an event loop. The loop will hear of the end.</summary>
+        Ring,
+
+        /// <summary>A ring whose loop may be waiting for the store. The commit thread has to hear of the end.</summary>
+        UnattendedRing,
+    }
+
+    /// <summary>What the commit thread waits for.</summary>
+    private enum Sleep
+    {
+        /// <summary>Nothing: it will look at the queue before it sleeps again.</summary>
+        Awake,
+
+        /// <summary>The end of a <see cref="TellingRound"/>, or of the teller's commit.</summary>
+        StandingBy,
+
+        /// <summary>Work, for no longer than a ring may be unwatched.</summary>
+        Light,
+
+        /// <summary>Work, for however long that takes.</summary>
+        Deep,
+    }
+
+    private enum Life
+    {
+        Open,
+        Stopping,
+        Ended,
+    }
+
+    /// <summary>What the commit thread does next.</summary>
+    private enum Duty
+    {
+        Commit,
+        Seal,
+        StandInForLoop,
+        End,
     }
 
     public PendingPool Pool { get; }
 
-    public LatencyMeter Latency { get; } = new();
+    public LatencyMeter Latency => _commit.Latency;
 
-    public int RecordBytesMax => _wal.RecordBytesMax;
+    public int RecordBytesMax => _commit.Wal.RecordBytesMax;
 
-    public bool WalFileIsHalfFull => _wal.IsHalfFull;
+    public bool WalFileIsHalfFull => _commit.Wal.IsHalfFull;
 
     /// <summary>
     /// How many bytes are submitted and not durable yet. This and <see cref="InFlight"/> grow only while the store's lock is held.
     /// </summary>
-    public long InFlightBytes => Volatile.Read(ref _inFlightBytes);
+    public long InFlightBytes => _commit.InFlightBytes;
 
-    public int InFlight => Volatile.Read(ref _inFlight);
+    public int InFlight => _commit.InFlight;
 
-    public ulong DurableSequence => Volatile.Read(ref _durableSequence);
+    public ulong DurableSequence => _commit.DurableSequence;
 
     /// <summary>How many bytes the WAL has got since the last checkpoint began.</summary>
-    public long WalBytes => Volatile.Read(ref _walBytes);
+    public long WalBytes => _commit.WalBytes;
 
     /// <summary>How many bytes commits have written to WAL and segments since the store was opened.</summary>
-    public long BytesWritten => Volatile.Read(ref _bytesWritten);
+    public long BytesWritten => _commit.BytesWritten;
 
-    private int BatchBytesMax => Math.Min(2 << 20, _wal.RecordBytesMax);
+    private bool IsOnRing => _writer is Writer.Ring or Writer.UnattendedRing;
+
+    /// <summary>Whether the next batch stays where it is until somebody sets it going.</summary>
+    private bool IsIdle => _writer == Writer.Nobody && _sleep is Sleep.Light or Sleep.Deep;
 
     /// <summary>Counts the WAL's bytes from zero, because a checkpoint has begun.</summary>
-    public void CountWalFromHere() => Volatile.Write(ref _walBytes, 0);
+    public void CountWalFromHere() => _commit.CountWalFromHere();
 
     /// <summary>
     /// Submits a transaction. The caller holds the store's lock, so that the queue has the order in which transactions were applied.
@@ -149,34 +156,27 @@ internal sealed class CommitQueue : IAsyncDisposable
     /// <param name="more">The submitter has more to come, and will call <see cref="Kick"/> in the end.</param>
     public void Enqueue(PendingTransaction transaction, bool more)
     {
-        Interlocked.Add(ref _inFlightBytes, transaction.Bytes);
-        Interlocked.Increment(ref _inFlight);
-        bool hasBulk = !transaction.Bulk.IsEmpty;
+        _commit.CountSubmitted(transaction);
         lock (_lock)
         {
-            if (_hasEnded)
+            if (_life == Life.Ended)
             {
                 throw _engine.Failed.IsCompleted ? _engine.Failed.Result : new StoreFailedException("the store was closed");
             }
 
-            transaction.BulkIsWritten = !hasBulk;
-            if (hasBulk)
+            transaction.BulkIsWritten = transaction.Bulk.IsEmpty;
+            if (!transaction.BulkIsWritten)
             {
                 _bulk.Enqueue(transaction);
             }
 
             _moreComes = more;
-            if (_queue.Count > 0 || !TryAdd(transaction))
+            _waiting.Add(transaction);
+            if (!more && IsIdle && _waiting.Next.Count > 0)
             {
-                _queue.Enqueue(transaction);
+                Wake();
             }
-
-            if (!more && _isIdle && _next.Count > 0)
-            {
-                _isIdle = false;
-                Monitor.Pulse(_lock);
-            }
-            else if (_standsBy && !_areFew && _next.Count == WorthSync)
+            else if (_sleep == Sleep.StandingBy && _round.LetsGoAt(_waiting.Next.Count))
             {
                 Monitor.Pulse(_lock);
             }
@@ -191,13 +191,33 @@ internal sealed class CommitQueue : IAsyncDisposable
             return;
         }
 
+        bool isOurs;
         lock (_lock)
         {
             _moreComes = false;
-            if (_isIdle && _next.Count > 0)
+            isOurs = IsIdle && SetGoing();
+        }
+
+        if (isOurs)
+        {
+            BeginOnRing();
+        }
+    }
+
+    /// <summary>As <see cref="Kick"/>, for a caller that is about to wait for the store, and so can't attend to a ring.</summary>
+    public void KickAndLeave()
+    {
+        lock (_lock)
+        {
+            _moreComes = false;
+            if (IsOnRing)
             {
-                _isIdle = false;
-                Monitor.Pulse(_lock);
+                _writer = Writer.UnattendedRing;
+                Wake();
+            }
+            else if (IsIdle && _waiting.Next.Count > 0)
+            {
+                Wake();
             }
         }
     }
@@ -207,10 +227,97 @@ internal sealed class CommitQueue : IAsyncDisposable
         Stop(null);
         await _ended.Task;
         await _bulk.DisposeAsync();
-        _wal.Dispose();
-        _writes.Dispose();
-        _batch.Dispose();
-        _next.Dispose();
+        _commit.Dispose();
+        _waiting.Dispose();
+    }
+
+    void IRingWaiter.Ended(int result)
+    {
+        try
+        {
+            _commit.EndOnRing(_onRing.Place, result);
+            Finish()?.Queue();
+        }
+        catch (Exception e)
+        {
+            Stop(e);
+        }
+
+        LeaveRing();
+    }
+
+    /// <summary>Gives the next batch to the caller's ring, or else to the commit thread. The caller holds the lock.</summary>
+    /// <returns>True: the caller has to call <see cref="BeginOnRing"/>, without the lock.</returns>
+    private bool SetGoing()
+    {
+        if (!_waiting.TryFill())
+        {
+            return false;
+        }
+
+        if (DiskRing.Current is not { } ring || _life != Life.Open || _engine.HasFailed
+            || _commit.PlaceForRing(_waiting.Next) is not { } place)
+        {
+            Wake();
+            return false;
+        }
+
+        _onRing = (ring, place);
+        TakeBatch(Writer.Ring);
+        if (_sleep == Sleep.Deep)
+        {
+            Wake(); // It has to watch the ring, and to seal the WAL afterwards.
+        }
+
+        return true;
+    }
+
+    private void BeginOnRing()
+    {
+        try
+        {
+            _commit.BeginOnRing(_onRing.Ring, _onRing.Place, this);
+        }
+        catch (Exception e)
+        {
+            Stop(e);
+            LeaveRing();
+        }
+    }
+
+    private void LeaveRing()
+    {
+        bool goesOn = false;
+        lock (_lock)
+        {
+            bool isAttended = _writer == Writer.Ring && _life == Life.Open;
+            _writer = Writer.Nobody;
+            if (!isAttended)
+            {
+                Wake();
+            }
+            else if (IsIdle && (!_moreComes || _waiting.HasMoreThanNext))
+            {
+                goesOn = SetGoing();
+            }
+        }
+
+        if (goesOn)
+        {
+            BeginOnRing();
+        }
+    }
+
+    private void TakeBatch(Writer writer)
+    {
+        _writer = writer;
+        _commit.Batch = _waiting.Exchange(_commit.Batch);
+    }
+
+    private void Wake()
+    {
+        _sleep = _sleep == Sleep.StandingBy ? Sleep.StandingBy : Sleep.Awake;
+        Monitor.PulseAll(_lock);
     }
 
     private void Stop(Exception? failure)
@@ -222,8 +329,8 @@ internal sealed class CommitQueue : IAsyncDisposable
 
         lock (_lock)
         {
-            _stopping = true;
-            Monitor.PulseAll(_lock);
+            _life = _life == Life.Open ? Life.Stopping : _life;
+            Wake();
         }
     }
 
@@ -236,19 +343,37 @@ internal sealed class CommitQueue : IAsyncDisposable
         }
     }
 
+    private void AwaitBulk()
+    {
+        lock (_lock)
+        {
+            while (!_commit.Batch.Transactions.TrueForAll(static t => t.BulkIsWritten))
+            {
+                _engine.ThrowIfFailed();
+                Monitor.Wait(_lock);
+            }
+        }
+    }
+
     private void Run()
     {
         try
         {
-            while (Take())
+            for (Duty duty; (duty = AwaitDuty()) != Duty.End;)
             {
-                if (_batch.Count == 0)
+                switch (duty)
                 {
-                    Seal();
-                    continue;
+                    case Duty.Commit:
+                        _commit.Write();
+                        Finish()?.Queue();
+                        break;
+                    case Duty.Seal:
+                        _commit.Seal();
+                        break;
+                    default:
+                        _onRing.Ring.StandIn(waitMs: 1);
+                        break;
                 }
-
-                Commit()?.Queue();
             }
         }
         catch (Exception e)
@@ -262,91 +387,135 @@ internal sealed class CommitQueue : IAsyncDisposable
         }
     }
 
-    /// <summary>Waits for something to write, and takes it as <see cref="_batch"/>.</summary>
-    /// <returns>
-    /// False: the store stops, and nothing is left to do. True with an empty batch: the WAL was idle for long enough to be sealed.
-    /// </returns>
-    private bool Take()
+    private Duty AwaitDuty()
     {
         lock (_lock)
         {
+            _writer = _writer == Writer.CommitThread ? Writer.Nobody : _writer;
             StandBy();
             int kicks = 0;
-            while (!TryFill() || (_moreComes && kicks < KicksMax && _queue.Count == 0 && !_stopping))
+            Duty? duty;
+            while ((duty = FindDuty(waitsForMore: kicks < KicksMax)) is null)
             {
-                // Before the store stops, everything that was submitted becomes durable, unless the disk has failed.
-                if (_stopping && (_queue.Count == 0 || _engine.HasFailed))
+                TimeSpan time = IsOnRing ? RingUnwatchedMax : TimeToSeal();
+                _sleep = time != Timeout.InfiniteTimeSpan && time <= RingUnwatchedMax ? Sleep.Light : Sleep.Deep;
+                bool isPulsed = Monitor.Wait(_lock, time);
+                kicks += _sleep == Sleep.Awake ? 1 : 0;
+                _sleep = Sleep.Awake;
+                if (!isPulsed && IsOnRing)
                 {
-                    return _unsealed && !_engine.HasFailed;
-                }
-
-                _isIdle = true;
-                bool isPulsed = Monitor.Wait(_lock, _unsealed ? _engine.Options.WalSealAfter : Timeout.InfiniteTimeSpan);
-                kicks += _isIdle ? 0 : 1;
-                _isIdle = false;
-                if (!isPulsed && _next.Count + _queue.Count == 0)
-                {
-                    return !_engine.HasFailed;
+                    return Duty.StandInForLoop;
                 }
             }
 
-            (_batch, _next) = (_next, _batch);
-            return !_engine.HasFailed;
+            return duty.Value;
         }
     }
 
-    /// <summary>Waits while another thread is the writer, or is about to be.</summary>
+    /// <returns>Null: there is nothing to do yet.</returns>
+    private Duty? FindDuty(bool waitsForMore)
+    {
+        if (IsOnRing)
+        {
+            // Also when the disk has failed: the kernel still reads the batch's memory.
+            return _writer == Writer.UnattendedRing || _life != Life.Open ? Duty.StandInForLoop : null;
+        }
+
+        if (_engine.HasFailed)
+        {
+            return Duty.End;
+        }
+
+        if (_waiting.TryFill())
+        {
+            if (_moreComes && waitsForMore && !_waiting.HasMoreThanNext && _life == Life.Open)
+            {
+                return null;
+            }
+
+            TakeBatch(Writer.CommitThread);
+            return Duty.Commit;
+        }
+
+        // Before the store stops, everything that was submitted becomes durable.
+        if (_waiting.Count > 0)
+        {
+            return null;
+        }
+
+        if (_commit.UnsealedSince is not null && (_life != Life.Open || TimeToSeal() == TimeSpan.Zero))
+        {
+            _writer = Writer.CommitThread;
+            return Duty.Seal;
+        }
+
+        return _life == Life.Open ? null : Duty.End;
+    }
+
+    private TimeSpan TimeToSeal()
+    {
+        TimeSpan after = _engine.Options.WalSealAfter;
+        if (_commit.UnsealedSince is not { } since || after == Timeout.InfiniteTimeSpan)
+        {
+            return Timeout.InfiniteTimeSpan;
+        }
+
+        // What waits will be behind the last batch instead of a seal. A monitor's wait takes whole milliseconds.
+        TimeSpan left = _waiting.Count > 0 ? after : after - Stopwatch.GetElapsedTime(since);
+        return TimeSpan.FromMilliseconds(Math.Max(0, Math.Ceiling(left.TotalMilliseconds)));
+    }
+
+    /// <summary>Waits while a teller is the writer, or is about to be.</summary>
     private void StandBy()
     {
-        _standsBy = true;
+        _sleep = Sleep.StandingBy;
         long round = -1;
         long since = 0;
-        while (_isLent || (_telling > 0 && (_areFew || _next.Count < WorthSync)))
+        while (_writer == Writer.Teller || (!IsOnRing && _round.HoldsBack(_waiting.Next.Count)))
         {
-            if (_isLent || _round != round)
+            if (_writer == Writer.Teller || _round.Number != round)
             {
-                round = _round;
+                round = _round.Number;
                 since = Stopwatch.GetTimestamp();
             }
 
-            Monitor.Wait(_lock, TellingLongest);
-            if (!_isLent && _round == round && Stopwatch.GetElapsedTime(since) >= TellingLongest)
+            Monitor.Wait(_lock, TellingRound.Longest);
+            if (_writer != Writer.Teller && _round.Number == round && Stopwatch.GetElapsedTime(since) >= TellingRound.Longest)
             {
-                _round++;
-                _telling = 0;
+                _round.BeginNext();
             }
         }
 
-        _standsBy = false;
+        _sleep = Sleep.Awake;
     }
 
-    /// <summary>Writes the next batch, unless the commit thread does. The thread that has told the waiters of a batch calls this.</summary>
+    /// <summary>Writes the next batch, unless another does. The thread that has told the waiters of a batch calls this.</summary>
     /// <returns>The waiters of the batch that was written, to be told next. Null: there are none.</returns>
     private WaiterBatch? Told(WaiterBatch told)
     {
         lock (_lock)
         {
-            _telling -= told.Round == _round ? told.Count : 0;
-            if (_telling > 0 || !_standsBy || _isLent)
+            _round.Remove(told);
+            if (!_round.IsOver || _sleep != Sleep.StandingBy || _writer != Writer.Nobody)
             {
                 return null;
             }
 
-            if (!_areFew || !TryFill() || _engine.HasFailed)
+            if (!_round.AreFew || !_waiting.TryFill() || _engine.HasFailed)
             {
                 Monitor.Pulse(_lock);
                 return null;
             }
 
-            _isLent = true;
-            _round++;
-            (_batch, _next) = (_next, _batch);
+            _round.BeginNext();
+            TakeBatch(Writer.Teller);
         }
 
         WaiterBatch? waiters = null;
         try
         {
-            waiters = Commit();
+            _commit.Write();
+            waiters = Finish();
         }
         catch (Exception e)
         {
@@ -355,8 +524,8 @@ internal sealed class CommitQueue : IAsyncDisposable
 
         lock (_lock)
         {
-            _isLent = false;
-            if (_telling == 0 || !_areFew)
+            _writer = Writer.Nobody;
+            if (_round.IsOver || !_round.AreFew)
             {
                 Monitor.Pulse(_lock);
             }
@@ -365,167 +534,22 @@ internal sealed class CommitQueue : IAsyncDisposable
         return waiters;
     }
 
-    /// <summary>Moves transactions from the queue to the next batch, as far as they can be in it by now.</summary>
-    /// <returns>Whether the batch has any transaction.</returns>
-    private bool TryFill()
+    /// <summary>Tells the submitters of the batch that it is durable, and empties it.</summary>
+    /// <returns>The last waiters. The caller has to tell them, or to have them told. Null: there are none.</returns>
+    private WaiterBatch? Finish()
     {
-        while (_queue.TryPeek(out PendingTransaction? first) && TryAdd(first))
+        CommitBatch batch = _commit.Batch;
+        long round;
+        lock (_lock)
         {
-            _queue.Dequeue();
+            _round.Add(batch.WaiterCount, _waiting.Count);
+            round = _round.Number;
         }
 
-        return _next.Count > 0;
-    }
-
-    /// <returns>False: the next batch has no room for the transaction, or its large data has to be written first.</returns>
-    private bool TryAdd(PendingTransaction transaction)
-    {
-        bool isReady = transaction.BulkIsWritten || _next.AwaitedBytes + transaction.BulkBytes <= _bulkAwaitedMax;
-        bool hasRoom = _next.Count == 0 || _next.Buffer.Length + transaction.RecordBytes + transaction.BlockBytes < BatchBytesMax;
-        if (isReady && hasRoom)
-        {
-            _next.Add(transaction);
-        }
-
-        return isReady && hasRoom;
-    }
-
-    /// <summary>Writes the batch, and tells those who wait for it.</summary>
-    /// <returns>The last waiters. The caller has to tell them, or to have them told.</returns>
-    private WaiterBatch? Commit()
-    {
-        Write();
-        WaiterBatch? waiters = Tell();
-        Pool.Return(_batch.Transactions);
-        _batch.Buffer.Clear();
+        WaiterBatch? waiters = batch.Tell(_told, round);
+        Pool.Return(batch.Transactions);
+        batch.Clear();
         _committed();
-        return waiters;
-    }
-
-    private void Write()
-    {
-        long begun = Stopwatch.GetTimestamp();
-        long bytes = 0;
-        bool hasBulk = false;
-        foreach (PendingTransaction transaction in _batch.Transactions)
-        {
-            bytes += transaction.Bytes;
-            hasBulk |= !transaction.Bulk.IsEmpty;
-        }
-
-        if (hasBulk)
-        {
-            _bulk.BeginLittle(_writes);
-        }
-
-        int written = _wal.Write(_batch.Buffer, _batch.Transactions[0].Sequence, _writes);
-        _writes.End();
-        if (hasBulk)
-        {
-            _bulk.EndLittle();
-            AwaitBulk();
-        }
-
-        _wal.Sync();
-        Latency.Note(begun);
-        TellPlaces();
-        _unsealed = true;
-        Interlocked.Add(ref _walBytes, written);
-        Interlocked.Add(ref _bytesWritten, written);
-        Volatile.Write(ref _durableSequence, _batch.Transactions[^1].Sequence);
-        if (hasBulk)
-        {
-            using (_engine.Gate.Enter())
-            {
-                ForgetAppends();
-            }
-        }
-
-        Interlocked.Add(ref _inFlightBytes, -bytes);
-        Interlocked.Add(ref _inFlight, -_batch.Count);
-        _engine.NotifyWaiters();
-    }
-
-    /// <summary>Tells small data where it is now. If the WAL's file is a segment, that may be its place for good.</summary>
-    private void TellPlaces()
-    {
-        (int? slot, int position) = _wal.BlocksAt;
-        foreach (PendingTransaction transaction in _batch.Transactions)
-        {
-            transaction.SetPlaces(slot, position);
-            position += transaction.BlockBytes;
-        }
-    }
-
-    /// <summary>Waits until the batch's large data is written, so that the coming sync covers it.</summary>
-    private void AwaitBulk()
-    {
-        lock (_lock)
-        {
-            while (!_batch.Transactions.TrueForAll(static t => t.BulkIsWritten))
-            {
-                _engine.ThrowIfFailed();
-                Monitor.Wait(_lock);
-            }
-        }
-    }
-
-    /// <summary>
-    /// Writes an empty batch behind the last one. It proves that the last one was written completely. If a bit flips in that later, a start
-    /// knows that it is damaged, and does not take it for a write that a crash has cut short. A busy WAL needs no seals, since each batch
-    /// proves the one before it.
-    /// </summary>
-    private void Seal()
-    {
-        int written = _wal.Write(_batch.Buffer, DurableSequence + 1, _writes);
-        _writes.End();
-        _wal.Sync();
-        _unsealed = false;
-        Interlocked.Add(ref _walBytes, written);
-        Interlocked.Add(ref _bytesWritten, written);
-    }
-
-    /// <summary>From now on reads take this large data from the disk, and no longer from memory.</summary>
-    private void ForgetAppends()
-    {
-        foreach (PendingTransaction transaction in _batch.Transactions)
-        {
-            foreach (PendingAppend append in transaction.Appends)
-            {
-                append.Segment.Pending.Remove(append);
-                Interlocked.Add(ref _bytesWritten, AlignedBuffer.RoundUp(append.Length));
-            }
-        }
-    }
-
-    /// <summary>Tells the submitters that their transactions are durable.</summary>
-    /// <returns>The last waiters, who are not told yet. Null: there are none.</returns>
-    private WaiterBatch? Tell()
-    {
-        lock (_lock)
-        {
-            _telling += _batch.Transactions.Count(static t => t.Sink is CommitWaiter);
-            _areFew = _telling + _next.Count + _queue.Count <= WaitersTogether;
-        }
-
-        WaiterBatch? waiters = null;
-        foreach (PendingTransaction transaction in _batch.Transactions)
-        {
-            if (transaction.Sink is not CommitWaiter waiter)
-            {
-                transaction.Sink.Committed(transaction.Pg, transaction.Token);
-                continue;
-            }
-
-            if (waiters is null || waiters.Count == WaitersTogether)
-            {
-                waiters?.Queue();
-                waiters = WaiterBatch.Rent(_told, _round);
-            }
-
-            waiters.Add(waiter);
-        }
-
         return waiters;
     }
 
@@ -534,11 +558,10 @@ internal sealed class CommitQueue : IAsyncDisposable
     {
         lock (_lock)
         {
-            _hasEnded = true;
+            _life = Life.Ended;
         }
 
-        IEnumerable<PendingTransaction> abandoned = _batch.Transactions.Concat(_next.Transactions).Concat(_queue);
-        foreach (CommitWaiter waiter in abandoned.Select(static t => t.Sink).OfType<CommitWaiter>())
+        foreach (CommitWaiter waiter in _commit.Batch.Transactions.Concat(_waiting.All).Select(static t => t.Sink).OfType<CommitWaiter>())
         {
             ThreadPool.UnsafeQueueUserWorkItem(_ => waiter.Fail(_engine.Failed.Result), null);
         }

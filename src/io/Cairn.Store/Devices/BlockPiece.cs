@@ -11,6 +11,8 @@ internal readonly unsafe struct BlockPiece(byte* start, int length)
     private readonly byte* _start = start;
     private readonly nint _length = length;
 
+    public byte* Start => _start;
+
     public int Length => (int)_length;
 
     public ReadOnlySpan<byte> Bytes => new(_start, (int)_length);

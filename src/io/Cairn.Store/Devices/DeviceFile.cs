@@ -62,6 +62,17 @@ internal sealed class DeviceFile(DeviceStorage storage, string name, DeviceInode
         return true;
     }
 
+    public FilePlace? Find(long offset, int length, bool isToWrite)
+    {
+        if (offset + length > Length || (isToWrite && inode.HasChanged))
+        {
+            return null;
+        }
+
+        (long at, int count) = storage.Place(inode, offset, length);
+        return count == length ? storage.Device.Find(at, length, isToWrite) : null;
+    }
+
     public void Write(long offset, ReadOnlySpan<byte> data)
     {
         storage.Grow(inode, offset + data.Length, name, isAhead: false);

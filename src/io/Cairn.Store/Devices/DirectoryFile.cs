@@ -11,6 +11,9 @@ internal sealed class DirectoryFile(string path, SafeFileHandle handle) : IBlock
 
     public SafeFileHandle Handle => handle;
 
+    /// <summary>The same file, opened for reads by way of the page cache.</summary>
+    public SafeFileHandle CachedHandle => _cached.Value;
+
     public long Length => RandomAccess.GetLength(handle);
 
     public void Allocate(long offset, long length) => Posix.Allocate(handle, offset, length, path);
@@ -39,6 +42,8 @@ internal sealed class DirectoryFile(string path, SafeFileHandle handle) : IBlock
 
         return true;
     }
+
+    public FilePlace? Find(long offset, int length, bool isToWrite) => new(this, offset);
 
     public void Write(long offset, ReadOnlySpan<byte> data)
     {

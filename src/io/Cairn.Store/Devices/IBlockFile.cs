@@ -49,6 +49,10 @@ internal interface IBlockFile : IDisposable
     /// <returns>False: nobody else can read this file.</returns>
     bool TryLocate(long offset, int length, List<FileRange> ranges) => false;
 
+    /// <summary>Says where a range is, for a ring to read it, or to write it with nothing else to be synced.</summary>
+    /// <returns>Null: that takes more than one operation.</returns>
+    FilePlace? Find(long offset, int length, bool isToWrite) => null;
+
     void Write(long offset, ReadOnlySpan<byte> data);
 
     /// <summary>Writes the pieces one behind the other: in one go where the device can.</summary>

@@ -18,6 +18,7 @@ internal static partial class Posix
     public const int InvalidArgument = 22;
     public const int WouldBlock = 11;
     public const int Busy = 16;
+    public const int Cancelled = 125;
 
     /// <summary><c>O_DIRECT</c> and <c>O_DIRECTORY</c> are among the flags that differ by architecture.</summary>
     public static readonly int Direct = RuntimeInformation.ProcessArchitecture == Architecture.Arm64 ? 0x10000 : 0x4000;
@@ -111,7 +112,13 @@ internal static partial class Posix
     public static void Allocate(SafeFileHandle file, long offset, long length, string name)
     {
         // posix_fallocate returns the error instead of setting errno.
-        int error = posix_fallocate(file, offset, length);
+        int error;
+        do
+        {
+            error = posix_fallocate(file, offset, length);
+        }
+        while (error == Interrupted); // A completion of this thread's ring does that.
+
         if (error != 0)
         {
             throw Failure("fallocate", name, error);

@@ -73,6 +73,8 @@ internal sealed class RawDevice : IBlockFile
 
     public bool TryLocate(long offset, int length, List<FileRange> ranges) => _file.TryLocate(offset, length, ranges);
 
+    public FilePlace? Find(long offset, int length, bool isToWrite) => offset + length <= Length ? new(_file, offset) : null;
+
     public void Write(long offset, ReadOnlySpan<byte> data)
     {
         RequireWithin(offset + data.Length);

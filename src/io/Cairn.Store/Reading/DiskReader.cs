@@ -60,6 +60,31 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
         return last.File.ReadIfCached(last.Extent.Position + last.Extent.Length - scratch.Length, scratch) > 0 ? ranges : null;
     }
 
+    /// <summary>Verifies a piece that somebody else has read, and copies it into the result.</summary>
+    /// <param name="read">From the piece's first stored byte on.</param>
+    /// <returns>False: it does not match its checksums.</returns>
+    public static bool TryTake(StoredRead piece, ReadOnlySpan<byte> read, Span<byte> result, in ReadManner how)
+    {
+        try
+        {
+            Take(piece, read, result, how);
+            return true;
+        }
+        catch (ObjectCorruptException)
+        {
+            return false;
+        }
+    }
+
+    private static void Take(StoredRead piece, ReadOnlySpan<byte> read, Span<byte> result, in ReadManner how)
+    {
+        Verify(piece, read[..piece.Extent.StoredLength], how);
+        if (!result.IsEmpty)
+        {
+            read.Slice(piece.Extent.Skip, piece.Extent.Length).CopyTo(result[piece.Target..]);
+        }
+    }
+
     private bool ReadPinned(IReadOnlyList<StoredRead> pieces, Span<byte> result, int count, in ReadManner how)
     {
         bool isCached = true;
@@ -108,13 +133,7 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
 
         for (int i = first; i <= last; i++)
         {
-            Extent extent = pieces[i].Extent;
-            ReadOnlySpan<byte> stored = run.Slice((int)(extent.Position - from), extent.StoredLength);
-            Verify(pieces[i], stored, how);
-            if (!result.IsEmpty)
-            {
-                stored.Slice(extent.Skip, extent.Length).CopyTo(result[pieces[i].Target..]);
-            }
+            Take(pieces[i], run[(int)(pieces[i].Extent.Position - from)..], result, how);
         }
 
         return isCached;

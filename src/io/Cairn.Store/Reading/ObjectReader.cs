@@ -5,6 +5,7 @@ using Cairn.Store.Catalog;
 using Cairn.Store.Devices;
 using Cairn.Store.Engine;
 using Cairn.Store.Extents;
+using Cairn.Store.Rings;
 using Cairn.Store.Segments;
 
 namespace Cairn.Store.Reading;
@@ -25,12 +26,25 @@ internal sealed class ObjectReader
     /// <summary>Larger ones are their own readahead.</summary>
     private const int SequentialReadBytesMax = 256 << 10;
 
+    /// <summary>
+    /// After so many misses the page cache is asked first only once in <see cref="MissesPerLook"/> reads. A look that fails sends its block
+    /// to the disk alone, where a ring would send many together. A ring finds cached blocks too, only a little later.
+    /// </summary>
+    private const int MissesTolerated = 4;
+
+    private const int MissesPerLook = 16;
+
     private readonly EngineContext _engine;
     private readonly DiskReader _disk;
     private readonly VerifiedUnit _cache;
     private readonly int _windowMax;
     private readonly TaskCompletionSource _drained = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private int _aheads;
+
+    /// <summary>Reads that use the store's memory, and that it has to wait for when it is closed: readahead, and reads on rings.</summary>
+    private int _unawaited;
+
+    /// <summary>How many small reads in a row were not seen to be in the page cache. It is a hint, so threads may race for it.</summary>
+    private uint _missesInRow;
     private bool _isStopping;
 
     public ObjectReader(EngineContext engine)
@@ -51,13 +65,13 @@ internal sealed class ObjectReader
         return Read(pg, id, offset, length, use, isRepeated: false);
     }
 
-    /// <summary>Completes when nothing is read ahead any more: nobody else waits for that.</summary>
+    /// <summary>Completes when no read uses the store's memory any more.</summary>
     public Task StopAsync()
     {
         lock (_engine.Gate)
         {
             _isStopping = true;
-            return _aheads == 0 ? Task.CompletedTask : _drained.Task;
+            return _unawaited == 0 ? Task.CompletedTask : _drained.Task;
         }
     }
 
@@ -108,11 +122,66 @@ internal sealed class ObjectReader
             return ReadBehindAsync(ahead, pg, id, offset, length, use);
         }
 
+        if (fromDisk is not null && use == UseOfCache.Random && count <= CachedReadBytesMax)
+        {
+            return FinishSmall(buffer, room, count, fromDisk, onode);
+        }
+
         return fromDisk is null
-            || (use == UseOfCache.Random && count <= CachedReadBytesMax && TryFinish(buffer, room.Span, count, fromDisk, onode))
             || (isToSend && count > CachedReadBytesMax && onode.IsInPageCache && TryLeave(buffer, room, count, fromDisk, onode))
             ? new ValueTask<StoreBuffer?>(buffer)
             : new ValueTask<StoreBuffer?>(FinishLater(buffer, room, count, fromDisk, use, onode));
+    }
+
+    /// <summary>Takes a small read from the kernel's page cache, or else from the disk: by the caller's ring if it has one.</summary>
+    private ValueTask<StoreBuffer?> FinishSmall(StoreBuffer buffer, Memory<byte> room, int count, List<StoredRead> stored, Onode onode)
+    {
+        DiskRing? ring = DiskRing.Current;
+        if (ring is null || _missesInRow < MissesTolerated || _missesInRow % MissesPerLook == 0)
+        {
+            if (TryFinish(buffer, room.Span, count, stored, onode))
+            {
+                _missesInRow = 0;
+                return new ValueTask<StoreBuffer?>(buffer);
+            }
+        }
+
+        _missesInRow++;
+        return new ValueTask<StoreBuffer?>(ring is not null && RingRead.Fits(ring, stored) && TryBeginUnawaited()
+            ? FinishOnRing(ring, buffer, room, count, stored, onode)
+            : FinishLater(buffer, room, count, stored, UseOfCache.Random, onode));
+    }
+
+    private Task<StoreBuffer?> FinishOnRing(
+        DiskRing ring, StoreBuffer buffer, Memory<byte> room, int count, List<StoredRead> stored, Onode onode)
+    {
+        var done = new TaskCompletionSource<StoreBuffer?>();
+        new RingRead(_engine.Buffers, _disk, room, new ReadManner(onode, PageCacheUse.Fill, _cache), isRead =>
+        {
+            if (isRead)
+            {
+                TellSums(buffer, count, stored);
+                Unpin(stored);
+                done.SetResult(buffer);
+            }
+            else
+            {
+                FinishLater(buffer, room, count, stored, UseOfCache.Random, onode).ContinueWith(done.SetFromTask, TaskScheduler.Default);
+            }
+
+            Ended();
+        }).Begin(ring, stored);
+        return done.Task;
+    }
+
+    /// <returns>False: the store is being closed, and would not wait for it.</returns>
+    private bool TryBeginUnawaited()
+    {
+        using (_engine.Gate.Enter())
+        {
+            _unawaited += _isStopping ? 0 : 1;
+            return !_isStopping;
+        }
     }
 
     /// <returns>A buffer, and its memory with what there is behind it.</returns>
@@ -160,7 +229,7 @@ internal sealed class ObjectReader
         if (to > from && Stored(onode, from, to) is { } wanted)
         {
             Pin(wanted, +1);
-            _aheads++;
+            _unawaited++;
             stream.UnderWay = Task.Run(() => FillCache(wanted, onode), CancellationToken.None);
         }
     }
@@ -414,7 +483,7 @@ internal sealed class ObjectReader
     {
         using (_engine.Gate.Enter())
         {
-            if (--_aheads == 0 && _isStopping)
+            if (--_unawaited == 0 && _isStopping)
             {
                 _drained.SetResult();
             }

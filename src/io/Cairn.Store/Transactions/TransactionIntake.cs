@@ -4,6 +4,7 @@ using Cairn.Objects.Transactions;
 using Cairn.Store.Commit;
 using Cairn.Store.Engine;
 using Cairn.Store.Extents;
+using Cairn.Store.Rings;
 using Cairn.Store.Segments;
 using Cairn.Store.Staging;
 
@@ -74,7 +75,7 @@ internal sealed class TransactionIntake(EngineContext engine, CommitQueue commit
             return;
         }
 
-        commits.Kick();
+        commits.KickAndLeave();
         using EngineContext.Wait wait = engine.BeginWait();
         long fruitlessFrom = MaintenanceRounds;
         (long FreeBytes, long StagedBytes) before = default;
@@ -92,7 +93,16 @@ internal sealed class TransactionIntake(EngineContext engine, CommitQueue commit
             }
 
             needsMaintenance();
-            Monitor.Wait(engine.Gate);
+            if (DiskRing.Current is { IsBusy: true } ring)
+            {
+                // Reads on this thread's ring keep their segments from being freed until somebody hears that they have ended.
+                Monitor.Wait(engine.Gate, millisecondsTimeout: 1);
+                ring.StandIn(waitMs: 0);
+            }
+            else
+            {
+                Monitor.Wait(engine.Gate);
+            }
         }
     }
 

@@ -3,6 +3,7 @@ using System.Runtime.InteropServices;
 using Cairn.Maps;
 using Cairn.Maps.Checksums;
 using Cairn.Store.Devices;
+using Cairn.Store.Rings;
 
 namespace Cairn.Store.Wal;
 
@@ -31,6 +32,10 @@ internal sealed class BatchBuffer : IDisposable
 
     /// <summary>For <see cref="WalWriter"/> to fill.</summary>
     public Span<byte> Header => _records.Span[..WalFormat.HeaderBytes];
+
+    private BlockPiece Records => _records.Piece(AlignedBuffer.RoundUp(RecordBytes));
+
+    private BlockPiece Blocks => _blocks.Piece(_blockBytes);
 
     public void Clear()
     {
@@ -94,21 +99,17 @@ internal sealed class BatchBuffer : IDisposable
         _records.Span[RecordBytes..padded].Clear();
     }
 
-    /// <returns>Bytes written.</returns>
-    public int WriteTo(IBlockFile file, long position, WriteGroup group)
-    {
-        int padded = AlignedBuffer.RoundUp(RecordBytes);
-        ReadOnlySpan<BlockPiece> pieces = [_records.Piece(padded), _blocks.Piece(_blockBytes)];
-        file.Write(position, _blockBytes == 0 ? pieces[..1] : pieces, group);
+    public void WriteTo(IBlockFile file, long position, WriteGroup group) => file.Write(position, Used([Records, Blocks]), group);
 
-        return padded + _blockBytes;
-    }
+    public void WriteTo(DiskRing ring, FilePlace place, IRingWaiter waiter) => ring.WriteDurably(place, Used([Records, Blocks]), waiter);
 
     public void Dispose()
     {
         _records.Dispose();
         _blocks.Dispose();
     }
+
+    private ReadOnlySpan<BlockPiece> Used(ReadOnlySpan<BlockPiece> both) => _blockBytes == 0 ? both[..1] : both;
 
     private void AppendVarUInt(uint value)
     {

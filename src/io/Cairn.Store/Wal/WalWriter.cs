@@ -3,7 +3,7 @@ using Cairn.Store.Devices;
 
 namespace Cairn.Store.Wal;
 
-/// <summary>Writes batches to the WAL's files, one after the other. Used by the commit thread only, but for what says otherwise.</summary>
+/// <summary>Writes batches to the WAL's files, one after the other. Used by one writer at a time, but for what says otherwise.</summary>
 internal sealed class WalWriter(ulong salt, int fileBytesMin, WalFiles files) : IDisposable
 {
     private IBlockFile? _file;
@@ -34,6 +34,23 @@ internal sealed class WalWriter(ulong salt, int fileBytesMin, WalFiles files) : 
             _position = 0;
         }
 
+        int position = _position;
+        Place(batch, firstSequence);
+        batch.WriteTo(_file, position, group);
+        return bytes;
+    }
+
+    /// <summary>Where this batch would be written next. Null: not in the present file, or not by a ring.</summary>
+    public FilePlace? FindNext(BatchBuffer batch)
+    {
+        int bytes = AlignedBuffer.RoundUp(batch.Length);
+        return _position + bytes <= _fileBytes ? _file?.Find(_position, bytes, isToWrite: true) : null;
+    }
+
+    /// <summary>Gives the batch the next place in the present file, and its header. The caller has to write it there.</summary>
+    /// <returns>Bytes to be written.</returns>
+    public int Place(BatchBuffer batch, ulong firstSequence)
+    {
         batch.Pad();
         Span<byte> header = batch.Header;
         BinaryPrimitives.WriteUInt32LittleEndian(header, WalFormat.BatchMagic);
@@ -46,9 +63,9 @@ internal sealed class WalWriter(ulong salt, int fileBytesMin, WalFiles files) : 
         BinaryPrimitives.WriteInt32LittleEndian(header[44..], 0);
         BinaryPrimitives.WriteUInt32LittleEndian(header[4..], batch.SumFrom(8));
         BlocksAt = (files.Current.Slot, _position + batch.BlocksFrom);
-        int written = batch.WriteTo(_file, _position, group);
-        _position += written;
-        return written;
+        int bytes = AlignedBuffer.RoundUp(batch.Length);
+        _position += bytes;
+        return bytes;
     }
 
     public void Sync() => _file!.Sync();

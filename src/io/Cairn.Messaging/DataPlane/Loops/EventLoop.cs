@@ -41,6 +41,7 @@ public sealed class EventLoop
     private static EventLoop? t_current;
 
     private readonly string _name;
+    private readonly ILoopDevice? _device;
     private readonly InlineContinuations _continuations;
     private readonly int _epoll = Epoll.Create();
     private readonly int _waker = Epoll.CreateWaker();
@@ -53,11 +54,19 @@ public sealed class EventLoop
     private int _mayBeAsleep;
     private int _polls;
 
-    public EventLoop(string name)
+    /// <param name="name">The name of its thread.</param>
+    /// <param name="device">What it attends to beside its sockets.</param>
+    public EventLoop(string name, ILoopDevice? device = null)
     {
         _name = name;
+        _device = device;
         _continuations = new InlineContinuations(this);
         Epoll.Register(_epoll, _waker, Epoll.Readable | Epoll.EdgeTriggered, WakerSlot);
+        if (device is not null)
+        {
+            Epoll.Register(_epoll, device.Descriptor, Epoll.Readable, WakerSlot);
+        }
+
         Start();
     }
 
@@ -149,6 +158,7 @@ public sealed class EventLoop
     private void Run()
     {
         t_current = this;
+        _device?.Attach();
         byte[] events = new byte[EventsPerRound * Epoll.EventBytes];
         do
         {
@@ -161,10 +171,12 @@ public sealed class EventLoop
             // first, and answered with the same send.
             for (int polls = 0; polls < PollsMax && !_continuations.AreWaiting && (count = Epoll.Wait(_epoll, events, 0)) > 0; polls++)
             {
+                _device?.Submit();
                 Do(events, count);
             }
 
             LoopTurn.End();
+            _device?.Submit(); // After the sends: a write waits longer for its replicas than for this disk.
         }
         while (_continuations.Run());
     }
@@ -201,6 +213,8 @@ public sealed class EventLoop
                 Find(data)?.OnReady(happened);
             }
         }
+
+        _device?.Complete();
 
         // Work that is queued from now on waits for the next iteration, so that sockets are not kept waiting.
         for (int left = Math.Min(_work.Count, WorkPerRound); left > 0 && _work.TryDequeue(out ITurnWork? work); left--)

@@ -1,0 +1,176 @@
+using Cairn.Maps;
+using Cairn.Objects;
+using Cairn.Objects.Transactions;
+using Cairn.Store.Rings;
+using Cairn.Store.Tests.Faults;
+
+namespace Cairn.Store.Tests;
+
+/// <summary>Commits and small reads that go through the caller's ring.</summary>
+public sealed class RingTests
+{
+    private static readonly PgId Pg = new(1, 0);
+    private static readonly ObjectId Id = new(1, "", "a");
+    private static readonly TimeSpan Limit = TimeSpan.FromMinutes(1);
+    private static readonly StoreOptions Options = TemporaryStore.Small with { CacheBytesMax = 0, InFlightTransactionsMax = 3 };
+    private static readonly byte[] Data = [.. Enumerable.Range(0, 256 << 10).Select(static i => (byte)(i * 31 / 7))];
+
+    [Fact]
+    public async Task A_loop_that_waits_for_room_does_not_wait_for_its_own_ring()
+    {
+        await using ObjectStore store = await OpenAsync(new FaultStorage());
+        var ring = new FaultRing(isAttended: false);
+        var sink = new Sink();
+        await Task.Run(() => CommitUntil(store, ring, sink, () => ring.Writes >= 3)).WaitAsync(Limit);
+
+        // The last batch may be left on the ring, with nobody waiting for room.
+        await store.SubmitAsync(Pg, Small(0), CancellationToken.None).AsTask().WaitAsync(Limit);
+        Assert.Equal(sink.Submitted, sink.Durable);
+    }
+
+    [Theory]
+    [InlineData(InjectedFault.Error)]
+    [InlineData(InjectedFault.ShortWrite)]
+    public async Task A_write_that_fails_stops_the_store_and_one_that_was_cut_short_is_made_again(InjectedFault fault)
+    {
+        var disk = new FaultStorage();
+        ObjectStore store = await OpenAsync(disk);
+        var ring = new FaultRing();
+        var sink = new Sink();
+        int failed = 0;
+        int durableThen = 0;
+        disk.Fault = (call, name) =>
+        {
+            if (call == DiskCall.Write && DiskRing.Current == ring && HeldCalls.IsWal(name) && Interlocked.Increment(ref failed) == 1)
+            {
+                durableThen = sink.Durable;
+                throw fault == InjectedFault.Error ? new IOException("injected") : new ShortWriteException(name);
+            }
+        };
+        await Record.ExceptionAsync(() => Task.Run(() => CommitUntil(store, ring, sink, () => failed > 0)).WaitAsync(Limit));
+        await store.DisposeAsync();
+
+        Assert.Equal(fault == InjectedFault.Error, store.Failed.IsCompleted);
+        Assert.Equal(fault == InjectedFault.Error ? durableThen : sink.Submitted, sink.Durable);
+        await using ObjectStore again = ObjectStore.Open(new PowerCut(disk.Events).At(disk.Events.Count, seed: 1), Options);
+        Assert.Equal(sink.Durable, BitConverter.ToInt32(again.GetMeta(Pg, "n")));
+    }
+
+    [Fact]
+    public async Task A_read_is_right_or_an_error_whatever_the_disk_and_the_page_cache_do()
+    {
+        var disk = new FaultStorage();
+        await using ObjectStore store = await OpenAsync(disk);
+        var ring = new FaultRing();
+        await AssertReadAsync(126_000, 9_000); // In two chunks.
+        Assert.Equal(2, ring.Reads);
+
+        disk.IsPageCacheWrong = true;
+        await AssertReadAsync(8192, 4096);
+
+        disk.Fault = static (call, name) => _ = call == DiskCall.Read ? throw new IOException($"{name}: injected") : 0;
+        await Assert.ThrowsAsync<ObjectCorruptException>(() => AssertReadAsync(40_960, 4096));
+        Assert.Equal(4, ring.Reads);
+        disk.Fault = null;
+
+        async Task AssertReadAsync(int offset, int length)
+        {
+            using StoreBuffer? read = await ring.AsLoop(() => store.ReadAsync(Pg, Id, (ulong)offset, length, CancellationToken.None));
+            Assert.Equal(Data.AsMemory(offset, length), read!.Memory);
+        }
+    }
+
+    [Fact]
+    public async Task The_kernels_ring_commits_and_reads()
+    {
+        using KernelRing ring = MakeKernelRing();
+        using var folder = new TemporaryStore(Options, DiskFolder.Create());
+        var sink = new Sink();
+        await using (ObjectStore store = await FillAsync(await folder.OpenAsync(Options)))
+        {
+            List<(int Offset, Task<StoreBuffer?> Read)> reads = [];
+            DiskRing.Current = ring;
+            try
+            {
+                for (int offset = 1; offset < Data.Length - 5000; offset += 20_000)
+                {
+                    reads.Add((offset, store.ReadAsync(Pg, Id, (ulong)offset, 5000, CancellationToken.None).AsTask()));
+                }
+
+                Assert.True(ring.IsBusy);
+                for (int commits = 0; commits < 20 || ring.IsBusy; ring.StandIn(waitMs: 10))
+                {
+                    if (!ring.IsBusy)
+                    {
+                        store.Submit(Pg, Small(++sink.Submitted), sink, 0, more: true);
+                        store.Kick();
+                        commits += ring.IsBusy ? 1 : 0;
+                    }
+                }
+            }
+            finally
+            {
+                DiskRing.Current = null;
+            }
+
+            foreach ((int offset, Task<StoreBuffer?> read) in reads)
+            {
+                using StoreBuffer? buffer = await read;
+                Assert.Equal(Data.AsMemory(offset, 5000), buffer!.Memory);
+            }
+        }
+
+        await using ObjectStore again = await folder.OpenAsync(Options);
+        Assert.Equal(sink.Submitted, BitConverter.ToInt32(again.GetMeta(Pg, "n")));
+    }
+
+    private static KernelRing MakeKernelRing()
+    {
+        try
+        {
+            return new KernelRing();
+        }
+        catch (IOException e)
+        {
+            Assert.Skip(e.Message);
+            throw;
+        }
+    }
+
+    /// <summary>A commit goes to the ring only when the commit thread sleeps, so it may take some attempts.</summary>
+    private static void CommitUntil(ObjectStore store, FaultRing ring, Sink sink, Func<bool> isEnough) => ring.AsLoop(() =>
+    {
+        while (!isEnough())
+        {
+            store.Submit(Pg, Small(++sink.Submitted), sink, 0, more: true);
+            store.Kick();
+            Thread.Yield();
+        }
+    });
+
+    private static StoreTransaction Small(int number) => new StoreTransaction().Add(new SetMeta("n", BitConverter.GetBytes(number)));
+
+    private static Task<ObjectStore> OpenAsync(FaultStorage disk)
+    {
+        ObjectStore.Create(disk, TemporaryStore.Identity, Options);
+        return FillAsync(ObjectStore.Open(disk, Options));
+    }
+
+    private static async Task<ObjectStore> FillAsync(ObjectStore store)
+    {
+        await store.SubmitAsync(Pg, new StoreTransaction().Add(new CreateCollection()), CancellationToken.None);
+        await store.SubmitAsync(Pg, Small(0).Add(new WriteData(Id, 0, Data)), CancellationToken.None);
+        return store;
+    }
+
+    private sealed class Sink : ICommitSink
+    {
+        private int _durable;
+
+        public int Submitted { get; set; }
+
+        public int Durable => Volatile.Read(ref _durable);
+
+        public void Committed(PgId pg, ulong token) => Interlocked.Increment(ref _durable);
+    }
+}
