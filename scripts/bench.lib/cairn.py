@@ -51,6 +51,13 @@ class Cairn:
     def read(self, size, in_flight, seconds, name, warm_up=0):
         return self._bench("read", "--name", name, "--pattern", self.read_order, in_flight=in_flight, seconds=seconds, warm_up=warm_up)
 
+    def read_from_disk(self, op_size, in_flight, seconds, name):
+        """Random pieces of objects, after the kernel has forgotten what it had of the stores. No warm-up: that would fill caches."""
+        for path in filter(Path.is_file, self.folder.rglob("*")):
+            with open(path, "rb") as file:
+                os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        return self._bench("read", "--name", name, "--op-size", op_size, "--pattern", "random", in_flight=in_flight, seconds=seconds, warm_up=0)
+
     def check(self):
         """After the work: every byte on every OSD is right. The command fails if one is not."""
         self.command("scrub", "--deep")
@@ -122,6 +129,7 @@ class Cairn:
             "p50_ms": report["p50_ms"],
             "p99_ms": report["p99_ms"],
             "cpu_us_per_op": report["cpu_us_per_op"],
+            "stall_ms": report["longest_stall_ms"],
         }
 
     def _run_bench(self, work, *arguments, in_flight, seconds):

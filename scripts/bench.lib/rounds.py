@@ -10,7 +10,7 @@ START, MEMORY = "from nothing to healthy, s", "OSD memory after this, MiB"
 
 class Work(NamedTuple):
     title: str
-    kind: str  # write: what is measured are overwrites. Or read.
+    kind: str  # write: what is measured are overwrites. Or read. Or cold: random reads of 4 KiB within objects that no cache has.
     size: int
     in_flight: int
     objects: str  # Their name. The first work of a name has them written beforehand.
@@ -36,6 +36,8 @@ def measure(cluster, works, fill, seconds, warm_up, results):
             if work.kind == "write":
                 results[work.title].append(
                     cluster.overwrite(work.size, work.in_flight, seconds, work.objects, filled[work.objects], warm_up))
+            elif work.kind == "cold":
+                results[work.title].append(cluster.read_from_disk(K4, work.in_flight, seconds, work.objects))
             else:
                 results[work.title].append(cluster.read(work.size, work.in_flight, seconds, work.objects, warm_up))
         cluster.check()
