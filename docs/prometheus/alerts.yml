@@ -166,6 +166,13 @@ groups:
         annotations:
           summary: "A certificate ends within 30 days: who has none is shut out"
           command: "cairn health detail; cairn auth issue NAME"
+      - alert: CairnMaintenanceLasts
+        expr: (ceph_health_detail{name=~"HOST_IN_MAINTENANCE|OSD_FLAGS"} == 1) unless on (cluster, name) cairn_health_muted
+        for: 1d
+        labels: { severity: warning }
+        annotations:
+          summary: "For a day some OSDs have been kept in: if they are down, their data gets no new copies"
+          command: "cairn host ls; cairn host maintenance exit HOST"
       - alert: CairnToBeTidied
         expr: >-
           (ceph_health_detail{name=~"DAEMON_METRICS_CLOSED|DAEMON_OLD_VERSION|MON_NOT_JOINED|OSDMAP_FLAGS|POOL_NO_REDUNDANCY|SNAPSHOTS_MANY|TOO_FEW_OSDS"} == 1) unless on (cluster, name) cairn_health_muted

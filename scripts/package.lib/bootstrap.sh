@@ -42,3 +42,18 @@ own_conf() {
 
 # Disks belong to the group disk, as in the daemons' units.
 as_cairn() { runuser -u cairn -g cairn -G disk -- "$@"; }
+
+# option_of NAME OPTION: what the configuration's section of that daemon has.
+option_of() { awk -v section="[$1]" -v option="$2" '/^\[/ { mine = $0 == section } mine && $1 == option { sub(/^[^=]*= */, ""); print }' "$CONF"; }
+
+# forget_osd NUMBER: nothing on this host starts it any more, or tells of it. Its disk stays as it is.
+forget_osd() {
+    local folder=/var/lib/cairn/osd/osd.$1
+    systemctl disable --now "cairn-osd@$1" 2>/dev/null || true # It may never have been enabled.
+    rm -rf "/etc/systemd/system/cairn-osd@$1.service.d"
+    rm -f /etc/systemd/system/*.wants/"cairn-osd@$1.service"
+    [ ! -L "$folder/block" ] || rm -r "$folder" # Besides the link it has only notes of the daemon.
+    awk -v old="[osd.$1]" '/^\[/ { skip = $0 == old } !skip' "$CONF" >"$CONF.new"
+    mv "$CONF.new" "$CONF"
+    systemctl daemon-reload
+}

@@ -72,5 +72,8 @@ public sealed record MonitorState
         .DefaultIfEmpty(Rules)
         .Min();
 
+    /// <summary>The OSDs whose hosts are in maintenance.</summary>
+    public IEnumerable<OsdId> InMaintenance => Osds.Where(static o => o.Value.InMaintenance).Select(static o => o.Key);
+
     public OsdRecord OsdRecordOf(OsdId osd) => Osds.GetValueOrDefault(osd, OsdRecord.None);
 }

@@ -27,9 +27,16 @@ public sealed record OsdRecord
     /// </summary>
     public uint Rules { get; init; }
 
+    /// <summary>It has the flag noout for itself: it stays in, however long it is down.</summary>
+    public bool NoOut { get; init; }
+
+    /// <summary>Its host is in maintenance: it stays in, and whoever asks whether others may stop is answered as if it were gone.</summary>
+    public bool InMaintenance { get; init; }
+
     public bool Equals(OsdRecord? other) =>
         other is not null && DownSinceUnixMs == other.DownSinceUnixMs && HoldUntilUnixMs == other.HoldUntilUnixMs
         && WeightBeforeOut == other.WeightBeforeOut && Incarnation == other.Incarnation && Rules == other.Rules
+        && NoOut == other.NoOut && InMaintenance == other.InMaintenance
         && FlapDownsUnixMs.AsSpan().SequenceEqual(other.FlapDownsUnixMs.AsSpan());
 
     public override int GetHashCode() => HashCode.Combine(DownSinceUnixMs, HoldUntilUnixMs, Incarnation);

@@ -34,6 +34,8 @@ public static class SnapshotCodec
                 WeightBeforeOut = record.WeightBeforeOut,
                 Incarnation = record.Incarnation,
                 Rules = record.Rules,
+                NoOut = record.NoOut,
+                InMaintenance = record.InMaintenance,
             });
         }
 
@@ -78,6 +80,8 @@ public static class SnapshotCodec
                 WeightBeforeOut = o.WeightBeforeOut,
                 Incarnation = o.Incarnation,
                 Rules = o.Rules,
+                NoOut = o.NoOut,
+                InMaintenance = o.InMaintenance,
             }))),
             Commands = snapshot.Commands.Aggregate(CommandMemory.Empty, (memory, c) => memory.Remember(WireGuid.Read(c.Id), c.Result)),
             Config = state.Config.SetItems(snapshot.Config.Select(c => KeyValuePair.Create(new ConfigKey(c.Section, c.Name), c.Value))),

@@ -22,12 +22,20 @@ internal static partial class DeviceClass
         : File.Exists(Path.Combine(device.FullName, "partition")) ? $"/dev/{device.Parent!.Name}"
         : $"/dev/{device.Name}";
 
+    /// <summary>The folder in <c>/sys</c> that describes a block device; null if the path is none.</summary>
+    public static string? FindInSys(string device) => Find(device, orBelow: false)?.FullName;
+
     /// <summary>Finds the device in <c>/sys</c>.</summary>
     private static DirectoryInfo? Find(string dataDirectory)
     {
         string block = Path.Combine(dataDirectory, "block");
-        string store = File.Exists(block) ? block : dataDirectory;
-        if (statx(FromWorkingDirectory, store, 0, DeviceFields, out Status status) != 0)
+        return Find(File.Exists(block) ? block : dataDirectory, orBelow: true);
+    }
+
+    /// <param name="orBelow">Of a file or folder, find the device that it lies on.</param>
+    private static DirectoryInfo? Find(string path, bool orBelow)
+    {
+        if (statx(FromWorkingDirectory, path, 0, DeviceFields, out Status status) != 0)
         {
             return null;
         }
@@ -35,11 +43,13 @@ internal static partial class DeviceClass
         bool isDevice = (status.Mode & 0xF000) == 0x6000; // S_IFBLK
         (uint major, uint minor) = isDevice ? (status.OwnMajor, status.OwnMinor) : (status.Major, status.Minor);
         string device = $"/sys/dev/block/{major}:{minor}";
-        return Directory.Exists(device) ? Directory.ResolveLinkTarget(device, returnFinalTarget: true) as DirectoryInfo : null;
+        return (isDevice || orBelow) && Directory.Exists(device)
+            ? Directory.ResolveLinkTarget(device, returnFinalTarget: true) as DirectoryInfo
+            : null;
     }
 
     /// <summary>A partition has no queue of its own. That of its disk counts.</summary>
-    private static string? Rotates(string device)
+    public static string? Rotates(string device)
     {
         string path = Path.Combine(device, "queue/rotational");
         return !File.Exists(path) ? null : File.ReadAllText(path).Trim() == "0" ? "ssd" : "hdd";

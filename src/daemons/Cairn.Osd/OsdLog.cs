@@ -27,6 +27,9 @@ internal static partial class OsdLog
     ]
     public static partial void NotReached(this ILogger logger, string address);
 
+    [LoggerMessage(3016, LogLevel.Information, "{Who} has told it to stop")]
+    public static partial void ToldToStop(this ILogger logger, string who);
+
     [LoggerMessage(3005, LogLevel.Information, "stopping")]
     public static partial void Stopping(this ILogger logger);
 

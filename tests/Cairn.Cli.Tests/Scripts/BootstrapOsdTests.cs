@@ -24,7 +24,8 @@ public sealed class BootstrapOsdTests : IDisposable
         _host.Write("etc/cairn/tls/client.admin.key", "");
         _host.Write("etc/cairn/tls/ca.key", "");
         _host.Write("etc/cairn/tls/ca.crt", "");
-        foreach ((string from, string to) in ((string, string)[])[("cairn-bootstrap-osd", "usr/sbin"), ("bootstrap.sh", "usr/lib/cairn")])
+        foreach ((string from, string to) in ((string, string)[])
+            [("cairn-bootstrap-osd", "usr/sbin"), ("cairn-zap-disk", "usr/sbin"), ("bootstrap.sh", "usr/lib/cairn")])
         {
             string text = File.ReadAllText(Path.Combine(Repository.Root, "scripts/package.lib", from));
             foreach (string folder in (string[])["/etc/", "/var/lib/", "/usr/"])
@@ -121,6 +122,35 @@ public sealed class BootstrapOsdTests : IDisposable
     }
 
     [Fact]
+    public void An_osd_is_replaced_only_if_it_is_of_this_host_and_only_when_the_cluster_has_given_it_up()
+    {
+        Assert.Contains("no section of osd.7", Run("--data", _data, "--replace", "7").Error, StringComparison.Ordinal);
+        Assert.Equal("", Log());
+
+        _host.Write("etc/cairn/cairn.conf", $"{Conf}[osd.7]\nosd_data = /srv/old\n");
+        Assert.Equal((0, ""), Run("--data", _data, "--replace", "7"));
+        Assert.Matches("(?s)^cairn osd replace 7\nsystemctl disable --now cairn-osd@7\n.*--osd-id 7\n.*enable --now cairn-osd@7", Log());
+
+        File.Delete(At("log"));
+        Program("bin/cairn", "exit 1");
+        Assert.Equal(1, Run("--data", _data, "--replace", "7").Code);
+        Assert.Equal("", Log());
+    }
+
+    [Fact]
+    public void The_osd_of_a_disk_that_is_zapped_is_forgotten_but_not_its_successor_on_another_disk()
+    {
+        Assert.Equal((0, ""), Run("--data", _data));
+        Program("bin/cairn-osd", "echo wiped it, which held osd.7");
+        Assert.Equal((0, ""), RunScript("cairn-zap-disk", Directory.CreateDirectory(At("srv/older")).FullName));
+        Assert.Contains("[osd.7]", File.ReadAllText(At("etc/cairn/cairn.conf")), StringComparison.Ordinal);
+
+        Assert.Equal((0, ""), RunScript("cairn-zap-disk", _data));
+        Assert.Equal(Conf, File.ReadAllText(At("etc/cairn/cairn.conf")).TrimEnd() + "\n");
+        Assert.Empty(Directory.EnumerateFileSystemEntries(At("etc/systemd/system"), "cairn-osd@7*", SearchOption.AllDirectories));
+    }
+
+    [Fact]
     public void What_is_no_device_is_not_taken_for_one()
     {
         (int code, string error) = Run("--block", _data);
@@ -213,9 +243,11 @@ public sealed class BootstrapOsdTests : IDisposable
         File.SetUnixFileMode(
             _host.Write(path, $"#!/bin/bash\n{body}\n"), UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
 
-    private (int Code, string Error) Run(params string[] args)
+    private (int Code, string Error) Run(params string[] args) => RunScript("cairn-bootstrap-osd", args);
+
+    private (int Code, string Error) RunScript(string name, params string[] args)
     {
-        ProcessStartInfo start = new("/bin/bash", [At("usr/sbin/cairn-bootstrap-osd"), .. args])
+        ProcessStartInfo start = new("/bin/bash", [At($"usr/sbin/{name}"), .. args])
         {
             RedirectStandardError = true, RedirectStandardOutput = true,
         };

@@ -40,7 +40,7 @@ internal static class OsdDrainCommand
             {
                 output.WriteLine(
                     $"data leaves {string.Join(", ", drained.Select(static o => $"osd.{o}"))}: 'cairn wait clean' tells when it is gone.");
-                output.WriteLine("Then stop them on their host (systemctl disable --now cairn-osd@N), and 'cairn osd rm' removes them.");
+                output.WriteLine("'cairn osd retire' or 'cairn host rm' waits for that, and then stops and removes them.");
                 output.WriteLine("To have them back instead:");
                 foreach (DrainView.Drained osd in view.Osds)
                 {
@@ -70,6 +70,12 @@ internal static class OsdDrainCommand
             return $"{poorer.Length} PGs, such as {poorer[0]}, would have fewer copies: CRUSH finds no other place for them";
         }
 
+        return WhyNoRoom(map, drained, space);
+    }
+
+    /// <returns>Why the others can't take the data of these OSDs; null: they can.</returns>
+    internal static string? WhyNoRoom(OsdMap map, IReadOnlyList<int> drained, IEnumerable<DfReply.Types.Osd> space)
+    {
         DfReply.Types.Osd[] known = [.. space.Where(static o => o.Stat is not null)];
         double used = known.Sum(static o => (double)o.Stat.UsedBytes);
         double left = known.Where(o => o.In && !drained.Contains(o.Osd_)).Sum(static o => (double)o.Stat.CapacityBytes);

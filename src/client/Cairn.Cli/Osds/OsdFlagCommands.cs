@@ -22,6 +22,10 @@ internal static class OsdFlagCommands
             cli.ApplyAsync(new Commands.Command { ChangeFlags = new Commands.ChangeFlags { Unset = { cli.Get(flags) } } }, ct));
     }
 
+    public static Command SetGroup() => Group("set-group", "Keeps some OSDs in, however long they are down.", release: false);
+
+    public static Command UnsetGroup() => Group("unset-group", "Lets these OSDs be marked out again.", release: true);
+
     public static Command SetRatios()
     {
         Option<double?> nearfull = new("--nearfull") { Description = "Warn above this share of an OSD's space." };
@@ -46,6 +50,21 @@ internal static class OsdFlagCommands
             }
 
             return cli.ApplyAsync(new Commands.Command { SetFullRatios = ratios }, ct);
+        });
+    }
+
+    private static Command Group(string name, string description, bool release)
+    {
+        Argument<string> flag = new Argument<string>("flag") { Description = "noout. The other flags are the whole cluster's." }
+            .AcceptOnlyFromAmong("noout");
+        Argument<string[]> osds = OsdChoice.Argument();
+        return new Command(name, description) { flag, osds }.Runs(async (cli, ct) =>
+        {
+            Commands.OsdHold hold = new()
+            {
+                Osds = { await OsdChoice.ResolveAsync(cli, cli.Get(osds), ct) }, Release = release, Named = string.Join(' ', cli.Get(osds)),
+            };
+            await cli.ApplyAsync(new Commands.Command { OsdHold = hold }, ct);
         });
     }
 

@@ -6,6 +6,7 @@ using Cairn.Cli.Config;
 using Cairn.Cli.Crashes;
 using Cairn.Cli.Crush;
 using Cairn.Cli.Dev;
+using Cairn.Cli.Hosts;
 using Cairn.Cli.Log;
 using Cairn.Cli.Objects;
 using Cairn.Cli.Osds;
@@ -36,6 +37,9 @@ namespace Cairn.Cli.Shell;
 [JsonSerializable(typeof(DevView))]
 [JsonSerializable(typeof(DfView))]
 [JsonSerializable(typeof(DrainView))]
+[JsonSerializable(typeof(RetiredView))]
+[JsonSerializable(typeof(IReadOnlyList<HostRow>))]
+[JsonSerializable(typeof(IReadOnlyList<DiskRow>))]
 [JsonSerializable(typeof(EventView))]
 [JsonSerializable(typeof(GivenUpView))]
 [JsonSerializable(typeof(HealthView))]

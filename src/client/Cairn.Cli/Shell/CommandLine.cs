@@ -57,6 +57,7 @@ internal static class CommandLine
             Log.LogCommand.Create(),
             Crashes.CrashCommands.Create(),
             Osds.OsdCommands.Create(),
+            Hosts.HostCommands.Create(),
             Pools.PoolCommands.Create(),
             Volumes.VolumeCommands.Create(),
             Pgs.PgCommands.Create(),

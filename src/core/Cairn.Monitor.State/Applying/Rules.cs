@@ -47,6 +47,9 @@ public static class Rules
     /// </summary>
     public const uint ClusterLog = ProgramRules.ClusterLog;
 
+    /// <summary>Single OSDs have the flag noout, or are in maintenance. Nothing that OSDs need to know.</summary>
+    public const uint Operations = ProgramRules.Operations;
+
     /// <summary>The newest that this program can apply.</summary>
     public const uint Newest = ProgramRules.Newest;
 
@@ -57,6 +60,7 @@ public static class Rules
         NamespaceWriters => "volumes, which one process writes at a time, and their trash",
         Snapshots => "snapshots",
         ClusterLog => "the cluster's log",
+        Operations => "hosts in maintenance",
         _ => $"what came with version {version}",
     };
 

@@ -20,6 +20,7 @@ internal static class CommandDispatcher
         Command.ActionOneofCase.OsdDown => OsdMarks.Down(draft, command.OsdDown),
         Command.ActionOneofCase.OsdReweight => OsdMarks.Reweight(draft, command.OsdReweight),
         Command.ActionOneofCase.OsdPrimaryAffinity => OsdMarks.PrimaryAffinity(draft, command.OsdPrimaryAffinity),
+        Command.ActionOneofCase.OsdHold => OsdHolds.Apply(draft, command.OsdHold),
         Command.ActionOneofCase.ChangeFlags => ClusterHandler.ChangeFlags(draft, command.ChangeFlags),
         Command.ActionOneofCase.SetFullRatios => ClusterHandler.SetFullRatios(draft, command.SetFullRatios),
 

@@ -13,6 +13,7 @@ public static class HealthJudge
         ClockHealth.Check(input, checks);
         ProgramHealth.Check(input, checks);
         OsdHealth.Check(input, checks);
+        HoldHealth.Check(input, checks);
         DiskHealth.Check(input, checks);
         FailedDaemonHealth.Check(input, checks);
         CrashHealth.Check(input, checks);

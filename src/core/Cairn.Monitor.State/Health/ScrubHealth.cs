@@ -38,5 +38,5 @@ internal static class ScrubHealth
     private static string Describe(OsdMap map, int osd, ulong errors, PgId[] pgs) =>
         $"osd.{osd} ({OsdPlace.Of(map, osd)}) has {errors} bad copies in {pgs.Length} PGs, such as {pgs[0]}: "
         + $"'cairn scrub --repair {pgs[0]}' makes a PG's anew from good ones; "
-        + $"if there are many, or more come, replace the disk: 'cairn osd destroy {osd}', cairn-bootstrap-osd --id {osd}";
+        + $"if there are many, or more come, replace the disk: 'cairn osd replace {osd}', cairn-bootstrap-osd --id {osd}";
 }

@@ -30,6 +30,11 @@ public static class OutJudge
                 continue;
             }
 
+            if (state.OsdRecordOf(osd) is { NoOut: true } or { InMaintenance: true })
+            {
+                continue;
+            }
+
             if (Subtrees.DownSubtreeOf(map, osd, options.DownOutSubtreeLimit) is not null || stay - 1 < options.InRatioMin * exist)
             {
                 continue;

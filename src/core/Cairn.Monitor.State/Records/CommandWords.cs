@@ -31,6 +31,7 @@ public static class CommandWords
         Action.OsdPrimaryAffinity =>
             $"osd primary-affinity {command.OsdPrimaryAffinity.Osd} {Text(command.OsdPrimaryAffinity.Affinity)}",
         Action.ChangeFlags => OfFlags(command.ChangeFlags),
+        Action.OsdHold => OfHold(command.OsdHold),
         Action.SetFullRatios => OfRatios(command.SetFullRatios),
 
         Action.PoolCreate => $"pool create {command.PoolCreate.Name} --size {command.PoolCreate.Size} --pg-num {command.PoolCreate.PgNum}",
@@ -85,6 +86,10 @@ public static class CommandWords
         (flags.Set.Count > 0 ? $"osd set {Few(flags.Set)}" : "")
         + (flags.Set.Count > 0 && flags.Unset.Count > 0 ? ", " : "")
         + (flags.Unset.Count > 0 ? $"osd unset {Few(flags.Unset)}" : "");
+
+    private static string OfHold(OsdHold hold) =>
+        (hold.Maintenance ? $"host maintenance {(hold.Release ? "exit" : "enter")}" : $"osd {(hold.Release ? "un" : "")}set-group noout")
+        + $" {(hold.Named.Length > 0 ? hold.Named : Few(hold.Osds))}{Force(hold.Force)}";
 
     private static string OfRatios(SetFullRatios ratios) =>
         "osd set-ratios"

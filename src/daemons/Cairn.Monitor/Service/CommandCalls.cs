@@ -63,6 +63,12 @@ internal sealed class CommandCalls(
             return ChangeResult.Refused($"{needed}: wait until nothing needs it, or confirm with --yes-i-really-mean-it").ToWire();
         }
 
+        if (!isKnown && command.OsdHold is { Maintenance: true, Release: false, Force: false } hold
+            && await safety.ObjectionToMaintenanceAsync(hold, cancellationToken) is { } harm)
+        {
+            return ChangeResult.Refused($"{harm}. Nothing was changed; --force does it all the same").ToWire();
+        }
+
         if (!isKnown && await members.PrepareAsync(command, cancellationToken) is { } objection)
         {
             return ChangeResult.Refused(objection).ToWire();

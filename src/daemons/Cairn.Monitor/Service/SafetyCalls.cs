@@ -1,5 +1,7 @@
 using Cairn.Maps;
+using Cairn.Maps.Commands;
 using Cairn.Messaging.Wire;
+using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Leading;
 using Cairn.Monitor.Raft;
 using Cairn.Monitor.State.Safety;
@@ -9,29 +11,25 @@ using Grpc.Core;
 namespace Cairn.Monitor.Service;
 
 /// <summary>Whether daemons may be stopped or destroyed now, as the leader sees it.</summary>
-internal sealed class SafetyCalls(StatusCalls status, MonStatCalls monitors, MonitorPoll poll)
+internal sealed class SafetyCalls(StatusCalls status, MonStatCalls monitors, MonitorPoll poll, StateFeed feed)
 {
     private const int DetailMax = 1000;
 
-    public async Task<SafetyReply> AskAsync(SafetyRequest request, CancellationToken cancellationToken)
-    {
-        (OsdMap map, PgView[] pgs) = await HeardPgsAsync(cancellationToken);
-        MonStatReply stat = monitors.MonStat();
-        OsdId[] osds = [.. OsdsOf(request, map)];
-        string[] names = request.Question == SafetyQuestion.Stop ? [.. MonitorsOf(request, stat)] : [];
-        Verdict verdict = request.Question == SafetyQuestion.Destroy ? DestroyJudge.Judge(map, osds, pgs) : StopJudge.Judge(map, osds, pgs);
-        if (verdict.Objection is null)
-        {
-            verdict = QuorumJudge.Judge(
-                [.. stat.Monitors.Where(static m => !m.Joining).Select(static m => m.Name)],
-                stat.Monitors.Where(m => m.InQuorum).Select(m => m.Name),
-                names);
-        }
+    public Task<SafetyReply> AskAsync(SafetyRequest request, CancellationToken cancellationToken) =>
+        AskAsync(request, [.. feed.State.InMaintenance], cancellationToken);
 
-        SafetyReply reply = new() { Safe = verdict.Objection is null, Reason = verdict.Objection ?? "" };
-        reply.Detail.AddRange(verdict.Detail.Take(DetailMax));
-        reply.Daemons.AddRange([.. osds.Select(o => o.ToString()), .. names.Select(n => $"mon.{n}")]);
-        return reply;
+    /// <summary>Asks whether the OSDs may stop with the monitors of their hosts, and notes in the command whom it took for gone.</summary>
+    /// <returns>Why they may not; null if they may.</returns>
+    public async Task<string?> ObjectionToMaintenanceAsync(OsdHold hold, CancellationToken cancellationToken)
+    {
+        OsdId[] away = [.. feed.State.InMaintenance];
+        hold.Counted.Clear();
+        hold.Counted.AddRange(away.Select(static osd => osd.Value));
+        SafetyRequest request = new()
+        {
+            Osds = { hold.Osds }, Buckets = { HostsOf(feed.State.Map!, hold.Osds.Select(static id => new OsdId(id))) },
+        };
+        return await AskAsync(request, away, cancellationToken) is { Safe: false } reply ? reply.Reason : null;
     }
 
     /// <returns>Why the data of a down OSD is not to be given up without a question; null if it may go.</returns>
@@ -40,6 +38,42 @@ internal sealed class SafetyCalls(StatusCalls status, MonStatCalls monitors, Mon
         (OsdMap map, PgView[] pgs) = await status.PgsAsync(cancellationToken);
         return map.IsUp(osd) ? null : DestroyJudge.Judge(map, [osd], pgs).Objection; // One that is up is refused for that.
     }
+
+    /// <param name="away">OSDs in maintenance. They may still run, but they and the monitors of their hosts may stop at any moment.</param>
+    private async Task<SafetyReply> AskAsync(SafetyRequest request, OsdId[] away, CancellationToken cancellationToken)
+    {
+        (OsdMap map, PgView[] pgs) = await HeardPgsAsync(cancellationToken);
+        MonStatReply stat = monitors.MonStat();
+        OsdId[] osds = [.. OsdsOf(request, map).Distinct()];
+        string[] names = request.Question == SafetyQuestion.Stop ? [.. MonitorsOf(request, stat)] : [];
+        Verdict verdict = request.Question == SafetyQuestion.Destroy
+            ? DestroyJudge.Judge(map, osds, pgs)
+            : JudgeStop(map, pgs, stat, osds, names, away);
+        SafetyReply reply = new() { Safe = verdict.Objection is null, Reason = verdict.Objection ?? "" };
+        reply.Detail.AddRange(verdict.Detail.Take(DetailMax));
+        reply.Daemons.AddRange([.. osds.Select(o => o.ToString()), .. names.Select(n => $"mon.{n}")]);
+        return reply;
+    }
+
+    private Verdict JudgeStop(OsdMap map, PgView[] pgs, MonStatReply stat, OsdId[] osds, string[] names, OsdId[] away)
+    {
+        string[] hosts = [.. HostsOf(map, away.Except(osds))];
+        Verdict verdict = osds.Any(map.IsUp) ? StopJudge.Judge(map, [.. osds.Union(away)], pgs) : Verdict.Yes;
+        if (verdict.Objection is null && names.Length > 0)
+        {
+            verdict = QuorumJudge.Judge(
+                [.. stat.Monitors.Where(static m => !m.Joining).Select(static m => m.Name)],
+                stat.Monitors.Where(m => m.InQuorum).Select(m => m.Name),
+                [.. names.Union(hosts.SelectMany(MonitorsOn))]);
+        }
+
+        return verdict.Objection is null || hosts.Length == 0
+            ? verdict
+            : verdict with { Objection = $"{verdict.Objection} (in maintenance already: {string.Join(", ", hosts)})" };
+    }
+
+    private static IEnumerable<string> HostsOf(OsdMap map, IEnumerable<OsdId> osds) =>
+        osds.SelectMany(osd => map.Crush.Tree.LocationOf(osd.Value).Take(1)).Select(static parent => parent.Name).Distinct();
 
     // Within seconds OSDs tell a new leader of all their PGs: until then it says neither yes nor no.
     private async Task<(OsdMap Map, PgView[] Pgs)> HeardPgsAsync(CancellationToken cancellationToken)

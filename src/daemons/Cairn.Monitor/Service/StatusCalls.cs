@@ -80,9 +80,16 @@ internal sealed class StatusCalls(
     public async Task<DfReply> DfAsync(CancellationToken cancellationToken)
     {
         await ConfirmAsync(cancellationToken);
-        (_, OsdMap map) = Snapshot();
+        (MonitorState state, OsdMap map) = Snapshot();
         PgView[] pgs = Pgs(map);
-        return memory.Read((stats, now) => Usage.Of(map, stats, pgs, now));
+        DfReply reply = memory.Read((stats, now) => Usage.Of(map, stats, pgs, now));
+        foreach (DfReply.Types.Osd osd in reply.Osds)
+        {
+            OsdRecord record = state.OsdRecordOf(new OsdId(osd.Osd_));
+            (osd.NoOut, osd.InMaintenance) = (record.NoOut, record.InMaintenance);
+        }
+
+        return reply;
     }
 
     /// <summary>By what this monitor goes.</summary>

@@ -6,17 +6,21 @@ using Cairn.Maps.Auth;
 using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
+using Cairn.Osd.Disks;
 using Cairn.Osd.Shards;
 using Cairn.Pg;
 using Cairn.Pg.Inputs;
 using Cairn.Pg.Scrub;
 using Google.Protobuf;
 using Grpc.Core;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
 
 namespace Cairn.Osd.Admin;
 
 /// <summary>What an administrator may ask of this OSD, over gRPC.</summary>
-internal sealed class OsdAdminService(OsdDaemon daemon) : OsdAdmin.OsdAdminBase
+internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime lifetime, ILoggerFactory loggers)
+    : OsdAdmin.OsdAdminBase
 {
     // People read it: states have a '+', and names any character.
     private static readonly PgQueryJson Json = new(
@@ -124,6 +128,31 @@ internal sealed class OsdAdminService(OsdDaemon daemon) : OsdAdmin.OsdAdminBase
     {
         AdminCallers.Require(context, daemon.Maps.Newest, Access.Read);
         return Task.FromResult(daemon.Config.Describe(request.All));
+    }
+
+    public override Task<StopOsdReply> StopOsd(StopOsdRequest request, ServerCallContext context)
+    {
+        AdminCallers.Require(context, daemon.Maps.Newest, Access.All);
+        EntityName caller = context.GetPeerEntity();
+        if (caller.Type != EntityType.Client)
+        {
+            throw new RpcException(new Status(StatusCode.PermissionDenied, $"{caller} can't stop other OSDs"));
+        }
+
+        if (request.Osd != daemon.Id.Value)
+        {
+            throw new RpcException(new Status(StatusCode.FailedPrecondition, $"this is {daemon.Id}, not osd.{request.Osd}"));
+        }
+
+        loggers.CreateLogger("Cairn.Osd").ToldToStop(caller.ToString());
+        lifetime.StopApplication();
+        return Task.FromResult(new StopOsdReply());
+    }
+
+    public override async Task<ListDisksReply> ListDisks(ListDisksRequest request, ServerCallContext context)
+    {
+        AdminCallers.Require(context, daemon.Maps.Newest, Access.All); // It wakes disks that sleep, and tells of all that the host has.
+        return new ListDisksReply { Disks = { await Task.Run(() => DiskSurvey.OfThisHost(daemon.Fsid).List()) } };
     }
 
     public override Task<OsdStatusReply> OsdStatus(OsdStatusRequest request, ServerCallContext context) =>

@@ -30,6 +30,8 @@ internal static class OsdCommandLine
         root.SetAction((parsed, stopping) => GuardAsync(
             () => RunCommand.RunAsync(LoadConfig(parsed), parsed.GetRequiredValue(IdOption), stopping)));
         root.Subcommands.Add(Mkfs());
+        root.Subcommands.Add(DiskCommands.List(ConfOption, GuardAsync));
+        root.Subcommands.Add(DiskCommands.Zap(ConfOption, GuardAsync));
         root.Subcommands.Add(StoreCommands.Create(
             [IdOption, ConfOption, SetOption], parsed => LoadConfig(parsed).GetText("osd_data"), GuardAsync));
         return root;

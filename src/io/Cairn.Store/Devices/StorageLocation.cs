@@ -15,6 +15,10 @@ internal static class StorageLocation
 
     private const long RoomBytesMin = 64 << 20;
 
+    /// <summary>All that a store may have in its data directory.</summary>
+    public static IReadOnlyList<string> Names { get; } =
+        [BlockName, UnfinishedName, Superblock.Name, "superblock.new", "manifest", "manifest.new", "lock", "wal", "data", "index"];
+
     /// <summary>Makes an empty place for a store.</summary>
     /// <exception cref="StoreFormatException">There is a store, or the device has something else.</exception>
     public static IBlockStorage Create(string directory, StoreOptions options)
@@ -119,7 +123,7 @@ internal static class StorageLocation
         if (front.Span.ContainsAnyExcept((byte)0))
         {
             throw new StoreFormatException(
-                $"{device.Name} is not empty: a store, a file system or a partition table. Zero its first MiB to give it up");
+                $"{device.Name} is not empty: a store, a file system or a partition table. cairn-zap-disk wipes it");
         }
     }
 }

@@ -1,0 +1,88 @@
+using System.CommandLine;
+using System.Globalization;
+using Cairn.Maps;
+using Cairn.Messaging.Configuration;
+using Cairn.Messaging.ControlPlane;
+using Cairn.Messaging.Security;
+using Cairn.Messaging.Wire;
+using Cairn.Osd.Disks;
+using Cairn.Store.Tools;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace Cairn.Osd.Commands;
+
+/// <summary><c>cairn-osd disks</c> and <c>cairn-osd zap</c>: the disks of this host, before and after their time as OSDs.</summary>
+internal static class DiskCommands
+{
+    private const string Administrator = "client.admin";
+
+    /// <param name="guard">Runs a command, and turns what it throws into a sentence and an exit code.</param>
+    public static Command List(Option<string> conf, Func<Func<Task<int>>, Task<int>> guard)
+    {
+        Option<bool> free = new("--free") { Description = "Only the paths of those that a new OSD could have." };
+        Command list = new("disks", "Lists the disks of this host, and what is on them.") { conf, free };
+        list.SetAction((parsed, _) => guard(() =>
+        {
+            Guid fsid = CairnConfig.Load(parsed.GetValue(conf), Administrator).Fsid;
+            foreach (ListDisksReply.Types.Disk disk in DiskSurvey.OfThisHost(fsid).List())
+            {
+                if (!parsed.GetValue(free))
+                {
+                    string use = disk.Use.Length > 0 ? disk.Use : "free";
+                    Console.WriteLine(string.Create(
+                        CultureInfo.InvariantCulture, $"{disk.Path,-16} {disk.Bytes >> 30,7} GiB  {disk.DeviceClass,-3}  {use}"));
+                }
+                else if (disk.Use.Length == 0)
+                {
+                    Console.WriteLine(disk.Path);
+                }
+            }
+
+            return Task.FromResult(0);
+        }));
+        return list;
+    }
+
+    /// <inheritdoc cref="List"/>
+    public static Command Zap(Option<string> conf, Func<Func<Task<int>>, Task<int>> guard)
+    {
+        Argument<string> place = new("disk") { Description = "A device, or the folder of a store." };
+        Option<bool> confirm = new("--yes-i-really-mean-it") { Description = "Whatever is on it, and without asking the cluster." };
+        Command zap = new("zap", "Wipes a disk that the cluster needs no more. cairn-zap-disk does this, and tidies the host as well.")
+        {
+            place, conf, confirm,
+        };
+        zap.SetAction((parsed, stopping) => guard(
+            () => ZapAsync(parsed.GetRequiredValue(place), parsed.GetValue(conf), parsed.GetValue(confirm), stopping)));
+        return zap;
+    }
+
+    private static async Task<int> ZapAsync(string path, string? conf, bool isConfirmed, CancellationToken stopping)
+    {
+        // Nobody else can open it from here on: what was judged is what is wiped.
+        using ClaimedDisk disk = DiskTool.Claim(path);
+        if (!isConfirmed)
+        {
+            CairnConfig config = CairnConfig.Load(conf, Administrator);
+            OsdMap? map = disk.Content.Owner?.Fsid == config.Fsid ? await FetchMapAsync(config, stopping) : null;
+            if (ZapJudge.Objection(disk.Content, config.Fsid, map) is { } why)
+            {
+                throw new OsdStartException($"{path} {why}. Nothing was changed; --yes-i-really-mean-it wipes it all the same");
+            }
+        }
+
+        disk.Wipe();
+        // cairn-zap-disk reads the OSD's name from this line.
+        Console.WriteLine(disk.Content.Owner is null ? $"wiped {path}" : $"wiped {path}, which held {disk.Content}");
+        return 0;
+    }
+
+    /// <summary>The leader confirms it: an older map would not have an OSD that is new.</summary>
+    private static async Task<OsdMap> FetchMapAsync(CairnConfig config, CancellationToken stopping)
+    {
+        using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, config.Entity);
+        await using MonitorSession monitors = new(config, identity, NullLogger.Instance);
+        MapUpdate update = await monitors.CallAsync((m, call) => m.GetMapsAsync(new GetMapsRequest { Confirm = true }, call), stopping);
+        return OsdMap.Decode(update.Full.Span);
+    }
+}

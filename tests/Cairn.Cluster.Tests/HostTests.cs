@@ -1,0 +1,84 @@
+using Cairn.Client;
+using Cairn.Cluster.Tests.Harness;
+
+namespace Cairn.Cluster.Tests;
+
+/// <summary>What an operator does to hosts and disks over the years, each with one command.</summary>
+public sealed class HostTests
+{
+    [Fact]
+    public async Task A_host_is_maintained_and_removed_and_a_disk_is_replaced_and_nothing_is_lost()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 4);
+        await cluster.CreatePoolAsync("data", pgs: 8);
+        await using CairnClient client = await cluster.ConnectAsync();
+        PoolContext pool = await client.OpenPoolAsync("data");
+        await using var recorder = new WriteRecorder(pool);
+        recorder.Start();
+        await recorder.WaitForMoreAsync(100, seconds: 30);
+        await recorder.StopAsync();
+
+        await MaintainAsync(cluster);
+        await RemoveHostAsync(cluster);
+        await ReplaceDiskAsync(cluster);
+        await recorder.VerifyAsync(pool);
+    }
+
+    private static async Task MaintainAsync(TestCluster cluster)
+    {
+        await cluster.CairnAsync("host", "maintenance", "enter", "host1");
+        // Its OSD still runs, and is counted on no more.
+        await RefusedAsync(cluster, "in maintenance already: host1", "host", "maintenance", "enter", "host2");
+        await cluster.CairnAsync("osd", "set-group", "noout", "host3");
+        Assert.Matches(@"(?s)host1 .* maintenance +1\nhost2 .*host3 .* noout +3\n", await cluster.CairnAsync("host", "ls"));
+        Assert.Matches(
+            "(?s)HOST_IN_MAINTENANCE.*maintenance exit host1.*OSD_FLAGS.*unset-group noout 3",
+            await cluster.CairnAsync("health", "detail"));
+        await cluster.CairnAsync("host", "maintenance", "exit", "host1");
+        await cluster.CairnAsync("host", "disks", "host0");
+    }
+
+    private static async Task RemoveHostAsync(TestCluster cluster)
+    {
+        await cluster.CairnAsync("osd", "drain", "host3");
+        string[] drained = await UpSetsAsync(cluster);
+        await cluster.CairnAsync("host", "rm", "host3");
+        Assert.Equal(drained, await UpSetsAsync(cluster));
+        Assert.DoesNotContain("host3", await cluster.CairnAsync("osd", "tree"), StringComparison.Ordinal);
+        await cluster.CairnAsync("wait", "health-ok", "--timeout", "30s");
+        Assert.Contains("which held osd.3", (await ZapAsync(cluster, 3)).Required().Output, StringComparison.Ordinal);
+        await RefusedAsync(cluster, "CRUSH finds no other place", "host", "rm", "host2");
+    }
+
+    private static async Task ReplaceDiskAsync(TestCluster cluster)
+    {
+        await RefusedAsync(cluster, "--now", "osd", "replace", "2");
+        await cluster.CairnAsync("osd", "replace", "2", "--now");
+        await RefusedAsync(cluster, "may need what osd.1 holds", "osd", "replace", "1", "--now");
+        (await ZapAsync(cluster, 2)).Required();
+
+        string uuid = Guid.NewGuid().ToString();
+        await cluster.CairnAsync("osd", "new", uuid, "--osd-id", "2");
+        (await CairnProgram.RunAsync("cairn-osd", ["mkfs", "--id", "2", "--uuid", uuid, "--conf", cluster.ConfPath])).Required();
+        Assert.Contains("still counts on", (await ZapAsync(cluster, 2)).Error, StringComparison.Ordinal);
+        await cluster.DevAsync("start", "osd.2");
+        await cluster.CairnAsync("wait", "clean");
+    }
+
+    private static Task<ProgramRun> ZapAsync(TestCluster cluster, int osd) =>
+        CairnProgram.RunAsync("cairn-osd", ["zap", Path.Combine(cluster.Folder, $"osd.{osd}"), "--conf", cluster.ConfPath]);
+
+    private static async Task<string[]> UpSetsAsync(TestCluster cluster)
+    {
+        await using CairnClient client = await cluster.ConnectAsync();
+        long pool = client.Map.Pools.Keys.Single();
+        return [.. Enumerable.Range(0, 8).Select(seed => string.Join(',', client.Map.MapPg(new Maps.PgId(pool, (uint)seed)).Up))];
+    }
+
+    private static async Task RefusedAsync(TestCluster cluster, string why, params string[] command)
+    {
+        ProgramRun run = await cluster.TryCairnAsync(command);
+        Assert.Equal(1, run.ExitCode);
+        Assert.Contains(why, run.Error, StringComparison.Ordinal);
+    }
+}
