@@ -144,6 +144,14 @@ groups:
         annotations:
           summary: "A disk is many times slower than its like, or returns wrong data: it is about to die"
           command: "cairn osd perf; cairn osd out ID"
+      - alert: CairnSlowNetwork
+        expr: >-
+          (ceph_health_detail{name=~"OSD_SLOW_PING_TIME_BACK|OSD_SLOW_PING_TIME_FRONT"} == 1) unless on (cluster, name) cairn_health_muted
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Some OSDs take long to answer each other's heartbeats"
+          command: "cairn health detail; ip -s link"
       - alert: CairnMonitorDiskFills
         expr: (ceph_health_detail{name=~"MON_DISK_LOW|MON_DISK_CRIT"} == 1) unless on (cluster, name) cairn_health_muted
         for: 1m

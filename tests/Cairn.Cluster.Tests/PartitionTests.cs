@@ -85,6 +85,30 @@ public sealed class PartitionTests
         await client.WaitForAsync("osd.2 up", static s => s.OsdsUp == 3, seconds: 90);
     }
 
+    [Fact]
+    public async Task Copies_go_over_the_cluster_network_and_an_OSD_that_loses_only_that_is_down_until_it_has_it_again()
+    {
+        SkipUnlessPossible();
+        await using NetworkCluster cluster = await NetworkCluster.StartAsync(
+            hosts: 3, $"cluster_network = {NetworkCluster.ClusterNetwork}", "osd_heartbeat_grace = 3s");
+        await cluster.CairnAsync("pool", "create", "data", "--pg-num", "4", "--size", "3");
+        await using CairnClient client = await cluster.ConnectAsync();
+        PoolContext pool = await client.OpenPoolAsync("data");
+        await pool.WriteFullAsync("large", new byte[4 << 20]);
+        Assert.InRange(Enumerable.Range(0, 3).Sum(cluster.ReceivedOverClusterNetwork), 8 << 20, long.MaxValue);
+
+        Epoch upFrom = client.Map.Osd(new OsdId(2))!.UpFrom;
+        cluster.PlugClusterNetwork(2, isIn: false);
+        await pool.WriteFullAsync("large", "new"u8.ToArray());
+        await cluster.WaitForLogAsync(0, "no heartbeat from osd.2 on the cluster network", lines: 1, seconds: 90);
+        await cluster.WaitForLogAsync(2, "not booting", lines: 1, seconds: 90);
+        Assert.Equal([true, true, false], client.Map.Osds.Select(static o => o!.Up));
+        Assert.Equal(upFrom, client.Map.Osd(new OsdId(2))!.UpFrom);
+
+        cluster.PlugClusterNetwork(2, isIn: true);
+        await cluster.CairnAsync("wait", "clean");
+    }
+
     private static Task<ProgramRun> ReadOnHost0Async(NetworkCluster cluster, string name, string patience = "15s") =>
         cluster.TryCairnOnAsync(0, "get", "-p", "data", name, "-", "-o", $"rados_osd_op_timeout={patience}");
 

@@ -47,7 +47,10 @@ public sealed record OsdState
     /// <summary>host:port of the data plane for clients and OSDs (one port for both).</summary>
     public string DataAddress { get; init; } = "";
 
-    /// <summary>host:port for heartbeats over the data network.</summary>
+    /// <summary>
+    /// host:port of the data plane on the cluster network, for heartbeats and all else that other OSDs send. Without such a network it is
+    /// <see cref="DataAddress"/>.
+    /// </summary>
     public string HeartbeatAddress { get; init; } = "";
 
     /// <summary>host:port of its gRPC services.</summary>

@@ -15,7 +15,7 @@ namespace Cairn.Osd;
 /// <summary>Has the map show this OSD up: at start, and again when others had it marked down though it lives.</summary>
 internal sealed class BootKeeper(
     OsdOptions options, Guid uuid, IObjectStore store, MonitorSession monitors, HeartbeatService heartbeats, HostPort dataAddress,
-    ILogger logger)
+    HostPort? clusterAddress, ILogger logger)
 {
     private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan StopPatience = TimeSpan.FromSeconds(5);
@@ -91,7 +91,7 @@ internal sealed class BootKeeper(
             {
                 if (_bootedIn > Epoch.None && !await heartbeats.IsReachedAsync(cancellationToken))
                 {
-                    logger.NotReached(dataAddress.ToString());
+                    logger.NotReached(clusterAddress is null ? $"{dataAddress}" : $"both {dataAddress} and {clusterAddress}");
                     await Task.Delay(RetryDelay, cancellationToken);
                     continue;
                 }
@@ -141,7 +141,7 @@ internal sealed class BootKeeper(
             Fsid = ByteString.CopyFrom(options.Fsid.ToByteArray(bigEndian: true)),
             Uuid = ByteString.CopyFrom(uuid.ToByteArray(bigEndian: true)),
             DataAddress = dataAddress.ToString(),
-            HeartbeatAddress = dataAddress.ToString(),
+            HeartbeatAddress = (clusterAddress ?? dataAddress).ToString(),
             AdminAddress = _adminAddress.ToString(),
             BootEpoch = _maps!.Newest.Epoch.Value,
             Newest = _maps.Newest.ToWire(),

@@ -62,6 +62,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
     private readonly MonitorReports _reports;
     private readonly StatsReporter _statsReporter;
     private readonly DataListener _listener;
+    private readonly DataListener? _clusterListener;
     private readonly BootKeeper _boot;
     private readonly TaskCompletionSource<string> _outdated = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource<string> _fatal = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -101,11 +102,13 @@ internal sealed class OsdDaemon : IAsyncDisposable
         _fetcher = new MapFetcher(monitors);
         dataPlane = dataPlane with { Objection = ObjectionTo, MayAsk = MayAsk };
         var connector = new DataConnector(dataPlane);
-        _peers = new PeerLinks(options.Id, connector, _logger);
+        HostPort? clusterAddress = PeerRoutes.ChooseAddress(options.ClusterNetworks, options.DataAddress, PeerRoutes.ListOwnAddresses());
+        var routes = new PeerRoutes(HasClusterNetwork: clusterAddress is not null);
+        _peers = new PeerLinks(options.Id, connector, _logger, routes);
         // Heartbeats are to notice a network that is gone.
         var overNetwork = new DataConnector(dataPlane with { LocalSockets = false });
         _heartbeats = new HeartbeatService(
-            options.Id, overNetwork, monitors, _maps, _clock, options.HeartbeatInterval, options.HeartbeatGrace, _logger);
+            options.Id, overNetwork, monitors, _maps, _clock, options.HeartbeatInterval, options.HeartbeatGrace, routes, _logger);
         _follower = new MapFollower(
             options.Id, _maps, _mapStore, _shards, _fetcher, OnMap, reason => _outdated.TrySetResult(reason), _logger);
         _reports = new MonitorReports(options.Id, monitors, _maps, _logger);
@@ -113,15 +116,12 @@ internal sealed class OsdDaemon : IAsyncDisposable
             options.Id, _board, monitors, _maps, _clock, DescribeOsd, () => _options.ReportInterval, TakeOptionsAsync, _logger);
         _board.StateChanged = _statsReporter.ReportSoon;
         var endpoint = new DataPlaneEndpoint(
-            options.Id, _shards, _maps, _clients, _clock, new DialBack(overNetwork, _maps), _follower.Want, _logger);
+            options.Id, _shards, _maps, _clients, _clock, new DialBack(overNetwork, _maps, routes), _follower.Want, _logger);
         RequestBudget = new ReceiveBudget(options.RequestBytesMax, options.RequestsMax);
-        _listener = new DataListener(
-            dataPlane,
-            new System.Net.IPEndPoint(System.Net.IPAddress.Parse(options.DataAddress.Host), options.DataAddress.Port),
-            _ => endpoint,
-            peer => peer.IsOsd ? null : RequestBudget,
-            _logger);
-        _boot = new BootKeeper(options, store.Identity.OsdUuid, store, monitors, _heartbeats, _listener.Address, _logger);
+        _listener = Listen(options.DataAddress, dataPlane, endpoint);
+        _clusterListener = clusterAddress is { } back ? Listen(back, dataPlane, endpoint) : null;
+        _boot = new BootKeeper(
+            options, store.Identity.OsdUuid, store, monitors, _heartbeats, _listener.Address, _clusterListener?.Address, _logger);
         _space = new StoreSpace(store, _maps, _logger);
         _reservations = new Reservations(_shards, options.BackfillsMax);
         ShardServices services = _services = new ShardServices
@@ -252,16 +252,25 @@ internal sealed class OsdDaemon : IAsyncDisposable
         _heartbeats.CloseAll();
         _peers.CloseAll();
         await _listener.DisposeAsync();
+        await (_clusterListener?.DisposeAsync() ?? ValueTask.CompletedTask);
         await _monitors.DisposeAsync();
         await _shards.StopAsync();
         await _store.DisposeAsync();
     }
+
+    private DataListener Listen(HostPort address, DataPlaneOptions dataPlane, DataPlaneEndpoint endpoint) => new(
+        dataPlane,
+        new System.Net.IPEndPoint(System.Net.IPAddress.Parse(address.Host), address.Port),
+        _ => endpoint,
+        peer => peer.IsOsd ? null : RequestBudget,
+        _logger);
 
     private void OnMap(MapView view)
     {
         _peers.SetMap(view.Map);
         _heartbeats.SetPeers(view.Map, view.PgPeers);
         _listener.CloseRefused();
+        _clusterListener?.CloseRefused();
         if (view.Map.Monitors.Version > _monitorsNoted)
         {
             _monitorsNoted = view.Map.Monitors.Version;
@@ -376,6 +385,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
             Disk = _disk,
         };
         _pace.Describe(stat);
+        stat.SlowPeers.AddRange(_heartbeats.ListSlowPeers());
         stat.HeartbeatPeers.AddRange(_heartbeats.Peers.Select(static o => o.Value));
         return stat;
     }

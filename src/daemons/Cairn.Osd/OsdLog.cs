@@ -23,7 +23,8 @@ internal static partial class OsdLog
         LoggerMessage(
             3015,
             LogLevel.Warning,
-            "not booting: we hear the other OSDs, but none of them can connect to us at {Address}; is there a firewall?"),
+            "not booting: we hear the other OSDs, but none of them can connect to us at {Address}; "
+            + "is a network down, or is there a firewall?"),
     ]
     public static partial void NotReached(this ILogger logger, string address);
 
@@ -64,8 +65,9 @@ internal static partial class OsdLog
     [LoggerMessage(3011, LogLevel.Debug, "{Peer} can't be reached: {Reason}")]
     public static partial void PeerUnreachable(this ILogger logger, OsdId peer, string reason);
 
-    [LoggerMessage(3012, LogLevel.Warning, "no heartbeat from {Peer} for {SilentMs} ms (process gone: {Gone}); telling the monitors")]
-    public static partial void PeerFailed(this ILogger logger, OsdId peer, long silentMs, bool gone);
+    [LoggerMessage(
+        3012, LogLevel.Warning, "no heartbeat from {Peer}{Where} for {SilentMs} ms (process gone: {Gone}); telling the monitors")]
+    public static partial void PeerFailed(this ILogger logger, OsdId peer, string where, long silentMs, bool gone);
 
     [LoggerMessage(3013, LogLevel.Warning, "a malformed message from {Peer}: {Reason}")]
     public static partial void MalformedMessage(this ILogger logger, string peer, string reason);

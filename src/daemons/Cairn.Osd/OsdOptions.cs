@@ -1,3 +1,4 @@
+using System.Net;
 using Cairn.Maps;
 using Cairn.Messaging;
 using Cairn.Messaging.Configuration;
@@ -38,6 +39,9 @@ internal sealed record OsdOptions
 
     public required HostPort AdminAddress { get; init; }
 
+    /// <summary><c>cluster_network</c>; empty if OSDs reach each other as clients do.</summary>
+    public required IReadOnlyList<IPNetwork> ClusterNetworks { get; init; }
+
     /// <summary>Pairs of bucket type and name, from the root down.</summary>
     public required IReadOnlyList<(string Type, string Name)> CrushLocation { get; init; }
 
@@ -76,6 +80,7 @@ internal sealed record OsdOptions
         StoreSeparateFiles = config.GetFlag("osd_store_separate_files"),
         DataAddress = config.GetAddress("osd_addr"),
         AdminAddress = config.GetAddress("osd_admin_addr"),
+        ClusterNetworks = OptionValue.Networks(config.GetText("cluster_network")),
         CrushLocation = ParseLocation(config),
         HeartbeatInterval = config.GetDuration("osd_heartbeat_interval"),
         HeartbeatGrace = Max(config.GetDuration("osd_heartbeat_grace"), 3 * config.GetDuration("osd_heartbeat_interval")),

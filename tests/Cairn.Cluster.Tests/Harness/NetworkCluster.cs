@@ -15,6 +15,9 @@ public sealed class NetworkCluster : IAsyncDisposable
 {
     private const int Monitors = 3;
 
+    /// <summary>A second network of the hosts. Only they have addresses there, so that all clusters can have the same one.</summary>
+    public const string ClusterNetwork = "192.0.2.0/24";
+
     private readonly DirectoryInfo _root = Directory.CreateTempSubdirectory("cairn-net-");
     private static int _clusters;
 
@@ -36,6 +39,8 @@ public sealed class NetworkCluster : IAsyncDisposable
     private string Main => $"{_tag}m";
 
     private string Aside => $"{_tag}a";
+
+    private string Back => $"{_tag}b";
 
     /// <summary>Null if this machine can do it.</summary>
     public static string? WhyNot()
@@ -62,6 +67,11 @@ public sealed class NetworkCluster : IAsyncDisposable
         try
         {
             cluster.MakeNetwork();
+            if (settings.Any(static s => s.Contains(ClusterNetwork, StringComparison.Ordinal)))
+            {
+                cluster.MakeClusterNetwork();
+            }
+
             await cluster.MakeClusterAsync(settings);
             return cluster;
         }
@@ -85,6 +95,15 @@ public sealed class NetworkCluster : IAsyncDisposable
 
     /// <summary>These hosts see each other, but no others, and no clients.</summary>
     public void CutOff(params int[] hosts) => MoveTo(Aside, hosts);
+
+    /// <summary>Pulls or plugs the cable of a host to the <see cref="ClusterNetwork"/> at the switch.</summary>
+    public void PlugClusterNetwork(int host, bool isIn) =>
+        Ip(["link", "set", BackPortOf(host), .. isIn ? ["master", Back] : (string[])["nomaster"]]);
+
+    /// <summary>How many bytes a host has received over the <see cref="ClusterNetwork"/>.</summary>
+    public long ReceivedOverClusterNetwork(int host) => long.Parse(
+        Run("ip", "netns", "exec", NamespaceOf(host), "cat", "/sys/class/net/eth1/statistics/rx_bytes").Required().Output,
+        CultureInfo.InvariantCulture);
 
     public void Rejoin(params int[] hosts) => MoveTo(Main, hosts);
 
@@ -114,11 +133,13 @@ public sealed class NetworkCluster : IAsyncDisposable
         {
             // The namespace takes its end of the cable along only when the kernel gets to it.
             Run("ip", "link", "del", PortOf(host));
+            Run("ip", "link", "del", BackPortOf(host));
             Run("ip", "netns", "del", NamespaceOf(host));
         }
 
         Run("ip", "link", "del", Main);
         Run("ip", "link", "del", Aside);
+        Run("ip", "link", "del", Back);
         _root.Delete(recursive: true);
     }
 
@@ -137,6 +158,18 @@ public sealed class NetworkCluster : IAsyncDisposable
             Ip("-n", NamespaceOf(host), "addr", "add", $"{AddressOf(host)}/24", "dev", "eth0");
             Ip("-n", NamespaceOf(host), "link", "set", "eth0", "up");
             Ip("-n", NamespaceOf(host), "link", "set", "lo", "up");
+        }
+    }
+
+    private void MakeClusterNetwork()
+    {
+        Ip("link", "add", Back, "up", "type", "bridge");
+        for (int host = 0; host < _hosts; host++)
+        {
+            Ip("link", "add", BackPortOf(host), "type", "veth", "peer", "name", "eth1", "netns", NamespaceOf(host));
+            Ip("link", "set", BackPortOf(host), "master", Back, "up");
+            Ip("-n", NamespaceOf(host), "addr", "add", $"192.0.2.{host + 1}/24", "dev", "eth1");
+            Ip("-n", NamespaceOf(host), "link", "set", "eth1", "up");
         }
     }
 
@@ -223,6 +256,8 @@ public sealed class NetworkCluster : IAsyncDisposable
     private string NamespaceOf(int host) => $"{_tag}-{host}";
 
     private string PortOf(int host) => $"{_tag}p{host}";
+
+    private string BackPortOf(int host) => $"{_tag}q{host}";
 
     private string AddressOf(int host) => $"{_subnet}.{host + 1}";
 

@@ -15,6 +15,7 @@ public static class HealthJudge
         OsdHealth.Check(input, checks);
         HoldHealth.Check(input, checks);
         DiskHealth.Check(input, checks);
+        NetworkHealth.Check(input, checks);
         FailedDaemonHealth.Check(input, checks);
         CrashHealth.Check(input, checks);
         CertificateHealth.Check(input, checks);

@@ -14,7 +14,7 @@ public sealed class FailureJudge
     private readonly SortedDictionary<OsdId, SortedDictionary<OsdId, Heard>> _reports = [];
     private long _judgedAtMs = long.MinValue;
 
-    private sealed record Heard(Epoch UpFrom, Epoch ReporterUpFrom, FailureKind Kind, long AtMs);
+    private sealed record Heard(Epoch UpFrom, Epoch ReporterUpFrom, FailureKind Kind, long AtMs, string Network);
 
     /// <summary>Takes a report in; one that is not about the OSDs as they are now is dropped.</summary>
     public void Add(OsdMap map, FailureReport report, long nowMs)
@@ -37,7 +37,7 @@ public sealed class FailureJudge
             _reports[report.Osd] = heard = [];
         }
 
-        heard[report.Reporter] = new Heard(report.UpFrom, report.ReporterUpFrom, report.Kind, nowMs);
+        heard[report.Reporter] = new Heard(report.UpFrom, report.ReporterUpFrom, report.Kind, nowMs, report.Network);
     }
 
     /// <summary>Forgets everything: this monitor leads no more.</summary>
@@ -110,12 +110,15 @@ public sealed class FailureJudge
         }
 
         int needed = Math.Min(options.DownReportersMin, PossibleDomains(map, options, osd));
+        string network = heard.Values.Select(static h => h.Network).Distinct().ToArray() is [("public" or "cluster") and var only]
+            ? $" on the {only} network"
+            : "";
         return domains.Count < Math.Max(needed, 1) ? null : new OsdMarkDown
         {
             Osd = osd.Value,
             UpFrom = upFrom,
             Cause = DownCause.Unresponsive,
-            Reason = $"{heard.Count} reporters in {domains.Count} {options.ReporterSubtreeType}s get no answer",
+            Reason = $"{heard.Count} reporters in {domains.Count} {options.ReporterSubtreeType}s get no answer{network}",
         };
     }
 

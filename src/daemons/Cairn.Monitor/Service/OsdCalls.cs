@@ -96,7 +96,8 @@ internal sealed class OsdCalls(
                         Messaging.Wire.FailureKind.StillAlive => State.Liveness.FailureKind.StillAlive,
                         _ => State.Liveness.FailureKind.NoAnswer,
                     },
-                    (long)failure.FailedForMs));
+                    (long)failure.FailedForMs,
+                    failure.Network));
         }
 
         duties.Wake();

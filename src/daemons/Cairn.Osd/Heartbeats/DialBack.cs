@@ -4,17 +4,19 @@ using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Messaging.Wire;
 using Cairn.Osd.Maps;
+using Cairn.Osd.Peers;
 
 namespace Cairn.Osd.Heartbeats;
 
-/// <summary>Tests for another OSD whether it can be reached at its address in the map.</summary>
-internal sealed class DialBack(DataConnector connector, MapHistory maps) : IFrameHandler
+/// <summary>Tests for another OSD whether it can be reached at all of its addresses in the map.</summary>
+internal sealed class DialBack(DataConnector connector, MapHistory maps, PeerRoutes routes = default) : IFrameHandler
 {
     public static readonly TimeSpan Patience = TimeSpan.FromSeconds(2);
 
     public async Task<Reach> TryAsync(OsdId osd)
     {
-        if (!HostPort.TryParse(maps.Newest.Osd(osd)?.HeartbeatAddress, out HostPort address))
+        HostPort[] addresses = maps.Newest.Osd(osd) is { } state ? [.. routes.ForHeartbeats(state).Select(static r => r.Address)] : [];
+        if (addresses.Length == 0)
         {
             return Reach.NotTried;
         }
@@ -22,7 +24,11 @@ internal sealed class DialBack(DataConnector connector, MapHistory maps) : IFram
         try
         {
             using var limit = new CancellationTokenSource(Patience);
-            (await connector.ConnectAsync(address, EntityName.Osd(osd.Value), this, limit.Token)).Close();
+            foreach (HostPort address in addresses)
+            {
+                (await connector.ConnectAsync(address, EntityName.Osd(osd.Value), this, limit.Token)).Close();
+            }
+
             return Reach.Reached;
         }
         catch (Exception e) when (e is IOException or TimeoutException or OperationCanceledException)

@@ -4,6 +4,7 @@ using Cairn.Messaging;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Messaging.Wire;
+using Cairn.Osd.Peers;
 
 namespace Cairn.Osd.Heartbeats;
 
@@ -12,7 +13,7 @@ namespace Cairn.Osd.Heartbeats;
 /// the peer's host refuses that, the process is gone.
 /// </summary>
 internal sealed class HeartbeatLink(
-    OsdId peer, Epoch upFrom, HostPort address, DataConnector connector, HeartbeatService service) : IFrameHandler
+    OsdId peer, Epoch upFrom, PeerNetwork network, HostPort address, DataConnector connector, HeartbeatService service) : IFrameHandler
 {
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(200);
     private readonly CancellationTokenSource _stopping = new();
@@ -39,7 +40,7 @@ internal sealed class HeartbeatLink(
         {
             if (reply.Reach == Reach.NotTried)
             {
-                service.Answered(peer, upFrom, reply.Stamp);
+                service.Answered(peer, upFrom, network, reply.Stamp);
             }
             else
             {
@@ -81,7 +82,7 @@ internal sealed class HeartbeatLink(
             }
             catch (IOException e) when (e.InnerException is SocketException { SocketErrorCode: SocketError.ConnectionRefused })
             {
-                service.Refused(peer, upFrom);
+                service.Refused(peer, upFrom, network);
             }
             catch (Exception e) when (e is IOException or TimeoutException)
             {

@@ -2,12 +2,14 @@ using System.Collections.Concurrent;
 using System.Net.Sockets;
 using System.Threading.Channels;
 using Cairn.Maps;
+using Cairn.Maps.Stats;
 using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Messaging.Wire;
 using Cairn.Osd.Maps;
+using Cairn.Osd.Peers;
 using Microsoft.Extensions.Logging;
 
 namespace Cairn.Osd.Heartbeats;
@@ -18,7 +20,7 @@ namespace Cairn.Osd.Heartbeats;
 /// </summary>
 internal sealed class HeartbeatService(
     OsdId whoami, DataConnector connector, MonitorSession monitors, MapHistory maps,
-    OsdClock clock, TimeSpan interval, TimeSpan grace, ILogger logger)
+    OsdClock clock, TimeSpan interval, TimeSpan grace, PeerRoutes routes, ILogger logger)
 {
     /// <summary>
     /// A report that takes longer than this is given up. While the monitors have no leader, for example, it becomes outdated. The next one
@@ -28,7 +30,7 @@ internal sealed class HeartbeatService(
 
     private readonly Lock _lock = new();
     private readonly HeartbeatTable _table = new((long)grace.TotalMilliseconds, (long)interval.TotalMilliseconds);
-    private readonly ConcurrentDictionary<OsdId, HeartbeatLink> _links = new();
+    private readonly ConcurrentDictionary<(OsdId Osd, PeerNetwork Network), HeartbeatLink> _links = new();
     private readonly Channel<bool> _wake = Channel.CreateBounded<bool>(
         new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite });
     private ReachInquiry? _inquiry;
@@ -53,27 +55,43 @@ internal sealed class HeartbeatService(
         IReadOnlyList<(OsdId Osd, Epoch UpFrom)> peers = HeartbeatPeers.Choose(map, whoami, pgPeers);
         lock (_lock)
         {
-            _table.SetPeers(peers, clock.MonotonicMs);
+            _table.SetPeers(peers, clock.MonotonicMs, osd => routes.SharesClusterNetwork(map.Osd(osd)!));
         }
 
         var wanted = peers.ToDictionary(static p => p.Osd, static p => p.UpFrom);
-        foreach ((OsdId osd, HeartbeatLink link) in _links)
+        foreach (((OsdId osd, PeerNetwork network), HeartbeatLink link) in _links)
         {
             if (!wanted.TryGetValue(osd, out Epoch upFrom) || upFrom != link.UpFrom)
             {
-                _links.TryRemove(osd, out _);
+                _links.TryRemove((osd, network), out _);
                 link.Close();
             }
         }
 
         foreach ((OsdId osd, Epoch upFrom) in peers)
         {
-            if (!_links.ContainsKey(osd) && HostPort.TryParse(map.Osd(osd)!.HeartbeatAddress, out HostPort address))
+            foreach ((PeerNetwork network, HostPort address) in routes.ForHeartbeats(map.Osd(osd)!))
             {
-                var link = new HeartbeatLink(osd, upFrom, address, connector, this);
-                _links[osd] = link;
-                link.Start();
+                if (!_links.ContainsKey((osd, network)))
+                {
+                    var link = new HeartbeatLink(osd, upFrom, network, address, connector, this);
+                    _links[(osd, network)] = link;
+                    link.Start();
+                }
             }
+        }
+    }
+
+    /// <inheritdoc cref="HeartbeatTable.Slow"/>
+    public IReadOnlyList<SlowPeer> ListSlowPeers()
+    {
+        lock (_lock)
+        {
+            return
+            [
+                .. _table.Slow().Select(static s =>
+                    new SlowPeer { Osd = s.Osd.Value, OnClusterNetwork = s.Network == PeerNetwork.Cluster, AnswerMs = (ulong)s.AnswerMs }),
+            ];
         }
     }
 
@@ -126,7 +144,8 @@ internal sealed class HeartbeatService(
 
             foreach (PeerFailure failure in failures.Where(static f => f.IsNew))
             {
-                logger.PeerFailed(failure.Osd, failure.SilentMs, failure.ProcessGone);
+                string where = failure.OnlyOn is null ? "" : $" on the {NameOf(failure.OnlyOn)} network";
+                logger.PeerFailed(failure.Osd, where, failure.SilentMs, failure.ProcessGone);
             }
 
             await ReportAsync(failures.Select(static f => new OsdFailureRequest.Types.Failure
@@ -135,6 +154,7 @@ internal sealed class HeartbeatService(
                 UpFrom = f.UpFrom.Value,
                 Kind = f.ProcessGone ? FailureKind.ProcessGone : FailureKind.NoAnswer,
                 FailedForMs = (ulong)Math.Max(0, f.SilentMs),
+                Network = NameOf(f.OnlyOn),
             }), ReportTimeout, stopping);
         }
     }
@@ -183,7 +203,7 @@ internal sealed class HeartbeatService(
 
     internal void Told(Reach reach) => Volatile.Read(ref _inquiry)?.Add(reach);
 
-    internal void Answered(OsdId osd, Epoch upFrom, ulong stamp)
+    internal void Answered(OsdId osd, Epoch upFrom, PeerNetwork network, ulong stamp)
     {
         long sentMs = (long)(stamp / 1_000_000);
         long tookMs = clock.MonotonicMs - sentMs;
@@ -195,7 +215,7 @@ internal sealed class HeartbeatService(
         bool takeBack;
         lock (_lock)
         {
-            takeBack = _table.Answered(osd, sentMs);
+            takeBack = _table.Answered(osd, sentMs, network, tookMs);
         }
 
         if (takeBack)
@@ -208,12 +228,12 @@ internal sealed class HeartbeatService(
         }
     }
 
-    internal void Refused(OsdId osd, Epoch upFrom)
+    internal void Refused(OsdId osd, Epoch upFrom, PeerNetwork network)
     {
         bool isNews;
         lock (_lock)
         {
-            isNews = _table.Refused(osd, upFrom);
+            isNews = _table.Refused(osd, upFrom, network);
         }
 
         if (isNews)
@@ -221,6 +241,13 @@ internal sealed class HeartbeatService(
             ReportSoon();
         }
     }
+
+    private static string NameOf(PeerNetwork? network) => network switch
+    {
+        PeerNetwork.Public => "public",
+        PeerNetwork.Cluster => "cluster",
+        _ => "",
+    };
 
     private void ReportSoon() => _wake.Writer.TryWrite(true);
 

@@ -1,20 +1,29 @@
 using Cairn.Maps;
+using Cairn.Osd.Peers;
 
 namespace Cairn.Osd.Heartbeats;
 
 /// <summary>
 /// Decides which peers have failed. A peer has failed when its host refuses connections, or when it has answered no ping for the grace
-/// time. This type is pure: it is told the time, in milliseconds of one monotonic clock.
+/// time. Where it is reached over two networks, that on one of them is enough. This type is pure: it is told the time, in milliseconds of
+/// one monotonic clock.
 /// </summary>
 internal sealed class HeartbeatTable(long graceMs, long intervalMs)
 {
+    /// <summary>Hosts of one site answer each other within a millisecond. A write waits at least as long as such an answer takes.</summary>
+    private const long SlowMs = 200;
+
+    /// <summary>A busy host answers late now and then, but not every time for so long.</summary>
+    private const long SlowForMs = 60_000;
+
     private readonly SortedDictionary<OsdId, Peer> _peers = [];
     private long? _pingedMs;
 
     public IEnumerable<OsdId> Peers => _peers.Keys;
 
     /// <summary>Sets the peers to watch. One that was restarted, and has a new <c>up_from</c>, counts as a new peer.</summary>
-    public void SetPeers(IEnumerable<(OsdId Osd, Epoch UpFrom)> peers, long nowMs)
+    /// <param name="hasTwoNetworks">Whether a peer is watched over the cluster network, too.</param>
+    public void SetPeers(IEnumerable<(OsdId Osd, Epoch UpFrom)> peers, long nowMs, Func<OsdId, bool>? hasTwoNetworks = null)
     {
         var wanted = new Dictionary<OsdId, Epoch>();
         foreach ((OsdId osd, Epoch upFrom) in peers)
@@ -29,7 +38,7 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
 
         foreach ((OsdId osd, Epoch upFrom) in wanted)
         {
-            _peers.TryAdd(osd, new Peer(upFrom, nowMs));
+            _peers.TryAdd(osd, new Peer(upFrom, hasTwoNetworks?.Invoke(osd) == true ? [new(nowMs), new(nowMs)] : [new(nowMs)]));
         }
     }
 
@@ -42,32 +51,48 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
 
     /// <summary>Notes that a peer has answered the ping of <paramref name="pingSentMs"/>. So it was alive at least until then.</summary>
     /// <returns>True if it had been reported as failed, and the monitors have to be told that it lives.</returns>
-    public bool Answered(OsdId osd, long pingSentMs)
+    public bool Answered(OsdId osd, long pingSentMs, PeerNetwork network = PeerNetwork.Public, long tookMs = 0)
     {
-        if (!_peers.TryGetValue(osd, out Peer? peer))
+        if (!_peers.TryGetValue(osd, out Peer? peer) || peer.Over(network) is not { } way)
         {
             return false;
         }
 
-        peer.LastAliveMs = Math.Max(peer.LastAliveMs, pingSentMs);
-        bool takeBack = peer.Reported;
-        peer.Reported = false;
-        peer.ProcessGone = false;
+        way.LastAliveMs = Math.Max(way.LastAliveMs, pingSentMs);
+        way.Reported = way.ProcessGone = false;
+        way.Slow = tookMs < SlowMs ? null : (way.Slow?.SinceMs ?? pingSentMs, Math.Min(way.Slow?.QuickestMs ?? tookMs, tookMs));
+        bool takeBack = peer.Reported && !peer.Ways.Any(static w => w.Reported);
+        peer.Reported &= !takeBack;
         return takeBack;
+    }
+
+    /// <summary>Lists the peers whose every answer over a network has taken long, for a minute or more.</summary>
+    public IEnumerable<(OsdId Osd, PeerNetwork Network, long AnswerMs)> Slow()
+    {
+        foreach ((OsdId osd, Peer peer) in _peers)
+        {
+            foreach ((int network, Way way) in peer.Ways.Index())
+            {
+                if (way.Slow is { } slow && way.LastAliveMs - slow.SinceMs >= SlowForMs)
+                {
+                    yield return (osd, (PeerNetwork)network, slow.QuickestMs);
+                }
+            }
+        }
     }
 
     /// <summary>Notes that the peer's host has refused a connection: the process is gone.</summary>
     /// <param name="osd">The peer.</param>
     /// <param name="upFrom">The incarnation whose address was tried. A newer one may listen elsewhere by now.</param>
     /// <returns>True if that was not known, and has to be reported at once.</returns>
-    public bool Refused(OsdId osd, Epoch upFrom)
+    public bool Refused(OsdId osd, Epoch upFrom, PeerNetwork network = PeerNetwork.Public)
     {
-        if (!_peers.TryGetValue(osd, out Peer? peer) || peer.UpFrom != upFrom || peer.ProcessGone)
+        if (!_peers.TryGetValue(osd, out Peer? peer) || peer.UpFrom != upFrom || peer.Over(network) is not { ProcessGone: false } way)
         {
             return false;
         }
 
-        peer.ProcessGone = true;
+        way.ProcessGone = true;
         return true;
     }
 
@@ -85,10 +110,18 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
         var failures = new List<PeerFailure>();
         foreach ((OsdId osd, Peer peer) in _peers)
         {
-            long silentMs = nowMs - peer.LastAliveMs;
-            if (peer.ProcessGone || silentMs > graceMs)
+            foreach (Way way in peer.Ways)
             {
-                failures.Add(new PeerFailure(osd, peer.UpFrom, peer.ProcessGone, silentMs, IsNew: !peer.Reported));
+                way.Reported = way.ProcessGone || nowMs - way.LastAliveMs > graceMs;
+            }
+
+            if (peer.Ways.Any(static w => w.Reported))
+            {
+                // The other network counts as well only if it has answered since: both may have failed at nearly the same moment.
+                int other = Array.FindIndex(peer.Ways, w => !w.Reported && w.LastAliveMs > peer.LastAliveMs + intervalMs);
+                PeerNetwork? onlyOn = other < 0 ? null : (PeerNetwork)(1 - other);
+                bool isGone = peer.Ways.Any(static w => w.ProcessGone);
+                failures.Add(new PeerFailure(osd, peer.UpFrom, isGone, nowMs - peer.LastAliveMs, IsNew: !peer.Reported, onlyOn));
                 peer.Reported = true;
             }
         }
@@ -110,21 +143,39 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
         }
 
         _pingedMs += lateMs;
-        foreach (Peer peer in _peers.Values)
+        foreach (Way way in _peers.Values.SelectMany(static p => p.Ways))
         {
-            peer.LastAliveMs = Math.Min(nowMs, peer.LastAliveMs + lateMs);
+            way.LastAliveMs = Math.Min(nowMs, way.LastAliveMs + lateMs);
+            way.Slow = null;
         }
     }
 
-    private sealed class Peer(Epoch upFrom, long nowMs)
+    /// <param name="ways">One for each of its networks, in the order of <see cref="PeerNetwork"/>.</param>
+    private sealed class Peer(Epoch upFrom, Way[] ways)
     {
         public Epoch UpFrom { get; } = upFrom;
 
+        public Way[] Ways { get; } = ways;
+
+        /// <summary>Until when it is known to have been reached over all of its networks.</summary>
+        public long LastAliveMs => Ways.Min(static w => w.LastAliveMs);
+
+        public bool Reported { get; set; }
+
+        public Way? Over(PeerNetwork network) => Ways.ElementAtOrDefault((int)network);
+    }
+
+    /// <summary>What is known of a peer over one network.</summary>
+    private sealed class Way(long nowMs)
+    {
         public long LastAliveMs { get; set; } = nowMs;
 
         public bool ProcessGone { get; set; }
 
         public bool Reported { get; set; }
+
+        /// <summary>Since when all answers have been slow, and the quickest of them. Null: the last one was not slow.</summary>
+        public (long SinceMs, long QuickestMs)? Slow { get; set; }
     }
 }
 
@@ -134,4 +185,6 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
 /// <param name="ProcessGone">Its host refused a connection. Else it has been silent.</param>
 /// <param name="SilentMs">The time since its last sign of life.</param>
 /// <param name="IsNew">It was not reported before.</param>
-internal readonly record struct PeerFailure(OsdId Osd, Epoch UpFrom, bool ProcessGone, long SilentMs, bool IsNew);
+/// <param name="OnlyOn">The network that has failed, if it still answers over the other one.</param>
+internal readonly record struct PeerFailure(
+    OsdId Osd, Epoch UpFrom, bool ProcessGone, long SilentMs, bool IsNew, PeerNetwork? OnlyOn = null);

@@ -7,7 +7,7 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Osd.Peers;
 
 /// <summary>The links to all other OSDs, at the addresses that the newest map has.</summary>
-internal sealed class PeerLinks(OsdId whoami, DataConnector connector, ILogger logger)
+internal sealed class PeerLinks(OsdId whoami, DataConnector connector, ILogger logger, PeerRoutes routes = default)
 {
     private readonly Lock _lock = new();
     private readonly Dictionary<OsdId, (PeerLink Link, Epoch UpFrom)> _links = [];
@@ -78,7 +78,7 @@ internal sealed class PeerLinks(OsdId whoami, DataConnector connector, ILogger l
                 return known.Link;
             }
 
-            if (_map?.Osd(to) is not { Up: true } state || !HostPort.TryParse(state.DataAddress, out HostPort address))
+            if (_map?.Osd(to) is not { Up: true } state || !HostPort.TryParse(routes.ForMessages(state), out HostPort address))
             {
                 return null;
             }

@@ -19,6 +19,9 @@ public static partial class KnownOptions
             + "one."),
         new("osd_addr", OptionKind.Address, "127.0.0.1:0", "Where the OSD serves the data plane; port 0 is any free one."),
         new("osd_admin_addr", OptionKind.Address, "127.0.0.1:0", "Where the OSD serves gRPC; port 0 is any free one."),
+        new("cluster_network", OptionKind.NetworkList, "",
+            "Networks, such as 10.1.0.0/16, over which OSDs replicate and recover. Each OSD listens at its host's address there as well, "
+            + "on the port of osd_addr. Empty: they use the network of the clients."),
         new("crush_location", OptionKind.Text, "root=default host=$host",
             "Where in the CRUSH tree the OSD puts itself at each start: pairs TYPE=NAME. Empty: it stays where it was put."),
         new("osd_heartbeat_interval", OptionKind.Duration, "1s", "Time between heartbeats to a peer.") { Min = 0.05, Max = 60 },

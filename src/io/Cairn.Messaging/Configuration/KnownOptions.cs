@@ -15,7 +15,7 @@ public static partial class KnownOptions
         "mon_data", "mon_addr", "mon_raft_addr", "mon_client_timeout", "mon_disk_timeout", "mon_data_avail_min", "mon_election_timeout",
         "mon_debug_rules_max",
         "osd_data", "osd_store_size", "osd_store_block", "osd_store_separate_files", "osd_memory_target", "osd_addr", "osd_admin_addr",
-        "crush_location", "osd_heartbeat_interval", "osd_heartbeat_grace", "osd_op_num_shards", "osd_disk_timeout",
+        "crush_location", "osd_heartbeat_interval", "osd_heartbeat_grace", "osd_op_num_shards", "osd_disk_timeout", "cluster_network",
     ];
 
     private static readonly FrozenDictionary<string, ConfigOption> ByName = Common().Concat(Monitor()).Concat(Osd()).Concat(Client())

@@ -30,4 +30,7 @@ public enum OptionKind
 
     /// <summary>HOST:PORT,HOST:PORT.</summary>
     AddressList,
+
+    /// <summary>10.1.0.0/16,fd00::/64; it may be empty.</summary>
+    NetworkList,
 }

@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Net;
 
 namespace Cairn.Messaging.Configuration;
 
@@ -44,6 +45,9 @@ public static class OptionValue
             case OptionKind.AddressList:
                 HostPort.ParseList(text);
                 break;
+            case OptionKind.NetworkList:
+                Networks(text);
+                break;
             case OptionKind.Choice when !option.Choices.Contains(text):
                 throw new FormatException($"expected one of {string.Join(", ", option.Choices)}");
         }
@@ -75,6 +79,13 @@ public static class OptionValue
     public static Guid GuidValue(string text) =>
         Guid.TryParse(text, out Guid value) ? value
             : throw new FormatException("expected a UUID, such as 3f2504e0-4f89-11d3-9a0c-0305e82c3301");
+
+    public static IReadOnlyList<IPNetwork> Networks(string text) =>
+    [
+        .. text.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries).Select(static part =>
+            IPNetwork.TryParse(part, out IPNetwork network) ? network
+                : throw new FormatException("expected networks such as 10.1.0.0/16, comma separated")),
+    ];
 
     public static TimeSpan Duration(string text) =>
         TimeSpan.FromSeconds(WithUnit(text, DurationUnits, "expected a duration with a unit, such as 500ms, 5s, 10m or 2h"));
