@@ -52,8 +52,17 @@ forget_osd() {
     systemctl disable --now "cairn-osd@$1" 2>/dev/null || true # It may never have been enabled.
     rm -rf "/etc/systemd/system/cairn-osd@$1.service.d"
     rm -f /etc/systemd/system/*.wants/"cairn-osd@$1.service"
-    [ ! -L "$folder/block" ] || rm -r "$folder" # Besides the link it has only notes of the daemon.
+    [ ! -L "$folder/block" ] || rm -r "$folder" # Besides links it has only notes of the daemon.
     awk -v old="[osd.$1]" '/^\[/ { skip = $0 == old } !skip' "$CONF" >"$CONF.new"
     mv "$CONF.new" "$CONF"
     systemctl daemon-reload
+}
+
+# lasting_name DEVICE: after a reboot /dev/sdb may be another disk.
+lasting_name() {
+    local link
+    for link in /dev/disk/by-id/*; do
+        if [ "$link" -ef "$1" ]; then echo "$link"; return; fi
+    done
+    echo "$1"
 }

@@ -38,7 +38,7 @@ public sealed class StorageLocationTests : IDisposable
     [Fact]
     public async Task A_mkfs_cut_off_has_made_no_store_and_can_be_run_again()
     {
-        StorageLocation.Create(_directory, TemporaryStore.Small).Dispose();
+        StorageLocation.Create(_directory, TemporaryStore.Identity, TemporaryStore.Small).Dispose();
         await Assert.ThrowsAsync<StoreFormatException>(
             () => ObjectStore.OpenAsync(_directory, TemporaryStore.Small, CancellationToken.None));
 

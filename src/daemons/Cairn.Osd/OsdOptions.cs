@@ -32,6 +32,9 @@ internal sealed record OsdOptions
     /// <summary>Null: the store is in a file of the data directory, or in several.</summary>
     public required string? StoreBlock { get; init; }
 
+    /// <summary>Null: log and index are with the data.</summary>
+    public required string? StoreFastDevice { get; init; }
+
     /// <summary><c>osd_store_separate_files</c>.</summary>
     public required bool StoreSeparateFiles { get; init; }
 
@@ -77,6 +80,7 @@ internal sealed record OsdOptions
         StoreBytes = config.GetBytes("osd_store_size"),
         MemoryTarget = config.GetBytes("osd_memory_target"),
         StoreBlock = config.GetText("osd_store_block") is { Length: > 0 } device ? device : null,
+        StoreFastDevice = config.GetText("osd_store_db") is { Length: > 0 } fast ? fast : null,
         StoreSeparateFiles = config.GetFlag("osd_store_separate_files"),
         DataAddress = config.GetAddress("osd_addr"),
         AdminAddress = config.GetAddress("osd_admin_addr"),
@@ -111,6 +115,7 @@ internal sealed record OsdOptions
             MemoryTarget) with
     {
         ReadArrays = new NetworkArrays(),
+        FastDevice = StoreFastDevice,
     };
 
     /// <summary>

@@ -44,7 +44,7 @@ public sealed class ObjectStore : IObjectStore
     /// <remarks>An OSD asks before each write, hence without the lock: data that is being moved may be counted twice, or not.</remarks>
     public StoreUsage Usage => new(
         _intake.SpaceLimit,
-        _engine.Segments.LiveBytes + _engine.Staging.Bytes,
+        _intake.UsedBytes,
         _engine.Catalog.DataBytes,
         _engine.Catalog.ObjectCount);
 
@@ -120,11 +120,15 @@ public sealed class ObjectStore : IObjectStore
     /// <exception cref="StoreFormatException">The directory has a store, or the device is not empty.</exception>
     public static void Create(string directory, StoreIdentity identity, StoreOptions options)
     {
-        using IBlockStorage storage = StorageLocation.Create(directory, options);
+        using IBlockStorage storage = StorageLocation.Create(directory, identity, options);
         if (options.BlockDevice is not null && storage is DeviceStorage device)
         {
             // What the index's scratch files, spare WAL files and runs being merged take is beside the capacity.
             options = options with { CapacityBytes = device.CapacityBytes / 16 * 15 };
+        }
+        else if (options.BlockDevice is not null && storage is SplitStorage split)
+        {
+            options = options with { CapacityBytes = split.DataBytes };
         }
 
         Create(storage, identity, options);
@@ -276,6 +280,7 @@ public sealed class ObjectStore : IObjectStore
         EngineContext engine;
         try
         {
+            (storage as SplitStorage)?.Renew();
             engine = StoreLoader.Load(storage, options, destage: true);
         }
         catch

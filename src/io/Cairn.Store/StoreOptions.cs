@@ -13,6 +13,11 @@ public sealed record StoreOptions
     public string? BlockDevice { get; init; }
 
     /// <summary>
+    /// <c>osd_store_db</c>: a fast block device for the WAL and the index, whole; null keeps them with the data. Read by mkfs only.
+    /// </summary>
+    public string? FastDevice { get; init; }
+
+    /// <summary>
     /// <c>osd_store_separate_files</c>: without a block device, WAL, segments and index are files of their own, as in stores made before
     /// there was a choice. A large write then takes two syncs, one of its data and one of the WAL. Read by mkfs only.
     /// </summary>

@@ -6,11 +6,19 @@ namespace Cairn.Store.Tests.Faults;
 internal static class FaultDevice
 {
     public const string Name = "device";
+    public const string FastName = "fast";
     private const int Bytes = 32 << 20;
 
-    public static IBlockFile Make(FaultStorage disk)
+    /// <summary>Makes two devices that are the halves of one store. A sync of the one does nothing for the other.</summary>
+    public static SplitStorage MakePair(FaultStorage disk) =>
+        SplitStorage.Pair(new DeviceStorage(Make(disk)), new DeviceStorage(Make(disk, FastName)), TemporaryStore.Identity);
+
+    public static SplitStorage OpenPair(FaultStorage disk) =>
+        SplitStorage.Join(new DeviceStorage(disk.Open(Name, create: false)), new DeviceStorage(disk.Open(FastName, create: false)));
+
+    public static IBlockFile Make(FaultStorage disk, string name = Name)
     {
-        IBlockFile device = disk.Open(Name, create: true);
+        IBlockFile device = disk.Open(name, create: true);
         disk.SyncDirectory("");
         device.Allocate(0, Bytes);
         device.Sync();

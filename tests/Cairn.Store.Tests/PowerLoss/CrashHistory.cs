@@ -41,6 +41,7 @@ internal sealed class CrashHistory
     private readonly Dictionary<UInt128, string> _found = [];
     private readonly int _seed;
     private readonly bool _onDevice;
+    private readonly bool _split;
 
     private readonly int _count;
     private readonly bool _churn;
@@ -49,8 +50,10 @@ internal sealed class CrashHistory
     /// <param name="churn">
     /// Little is alive in a store so small that segments are cleaned and written anew all the time; else a bit of everything.
     /// </param>
-    public CrashHistory(int seed, bool onDevice, bool churn)
+    /// <param name="split">Besides that device it has a fast one for its log and index.</param>
+    public CrashHistory(int seed, bool onDevice, bool churn, bool split = false)
     {
+        _split = split;
         _seed = seed;
         _onDevice = onDevice;
         _churn = churn;
@@ -63,7 +66,8 @@ internal sealed class CrashHistory
         if (churn)
         {
             // On a device the WAL has two of the segments. Any pause is long enough to make one ready for it.
-            _options = _options with { CapacityBytes = (onDevice ? 7 : 6) << 20, IdleAfter = TimeSpan.FromMilliseconds(1) };
+            int capacity = split ? 9 << 19 : (onDevice ? 7 : 6) << 20;
+            _options = _options with { CapacityBytes = capacity, IdleAfter = TimeSpan.FromMilliseconds(1) };
         }
 
         var history = new History(seed, largeBytesMax: 100_000);
@@ -91,7 +95,11 @@ internal sealed class CrashHistory
     public async Task<FaultStorage> Record(bool honest)
     {
         var storage = new FaultStorage { Honest = honest, NotesFirstWrites = !_onDevice || _seed % 4 == 0 };
-        if (_onDevice)
+        if (_split)
+        {
+            FaultDevice.MakePair(storage).Dispose();
+        }
+        else if (_onDevice)
         {
             FaultDevice.Make(storage).Dispose();
         }
@@ -206,7 +214,8 @@ internal sealed class CrashHistory
         }
     }
 
-    private IBlockStorage StorageOf(FaultStorage disk) => _onDevice ? new DeviceStorage(disk.Open(FaultDevice.Name, create: false)) : disk;
+    private IBlockStorage StorageOf(FaultStorage disk) =>
+        _split ? FaultDevice.OpenPair(disk) : _onDevice ? new DeviceStorage(disk.Open(FaultDevice.Name, create: false)) : disk;
 
     private sealed class RecordingSink(FaultStorage storage, int count) : ICommitSink
     {

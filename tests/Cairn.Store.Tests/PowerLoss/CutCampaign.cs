@@ -3,12 +3,12 @@ using Cairn.Store.Tests.Faults;
 namespace Cairn.Store.Tests.PowerLoss;
 
 /// <summary>Every cut point of one history, and of some of the stores that a cut leaves, once more.</summary>
-internal sealed class CutCampaign(int seed, bool onDevice = false, bool churn = false)
+internal sealed class CutCampaign(int seed, bool onDevice = false, bool churn = false, bool split = false)
 {
     /// <summary>After one cut of so many the store goes on and loses power again.</summary>
     private readonly int _againEvery = onDevice || churn ? 400 : 100;
 
-    private readonly CrashHistory _history = new(seed, onDevice, churn);
+    private readonly CrashHistory _history = new(seed, onDevice, churn, split);
 
     public int DisksSeen => _history.DisksSeen;
 

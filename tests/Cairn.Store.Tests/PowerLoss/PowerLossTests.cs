@@ -22,9 +22,9 @@ public sealed class PowerLossTests
         {
             while (Volatile.Read(ref cuts) < Cuts)
             {
-                // Of two histories one is on a raw device, and of eight two clean segments all the time.
+                // Of two histories one is on a raw device, of ten one has a fast device too, and of eight two clean all the time.
                 int number = Interlocked.Increment(ref seed);
-                var campaign = new CutCampaign(number, onDevice: number % 2 == 0, churn: number % 8 >= 6);
+                var campaign = new CutCampaign(number, onDevice: number % 2 == 0, churn: number % 8 >= 6, split: number % 10 == 0);
                 int done = await campaign.Run(honest: true);
                 Interlocked.Add(ref cuts, done);
                 Interlocked.Add(ref disks, campaign.DisksSeen);
@@ -42,6 +42,15 @@ public sealed class PowerLossTests
     {
         int cuts = await new CutCampaign(FirstSeed + 7, onDevice, churn: true).Run(honest: true);
         Assert.True(cuts > 400, $"{cuts} cut points");
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Power_cut_of_a_store_on_two_devices_leaves_such_a_prefix_too(bool churn)
+    {
+        int cuts = await new CutCampaign(FirstSeed + 2, onDevice: true, churn, split: true).Run(honest: true);
+        Assert.True(cuts > 200, $"{cuts} cut points");
     }
 
     [Fact]

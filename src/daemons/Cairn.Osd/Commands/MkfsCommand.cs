@@ -12,8 +12,8 @@ internal static class MkfsCommand
         var identity = new StoreIdentity(options.Fsid, uuid ?? Guid.NewGuid(), id);
         ObjectStore.Create(options.DataDirectory, identity, options.ToStoreOptions());
         Console.WriteLine(
-            $"osd.{id}: new store in {options.DataDirectory}{(options.StoreBlock is { } device ? $" on {device}" : "")}, uuid "
-            + $"{identity.OsdUuid}");
+            $"osd.{id}: new store in {options.DataDirectory}{(options.StoreBlock is { } device ? $" on {device}" : "")}"
+            + $"{(options.StoreFastDevice is { } fast ? $" with log and index on {fast}" : "")}, uuid {identity.OsdUuid}");
         return Task.FromResult(0);
     }
 }

@@ -14,6 +14,8 @@ public static partial class KnownOptions
         },
         new("osd_store_block", OptionKind.Text, "",
             "Block device that mkfs makes the store on, the whole of it; empty: a sparse file in osd_data, up to osd_store_size."),
+        new("osd_store_db", OptionKind.Text, "",
+            "Fast block device that mkfs puts the store's log and index on, the whole of it; empty: they are with the data."),
         new("osd_store_separate_files", OptionKind.Flag, "false",
             "Without a block device, mkfs makes WAL, segments and index files of their own: large writes then take two syncs instead of "
             + "one."),

@@ -16,6 +16,7 @@ public static partial class KnownOptions
         "mon_debug_rules_max",
         "osd_data", "osd_store_size", "osd_store_block", "osd_store_separate_files", "osd_memory_target", "osd_addr", "osd_admin_addr",
         "crush_location", "osd_heartbeat_interval", "osd_heartbeat_grace", "osd_op_num_shards", "osd_disk_timeout", "cluster_network",
+        "osd_store_db",
     ];
 
     private static readonly FrozenDictionary<string, ConfigOption> ByName = Common().Concat(Monitor()).Concat(Osd()).Concat(Client())

@@ -19,6 +19,9 @@ internal interface IBlockStorage : IDisposable
     /// <summary>Space that a file system below has for new files, others' files included. Without one: no end.</summary>
     long FreeBytes => long.MaxValue;
 
+    /// <summary>The space of the device that WAL and index have for themselves. Null: they share that of the segments.</summary>
+    long? FastBytes => null;
+
     bool Exists(string name);
 
     /// <summary>Opens for reading and writing.</summary>

@@ -4,37 +4,47 @@ namespace Cairn.Store.Devices;
 
 /// <summary>
 /// Where the store of a data directory is: on its <c>block</c>, which is a file there or a link to a block device, or, without one, in
-/// files of its own.
+/// files of its own. If there is a link <c>block.db</c> as well, WAL and index are on that device.
 /// </summary>
 internal static class StorageLocation
 {
     public const string BlockName = "block";
+    public const string FastName = "block.db";
 
     /// <summary>The name of a file until there is a store in it.</summary>
     private const string UnfinishedName = "block.new";
 
     private const long RoomBytesMin = 64 << 20;
 
+    /// <summary>The WAL of a large store needs a third of this.</summary>
+    private const long FastBytesMin = 1L << 30;
+
     /// <summary>All that a store may have in its data directory.</summary>
     public static IReadOnlyList<string> Names { get; } =
-        [BlockName, UnfinishedName, Superblock.Name, "superblock.new", "manifest", "manifest.new", "lock", "wal", "data", "index"];
+    [
+        BlockName, FastName, UnfinishedName, Superblock.Name, "superblock.new", "manifest", "manifest.new", "lock", "wal", "data", "index",
+    ];
 
     /// <summary>Makes an empty place for a store.</summary>
     /// <exception cref="StoreFormatException">There is a store, or the device has something else.</exception>
-    public static IBlockStorage Create(string directory, StoreOptions options)
+    public static IBlockStorage Create(string directory, StoreIdentity identity, StoreOptions options)
     {
         Directory.CreateDirectory(directory);
-        string block = Path.Combine(directory, BlockName);
-        if (File.Exists(Path.Combine(directory, Superblock.Name)) || new FileInfo(block) is { Exists: true } or { LinkTarget: not null })
+        if (File.Exists(Path.Combine(directory, Superblock.Name)) || IsThere(Path.Combine(directory, BlockName)))
         {
             throw new StoreFormatException($"{directory} has a store already; mkfs will not overwrite it");
         }
 
+        if (new FileInfo(Path.Combine(directory, FastName)) is { LinkTarget: not null } left)
+        {
+            left.Delete(); // Of a mkfs that was cut off.
+        }
+
         return options switch
         {
-            { BlockDevice: { } device } => CreateOn(device, block),
-            { SeparateFiles: true } => new DirectoryStorage(directory),
-            _ => CreateIn(Path.Combine(directory, UnfinishedName), options.CapacityBytes),
+            { FastDevice: { } fast } => CreateSplit(directory, fast, identity, options),
+            { BlockDevice: null, SeparateFiles: true } => new DirectoryStorage(directory),
+            _ => CreateBlock(directory, options),
         };
     }
 
@@ -54,16 +64,16 @@ internal static class StorageLocation
     public static IBlockStorage Open(string directory)
     {
         string block = Path.Combine(directory, BlockName);
-        if (new FileInfo(block) is { Exists: true } or { LinkTarget: not null })
+        if (IsThere(block))
         {
-            var raw = new RawDevice(block);
+            DeviceStorage data = OpenDevice(block);
             try
             {
-                return new DeviceStorage(raw);
+                return JoinFast(data, Path.Combine(directory, FastName));
             }
             catch
             {
-                raw.Dispose();
+                data.Dispose();
                 throw;
             }
         }
@@ -72,6 +82,92 @@ internal static class StorageLocation
             ? new DirectoryStorage(directory)
             : throw new StoreFormatException(
                 $"there is no store in {directory}: is its disk mounted? Only a new OSD's is made, by cairn-osd mkfs");
+    }
+
+    /// <summary>A link counts even if it leads nowhere.</summary>
+    private static bool IsThere(string path) => new FileInfo(path) is { Exists: true } or { LinkTarget: not null };
+
+    private static DeviceStorage OpenDevice(string path)
+    {
+        var raw = new RawDevice(path);
+        try
+        {
+            return new DeviceStorage(raw);
+        }
+        catch
+        {
+            raw.Dispose();
+            throw;
+        }
+    }
+
+    private static IBlockStorage JoinFast(DeviceStorage data, string link)
+    {
+        PairLabel? label = PairLabel.Read(data);
+        if (label is null && !IsThere(link))
+        {
+            return data;
+        }
+
+        DeviceStorage fast;
+        try
+        {
+            fast = OpenDevice(link);
+        }
+        catch (IOException e) when (label is not null && e is not StoreInUseException)
+        {
+            int osd = label.Identity.OsdId;
+            throw new StoreFormatException(
+                $"osd.{osd} has its log and index on the fast device {new FileInfo(link).LinkTarget ?? $"that {link} should link to"}, "
+                + $"which is missing or is another disk ({e.Message}). If it is lost, so is this OSD: cairn osd replace {osd}",
+                e);
+        }
+
+        try
+        {
+            return SplitStorage.Join(data, fast);
+        }
+        catch
+        {
+            fast.Dispose();
+            throw;
+        }
+    }
+
+    private static DeviceStorage CreateBlock(string directory, StoreOptions options) => options.BlockDevice is { } device
+        ? CreateOn(device, Path.Combine(directory, BlockName))
+        : CreateIn(Path.Combine(directory, UnfinishedName), options.CapacityBytes);
+
+    /// <summary>Neither device is written before both are known to be empty.</summary>
+    private static SplitStorage CreateSplit(string directory, string fastDevice, StoreIdentity identity, StoreOptions options)
+    {
+        if (options is { BlockDevice: null, SeparateFiles: true })
+        {
+            throw new StoreFormatException("a store of separate files can't have a fast device");
+        }
+
+        var raw = new RawDevice(fastDevice);
+        DeviceStorage? data = null;
+        try
+        {
+            if (raw.Length < FastBytesMin)
+            {
+                throw new StoreFormatException($"{fastDevice} has {raw.Length} bytes; log and index need at least 1 GiB");
+            }
+
+            RequireEmpty(raw);
+            data = CreateBlock(directory, options);
+            DeviceStorage.Format(raw);
+            File.CreateSymbolicLink(Path.Combine(directory, FastName), Path.GetFullPath(fastDevice));
+            Posix.SyncDirectory(directory);
+            return SplitStorage.Pair(data, new DeviceStorage(raw), identity);
+        }
+        catch
+        {
+            data?.Dispose();
+            raw.Dispose();
+            throw;
+        }
     }
 
     private static DeviceStorage CreateOn(string device, string link)

@@ -22,6 +22,13 @@ internal sealed class EngineContext : IDisposable
     /// How many files the WAL has in addition to those between two checkpoints: it goes on while a checkpoint is being made.
     /// </summary>
     private const int WalFilesSpare = 3;
+
+    /// <summary>
+    /// An index needs several times the space of its runs: as much again while they are merged, and its scratch files, which hold larger
+    /// records and their garbage.
+    /// </summary>
+    private const int IndexRoomFactor = 6;
+
     private readonly TaskCompletionSource<StoreFailedException> _failed = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     private int _waiters;
@@ -33,8 +40,11 @@ internal sealed class EngineContext : IDisposable
         Options = options;
         Manifest = manifest;
         StagedBytesMax = Math.Min(options.StagedBytesMax, Math.Max(StagedBytesFloor, superblock.CapacityBytes / 32));
-        WalBytesMax = Math.Min(options.WalBytesMax, Math.Max(superblock.CapacityBytes / 8, 4L * superblock.WalFileBytes));
-        long forOthers = WalBytesMax + superblock.CapacityBytes / 32; // For WAL and index.
+        long forWal = Math.Min(superblock.CapacityBytes / 8, (storage.FastBytes / 16) ?? long.MaxValue);
+        WalBytesMax = Math.Min(options.WalBytesMax, Math.Max(forWal, 4L * superblock.WalFileBytes));
+        // Writers wait when the WAL has grown by twice its bound since a checkpoint began, and the part before is kept until that ends.
+        IndexBytesMax = (storage.FastBytes - (4 * (WalBytesMax + superblock.WalFileBytes))) / IndexRoomFactor;
+        long forOthers = storage.FastBytes is null ? WalBytesMax + superblock.CapacityBytes / 32 : 0; // For WAL and index.
         Segments = new SegmentTable(storage, superblock.SegmentBytes, (int)Math.Max(
             8, (superblock.CapacityBytes - forOthers) / superblock.SegmentBytes), forOthers);
         Index = new IndexStore(storage, options.IndexMemoryBytes, manifest.Runs.Sum(static r => r.Entries), options.IndexPool);
@@ -74,6 +84,15 @@ internal sealed class EngineContext : IDisposable
 
     /// <summary>When the WAL has grown by this much since the last checkpoint, the next one begins.</summary>
     public long WalBytesMax { get; }
+
+    /// <summary>How large the index's runs may become on a fast device. Null: there is no such device.</summary>
+    public long? IndexBytesMax { get; }
+
+    /// <summary>How much of <see cref="IndexBytesMax"/> is used: 1 is all of it. 0 without a fast device.</summary>
+    public double IndexUse => IndexBytesMax is { } max ? (double)Manifest.RunBytes / Math.Max(max, 1) : 0;
+
+    /// <summary>Whether the index is so large that what was removed from it should give its space back soon.</summary>
+    public bool IndexIsCrowded => IndexUse > 0.75;
 
     public Manifest Manifest { get; private set; }
 

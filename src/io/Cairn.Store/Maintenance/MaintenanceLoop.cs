@@ -126,9 +126,13 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
     private bool CleaningPays =>
         FreeIsScarce && _engine.Segments.GarbageBytes > Volatile.Read(ref _garbageLeft) + _engine.Segments.SegmentBytes;
 
+    /// <summary>Only a checkpoint shows how large the index has become, or that removals have made it smaller.</summary>
+    private bool IndexIsToBeMeasured => _engine.IndexIsCrowded && _engine.Sequence - _engine.Manifest.Sequence >= 1024;
+
     private bool NeedsWork =>
-        StagedIsMuch || WalIsLong || CleaningPays || _engine.Index.ChangesOutgrowMemory || _engine.Index.NeedsCompaction
-        || !_engine.WalFiles.NextIsReady || _engine.Segments.WantsPreparing || _engine.Segments.WantsCheckpoint;
+        IndexIsToBeMeasured || StagedIsMuch || WalIsLong || CleaningPays || _engine.Index.ChangesOutgrowMemory
+        || _engine.Index.NeedsCompaction || !_engine.WalFiles.NextIsReady || _engine.Segments.WantsPreparing
+        || _engine.Segments.WantsCheckpoint;
 
     private void Run()
     {
@@ -211,7 +215,7 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
 
         _underWay.AddRange(TakeWaiters());
         if (!isReady || WalIsLong || scarce || _engine.Segments.WantsCheckpoint
-            || _engine.Index.ChangesOutgrowMemory || _underWay.Count > 0)
+            || _engine.Index.ChangesOutgrowMemory || IndexIsToBeMeasured || _underWay.Count > 0)
         {
             Checkpoint();
             _underWay.ForEach(static w => w.TrySetResult());

@@ -18,6 +18,8 @@ internal sealed class RunMerge(EngineContext engine, RunNumbers numbers) : IDisp
     /// </summary>
     private const int MergeRatio = 2;
 
+    private const int CrowdedMergeRatio = 16;
+
     /// <summary>
     /// How much a step writes. For a small merge it is a fourth of the whole, so that checkpoints happen in between in small stores, too.
     /// </summary>
@@ -117,6 +119,12 @@ internal sealed class RunMerge(EngineContext engine, RunNumbers numbers) : IDisp
             }
 
             newer += runs[i].Bytes;
+        }
+
+        // Removals free the space of older records only when they are merged with them. On a crowded fast device that can't wait.
+        if (engine.IndexIsCrowded && runs.Skip(1).Sum(static run => run.Entries) * CrowdedMergeRatio >= runs[0].Entries)
+        {
+            first = 0;
         }
 
         if (first >= runs.Count - 1 || engine.Manifest.Checkpoint == _fullAt)

@@ -10,6 +10,7 @@ public sealed record DiskContent(DiskKind Kind, StoreIdentity? Owner = null, str
     {
         DiskKind.Empty => "is empty",
         DiskKind.Store => $"osd.{Owner!.OsdId}",
+        DiskKind.LogAndIndex => $"the log and index of osd.{Owner!.OsdId}",
         DiskKind.Other => "holds a file system or other data",
         _ => $"can't be read: {Problem}",
     };
@@ -22,6 +23,9 @@ public enum DiskKind
     Empty,
 
     Store,
+
+    /// <summary>The fast device of a store.</summary>
+    LogAndIndex,
 
     Other,
 

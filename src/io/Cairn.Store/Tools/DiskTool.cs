@@ -68,7 +68,9 @@ public static class DiskTool
         return new DiskContent(DiskKind.Empty);
     }
 
-    private static DiskContent ContentOf(IBlockStorage storage) => new(DiskKind.Store, Superblock.Read(storage).Identity);
+    private static DiskContent ContentOf(IBlockStorage storage) => PairLabel.Read(storage) is { } half
+        ? new(half.IsFast ? DiskKind.LogAndIndex : DiskKind.Store, half.Identity)
+        : new(DiskKind.Store, Superblock.Read(storage).Identity);
 
     private static (long At, int Bytes)[] EndsOf(IBlockFile device)
     {

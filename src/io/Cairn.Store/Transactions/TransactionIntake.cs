@@ -169,8 +169,8 @@ internal sealed class TransactionIntake(EngineContext engine, CommitQueue commit
             if (Room < transaction.DataBytes)
             {
                 throw new StoreFullException(
-                    $"{engine.Segments.LiveBytes + engine.Staging.Bytes} bytes of data in a store that takes {SpaceLimit}; "
-                    + $"{transaction.DataBytes} more do not fit");
+                    engine.IndexUse >= 1 ? $"the index has filled the fast device, with {engine.Manifest.RunBytes} bytes"
+                    : $"{UsedBytes} bytes of data in a store that takes {SpaceLimit}; {transaction.DataBytes} more do not fit");
             }
         }
     }
@@ -182,14 +182,21 @@ internal sealed class TransactionIntake(EngineContext engine, CommitQueue commit
     private bool WalIsShort =>
         !engine.WalFiles.NextIsReady && engine.Segments is { LacksSpace: true, HasNoneForWal: true } && commits.WalFileIsHalfFull;
 
-    private long Room => SpaceLimit - engine.Segments.LiveBytes - engine.Staging.Bytes;
+    private long Room => engine.IndexUse >= 1 ? -1 : SpaceLimit - UsedBytes;
+
+    /// <summary>
+    /// How much of <see cref="SpaceLimit"/> counts as used. A store on two devices is as full as the fuller one is. So warnings come, and
+    /// writes are refused, before a checkpoint finds no room.
+    /// </summary>
+    public long UsedBytes => Math.Max(
+        engine.Segments.LiveBytes + engine.Staging.Bytes, engine.IndexUse > 0 ? (long)(SpaceLimit * Math.Min(engine.IndexUse, 1)) : 0);
 
     /// <summary>How much data the store accepts.</summary>
     public long SpaceLimit => Math.Max(
         0,
         (long)((engine.Segments.SlotCount - engine.Segments.SlotsForCleaning - engine.WalFiles.SegmentsHeld - 3L)
             * engine.Segments.SegmentBytes * (1 - engine.Options.ReserveRatio))
-        - Math.Max(0, engine.Manifest.RunBytes - engine.Superblock.CapacityBytes / 32));
+        - (engine.IndexBytesMax is null ? Math.Max(0, engine.Manifest.RunBytes - engine.Superblock.CapacityBytes / 32) : 0));
 
     private void Apply(StoreTransaction transaction, PendingTransaction pending)
     {

@@ -1,0 +1,159 @@
+using Cairn.Maps;
+using Cairn.Objects;
+using Cairn.Objects.Transactions;
+using Cairn.Store.Devices;
+using Cairn.Store.Tests.Faults;
+using Cairn.Store.Tools;
+
+namespace Cairn.Store.Tests;
+
+/// <summary>A store with its log and index on one device and its data on another.</summary>
+public sealed class FastDeviceTests : IDisposable
+{
+    private static readonly PgId Pg = new(1, 0);
+    private static readonly ObjectId Large = new(1, "", "large");
+
+    private readonly DevicePlace _slow = new(64 << 20);
+    private readonly DevicePlace _fast = new(1 << 30);
+
+    private StoreOptions Options => _slow.Options with { FastDevice = _fast.Device };
+
+    private string Link => Path.Combine(_slow.Directory, StorageLocation.FastName);
+
+    public void Dispose()
+    {
+        _slow.Dispose();
+        _fast.Dispose();
+    }
+
+    [Theory]
+    [InlineData("no link", "should link to")]
+    [InlineData("no device", "cairn osd replace 3")]
+    [InlineData("empty device", "is missing or is another disk")]
+    [InlineData("of another OSD", "has the log and index of osd.4")]
+    [InlineData("exchanged", "not its data")]
+    public async Task A_store_without_its_own_fast_device_does_not_open_and_is_whole_once_that_is_back(string mishap, string said)
+    {
+        await MakeAsync();
+        using DevicePlace other = new(1 << 30);
+        string block = Path.Combine(_slow.Directory, StorageLocation.BlockName);
+        if (mishap == "of another OSD")
+        {
+            StoreIdentity fourth = TemporaryStore.Identity with { OsdId = 4 };
+            ObjectStore.Create(other.Directory, fourth, TemporaryStore.Small with { FastDevice = other.Device });
+        }
+
+        Relink(block, mishap == "exchanged" ? _fast.Device : _slow.Device);
+        Relink(Link, mishap switch { "no link" => null, "no device" => "/dev/gone", "exchanged" => _slow.Device, _ => other.Device });
+        Assert.Contains(said, (await Assert.ThrowsAsync<StoreFormatException>(OpenAsync)).Message, StringComparison.Ordinal);
+        Assert.Throws<StoreFormatException>(() => StoreTool.Fsck(_slow.Directory));
+        Assert.Throws<StoreFormatException>(() => ObjectStore.Create(_slow.Directory, TemporaryStore.Identity, Options));
+
+        Relink(block, _slow.Device);
+        Relink(Link, _fast.Device);
+        FsckReport report = StoreTool.Fsck(_slow.Directory);
+        Assert.True(report is { IsClean: true, Objects: 1 }, string.Join("; ", report.Errors));
+    }
+
+    [Theory]
+    [InlineData(FaultDevice.Name)]
+    [InlineData(FaultDevice.FastName)]
+    public async Task An_older_copy_of_either_device_is_refused(string device)
+    {
+        FaultStorage disks = new();
+        ObjectStore.Create(FaultDevice.MakePair(disks), TemporaryStore.Identity, TemporaryStore.Small);
+        FaultInode older = disks.Names[device].Copy();
+        await ObjectStore.Open(FaultDevice.OpenPair(disks), TemporaryStore.Small).DisposeAsync();
+        disks.Put(device, older);
+        Assert.Contains(
+            "older copy", Assert.Throws<StoreFormatException>(() => FaultDevice.OpenPair(disks)).Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_small_write_does_not_wait_for_the_slow_device()
+    {
+        FaultStorage disks = new();
+        ObjectStore.Create(FaultDevice.MakePair(disks), TemporaryStore.Identity, TemporaryStore.Small);
+        await using ObjectStore store = ObjectStore.Open(FaultDevice.OpenPair(disks), TemporaryStore.Small);
+        using ManualResetEventSlim spins = new();
+        disks.Fault = (_, name) => spins.Wait(name == FaultDevice.Name ? TimeSpan.FromMinutes(1) : TimeSpan.Zero);
+        try
+        {
+            await WriteAsync(store, Large, 4096).WaitAsync(TimeSpan.FromSeconds(30), TestContext.Current.CancellationToken);
+        }
+        finally
+        {
+            disks.Fault = null;
+            spins.Set();
+        }
+    }
+
+    [Fact]
+    public async Task An_index_that_fills_the_fast_device_makes_the_store_full_and_removing_makes_room()
+    {
+        FaultStorage disks = new();
+        StoreOptions options = TemporaryStore.Small with { CapacityBytes = 24 << 20 };
+        ObjectStore.Create(FaultDevice.MakePair(disks), TemporaryStore.Identity, options);
+        await using ObjectStore store = ObjectStore.Open(FaultDevice.OpenPair(disks), options);
+        int count = 0;
+        await Assert.ThrowsAsync<StoreFullException>(async () =>
+        {
+            for (; count < 10_000; count++)
+            {
+                await SubmitAsync(store, new SetXattr(new ObjectId(1, "", $"o{count}"), "x", new byte[8000]));
+            }
+        });
+        Assert.Equal(1, store.Usage.UsedRatio);
+
+        for (int removed = 0; removed < count * 3 / 4; removed++)
+        {
+            await SubmitAsync(store, new RemoveObject(new ObjectId(1, "", $"o{removed}")));
+        }
+
+        for (int round = 0; round < 100 && store.Usage.UsedRatio > 0.8; round++)
+        {
+            await store.CheckpointAsync(); // Each is followed by a step of merging.
+        }
+
+        await WriteAsync(store, Large, 4096);
+    }
+
+    [Fact]
+    public void Neither_device_is_written_unless_both_are_empty()
+    {
+        File.WriteAllBytes(_slow.Device, [1, .. new byte[(16 << 20) - 1]]);
+        Assert.Throws<StoreFormatException>(() => ObjectStore.Create(_slow.Directory, TemporaryStore.Identity, Options));
+        Assert.Equal(DiskKind.Empty, DiskTool.Look(_fast.Device).Kind);
+    }
+
+    [Fact]
+    public async Task Each_device_tells_whose_half_it_is()
+    {
+        await MakeAsync();
+        Assert.Equal(new DiskContent(DiskKind.Store, TemporaryStore.Identity), DiskTool.Look(_slow.Device));
+        Assert.Equal(new DiskContent(DiskKind.LogAndIndex, TemporaryStore.Identity), DiskTool.Look(_fast.Device));
+    }
+
+    private static void Relink(string link, string? target)
+    {
+        File.Delete(link);
+        if (target is not null)
+        {
+            File.CreateSymbolicLink(link, target);
+        }
+    }
+
+    private static Task WriteAsync(ObjectStore store, ObjectId id, int bytes) => SubmitAsync(store, new WriteData(id, 0, new byte[bytes]));
+
+    private static async Task SubmitAsync(ObjectStore store, StoreOp op) =>
+        await store.SubmitAsync(Pg, new StoreTransaction().Add(new CreateCollection()).Add(op), CancellationToken.None);
+
+    private Task<ObjectStore> OpenAsync() => ObjectStore.OpenAsync(_slow.Directory, TemporaryStore.Small, CancellationToken.None);
+
+    private async Task MakeAsync()
+    {
+        ObjectStore.Create(_slow.Directory, TemporaryStore.Identity, Options);
+        await using ObjectStore store = await OpenAsync();
+        await WriteAsync(store, Large, 1 << 20);
+    }
+}
