@@ -174,6 +174,13 @@ groups:
         annotations:
           summary: "A certificate ends within 30 days: who has none is shut out"
           command: "cairn health detail; cairn auth issue NAME"
+      - alert: CairnScrubsAreLate
+        expr: (ceph_health_detail{name=~"PG_NOT_DEEP_SCRUBBED|PG_NOT_SCRUBBED"} == 1) unless on (cluster, name) cairn_health_muted
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "The copies of some PGs have not been compared for long"
+          command: "cairn health detail; cairn scrub --deep PG"
       - alert: CairnMaintenanceLasts
         expr: (ceph_health_detail{name=~"HOST_IN_MAINTENANCE|OSD_FLAGS"} == 1) unless on (cluster, name) cairn_health_muted
         for: 1d

@@ -37,6 +37,19 @@ public sealed class StoreToolTests
         await cluster.WaitForAsync("osd.0 up", static s => s.OsdsUp == 3);
         await cluster.WaitForCleanAsync();
         await recorder.VerifyAsync(pool);
+
+        // A copy that is removed is made anew.
+        await cluster.DevAsync("stop", "osd.0");
+        Assert.Equal(1, (await StoreAsync(cluster, "remove-pg", pg)).ExitCode);
+        (await StoreAsync(cluster, "remove-pg", pg, "--yes-i-really-mean-it")).Required();
+        Assert.Equal("", (await StoreAsync(cluster, "list-pgs")).Required().Output);
+        await cluster.DevAsync("start", "osd.0");
+        await cluster.CairnAsync("wait", "clean");
+        Assert.Contains(pg, await cluster.CairnAsync("pg", "dump", "--osd", "0"), StringComparison.Ordinal);
+        await cluster.CairnAsync("scrub", "--deep", "osd.0");
+        using JsonDocument query = JsonDocument.Parse(await cluster.CairnAsync("pg", "query", pg));
+        Assert.Equal(
+            [0, 0], query.RootElement.GetProperty("peers").EnumerateArray().Select(static p => p.GetProperty("missing").GetInt32()));
     }
 
     private static Task<ProgramRun> StoreAsync(TestCluster cluster, params string[] arguments) =>

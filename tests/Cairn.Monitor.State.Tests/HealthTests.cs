@@ -360,6 +360,35 @@ public sealed class HealthTests
         AvailableBytes = 100 - used,
     };
 
+    [Theory]
+    [InlineData(8, 0, "")]
+    [InlineData(9, 0, "PG_NOT_SCRUBBED")]
+    [InlineData(18, 0, "PG_NOT_DEEP_SCRUBBED PG_NOT_SCRUBBED")]
+    [InlineData(18, 28, "PG_NOT_SCRUBBED")]
+    public void Scrubs_are_late_a_week_after_they_were_due_by_the_intervals_of_their_primary(int daysAgo, int deepDays, string codes)
+    {
+        const long DayMs = 86_400_000;
+        World world = Healthy();
+        HealthInput input = Input(world) with { NowUnixMs = (1 + daysAgo) * DayMs };
+        foreach (PgView view in input.Pgs)
+        {
+            view.Stat!.LastScrubUnixMs = view.Stat.LastDeepScrubUnixMs = DayMs;
+            _stats.OsdStatOf(view.Mapping.ActingPrimary)!.DeepScrubIntervalMs = (ulong)(deepDays * DayMs);
+        }
+
+        Assert.Equal(codes, string.Join(' ', Codes(HealthJudge.Judge(input))));
+    }
+
+    [Fact]
+    public void A_slow_network_is_named_with_the_OSDs_at_its_ends()
+    {
+        World world = Healthy();
+        _stats.OsdStatOf(new OsdId(0))!.SlowPeers.Add(new SlowPeer { Osd = 1, OnClusterNetwork = true, AnswerMs = 400 });
+        HealthCheck check = Assert.Single(Judge(world).Checks);
+        Assert.Equal("OSD_SLOW_PING_TIME_BACK", check.Code);
+        Assert.Matches("from osd.0 .* to osd.1 .* 400 ms", Assert.Single(check.Detail));
+    }
+
     private HealthReport Judge(World world, long leaderForMs = 60_000, string[]? quorum = null, Dictionary<string, long>? clocks = null) =>
         HealthJudge.Judge(Input(world, leaderForMs, quorum) with { MonitorsAheadMs = clocks ?? [] });
 

@@ -11,11 +11,14 @@ public static class PoolOptions
 {
     /// <summary>How often a PG's copies compare what they know of its objects.</summary>
     public static readonly PoolOption ScrubInterval =
-        new("scrub_min_interval", PoolUnit.Seconds, "Time between two scrubs of a PG; 0: a day.") { Since = ProgramRules.ScrubIntervals };
+        new("scrub_min_interval", PoolUnit.Seconds, "Time between two scrubs of a PG; 0: osd_scrub_min_interval.")
+        {
+            Since = ProgramRules.ScrubIntervals,
+        };
 
     /// <summary>How often a PG's copies compare all data.</summary>
     public static readonly PoolOption DeepScrubInterval =
-        new("deep_scrub_interval", PoolUnit.Seconds, "Time between two deep scrubs of a PG; 0: a week.")
+        new("deep_scrub_interval", PoolUnit.Seconds, "Time between two deep scrubs of a PG; 0: osd_deep_scrub_interval.")
         {
             Since = ProgramRules.ScrubIntervals,
         };

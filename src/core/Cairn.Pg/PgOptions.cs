@@ -1,4 +1,5 @@
 using Cairn.Pg.Ops;
+using Cairn.Pg.Scrub;
 
 namespace Cairn.Pg;
 
@@ -62,6 +63,9 @@ public sealed record PgOptions
 
     /// <summary>Client operations that may wait inside one PG; the shell's budgets keep it from getting there.</summary>
     public int WaitingOpsMax { get; init; } = 100_000;
+
+    /// <summary>When scrubs begin by themselves.</summary>
+    public ScrubTimes ScrubTimes { get; init; } = new();
 
     /// <summary>What clients may ask for.</summary>
     public OpLimits Limits { get; init; } = OpLimits.Default;

@@ -374,6 +374,8 @@ internal sealed class OsdDaemon : IAsyncDisposable
             SlowOps = (uint)_shards.All.Sum(static s => s.Counts.SlowOps),
             OldestOpMs = (ulong)_shards.All.Max(static s => s.Counts.OldestOpMs),
             SlowestHeartbeatMs = (ulong)_heartbeats.TakeSlowestMs(),
+            ScrubIntervalMs = (ulong)_options.Pg.ScrubTimes.IntervalMs,
+            DeepScrubIntervalMs = (ulong)_options.Pg.ScrubTimes.DeepIntervalMs,
             Version = ProgramVersion.Text,
             Rules = ProgramRules.Newest,
             CertificateEndsUnixMs = _identity.EndsUnixMs,

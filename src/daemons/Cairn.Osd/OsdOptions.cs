@@ -5,6 +5,7 @@ using Cairn.Messaging.Configuration;
 using Cairn.Osd.Scheduling;
 using Cairn.Pg;
 using Cairn.Pg.Ops;
+using Cairn.Pg.Scrub;
 using Cairn.Store;
 
 namespace Cairn.Osd;
@@ -107,6 +108,13 @@ internal sealed record OsdOptions
             },
             RecoveryMaxActive = config.GetInt("osd_recovery_max_active") / RecoveringPgs(config),
             LogBytesMax = config.GetBytes("osd_memory_target") / 4,
+            ScrubTimes = new ScrubTimes
+            {
+                IntervalMs = (long)config.GetDuration("osd_scrub_min_interval").TotalMilliseconds,
+                DeepIntervalMs = (long)config.GetDuration("osd_deep_scrub_interval").TotalMilliseconds,
+                Hours = (config.GetInt("osd_scrub_begin_hour"), config.GetInt("osd_scrub_end_hour")),
+                WeekDays = (config.GetInt("osd_scrub_begin_week_day"), config.GetInt("osd_scrub_end_week_day")),
+            },
         },
     };
 

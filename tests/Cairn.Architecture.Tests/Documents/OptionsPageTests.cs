@@ -63,7 +63,7 @@ public sealed class OptionsPageTests
         || name is "balancer_mode" or "balancer_interval" or "target_max_misplaced_ratio" or "upmap_max_deviation";
 
     private static bool IsOfOsds(string name) =>
-        name.StartsWith("osd_", StringComparison.Ordinal) && !IsOfMonitors(name) || name == "crush_location";
+        name.StartsWith("osd_", StringComparison.Ordinal) && !IsOfMonitors(name) || name is "crush_location" or "cluster_network";
 
     private static bool IsOfClients(string name) =>
         name.StartsWith("rados_", StringComparison.Ordinal) || name.StartsWith("objecter_", StringComparison.Ordinal)

@@ -35,6 +35,10 @@ internal static class MapReader
         return map.FindPool(name) ?? throw new CliException($"there is no pool '{name}'{others}");
     }
 
+    /// <exception cref="CliException">The map has no such OSD.</exception>
+    public static OsdId RequireOsd(this OsdMap map, string text) =>
+        Arguments.TryParseOsd(text, out OsdId osd) && map.Osd(osd) is not null ? osd : throw new CliException($"there is no OSD '{text}'");
+
     /// <exception cref="CliException">It is no PG id, or the map has no such PG.</exception>
     public static PgId RequirePg(this OsdMap map, string text)
     {

@@ -27,9 +27,15 @@ internal static class PgCommands
         Option<string?> pool = new("--pool", "-p") { Description = "Only PGs of this pool." };
         Option<string[]> states = new("--state") { Description = "Only PGs in this state: degraded, peering, ...; again: in all of them." };
         Argument<string[]> pgs = new("pg") { Description = "Only these PGs.", Arity = ArgumentArity.ZeroOrMore };
-        return new Command("dump", "Lists the PGs.") { pgs, pool, states }.Runs(async (cli, cancellationToken) =>
+        Option<string?> osd = new("--osd") { Description = "Only PGs that have a copy on this OSD, or are to get one: 3 or osd.3." };
+        return new Command("dump", "Lists the PGs.") { pgs, pool, states, osd }.Runs(async (cli, cancellationToken) =>
         {
             PgDumpRequest request = new() { States = { cli.Get(states) ?? [] }, Pgs = { cli.Get(pgs) } };
+            if (cli.Get(osd) is { } text)
+            {
+                request.Osd = (await cli.Monitors.MapAsync(cancellationToken)).RequireOsd(text).Value;
+            }
+
             if (cli.Get(pool) is { } name)
             {
                 request.Pool = (await cli.Monitors.MapAsync(cancellationToken)).RequirePool(name).Id;

@@ -14,7 +14,10 @@ internal static class ScrubCommand
 
     public static Command Create()
     {
-        Argument<string[]> targets = new("target") { Description = "Pools or PGs. Else every PG.", Arity = ArgumentArity.ZeroOrMore };
+        Argument<string[]> targets = new("target")
+        {
+            Description = "Pools, PGs, or OSDs (osd.3): all PGs with a copy there. Else every PG.", Arity = ArgumentArity.ZeroOrMore,
+        };
         Option<bool> deep = new("--deep") { Description = "Read and check every byte, not only sizes and attributes." };
         Option<bool> repair = new("--repair") { Description = "Rewrite bad copies from good ones; implies --deep." };
         Option<TimeSpan> timeout = Arguments.Duration("--timeout", "Fail after this time. Default 1h.", "1h");
@@ -58,9 +61,13 @@ internal static class ScrubCommand
         }
 
         return targets.SelectMany(t => map.FindPool(t) is { } pool ? PgsOf(pool)
+            : Arguments.TryParseOsd(t, out _) ? PgsOn(map, map.RequireOsd(t))
             : PgId.TryParse(t, out _) ? [map.RequirePg(t)]
             : PgsOf(map.RequirePool(t))).Distinct();
     }
+
+    private static IEnumerable<PgId> PgsOn(OsdMap map, OsdId osd) =>
+        map.Pools.Values.SelectMany(PgsOf).Where(pg => map.MapPg(pg).Acting.Contains(osd));
 
     private static IEnumerable<PgId> PgsOf(Pool pool)
     {

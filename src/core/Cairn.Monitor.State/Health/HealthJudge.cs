@@ -24,6 +24,7 @@ public static class HealthJudge
         PoolHealth.Check(input, checks);
         SnapshotHealth.Check(input, checks);
         PgHealth.Check(input, checks);
+        LateScrubHealth.Check(input, checks);
         HistoryHealth.Check(input, checks);
 
         HealthReport report = new();

@@ -3,29 +3,34 @@ using Cairn.Maps;
 namespace Cairn.Pg.Scrub;
 
 /// <summary>
-/// When a PG is due: metadata daily, data weekly, unless its pool says otherwise; spread so that not all PGs are due at once.
+/// When a PG is due: metadata daily, data weekly, unless its pool or the options say otherwise; spread so that not all PGs are due
+/// at once.
 /// </summary>
 /// <remarks>Source: Ceph's options of these names, and its <c>osd_scrub_interval_randomize_ratio</c> of 0.5.</remarks>
 internal static class ScrubSchedule
 {
-    private const long DayMs = 86_400_000;
     private const ulong YearSeconds = 365 * 86_400;
     private const long SpreadParts = 1024;
 
     /// <returns>Null: nothing is due.</returns>
-    public static bool? IsDeepDue(PgId pg, PgHistory history, OsdMapFlags flags, Pool pool, long nowUnixMs)
+    public static bool? IsDeepDue(PgId pg, PgHistory history, OsdMapFlags flags, Pool pool, ScrubTimes times, long nowUnixMs)
     {
+        if (!times.Allow(nowUnixMs))
+        {
+            return null;
+        }
+
         bool mayDeep = !flags.HasFlag(OsdMapFlags.NoDeepScrub) && !pool.Flags.HasFlag(PoolFlags.NoDeepScrub);
         if (mayDeep
             && IsOver(
-                history.LastDeepScrubUnixMs, Spread(pg, IntervalMs(PoolOptions.DeepScrubInterval, pool, usual: 7 * DayMs)), nowUnixMs))
+                history.LastDeepScrubUnixMs, Spread(pg, IntervalMs(PoolOptions.DeepScrubInterval, pool, times.DeepIntervalMs)), nowUnixMs))
         {
             return true;
         }
 
         bool may = !flags.HasFlag(OsdMapFlags.NoScrub) && !pool.Flags.HasFlag(PoolFlags.NoScrub);
         return may
-            && IsOver(history.LastScrubUnixMs, Spread(pg, IntervalMs(PoolOptions.ScrubInterval, pool, usual: DayMs)), nowUnixMs)
+            && IsOver(history.LastScrubUnixMs, Spread(pg, IntervalMs(PoolOptions.ScrubInterval, pool, times.IntervalMs)), nowUnixMs)
             ? false
             : null;
     }

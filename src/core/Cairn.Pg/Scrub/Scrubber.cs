@@ -223,7 +223,7 @@ internal sealed class Scrubber(
             return;
         }
 
-        bool? due = MustFindWho() ? true : ScrubSchedule.IsDeepDue(pg.Id, pg.History, pg.Map.Flags, pg.Pool, pg.Now.UnixMs);
+        bool? due = MustFindWho() ? true : IsDeepDue(pg.History);
         ScrubCommand? next = _ordered ?? (due is { } deep ? new ScrubCommand(deep, Repair: false) : null);
         if (next is null)
         {
@@ -248,9 +248,10 @@ internal sealed class Scrubber(
     }
 
     /// <summary>Another primary found bad copies: whose they are must be known, and the disk may be another by now.</summary>
-    private bool MustFindWho() =>
-        ErrorCount > ErrorsByOsd.Sum(static c => c.Value)
-        && ScrubSchedule.IsDeepDue(pg.Id, new PgHistory(), pg.Map.Flags, pg.Pool, pg.Now.UnixMs) == true;
+    private bool MustFindWho() => ErrorCount > ErrorsByOsd.Sum(static c => c.Value) && IsDeepDue(new PgHistory()) == true;
+
+    private bool? IsDeepDue(PgHistory history) =>
+        ScrubSchedule.IsDeepDue(pg.Id, history, pg.Map.Flags, pg.Pool, pg.Options.ScrubTimes, pg.Now.UnixMs);
 
     private void Reserve()
     {

@@ -10,6 +10,7 @@ using Cairn.Osd.Disks;
 using Cairn.Osd.Shards;
 using Cairn.Pg;
 using Cairn.Pg.Inputs;
+using Cairn.Pg.Peering;
 using Cairn.Pg.Scrub;
 using Google.Protobuf;
 using Grpc.Core;
@@ -100,7 +101,9 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
         List<string>? unfound = await AskAsync(
             daemon.Shards.Of(pg),
             s => s.Groups.FirstOrDefault(g => g.Id == pg)?.Unfound.Take(UnfoundShownMax).Select(static o => o.ToString()).ToList());
-        if (unfound is null)
+        PeeringView? peering = await AskAsync(
+            daemon.Shards.Of(pg), s => s.Groups.Where(g => g.Id == pg).Select(PeeringView.Of).FirstOrDefault());
+        if (unfound is null || peering is null)
         {
             throw new RpcException(new Status(StatusCode.NotFound, $"this OSD has no copy of {pg}"));
         }
@@ -119,7 +122,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
                     Objects = stats?.Objects,
                     BlockedBy = stats?.BlockedBy.Select(static o => o.Value),
                     Unfound = unfound,
-                },
+                }.With(peering),
                 Json.PgQuery),
         };
     }

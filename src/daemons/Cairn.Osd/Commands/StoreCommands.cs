@@ -53,6 +53,10 @@ internal static class StoreCommands
             new Command("import", "Adds a PG from a file that export wrote; the store must not have it.") { FileArgument },
             (parsed, stopping) => ImportAsync(directory(parsed), parsed.GetRequiredValue(FileArgument), stopping));
         Add(
+            new Command("remove-pg", "Removes this OSD's copy of a PG. The cluster makes it anew from the others.") { PgArgument, confirm },
+            (parsed, stopping) => RemovePgAsync(
+                directory(parsed), ParsePg(parsed.GetRequiredValue(PgArgument)), parsed.GetValue(confirm), stopping));
+        Add(
             new Command("bench", "Measures durable writes, beside what the store holds.") { bytes, writers, seconds },
             (parsed, stopping) => BenchAsync(
                 directory(parsed), parsed.GetValue(bytes), parsed.GetValue(writers), parsed.GetValue(seconds), stopping));
@@ -149,6 +153,24 @@ internal static class StoreCommands
         await using Stream input = file == "-" ? Console.OpenStandardInput() : File.OpenRead(file);
         PgId pg = await StoreTool.ImportAsync(directory, input, stopping);
         Console.WriteLine($"pg {pg} imported");
+        return 0;
+    }
+
+    private static async Task<int> RemovePgAsync(string directory, PgId pg, bool confirmed, CancellationToken stopping)
+    {
+        if (!confirmed)
+        {
+            throw new OsdStartException(
+                $"writes to pg {pg} that only this OSD has would be lost, and nobody would be told. See that the PG is active without this "
+                + "OSD, or export it first; to go on, add --yes-i-really-mean-it");
+        }
+
+        if (pg == StoredMap.Place || !await StoreTool.RemovePgAsync(directory, pg, stopping))
+        {
+            throw new OsdStartException($"the store in {directory} has no pg {pg}");
+        }
+
+        Console.WriteLine($"pg {pg} removed");
         return 0;
     }
 

@@ -61,6 +61,31 @@ public static partial class KnownOptions
         {
             Min = 1, Max = 64,
         },
+        new("osd_scrub_min_interval", OptionKind.Duration, "1d",
+            "Time between two scrubs of a PG whose pool has no scrub_min_interval. Each PG adds up to half of it, to spread them.")
+        {
+            Min = 1, Max = 365 * 86400,
+        },
+        new("osd_deep_scrub_interval", OptionKind.Duration, "7d",
+            "The same for deep scrubs, which read all data, where the pool has no deep_scrub_interval.")
+        {
+            Min = 1, Max = 365 * 86400,
+        },
+        new("osd_scrub_begin_hour", OptionKind.Number, "0",
+            "Scrubs begin by themselves only from this hour of UTC on, and before osd_scrub_end_hour. If the two are equal: at any hour.")
+        {
+            Min = 0, Max = 23,
+        },
+        new("osd_scrub_end_hour", OptionKind.Number, "0", "See osd_scrub_begin_hour. A scrub that runs then is finished.")
+        {
+            Min = 0, Max = 23,
+        },
+        new("osd_scrub_begin_week_day", OptionKind.Number, "0",
+            "Scrubs begin by themselves only from this day on (0 is Sunday), and before osd_scrub_end_week_day. If equal: on any day.")
+        {
+            Min = 0, Max = 6,
+        },
+        new("osd_scrub_end_week_day", OptionKind.Number, "0", "See osd_scrub_begin_week_day.") { Min = 0, Max = 6 },
         new("osd_op_num_shards", OptionKind.Number, "0",
             "Loops that an OSD's PGs and connections are spread over, each a thread; 0: half the processors, at most 8.")
         {

@@ -79,6 +79,20 @@ public static class StoreTool
         return await PgArchive.ImportAsync(store, input, cancellationToken);
     }
 
+    /// <summary>Removes a PG with all its objects, in one transaction.</summary>
+    /// <returns>False if the store has no such PG.</returns>
+    public static async Task<bool> RemovePgAsync(string directory, PgId pg, CancellationToken cancellationToken)
+    {
+        await using ObjectStore store = await ObjectStore.OpenAsync(directory, Options, cancellationToken);
+        if (!store.CollectionExists(pg))
+        {
+            return false;
+        }
+
+        await store.SubmitAsync(pg, new StoreTransaction().Add(new RemoveCollection()), cancellationToken);
+        return true;
+    }
+
     /// <summary>Measures durable writes of the store, beside what it holds.</summary>
     public static async Task<StoreBenchResult> BenchAsync(
         string directory, int writeBytes, int writers, TimeSpan time, CancellationToken cancellationToken)

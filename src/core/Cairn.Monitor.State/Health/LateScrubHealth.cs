@@ -1,0 +1,50 @@
+using Cairn.Maps;
+using Cairn.Maps.Stats;
+using Cairn.Monitor.State.Stats;
+
+namespace Cairn.Monitor.State.Health;
+
+/// <summary>
+/// PGs whose scrub is long overdue: nobody would know if their copies went bad. A PG is due after one and a half intervals at the latest.
+/// It gets a week beyond that, since scrubs may be allowed on only one day of it.
+/// </summary>
+internal static class LateScrubHealth
+{
+    private const long DayMs = 86_400_000;
+    private const long GraceMs = 7 * DayMs;
+    private const ulong YearSeconds = 365 * 86_400;
+
+    public static void Check(HealthInput input, HealthChecks checks)
+    {
+        List<string> late = [], deepLate = [];
+        foreach (PgView view in input.Pgs)
+        {
+            if (view.Stat is not { LastDeepScrubUnixMs: > 0 } stat || !input.Map.Pools.TryGetValue(view.Pg.Pool, out Pool? pool))
+            {
+                continue; // It is new, or has not reported.
+            }
+
+            long deepAgeMs = input.NowUnixMs - stat.LastDeepScrubUnixMs;
+            long ageMs = Math.Min(deepAgeMs, input.NowUnixMs - stat.LastScrubUnixMs);
+            OsdStat? primary = deepAgeMs > GraceMs ? input.Stats.OsdStatOf(view.Mapping.ActingPrimary) : null;
+            if (IsLate(ageMs, PoolOptions.ScrubInterval.NumberOf(pool), primary?.ScrubIntervalMs, DayMs))
+            {
+                late.Add($"pg {view.Pg} was last scrubbed {ageMs / DayMs} days ago: 'cairn scrub {view.Pg}'");
+            }
+
+            if (IsLate(deepAgeMs, PoolOptions.DeepScrubInterval.NumberOf(pool), primary?.DeepScrubIntervalMs, 7 * DayMs))
+            {
+                deepLate.Add($"pg {view.Pg} was last deep-scrubbed {deepAgeMs / DayMs} days ago: 'cairn scrub --deep {view.Pg}'");
+            }
+        }
+
+        checks.AddIfAny("PG_NOT_SCRUBBED", HealthSeverity.HealthWarn, late, n => $"{n} pgs not scrubbed in time");
+        checks.AddIfAny("PG_NOT_DEEP_SCRUBBED", HealthSeverity.HealthWarn, deepLate, n => $"{n} pgs not deep-scrubbed in time");
+    }
+
+    private static bool IsLate(long ageMs, ulong poolSeconds, ulong? primaryMs, long usualMs)
+    {
+        long intervalMs = poolSeconds > 0 ? (long)Math.Min(poolSeconds, YearSeconds) * 1000 : primaryMs > 0 ? (long)primaryMs : usualMs;
+        return ageMs > intervalMs + (intervalMs / 2) + GraceMs;
+    }
+}
