@@ -11,8 +11,6 @@ public sealed class CommandLineTests
     [InlineData("telemetry ls", "cairn: there is no command 'telemetry'")]
     [InlineData("statsu", "did you mean 'cairn status'")]
     [InlineData("osd crush mvoe osd.3 host=a", "there is no command 'osd crush mvoe': did you mean 'cairn osd crush move'?")]
-    [InlineData("osd purge 3", "there is no command 'osd purge': did you mean 'cairn osd rm'?")]
-    [InlineData("osd pool create p 8", "did you mean 'cairn pool create'?")]
     [InlineData("reweight-subtree default 1", "did you mean 'cairn osd crush reweight-subtree'?")]
     [InlineData("osd lost seven", "'seven' is no OSD: expected 3 or osd.3.")]
     [InlineData("status --format xml", "'xml'")]
@@ -80,13 +78,6 @@ public sealed class CommandLineTests
         Assert.StartsWith("osd_max_backfills = 1   (between 1 and 64)\n    PGs that recover", output, StringComparison.Ordinal);
         Assert.Equal(ExitCode.Failed, (await RunAsync("config help no_such_option")).Code);
     }
-
-    public static TheoryData<string> Suggested => [.. Suggestions.CephWords.Values.Distinct()];
-
-    [Theory]
-    [MemberData(nameof(Suggested))]
-    public async Task What_is_suggested_for_words_of_Ceph_is_a_command(string line) =>
-        Assert.Equal(ExitCode.Done, (await RunAsync($"{line} --help")).Code);
 
     public static TheoryData<string> AllCommands()
     {

@@ -8,6 +8,13 @@ internal static class CommandLine
 {
     public static async Task<int> RunAsync(string[] args, TextWriter output, TextWriter error)
     {
+        if (CephWords.Advise(args) is { } advice)
+        {
+            await error.WriteLineAsync($"cairn: {advice}");
+            return ExitCode.Usage;
+        }
+
+        args = CephWords.Translate(args) ?? args;
         ParseResult parsed = Root().Parse(args, new ParserConfiguration { ResponseFileTokenReplacer = null });
         if (parsed.Action is ParseErrorAction && Suggestions.OfUnknown(parsed, args) is var (message, group))
         {

@@ -18,7 +18,8 @@ internal static class GlobalOptions
         HelpName = "plain|json",
         Recursive = true,
         CustomParser = result => result.Tokens is [{ Value: var text }]
-            && Enum.TryParse(text, ignoreCase: true, out OutputFormat format) && !int.TryParse(text, out _)
+            && Enum.TryParse(text == "json-pretty" ? "json" : text, ignoreCase: true, out OutputFormat format)
+            && !int.TryParse(text, out _)
             ? format
             : Refuse(result, $"--format is 'plain' or 'json', not '{string.Join(' ', result.Tokens.Select(t => t.Value))}'."),
     };

@@ -5,33 +5,6 @@ namespace Cairn.Cli.Shell;
 /// <summary>What somebody may have meant who typed a command that there is not.</summary>
 internal static class Suggestions
 {
-    /// <summary>What Ceph calls otherwise: its words are what people type. The longest that fits counts.</summary>
-    internal static readonly IReadOnlyDictionary<string, string> CephWords = new Dictionary<string, string>
-    {
-        ["auth del"] = "auth rm",
-        ["auth get-or-create"] = "auth add",
-        ["log last"] = "watch -n 50",
-        ["osd blacklist"] = "osd blocklist",
-        ["osd deep-scrub"] = "scrub --deep",
-        ["osd find"] = "osd tree",
-        ["osd getmap"] = "osd dump",
-        ["osd lspools"] = "pool ls",
-        ["osd pool create"] = "pool create",
-        ["osd pool delete"] = "pool rm",
-        ["osd pool get"] = "pool get",
-        ["osd pool ls"] = "pool ls",
-        ["osd pool rm"] = "pool rm",
-        ["osd pool set"] = "pool set",
-        ["osd purge"] = "osd rm",
-        ["osd repair"] = "scrub --repair",
-        ["osd scrub"] = "scrub",
-        ["pg deep-scrub"] = "scrub --deep",
-        ["pg ls"] = "pg dump",
-        ["pg repair"] = "scrub --repair",
-        ["pg scrub"] = "scrub",
-        ["quorum_status"] = "mon stat",
-    };
-
     /// <returns>A sentence, and the group in which the command was looked for; null if all commands are known.</returns>
     public static (string Message, string Group)? OfUnknown(ParseResult parsed, string[] args)
     {
@@ -58,8 +31,7 @@ internal static class Suggestions
             return null; // An argument too many.
         }
 
-        string typed = string.Join(' ', [.. path, .. words[at..]]);
-        string[] meant = [.. Meant(parsed.RootCommandResult.Command, group, path, unknown, typed).Select(static m => $"'cairn {m}'")];
+        string[] meant = [.. Meant(parsed.RootCommandResult.Command, group, path, unknown).Select(static m => $"'cairn {m}'")];
         string question = meant.Length == 0 ? "" : $": did you mean {string.Join(" or ", meant)}?";
         return ($"there is no command '{string.Join(' ', [.. path, unknown])}'{question}", string.Join(' ', ["cairn", .. path]));
     }
@@ -67,13 +39,8 @@ internal static class Suggestions
     private static Command? Find(Command group, string word) =>
         group.Subcommands.FirstOrDefault(c => c.Name == word || c.Aliases.Contains(word));
 
-    private static IEnumerable<string> Meant(Command root, Command group, List<string> path, string unknown, string typed)
+    private static IEnumerable<string> Meant(Command root, Command group, List<string> path, string unknown)
     {
-        if (CephWords.Keys.Where(w => $"{typed} ".StartsWith($"{w} ", StringComparison.Ordinal)).MaxBy(static w => w.Length) is { } ceph)
-        {
-            return [CephWords[ceph]];
-        }
-
         int most = unknown.Length < 4 ? 1 : 2; // Two letters that changed places are two.
         string[] near = [.. group.Subcommands.Select(static c => c.Name).Where(n => Distance(n, unknown) <= most)];
         return near.Length > 0
