@@ -144,6 +144,14 @@ groups:
         annotations:
           summary: "A disk is many times slower than its like, or returns wrong data: it is about to die"
           command: "cairn osd perf; cairn osd out ID"
+      - alert: CairnSlowNetwork
+        expr: >-
+          (ceph_health_detail{name=~"OSD_SLOW_PING_TIME_BACK|OSD_SLOW_PING_TIME_FRONT"} == 1) unless on (cluster, name) cairn_health_muted
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Some OSDs take long to answer each other's heartbeats"
+          command: "cairn health detail; ip -s link"
       - alert: CairnMonitorDiskFills
         expr: (ceph_health_detail{name=~"MON_DISK_LOW|MON_DISK_CRIT"} == 1) unless on (cluster, name) cairn_health_muted
         for: 1m
@@ -166,6 +174,20 @@ groups:
         annotations:
           summary: "A certificate ends within 30 days: who has none is shut out"
           command: "cairn health detail; cairn auth issue NAME"
+      - alert: CairnScrubsAreLate
+        expr: (ceph_health_detail{name=~"PG_NOT_DEEP_SCRUBBED|PG_NOT_SCRUBBED"} == 1) unless on (cluster, name) cairn_health_muted
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "The copies of some PGs have not been compared for long"
+          command: "cairn health detail; cairn scrub --deep PG"
+      - alert: CairnMaintenanceLasts
+        expr: (ceph_health_detail{name=~"HOST_IN_MAINTENANCE|OSD_FLAGS"} == 1) unless on (cluster, name) cairn_health_muted
+        for: 1d
+        labels: { severity: warning }
+        annotations:
+          summary: "For a day some OSDs have been kept in: if they are down, their data gets no new copies"
+          command: "cairn host ls; cairn host maintenance exit HOST"
       - alert: CairnToBeTidied
         expr: >-
           (ceph_health_detail{name=~"DAEMON_METRICS_CLOSED|DAEMON_OLD_VERSION|MON_NOT_JOINED|OSDMAP_FLAGS|POOL_NO_REDUNDANCY|SNAPSHOTS_MANY|TOO_FEW_OSDS"} == 1) unless on (cluster, name) cairn_health_muted

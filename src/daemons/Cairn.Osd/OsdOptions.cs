@@ -1,9 +1,11 @@
+using System.Net;
 using Cairn.Maps;
 using Cairn.Messaging;
 using Cairn.Messaging.Configuration;
 using Cairn.Osd.Scheduling;
 using Cairn.Pg;
 using Cairn.Pg.Ops;
+using Cairn.Pg.Scrub;
 using Cairn.Store;
 
 namespace Cairn.Osd;
@@ -31,12 +33,18 @@ internal sealed record OsdOptions
     /// <summary>Null: the store is in a file of the data directory, or in several.</summary>
     public required string? StoreBlock { get; init; }
 
+    /// <summary>Null: log and index are with the data.</summary>
+    public required string? StoreFastDevice { get; init; }
+
     /// <summary><c>osd_store_separate_files</c>.</summary>
     public required bool StoreSeparateFiles { get; init; }
 
     public required HostPort DataAddress { get; init; }
 
     public required HostPort AdminAddress { get; init; }
+
+    /// <summary><c>cluster_network</c>; empty if OSDs reach each other as clients do.</summary>
+    public required IReadOnlyList<IPNetwork> ClusterNetworks { get; init; }
 
     /// <summary>Pairs of bucket type and name, from the root down.</summary>
     public required IReadOnlyList<(string Type, string Name)> CrushLocation { get; init; }
@@ -75,9 +83,11 @@ internal sealed record OsdOptions
         StoreBytes = config.GetBytes("osd_store_size"),
         MemoryTarget = config.GetBytes("osd_memory_target"),
         StoreBlock = config.GetText("osd_store_block") is { Length: > 0 } device ? device : null,
+        StoreFastDevice = config.GetText("osd_store_db") is { Length: > 0 } fast ? fast : null,
         StoreSeparateFiles = config.GetFlag("osd_store_separate_files"),
         DataAddress = config.GetAddress("osd_addr"),
         AdminAddress = config.GetAddress("osd_admin_addr"),
+        ClusterNetworks = OptionValue.Networks(config.GetText("cluster_network")),
         CrushLocation = ParseLocation(config),
         HeartbeatInterval = config.GetDuration("osd_heartbeat_interval"),
         HeartbeatGrace = Max(config.GetDuration("osd_heartbeat_grace"), 3 * config.GetDuration("osd_heartbeat_interval")),
@@ -101,6 +111,13 @@ internal sealed record OsdOptions
             },
             RecoveryMaxActive = config.GetInt("osd_recovery_max_active") / RecoveringPgs(config),
             LogBytesMax = config.GetBytes("osd_memory_target") / 4,
+            ScrubTimes = new ScrubTimes
+            {
+                IntervalMs = (long)config.GetDuration("osd_scrub_min_interval").TotalMilliseconds,
+                DeepIntervalMs = (long)config.GetDuration("osd_deep_scrub_interval").TotalMilliseconds,
+                Hours = (config.GetInt("osd_scrub_begin_hour"), config.GetInt("osd_scrub_end_hour")),
+                WeekDays = (config.GetInt("osd_scrub_begin_week_day"), config.GetInt("osd_scrub_end_week_day")),
+            },
         },
     };
 
@@ -109,6 +126,7 @@ internal sealed record OsdOptions
             MemoryTarget) with
     {
         ReadArrays = new NetworkArrays(),
+        FastDevice = StoreFastDevice,
     };
 
     /// <summary>

@@ -8,6 +8,13 @@ internal static class CommandLine
 {
     public static async Task<int> RunAsync(string[] args, TextWriter output, TextWriter error)
     {
+        if (CephWords.Advise(args) is { } advice)
+        {
+            await error.WriteLineAsync($"cairn: {advice}");
+            return ExitCode.Usage;
+        }
+
+        args = CephWords.Translate(args) ?? args;
         ParseResult parsed = Root().Parse(args, new ParserConfiguration { ResponseFileTokenReplacer = null });
         if (parsed.Action is ParseErrorAction && Suggestions.OfUnknown(parsed, args) is var (message, group))
         {
@@ -57,6 +64,7 @@ internal static class CommandLine
             Log.LogCommand.Create(),
             Crashes.CrashCommands.Create(),
             Osds.OsdCommands.Create(),
+            Hosts.HostCommands.Create(),
             Pools.PoolCommands.Create(),
             Volumes.VolumeCommands.Create(),
             Pgs.PgCommands.Create(),

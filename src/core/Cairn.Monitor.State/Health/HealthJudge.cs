@@ -13,7 +13,9 @@ public static class HealthJudge
         ClockHealth.Check(input, checks);
         ProgramHealth.Check(input, checks);
         OsdHealth.Check(input, checks);
+        HoldHealth.Check(input, checks);
         DiskHealth.Check(input, checks);
+        NetworkHealth.Check(input, checks);
         FailedDaemonHealth.Check(input, checks);
         CrashHealth.Check(input, checks);
         CertificateHealth.Check(input, checks);
@@ -22,6 +24,7 @@ public static class HealthJudge
         PoolHealth.Check(input, checks);
         SnapshotHealth.Check(input, checks);
         PgHealth.Check(input, checks);
+        LateScrubHealth.Check(input, checks);
         HistoryHealth.Check(input, checks);
 
         HealthReport report = new();

@@ -14,11 +14,16 @@ public static partial class KnownOptions
         },
         new("osd_store_block", OptionKind.Text, "",
             "Block device that mkfs makes the store on, the whole of it; empty: a sparse file in osd_data, up to osd_store_size."),
+        new("osd_store_db", OptionKind.Text, "",
+            "Fast block device that mkfs puts the store's log and index on, the whole of it; empty: they are with the data."),
         new("osd_store_separate_files", OptionKind.Flag, "false",
             "Without a block device, mkfs makes WAL, segments and index files of their own: large writes then take two syncs instead of "
             + "one."),
         new("osd_addr", OptionKind.Address, "127.0.0.1:0", "Where the OSD serves the data plane; port 0 is any free one."),
         new("osd_admin_addr", OptionKind.Address, "127.0.0.1:0", "Where the OSD serves gRPC; port 0 is any free one."),
+        new("cluster_network", OptionKind.NetworkList, "",
+            "Networks, such as 10.1.0.0/16, over which OSDs replicate and recover. Each OSD listens at its host's address there as well, "
+            + "on the port of osd_addr. Empty: they use the network of the clients."),
         new("crush_location", OptionKind.Text, "root=default host=$host",
             "Where in the CRUSH tree the OSD puts itself at each start: pairs TYPE=NAME. Empty: it stays where it was put."),
         new("osd_heartbeat_interval", OptionKind.Duration, "1s", "Time between heartbeats to a peer.") { Min = 0.05, Max = 60 },
@@ -58,6 +63,31 @@ public static partial class KnownOptions
         },
         new("osd_io_uring", OptionKind.Flag, "true",
             "Small reads and commits go through io_uring where the kernel offers it; false: through threads. 'cairn osd perf' tells."),
+        new("osd_scrub_min_interval", OptionKind.Duration, "1d",
+            "Time between two scrubs of a PG whose pool has no scrub_min_interval. Each PG adds up to half of it, to spread them.")
+        {
+            Min = 1, Max = 365 * 86400,
+        },
+        new("osd_deep_scrub_interval", OptionKind.Duration, "7d",
+            "The same for deep scrubs, which read all data, where the pool has no deep_scrub_interval.")
+        {
+            Min = 1, Max = 365 * 86400,
+        },
+        new("osd_scrub_begin_hour", OptionKind.Number, "0",
+            "Scrubs begin by themselves only from this hour of UTC on, and before osd_scrub_end_hour. If the two are equal: at any hour.")
+        {
+            Min = 0, Max = 23,
+        },
+        new("osd_scrub_end_hour", OptionKind.Number, "0", "See osd_scrub_begin_hour. A scrub that runs then is finished.")
+        {
+            Min = 0, Max = 23,
+        },
+        new("osd_scrub_begin_week_day", OptionKind.Number, "0",
+            "Scrubs begin by themselves only from this day on (0 is Sunday), and before osd_scrub_end_week_day. If equal: on any day.")
+        {
+            Min = 0, Max = 6,
+        },
+        new("osd_scrub_end_week_day", OptionKind.Number, "0", "See osd_scrub_begin_week_day.") { Min = 0, Max = 6 },
         new("osd_op_num_shards", OptionKind.Number, "0",
             "Loops that an OSD's PGs and connections are spread over, each a thread; 0: half the processors, at most 8.")
         {
