@@ -9,7 +9,7 @@ public sealed partial class CairnClient
     /// <summary>Creates a pool.</summary>
     /// <param name="name">Its name: letters, digits, '.', '_' and '-'.</param>
     /// <param name="copies">Copies of each object; null: as the cluster is set (<c>osd_pool_default_size</c>).</param>
-    /// <param name="pgNum">Placement groups; null: as the cluster is set (<c>osd_pool_default_pg_num</c>).</param>
+    /// <param name="pgNum">Placement groups; null: the cluster chooses, and adds more as the pool grows.</param>
     /// <param name="cancellationToken">Ends the wait, not the operation.</param>
     /// <returns>Where its objects are written and read.</returns>
     /// <exception cref="CommandRefusedException">

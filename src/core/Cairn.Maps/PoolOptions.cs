@@ -9,6 +9,8 @@ namespace Cairn.Maps;
 /// </summary>
 public static class PoolOptions
 {
+    private const string AutoscaleName = "pg_autoscale_mode";
+
     /// <summary>How often a PG's copies compare what they know of its objects.</summary>
     public static readonly PoolOption ScrubInterval =
         new("scrub_min_interval", PoolUnit.Seconds, "Time between two scrubs of a PG; 0: a day.") { Since = ProgramRules.ScrubIntervals };
@@ -18,6 +20,14 @@ public static class PoolOptions
         new("deep_scrub_interval", PoolUnit.Seconds, "Time between two deep scrubs of a PG; 0: a week.")
         {
             Since = ProgramRules.ScrubIntervals,
+        };
+
+    /// <summary>Whether the leading monitor gives the pool more PGs as it grows: "on" or "off".</summary>
+    public static readonly PoolOption AutoscaleMode =
+        new(AutoscaleName, PoolUnit.Name, "Whether the pool gets more PGs as it grows: on or off.")
+        {
+            Since = ProgramRules.Operations,
+            Field = static (p, _) => IsAutoscaled(p) ? "on" : "off",
         };
 
     /// <summary>In the order in which they are shown.</summary>
@@ -30,6 +40,7 @@ public static class PoolOptions
         {
             Field = static (p, _) => Text(p.PgpNum),
         },
+        AutoscaleMode,
         new("crush_rule", PoolUnit.Name, "The CRUSH rule that places its PGs.")
         {
             Field = static (p, map) => map.Crush.Rules.TryGetValue(p.CrushRule, out var rule) ? rule.Name : Text(p.CrushRule),
@@ -62,6 +73,15 @@ public static class PoolOptions
     /// <summary>All that is set of a pool by name, with what is kept for others.</summary>
     public static IEnumerable<KeyValuePair<string, string>> Of(Pool pool, OsdMap map) =>
         All.Select(o => KeyValuePair.Create(o.Name, o.ValueOf(pool, map))).Concat(pool.Options.Where(static o => Find(o.Key) is null));
+
+    /// <summary>
+    /// Whether the autoscaler may change the pool. It may not change pools that are older than it: a person may have chosen their number.
+    /// </summary>
+    public static bool IsAutoscaled(Pool pool) => pool.Options.GetValueOrDefault(AutoscaleName) == "on";
+
+    /// <summary>The pool with the autoscaler switched on or off.</summary>
+    public static Pool WithAutoscale(Pool pool, bool isOn) =>
+        pool with { Options = isOn ? pool.Options.SetItem(AutoscaleName, "on") : pool.Options.Remove(AutoscaleName) };
 
     private static PoolOption Flag(string name, PoolFlags flag, string help) => new(name, PoolUnit.Flag, help)
     {

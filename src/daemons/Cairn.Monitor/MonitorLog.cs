@@ -79,6 +79,9 @@ internal static partial class MonitorLog
         "balancer: {Moves} replicas move; furthest from its fair share an OSD was {Before:F1} PGs, and will be {After:F1}")]
     public static partial void Balanced(ILogger logger, int moves, double before, double after);
 
+    [LoggerMessage(2070, LogLevel.Information, "autoscaler: {Outcome} ({Reason})")]
+    public static partial void Autoscaled(ILogger logger, string outcome, string reason);
+
     [LoggerMessage(2030, LogLevel.Information, "the monitors are {Names} (version {Version})")]
     public static partial void MembersAre(ILogger logger, string names, uint version);
 

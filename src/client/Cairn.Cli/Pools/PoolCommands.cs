@@ -12,13 +12,13 @@ internal static class PoolCommands
 {
     public static Command Create() => new("pool", "The pools: names for sets of objects, with their copies and placement groups.")
     {
-        New(), List(), Remove(), Rename(), Set(), Get(),
+        New(), List(), Remove(), Rename(), Set(), Get(), AutoscaleStatusCommand.Create(),
     };
 
     private static Command New()
     {
         Argument<string> name = Name();
-        Option<uint> pgNum = new("--pg-num") { Description = "Placement groups. Else osd_pool_default_pg_num." };
+        Option<uint> pgNum = new("--pg-num") { Description = "Placement groups, for good. Else it gets more of them as it grows." };
         Option<int> size = new("--size") { Description = "Copies of each object. Else osd_pool_default_size." };
         Option<int> minSize = new("--min-size") { Description = "Fewer copies than this, and a PG takes no I/O. Else size - size / 2." };
         Option<string> rule = new("--rule") { Description = "The CRUSH rule.", DefaultValueFactory = _ => "" };

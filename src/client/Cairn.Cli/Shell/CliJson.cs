@@ -52,6 +52,7 @@ namespace Cairn.Cli.Shell;
 [JsonSerializable(typeof(IReadOnlyList<string>))]
 [JsonSerializable(typeof(IReadOnlyList<WeightSetView>))]
 [JsonSerializable(typeof(IReadOnlyList<PoolView>))]
+[JsonSerializable(typeof(IReadOnlyList<AutoscaleView>))]
 [JsonSerializable(typeof(MonView))]
 [JsonSerializable(typeof(NewOsdView))]
 [JsonSerializable(typeof(ObjectMapView))]

@@ -13,6 +13,10 @@ namespace Cairn.Maps;
 /// </remarks>
 public static class UpmapBalancer
 {
+    /// <summary>The OSDs that hold data of a pool, with the weights by which they share it. Empty if its rule is missing.</summary>
+    public static IReadOnlyDictionary<int, double> WeightsOf(OsdMap map, Pool pool) =>
+        map.Crush.Rules.TryGetValue(pool.CrushRule, out CrushRule? rule) ? new RuleShape(map.Crush, rule, map).Weights() : [];
+
     /// <param name="map">PGs are counted where CRUSH and upmaps want them: an OSD that is down keeps its share.</param>
     /// <param name="pools">The pools to balance, each by itself.</param>
     /// <param name="maxMoves">At most this many replicas move: the throttle.</param>

@@ -47,6 +47,9 @@ public static class Rules
     /// </summary>
     public const uint ClusterLog = ProgramRules.ClusterLog;
 
+    /// <summary>A pool says whether the autoscaler may give it more PGs. A number that is given by hand switches that off.</summary>
+    public const uint Operations = ProgramRules.Operations;
+
     /// <summary>The newest that this program can apply.</summary>
     public const uint Newest = ProgramRules.Newest;
 
@@ -57,6 +60,7 @@ public static class Rules
         NamespaceWriters => "volumes, which one process writes at a time, and their trash",
         Snapshots => "snapshots",
         ClusterLog => "the cluster's log",
+        Operations => "the PG autoscaler",
         _ => $"what came with version {version}",
     };
 

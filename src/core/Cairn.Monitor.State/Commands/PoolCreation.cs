@@ -62,6 +62,11 @@ internal static class PoolCreation
             CreatedIn = draft.Next,
             LastChange = draft.Next,
         };
+        if (command.Autoscale && draft.Rules >= Rules.Operations)
+        {
+            pool = PoolOptions.WithAutoscale(pool, isOn: true);
+        }
+
         draft.Map = map with { MaxPoolId = id, Pools = map.Pools.SetItem(id, pool) };
         return ChangeResult.Ok($"pool '{pool.Name}' created") with { Pool = id };
     }

@@ -7,7 +7,8 @@ namespace Cairn.Monitor.State.Commands;
 /// differently.
 /// </summary>
 /// <param name="MinSize">0: size - size / 2.</param>
-public sealed record PoolDefaults(int Size, int MinSize, uint PgNum)
+/// <param name="Autoscale">Whether the autoscaler looks after pools that are made without a number of PGs.</param>
+public sealed record PoolDefaults(int Size, int MinSize, uint PgNum, bool Autoscale = true)
 {
     public Command Fill(Command command)
     {
@@ -20,6 +21,7 @@ public sealed record PoolDefaults(int Size, int MinSize, uint PgNum)
         PoolCreate pool = filled.PoolCreate;
         bool defaultSize = pool.Size == 0;
         pool.Size = defaultSize ? Size : pool.Size;
+        pool.Autoscale |= Autoscale && pool.PgNum == 0;
         pool.PgNum = pool.PgNum == 0 ? PgNum : pool.PgNum;
         // The default of min_size belongs to the default size; another size gets the rule.
         pool.MinSize = pool.MinSize > 0 ? pool.MinSize : defaultSize ? MinSize : 0;

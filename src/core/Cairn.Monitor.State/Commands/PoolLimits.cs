@@ -7,8 +7,9 @@ namespace Cairn.Monitor.State.Commands;
 /// <summary>What a pool may ask of the cluster.</summary>
 internal static class PoolLimits
 {
+    public const uint PgNumMax = 65_536;
+
     private const int SizeMax = 16;
-    private const uint PgNumMax = 65_536;
 
     public static string? CheckCopies(int size, int minSize) =>
         size is < 1 or > SizeMax ? $"a pool keeps 1 to {SizeMax} copies, not {size}"

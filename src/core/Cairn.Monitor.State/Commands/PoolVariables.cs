@@ -34,6 +34,8 @@ internal static class PoolVariables
         // A slip of the pen must not pass for a setting.
         string note = changed.Options.ContainsKey(command.Variable) && PoolOptions.Find(command.Variable, draft.Rules) is null
             ? ", which is kept, but means nothing to the cluster"
+            : command.Variable == "pg_num" && PoolOptions.IsAutoscaled(pool) && !PoolOptions.IsAutoscaled(changed)
+            ? $", and stays so until 'cairn pool set {pool.Name} pg_autoscale_mode on'"
             : "";
         return ChangeResult.Ok($"pool '{pool.Name}': {command.Variable} is {command.Value}{note}") with { Pool = pool.Id };
     }
@@ -45,6 +47,9 @@ internal static class PoolVariables
         "pg_num" => PgNum(draft, pool, command),
         "pgp_num" => PgpNum(draft, pool, command),
         "crush_rule" => Rule(draft, pool, command),
+        "pg_autoscale_mode" when draft.Rules >= Rules.Operations => command.Value is "on" or "off"
+            ? (PoolOptions.WithAutoscale(pool, command.Value == "on"), null)
+            : Bad(command, "on or off"),
         _ => PoolOptions.Find(command.Variable, draft.Rules) is { } option ? Option(pool, command, option) : Keep(pool, command),
     };
 
@@ -107,6 +112,17 @@ internal static class PoolVariables
         {
             return (null, ChangeResult.Refused(
                 $"pg_num is {pool.PgNum} and can't be lowered: this version splits PGs but does not merge them"));
+        }
+
+        if (draft.Rules >= Rules.Operations)
+        {
+            bool isByHand = command.AutoscalerReason.Length == 0;
+            if (!isByHand && !PoolOptions.IsAutoscaled(pool))
+            {
+                return (null, ChangeResult.Refused($"pool '{pool.Name}' was taken from the autoscaler meanwhile"));
+            }
+
+            pool = isByHand ? PoolOptions.WithAutoscale(pool, isOn: false) : pool;
         }
 
         return PoolLimits.CheckFit(draft, pool.Name, pool.Size, pgNum, draft.Map.Crush.Rules[pool.CrushRule], pool.Id) is { } tooLarge

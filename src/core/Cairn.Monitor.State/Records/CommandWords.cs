@@ -33,9 +33,12 @@ public static class CommandWords
         Action.ChangeFlags => OfFlags(command.ChangeFlags),
         Action.SetFullRatios => OfRatios(command.SetFullRatios),
 
+        Action.PoolCreate when command.PoolCreate is { Autoscale: true } pool => $"pool create {pool.Name} --size {pool.Size}",
         Action.PoolCreate => $"pool create {command.PoolCreate.Name} --size {command.PoolCreate.Size} --pg-num {command.PoolCreate.PgNum}",
         Action.PoolRemove => $"pool rm {command.PoolRemove.Name} {command.PoolRemove.ConfirmName}",
         Action.PoolRename => $"pool rename {command.PoolRename.Name} {command.PoolRename.NewName}",
+        Action.PoolSet when command.PoolSet is { AutoscalerReason.Length: > 0 } step =>
+            $"pool set {step.Pool} {step.Variable} {step.Value} (autoscaler: {step.AutoscalerReason})",
         Action.PoolSet when command.PoolSet is var set => $"pool set {set.Pool} {set.Variable} {set.Value}{Force(set.Force)}",
 
         Action.PgTempSet => $"pg temp {command.PgTempSet.Pg} {Few(command.PgTempSet.Acting)}",

@@ -27,6 +27,13 @@ public sealed class ClusterStats
     /// <summary>When the OSD reported last; null: never.</summary>
     public long? ReportedAtMs(OsdId osd) => _osds.GetValueOrDefault(osd)?.AtMs;
 
+    /// <summary>Of the OSDs that are in, the one of which the largest share is used. The share is 0 if none has reported.</summary>
+    public (OsdId Osd, double Used) Fullest(OsdMap map) => Osds
+        .Where(s => s.CapacityBytes > 0 && map.Osd(new OsdId(s.Osd)) is { In: true })
+        .Select(static s => (Osd: new OsdId(s.Osd), Used: 1 - ((double)s.AvailableBytes / s.CapacityBytes)))
+        .DefaultIfEmpty()
+        .MaxBy(static o => o.Used);
+
     public void Clear()
     {
         _pgs.Clear();

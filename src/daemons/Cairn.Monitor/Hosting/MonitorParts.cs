@@ -94,6 +94,7 @@ internal sealed class MonitorParts(
         LeaderDuties duties = new(node, proposer, feed, memory, programs, founding, current, clock, _logger);
         node.Cluster.LeaderChanged += (_, _) => duties.Wake(); // Until a leader has begun its duties it tells nobody how the cluster is.
         BalancerDuty balancer = new(node, proposer, feed, memory, current, time, _logger);
+        AutoscaleDuty autoscaler = new(node, proposer, feed, memory, current, time, _logger);
         LeaderWatch leaders = new(node, events, time, _logger);
         _leaders = leaders;
         DiskWatch disk = new(settings, SayWhyAsync, time);
@@ -156,6 +157,7 @@ internal sealed class MonitorParts(
             proposer.RunAsync,
             duties.RunAsync,
             balancer.RunAsync,
+            autoscaler.RunAsync,
             poll.RunAsync,
             healthWatch.RunAsync,
             mutes.RunAsync,

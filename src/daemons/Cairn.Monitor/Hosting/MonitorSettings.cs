@@ -28,6 +28,7 @@ internal sealed record MonitorSettings(
     long LogAgeMaxMs,
     uint RulesKnown,
     TimeSpan OlderVersionDelay,
+    AutoscaleSettings Autoscale,
     BalancerSettings Balancer)
 {
     /// <summary><c>mon_host</c>: where other monitors may be, whatever the file's sections say of them.</summary>
@@ -75,13 +76,16 @@ internal sealed record MonitorSettings(
                 FlapHoldMs = Ms(config, "mon_osd_markdown_hold"),
             },
             new PoolDefaults(
-                config.GetInt("osd_pool_default_size"), config.GetInt("osd_pool_default_min_size"), (uint)config.GetNumber(
-                    "osd_pool_default_pg_num")),
+                config.GetInt("osd_pool_default_size"),
+                config.GetInt("osd_pool_default_min_size"),
+                (uint)config.GetNumber("osd_pool_default_pg_num"),
+                config.GetText("osd_pool_default_pg_autoscale_mode") == "on"),
             (uint)config.GetNumber("mon_max_pg_per_osd"),
             config.GetBytes("mon_cluster_log_size"),
             Ms(config, "mon_cluster_log_age"),
             config.GetNumber("mon_debug_rules_max") is > 0 and var known ? (uint)known : Rules.Newest,
             config.GetDuration("mon_warn_older_version_delay"),
+            AutoscaleSettings.From(config),
             BalancerSettings.From(config))
         {
             Hosts = config.IsSet("mon_host") ? config.MonitorHosts : [],

@@ -168,6 +168,12 @@ internal sealed class MonitorRpc(
         return await leader.CallAsync(context, status.DfAsync, (client, options) => client.DfAsync(request, options));
     }
 
+    public override async Task<AutoscaleStatusReply> AutoscaleStatus(AutoscaleStatusRequest request, ServerCallContext context)
+    {
+        await RequireAsync(context, Access.Read);
+        return await leader.CallAsync(context, status.AutoscaleAsync, (client, options) => client.AutoscaleStatusAsync(request, options));
+    }
+
     public override async Task<GetConfigReply> GetConfig(GetConfigRequest request, ServerCallContext context)
     {
         await RequireAsync(context, Access.Read);

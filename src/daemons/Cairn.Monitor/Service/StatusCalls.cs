@@ -85,6 +85,25 @@ internal sealed class StatusCalls(
         return memory.Read((stats, now) => Usage.Of(map, stats, pgs, now));
     }
 
+    public async Task<AutoscaleStatusReply> AutoscaleAsync(CancellationToken cancellationToken)
+    {
+        await ConfirmAsync(cancellationToken);
+        (_, OsdMap map) = Snapshot();
+        AutoscaleStatusReply reply = new();
+        reply.Pools.AddRange(AutoscaleDuty.Plan(map, memory, settings.Current).Select(static plan => new AutoscaleStatusReply.Types.Pool
+        {
+            Name = plan.Pool.Name,
+            On = PoolOptions.IsAutoscaled(plan.Pool),
+            Bytes = plan.Bytes,
+            PgNum = plan.Pool.PgNum,
+            Goal = plan.Goal,
+            Reason = plan.Reason,
+            Next = plan.Next,
+            WaitsFor = plan.WaitsFor ?? "",
+        }));
+        return reply;
+    }
+
     /// <summary>By what this monitor goes.</summary>
     public ShowConfigReply ShowConfig(bool all) => settings.Options.Describe(all);
 

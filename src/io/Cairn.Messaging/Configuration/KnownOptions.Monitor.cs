@@ -112,7 +112,7 @@ public static partial class KnownOptions
         },
         new("balancer_interval", OptionKind.Duration, "60s", "How often the balancer looks.") { Min = 0.1, Max = 86400 },
         new("target_max_misplaced_ratio", OptionKind.Ratio, "0.05",
-            "The balancer sets no more than this share of the data moving at once.")
+            "The balancer sets no more than this share of the data moving at once, and the autoscaler no more of a pool's.")
         {
             Min = 0, Max = 1,
         },
@@ -128,5 +128,23 @@ public static partial class KnownOptions
             Min = 0, Max = 16,
         },
         new("osd_pool_default_pg_num", OptionKind.Number, "32", "Placement groups of a new pool.") { Min = 1, Max = 65536 },
+        new("osd_pool_default_pg_autoscale_mode", OptionKind.Choice, "on",
+            "Whether a pool that is made without --pg-num gets more PGs as it grows.")
+        {
+            Choices = ["off", "on"],
+        },
+        new("mon_target_pg_per_osd", OptionKind.Number, "100",
+            "PG copies on an OSD that the autoscaler shares out among the pools, by their data.")
+        {
+            Min = 1, Max = 65536,
+        },
+        new("mon_pg_autoscale_min_pg_size", OptionKind.Bytes, "1GiB", "The autoscaler makes no PGs that hold less data than this.")
+        {
+            Min = 1024, Max = 1L << 50,
+        },
+        new("mon_pg_autoscale_interval", OptionKind.Duration, "60s", "Least time between two steps of the autoscaler.")
+        {
+            Min = 0.1, Max = 86400,
+        },
     ];
 }
