@@ -110,7 +110,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
             options.Id, _maps, _mapStore, _shards, _fetcher, OnMap, reason => _outdated.TrySetResult(reason), _logger);
         _reports = new MonitorReports(options.Id, monitors, _maps, _logger);
         _statsReporter = new StatsReporter(
-            options.Id, _board, monitors, _maps, _clock, DescribeOsd, () => _options.ReportInterval, TakeOptionsAsync, _logger);
+            options.Id, _board, _shards, monitors, _maps, _clock, DescribeOsd, () => _options.ReportInterval, TakeOptionsAsync, _logger);
         _board.StateChanged = _statsReporter.ReportSoon;
         var endpoint = new DataPlaneEndpoint(
             options.Id, _shards, _maps, _clients, _clock, new DialBack(overNetwork, _maps), _follower.Want, _logger);
@@ -138,6 +138,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
             OpComplaintMs = (long)options.OpComplaintTime.TotalMilliseconds,
             RequestBudget = RequestBudget,
             Clients = _clients,
+            SlowOps = new SlowOpHistory { ThresholdUs = (long)options.OpHistoryThreshold.TotalMicroseconds },
             Reservations = _reservations,
             Shards = _shards,
             Clock = _clock,
@@ -172,6 +173,8 @@ internal sealed class OsdDaemon : IAsyncDisposable
     public ReceiveBudget RequestBudget { get; }
 
     public StatsBoard Stats => _board;
+
+    public SlowOpHistory SlowOps => _services.SlowOps;
 
     public ShardSet Shards => _shards;
 
@@ -344,6 +347,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
         _services.PgOptions = options.Pg;
         _services.Scheduling = options.Scheduling;
         _services.OpComplaintMs = (long)options.OpComplaintTime.TotalMilliseconds;
+        _services.SlowOps.ThresholdUs = (long)options.OpHistoryThreshold.TotalMicroseconds;
         _reservations.Resize(options.BackfillsMax);
         _shards.PostAll(new QueryWork(static shard => shard.TakeOptions()));
     }

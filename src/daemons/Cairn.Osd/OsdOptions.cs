@@ -57,6 +57,8 @@ internal sealed record OsdOptions
 
     public required TimeSpan OpComplaintTime { get; init; }
 
+    public required TimeSpan OpHistoryThreshold { get; init; }
+
     public required SchedulerOptions Scheduling { get; init; }
 
     /// <summary>Loops that PGs and connections are spread over.</summary>
@@ -87,6 +89,7 @@ internal sealed record OsdOptions
         BackfillsMax = RecoveringPgs(config),
         DiskTimeout = config.GetDuration("osd_disk_timeout"),
         OpComplaintTime = config.GetDuration("osd_op_complaint_time"),
+        OpHistoryThreshold = config.GetDuration("osd_op_history_slow_op_threshold"),
         Scheduling = SchedulerOptions.From(config),
         Pg = new PgOptions
         {

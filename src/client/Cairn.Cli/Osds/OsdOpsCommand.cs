@@ -14,15 +14,23 @@ internal static class OsdOpsCommand
     {
         Argument<OsdId> osd = Arguments.Osd();
         Option<bool> slow = new("--slow") { Description = "Only those older than osd_op_complaint_time, which make SLOW_OPS of health." };
+        Option<bool> past = new("--past") { Description = "Those that took long and have been answered, instead." };
         return new Command("ops", "Lists the client operations that an OSD has not answered, oldest first.")
         {
-            osd, slow,
+            osd, slow, past,
         }.Runs(async (cli, cancellationToken) =>
         {
             OsdMap map = await cli.Monitors.MapAsync(cancellationToken);
             using OsdAdmins admins = new(cli.Config);
             ListOpsReply reply = await admins.Of(map, cli.Get(osd)).ListOpsAsync(
-                new ListOpsRequest(), deadline: OsdAdmins.Deadline, cancellationToken: cancellationToken);
+                new ListOpsRequest { Past = cli.Get(past) }, deadline: OsdAdmins.Deadline, cancellationToken: cancellationToken);
+            if (cli.Get(past))
+            {
+                PastOpsView answered = PastOpsView.Of(reply);
+                cli.Show(answered, answered.Write);
+                return;
+            }
+
             OsdOpsView view = OsdOpsView.Of(reply, onlySlow: cli.Get(slow));
             cli.Show(view, view.Write);
         });

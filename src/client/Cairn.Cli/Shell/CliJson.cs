@@ -14,6 +14,8 @@ using Cairn.Cli.Pgs;
 using Cairn.Cli.Pools;
 using Cairn.Cli.Scrub;
 using Cairn.Cli.Status;
+using Cairn.Cli.Support;
+using Cairn.Cli.Top;
 using Cairn.Cli.Volumes;
 using Cairn.Cli.Volumes.Snapshots;
 using Cairn.Cli.Waiting;
@@ -60,6 +62,9 @@ namespace Cairn.Cli.Shell;
 [JsonSerializable(typeof(OsdDfView))]
 [JsonSerializable(typeof(OsdDumpView))]
 [JsonSerializable(typeof(OsdOpsView))]
+[JsonSerializable(typeof(PastOpsView))]
+[JsonSerializable(typeof(TopView))]
+[JsonSerializable(typeof(BundleView))]
 [JsonSerializable(typeof(OsdPerfView))]
 [JsonSerializable(typeof(OsdStatView))]
 [JsonSerializable(typeof(PgMapView))]

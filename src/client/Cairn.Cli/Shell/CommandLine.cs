@@ -56,6 +56,8 @@ internal static class CommandLine
             Watch.WatchCommand.Create(),
             Log.LogCommand.Create(),
             Crashes.CrashCommands.Create(),
+            Top.TopCommand.Create(),
+            Support.SupportBundleCommand.Create(),
             Osds.OsdCommands.Create(),
             Pools.PoolCommands.Create(),
             Volumes.VolumeCommands.Create(),

@@ -33,6 +33,14 @@ internal sealed class Invocation(ParseResult parsed) : IAsyncDisposable
     /// <summary>The file that --conf names, if any.</summary>
     public string? ConfPath => parsed.GetValue(GlobalOptions.Conf);
 
+    /// <summary>The arguments with which another command asks the same cluster, as the same client.</summary>
+    public string[] ClusterArguments =>
+    [
+        .. Config.Path is { } path ? (string[])["--conf", path] : [],
+        "--id", parsed.GetValue(GlobalOptions.Id)!,
+        .. (parsed.GetValue(GlobalOptions.Set) ?? []).SelectMany(static setting => (string[])["--option", setting]),
+    ];
+
     public Monitors Monitors => _monitors ??= new Monitors(Config, Quorum);
 
     /// <summary>Says whom a command waits for.</summary>

@@ -36,6 +36,7 @@ public static class ClusterMetrics
         OsdMapMetrics.AddTo(page, input, nowMs);
         AddSpace(page, input);
         PoolMetrics.AddTo(page, input, nowMs);
+        ClientLoadMetrics.AddTo(page, input, nowMs);
         return page;
     }
 

@@ -9,12 +9,15 @@ namespace Cairn.Monitor.State.Stats;
 /// </summary>
 public sealed class ClusterStats
 {
+    /// <summary>OSDs report at least every ten seconds.</summary>
+    private const long LoadLifetimeMs = 15_000;
+
     private readonly SortedDictionary<PgId, PgStat> _pgs = [];
     private readonly SortedDictionary<OsdId, Reported> _osds = [];
     private readonly SortedDictionary<long, IoRates> _poolRates = [];
     private readonly PgStateNames _text = new();
 
-    private sealed record Reported(OsdStat Stat, long AtMs);
+    private sealed record Reported(OsdStat Stat, long AtMs, IReadOnlyList<ClientLoad> Load);
 
     public IoRates Rates { get; private set; } = new();
 
@@ -26,6 +29,11 @@ public sealed class ClusterStats
 
     /// <summary>When the OSD reported last; null: never.</summary>
     public long? ReportedAtMs(OsdId osd) => _osds.GetValueOrDefault(osd)?.AtMs;
+
+    /// <summary>What the clients of each OSD do. The last word of one that is down or silent is no longer true, and is left out.</summary>
+    public IEnumerable<(OsdId Osd, IReadOnlyList<ClientLoad> Load)> Loads(OsdMap map, long nowMs) => _osds
+        .Where(o => o.Value.Load.Count > 0 && map.IsUp(o.Key) && nowMs - o.Value.AtMs <= LoadLifetimeMs)
+        .Select(static o => (o.Key, o.Value.Load));
 
     /// <summary>Of the OSDs that are in, the one of which the largest share is used. The share is 0 if none has reported.</summary>
     public (OsdId Osd, double Used) Fullest(OsdMap map) => Osds
@@ -43,7 +51,7 @@ public sealed class ClusterStats
     }
 
     /// <summary>Takes a report in; one of an OSD's earlier incarnation is dropped.</summary>
-    public void Report(OsdMap map, OsdStat osd, IReadOnlyList<PgStat> pgs, long nowMs)
+    public void Report(OsdMap map, OsdStat osd, IReadOnlyList<PgStat> pgs, long nowMs, IReadOnlyList<ClientLoad>? load = null)
     {
         OsdId id = new(osd.Osd);
         if (map.Osd(id) is not { } state || state.UpFrom.Value > osd.UpFrom)
@@ -51,7 +59,7 @@ public sealed class ClusterStats
             return;
         }
 
-        _osds[id] = new Reported(osd, nowMs);
+        _osds[id] = new Reported(osd, nowMs, load ?? []);
         foreach (PgStat pg in pgs.Where(pg => pg.ActingPrimary == osd.Osd && pg.ReportedEpoch <= map.Epoch.Value))
         {
             Report(map, pg, nowMs);

@@ -78,11 +78,11 @@ internal sealed class LeaderMemory(TimeProvider time)
         }
     }
 
-    public void Report(OsdMap map, OsdStat osd, IReadOnlyList<PgStat> pgs)
+    public void Report(OsdMap map, OsdStat osd, IReadOnlyList<PgStat> pgs, IReadOnlyList<ClientLoad>? load = null)
     {
         lock (_gate)
         {
-            _stats.Report(map, osd, pgs, NowMs);
+            _stats.Report(map, osd, pgs, NowMs, load);
         }
     }
 

@@ -168,6 +168,13 @@ internal sealed class MonitorRpc(
         return await leader.CallAsync(context, status.DfAsync, (client, options) => client.DfAsync(request, options));
     }
 
+    public override async Task<LoadReply> Load(LoadRequest request, ServerCallContext context)
+    {
+        await RequireAsync(context, Access.Read);
+        return await leader.CallAsync(
+            context, token => status.LoadAsync(request.Rows, token), (client, options) => client.LoadAsync(request, options));
+    }
+
     public override async Task<AutoscaleStatusReply> AutoscaleStatus(AutoscaleStatusRequest request, ServerCallContext context)
     {
         await RequireAsync(context, Access.Read);

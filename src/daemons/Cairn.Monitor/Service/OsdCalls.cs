@@ -145,7 +145,7 @@ internal sealed class OsdCalls(
             return new ReportStatsReply { Epoch = map.Epoch.Value, PastLost = await past.ObjectionAsync(cancellationToken) ?? "" };
         }
 
-        memory.Report(map, osd, request.Pgs);
+        memory.Report(map, osd, request.Pgs, request.Load);
         return new ReportStatsReply
         {
             LeaderTerm = memory.LeadId,

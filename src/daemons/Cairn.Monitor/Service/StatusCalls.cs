@@ -85,6 +85,13 @@ internal sealed class StatusCalls(
         return memory.Read((stats, now) => Usage.Of(map, stats, pgs, now));
     }
 
+    public async Task<LoadReply> LoadAsync(uint rows, CancellationToken cancellationToken)
+    {
+        await ConfirmAsync(cancellationToken);
+        (_, OsdMap map) = Snapshot();
+        return LoadTables.Of(map, memory.Read((stats, now) => stats.Loads(map, now).ToArray()), rows);
+    }
+
     public async Task<AutoscaleStatusReply> AutoscaleAsync(CancellationToken cancellationToken)
     {
         await ConfirmAsync(cancellationToken);

@@ -62,19 +62,25 @@ internal sealed class OsdAdminService(OsdDaemon daemon) : OsdAdmin.OsdAdminBase
     public override async Task<ListOpsReply> ListOps(ListOpsRequest request, ServerCallContext context)
     {
         AdminCallers.Require(context, daemon.Maps.Newest, Access.Read);
-        // Who only reads need not know how others number their requests.
-        bool showsIds = AdminCallers.May(context, daemon.Maps.Newest, Access.All);
         long now = daemon.Clock.MonotonicMs;
-        var reply = new ListOpsReply { ComplaintMs = (ulong)daemon.OpComplaintTime.TotalMilliseconds };
-        foreach (Shard shard in daemon.Shards.All)
+        List<ListOpsReply.Types.Op> ops = request.Past ? daemon.SlowOps.List() : [];
+        foreach (Shard shard in request.Past ? [] : daemon.Shards.All)
         {
-            reply.Ops.AddRange(await AskAsync(shard, s => s.OpsInFlight.Select(o => Describe(o.Request, o.Where, now, showsIds)).ToList()));
+            ops.AddRange(await AskAsync(shard, s => s.OpsInFlight.Select(o => o.Request.Describe(o.Where, now)).ToList()));
         }
 
-        var sorted = reply.Ops.OrderByDescending(static op => op.AgeMs).ToList();
-        reply.Ops.Clear();
-        reply.Ops.AddRange(sorted);
-        return reply;
+        // Who only reads need not know how others number their requests.
+        if (!AdminCallers.May(context, daemon.Maps.Newest, Access.All))
+        {
+            ops.ForEach(static op => op.Request = "");
+        }
+
+        return new ListOpsReply
+        {
+            Ops = { ops.OrderByDescending(static op => op.AgeMs) },
+            ComplaintMs = (ulong)daemon.OpComplaintTime.TotalMilliseconds,
+            HistoryThresholdMs = (ulong)daemon.SlowOps.ThresholdUs / 1000,
+        };
     }
 
     public override async Task<ListInconsistentReply> ListInconsistent(ListInconsistentRequest request, ServerCallContext context)
@@ -160,17 +166,6 @@ internal sealed class OsdAdminService(OsdDaemon daemon) : OsdAdmin.OsdAdminBase
         }));
         return wire;
     }
-
-    private static ListOpsReply.Types.Op Describe(ClientRequest request, string where, long nowMs, bool showsId) => new()
-    {
-        Request = showsId ? request.Op.Id.ToString() : "",
-        Client = request.Connection.Peer.ToString(),
-        Pg = request.Op.Pg.ToString(),
-        Object = request.Op.Object?.ToString() ?? "",
-        Steps = string.Join(", ", request.Op.Steps.Select(static s => s.Kind)),
-        State = where,
-        AgeMs = (ulong)Math.Max(0, nowMs - request.ArrivedMs),
-    };
 
     private async Task CommandAsync(PgId pg, AdminCommand command)
     {

@@ -10,7 +10,7 @@ namespace Cairn.Osd.Gateway;
 /// Takes the answer to one operation that came as a call. Disposed when the client has taken it, or the call has ended without.
 /// </summary>
 /// <param name="ended">Of the call.</param>
-internal sealed class CallReply(EntityName peer, CancellationToken ended) : IFrameSink, IDisposable
+internal sealed class CallReply(EntityName peer, string host, CancellationToken ended) : IFrameSink, IDisposable
 {
     /// <summary>The answer's part of the OSD's budget, which it has as long as it is here.</summary>
     private IDisposable? _room;
@@ -18,6 +18,8 @@ internal sealed class CallReply(EntityName peer, CancellationToken ended) : IFra
     private readonly TaskCompletionSource<OperateReply?> _answer = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     public EntityName Peer => peer;
+
+    public string Host => host;
 
     public bool IsClosed => ended.IsCancellationRequested;
 

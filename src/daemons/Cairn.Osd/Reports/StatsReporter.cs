@@ -4,6 +4,7 @@ using Cairn.Maps.Stats;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Osd.Maps;
+using Cairn.Osd.Shards;
 using Cairn.Pg;
 using Microsoft.Extensions.Logging;
 
@@ -15,6 +16,7 @@ namespace Cairn.Osd.Reports;
 internal sealed class StatsReporter(
     OsdId whoami,
     StatsBoard board,
+    ShardSet shards,
     MonitorSession monitors,
     MapHistory maps,
     OsdClock clock,
@@ -23,6 +25,9 @@ internal sealed class StatsReporter(
     Func<ulong, CancellationToken, Task> onOptions,
     ILogger logger)
 {
+    /// <summary>A report names so many clients. The leading monitor keeps that many for each of thousands of OSDs.</summary>
+    private const int ClientsNamedMax = 32;
+
     /// <summary>The states of many PGs change together. So a report waits this long for the others.</summary>
     private static readonly TimeSpan GatherFor = TimeSpan.FromMilliseconds(50);
 
@@ -73,6 +78,7 @@ internal sealed class StatsReporter(
         IReadOnlyList<PgStats> stats = board.Take(_resendAll);
         var request = new ReportStatsRequest { Osd = describeOsd(), LeaderTerm = _leaderTerm, Newest = map.ToWire() };
         request.Osd.ClockAheadMs = _clockAheadMs;
+        request.Load.AddRange(LoadSums.Busiest(shards.All.SelectMany(static s => s.Answers.Clients.Rates), ClientsNamedMax));
         request.Pgs.AddRange(stats
             .Where(s => map.Pools.ContainsKey(s.Pg.Pool))
             .Select(s => s.ToWire(map.Pools[s.Pg.Pool].Size)));

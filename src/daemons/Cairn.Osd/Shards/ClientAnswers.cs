@@ -6,7 +6,7 @@ using Cairn.Pg.Effects;
 namespace Cairn.Osd.Shards;
 
 /// <summary>Sends clients the answers to their operations.</summary>
-internal sealed class ClientAnswers(OsdClock clock, OpenRequests open, LentBuffers buffers, DiskTurns disk, AnswerCounts counts)
+internal sealed class ClientAnswers(ShardServices services, OpenRequests open, LentBuffers buffers, DiskTurns disk, AnswerCounts counts)
 {
     private readonly List<ReadOnlyMemory<byte>> _data = [];
 
@@ -21,9 +21,9 @@ internal sealed class ClientAnswers(OsdClock clock, OpenRequests open, LentBuffe
         CollectData(reply, _data);
         long bytes = AnswerSize.Of(reply);
         request.Connection.Send(new OsdOpReplyFrame(reply), KeepRoom(request, bytes, buffers.Retain(_data, toSend: true)));
-        long now = clock.MonotonicUs;
-        (request.Op.IsWrite ? counts.Writes : counts.Reads).Add(
-            request.Op.IsWrite ? request.Payload.Length : bytes, now - request.ArrivedUs);
+        long now = services.Clock.MonotonicUs;
+        Count(request, bytes, now - request.ArrivedUs);
+        services.SlowOps.Note(request, reply.Status, now, services.Clock);
         disk.OnAnswered(request, now);
         open.Finish(request);
     }
@@ -54,6 +54,14 @@ internal sealed class ClientAnswers(OsdClock clock, OpenRequests open, LentBuffe
                 data.Add(result.Values[j].Value);
             }
         }
+    }
+
+    private void Count(ClientRequest request, long answerBytes, long tookUs)
+    {
+        bool isWrite = request.Op.IsWrite;
+        long bytes = isWrite ? request.Payload.Length : answerBytes;
+        (isWrite ? counts.Writes : counts.Reads).Add(bytes, tookUs);
+        counts.Clients.Add(request.Connection.Peer, request.Connection.Host, request.Op.Pg.Pool, isWrite, bytes, tookUs);
     }
 
     /// <summary>

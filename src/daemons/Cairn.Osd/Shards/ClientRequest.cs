@@ -1,6 +1,7 @@
 using Cairn.Messaging.DataPlane;
 using Cairn.Objects.Operations;
 using Cairn.Pg.Hosting;
+using ListOpsReply = Cairn.Messaging.Wire.ListOpsReply;
 
 namespace Cairn.Osd.Shards;
 
@@ -18,7 +19,22 @@ internal sealed class ClientRequest(OsdOp op, IFrameSink connection, PooledBuffe
 
     public long ArrivedMs => ArrivedUs / 1000;
 
+    /// <summary>When its PG took it. Until then it waited for its shard, for its turn at the disk, or for a map.</summary>
+    public long TakenUs { get; set; }
+
     public LentBuffer? Buffer { get; set; }
+
+    /// <summary>The request as <c>cairn osd ops</c> lists it.</summary>
+    public ListOpsReply.Types.Op Describe(string state, long nowMs) => new()
+    {
+        Request = Op.Id.ToString(),
+        Client = Connection.Peer.ToString(),
+        Pg = Op.Pg.ToString(),
+        Object = Op.Object?.ToString() ?? "",
+        Steps = string.Join(", ", Op.Steps.Select(static s => s.Kind)),
+        State = state,
+        AgeMs = (ulong)Math.Max(0, nowMs - ArrivedMs),
+    };
 
     int IArrival.Bytes => Payload.Length;
 

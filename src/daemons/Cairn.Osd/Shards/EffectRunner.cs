@@ -21,7 +21,7 @@ internal sealed class EffectRunner(
     AnswerCounts counts)
 {
     private readonly MessageSender _messages = new(services, buffers);
-    private readonly ClientAnswers _answers = new(services.Clock, open, buffers, disk, counts);
+    private readonly ClientAnswers _answers = new(services, open, buffers, disk, counts);
     private readonly List<ReadOnlyMemory<byte>> _data = [];
 
     public void CarryOut(PgHost host, EffectList effects)

@@ -132,7 +132,8 @@ internal sealed class RequestIntake(
         long token = open.Open(request);
         disk.AnswersFromFiles = !op.IsWrite && request.Connection.TakesFiles && _recentReads.Add(op.Id);
         ulong before = host.LastToken;
-        shard.Feed(host, new ClientOp(op.HeldUp(services.Clock.MonotonicMs - request.ArrivedMs), token, by));
+        request.TakenUs = services.Clock.MonotonicUs;
+        shard.Feed(host, new ClientOp(op.HeldUp((request.TakenUs / 1000) - request.ArrivedMs), token, by));
         if (op.IsWrite && host.LastToken != before)
         {
             space.Take(request.Payload.Length);

@@ -64,6 +64,7 @@ internal sealed class Shard : ITurnWork, ICommitSink
         _environment = services.NewEnvironment();
         _pgs = new PgRoster<PgHost>(
             _environment, services.Shards.Progress, number, services.Maps.Find, static group => new PgHost(group));
+        Answers = new AnswerCounts(services.Clock.MonotonicMs);
         var open = new OpenRequests(_buffers);
         var space = new SpaceWatch(services, _pgs);
         _disk = new DiskTurns(services, this, open, onBug);
@@ -78,7 +79,7 @@ internal sealed class Shard : ITurnWork, ICommitSink
     public ShardCounts Counts { get; private set; } = new();
 
     /// <summary>The clients' operations that it has answered. Other threads may read it.</summary>
-    public AnswerCounts Answers { get; } = new();
+    public AnswerCounts Answers { get; }
 
     /// <summary>The clients' requests that have no answer yet, each with where it waits.</summary>
     public IEnumerable<(ClientRequest Request, string Where)> OpsInFlight => _requests.InFlight;
@@ -346,6 +347,7 @@ internal sealed class Shard : ITurnWork, ICommitSink
 
         if (all)
         {
+            Answers.Clients.Tick(now);
             _requests.ForgetGone();
             Counts = _requests.Count(now) with
             {

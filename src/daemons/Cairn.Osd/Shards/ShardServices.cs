@@ -40,6 +40,8 @@ internal sealed class ShardServices
 
     public ClientDirectory Clients { get; init; } = new();
 
+    public SlowOpHistory SlowOps { get; init; } = new();
+
     public required Reservations Reservations { get; init; }
 
     public required ShardSet Shards { get; init; }

@@ -76,6 +76,11 @@ public static partial class KnownOptions
         {
             Min = 0.01, Max = 86400,
         },
+        new("osd_op_history_slow_op_threshold", OptionKind.Duration, "1s",
+            "A client operation that takes this long is remembered for 'cairn osd ops --past'.")
+        {
+            Min = 0.001, Max = 86400,
+        },
         new("osd_disk_timeout", OptionKind.Duration, "30s",
             "An OSD whose disk takes nothing for this long ends, so that others take over its PGs.")
         {

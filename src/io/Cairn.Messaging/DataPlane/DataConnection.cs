@@ -70,6 +70,8 @@ public sealed class DataConnection : IFrameSink, ITurnWork
 
     public HostPort Remote { get; }
 
+    string IFrameSink.Host => Remote.Host;
+
     /// <summary>Whether the peer has connected to this process. Else it was the other way round.</summary>
     public bool IsAccepted { get; }
 

@@ -8,6 +8,9 @@ public interface IFrameSink
     /// <summary>Who asked, proven by its certificate.</summary>
     EntityName Peer { get; }
 
+    /// <summary>The address of the host that it asks from. Empty: not known.</summary>
+    string Host => "";
+
     /// <summary>Nobody is there any more.</summary>
     bool IsClosed { get; }
 

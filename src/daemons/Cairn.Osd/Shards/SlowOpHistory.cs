@@ -1,0 +1,57 @@
+using Cairn.Objects.Operations;
+using Op = Cairn.Messaging.Wire.ListOpsReply.Types.Op;
+
+namespace Cairn.Osd.Shards;
+
+/// <summary>
+/// Remembers operations that took long, for whoever comes to look when it is over. It keeps the newest ones and the slowest since the
+/// start, so that a flood of mildly slow ones does not hide the worst. Any thread may call it.
+/// </summary>
+internal sealed class SlowOpHistory
+{
+    public const int NewestMax = 100;
+    public const int SlowestMax = 20;
+
+    private readonly Lock _lock = new();
+    private readonly Queue<Op> _newest = new();
+    private readonly PriorityQueue<Op, ulong> _slowest = new();
+
+    /// <summary><c>osd_op_history_slow_op_threshold</c>.</summary>
+    public long ThresholdUs { get; set; } = 1_000_000;
+
+    /// <summary>Looks at a request that has just been answered. One that was quick costs a comparison.</summary>
+    public void Note(ClientRequest request, OpStatus status, long nowUs, OsdClock clock)
+    {
+        if (nowUs - request.ArrivedUs < ThresholdUs)
+        {
+            return;
+        }
+
+        Op op = request.Describe(status.ToString(), nowUs / 1000);
+        op.ArrivedUnixMs = clock.Now.UnixMs - (long)op.AgeMs;
+        op.QueuedMs = (ulong)Math.Max(0, request.TakenUs - request.ArrivedUs) / 1000;
+        lock (_lock)
+        {
+            _newest.Enqueue(op);
+            if (_newest.Count > NewestMax)
+            {
+                Op older = _newest.Dequeue();
+                _slowest.Enqueue(older, older.AgeMs);
+            }
+
+            if (_slowest.Count > SlowestMax)
+            {
+                _slowest.Dequeue();
+            }
+        }
+    }
+
+    /// <summary>Copies of all that are kept.</summary>
+    public List<Op> List()
+    {
+        lock (_lock)
+        {
+            return [.. _slowest.UnorderedItems.Select(static i => i.Element).Concat(_newest).Select(static op => op.Clone())];
+        }
+    }
+}
