@@ -97,6 +97,38 @@ public sealed class RecoveryPaceTests
         Assert.Equal(1, Share);
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void With_a_target_it_settles_where_one_operation_in_a_hundred_misses_it(bool writes)
+    {
+        _pace.TargetUs = 2000;
+        int missed = 0;
+        const int Operations = 50_000;
+        for (int i = 0; i < Operations; i++)
+        {
+            long tookUs = _random.NextDouble() < 0.05 * Share ? 2100 : 1900;
+            missed += tookUs > _pace.TargetUs ? 1 : 0;
+            _nowUs += tookUs;
+            (writes ? _pace.OnWrite : (Action<long, long>)_pace.OnRead)(tookUs, _nowUs);
+        }
+
+        Assert.InRange((double)missed / Operations, 0.008, 0.012);
+    }
+
+    [Fact]
+    public void A_target_that_is_met_lets_recovery_go_beyond_its_limit()
+    {
+        _pace.TargetUs = 50_000;
+        Write(5000, slowShare: 0.5);
+        Assert.True(Share > 4);
+
+        _pace.TargetUs = 0;
+        _recovers = false;
+        Write(1, slowShare: 0);
+        Assert.InRange(Share, 0, 1);
+    }
+
     private void Write(int times, double slowShare)
     {
         for (int i = 0; i < times; i++)
@@ -122,4 +154,5 @@ public sealed class RecoveryPaceTests
 
         _pace.OnWrite(tookUs, _nowUs);
     }
+
 }

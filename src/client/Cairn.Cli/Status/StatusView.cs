@@ -12,8 +12,12 @@ internal sealed record StatusView(
     MonView Monitors,
     StatusView.OsdsPart Osds,
     StatusView.DataPart Data,
-    StatusView.IoPart Io)
+    StatusView.IoPart Io,
+    StatusView.RecoveryPart? Recovery)
 {
+    /// <param name="SecondsLeft">Null: recovery has only just begun, or it stands still.</param>
+    internal sealed record RecoveryPart(ulong BytesLeft, double? SecondsLeft);
+
     internal sealed record OsdsPart(uint Epoch, uint Total, uint Up, uint In, IReadOnlyList<string> Flags);
 
     internal sealed record DataPart(
@@ -62,7 +66,8 @@ internal sealed record StatusView(
             reply.ReadOpsPerSecond,
             reply.WriteOpsPerSecond,
             reply.RecoveredBytesPerSecond,
-            reply.RecoveredObjectsPerSecond));
+            reply.RecoveredObjectsPerSecond),
+        reply.Recovery is { } left ? new RecoveryPart(left.BytesLeft, left.MsLeft > 0 ? left.MsLeft / 1000.0 : null) : null);
 
     public void Write(TextWriter output)
     {
@@ -127,7 +132,7 @@ internal sealed record StatusView(
     {
         bool isClient = Io.ReadOpsPerSecond + Io.WriteOpsPerSecond >= 0.5;
         bool isRecovery = Io.RecoveredBytesPerSecond + Io.RecoveredObjectsPerSecond > 0;
-        if (!isClient && !isRecovery)
+        if (!isClient && !isRecovery && Recovery is null)
         {
             return;
         }
@@ -144,16 +149,15 @@ internal sealed record StatusView(
         if (isRecovery)
         {
             output.WriteLine(
-                $"    recovery: {Units.Bytes(Io.RecoveredBytesPerSecond)}/s, "
-                + $"{Units.Count(Io.RecoveredObjectsPerSecond)} objects/s{TimeLeft()}");
+                $"    recovery: {Units.Bytes(Io.RecoveredBytesPerSecond)}/s, {Units.Count(Io.RecoveredObjectsPerSecond)} objects/s");
         }
-    }
 
-    private string TimeLeft()
-    {
-        double copies = Data.ObjectsDegraded + Data.ObjectsMisplaced;
-        return copies > 0 && Io.RecoveredObjectsPerSecond > 0
-            ? $", about {Units.Age(TimeSpan.FromSeconds(copies / Io.RecoveredObjectsPerSecond))} left at this pace"
-            : "";
+        if (Recovery is { } left)
+        {
+            string time = left.SecondsLeft is { } seconds
+                ? $"about {Units.Age(TimeSpan.FromSeconds(Math.Ceiling(seconds)))}"
+                : "no estimate until it has been advancing for some seconds";
+            output.WriteLine($"    to copy:  {Units.Bytes(left.BytesLeft)}, {time}");
+        }
     }
 }

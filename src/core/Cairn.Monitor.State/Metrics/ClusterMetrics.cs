@@ -35,6 +35,7 @@ public static class ClusterMetrics
         MonitorMetrics.AddTo(page, input, leader);
         OsdMapMetrics.AddTo(page, input, nowMs);
         AddSpace(page, input);
+        AddRecovery(page, input.Stats.Recovery.Estimate(nowMs));
         PoolMetrics.AddTo(page, input, nowMs);
         ClientLoadMetrics.AddTo(page, input, nowMs);
         return page;
@@ -88,6 +89,16 @@ public static class ClusterMetrics
         page.Gauge("ceph_num_objects_degraded", "Copies of objects that are missing.").Add(sum.Degraded);
         page.Gauge("ceph_num_objects_misplaced", "Copies of objects that are not where they belong.").Add(sum.Misplaced);
         page.Gauge("ceph_num_objects_unfound", "Objects of which no OSD that is up has the newest version.").Add(sum.Unfound);
+    }
+
+    private static void AddRecovery(MetricPage page, RecoveryOutlook? outlook)
+    {
+        page.Gauge("cairn_recovery_remaining_bytes", "About how much recovery and backfill have yet to copy.").Add(outlook?.Bytes ?? 0);
+        MetricFamily time = page.Gauge("cairn_recovery_remaining_seconds", "About how long that takes; absent while nobody can tell.");
+        if ((outlook is null ? 0 : outlook.LeftMs) is { } ms)
+        {
+            time.Add(ms / 1000.0);
+        }
     }
 
     private static string NameOf(HealthSeverity severity) => severity == HealthSeverity.HealthErr ? "HEALTH_ERR" : "HEALTH_WARN";

@@ -21,6 +21,8 @@ public sealed class ClusterStats
 
     public IoRates Rates { get; private set; } = new();
 
+    public RecoveryForecast Recovery { get; } = new();
+
     public IEnumerable<OsdStat> Osds => _osds.Values.Select(o => o.Stat);
 
     public OsdStat? OsdStatOf(OsdId osd) => _osds.GetValueOrDefault(osd)?.Stat;
@@ -47,6 +49,7 @@ public sealed class ClusterStats
         _pgs.Clear();
         _osds.Clear();
         _poolRates.Clear();
+        Recovery.Clear();
         Rates = new IoRates();
     }
 
@@ -72,6 +75,7 @@ public sealed class ClusterStats
         foreach (PgId pg in _pgs.Keys.Where(p => !Exists(map, p)).ToArray())
         {
             _pgs.Remove(pg);
+            Recovery.Forget(pg);
         }
 
         foreach (OsdId osd in _osds.Keys.Where(o => map.Osd(o) is null).ToArray())
@@ -142,6 +146,7 @@ public sealed class ClusterStats
         }
 
         _pgs[id] = pg;
+        Recovery.Note(id, pg, map.Pools[pg.Pool].Size, _text.Parse(pg.State).HasFlag(PgStates.Active), nowMs);
         if (!_poolRates.TryGetValue(pg.Pool, out IoRates? rates))
         {
             _poolRates[pg.Pool] = rates = new IoRates();

@@ -175,6 +175,9 @@ internal sealed class StatusCalls(
         reply.WriteBytesPerSecond = stats.Rates.WriteBytes.PerSecond(now);
         reply.RecoveredObjectsPerSecond = stats.Rates.RecoveredObjects.PerSecond(now);
         reply.RecoveredBytesPerSecond = stats.Rates.RecoveredBytes.PerSecond(now);
+        reply.Recovery = stats.Recovery.Estimate(now) is { } outlook
+            ? new StatusReply.Types.Recovery { BytesLeft = outlook.Bytes, MsLeft = (ulong)(outlook.LeftMs ?? 0) }
+            : null;
         return true;
     }
 

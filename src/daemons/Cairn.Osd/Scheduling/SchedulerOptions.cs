@@ -14,6 +14,9 @@ internal sealed record SchedulerOptions
     /// <summary>Per OSD, in cost units a second.</summary>
     public required IReadOnlyDictionary<WorkClass, WorkShare> Shares { get; init; }
 
+    /// <summary>See <see cref="RecoveryPace.TargetUs"/>.</summary>
+    public long LatencyTargetUs { get; init; }
+
     /// <summary>Long enough to bridge the pauses of a client that waits for each answer.</summary>
     public long ClientsBusyForUs { get; init; } = 250_000;
 
@@ -34,6 +37,7 @@ internal sealed record SchedulerOptions
         {
             BytesPerIo = config.GetBytes("osd_mclock_max_sequential_bandwidth") / iops,
             DepthMax = config.GetInt("osd_op_queue_depth"),
+            LatencyTargetUs = (long)config.GetDuration("osd_recovery_latency_target").TotalMicroseconds,
             Shares = new Dictionary<WorkClass, WorkShare>
             {
                 [WorkClass.Client] = Share("client"),

@@ -24,7 +24,7 @@ internal sealed class ClientAnswers(ShardServices services, OpenRequests open, L
         long now = services.Clock.MonotonicUs;
         Count(request, bytes, now - request.ArrivedUs);
         services.SlowOps.Note(request, reply.Status, now, services.Clock);
-        disk.OnAnswered(request, now);
+        disk.OnAnswered(request, bytes, now);
         open.Finish(request);
     }
 

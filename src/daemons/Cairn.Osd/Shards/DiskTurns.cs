@@ -13,12 +13,12 @@ namespace Cairn.Osd.Shards;
 /// </summary>
 internal sealed class DiskTurns(ShardServices services, Shard shard, OpenRequests open, Action<Exception> onBug)
 {
-    /// <summary>Larger writes take long by themselves, so that their latency says nothing about recovery.</summary>
-    private const int SmallWriteBytes = 64 << 10;
+    /// <summary>Larger operations take long by themselves, so that their latency says nothing about recovery.</summary>
+    private const int SmallBytes = 64 << 10;
 
     private readonly WorkScheduler<ScheduledWork> _scheduler =
         services.Scheduling.NewScheduler<ScheduledWork>(services.Shards.Progress.Count);
-    private readonly RecoveryPace _recoveryPace = new();
+    private readonly RecoveryPace _recoveryPace = new() { TargetUs = services.Scheduling.LatencyTargetUs };
 
     /// <summary>How many transactions and reads the store has under way. Each of them ends by itself, whatever waits for it.</summary>
     private int _underWay;
@@ -34,7 +34,11 @@ internal sealed class DiskTurns(ShardServices services, Shard shard, OpenRequest
     private bool HasRoom => _underWay < services.Scheduling.DepthMax;
 
     /// <summary>Goes by the options of <see cref="ShardServices"/> from now on.</summary>
-    public void TakeOptions() => _scheduler.Share(services.Scheduling.SharesOfOne(services.Shards.Progress.Count));
+    public void TakeOptions()
+    {
+        _scheduler.Share(services.Scheduling.SharesOfOne(services.Shards.Progress.Count));
+        _recoveryPace.TargetUs = services.Scheduling.LatencyTargetUs;
+    }
 
     public void OnBegun() => _underWay++;
 
@@ -124,12 +128,16 @@ internal sealed class DiskTurns(ShardServices services, Shard shard, OpenRequest
         return false;
     }
 
-    /// <summary>Notes how long a client's write took: recovery slows down when small writes take long.</summary>
-    public void OnAnswered(ClientRequest request, long nowUs)
+    /// <summary>Notes how long a client's operation took: recovery slows down when small ones take long.</summary>
+    public void OnAnswered(ClientRequest request, long answerBytes, long nowUs)
     {
-        if (request.Payload.Length is > 0 and <= SmallWriteBytes)
+        if (request.Payload.Length is > 0 and <= SmallBytes)
         {
             _recoveryPace.OnWrite(nowUs - request.ArrivedUs, nowUs);
+        }
+        else if (request.Payload.Length == 0 && answerBytes is > 0 and <= SmallBytes)
+        {
+            _recoveryPace.OnRead(nowUs - request.ArrivedUs, nowUs);
         }
     }
 

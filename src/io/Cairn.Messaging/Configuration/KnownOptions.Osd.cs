@@ -56,6 +56,12 @@ public static partial class KnownOptions
         {
             Min = 1, Max = 64,
         },
+        new("osd_recovery_latency_target", OptionKind.Duration, "0s",
+            "Recovery goes as fast as it can while 99 of 100 client operations up to 64KiB take no longer than this at the OSD. "
+            + "0: it keeps writes about as quick as they are without it.")
+        {
+            Min = 0, Max = 60,
+        },
         new("osd_op_num_shards", OptionKind.Number, "0",
             "Loops that an OSD's PGs and connections are spread over, each a thread; 0: half the processors, at most 8.")
         {
