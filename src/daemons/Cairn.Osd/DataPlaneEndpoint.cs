@@ -8,6 +8,7 @@ using Cairn.Objects.Operations;
 using Cairn.Osd.Heartbeats;
 using Cairn.Osd.Maps;
 using Cairn.Osd.Shards;
+using Cairn.Osd.Tracing;
 using Cairn.Pg.Messages;
 using Microsoft.Extensions.Logging;
 using Reach = Cairn.Messaging.Wire.Reach;
@@ -117,7 +118,10 @@ internal sealed class DataPlaneEndpoint(
                 owner = PooledBuffer.Empty;
             }
 
-            shards.Of(frame.Pg).Post(new MessageWork(frame.From, message, data, owner, (PeerConnection)connection.Tag!));
+            shards.Of(frame.Pg).Post(new MessageWork(frame.From, message, data, owner, (PeerConnection)connection.Tag!)
+            {
+                Span = OsdSpans.BeginReplica(frame.Trace),
+            });
         }
         catch (FormatException e)
         {

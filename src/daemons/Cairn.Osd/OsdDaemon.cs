@@ -19,6 +19,7 @@ using Cairn.Osd.Peers;
 using Cairn.Osd.Reports;
 using Cairn.Osd.Scheduling;
 using Cairn.Osd.Shards;
+using Cairn.Osd.Tracing;
 using Cairn.Pg.Hosting;
 using Cairn.Store;
 using Google.Protobuf;
@@ -56,6 +57,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
     private readonly DiskPace _pace;
     private readonly string _disk;
     private readonly MetricsEndpoint _metrics;
+    private readonly TraceExport _traces;
     private readonly StoreSpace _space;
     private readonly PeerLinks _peers;
     private readonly HeartbeatService _heartbeats;
@@ -96,6 +98,8 @@ internal sealed class OsdDaemon : IAsyncDisposable
             () => MetricsEndpoint.AddressOf(_central.Options.Config, options.AdminAddress, MetricsPort + options.Id.Value),
             new Dictionary<string, Func<CancellationToken, Task<MetricsReply>>> { ["/metrics"] = _ => Task.FromResult(Measure()) },
             _logger);
+        _traces = new TraceExport(options.Id, options.Fsid, _logger);
+        _traces.SendTo(options.Traces.Endpoint);
         _storedMap = StoredMap.Read(store);
         _mapStore = new StoredMap(store);
         _fetcher = new MapFetcher(monitors);
@@ -138,6 +142,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
             OpComplaintMs = (long)options.OpComplaintTime.TotalMilliseconds,
             RequestBudget = RequestBudget,
             Clients = _clients,
+            TraceRatio = options.Traces.Ratio,
             SlowOps = new SlowOpHistory { ThresholdUs = (long)options.OpHistoryThreshold.TotalMicroseconds },
             Reservations = _reservations,
             Shards = _shards,
@@ -258,6 +263,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
         await _monitors.DisposeAsync();
         await _shards.StopAsync();
         await _store.DisposeAsync();
+        _traces.Dispose();
     }
 
     private void OnMap(MapView view)
@@ -348,6 +354,8 @@ internal sealed class OsdDaemon : IAsyncDisposable
         _services.Scheduling = options.Scheduling;
         _services.OpComplaintMs = (long)options.OpComplaintTime.TotalMilliseconds;
         _services.SlowOps.ThresholdUs = (long)options.OpHistoryThreshold.TotalMicroseconds;
+        _services.TraceRatio = options.Traces.Ratio;
+        _traces.SendTo(options.Traces.Endpoint);
         _reservations.Resize(options.BackfillsMax);
         _shards.PostAll(new QueryWork(static shard => shard.TakeOptions()));
     }

@@ -96,4 +96,7 @@ internal static partial class OsdLog
 
     [LoggerMessage(EventId = 3040, Message = "pg {Pg}: {Text}")]
     private static partial void PgSays(ILogger logger, LogLevel level, PgId pg, string text);
+
+    [LoggerMessage(3070, LogLevel.Warning, "the collector at {Collector} (osd_trace_endpoint) takes no spans: they are lost until it does")]
+    public static partial void SpansLost(this ILogger logger, string collector);
 }

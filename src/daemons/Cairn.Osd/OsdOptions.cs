@@ -2,6 +2,7 @@ using Cairn.Maps;
 using Cairn.Messaging;
 using Cairn.Messaging.Configuration;
 using Cairn.Osd.Scheduling;
+using Cairn.Osd.Tracing;
 using Cairn.Pg;
 using Cairn.Pg.Ops;
 using Cairn.Store;
@@ -61,6 +62,8 @@ internal sealed record OsdOptions
 
     public required SchedulerOptions Scheduling { get; init; }
 
+    public required TraceOptions Traces { get; init; }
+
     /// <summary>Loops that PGs and connections are spread over.</summary>
     public required int ShardCount { get; init; }
 
@@ -91,6 +94,7 @@ internal sealed record OsdOptions
         OpComplaintTime = config.GetDuration("osd_op_complaint_time"),
         OpHistoryThreshold = config.GetDuration("osd_op_history_slow_op_threshold"),
         Scheduling = SchedulerOptions.From(config),
+        Traces = TraceOptions.From(config),
         Pg = new PgOptions
         {
             Limits = OpLimits.Default with

@@ -476,6 +476,7 @@ internal sealed partial class OsdObjecter : IMapSink, IAsyncDisposable
             Backoff = op.Session!.Backoffs.OrderFor(op.Target.Pg),
             SnapshotEpoch = _snapshotEpoch > op.SentEpoch ? _snapshotEpoch : Epoch.None,
             BegunIn = op.BegunIn,
+            Trace = op.Trace,
         })
         {
             FirstSent = op is { IsSent: true, IsWrite: true } ? op.FirstSent : null,

@@ -1,9 +1,11 @@
+using System.Diagnostics;
 using System.Threading.Tasks.Sources;
 using Cairn.Maps;
 using Cairn.Maps.Namespaces;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Messaging.DataPlane.Loops;
+using Cairn.Messaging.Tracing;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 
@@ -13,6 +15,7 @@ namespace Cairn.Client.Objecter;
 internal sealed class PendingOp : IValueTaskSource<OpAnswer>, IDisposable, IThreadPoolWorkItem
 {
     private readonly Func<PendingOp, string> _describe;
+    private readonly Activity? _span;
     private ManualResetValueTaskSourceCore<OpAnswer> _source;
     private (OsdOpReply Reply, PooledBuffer Payload) _answer;
     private int _awaited = 1; // The answer, and each frame that is sent from the caller's buffers.
@@ -33,6 +36,8 @@ internal sealed class PendingOp : IValueTaskSource<OpAnswer>, IDisposable, IThre
             AnswerBytes += steps[i].AnswerBytes;
             IsWrite |= steps[i].IsWrite;
         }
+
+        _span = ClientSpans.Begin(this);
     }
 
     public long Pool { get; }
@@ -63,7 +68,7 @@ internal sealed class PendingOp : IValueTaskSource<OpAnswer>, IDisposable, IThre
 
     public ulong Sequence { get; set; }
 
-    /// <summary>Of a write, in ticks of <see cref="System.Diagnostics.Stopwatch"/>.</summary>
+    /// <summary>Of a write, in ticks of <see cref="Stopwatch"/>.</summary>
     public long SubmittedAt { get; set; }
 
     /// <summary>By <see cref="Environment.TickCount64"/>.</summary>
@@ -91,6 +96,9 @@ internal sealed class PendingOp : IValueTaskSource<OpAnswer>, IDisposable, IThre
     public CancellationTokenRegistration Cancellation { get; set; }
 
     public ValueTask<OpAnswer> Answer => new(this, _source.Version);
+
+    /// <summary>What OSDs are told, so that their spans join this operation's. Null: nobody records it.</summary>
+    public TraceParent? Trace => _span?.AsParent();
 
     /// <summary>At least once.</summary>
     public bool IsSent { get; private set; }
@@ -155,6 +163,7 @@ internal sealed class PendingOp : IValueTaskSource<OpAnswer>, IDisposable, IThre
     {
         if (reply.Status == OpStatus.Ok)
         {
+            _span?.End();
             _source.SetResult(new OpAnswer(reply, payload));
             return;
         }
@@ -163,7 +172,11 @@ internal sealed class PendingOp : IValueTaskSource<OpAnswer>, IDisposable, IThre
         Fail(StatusErrors.Create(reply.Status, _describe(this), reply.Message));
     }
 
-    public void Fail(Exception error) => _source.SetException(error);
+    public void Fail(Exception error)
+    {
+        _span?.End(error.Message);
+        _source.SetException(error);
+    }
 
     OpAnswer IValueTaskSource<OpAnswer>.GetResult(short token) => _source.GetResult(token);
 

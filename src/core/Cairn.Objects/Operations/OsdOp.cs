@@ -48,6 +48,9 @@ public sealed record OsdOp(RequestId Id, PgId Pg, ObjectId? Object, Epoch MapEpo
         init => field = value == MapEpoch ? Epoch.None : value;
     }
 
+    /// <summary>The client's span, if it records a trace of this operation.</summary>
+    public TraceParent? Trace { get; init; }
+
     public bool IsWrite => Steps.Any(static s => s.IsWrite);
 
     /// <summary>The request after it was under way, or waited outside of its PG, for so long.</summary>

@@ -1,12 +1,14 @@
 using Cairn.Maps;
 using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Objects.Operations;
+using Cairn.Osd.Tracing;
 using Cairn.Pg.Effects;
 
 namespace Cairn.Osd.Shards;
 
 /// <summary>Sends clients the answers to their operations.</summary>
-internal sealed class ClientAnswers(ShardServices services, OpenRequests open, LentBuffers buffers, DiskTurns disk, AnswerCounts counts)
+internal sealed class ClientAnswers(
+    ShardServices services, OpenRequests open, LentBuffers buffers, DiskTurns disk, AnswerCounts counts, OsdSpans spans)
 {
     private readonly List<ReadOnlyMemory<byte>> _data = [];
 
@@ -24,6 +26,7 @@ internal sealed class ClientAnswers(ShardServices services, OpenRequests open, L
         long now = services.Clock.MonotonicUs;
         Count(request, bytes, now - request.ArrivedUs);
         services.SlowOps.Note(request, reply.Status, now, services.Clock);
+        spans.OnFinished(request, reply.Status);
         disk.OnAnswered(request, bytes, now);
         open.Finish(request);
     }
@@ -35,6 +38,7 @@ internal sealed class ClientAnswers(ShardServices services, OpenRequests open, L
         {
             uint backoff = drop.IsToBackOff ? host.OrderBackoff(request) : 0;
             request.Connection.Send(new OpRejectedFrame(drop.Id, request.Op.MapEpoch, drop.MapEpoch, backoff));
+            spans.OnFinished(request, null);
             open.Finish(request);
         }
     }

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using Cairn.Messaging.DataPlane;
 using Cairn.Objects.Operations;
 using Cairn.Pg.Hosting;
@@ -21,6 +22,9 @@ internal sealed class ClientRequest(OsdOp op, IFrameSink connection, PooledBuffe
 
     /// <summary>When its PG took it. Until then it waited for its shard, for its turn at the disk, or for a map.</summary>
     public long TakenUs { get; set; }
+
+    /// <summary>Its span at this OSD, if it is traced.</summary>
+    public Activity? Span { get; set; }
 
     public LentBuffer? Buffer { get; set; }
 

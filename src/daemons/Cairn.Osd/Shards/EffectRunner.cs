@@ -20,8 +20,8 @@ internal sealed class EffectRunner(
     CommitGathering gathering,
     AnswerCounts counts)
 {
-    private readonly MessageSender _messages = new(services, buffers);
-    private readonly ClientAnswers _answers = new(services, open, buffers, disk, counts);
+    private readonly MessageSender _messages = new(services, buffers, shard.Spans);
+    private readonly ClientAnswers _answers = new(services, open, buffers, disk, counts, shard.Spans);
     private readonly List<ReadOnlyMemory<byte>> _data = [];
 
     public void CarryOut(PgHost host, EffectList effects)

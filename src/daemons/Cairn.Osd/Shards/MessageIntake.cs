@@ -82,6 +82,11 @@ internal sealed class MessageIntake(
             services.Shards.PostAll(TickWork.Everyone);
         }
 
+        if (host.LastToken != before)
+        {
+            shard.Spans.EndWhenDurable(work.Span, host.Group.Id, host.LastToken);
+        }
+
         if (host.LastToken != before && buffer is not null)
         {
             host.KeepUntilDurable(host.LastToken, buffer);

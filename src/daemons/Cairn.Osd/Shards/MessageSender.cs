@@ -1,6 +1,7 @@
 using System.Buffers;
 using Cairn.Maps;
 using Cairn.Messaging.DataPlane.Frames;
+using Cairn.Osd.Tracing;
 using Cairn.Pg.Messages;
 
 namespace Cairn.Osd.Shards;
@@ -8,7 +9,7 @@ namespace Cairn.Osd.Shards;
 /// <summary>
 /// Sends the messages of PGs to other OSDs. A write goes to several replicas, one after the other, and is encoded only once.
 /// </summary>
-internal sealed class MessageSender(ShardServices services, LentBuffers buffers)
+internal sealed class MessageSender(ShardServices services, LentBuffers buffers, OsdSpans spans)
 {
     private readonly ArrayBufferWriter<byte> _body = new(1024);
     private readonly List<ReadOnlyMemory<byte>> _data = [];
@@ -27,7 +28,11 @@ internal sealed class MessageSender(ShardServices services, LentBuffers buffers)
             _last = new EncodedMessage(message, encoded[..length], encoded[length..], [.. _data]);
         }
 
-        var frame = new PgMessageFrame(message.Pg, services.Whoami, message.Epoch, _last.Body, _last.Data) { Details = _last.Details };
+        var frame = new PgMessageFrame(message.Pg, services.Whoami, message.Epoch, _last.Body, _last.Data)
+        {
+            Details = _last.Details,
+            Trace = spans.ParentOf(message),
+        };
         services.Peers.Send(to, frame, buffers.Retain(_last.Data, toSend: true));
     }
 

@@ -133,10 +133,12 @@ internal sealed class RequestIntake(
         disk.AnswersFromFiles = !op.IsWrite && request.Connection.TakesFiles && _recentReads.Add(op.Id);
         ulong before = host.LastToken;
         request.TakenUs = services.Clock.MonotonicUs;
+        shard.Spans.OnTaken(request);
         shard.Feed(host, new ClientOp(op.HeldUp((request.TakenUs / 1000) - request.ArrivedMs), token, by));
         if (op.IsWrite && host.LastToken != before)
         {
             space.Take(request.Payload.Length);
+            shard.Spans.OnSubmitted(request, host.LastToken);
         }
 
         if (host.LastToken == before + 1)

@@ -3,6 +3,7 @@ using Cairn.Maps;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Loops;
 using Cairn.Osd.Scheduling;
+using Cairn.Osd.Tracing;
 using Cairn.Pg;
 using Cairn.Pg.Effects;
 using Cairn.Pg.Hosting;
@@ -65,6 +66,7 @@ internal sealed class Shard : ITurnWork, ICommitSink
         _pgs = new PgRoster<PgHost>(
             _environment, services.Shards.Progress, number, services.Maps.Find, static group => new PgHost(group));
         Answers = new AnswerCounts(services.Clock.MonotonicMs);
+        Spans = new OsdSpans(services);
         var open = new OpenRequests(_buffers);
         var space = new SpaceWatch(services, _pgs);
         _disk = new DiskTurns(services, this, open, onBug);
@@ -80,6 +82,9 @@ internal sealed class Shard : ITurnWork, ICommitSink
 
     /// <summary>The clients' operations that it has answered. Other threads may read it.</summary>
     public AnswerCounts Answers { get; }
+
+    /// <summary>The spans of its operations that are traced.</summary>
+    public OsdSpans Spans { get; }
 
     /// <summary>The clients' requests that have no answer yet, each with where it waits.</summary>
     public IEnumerable<(ClientRequest Request, string Where)> OpsInFlight => _requests.InFlight;
@@ -204,6 +209,7 @@ internal sealed class Shard : ITurnWork, ICommitSink
                 break;
             case CommittedWork committed:
                 _disk.OnDone();
+                Spans.OnDurable(committed.Pg, committed.Token);
                 if (_pgs.Find(committed.Pg) is { } persisted)
                 {
                     Feed(persisted, new Persisted(committed.Token));

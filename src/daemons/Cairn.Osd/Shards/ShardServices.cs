@@ -42,6 +42,9 @@ internal sealed class ShardServices
 
     public SlowOpHistory SlowOps { get; init; } = new();
 
+    /// <summary><c>osd_trace_ratio</c>.</summary>
+    public double TraceRatio { get; set; }
+
     public required Reservations Reservations { get; init; }
 
     public required ShardSet Shards { get; init; }

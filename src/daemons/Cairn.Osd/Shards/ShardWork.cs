@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using Cairn.Maps;
 using Cairn.Pg;
 using Cairn.Pg.Effects;
@@ -25,6 +26,9 @@ internal sealed record PeerConnection(long Number, Action Close);
 internal sealed record MessageWork(
     OsdId From, PgMessage Message, ReadOnlyMemory<byte> Data, IDisposable Payload, PeerConnection? Connection = null) : ShardWork, IArrival
 {
+    /// <summary>The span of a write that is traced. It is dropped with the message if the PG does not store that.</summary>
+    public Activity? Span { get; init; }
+
     int IArrival.Bytes => Data.Length;
 
     bool IArrival.IsSentAgain => true;

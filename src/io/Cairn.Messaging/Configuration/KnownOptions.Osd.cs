@@ -87,6 +87,13 @@ public static partial class KnownOptions
         {
             Min = 0.001, Max = 86400,
         },
+        new("osd_trace_endpoint", OptionKind.Url, "",
+            "The OpenTelemetry collector that gets the OSD's spans, by OTLP over HTTP, such as http://10.0.0.9:4318. Empty: no traces."),
+        new("osd_trace_ratio", OptionKind.Ratio, "0",
+            "Share of the operations that the OSD traces although their client does not. Those that it does are always traced.")
+        {
+            Min = 0, Max = 1,
+        },
         new("osd_disk_timeout", OptionKind.Duration, "30s",
             "An OSD whose disk takes nothing for this long ends, so that others take over its PGs.")
         {

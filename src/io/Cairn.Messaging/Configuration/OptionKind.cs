@@ -30,4 +30,7 @@ public enum OptionKind
 
     /// <summary>HOST:PORT,HOST:PORT.</summary>
     AddressList,
+
+    /// <summary><c>http://HOST:PORT</c> or <c>https://HOST:PORT</c>, with or without a path; or empty.</summary>
+    Url,
 }

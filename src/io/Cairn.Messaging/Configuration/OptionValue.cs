@@ -44,6 +44,9 @@ public static class OptionValue
             case OptionKind.AddressList:
                 HostPort.ParseList(text);
                 break;
+            case OptionKind.Url
+                when text.Length > 0 && !(Uri.TryCreate(text, UriKind.Absolute, out Uri? url) && url.Scheme is "http" or "https"):
+                throw new FormatException("expected a URL, such as http://10.0.0.9:4318");
             case OptionKind.Choice when !option.Choices.Contains(text):
                 throw new FormatException($"expected one of {string.Join(", ", option.Choices)}");
         }

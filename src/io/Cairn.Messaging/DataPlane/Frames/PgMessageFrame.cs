@@ -1,5 +1,7 @@
 using Cairn.Maps;
 using Cairn.Messaging.DataPlane.Wire;
+using Cairn.Messaging.Tracing;
+using Cairn.Objects.Operations;
 
 namespace Cairn.Messaging.DataPlane.Frames;
 
@@ -22,6 +24,9 @@ public sealed class PgMessageFrame(
 
     /// <summary>What of the message older programs don't know. They pass it over.</summary>
     public ReadOnlyMemory<byte> Details { get; init; }
+
+    /// <summary>The primary's span, if the message is a write that is traced.</summary>
+    public TraceParent? Trace { get; init; }
 
     public override int PayloadLength
     {
@@ -46,6 +51,11 @@ public sealed class PgMessageFrame(
         header.Varint(4, Epoch.Value);
         header.Varint(5, (ulong)Body.Length);
         header.Bytes(8, Details.Span);
+        if (Trace is { } trace)
+        {
+            TraceContexts.Write(header, trace);
+        }
+
         header.End(mark);
         for (int i = 0; i < Data.Count; i++)
         {

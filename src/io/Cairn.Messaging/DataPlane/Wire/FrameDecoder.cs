@@ -1,8 +1,10 @@
 using Cairn.Maps;
 using Cairn.Messaging.DataPlane.Frames;
+using Cairn.Messaging.Tracing;
 using Cairn.Messaging.Wire;
 using Cairn.Objects;
 using Google.Protobuf;
+using TraceParent = Cairn.Objects.Operations.TraceParent;
 
 namespace Cairn.Messaging.DataPlane.Wire;
 
@@ -101,24 +103,33 @@ internal static class FrameDecoder
             payload[dataLength..],
             dataLength == 0 ? [] : [payload[..dataLength]])
         {
-            Details = ReadDetails(bytes),
+            Details = ReadDetails(bytes, out TraceParent? trace),
+            Trace = trace,
         };
     }
 
-    private static byte[] ReadDetails(ReadOnlySpan<byte> bytes)
+    private static byte[] ReadDetails(ReadOnlySpan<byte> bytes, out TraceParent? trace)
     {
+        byte[] details = [];
+        trace = null;
         ProtoReader reader = new(bytes);
         while (reader.Next())
         {
-            if (reader.Field == 8)
+            switch (reader.Field)
             {
-                return reader.Bytes().ToArray();
+                case 8:
+                    details = reader.Bytes().ToArray();
+                    break;
+                case TraceContexts.Field:
+                    trace = TraceContexts.Read(reader.Bytes());
+                    break;
+                default:
+                    reader.Skip();
+                    break;
             }
-
-            reader.Skip();
         }
 
-        return [];
+        return details;
     }
 
     /// <summary>The first fields of a message, which are numbers.</summary>

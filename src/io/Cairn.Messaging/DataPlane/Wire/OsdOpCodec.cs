@@ -1,4 +1,5 @@
 using Cairn.Maps;
+using Cairn.Messaging.Tracing;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 
@@ -30,6 +31,11 @@ internal static class OsdOpCodec
         writer.Varint(10, (ulong)connectedMs);
         writer.Varint(11, op.SnapshotEpoch.Value);
         writer.Varint(12, op.BegunIn == op.MapEpoch ? 0 : op.BegunIn.Value);
+        if (op.Trace is { } trace)
+        {
+            TraceContexts.Write(writer, trace);
+        }
+
         writer.End(mark);
     }
 
@@ -42,6 +48,7 @@ internal static class OsdOpCodec
         uint seed = 0, epoch = 0, backoff = 0, ageMs = 0, snapshotEpoch = 0, begunIn = 0;
         ReadOnlySpan<byte> name = default;
         bool hasName = false;
+        TraceParent? trace = null;
         int stepCount = 0;
         ProtoReader reader = new(bytes);
         while (reader.Next())
@@ -86,6 +93,9 @@ internal static class OsdOpCodec
                 case 12:
                     begunIn = reader.UInt32();
                     break;
+                case TraceContexts.Field:
+                    trace = TraceContexts.Read(reader.Bytes());
+                    break;
                 default:
                     reader.Skip();
                     break;
@@ -100,6 +110,7 @@ internal static class OsdOpCodec
             AgeMs = ageMs,
             SnapshotEpoch = new Epoch(snapshotEpoch),
             BegunIn = new Epoch(begunIn),
+            Trace = trace,
         };
     }
 
