@@ -2,11 +2,14 @@ using BenchmarkDotNet.Running;
 using Cairn.Benchmarks.Crush;
 
 // "speed" takes a quick look, "pg" another at the write path of a PG, "crc" at checksums, "sizes" prints what a map weighs on the wire,
-// "map RACKS HOSTS OSDS" a map text for crushtool; all else is BenchmarkDotNet's.
+// "map RACKS HOSTS OSDS" a map text for crushtool, "mon OSDS" what a large cluster costs its leader; all else is BenchmarkDotNet's.
 switch (args)
 {
     case ["pg"]:
         Cairn.Benchmarks.Pg.PgWriteSpeed.Print(Console.Out);
+        break;
+    case ["mon", var count]:
+        Environment.ExitCode = Cairn.Benchmarks.Monitors.LargeCluster.Run(int.Parse(count), Console.Out) ? 0 : 1;
         break;
     case ["crc"]:
         Cairn.Benchmarks.Checksums.Crc32CSpeed.Print(Console.Out);

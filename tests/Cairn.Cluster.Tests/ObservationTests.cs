@@ -34,8 +34,8 @@ public sealed class ObservationTests
 
         await ThePoolGrowsAsync(cluster);
         await AWriteIsTracedToItsReplicasAsync(pool, collector);
-        await TopNamesTheClientAsync(cluster, pool);
         await TheBundleHasNoSecretAsync(cluster);
+        await TopNamesTheClientAsync(cluster, pool);
     }
 
     private static async Task ThePoolGrowsAsync(TestCluster cluster)
