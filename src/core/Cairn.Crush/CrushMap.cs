@@ -58,7 +58,10 @@ public sealed partial record CrushMap
     public CrushMapper Mapper => _mapper ??= new CrushMapper(this);
 
     /// <summary>Names, parents and shadows, looked up both ways.</summary>
-    public CrushTree Tree => _tree ??= new CrushTree(this);
+    public CrushTree Tree => _tree ??= new CrushTree(this, KnownIndex);
+
+    /// <summary>What the editor knew of names and parents when it made this map. It saves <see cref="Tree"/> the work.</summary>
+    internal CrushIndex? KnownIndex { get; init; }
 
     public CrushRule? FindRule(string name) => Rules.Values.FirstOrDefault(r => r.Name == name);
 

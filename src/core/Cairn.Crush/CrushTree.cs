@@ -6,33 +6,20 @@ namespace Cairn.Crush;
 public sealed class CrushTree
 {
     private readonly CrushMap _map;
-    private readonly Dictionary<string, int> _ids = new(StringComparer.Ordinal);
-    private readonly Dictionary<int, List<int>> _parents = [];
     private readonly HashSet<int> _shadows;
 
-    internal CrushTree(CrushMap map)
+    /// <param name="map">The map.</param>
+    /// <param name="known">The index of a map that this one was made of. It is used if it fits.</param>
+    internal CrushTree(CrushMap map, CrushIndex? known)
     {
         _map = map;
-        _shadows = [.. map.Shadows.Values];
-        foreach (CrushDevice device in map.Devices.Values)
-        {
-            _ids[device.Name] = device.Id;
-        }
-
-        foreach (CrushBucket bucket in map.Buckets.Values)
-        {
-            _ids[bucket.Name] = bucket.Id;
-            foreach (CrushItem item in bucket.Items)
-            {
-                if (!_parents.TryGetValue(item.Id, out List<int>? parents))
-                {
-                    _parents[item.Id] = parents = [];
-                }
-
-                parents.Add(bucket.Id);
-            }
-        }
+        Index = known?.Fits(map) != true ? new CrushIndex(map)
+            : known.IsWorn ? new CrushIndex(map) { Basis = known.Basis, Edited = known.Edited }
+            : known;
+        _shadows = Index.Basis is { } basis && basis.Holds(map) ? basis.ShadowIds : [.. map.Shadows.Values];
     }
+
+    internal CrushIndex Index { get; }
 
     public bool IsShadow(int id) => _shadows.Contains(id);
 
@@ -40,10 +27,10 @@ public sealed class CrushTree
     public IEnumerable<CrushBucket> RealBuckets => _map.Buckets.Values.Where(b => !IsShadow(b.Id));
 
     /// <summary>Real buckets no real bucket holds, by ascending id.</summary>
-    public IEnumerable<CrushBucket> Roots => RealBuckets.Where(b => ParentsOf(b.Id).Count == 0);
+    public IEnumerable<CrushBucket> Roots => RealBuckets.Where(b => ParentsOf(b.Id).Length == 0);
 
     /// <summary>The id of a device or bucket (a shadow too, as <c>default~ssd</c>), or null.</summary>
-    public int? FindItem(string name) => _ids.TryGetValue(name, out int id) ? id : null;
+    public int? FindItem(string name) => Index.Find(name);
 
     public CrushBucket? FindBucket(string name) => FindItem(name) is int id && id < 0 ? _map.Buckets[id] : null;
 
@@ -124,19 +111,16 @@ public sealed class CrushTree
         }
     }
 
-    private List<int> ParentsOf(int id) => _parents.TryGetValue(id, out List<int>? parents) ? parents.FindAll(p => !IsShadow(p)) : [];
+    private int[] ParentsOf(int id) => Array.FindAll(Index.ParentsOf(id), p => !IsShadow(p));
 
     private int? FirstParentOf(int id)
     {
-        if (_parents.TryGetValue(id, out List<int>? parents))
+        foreach (int parent in Index.ParentsOf(id))
         {
-            foreach (int parent in parents)
+            // A shadow's parents are shadows, a real item's first parent must be real.
+            if (IsShadow(parent) == IsShadow(id))
             {
-                // A shadow's parents are shadows, a real item's first parent must be real.
-                if (IsShadow(parent) == IsShadow(id))
-                {
-                    return parent;
-                }
+                return parent;
             }
         }
 

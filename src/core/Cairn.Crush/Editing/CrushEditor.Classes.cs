@@ -25,8 +25,7 @@ public sealed partial class CrushEditor
             _classes = _classes.Add(_classes.IsEmpty ? 0 : _classes.Keys.Max() + 1, deviceClass);
         }
 
-        _devices = _devices.SetItem(osd, device with { Class = deviceClass });
-        _current = null;
+        Put(device with { Class = deviceClass });
         RebuildShadows();
     }
 
@@ -46,8 +45,7 @@ public sealed partial class CrushEditor
             throw new CrushException($"class '{device.Class}' still has rule '{rule.Name}'");
         }
 
-        _devices = _devices.SetItem(osd, device with { Class = null });
-        _current = null;
+        Put(device with { Class = null });
         RebuildShadows();
     }
 
@@ -111,8 +109,8 @@ public sealed partial class CrushEditor
             }
         }
 
-        CrushMap map = ToMap();
-        CrushMap rebuilt = ShadowTrees.Rebuild(map);
+        CrushMap rebuilt = ShadowTrees.Rebuild(ToMap());
+        _index = rebuilt.KnownIndex;
         _buckets = rebuilt.Buckets;
         _shadows = rebuilt.Shadows;
         _chooseArgs = rebuilt.ChooseArgs;

@@ -72,8 +72,7 @@ public sealed partial class CrushEditor
         if (item >= 0 && !_devices.ContainsKey(item))
         {
             RequireFreeName(name);
-            _devices = _devices.Add(item, new CrushDevice(item, name));
-            _current = null;
+            Put(new CrushDevice(item, name));
         }
 
         int at = item;

@@ -22,6 +22,7 @@ public sealed partial class CrushEditor
     private readonly ImmutableSortedDictionary<int, string> _types;
     private CrushTunables _tunables;
     private CrushMap? _current;
+    private CrushIndex? _index;
 
     public CrushEditor(CrushMap map)
     {
@@ -34,6 +35,7 @@ public sealed partial class CrushEditor
         _types = map.Types;
         _tunables = map.Tunables;
         _current = map;
+        _index = map.Tree.Index;
     }
 
     /// <summary>
@@ -63,9 +65,17 @@ public sealed partial class CrushEditor
         Classes = _classes,
         Shadows = _shadows,
         ChooseArgs = _chooseArgs,
+        KnownIndex = _index,
     };
 
-    private CrushTree Tree => ToMap().Tree;
+    private CrushTree Tree
+    {
+        get
+        {
+            _index = ToMap().Tree.Index; // Edits go on from that of the newest tree, which may have been made anew.
+            return ToMap().Tree;
+        }
+    }
 
     /// <summary>A name of a bucket, device, rule or class: letters, digits, <c>-</c>, <c>_</c> and <c>.</c>.</summary>
     public static bool IsValidName(string name) => NamePattern().IsMatch(name);
@@ -107,8 +117,7 @@ public sealed partial class CrushEditor
         RequireFreeName(to);
         if (id >= 0)
         {
-            _devices = _devices.SetItem(id, _devices[id] with { Name = to });
-            _current = null;
+            Put(_devices[id] with { Name = to });
             return;
         }
 
@@ -137,8 +146,14 @@ public sealed partial class CrushEditor
 
     private void Put(CrushBucket bucket)
     {
-        _buckets = _buckets.SetItem(bucket.Id, bucket);
-        _current = null;
+        ImmutableSortedDictionary<int, CrushBucket> next = _buckets.SetItem(bucket.Id, bucket);
+        (_index, _buckets, _current) = (_index?.After(_buckets, next, bucket), next, null);
+    }
+
+    private void Put(CrushDevice device)
+    {
+        ImmutableSortedDictionary<int, CrushDevice> next = _devices.SetItem(device.Id, device);
+        (_index, _devices, _current) = (_index?.After(_devices, next, device), next, null);
     }
 
     private int RequireItem(string name) => Tree.FindItem(name) ?? throw new CrushException($"no device or bucket is called '{name}'");

@@ -5,7 +5,8 @@ namespace Cairn.Crush;
 /// <summary>Makes the shadow trees of the device classes: one copy of each root a class, with only the devices of that class.</summary>
 /// <remarks>
 /// The order decides the ids of new shadows, and ids decide placement: roots by ascending id, classes by number, children before their
-/// parent, each new id the free one nearest to -1. Shadows that were there keep their id.
+/// parent, each new id the free one nearest to -1. Shadows that were there keep their id. Where it is known which buckets were edited
+/// since the trees were last made, only their shadows and those above them are made again, with the same result.
 /// </remarks>
 internal sealed class ShadowTrees
 {
@@ -15,9 +16,12 @@ internal sealed class ShadowTrees
     private readonly ImmutableSortedDictionary<long, ChooseArgs>.Builder _chooseArgs;
     private readonly ImmutableSortedDictionary<ShadowKey, int> _had;
     private readonly HashSet<int> _reserved;
+    private readonly List<CrushBucket> _made = [];
     private int _lowest = -1;
 
-    private ShadowTrees(CrushMap map)
+    /// <param name="map">The map.</param>
+    /// <param name="stale">The buckets whose shadows are to be made again. Null: all.</param>
+    private ShadowTrees(CrushMap map, SortedSet<int>? stale = null)
     {
         if ((long)map.Classes.Count * map.Buckets.Count > CrushMap.ShadowLimit)
         {
@@ -27,10 +31,19 @@ internal sealed class ShadowTrees
 
         _map = map;
         _had = map.Shadows;
-        _reserved = [.. _had.Values];
         _buckets = map.Buckets.ToBuilder();
-        _shadows = ImmutableSortedDictionary.CreateBuilder<ShadowKey, int>();
         _chooseArgs = map.ChooseArgs.ToBuilder();
+        if (stale is not null)
+        {
+            ShadowKey[] keys = [.. stale.SelectMany(b => map.Classes.Keys.Select(c => new ShadowKey(b, c))).Where(_had.ContainsKey)];
+            _reserved = [.. keys.Select(key => _had[key])];
+            _shadows = _had.RemoveRange(keys).ToBuilder();
+            _buckets.RemoveRange(_reserved);
+            return;
+        }
+
+        _reserved = [.. _had.Values];
+        _shadows = ImmutableSortedDictionary.CreateBuilder<ShadowKey, int>();
         _buckets.RemoveRange(
             _had.Values.Where(id => map.Buckets.TryGetValue(id, out CrushBucket? b) && b.Name.Contains('~', StringComparison.Ordinal)));
         foreach ((long set, ChooseArgs args) in map.ChooseArgs)
@@ -43,8 +56,9 @@ internal sealed class ShadowTrees
     /// <param name="map">Its <see cref="CrushMap.Shadows"/> give the ids to keep; the buckets they name may not exist yet.</param>
     public static CrushMap Rebuild(CrushMap map)
     {
-        var trees = new ShadowTrees(map);
-        foreach (CrushBucket root in map.Tree.Roots)
+        SortedSet<int>? stale = FindStale(map);
+        var trees = new ShadowTrees(map, stale);
+        foreach (CrushBucket root in stale?.Where(b => map.Tree.RealParentsOf(b).IsEmpty).Select(b => map.Buckets[b]) ?? map.Tree.Roots)
         {
             foreach (int classId in map.Classes.Keys)
             {
@@ -52,7 +66,14 @@ internal sealed class ShadowTrees
             }
         }
 
-        return trees.Finish();
+        CrushMap rebuilt = trees.Finish();
+        bool hasSameShadows = stale is not null && rebuilt.Shadows.Count == map.Shadows.Count;
+        CrushIndex index = (stale is null ? null : map.Tree.Index.After(map.Buckets, rebuilt.Buckets, trees._made)) ?? new(rebuilt);
+        ShadowBasis? basis = hasSameShadows ? map.Tree.Index.Basis : rebuilt.ChooseArgs.IsEmpty ? new ShadowBasis(rebuilt) : null;
+        return rebuilt with
+        {
+            Shadows = hasSameShadows ? map.Shadows : rebuilt.Shadows, KnownIndex = index with { Basis = basis, Edited = [] },
+        };
     }
 
     /// <summary>
@@ -77,6 +98,27 @@ internal sealed class ShadowTrees
         }
 
         return trees.Finish();
+    }
+
+    /// <returns>The buckets that were edited since the trees were last made, and all above them. Null: that is not known.</returns>
+    private static SortedSet<int>? FindStale(CrushMap map)
+    {
+        if (map.Tree.Index is not { Basis: { } basis } index || !basis.Holds(map) || index.Edited.Any(map.Tree.IsShadow))
+        {
+            return null;
+        }
+
+        SortedSet<int> stale = [];
+        Stack<int> open = new(index.Edited);
+        while (open.TryPop(out int bucket))
+        {
+            foreach (int parent in stale.Add(bucket) ? map.Tree.RealParentsOf(bucket) : [])
+            {
+                open.Push(parent);
+            }
+        }
+
+        return stale;
     }
 
     private CrushMap Finish() => _map with
@@ -128,6 +170,7 @@ internal sealed class ShadowTrees
         var shadow = original with { Id = id, Name = $"{original.Name}~{className}", Items = items.ToImmutable() };
         _buckets[id] = shadow;
         _shadows[key] = id;
+        _made.Add(shadow);
         CloneArgs(original, shadow, origins);
         return shadow;
     }
