@@ -70,6 +70,21 @@ public sealed class PoolMapping
         }
     }
 
+    /// <summary>Whether a PG is served by its up set, and that is as in a mapping of an earlier epoch. Nothing is allocated.</summary>
+    public bool IsAt(uint seed, PgMapping earlier)
+    {
+        ReadOnlySpan<int> up = UpOf(seed);
+        bool isSame = earlier.Up == earlier.Acting && earlier.Up.Length == up.Length
+            && earlier.UpPrimary == UpPrimaryOf(seed) && earlier.ActingPrimary == earlier.UpPrimary;
+        for (int i = 0; isSame && i < up.Length; i++)
+        {
+            isSame = earlier.Up[i].Value == up[i];
+        }
+
+        var pg = new PgId(Pool.Id, seed);
+        return isSame && !Map.PgTemp.ContainsKey(pg) && !Map.PrimaryTemp.ContainsKey(pg);
+    }
+
     /// <summary>The up set of a PG; <see cref="CrushMap.NoItem"/> is a hole. Nothing is allocated.</summary>
     public ReadOnlySpan<int> UpOf(uint seed) => _up.AsSpan((int)seed * _places, _upCounts[seed]);
 

@@ -104,7 +104,8 @@ internal sealed class BenchLeader
     private bool JudgeOsds()
     {
         _stats.Prune(Map);
-        foreach (OsdMarkDown down in _failures.Judge(Map, Liveness, NowMs).AddRange(_silence.Judge(Map, _stats, _failures, Liveness, NowMs)))
+        IEnumerable<OsdMarkDown> reported = _failures.Judge(Map, Liveness, NowMs);
+        foreach (OsdMarkDown down in reported.Concat(_silence.Judge(Map, _stats, _failures, Liveness, NowMs)))
         {
             Propose(new Change { OsdMarkDown = down });
         }
@@ -131,7 +132,7 @@ internal sealed class BenchLeader
     private PgView[] Pgs()
     {
         _places = ReferenceEquals(_places?.Map, Map) ? _places : ClusterMapping.Of(Map, _places);
-        return _stats.Pgs(_places!, NowMs, StaleAfterMs).ToArray();
+        return _stats.Pgs(_places!, NowMs, StaleAfterMs);
     }
 
     private bool Commit()

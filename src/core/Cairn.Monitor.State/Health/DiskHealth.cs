@@ -26,10 +26,12 @@ internal static class DiskHealth
         foreach (IGrouping<string, OsdStat> likes in up.GroupBy(s => ClassOf(input.Map, s.Osd)))
         {
             OsdStat[] all = [.. likes];
+            ulong[] commits = [.. all.Select(static s => s.LastingCommitLatencyUs).Where(static us => us > 0).Order()];
+            ulong[] reads = [.. all.Select(static s => s.LastingReadLatencyUs).Where(static us => us > 0).Order()];
             foreach (OsdStat stat in all)
             {
-                if ((Slowness(stat, all, "write", static s => s.LastingCommitLatencyUs, CommitUsMin)
-                    ?? Slowness(stat, all, "read", static s => s.LastingReadLatencyUs, ReadUsMin)) is { } what)
+                if ((Slowness(stat.LastingCommitLatencyUs, commits, "write", CommitUsMin)
+                    ?? Slowness(stat.LastingReadLatencyUs, reads, "read", ReadUsMin)) is { } what)
                 {
                     string like = likes.Key.Length > 0 ? $"the others of class {likes.Key}" : "the others";
                     names.Add($"osd.{stat.Osd}");
@@ -47,11 +49,11 @@ internal static class DiskHealth
             n => $"{n} OSD(s) with a disk many times slower than its like: {string.Join(", ", names)}");
     }
 
-    private static string? Slowness(OsdStat stat, OsdStat[] all, string what, Func<OsdStat, ulong> latency, ulong min)
+    /// <param name="all">The latencies of its class in ascending order, its own among them.</param>
+    private static string? Slowness(ulong own, ulong[] all, string what, ulong min)
     {
-        ulong own = latency(stat);
-        ulong[] others = [.. all.Where(o => o.Osd != stat.Osd).Select(latency).Where(static us => us > 0).Order()];
-        return own >= min && others.Length > 0 && others[(others.Length - 1) / 2] is var median && own >= TimesSlower * median
+        // One that is many times slower stands behind the median of the others, so leaving it out only shortens the list.
+        return own >= min && all.Length > 1 && all[(all.Length - 2) / 2] is var median && own >= TimesSlower * median
             ? string.Create(CultureInfo.InvariantCulture, $"a {what} takes {own / 1000.0:0.#} ms, {median / 1000.0:0.#} ms")
             : null;
     }

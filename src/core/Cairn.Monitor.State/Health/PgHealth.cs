@@ -50,7 +50,7 @@ internal static class PgHealth
             HealthSeverity.HealthWarn,
             $"Reduced data availability: {string.Join(", ", parts)}",
             (ulong)bad.Length,
-            [.. bad.Select(Describe)]);
+            new DetailLines<PgView>(bad, Describe));
     }
 
     private static void CheckRedundancy(HealthInput input, PgSummary sum, HealthChecks checks)
@@ -75,7 +75,7 @@ internal static class PgHealth
             HealthSeverity.HealthWarn,
             $"Degraded data redundancy: {string.Join(", ", parts)}",
             Math.Max((ulong)bad.Length, 1),
-            [.. bad.Select(Describe)]);
+            new DetailLines<PgView>(bad, Describe));
     }
 
     private static void CheckDamage(HealthInput input, PgSummary sum, HealthChecks checks)

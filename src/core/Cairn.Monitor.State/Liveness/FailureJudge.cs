@@ -109,7 +109,7 @@ public sealed class FailureJudge
             domains.Add(Subtrees.DomainOf(map, reporter, options.ReporterSubtreeType));
         }
 
-        int needed = Math.Min(options.DownReportersMin, PossibleDomains(map, options, osd));
+        int needed = domains.Count >= options.DownReportersMin ? options.DownReportersMin : PossibleDomains(map, options, osd);
         return domains.Count < Math.Max(needed, 1) ? null : new OsdMarkDown
         {
             Osd = osd.Value,
@@ -120,12 +120,12 @@ public sealed class FailureJudge
     }
 
     // A cluster of one or two hosts has no two witnesses: all that there can be are enough. Nor are those of a host that is gone as a
-    // whole.
+    // whole. Counting ends at the number of reporters that is wanted.
     private int PossibleDomains(OsdMap map, LivenessOptions options, OsdId target)
     {
         SortedSet<int> domains = [];
         int own = Subtrees.DomainOf(map, target, options.ReporterSubtreeType);
-        for (int i = 0; i < map.Osds.Length; i++)
+        for (int i = 0; i < map.Osds.Length && domains.Count < options.DownReportersMin; i++)
         {
             OsdId osd = new(i);
             if (osd != target && map.Osds[i] is { Up: true } && Subtrees.DomainOf(map, osd, options.ReporterSubtreeType) is var domain

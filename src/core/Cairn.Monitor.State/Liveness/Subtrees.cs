@@ -21,7 +21,7 @@ internal static class Subtrees
 
         CrushTree tree = map.Crush.Tree;
         int at = osd.Value;
-        while (tree.DevicesUnder(at).All(d => !map.IsUp(new OsdId(d))))
+        while (!HasOsdUp(map, at))
         {
             if (tree.TypeOf(at) >= number)
             {
@@ -38,4 +38,7 @@ internal static class Subtrees
 
         return null;
     }
+
+    private static bool HasOsdUp(OsdMap map, int item) =>
+        item >= 0 ? map.IsUp(new OsdId(item)) : map.Crush.Buckets[item].Items.Any(below => HasOsdUp(map, below.Id));
 }

@@ -1,5 +1,7 @@
+using System.Collections.Immutable;
 using Cairn.Maps;
 using Cairn.Maps.Stats;
+using Google.Protobuf.Collections;
 
 namespace Cairn.Monitor.State.Stats;
 
@@ -12,7 +14,7 @@ public sealed class ClusterStats
     /// <summary>OSDs report at least every ten seconds.</summary>
     private const long LoadLifetimeMs = 15_000;
 
-    private readonly SortedDictionary<PgId, PgStat> _pgs = [];
+    private readonly Dictionary<long, PoolReports> _pgs = [];
     private readonly SortedDictionary<OsdId, Reported> _osds = [];
     private readonly SortedDictionary<long, IoRates> _poolRates = [];
     private readonly PgStateNames _text = new();
@@ -72,10 +74,10 @@ public sealed class ClusterStats
     /// <summary>Forgets PGs and OSDs that the map no longer has.</summary>
     public void Prune(OsdMap map)
     {
-        foreach (PgId pg in _pgs.Keys.Where(p => !Exists(map, p)).ToArray())
+        foreach (long pool in _pgs.Keys.Where(p => !map.Pools.ContainsKey(p)).ToArray())
         {
-            _pgs.Remove(pg);
-            Recovery.Forget(pg);
+            _pgs.Remove(pool);
+            Recovery.Forget(pool);
         }
 
         foreach (OsdId osd in _osds.Keys.Where(o => map.Osd(o) is null).ToArray())
@@ -93,22 +95,52 @@ public sealed class ClusterStats
     /// <param name="places">Where they are.</param>
     /// <param name="nowMs">The time now.</param>
     /// <param name="staleAfterMs">A primary silent for this long no longer vouches for its PGs.</param>
-    public IEnumerable<PgView> Pgs(ClusterMapping places, long nowMs, long staleAfterMs) => places.Map.Pools.Values.SelectMany(pool =>
-        Enumerable.Range(0, (int)pool.PgNum).Select(seed => View(places, new PgId(pool.Id, (uint)seed), nowMs, staleAfterMs)));
-
-    private PgView View(ClusterMapping places, PgId pg, long nowMs, long staleAfterMs)
+    public PgView[] Pgs(ClusterMapping places, long nowMs, long staleAfterMs)
     {
-        PgMapping mapping = places[pg.Pool][pg.Seed];
-        PgStat? stat = _pgs.GetValueOrDefault(pg);
-        string state = stat is null ? "unknown" : StateOf(places.Map, mapping, stat, nowMs, staleAfterMs);
-        return new PgView(pg, stat, state, _text.Parse(state), mapping);
+        OsdMap map = places.Map;
+        bool[] vouches = new bool[map.Osds.Length];
+        foreach ((OsdId osd, Reported reported) in _osds.Where(o => o.Key.Value < vouches.Length))
+        {
+            vouches[osd.Value] = nowMs - reported.AtMs <= staleAfterMs;
+        }
+
+        var views = new PgView[map.Pools.Values.Sum(static p => p.PgNum)];
+        int next = 0;
+        foreach (Pool pool in map.Pools.Values)
+        {
+            (PoolReports reports, PoolMapping mappings) = (ReportsOf(pool), places[pool.Id]);
+            for (uint seed = 0; seed < pool.PgNum; seed++)
+            {
+                // Most PGs are as they were at the last look. To make hundreds of thousands of views anew keeps the collector busy.
+                (PgStat? stat, PgView? view) = (reports.Stats[seed], reports.Views[seed]);
+                PgMapping mapping = view is not null && mappings.IsAt(seed, view.Mapping) ? view.Mapping : mappings[seed];
+                string state = stat is null ? "unknown" : StateOf(map, mapping, stat, vouches);
+                bool isSame = view is not null && ReferenceEquals(view.Stat, stat) && ReferenceEquals(view.Mapping, mapping)
+                    && view.State == state;
+                views[next++] = isSame ? view!
+                    : reports.Views[seed] = new PgView(new PgId(pool.Id, seed), stat, state, _text.Parse(state), mapping);
+            }
+        }
+
+        return views;
     }
 
-    private string StateOf(OsdMap map, PgMapping mapping, PgStat stat, long nowMs, long staleAfterMs)
+    private PoolReports ReportsOf(Pool pool)
+    {
+        if (!_pgs.TryGetValue(pool.Id, out PoolReports? reports))
+        {
+            _pgs[pool.Id] = reports = new PoolReports();
+        }
+
+        reports.Reserve(pool.PgNum);
+        return reports;
+    }
+
+    private string StateOf(OsdMap map, PgMapping mapping, PgStat stat, bool[] vouches)
     {
         if (!mapping.ActingPrimary.IsReal)
         {
-            return $"stale+{stat.State}";
+            return _text.Stale(stat.State);
         }
 
         OsdId reporter = new(stat.ActingPrimary);
@@ -121,7 +153,7 @@ public sealed class ClusterStats
             return "peering";
         }
 
-        return ReportedAtMs(reporter) is { } at && nowMs - at <= staleAfterMs ? stat.State : $"stale+{stat.State}";
+        return vouches[reporter.Value] ? stat.State : _text.Stale(stat.State);
     }
 
     private void Report(OsdMap map, PgStat pg, long nowMs)
@@ -132,7 +164,8 @@ public sealed class ClusterStats
             return;
         }
 
-        PgStat? before = _pgs.GetValueOrDefault(id);
+        PoolReports reports = ReportsOf(map.Pools[pg.Pool]);
+        PgStat? before = reports.Stats[pg.Seed];
         bool samePrimary = before?.ActingPrimary == pg.ActingPrimary;
         if (!samePrimary && map.MapPg(id).ActingPrimary.Value != pg.ActingPrimary)
         {
@@ -145,7 +178,6 @@ public sealed class ClusterStats
             return;
         }
 
-        _pgs[id] = pg;
         Recovery.Note(id, pg, map.Pools[pg.Pool].Size, _text.Parse(pg.State).HasFlag(PgStates.Active), nowMs);
         if (!_poolRates.TryGetValue(pg.Pool, out IoRates? rates))
         {
@@ -155,13 +187,14 @@ public sealed class ClusterStats
         PgStat? comparable = samePrimary ? before : null;
         rates.Add(comparable, pg, nowMs);
         Rates.Add(comparable, pg, nowMs);
+        reports.Keep(pg);
     }
 
     private static bool Exists(OsdMap map, PgId pg) => map.Pools.TryGetValue(pg.Pool, out Pool? pool) && pg.Seed < pool.PgNum;
 
-    private static bool Same(IReadOnlyList<OsdId> a, IReadOnlyList<int> b)
+    private static bool Same(ImmutableArray<OsdId> a, RepeatedField<int> b)
     {
-        bool same = a.Count == b.Count;
+        bool same = a.Length == b.Count;
         for (int i = 0; same && i < b.Count; i++)
         {
             same = a[i].Value == b[i];

@@ -6,6 +6,15 @@ internal sealed class PgStateNames
     private const int KnownMax = 4096;
 
     private readonly Dictionary<string, PgStates> _known = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, string> _stale = new(StringComparer.Ordinal);
+
+    /// <summary>The one string of this text, so that each of many PGs need not keep its own.</summary>
+    public string Shared(string text) =>
+        _known.GetAlternateLookup<ReadOnlySpan<char>>().TryGetValue(text, out string? shared, out _) ? shared : text;
+
+    /// <summary>The state of a PG whose primary no longer vouches for it.</summary>
+    public string Stale(string text) =>
+        _stale.TryGetValue(text, out string? stale) ? stale : _stale.Count < KnownMax ? _stale[text] = $"stale+{text}" : $"stale+{text}";
 
     public PgStates Parse(string text)
     {

@@ -1,9 +1,11 @@
+using System.Runtime.InteropServices;
+
 namespace Cairn.Monitor.State.Stats;
 
 /// <summary>All PGs in sums.</summary>
 public sealed class PgSummary
 {
-    private readonly SortedDictionary<string, uint> _states = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, uint> _states = new(StringComparer.Ordinal);
 
     public uint Pgs { get; private set; }
 
@@ -20,7 +22,8 @@ public sealed class PgSummary
     public ulong Copies { get; private set; }
 
     /// <summary>PGs by state, most frequent first.</summary>
-    public IEnumerable<KeyValuePair<string, uint>> States => _states.OrderByDescending(s => s.Value);
+    public IEnumerable<KeyValuePair<string, uint>> States =>
+        _states.OrderByDescending(static s => s.Value).ThenBy(static s => s.Key, StringComparer.Ordinal);
 
     public static PgSummary Of(IEnumerable<PgView> views)
     {
@@ -36,7 +39,7 @@ public sealed class PgSummary
     private void Add(PgView view)
     {
         Pgs++;
-        _states[view.State] = _states.GetValueOrDefault(view.State) + 1;
+        CollectionsMarshal.GetValueRefOrAddDefault(_states, view.State, out _)++;
         if (view.Stat is { } stat)
         {
             Objects += stat.Objects;

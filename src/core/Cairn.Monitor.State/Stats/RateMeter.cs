@@ -14,6 +14,11 @@ public sealed class RateMeter
 
     public void Add(ulong count, long nowMs)
     {
+        if (count == 0)
+        {
+            return;
+        }
+
         long second = nowMs / 1000;
         int slot = (int)(second % _counts.Length);
         if (_seconds[slot] != second)

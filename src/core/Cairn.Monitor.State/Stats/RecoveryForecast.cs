@@ -37,8 +37,8 @@ public sealed class RecoveryForecast
 
     public void Clear() => _backlogs.Clear();
 
-    /// <summary>Forgets a PG whose pool is gone.</summary>
-    public void Forget(PgId pg) => _backlogs.Remove(pg);
+    /// <summary>Forgets the PGs of a pool that is gone.</summary>
+    public void Forget(long pool) => _backlogs.Keys.Where(pg => pg.Pool == pool).ToList().ForEach(pg => _backlogs.Remove(pg));
 
     /// <summary>Takes in what a PG's primary has reported.</summary>
     /// <param name="size">The copies that its pool wants.</param>

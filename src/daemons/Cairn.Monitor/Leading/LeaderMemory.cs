@@ -121,7 +121,7 @@ internal sealed class LeaderMemory(TimeProvider time)
     public PgView[] Pgs(OsdMap map, long staleAfterMs)
     {
         ClusterMapping places = PlacesIn(map);
-        return Read((stats, now) => stats.Pgs(places, now, staleAfterMs).ToArray());
+        return Read((stats, now) => stats.Pgs(places, now, staleAfterMs));
     }
 
     public void Prune(OsdMap map)
