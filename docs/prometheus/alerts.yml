@@ -62,6 +62,13 @@ groups:
         annotations:
           summary: "For an hour some objects have had fewer copies than they should"
           command: "cairn pg stat; cairn osd tree"
+      - alert: CairnScrubsLate
+        expr: (ceph_health_detail{name=~"PG_NOT_SCRUBBED|PG_NOT_DEEP_SCRUBBED"} == 1) unless on (cluster, name) cairn_health_muted
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "Some placement groups have not been scrubbed for twice as long as they should"
+          command: "cairn health detail; cairn scrub --deep PG"
       - alert: CairnSlowOperations
         expr: (ceph_health_detail{name="SLOW_OPS"} == 1) unless on (cluster, name) cairn_health_muted
         for: 2m
@@ -100,6 +107,20 @@ groups:
         annotations:
           summary: "At the pace of the last day the cluster is nearly full within two weeks"
           command: "cairn df"
+      - alert: CairnPoolNearlyFull
+        expr: (ceph_health_detail{name=~"POOL_NEAR_FULL|POOL_BACKFILLFULL"} == 1) unless on (cluster, name) cairn_health_muted
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "A pool is near its quota, or its OSDs are nearly full"
+          command: "cairn health detail; cairn df"
+      - alert: CairnTooManyPgs
+        expr: (ceph_health_detail{name="TOO_MANY_PGS"} == 1) unless on (cluster, name) cairn_health_muted
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "OSDs have more placement groups than they should: add OSDs, or remove pools"
+          command: "cairn osd df; cairn pool autoscale-status"
       - alert: CairnPoolFull
         expr: (ceph_health_detail{name="POOL_FULL"} == 1) unless on (cluster, name) cairn_health_muted
         for: 1m
@@ -116,6 +137,20 @@ groups:
         annotations:
           summary: "An OSD is down"
           command: "cairn osd tree; journalctl -u cairn-osd@ID"
+      - alert: CairnHostDown
+        expr: (ceph_health_detail{name="OSD_HOST_DOWN"} == 1) unless on (cluster, name) cairn_health_muted
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "All OSDs of a host are down"
+          command: "cairn osd tree"
+      - alert: CairnSlowNetwork
+        expr: (ceph_health_detail{name="OSD_SLOW_PING_TIME_FRONT"} == 1) unless on (cluster, name) cairn_health_muted
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Heartbeats between OSDs take a second or more"
+          command: "cairn osd perf; ip -s link"
       - alert: CairnMonitorDown
         expr: (ceph_health_detail{name="MON_DOWN"} == 1) unless on (cluster, name) cairn_health_muted
         for: 5m

@@ -126,7 +126,7 @@ public sealed class HealthTests
     {
         World world = Healthy();
         _stats.Report(world.Map, Stat(world, 0, used: percent), [], world.NowMs);
-        Assert.Equal([code], Codes(Judge(world)));
+        Assert.Equal(code == "OSD_BACKFILLFULL" ? [code, "POOL_BACKFILLFULL"] : [code], Codes(Judge(world)));
     }
 
     [Fact]
@@ -313,6 +313,67 @@ public sealed class HealthTests
         PgView view = _stats.Pgs(ClusterMapping.Of(world.Map, before: null), world.NowMs, staleAfterMs: 60_000).First();
         Assert.Equal(isPrimary && epochsAhead == 0 ? "down" : "active+clean", view.State);
     }
+
+    [Fact]
+    public void A_host_is_down_when_the_last_of_its_OSDs_is()
+    {
+        World world = World.WithOsds(6, perHost: 2);
+        world.MarkDown(2);
+        Assert.DoesNotContain("OSD_HOST_DOWN", Codes(Judge(world)));
+        world.MarkDown(3);
+        HealthCheck check = Assert.Single(Judge(world).Checks, static c => c.Code == "OSD_HOST_DOWN");
+        Assert.StartsWith("host host1 (2 OSDs)", Assert.Single(check.Detail), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void Heartbeats_are_slow_only_while_they_have_been_for_a_minute()
+    {
+        World world = World.WithOsds(3);
+        bool After(int seconds, ulong slowestMs)
+        {
+            for (int i = 0; i < seconds / 5; i++)
+            {
+                OsdStat stat = Stat(world, 1, used: 10);
+                stat.SlowestHeartbeatMs = slowestMs;
+                _stats.Report(world.Map, stat, [], world.NowMs += 5000);
+            }
+
+            return Codes(Judge(world)).Contains("OSD_SLOW_PING_TIME_FRONT");
+        }
+
+        Assert.Equal([false, false, false, true, false], [After(50, 1500), After(20, 3), After(50, 1500), After(20, 1500), After(20, 3)]);
+    }
+
+    [Theory]
+    [InlineData(1, 13, "")]
+    [InlineData(3, 13, "PG_NOT_SCRUBBED")]
+    [InlineData(1, 15, "PG_NOT_DEEP_SCRUBBED")]
+    public void A_scrub_is_late_after_two_intervals(long scrubDays, long deepDays, string code)
+    {
+        const long DayMs = 86_400_000;
+        World world = Healthy();
+        PgStat pg = Input(world).Pgs[0].Stat!;
+        (pg.LastActiveUnixMs, pg.LastScrubUnixMs, pg.LastDeepScrubUnixMs) = (99 * DayMs, (99 - scrubDays) * DayMs, (99 - deepDays) * DayMs);
+        Assert.Equal(code, string.Join(',', Codes(Judge(world))));
+    }
+
+    [Theory]
+    [InlineData(84, "")]
+    [InlineData(90, "POOL_NEAR_FULL")]
+    [InlineData(100, "POOL_FULL")]
+    public void A_quota_warns_before_it_is_reached(ulong objects, string code)
+    {
+        World world = Healthy();
+        world.Command(new Command { PoolSet = new PoolSet { Pool = "p", Variable = "quota_max_objects", Value = "100" } });
+        Input(world).Pgs[0].Stat!.Objects = objects;
+        Assert.Equal(code, string.Join(',', Codes(Judge(world))));
+    }
+
+    [Theory]
+    [InlineData(8, "")]
+    [InlineData(7, "TOO_MANY_PGS")]
+    public void More_PGs_than_an_OSD_may_have_are_told(uint limit, string code) =>
+        Assert.Equal(code, string.Join(',', Codes(HealthJudge.Judge(Input(Healthy()) with { PgsPerOsdMax = limit }))));
 
     private World Healthy()
     {

@@ -29,6 +29,9 @@ public sealed record HealthInput(
     /// <summary><c>mon_clock_drift_allowed</c>.</summary>
     public long ClockDriftAllowedMs { get; init; } = 50; // Ceph's default.
 
+    /// <summary><c>mon_max_pg_per_osd</c>; 0: there is no limit.</summary>
+    public uint PgsPerOsdMax { get; init; }
+
     /// <summary>By the leader's wall clock: certificates go by such, and people.</summary>
     public long NowUnixMs { get; init; }
 

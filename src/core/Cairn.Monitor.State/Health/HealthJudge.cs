@@ -11,6 +11,7 @@ public static class HealthJudge
         HealthChecks checks = new();
         MonitorHealth.Check(input, checks);
         ClockHealth.Check(input, checks);
+        NetworkHealth.Check(input, checks);
         ProgramHealth.Check(input, checks);
         OsdHealth.Check(input, checks);
         DiskHealth.Check(input, checks);
@@ -22,6 +23,7 @@ public static class HealthJudge
         PoolHealth.Check(input, checks);
         SnapshotHealth.Check(input, checks);
         PgHealth.Check(input, checks);
+        LateScrubHealth.Check(input, checks);
         HistoryHealth.Check(input, checks);
 
         HealthReport report = new();

@@ -34,6 +34,10 @@ internal static class OsdHealth
         }
     }
 
+    /// <summary>The share of its space that an OSD can't write to any more.</summary>
+    public static double UsedShare(OsdStat stat) =>
+        (double)(stat.CapacityBytes - Math.Min(stat.AvailableBytes, stat.CapacityBytes)) / stat.CapacityBytes;
+
     // As in Ceph, an OSD that is out has been given up on: its absence is no news.
     private static void CheckDown(OsdMap map, HealthChecks checks)
     {
@@ -59,7 +63,7 @@ internal static class OsdHealth
                 continue;
             }
 
-            double used = (double)(stat.CapacityBytes - Math.Min(stat.AvailableBytes, stat.CapacityBytes)) / stat.CapacityBytes;
+            double used = UsedShare(stat);
             List<string>? list = stat.Full || used >= input.Map.FullRatio ? full
                 : used >= input.Map.BackfillfullRatio ? backfillfull
                 : used >= input.Map.NearfullRatio ? nearfull

@@ -18,6 +18,58 @@ internal static class PoolHealth
             ],
             n => $"{n} pool(s) have no replicas configured");
         checks.AddIfAny("POOL_FULL", HealthSeverity.HealthWarn, FullPools(input), n => $"{n} pool(s) full");
+        checks.AddIfAny("POOL_NEAR_FULL", HealthSeverity.HealthWarn, [.. NearQuota(input)], n => $"{n} pool(s) near their quota");
+        checks.AddIfAny("POOL_BACKFILLFULL", HealthSeverity.HealthWarn, OnBackfillfullOsds(input), n => $"{n} pool(s) backfillfull");
+        CheckPgCount(input, checks);
+    }
+
+    private static IEnumerable<string> NearQuota(HealthInput input)
+    {
+        foreach (Pool pool in input.Map.Pools.Values.Where(PoolQuota.IsSet))
+        {
+            PgSummary sum = PgSummary.Of(input.Pgs.Where(v => v.Pg.Pool == pool.Id));
+            (double used, string quota) = new[]
+            {
+                (Used: pool.QuotaMaxBytes > 0 ? (double)sum.Bytes / pool.QuotaMaxBytes : 0, "quota_max_bytes"),
+                (Used: pool.QuotaMaxObjects > 0 ? (double)sum.Objects / pool.QuotaMaxObjects : 0, "quota_max_objects"),
+            }.MaxBy(static q => q.Used);
+            if (used >= input.Map.NearfullRatio && used < 1)
+            {
+                yield return $"pool '{pool.Name}' has used {(int)(100 * used)}% of its quota: 'cairn pool set {pool.Name} {quota} MORE'";
+            }
+        }
+    }
+
+    private static string[] OnBackfillfullOsds(HealthInput input)
+    {
+        HashSet<OsdId> osds =
+        [
+            .. input.Stats.Osds
+                .Where(s => s is { CapacityBytes: > 0, Full: false } && OsdHealth.UsedShare(s) is var used
+                    && used >= input.Map.BackfillfullRatio && used < input.Map.FullRatio)
+                .Select(static s => new OsdId(s.Osd)),
+        ];
+        return osds.Count == 0 ? [] :
+        [
+            .. input.Pgs.Where(v => v.Mapping.Up.Any(osds.Contains)).Select(static v => v.Pg.Pool).Distinct()
+                .Select(id => $"pool '{input.Map.Pools[id].Name}' has PGs on OSDs that take no backfill: 'cairn osd df' shows them"),
+        ];
+    }
+
+    /// <summary>By the same count as new pools are refused: so this follows from --force, or from OSDs that were removed.</summary>
+    private static void CheckPgCount(HealthInput input, HealthChecks checks)
+    {
+        long osds = input.Map.Osds.Count(static o => o is { Destroyed: false });
+        long copies = input.Map.Pools.Values.Sum(static p => p.PgNum * p.Size);
+        if (input.PgsPerOsdMax > 0 && osds > 0 && copies > input.PgsPerOsdMax * osds)
+        {
+            checks.Add(
+                "TOO_MANY_PGS",
+                HealthSeverity.HealthWarn,
+                $"too many PGs per OSD ({(copies + osds - 1) / osds} > max {input.PgsPerOsdMax})",
+                (ulong)(copies / osds),
+                ["add OSDs or remove pools; if the OSDs have memory to spare: 'cairn config set mon mon_max_pg_per_osd MORE'"]);
+        }
     }
 
     private static string[] FullPools(HealthInput input) =>

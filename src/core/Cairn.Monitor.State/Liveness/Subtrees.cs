@@ -39,6 +39,7 @@ internal static class Subtrees
         return null;
     }
 
-    private static bool HasOsdUp(OsdMap map, int item) =>
+    /// <summary>Whether the item is an OSD that is up, or holds one.</summary>
+    public static bool HasOsdUp(OsdMap map, int item) =>
         item >= 0 ? map.IsUp(new OsdId(item)) : map.Crush.Buckets[item].Items.Any(below => HasOsdUp(map, below.Id));
 }

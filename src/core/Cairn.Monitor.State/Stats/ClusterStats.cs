@@ -14,12 +14,19 @@ public sealed class ClusterStats
     /// <summary>OSDs report at least every ten seconds.</summary>
     private const long LoadLifetimeMs = 15_000;
 
+    /// <summary>A heartbeat that takes this long is slow, as in Ceph. After a pause without such a one, counting begins anew.</summary>
+    private const ulong SlowPingMs = 1000;
+    private const long SlowPingPauseMs = 15_000;
+
     private readonly Dictionary<long, PoolReports> _pgs = [];
     private readonly SortedDictionary<OsdId, Reported> _osds = [];
-    private readonly SortedDictionary<long, IoRates> _poolRates = [];
+    private readonly Dictionary<long, IoRates> _poolRates = [];
     private readonly PgStateNames _text = new();
 
-    private sealed record Reported(OsdStat Stat, long AtMs, IReadOnlyList<ClientLoad> Load);
+    private sealed record Reported(OsdStat Stat, long AtMs, IReadOnlyList<ClientLoad> Load, SlowSpell? SlowPings);
+
+    /// <summary>A time in which an OSD has told of slow heartbeats again and again.</summary>
+    private sealed record SlowSpell(long FirstMs, long LastMs);
 
     public IoRates Rates { get; private set; } = new();
 
@@ -33,6 +40,9 @@ public sealed class ClusterStats
 
     /// <summary>When the OSD reported last; null: never.</summary>
     public long? ReportedAtMs(OsdId osd) => _osds.GetValueOrDefault(osd)?.AtMs;
+
+    /// <summary>For how long the OSD has been telling of heartbeats that took a second or more. 0: it is not.</summary>
+    public long SlowPingsForMs(OsdId osd) => _osds.GetValueOrDefault(osd)?.SlowPings is { } spell ? spell.LastMs - spell.FirstMs : 0;
 
     /// <summary>What the clients of each OSD do. The last word of one that is down or silent is no longer true, and is left out.</summary>
     public IEnumerable<(OsdId Osd, IReadOnlyList<ClientLoad> Load)> Loads(OsdMap map, long nowMs) => _osds
@@ -64,7 +74,9 @@ public sealed class ClusterStats
             return;
         }
 
-        _osds[id] = new Reported(osd, nowMs, load ?? []);
+        SlowSpell? spell = _osds.GetValueOrDefault(id)?.SlowPings is { } last && nowMs - last.LastMs <= SlowPingPauseMs ? last : null;
+        spell = osd.SlowestHeartbeatMs >= SlowPingMs ? new SlowSpell(spell?.FirstMs ?? nowMs, nowMs) : spell;
+        _osds[id] = new Reported(osd, nowMs, load ?? [], spell);
         foreach (PgStat pg in pgs.Where(pg => pg.ActingPrimary == osd.Osd && pg.ReportedEpoch <= map.Epoch.Value))
         {
             Report(map, pg, nowMs);
@@ -159,12 +171,12 @@ public sealed class ClusterStats
     private void Report(OsdMap map, PgStat pg, long nowMs)
     {
         PgId id = new(pg.Pool, pg.Seed);
-        if (!Exists(map, id))
+        if (!map.Pools.TryGetValue(pg.Pool, out Pool? pool) || pg.Seed >= pool.PgNum)
         {
             return;
         }
 
-        PoolReports reports = ReportsOf(map.Pools[pg.Pool]);
+        PoolReports reports = ReportsOf(pool);
         PgStat? before = reports.Stats[pg.Seed];
         bool samePrimary = before?.ActingPrimary == pg.ActingPrimary;
         if (!samePrimary && map.MapPg(id).ActingPrimary.Value != pg.ActingPrimary)
@@ -178,7 +190,8 @@ public sealed class ClusterStats
             return;
         }
 
-        Recovery.Note(id, pg, map.Pools[pg.Pool].Size, _text.Parse(pg.State).HasFlag(PgStates.Active), nowMs);
+        pg.State = _text.Shared(pg.State);
+        Recovery.Note(id, pg, pool.Size, _text.Parse(pg.State).HasFlag(PgStates.Active), nowMs);
         if (!_poolRates.TryGetValue(pg.Pool, out IoRates? rates))
         {
             _poolRates[pg.Pool] = rates = new IoRates();
@@ -189,8 +202,6 @@ public sealed class ClusterStats
         Rates.Add(comparable, pg, nowMs);
         reports.Keep(pg);
     }
-
-    private static bool Exists(OsdMap map, PgId pg) => map.Pools.TryGetValue(pg.Pool, out Pool? pool) && pg.Seed < pool.PgNum;
 
     private static bool Same(ImmutableArray<OsdId> a, RepeatedField<int> b)
     {

@@ -58,6 +58,7 @@ internal sealed class HealthSource(
         memory.LeadingForMs)
     {
         NowUnixMs = nowUnixMs,
+        PgsPerOsdMax = settings.Current.PgsPerOsdMax,
         MonitorsAheadMs = clocks.AheadMs,
         ClockDriftAllowedMs = settings.Current.ClockDriftAllowedMs,
         MonitorStats = poll.Heard,

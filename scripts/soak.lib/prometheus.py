@@ -1,0 +1,172 @@
+"""Has Prometheus scrape the dev cluster in WORK/cluster, and asks it all that Ceph's alerts and boards ask: TOOLS WORK OWN-ALERTS.
+
+An expression passes if it returns data. Most alerts return none while all is well, so an expression also passes if it returns data once
+its comparisons say true or false instead of filtering. In the end an OSD is killed, and Ceph's alert for that must really go off.
+"""
+
+import contextlib
+import json
+import re
+import socket
+import subprocess
+import sys
+import time
+import urllib.error
+import urllib.parse
+import urllib.request
+from pathlib import Path
+
+BOARDS = ["ceph-cluster", "pool-overview", "pool-detail", "osds-overview", "osd-device-details", "hosts-overview", "host-details"]
+
+# What Cairn does not have, by how expressions name it. Nothing else is excused.
+ABSENT = {
+    r"MDS_|FS_DEGRADED|FS_WITH": "a file system",
+    r"BLUESTORE_|ceph_bluestore_|count\(ceph_bluefs_": "BlueStore",
+    r"compress": "compression",
+    r"CEPHADM_|UPGRADE_EXCEPTION|RECENT_MGR_MODULE_CRASH": "cephadm and modules of a manager",
+    r"DEVICE_HEALTH": "prediction of disk failures",
+    r"OSD_SLOW_PING_TIME_BACK": "a second set of heartbeats",
+}
+
+
+def free_port():
+    with socket.socket() as probe:
+        probe.bind(("127.0.0.1", 0))
+        return probe.getsockname()[1]
+
+
+def until(what, is_so, seconds=90):
+    end = time.monotonic() + seconds
+    while time.monotonic() < end:
+        with contextlib.suppress(OSError):
+            if result := is_so():
+                return result
+        time.sleep(0.5)
+    sys.exit(f"waited {seconds} s for {what}")
+
+
+def cairn(*words):
+    subprocess.run(["cairn", *words], check=True, stdout=subprocess.DEVNULL)
+
+
+class Prometheus:
+    def __init__(self):
+        self.address = f"127.0.0.1:{free_port()}"
+
+    def get(self, path, **arguments):
+        with urllib.request.urlopen(f"http://{self.address}/api/v1/{path}?{urllib.parse.urlencode(arguments)}") as answer:
+            return json.load(answer)["data"]
+
+    def query(self, expression):
+        return self.get("query", query=expression)["result"]
+
+    def rules(self, file):
+        return [rule for group in self.get("rules")["groups"] if group["file"] == str(file) for rule in group["rules"]]
+
+    def objection(self, expression):
+        """Why the expression is of no use, or None."""
+        try:
+            return None if self.query(expression) or self.query(without_filters(expression)) else "no data"
+        except urllib.error.HTTPError as refusal:
+            return json.load(refusal)["error"]
+
+
+def without_filters(expression):
+    parts = re.split(r'(\{[^}]*\}|"[^"]*")', expression)
+    parts[::2] = [re.sub(r"(==|!=|>=|<=|>|<)(?!=|\s*bool)", r"\1 bool", part) for part in parts[::2]]
+    return "".join(parts)
+
+
+def expressions_of(panel):
+    if isinstance(panel, dict):
+        if panel.get("expr"):
+            yield panel["expr"]
+        panel = list(panel.values())
+    if isinstance(panel, list):
+        for part in panel:
+            yield from expressions_of(part)
+
+
+def board_expressions(tools):
+    """With the variables as somebody would choose them in Grafana."""
+    host = socket.gethostname().split(".")[0]
+    variables = {
+        "job": "ceph", "topk": "15", "pool_name": "data", "osd": "osd.0", "__rate_interval": "1m",
+        "ceph_hosts": host, "osd_hosts": host, "mon_hosts": host, "mds_hosts": host, "rgw_hosts": host,
+    }
+    for board in BOARDS:
+        for expression in expressions_of(json.loads((tools / f"etc/grafana/dashboards/ceph-dashboard/{board}.json").read_text())):
+            yield board, re.sub(r"\$([a-z_]+)", lambda name: variables[name[1]], expression)
+
+
+def judge(prometheus, expressions):
+    counts, failed = {}, 0
+    for source, expression in expressions:
+        why = prometheus.objection(expression)
+        absent = next((what for pattern, what in ABSENT.items() if re.search(pattern, expression)), None)
+        outcome = (
+            "return data" if why is None
+            else f"are about what Cairn does not have: {absent}" if absent
+            else "ask only the node exporter, for what this host does not have" if "node_" in expression and "ceph_" not in expression
+            else "FAIL")
+        counts[outcome] = counts.get(outcome, 0) + 1
+        if outcome == "FAIL":
+            failed += 1
+            print(f"{source}: {why}: {' '.join(expression.split())}")
+    for outcome, count in sorted(counts.items(), key=lambda c: -c[1]):
+        print(f"{count:4} expressions {outcome}")
+    return failed
+
+
+def configure(work, rule_files, node):
+    """The job is the one of operations.md. Monitors on loopback take any free port, and say in their logs which."""
+    def address_of(monitor):
+        return until(monitor, lambda: re.findall(r"metrics at http://([^/]+)/", (work / f"cluster/log/{monitor}.log").read_text()))[-1]
+
+    discovery = [{"url": f"http://{address_of(monitor)}/sd", "refresh_interval": "2s"} for monitor in ("mon.a", "mon.b")]
+    (work / "prometheus.yml").write_text(json.dumps({
+        "global": {"scrape_interval": "2s", "evaluation_interval": "2s"},
+        "rule_files": [str(file) for file in rule_files],
+        "scrape_configs": [
+            {"job_name": "ceph", "honor_labels": True, "http_sd_configs": discovery},
+            {"job_name": "node", "static_configs": [{"targets": [node], "labels": {"instance": socket.gethostname()}}]},
+        ],
+    }))
+
+
+def main(tools, work, own_alerts):
+    ceph_alerts = tools / "etc/prometheus/ceph/ceph_default_alerts.yml"
+    prometheus, node = Prometheus(), f"127.0.0.1:{free_port()}"
+    configure(work, [ceph_alerts, own_alerts], node)
+    # In a dev cluster each OSD plays a host. The boards want one that is called as this machine is.
+    cairn("osd", "crush", "rename-bucket", "host0", socket.gethostname().split(".")[0])
+    with contextlib.ExitStack() as servers:
+        def start(program, *arguments):
+            log = servers.enter_context(open(work / f"{program}.log", "w"))
+            server = servers.enter_context(subprocess.Popen([tools / "usr/bin" / program, *arguments], stdout=log, stderr=log))
+            servers.callback(server.kill)
+
+        start("prometheus-node-exporter", f"--web.listen-address={node}", "--no-collector.systemd")
+        start(
+            "prometheus", f"--config.file={work}/prometheus.yml", f"--storage.tsdb.path={work}/tsdb",
+            f"--web.listen-address={prometheus.address}")
+        until("all 7 daemons to be scraped", lambda: prometheus.query('count(up{job="ceph"} == 1) == 7'))
+        cairn("bench", "mixed", "-p", "data", "--size", "4KiB", "--in-flight", "2", "--seconds", "6s")
+        until("the load to show", lambda: prometheus.query("rate(ceph_pool_rd[1m]) > 0 and rate(ceph_pool_wr[1m]) > 0"))
+
+        alerts = [(rule["name"], rule["query"]) for rule in prometheus.rules(ceph_alerts) if rule["name"] != "PrometheusJobMissing"]
+        failed = judge(prometheus, [*alerts, *board_expressions(tools)])
+        for rule in prometheus.rules(ceph_alerts) + prometheus.rules(own_alerts):
+            if rule["health"] == "err":
+                failed += 1
+                print(f"{rule['name']}: {rule['lastError']}")
+
+        cairn("dev", "kill", "osd.3", "--dir", str(work / "cluster"))
+        for alert in ("CephOSDDown", "CephOSDDownHigh", "CephPGsUnclean", "CephHealthWarning", "CairnOsdDown"):
+            until(alert, lambda: prometheus.query(f'ALERTS{{alertname="{alert}"}}'))
+        print("with osd.3 killed, the alerts for it go off")
+    return 1 if failed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main(*map(Path, sys.argv[1:])))
