@@ -19,6 +19,7 @@ using Cairn.Osd.Peers;
 using Cairn.Osd.Reports;
 using Cairn.Osd.Scheduling;
 using Cairn.Osd.Shards;
+using Cairn.Osd.Tracing;
 using Cairn.Pg.Hosting;
 using Cairn.Store;
 using Google.Protobuf;
@@ -56,6 +57,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
     private readonly DiskPace _pace;
     private readonly string _disk;
     private readonly MetricsEndpoint _metrics;
+    private readonly TraceExport _traces;
     private readonly StoreSpace _space;
     private readonly PeerLinks _peers;
     private readonly HeartbeatService _heartbeats;
@@ -97,6 +99,8 @@ internal sealed class OsdDaemon : IAsyncDisposable
             () => MetricsEndpoint.AddressOf(_central.Options.Config, options.AdminAddress, MetricsPort + options.Id.Value),
             new Dictionary<string, Func<CancellationToken, Task<MetricsReply>>> { ["/metrics"] = _ => Task.FromResult(Measure()) },
             _logger);
+        _traces = new TraceExport(options.Id, options.Fsid, _logger);
+        _traces.SendTo(options.Traces.Endpoint);
         _storedMap = StoredMap.Read(store);
         _mapStore = new StoredMap(store);
         _fetcher = new MapFetcher(monitors);
@@ -113,7 +117,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
             options.Id, _maps, _mapStore, _shards, _fetcher, OnMap, reason => _outdated.TrySetResult(reason), _logger);
         _reports = new MonitorReports(options.Id, monitors, _maps, _logger);
         _statsReporter = new StatsReporter(
-            options.Id, _board, monitors, _maps, _clock, DescribeOsd, () => _options.ReportInterval, TakeOptionsAsync, _logger);
+            options.Id, _board, _shards, monitors, _maps, _clock, DescribeOsd, () => _options.ReportInterval, TakeOptionsAsync, _logger);
         _board.StateChanged = _statsReporter.ReportSoon;
         var endpoint = new DataPlaneEndpoint(
             options.Id, _shards, _maps, _clients, _clock, new DialBack(overNetwork, _maps, routes), _follower.Want, _logger);
@@ -138,6 +142,8 @@ internal sealed class OsdDaemon : IAsyncDisposable
             OpComplaintMs = (long)options.OpComplaintTime.TotalMilliseconds,
             RequestBudget = RequestBudget,
             Clients = _clients,
+            TraceRatio = options.Traces.Ratio,
+            SlowOps = new SlowOpHistory { ThresholdUs = (long)options.OpHistoryThreshold.TotalMicroseconds },
             Reservations = _reservations,
             Shards = _shards,
             Clock = _clock,
@@ -172,6 +178,8 @@ internal sealed class OsdDaemon : IAsyncDisposable
     public ReceiveBudget RequestBudget { get; }
 
     public StatsBoard Stats => _board;
+
+    public SlowOpHistory SlowOps => _services.SlowOps;
 
     public ShardSet Shards => _shards;
 
@@ -256,6 +264,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
         await _monitors.DisposeAsync();
         await _shards.StopAsync();
         await _store.DisposeAsync();
+        _traces.Dispose();
     }
 
     private DataListener Listen(HostPort address, DataPlaneOptions dataPlane, DataPlaneEndpoint endpoint) => new(
@@ -353,6 +362,9 @@ internal sealed class OsdDaemon : IAsyncDisposable
         _services.PgOptions = options.Pg;
         _services.Scheduling = options.Scheduling;
         _services.OpComplaintMs = (long)options.OpComplaintTime.TotalMilliseconds;
+        _services.SlowOps.ThresholdUs = (long)options.OpHistoryThreshold.TotalMicroseconds;
+        _services.TraceRatio = options.Traces.Ratio;
+        _traces.SendTo(options.Traces.Endpoint);
         _reservations.Resize(options.BackfillsMax);
         _shards.PostAll(new QueryWork(static shard => shard.TakeOptions()));
     }

@@ -3,6 +3,7 @@ using Cairn.Maps;
 using Cairn.Messaging;
 using Cairn.Messaging.Configuration;
 using Cairn.Osd.Scheduling;
+using Cairn.Osd.Tracing;
 using Cairn.Pg;
 using Cairn.Pg.Ops;
 using Cairn.Pg.Scrub;
@@ -65,7 +66,11 @@ internal sealed record OsdOptions
 
     public required TimeSpan OpComplaintTime { get; init; }
 
+    public required TimeSpan OpHistoryThreshold { get; init; }
+
     public required SchedulerOptions Scheduling { get; init; }
+
+    public required TraceOptions Traces { get; init; }
 
     /// <summary>Loops that PGs and connections are spread over.</summary>
     public required int ShardCount { get; init; }
@@ -100,7 +105,9 @@ internal sealed record OsdOptions
         BackfillsMax = RecoveringPgs(config),
         DiskTimeout = config.GetDuration("osd_disk_timeout"),
         OpComplaintTime = config.GetDuration("osd_op_complaint_time"),
+        OpHistoryThreshold = config.GetDuration("osd_op_history_slow_op_threshold"),
         Scheduling = SchedulerOptions.From(config),
+        Traces = TraceOptions.From(config),
         Pg = new PgOptions
         {
             Limits = OpLimits.Default with

@@ -15,6 +15,8 @@ using Cairn.Cli.Pgs;
 using Cairn.Cli.Pools;
 using Cairn.Cli.Scrub;
 using Cairn.Cli.Status;
+using Cairn.Cli.Support;
+using Cairn.Cli.Top;
 using Cairn.Cli.Volumes;
 using Cairn.Cli.Volumes.Snapshots;
 using Cairn.Cli.Waiting;
@@ -56,6 +58,7 @@ namespace Cairn.Cli.Shell;
 [JsonSerializable(typeof(IReadOnlyList<string>))]
 [JsonSerializable(typeof(IReadOnlyList<WeightSetView>))]
 [JsonSerializable(typeof(IReadOnlyList<PoolView>))]
+[JsonSerializable(typeof(IReadOnlyList<AutoscaleView>))]
 [JsonSerializable(typeof(MonView))]
 [JsonSerializable(typeof(NewOsdView))]
 [JsonSerializable(typeof(ObjectMapView))]
@@ -63,6 +66,9 @@ namespace Cairn.Cli.Shell;
 [JsonSerializable(typeof(OsdDfView))]
 [JsonSerializable(typeof(OsdDumpView))]
 [JsonSerializable(typeof(OsdOpsView))]
+[JsonSerializable(typeof(PastOpsView))]
+[JsonSerializable(typeof(TopView))]
+[JsonSerializable(typeof(BundleView))]
 [JsonSerializable(typeof(OsdPerfView))]
 [JsonSerializable(typeof(OsdStatView))]
 [JsonSerializable(typeof(PgMapView))]

@@ -63,6 +63,8 @@ internal static class CommandLine
             Watch.WatchCommand.Create(),
             Log.LogCommand.Create(),
             Crashes.CrashCommands.Create(),
+            Top.TopCommand.Create(),
+            Support.SupportBundleCommand.Create(),
             Osds.OsdCommands.Create(),
             Hosts.HostCommands.Create(),
             Pools.PoolCommands.Create(),

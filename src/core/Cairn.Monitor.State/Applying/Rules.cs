@@ -47,7 +47,10 @@ public static class Rules
     /// </summary>
     public const uint ClusterLog = ProgramRules.ClusterLog;
 
-    /// <summary>Single OSDs have the flag noout, or are in maintenance. Nothing that OSDs need to know.</summary>
+    /// <summary>
+    /// Single OSDs have the flag noout, or are in maintenance. A pool says whether the autoscaler may give it more PGs, and a number that
+    /// is given by hand switches that off.
+    /// </summary>
     public const uint Operations = ProgramRules.Operations;
 
     /// <summary>The newest that this program can apply.</summary>
@@ -60,7 +63,7 @@ public static class Rules
         NamespaceWriters => "volumes, which one process writes at a time, and their trash",
         Snapshots => "snapshots",
         ClusterLog => "the cluster's log",
-        Operations => "hosts in maintenance",
+        Operations => "hosts in maintenance, the PG autoscaler",
         _ => $"what came with version {version}",
     };
 

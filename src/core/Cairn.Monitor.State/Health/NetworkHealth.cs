@@ -1,15 +1,31 @@
+using Cairn.Crush;
 using Cairn.Maps;
 using Cairn.Maps.Stats;
+using Cairn.Monitor.State.Liveness;
 
 namespace Cairn.Monitor.State.Health;
 
-/// <summary>Networks that still carry heartbeats, but so slowly that every write feels it.</summary>
+/// <summary>What points at a host or its network rather than at a disk: all OSDs of a host down, and heartbeats that stay slow.</summary>
 internal static class NetworkHealth
 {
     public static void Check(HealthInput input, HealthChecks checks)
     {
+        checks.AddIfAny("OSD_HOST_DOWN", HealthSeverity.HealthWarn, [.. HostsDown(input.Map)], n => $"{n} host(s) with all OSDs down");
         Check(input, checks, "OSD_SLOW_PING_TIME_FRONT", onClusterNetwork: false);
         Check(input, checks, "OSD_SLOW_PING_TIME_BACK", onClusterNetwork: true);
+    }
+
+    /// <summary>Of a host with a single OSD nobody can tell that it is the host, and OSD_DOWN says it all.</summary>
+    private static IEnumerable<string> HostsDown(OsdMap map)
+    {
+        int? type = map.Crush.FindType("host");
+        foreach (CrushBucket host in map.Crush.Tree.RealBuckets.Where(b => b.Type == type && !Subtrees.HasOsdUp(map, b.Id)))
+        {
+            if (map.Crush.Tree.DevicesUnder(host.Id).Count(osd => map.Osd(new OsdId(osd)) is { In: true }) is > 1 and var osds)
+            {
+                yield return $"host {host.Name} ({osds} OSDs) is down: see to its power and network; 'cairn osd tree' shows its OSDs";
+            }
+        }
     }
 
     private static void Check(HealthInput input, HealthChecks checks, string code, bool onClusterNetwork)

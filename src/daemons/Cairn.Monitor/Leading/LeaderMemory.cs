@@ -78,11 +78,11 @@ internal sealed class LeaderMemory(TimeProvider time)
         }
     }
 
-    public void Report(OsdMap map, OsdStat osd, IReadOnlyList<PgStat> pgs)
+    public void Report(OsdMap map, OsdStat osd, IReadOnlyList<PgStat> pgs, IReadOnlyList<ClientLoad>? load = null)
     {
         lock (_gate)
         {
-            _stats.Report(map, osd, pgs, NowMs);
+            _stats.Report(map, osd, pgs, NowMs, load);
         }
     }
 
@@ -121,7 +121,7 @@ internal sealed class LeaderMemory(TimeProvider time)
     public PgView[] Pgs(OsdMap map, long staleAfterMs)
     {
         ClusterMapping places = PlacesIn(map);
-        return Read((stats, now) => stats.Pgs(places, now, staleAfterMs).ToArray());
+        return Read((stats, now) => stats.Pgs(places, now, staleAfterMs));
     }
 
     public void Prune(OsdMap map)

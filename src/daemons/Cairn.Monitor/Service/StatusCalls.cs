@@ -92,6 +92,32 @@ internal sealed class StatusCalls(
         return reply;
     }
 
+    public async Task<LoadReply> LoadAsync(uint rows, CancellationToken cancellationToken)
+    {
+        await ConfirmAsync(cancellationToken);
+        (_, OsdMap map) = Snapshot();
+        return LoadTables.Of(map, memory.Read((stats, now) => stats.Loads(map, now).ToArray()), rows);
+    }
+
+    public async Task<AutoscaleStatusReply> AutoscaleAsync(CancellationToken cancellationToken)
+    {
+        await ConfirmAsync(cancellationToken);
+        (_, OsdMap map) = Snapshot();
+        AutoscaleStatusReply reply = new();
+        reply.Pools.AddRange(AutoscaleDuty.Plan(map, memory, settings.Current).Select(static plan => new AutoscaleStatusReply.Types.Pool
+        {
+            Name = plan.Pool.Name,
+            On = PoolOptions.IsAutoscaled(plan.Pool),
+            Bytes = plan.Bytes,
+            PgNum = plan.Pool.PgNum,
+            Goal = plan.Goal,
+            Reason = plan.Reason,
+            Next = plan.Next,
+            WaitsFor = plan.WaitsFor ?? "",
+        }));
+        return reply;
+    }
+
     /// <summary>By what this monitor goes.</summary>
     public ShowConfigReply ShowConfig(bool all) => settings.Options.Describe(all);
 
@@ -156,6 +182,9 @@ internal sealed class StatusCalls(
         reply.WriteBytesPerSecond = stats.Rates.WriteBytes.PerSecond(now);
         reply.RecoveredObjectsPerSecond = stats.Rates.RecoveredObjects.PerSecond(now);
         reply.RecoveredBytesPerSecond = stats.Rates.RecoveredBytes.PerSecond(now);
+        reply.Recovery = stats.Recovery.Estimate(now) is { } outlook
+            ? new StatusReply.Types.Recovery { BytesLeft = outlook.Bytes, MsLeft = (ulong)(outlook.LeftMs ?? 0) }
+            : null;
         return true;
     }
 

@@ -1,12 +1,14 @@
 using Cairn.Maps;
 using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Objects.Operations;
+using Cairn.Osd.Tracing;
 using Cairn.Pg.Effects;
 
 namespace Cairn.Osd.Shards;
 
 /// <summary>Sends clients the answers to their operations.</summary>
-internal sealed class ClientAnswers(OsdClock clock, OpenRequests open, LentBuffers buffers, DiskTurns disk, AnswerCounts counts)
+internal sealed class ClientAnswers(
+    ShardServices services, OpenRequests open, LentBuffers buffers, DiskTurns disk, AnswerCounts counts, OsdSpans spans)
 {
     private readonly List<ReadOnlyMemory<byte>> _data = [];
 
@@ -21,10 +23,11 @@ internal sealed class ClientAnswers(OsdClock clock, OpenRequests open, LentBuffe
         CollectData(reply, _data);
         long bytes = AnswerSize.Of(reply);
         request.Connection.Send(new OsdOpReplyFrame(reply), KeepRoom(request, bytes, buffers.Retain(_data, toSend: true)));
-        long now = clock.MonotonicUs;
-        (request.Op.IsWrite ? counts.Writes : counts.Reads).Add(
-            request.Op.IsWrite ? request.Payload.Length : bytes, now - request.ArrivedUs);
-        disk.OnAnswered(request, now);
+        long now = services.Clock.MonotonicUs;
+        Count(request, bytes, now - request.ArrivedUs);
+        services.SlowOps.Note(request, reply.Status, now, services.Clock);
+        spans.OnFinished(request, reply.Status);
+        disk.OnAnswered(request, bytes, now);
         open.Finish(request);
     }
 
@@ -35,6 +38,7 @@ internal sealed class ClientAnswers(OsdClock clock, OpenRequests open, LentBuffe
         {
             uint backoff = drop.IsToBackOff ? host.OrderBackoff(request) : 0;
             request.Connection.Send(new OpRejectedFrame(drop.Id, request.Op.MapEpoch, drop.MapEpoch, backoff));
+            spans.OnFinished(request, null);
             open.Finish(request);
         }
     }
@@ -54,6 +58,14 @@ internal sealed class ClientAnswers(OsdClock clock, OpenRequests open, LentBuffe
                 data.Add(result.Values[j].Value);
             }
         }
+    }
+
+    private void Count(ClientRequest request, long answerBytes, long tookUs)
+    {
+        bool isWrite = request.Op.IsWrite;
+        long bytes = isWrite ? request.Payload.Length : answerBytes;
+        (isWrite ? counts.Writes : counts.Reads).Add(bytes, tookUs);
+        counts.Clients.Add(request.Connection.Peer, request.Connection.Host, request.Op.Pg.Pool, isWrite, bytes, tookUs);
     }
 
     /// <summary>

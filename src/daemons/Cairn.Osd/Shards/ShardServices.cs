@@ -40,6 +40,11 @@ internal sealed class ShardServices
 
     public ClientDirectory Clients { get; init; } = new();
 
+    public SlowOpHistory SlowOps { get; init; } = new();
+
+    /// <summary><c>osd_trace_ratio</c>.</summary>
+    public double TraceRatio { get; set; }
+
     public required Reservations Reservations { get; init; }
 
     public required ShardSet Shards { get; init; }

@@ -88,6 +88,12 @@ public static partial class KnownOptions
             Min = 0, Max = 6,
         },
         new("osd_scrub_end_week_day", OptionKind.Number, "0", "See osd_scrub_begin_week_day.") { Min = 0, Max = 6 },
+        new("osd_recovery_latency_target", OptionKind.Duration, "0s",
+            "Recovery goes as fast as it can while 99 of 100 client operations up to 64KiB take no longer than this at the OSD. "
+            + "0: it keeps writes about as quick as they are without it.")
+        {
+            Min = 0, Max = 60,
+        },
         new("osd_op_num_shards", OptionKind.Number, "0",
             "Loops that an OSD's PGs and connections are spread over, each a thread; 0: half the processors, at most 8.")
         {
@@ -107,6 +113,18 @@ public static partial class KnownOptions
             "A client operation unanswered for this long is slow: SLOW_OPS in the cluster's health.")
         {
             Min = 0.01, Max = 86400,
+        },
+        new("osd_op_history_slow_op_threshold", OptionKind.Duration, "1s",
+            "A client operation that takes this long is remembered for 'cairn osd ops --past'.")
+        {
+            Min = 0.001, Max = 86400,
+        },
+        new("osd_trace_endpoint", OptionKind.Url, "",
+            "The OpenTelemetry collector that gets the OSD's spans, by OTLP over HTTP, such as http://10.0.0.9:4318. Empty: no traces."),
+        new("osd_trace_ratio", OptionKind.Ratio, "0",
+            "Share of the operations that the OSD traces although their client does not. Those that it does are always traced.")
+        {
+            Min = 0, Max = 1,
         },
         new("osd_disk_timeout", OptionKind.Duration, "30s",
             "An OSD whose disk takes nothing for this long ends, so that others take over its PGs.")

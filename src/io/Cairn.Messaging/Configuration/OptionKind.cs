@@ -33,4 +33,7 @@ public enum OptionKind
 
     /// <summary>10.1.0.0/16,fd00::/64; it may be empty.</summary>
     NetworkList,
+
+    /// <summary><c>http://HOST:PORT</c> or <c>https://HOST:PORT</c>, with or without a path; or empty.</summary>
+    Url,
 }
