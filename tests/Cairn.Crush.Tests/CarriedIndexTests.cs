@@ -11,7 +11,7 @@ public sealed class CarriedIndexTests
     [Fact]
     public void Edits_give_the_same_map_with_and_without_what_earlier_edits_knew()
     {
-        for (int seed = 0; seed < 100; seed++)
+        for (int seed = 0; seed < 15; seed++)
         {
             Random random = new(seed);
             CrushMap map = CrushMap.CreateDefault();

@@ -20,7 +20,7 @@ public sealed class OsdMetricsTests
             "ceph_osd_op_w_latency_count", "ceph_osd_op_w_latency_sum", "ceph_osd_recovery_ops", "ceph_osd_stat_bytes",
             "ceph_osd_stat_bytes_used",
         ];
-        IEnumerable<MetricFamily> families = Describe(new AnswerCounts()).Families;
+        IEnumerable<MetricFamily> families = Describe(new AnswerCounts(nowMs: 0)).Families;
         Assert.Empty(asked.Except(families.SelectMany(static f => f.Samples.Select(s => f.Name + s.Suffix))));
         Assert.All(families.SelectMany(static f => f.Samples), static s => Assert.Contains(s_daemon, s.Labels));
     }
@@ -28,7 +28,7 @@ public sealed class OsdMetricsTests
     [Fact]
     public void Reads_and_writes_of_all_shards_are_added_up()
     {
-        AnswerCounts one = new(), other = new();
+        AnswerCounts one = new(nowMs: 0), other = new(nowMs: 0);
         one.Reads.Add(bytes: 4096, tookUs: 100);
         one.Writes.Add(bytes: 10, tookUs: 1000);
         other.Writes.Add(bytes: 20, tookUs: 2_000_000);
