@@ -3,7 +3,7 @@ using System.Runtime.InteropServices;
 namespace Cairn.Store.Rings;
 
 /// <summary>The two queues that a process shares with the kernel. One thread at a time may use them.</summary>
-/// <remarks>Source: the manual pages io_uring(7), io_uring_setup(2) and io_uring_enter(2). The numbers are the same on all processors.</remarks>
+/// <remarks>Source: io_uring(7), io_uring_setup(2) and io_uring_enter(2). The numbers are the same on x86-64 and ARM64.</remarks>
 internal sealed unsafe partial class IoUring : IDisposable
 {
     public const byte GatheredWrite = 2;

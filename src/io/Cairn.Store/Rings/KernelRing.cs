@@ -23,7 +23,7 @@ public sealed unsafe class KernelRing : DiskRing, IDisposable
     /// <summary>Only <see cref="StandIn"/> ever contends for it. Waiters are told without it.</summary>
     private readonly Lock _lock = new();
 
-    /// <summary>What is under way, by its tag. The file is held open, or its number could be another file's when the kernel looks.</summary>
+    /// <summary>What is under way, by its tag. The file is held open, so that no other file gets its number meanwhile.</summary>
     private readonly (IRingWaiter Waiter, SafeFileHandle File)[] _underWay = new (IRingWaiter, SafeFileHandle)[Entries];
     private readonly Stack<int> _freeTags = new(Enumerable.Range(0, Entries));
 

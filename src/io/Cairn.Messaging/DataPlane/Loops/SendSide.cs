@@ -17,7 +17,7 @@ internal sealed class SendSide(LoopSocket socket, Readiness first) : IDisposable
 
     public LoopWait Caller { get; } = new() { RunsElsewhere = true };
 
-    /// <summary>With a longer rest than this, the sender continues in the thread pool. It always does until the handshake is done.</summary>
+    /// <summary>With a longer rest, and until the handshake is done, the sender continues in the thread pool.</summary>
     private long InlineRest { get; set; } = -1;
 
     /// <inheritdoc cref="LoopChannel.StallTimeout"/>
