@@ -1,3 +1,4 @@
+using Cairn.Client.Objecter;
 using Cairn.Client.Tests.Fakes;
 
 namespace Cairn.Client.Tests.Snapshots;
@@ -46,6 +47,22 @@ public sealed class SnapshotTests
         cluster.Objects.PausesToLose = int.MaxValue;
         await Assert.ThrowsAsync<CairnException>(() => cluster.Pool.CreateSnapshotAsync().WaitAsync(Limit));
         Assert.Equal([made], cluster.Pool.GetSnapshots());
+    }
+
+    [Fact]
+    public async Task A_snapshot_does_not_wait_behind_its_clients_own_writes()
+    {
+        await using FakeCluster cluster = new(options: new ObjecterOptions { InFlightOpsMax = 1 });
+        foreach (FakeOsd osd in cluster.Osds)
+        {
+            osd.Decide = static op => op.IsWrite ? Fate.Swallow : Fate.Answer;
+        }
+
+        using CancellationTokenSource enough = new();
+        Task held = cluster.Pool.WriteFullAsync("a", "1"u8.ToArray(), enough.Token);
+        await cluster.Pool.CreateSnapshotAsync().WaitAsync(Limit);
+        await enough.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => held);
     }
 
     [Fact]

@@ -1,6 +1,7 @@
 using Cairn.Maps.Auth;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
+using Cairn.Pg.Inputs;
 
 namespace Cairn.Pg.Tests.Cluster;
 
@@ -35,6 +36,17 @@ public sealed class PauseTests
         Resume(first);
         Assert.NotNull(_cluster.ReplyTo(early));
         Assert.Null(_cluster.ReplyTo(late));
+    }
+
+    [Fact]
+    public void A_pause_that_is_asked_for_twice_is_one()
+    {
+        ulong request = _cluster.Ask(new PauseOp([""]));
+        var again = new OsdOp(new RequestId(7, request), _cluster.Pg, null, _cluster.Map.Epoch, [new PauseOp([""])]);
+        _cluster.Primary.Handle(_cluster.Pg, new ClientOp(again, (long)request, _cluster.Client));
+        ulong write = Write();
+        Resume(_cluster.ReplyTo(request)!.Version);
+        Assert.NotNull(_cluster.ReplyTo(write));
     }
 
     [Fact]

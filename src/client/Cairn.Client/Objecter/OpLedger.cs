@@ -1,3 +1,5 @@
+using Cairn.Objects.Operations;
+
 namespace Cairn.Client.Objecter;
 
 /// <summary>
@@ -42,8 +44,8 @@ internal sealed class OpLedger(ObjecterOptions options)
     public bool TryEnter(PendingOp op)
     {
         op.Sequence = _nextSequence++;
-        // Even when there is room: who came first goes first.
-        if (_waiting.Count > 0 || !HasRoom(op))
+        // Even when there is room: who came first goes first. But the room may be full of writes that wait for a pause to end.
+        if ((_waiting.Count > 0 || !HasRoom(op)) && op.Steps is not [PauseOp or ResumeOp])
         {
             op.Place = _waiting.AddLast(op);
             return false;

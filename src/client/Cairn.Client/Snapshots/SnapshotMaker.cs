@@ -53,7 +53,7 @@ internal sealed class SnapshotMaker(IMonitorCommands monitors, OsdObjecter objec
             {
                 Task<Eversion> pause = AskAsync(pg, new PauseOp(names), cancellationToken);
                 paused.Add(pause);
-                resumed.Add(ResumeAsync(pg, names, pause, over.Task, cancellationToken));
+                resumed.Add(ResumeAsync(pg, names, pause, over.Task));
             }
         }
 
@@ -72,7 +72,7 @@ internal sealed class SnapshotMaker(IMonitorCommands monitors, OsdObjecter objec
         try
         {
             // This waits for a PG that does not serve, while the others go on.
-            bool[] stood = await Task.WhenAll(resumed).ConfigureAwait(false);
+            bool[] stood = await Task.WhenAll(resumed).WaitAsync(cancellationToken).ConfigureAwait(false);
             return (id, id != 0 && stood.All(static s => s) && namespaces.All(n => PgCount(objecter.Map!, n) == PgCount(before, n)));
         }
         catch (CairnException)
@@ -83,14 +83,15 @@ internal sealed class SnapshotMaker(IMonitorCommands monitors, OsdObjecter objec
     }
 
     /// <returns>False: the pause had ended before.</returns>
-    private async Task<bool> ResumeAsync(PgId pg, string[] names, Task<Eversion> pause, Task over, CancellationToken cancellationToken)
+    private async Task<bool> ResumeAsync(PgId pg, string[] names, Task<Eversion> pause, Task over)
     {
         Eversion name = await pause.ConfigureAwait(false);
         await over.ConfigureAwait(false);
         try
         {
             // The request carries the epoch of the snapshot, so that the PG has that map before anybody goes on.
-            await AskAsync(pg, new ResumeOp(names, name), cancellationToken).ConfigureAwait(false);
+            // It is sent even if the caller has given up, since others are waiting.
+            await AskAsync(pg, new ResumeOp(names, name), CancellationToken.None).ConfigureAwait(false);
             return true;
         }
         catch (ObjectNotFoundException)

@@ -34,6 +34,12 @@ internal sealed class Pauses(PgContext pg, ObjectGates gates, OpReplies replies)
             return;
         }
 
+        if (_standing.Find(p => p.Request == op.Id) is { } sentBefore)
+        {
+            replies.Send(op, OpStatus.Ok, sentBefore.Name, [StepResult.Done], "");
+            return;
+        }
+
         if (_standing.Count(p => p.Entity == op.By.Entity) >= PerEntityMax)
         {
             replies.Send(op, OpStatus.TooLarge, Eversion.Zero, [], $"{op.By.Entity} is making {PerEntityMax} snapshots already");
@@ -42,7 +48,7 @@ internal sealed class Pauses(PgContext pg, ObjectGates gates, OpReplies replies)
 
         // No other primary has this epoch, and neither has this OSD after a restart.
         var name = new Eversion(pg.Map.Epoch, ++_newest);
-        _standing.Add(new Pause(name, op.By.Entity, step.Paused.ToHashSet(StringComparer.Ordinal), pg.NowMs + PauseOp.LongestMs));
+        _standing.Add(new Pause(name, op.Id, op.By.Entity, [.. step.Paused], pg.NowMs + PauseOp.LongestMs));
         replies.Send(op, OpStatus.Ok, name, [StepResult.Done], "");
     }
 
@@ -107,5 +113,5 @@ internal sealed class Pauses(PgContext pg, ObjectGates gates, OpReplies replies)
         }
     }
 
-    private sealed record Pause(Eversion Name, string Entity, HashSet<string> Namespaces, long UntilMs);
+    private sealed record Pause(Eversion Name, RequestId Request, string Entity, HashSet<string> Namespaces, long UntilMs);
 }
