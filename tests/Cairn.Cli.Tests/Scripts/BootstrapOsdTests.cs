@@ -138,6 +138,15 @@ public sealed class BootstrapOsdTests : IDisposable
     }
 
     [Fact]
+    public void A_number_that_another_host_has_got_since_is_not_replaced()
+    {
+        _host.Write("etc/cairn/cairn.conf", $"{Conf}[osd.7]\nosd_addr = 10.0.0.5:6814\n");
+        Program("bin/cairn", "shift 2; echo \"cairn $*\" >>\"$LOG\"; echo 'osd.7 up in down_at 0 10.0.0.6:6814 uuid'");
+        Assert.Contains("is at 10.0.0.6:6814 now", Run("--data", _data, "--replace", "7").Error, StringComparison.Ordinal);
+        Assert.DoesNotContain("replace", Log(), StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void The_osd_of_a_disk_that_is_zapped_is_forgotten_but_not_its_successor_on_another_disk()
     {
         Assert.Equal((0, ""), Run("--data", _data));

@@ -33,6 +33,10 @@ public sealed partial class CephWordsTests
     [InlineData("tell osd.3 config set log_level debug", "cairn config set")]
     [InlineData("rados put name file -p a", "the file first")]
     [InlineData("rbd create a/b --size 1024", "cairn volume create")]
+    [InlineData("rbd trash mv a/b", "for a week")]
+    [InlineData("rbd export a/b file", "overwrites")]
+    [InlineData("orch host rm a", "cairn host rm")]
+    [InlineData("orch host maintenance enter a --force", "PGs or the quorum will stop")]
     [InlineData("orch osd rm status", "cairn osd retire")]
     public async Task What_would_mean_something_else_is_not_done_and_the_answer_names_our_words(string typed, string said)
     {

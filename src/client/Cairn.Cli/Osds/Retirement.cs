@@ -38,8 +38,9 @@ internal sealed class Retirement(Invocation cli, TimeSpan patience, Cancellation
             await ApplyAsync(new Command { OsdOut = new OsdOut { Osds = { ids } } });
             await UntilAsync(() => AskAsync(SafetyQuestion.Destroy, ids));
         }
-        else if (state.Up && await WhyNeededAsync(osd) is { } why)
+        else if (state.Up && (await WhyNeededAsync(osd) ?? await AskAsync(SafetyQuestion.Stop, ids)) is { } why)
         {
+            // The second question counts hosts in maintenance as gone: they may be switched off at any moment.
             throw new CliException($"{why}. Nothing was changed");
         }
 

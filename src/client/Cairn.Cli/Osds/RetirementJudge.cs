@@ -43,8 +43,8 @@ internal static class RetirementJudge
             return $"{pg}, which is {stat.State}";
         }
 
-        if (stat.ScrubErrors > (ulong)stat.BadCopies.Where(c => c.Osd == osd.Value).Sum(static c => c.Errors)
-            && stat.Acting.Contains(osd.Value))
+        // An OSD that is down is in no acting set, and may have the only good copy all the same.
+        if (stat.ScrubErrors > (ulong)stat.BadCopies.Where(c => c.Osd == osd.Value).Sum(static c => c.Errors))
         {
             return $"{pg}, which has bad copies on other OSDs: 'cairn scrub --repair {pg}'";
         }

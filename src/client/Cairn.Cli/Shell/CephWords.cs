@@ -16,6 +16,8 @@ internal static class CephWords
 
     private const string RemovalOfPool = "'cairn pool rm NAME NAME' removes a pool with all its objects";
 
+    private const string ForcedMaintenance = "'cairn host maintenance enter HOST --force' goes on even if PGs or the quorum will stop";
+
     internal static readonly IReadOnlyDictionary<string, string> Same = new Dictionary<string, string>
     {
         ["-w"] = "watch",
@@ -95,7 +97,6 @@ internal static class CephWords
         ["orch host maintenance"] = "host maintenance",
         ["orch host ok-to-stop"] = "osd ok-to-stop",
         ["orch host drain _"] = "osd drain $1",
-        ["orch host rm _"] = "host rm $1",
         ["orch device ls"] = "host disks",
         ["orch osd rm _"] = "osd retire $1",
         ["orch osd rm _ --replace"] = "osd replace $1",
@@ -121,7 +122,6 @@ internal static class CephWords
         ["rbd snap"] = "volume snapshot",
         ["rbd snap list"] = "volume snapshot ls",
         ["rbd snap rollback"] = "volume restore",
-        ["rbd trash mv"] = "volume rm",
     };
 
     internal static readonly IReadOnlyDictionary<string, string> Other = new Dictionary<string, string>
@@ -147,6 +147,9 @@ internal static class CephWords
         ["tell _ bench"] = "'cairn bench write' measures a pool; cairn-osd store bench measures the disk of an OSD that is stopped",
         ["orch"] = NoOrchestrator,
         ["cephadm"] = NoOrchestrator,
+        ["orch host rm"] = "'cairn host rm HOST' moves the data of all its OSDs away, and removes them",
+        ["orch host maintenance enter _ --force"] = ForcedMaintenance,
+        ["orch host maintenance enter --force"] = ForcedMaintenance,
         ["orch apply osd"] = "on each host, cairn-bootstrap-osd --all makes OSDs of all free disks; 'cairn host disks' lists them",
         ["orch daemon add osd"] = "on its host, cairn-bootstrap-osd --block /dev/sdb makes an OSD of a disk",
         ["orch device zap"] = "on its host, cairn-zap-disk /dev/sdb wipes a disk",
@@ -156,7 +159,10 @@ internal static class CephWords
         ["rbd create"] = "'cairn volume create POOL/NAME 20G' makes a volume; a size without a unit is bytes",
         ["rbd resize"] = "'cairn volume resize POOL/NAME 30G' changes its size; a size without a unit is bytes",
         ["rbd pool init"] = "pools need not be prepared for volumes: go on with 'cairn volume create'",
+        ["rbd snap purge"] = "'cairn volume snapshot rm' removes the snapshots that you name",
         ["rbd snap protect"] = "snapshots need no protection: go on with 'cairn volume clone'",
+        ["rbd trash mv"] = "'cairn volume rm POOL/NAME' keeps a volume in the trash for a week, or for --keep, and then removes it",
+        ["rbd export"] = "'cairn volume export POOL/NAME FILE' copies a volume, and overwrites a file that is there",
         ["rbd export-diff"] = "'cairn volume export POOL/NAME@NEW --from OLD FILE' writes what has changed",
         ["rbd import-diff"] = "'cairn volume import FILE POOL/NAME' also takes what has changed",
     };
