@@ -25,7 +25,6 @@ ABSENT = {
     r"compress": "compression",
     r"CEPHADM_|UPGRADE_EXCEPTION|RECENT_MGR_MODULE_CRASH": "cephadm and modules of a manager",
     r"DEVICE_HEALTH": "prediction of disk failures",
-    r"OSD_SLOW_PING_TIME_BACK": "a second set of heartbeats",
 }
 
 
@@ -91,7 +90,8 @@ def board_expressions(tools):
     """With the variables as somebody would choose them in Grafana."""
     host = socket.gethostname().split(".")[0]
     variables = {
-        "job": "ceph", "topk": "15", "pool_name": "data", "osd": "osd.0", "__rate_interval": "1m",
+        # All OSDs share one disk here, which is listed under all their names at once, as in Ceph.
+        "job": "ceph", "topk": "15", "pool_name": "data", "osd": "osd.0.*", "__rate_interval": "1m",
         "ceph_hosts": host, "osd_hosts": host, "mon_hosts": host, "mds_hosts": host, "rgw_hosts": host,
     }
     for board in BOARDS:

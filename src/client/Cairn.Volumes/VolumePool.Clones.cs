@@ -232,7 +232,8 @@ public sealed partial class VolumePool
         {
             throw new VolumeException(
                 $"'{volume.Record.Name}@{(snapshot.Name.Length > 0 ? snapshot.Name : snapshot.Snapshot)}' can't be {what}: "
-                + $"{string.Join(", ", clones)} began as it, and need(s) it. 'cairn volume flatten' makes a clone independent");
+                + $"{string.Join(", ", clones)} began as it, and need(s) it. 'cairn volume flatten' makes a clone independent; "
+                + "the snapshots that it had before have to be removed");
         }
     }
 

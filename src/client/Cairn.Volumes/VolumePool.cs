@@ -189,7 +189,7 @@ public sealed partial class VolumePool
         {
             throw new VolumeException(
                 $"volume '{name}' has {now.Size} bytes: what lies behind the first {size} would be lost. "
-                + "If that is meant, allow it to shrink");
+                + "If that is meant, allow it to shrink (--allow-shrink)");
         }
 
         if (size < (long)now.Size || now.SizeBefore > 0)

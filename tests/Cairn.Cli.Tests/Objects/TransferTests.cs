@@ -134,7 +134,9 @@ public sealed class TransferTests : IAsyncDisposable
         }
 
         using Process shell = _world.Start("{ { \"$0\" ls -p data --conf \"$1\"; echo $? >&2; } | head -c 1 >/dev/null; } 2>&1");
-        Assert.Equal("141\n", await shell.StandardOutput.ReadToEndAsync().WaitAsync(Patience));
+
+        // On a busy machine the command may first say that it waits for the monitors.
+        Assert.Matches("^(cairn: no quorum: .*; waiting\n)?141\n$", await shell.StandardOutput.ReadToEndAsync().WaitAsync(Patience));
     }
 
     [Fact]

@@ -10,7 +10,7 @@ import cairn
 import ceph
 import processes
 
-REPORT = {"ops": 1000, "ops_per_s": 10.0, "mib_per_s": 5.0, "mean_ms": 1.0, "cpu_us_per_op": 50.0}
+REPORT = {"ops": 1000, "ops_per_s": 10.0, "mib_per_s": 5.0, "mean_ms": 1.0, "cpu_us_per_op": 50.0, "stall_ms": 9.0}
 ANSWERS = {"start": 1.0, "memory": {"osd.0": 100.0}}
 
 

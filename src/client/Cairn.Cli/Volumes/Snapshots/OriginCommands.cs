@@ -102,7 +102,9 @@ internal static class OriginCommands
             async (volumes, name) =>
             {
                 await TransferProgress.RunAsync(cli, name, null, count => volumes.FlattenAsync(name, count, ct));
-                VolumeCommands.Show(cli, await volumes.GetAsync(name, ct), $"volume {cli.Get(path)} is independent");
+                VolumeInfo flat = await volumes.GetAsync(name, ct);
+                string rest = flat.IsClone ? ", but the snapshots that it had before need its parent until they are removed" : "";
+                VolumeCommands.Show(cli, flat, $"volume {cli.Get(path)} is independent{rest}");
             },
             ct));
     }

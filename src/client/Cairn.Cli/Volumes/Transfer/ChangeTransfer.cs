@@ -103,7 +103,8 @@ internal static class ChangeTransfer
         if (header.From is not null && from is null)
         {
             throw new CliException(
-                $"the changes begin at snapshot '{header.From}', which volume {there} does not have: import those before it first");
+                $"the changes begin at snapshot '{header.From}', which volume {there} does not have: import those before it first. "
+                + "A chain begins with 'cairn volume export --diff'");
         }
 
         if (!await IsUnchangedAsync(volumes, name, from, cancellationToken))
