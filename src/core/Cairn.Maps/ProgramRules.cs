@@ -19,6 +19,9 @@ public static class ProgramRules
     /// <summary>The monitors keep the cluster's log.</summary>
     public const uint ClusterLog = 7;
 
+    /// <summary>The map says which certificates count.</summary>
+    public const uint Operations = 8;
+
     /// <summary>Of this program.</summary>
-    public const uint Newest = ClusterLog;
+    public const uint Newest = Operations;
 }

@@ -190,17 +190,20 @@ internal sealed class OsdDaemon : IAsyncDisposable
     /// <summary>
     /// Why a peer's certificate is worth nothing here; null: it counts. Clients have capabilities; monitors have nothing to ask of an OSD.
     /// </summary>
-    public string? ObjectionTo(EntityName peer) => peer.Type switch
+    public string? ObjectionTo(Credential peer) => peer.Name.Type switch
     {
         EntityType.Client => null,
-        EntityType.Monitor => $"{peer} has no business here: OSDs serve clients and each other",
+        EntityType.Monitor => $"{peer.Name} has no business here: OSDs serve clients and each other",
         _ => _maps.IsEmpty
-            ? $"osd.{_options.Id.Value} has no map yet that could tell whether there is an {peer}"
+            ? $"osd.{_options.Id.Value} has no map yet that could tell whether there is an {peer.Name}"
             : Roster.Objection(peer, _maps.Newest),
     };
 
+    /// <summary>Why a gRPC call is refused whatever it asks for; null: it is not.</summary>
+    public string? ObjectionToCall(Credential peer) => ObjectionTo(peer) ?? peer.RevocationIn(NewestMap);
+
     /// <summary>Whether there is anything that this entity may ask this OSD for, as far as the newest map here says.</summary>
-    public bool MayAsk(EntityName entity) =>
+    public bool MayAsk(Credential entity) =>
         ObjectionTo(entity) is null && (_maps.IsEmpty || !_clients.Of(entity).MayNothing(_maps.Newest));
 
     /// <summary>Catches up, boots, and serves. Returns when the map has this OSD up.</summary>
@@ -271,6 +274,12 @@ internal sealed class OsdDaemon : IAsyncDisposable
         if (view.Map.Osd(_options.Id) is not { } self || self.Uuid != _store.Identity.OsdUuid)
         {
             StopWith($"map {view.Map.Epoch} no longer has osd.{_options.Id.Value} with our uuid: it was removed or replaced");
+            return;
+        }
+
+        if (_identity.Credential.RevocationIn(view.Map) is { } revocation)
+        {
+            StopWith(revocation);
             return;
         }
 

@@ -6,6 +6,7 @@ using Cairn.Monitor.State.Commands;
 using Cairn.Monitor.State.Crashes;
 using Cairn.Monitor.State.Daemons;
 using Cairn.Monitor.State.History;
+using Cairn.Monitor.State.Keys;
 using Cairn.Monitor.State.Membership;
 using Cairn.Monitor.State.Namespaces;
 using Cairn.Monitor.State.Quotas;
@@ -199,5 +200,6 @@ internal static class EntryApplier
         }
 
         TrashCommands.Expire(draft);
+        Invitations.Expire(draft);
     }
 }

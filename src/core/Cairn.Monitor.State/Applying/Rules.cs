@@ -47,6 +47,12 @@ public static class Rules
     /// </summary>
     public const uint ClusterLog = ProgramRules.ClusterLog;
 
+    /// <summary>
+    /// The map says which certificates count. Removing an OSD, a monitor or a client voids its certificates, and from then on no OSD
+    /// comes up whose program would not mind that.
+    /// </summary>
+    public const uint Operations = ProgramRules.Operations;
+
     /// <summary>The newest that this program can apply.</summary>
     public const uint Newest = ProgramRules.Newest;
 
@@ -57,6 +63,7 @@ public static class Rules
         NamespaceWriters => "volumes, which one process writes at a time, and their trash",
         Snapshots => "snapshots",
         ClusterLog => "the cluster's log",
+        Operations => "keys that can be taken back",
         _ => $"what came with version {version}",
     };
 

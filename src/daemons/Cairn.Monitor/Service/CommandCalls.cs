@@ -2,6 +2,8 @@ using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Messaging;
 using Cairn.Messaging.Configuration;
+using Cairn.Messaging.Security;
+using Cairn.Monitor.Certificates;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Hosting;
 using Cairn.Monitor.Raft;
@@ -20,6 +22,7 @@ internal sealed class CommandCalls(
     StatusCalls status,
     SafetyCalls safety,
     MemberCalls members,
+    EntityIdentity identity,
     ILogger logger)
 {
     /// <param name="caller">Who wants it, for the journal and the cluster's log.</param>
@@ -66,6 +69,11 @@ internal sealed class CommandCalls(
         if (!isKnown && await members.PrepareAsync(command, cancellationToken) is { } objection)
         {
             return ChangeResult.Refused(objection).ToWire();
+        }
+
+        if (!isKnown && command.AuthSetAuthorities?.Authorities is { } cas && CertificateIssuer.ObjectionTo(cas, identity) is { } unfit)
+        {
+            return ChangeResult.Refused(unfit).ToWire();
         }
 
         Sender sender = new() { Who = caller.ToString(), Address = address };

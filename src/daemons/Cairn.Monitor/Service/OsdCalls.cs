@@ -26,7 +26,7 @@ internal sealed class OsdCalls(
     MonitorSettings settings,
     TimeProvider time)
 {
-    public async Task<OsdBootReply> BootAsync(OsdBootRequest request, CancellationToken cancellationToken)
+    public async Task<OsdBootReply> BootAsync(OsdBootRequest request, uint generation, CancellationToken cancellationToken)
     {
         Callers.RequireFsid(settings.Fsid, request.Fsid);
         foreach (string address in (string[])[request.DataAddress, request.HeartbeatAddress, request.AdminAddress])
@@ -51,6 +51,7 @@ internal sealed class OsdCalls(
             DeviceClass = request.DeviceClass,
             Incarnation = request.Incarnation,
             Rules = request.Rules,
+            Generation = generation,
         };
         if (request.UpdateCrush)
         {

@@ -5,6 +5,7 @@ using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
+using Cairn.Messaging.Security;
 using Cairn.Messaging.Wire;
 using Cairn.Osd.Shards;
 using Cairn.Pg;
@@ -211,14 +212,15 @@ internal sealed class OsdAdminService(OsdDaemon daemon) : OsdAdmin.OsdAdminBase
     {
         OsdMap map = daemon.NewestMap
             ?? throw new RpcException(new Status(StatusCode.Unavailable, $"osd.{daemon.Id.Value} has no map yet"));
-        EntityName caller = context.GetPeerEntity();
-        if (caller.Type != EntityType.Monitor)
+        Credential caller = context.GetPeerCredential();
+        bool isMonitor = caller.Name.Type == EntityType.Monitor;
+        if ((isMonitor ? caller.RevocationIn(map) : daemon.ObjectionToCall(caller)) is { } why)
         {
-            if (daemon.ObjectionTo(caller) is { } why)
-            {
-                throw new RpcException(new Status(StatusCode.PermissionDenied, why));
-            }
+            throw new RpcException(new Status(StatusCode.PermissionDenied, why));
+        }
 
+        if (!isMonitor)
+        {
             AdminCallers.Require(context, map, Access.Read);
         }
 

@@ -25,7 +25,7 @@ internal static class RunCommand
 
     public static async Task<int> RunAsync(CairnConfig config, int id, CancellationToken stopping)
     {
-        using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, EntityName.Osd(id));
+        using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, EntityName.Osd(id), config.GetText("osd_data"));
         Task SayWhyAsync(string reason) => LastWords.SayAsync(MonitorsOf(config), identity, reason);
         try
         {
@@ -58,7 +58,7 @@ internal static class RunCommand
             options.AdminAddress,
             identity,
             static services => new PeerGuard(
-                services.GetRequiredService<OsdDaemon>().ObjectionTo,
+                services.GetRequiredService<OsdDaemon>().ObjectionToCall,
                 nameof(OsdAdminService.GetNewestMap),
                 nameof(OsdAdminService.GetKnownMaps)));
         DaemonHost.SetMinimumLevel(config);

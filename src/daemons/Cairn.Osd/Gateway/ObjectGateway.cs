@@ -85,7 +85,7 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
         }
 
         payload.ReckonWithAnswer(AnswerSize.Guess(op.Steps));
-        var reply = new CallReply(context.GetPeerEntity(), context.CancellationToken);
+        var reply = new CallReply(context.GetPeerCredential(), context.CancellationToken);
         context.GetHttpContext().Response.RegisterForDispose(reply);
         daemon.Shards.Of(pg).Post(new ClientWork(new ClientRequest(op, reply, payload, daemon.Clock.MonotonicUs)));
         OperateReply? answer = await reply.Answer.WaitAsync(context.CancellationToken);

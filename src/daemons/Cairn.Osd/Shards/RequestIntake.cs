@@ -37,7 +37,7 @@ internal sealed class RequestIntake(
     public void Accept(ClientRequest request)
     {
         OsdOp op = request.Op;
-        ClientRights by = services.Clients.Of(request.Connection.Peer);
+        ClientRights by = services.Clients.Of(request.Connection.Credential);
         Reception reception = pgs.Receive(op, by, request, out PgHost? host, out OsdOpReply? refusal);
         if (reception == Reception.Here)
         {

@@ -114,7 +114,7 @@ public sealed class DataListener : IAsyncDisposable
         {
             foreach (DataConnection connection in _connections)
             {
-                if (_options.Objection(connection.Peer) is { } why)
+                if (_options.Objection(connection.Credential) is { } why)
                 {
                     connection.Close(new IOException(why));
                 }
@@ -243,7 +243,7 @@ public sealed class DataListener : IAsyncDisposable
         DataConnection[] useless;
         lock (_lock)
         {
-            useless = [.. _connections.Where(c => !c.Peer.IsOsd && !_options.MayAsk(c.Peer))];
+            useless = [.. _connections.Where(c => !c.Peer.IsOsd && !_options.MayAsk(c.Credential))];
         }
 
         MessagingLog.TooManyConnections(_logger, newcomer.Remote, _options.ConnectionsMax);
@@ -274,7 +274,7 @@ public sealed class DataListener : IAsyncDisposable
         try
         {
             HandshakeResult handshake = await handshaker.AcceptAsync(limit.Token).ConfigureAwait(false);
-            handshake.Reader.Budget = _budgetOf(handshake.Peer)?.ShareOf(handshake.Peer);
+            handshake.Reader.Budget = _budgetOf(handshake.Peer.Name)?.ShareOf(handshake.Peer.Name);
             handshake.Reader.MayAsk = () => _options.MayAsk(handshake.Peer);
             return new DataConnection(handshake, _options, remote, isAccepted: true);
         }

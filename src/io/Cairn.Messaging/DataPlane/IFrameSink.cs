@@ -1,4 +1,5 @@
 using Cairn.Messaging.DataPlane.Frames;
+using Cairn.Messaging.Security;
 
 namespace Cairn.Messaging.DataPlane;
 
@@ -7,6 +8,9 @@ public interface IFrameSink
 {
     /// <summary>Who asked, proven by its certificate.</summary>
     EntityName Peer { get; }
+
+    /// <summary>What the peer's certificate says.</summary>
+    Credential Credential { get; }
 
     /// <summary>Nobody is there any more.</summary>
     bool IsClosed { get; }
