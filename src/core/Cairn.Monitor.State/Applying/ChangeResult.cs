@@ -26,6 +26,9 @@ public sealed record ChangeResult(CommandStatus Status, string Message)
 
     public long RetryAfterMs { get; init; }
 
+    /// <summary>The command was refused, and finding that out may have taken long. It is not worth finding out again.</summary>
+    public bool WasCostly { get; init; }
+
     public static ChangeResult Ok(string message = "") => new(CommandStatus.Ok, message);
 
     public static ChangeResult Invalid(string message) => new(CommandStatus.Invalid, message);
