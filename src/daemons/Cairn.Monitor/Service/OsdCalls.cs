@@ -26,6 +26,8 @@ internal sealed class OsdCalls(
     MonitorSettings settings,
     TimeProvider time)
 {
+    private readonly GoneCheck _gone = new(memory, duties.Wake);
+
     public async Task<OsdBootReply> BootAsync(OsdBootRequest request, uint generation, CancellationToken cancellationToken)
     {
         Callers.RequireFsid(settings.Fsid, request.Fsid);
@@ -84,20 +86,23 @@ internal sealed class OsdCalls(
         OsdMap map = RequireMemory();
         foreach (OsdFailureRequest.Types.Failure failure in request.Failures)
         {
-            memory.AddFailure(
-                map,
-                new FailureReport(
-                    new OsdId(request.Reporter),
-                    new Epoch(request.ReporterUpFrom),
-                    new OsdId(failure.Osd),
-                    new Epoch(failure.UpFrom),
-                    failure.Kind switch
-                    {
-                        Messaging.Wire.FailureKind.ProcessGone => State.Liveness.FailureKind.ProcessGone,
-                        Messaging.Wire.FailureKind.StillAlive => State.Liveness.FailureKind.StillAlive,
-                        _ => State.Liveness.FailureKind.NoAnswer,
-                    },
-                    (long)failure.FailedForMs));
+            FailureReport report = new(
+                new OsdId(request.Reporter),
+                new Epoch(request.ReporterUpFrom),
+                new OsdId(failure.Osd),
+                new Epoch(failure.UpFrom),
+                failure.Kind switch
+                {
+                    Messaging.Wire.FailureKind.ProcessGone => State.Liveness.FailureKind.ProcessGone,
+                    Messaging.Wire.FailureKind.StillAlive => State.Liveness.FailureKind.StillAlive,
+                    _ => State.Liveness.FailureKind.NoAnswer,
+                },
+                (long)failure.FailedForMs);
+            memory.AddFailure(map, report);
+            if (report.Kind == State.Liveness.FailureKind.ProcessGone)
+            {
+                _ = _gone.ConfirmAsync(map, report);
+            }
         }
 
         duties.Wake();
