@@ -108,6 +108,11 @@ internal sealed class CommandCalls(
             return $"{option.Name} stands in the file of each monitor's host: monitors need it before they know what they keep for all";
         }
 
+        if (option.IsLocal)
+        {
+            return $"{option.Name} stands in the file of each host: set for all at once, it could cut daemons off from the cluster";
+        }
+
         try
         {
             OptionValue.Check(option, set.Value);

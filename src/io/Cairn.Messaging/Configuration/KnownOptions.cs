@@ -18,8 +18,15 @@ public static partial class KnownOptions
         "crush_location", "osd_heartbeat_interval", "osd_heartbeat_grace", "osd_op_num_shards", "osd_disk_timeout",
     ];
 
+    /// <summary>Which cluster a daemon belongs to, how it is reached, and where its keys and its data are.</summary>
+    private static readonly FrozenSet<string> Local =
+    [
+        "fsid", "tls_dir", "ms_mode", "osd_data", "osd_store_block", "osd_store_separate_files", "osd_addr", "osd_admin_addr",
+    ];
+
     private static readonly FrozenDictionary<string, ConfigOption> ByName = Common().Concat(Monitor()).Concat(Osd()).Concat(Client())
-        .Select(static o => o with { TakesRestart = TakeRestart.Contains(o.Name) }).ToFrozenDictionary(static o => o.Name);
+        .Select(static o => o with { TakesRestart = TakeRestart.Contains(o.Name), IsLocal = Local.Contains(o.Name) })
+        .ToFrozenDictionary(static o => o.Name);
 
     public static IEnumerable<ConfigOption> All => ByName.Values.OrderBy(o => o.Name, StringComparer.Ordinal);
 
