@@ -24,12 +24,17 @@ public static class DaemonHost
     /// <param name="guard">Asked at each call.</param>
     /// <param name="admitsStrangers">Whether it serves some calls to peers without a certificate.</param>
     public static WebApplicationBuilder CreateBuilder(
-        HostPort grpcAddress, EntityIdentity identity, Func<IServiceProvider, PeerGuard> guard, bool admitsStrangers = false)
+        HostPort grpcAddress,
+        EntityIdentity identity,
+        ClientShares shares,
+        Func<IServiceProvider, PeerGuard> guard,
+        bool admitsStrangers = false)
     {
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions { ApplicationName = "cairn" });
         builder.WebHost.UseKestrelCore().UseKestrelHttpsConfiguration();
-        builder.WebHost.ConfigureKestrel(
-            kestrel => kestrel.ListenGrpc(new IPEndPoint(IPAddress.Parse(grpcAddress.Host), grpcAddress.Port), identity, admitsStrangers));
+        builder.WebHost.ConfigureKestrel(kestrel =>
+            kestrel.ListenGrpc(new IPEndPoint(IPAddress.Parse(grpcAddress.Host), grpcAddress.Port), identity, shares, admitsStrangers));
+        builder.Services.AddSingleton(shares);
         AddLogging(builder.Logging);
         builder.Services.AddRouting();
         builder.Services.AddSingleton(guard);

@@ -28,7 +28,11 @@ public static class GrpcEndpoint
     /// <summary>Listens for gRPC with mutual TLS.</summary>
     /// <param name="admitsStrangers">Peers without a certificate may connect. <see cref="UseStrangers"/> says what they may call.</param>
     public static void ListenGrpc(
-        this KestrelServerOptions kestrel, IPEndPoint endPoint, EntityIdentity identity, bool admitsStrangers = false)
+        this KestrelServerOptions kestrel,
+        IPEndPoint endPoint,
+        EntityIdentity identity,
+        ClientShares? shares = null,
+        bool admitsStrangers = false)
     {
         kestrel.AddServerHeader = false;
         kestrel.Limits.MaxConcurrentConnections = OpenFiles.Max / 4;
@@ -43,6 +47,8 @@ public static class GrpcEndpoint
         kestrel.Listen(endPoint, listen =>
         {
             listen.Protocols = HttpProtocols.Http2;
+            PeerConnections connections = new(shares);
+            listen.Use(next => connection => connections.BeginAsync(connection, next));
             RemoteCertificateValidationCallback isOfCluster = identity.ValidatePeer(static _ => true);
             // The options are made for each connection, since the certificate may have been renewed.
             listen.UseHttps(new TlsHandshakeCallbackOptions
@@ -57,7 +63,6 @@ public static class GrpcEndpoint
                         certificate is null ? admitsStrangers : isOfCluster(sender, certificate, chain, errors),
                 }),
             });
-            PeerConnections connections = new();
             listen.Use(next => connection => connections.ServeAsync(connection, next));
         });
     }

@@ -2,12 +2,14 @@ using System.Globalization;
 using Cairn.Daemons;
 using Cairn.Daemons.Metrics;
 using Cairn.Maps;
+using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Stats;
 using Cairn.Messaging;
 using Cairn.Messaging.Configuration;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.DataPlane;
+using Cairn.Messaging.Hosting;
 using Cairn.Messaging.Security;
 using Cairn.Messaging.Wire;
 using Cairn.Metrics;
@@ -32,6 +34,9 @@ internal sealed class OsdDaemon : IAsyncDisposable
     /// <summary>Of osd.0; each other one's is higher by its number, as a host has many.</summary>
     private const int MetricsPort = 9300;
 
+    /// <summary>Busy clients wait for memory all the time, but each of them for moments only.</summary>
+    private const long ShortagePatienceMs = 5000;
+
     private readonly CentralOptions _central;
     private readonly Reservations _reservations;
     private readonly ShardServices _services;
@@ -52,6 +57,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
     private readonly ClientDirectory _clients = new();
     private readonly StatsBoard _board = new();
     private readonly EntityIdentity _identity;
+    private readonly KeptOut _keptOut;
     private readonly Func<string, Task> _lastWords;
     private readonly DiskPace _pace;
     private readonly string _disk;
@@ -82,6 +88,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
         ILoggerFactory loggers)
     {
         _identity = identity;
+        _keptOut = dataPlane.KeptOut;
         _lastWords = lastWords;
         _options = options;
         _central = central;
@@ -205,6 +212,10 @@ internal sealed class OsdDaemon : IAsyncDisposable
     /// <summary>Whether there is anything that this entity may ask this OSD for, as far as the newest map here says.</summary>
     public bool MayAsk(Credential entity) =>
         ObjectionTo(entity) is null && (_maps.IsEmpty || !_clients.Of(entity).MayNothing(_maps.Newest));
+
+    /// <summary>Whether the entity may write anything. Nobody else has data to send.</summary>
+    public bool MayWrite(Credential entity) =>
+        MayAsk(entity) && (_maps.IsEmpty || _clients.Of(entity).CapsIn(_maps.Newest).AllowsAnywhere(Access.Write));
 
     /// <summary>Catches up, boots, and serves. Returns when the map has this OSD up.</summary>
     /// <param name="adminAddress">Where its gRPC services listen.</param>
@@ -359,6 +370,11 @@ internal sealed class OsdDaemon : IAsyncDisposable
 
     private OsdStat DescribeOsd()
     {
+        if (RequestBudget.DescribeShortage(ShortagePatienceMs) is { } shortage)
+        {
+            _keptOut.Note(shortage);
+        }
+
         StoreUsage usage = _store.Usage;
         var stat = new OsdStat
         {
@@ -376,6 +392,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
             SlowestHeartbeatMs = (ulong)_heartbeats.TakeSlowestMs(),
             Version = ProgramVersion.Text,
             Rules = ProgramRules.Newest,
+            KeptOut = { _keptOut.Reasons },
             CertificateEndsUnixMs = _identity.EndsUnixMs,
             CaEndsUnixMs = _identity.AuthorityEndsUnixMs,
             OrphanedPgs = (uint)_shards.All.Sum(static s => s.Counts.Orphans),

@@ -50,9 +50,11 @@ internal static class MonitorHost
         using CrashKeeper crashes = CrashKeeper.Begin(settings.DataDirectory, identity.Name, TimeProvider.System);
         IPEndPoint address = await settings.Self.Address.ResolveAsync(cancellationToken);
 
+        ClientShares shares = new(config) { IsPaced = true, Streams = [nameof(MonitorRpc.SubscribeMaps), nameof(MonitorRpc.Watch)] };
         WebApplicationBuilder builder = DaemonHost.CreateBuilder(
             HostPort.From(address),
             identity,
+            shares,
             static services => new PeerGuard(
                 services.GetRequiredService<MemberDirectory>().ObjectionTo,
                 nameof(MonitorRpc.Probe),
@@ -84,6 +86,8 @@ internal static class MonitorHost
         await app.Services.GetRequiredService<MonitorParts>().OpenAsync(cancellationToken);
         StateFeed feed = app.Services.GetRequiredService<StateFeed>();
         app.UseStrangers("cairn.certificates.CertificateService");
+        shares.MayAsk = peer => Callers.Objection(peer, feed.State.Map, Access.Read, static (caps, _) => caps.MayReadMaps) is null;
+        app.Use(shares.ServeAsync);
         // CRUSH maps, statistics.
         app.UseLargeRequests(peer => Callers.Objection(peer, feed.State.Map, Access.Read | Access.Write) is null);
         app.MapGrpcService<MonitorRpc>();

@@ -29,6 +29,7 @@ internal sealed class MonitorParts(
     CertificateIssuer issuer,
     EventFeed events,
     LeaderMemory memory,
+    ClientShares shares,
     CrashKeeper crashes,
     TimeProvider time,
     IHostApplicationLifetime lifetime,
@@ -110,7 +111,7 @@ internal sealed class MonitorParts(
                 ["/sd"] = stop => told!.ListTargetsAsync(stop),
             },
             _logger);
-        SelfReport self = new(settings, identity, disk, metrics);
+        SelfReport self = new(settings, identity, disk, metrics, shares.KeptOut);
         MonStatCalls monitors = new(node, feed, settings, members, leaders, clock, self, past);
         ClockWatch clocks = new(node, gateway, members, time);
         MonitorPoll poll = new(node, gateway, members, current, self, time);

@@ -11,7 +11,7 @@ public static partial class KnownOptions
     private static readonly FrozenSet<string> TakeRestart =
     [
         "fsid", "mon_host", "tls_dir", "ms_mode", "ms_local_sockets", "ms_connect_timeout", "ms_tcp_user_timeout", "ms_tcp_keepalive_idle",
-        "ms_max_connections", "ms_send_queue_bytes",
+        "ms_max_connections", "ms_max_control_connections", "ms_send_queue_bytes",
         "mon_data", "mon_addr", "mon_raft_addr", "mon_client_timeout", "mon_disk_timeout", "mon_data_avail_min", "mon_election_timeout",
         "mon_debug_rules_max",
         "osd_data", "osd_store_size", "osd_store_block", "osd_store_separate_files", "osd_memory_target", "osd_addr", "osd_admin_addr",

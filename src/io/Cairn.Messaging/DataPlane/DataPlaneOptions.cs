@@ -49,6 +49,9 @@ public sealed record DataPlaneOptions
     /// <summary>Whether there is anything that a client may ask for. Asked before room is taken for a large request.</summary>
     public Func<Credential, bool> MayAsk { get; init; } = static _ => true;
 
+    /// <summary>Where a listener notes that it turns clients away.</summary>
+    public KeptOut KeptOut { get; init; } = new(TimeProvider.System);
+
     public static DataPlaneOptions From(CairnConfig config, EntityIdentity identity) => new()
     {
         Fsid = config.Fsid,

@@ -18,7 +18,9 @@ namespace Cairn.Messaging.DataPlane.Handshake;
 /// <param name="plain">The channel on the socket; given.</param>
 internal sealed class Handshaker(Socket socket, IByteChannel plain, HostPort remote, DataPlaneOptions options)
 {
-    private const int HandshakeFrameBytesMax = 64 << 10;
+    /// <summary>It fits the receive buffer that a connection begins with, so strangers can't make that grow.</summary>
+    private const int HandshakeFrameBytesMax = 15 << 10;
+
     private const int NonceBytes = 32;
 
     /// <summary>Of a text that anybody may send, in a line of the log.</summary>
