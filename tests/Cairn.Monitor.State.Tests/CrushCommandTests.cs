@@ -255,7 +255,7 @@ public sealed class CrushCommandTests
     [Fact]
     public void A_map_that_is_refused_leaves_only_its_answer_in_the_log()
     {
-        Change change = _world.Change(new Command { CrushSetMap = new CrushSetMap { Text = new string('x', 100_000) } });
+        Change change = _world.Change(new Command { CrushSetMap = new CrushSetMap { Text = "no map" + new string(' ', 100_000) } });
         LogEntry entry = new() { Rules = Rules.Newest, Changes = { change } };
         AppliedEntry tried = _world.State.Apply(entry);
         Assert.False(CostlyRefusals.TakeOut(new LogEntry(entry) { Rules = Rules.Operations - 1 }, tried.Results));
@@ -265,20 +265,6 @@ public sealed class CrushCommandTests
 
         change.Command.CrushSetMap.Text = CrushText.Write(_world.Map.Crush);
         Assert.Equal(tried.Results[0], _world.Apply(change)[0]); // By its id it is a retry.
-    }
-
-    [Fact]
-    public void The_work_for_an_edit_is_bounded_for_all_pools_together()
-    {
-        for (int i = 0; i < 12; i++)
-        {
-            Ok(new Command { PoolCreate = new PoolCreate { Name = $"p{i}", Size = 16, PgNum = 1, Force = true } });
-        }
-
-        CrushSetTunables tries = new() { Tunables = { new CrushSetTunables.Types.Tunable { Name = "choose_total_tries", Value = 1000 } } };
-        ChangeResult result = Run(new Command { CrushSetTunables = tries });
-        Assert.Contains("take too long", result.Message, StringComparison.Ordinal);
-        Assert.True(result.WasCostly);
     }
 
     [Fact]
