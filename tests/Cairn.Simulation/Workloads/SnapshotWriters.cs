@@ -166,7 +166,7 @@ public sealed class SnapshotWriters(int writers, int objects, long meanGapUs) : 
             int stood = 0;
             paused.ForEach(pause => by.Client.Ask(pause.Pg, new ResumeOp([Namespace], pause.Name), reply =>
             {
-                if (reply.Status == OpStatus.Ok && ++stood == by.Client.Map.Pools[pool].PgNum)
+                if (reply.Status == OpStatus.Ok && ++stood == by.Client.Map.Pools.GetValueOrDefault(pool)?.PgNum)
                 {
                     world.Coverage.Count("path", "snapshot made in a pause");
                     cut.WasPaused = true;
