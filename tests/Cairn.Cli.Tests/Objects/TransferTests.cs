@@ -134,9 +134,7 @@ public sealed class TransferTests : IAsyncDisposable
         }
 
         using Process shell = _world.Start("{ { \"$0\" ls -p data --conf \"$1\"; echo $? >&2; } | head -c 1 >/dev/null; } 2>&1");
-
-        // On a busy machine the command may first say that it waits for the monitors.
-        Assert.Matches("^(cairn: no quorum: .*; waiting\n)?141\n$", await shell.StandardOutput.ReadToEndAsync().WaitAsync(Patience));
+        Assert.Equal("141\n", await shell.StandardOutput.ReadToEndAsync().WaitAsync(Patience));
     }
 
     [Fact]
