@@ -36,13 +36,14 @@ public sealed class TransmissionLoopTests
     {
         await using VolumeWorld world = new();
         await using Volume volume = await world.CreateAsync(1 << 20);
-        world.DecideAll(static op => op.IsWrite ? Fate.Swallow : Fate.Answer);
+        TaskCompletionSource swallowed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        world.DecideAll(op => op.IsWrite && swallowed.TrySetResult() ? Fate.Swallow : Fate.Answer);
         RequestBudget.Share share = new RequestBudget(1 << 30).NewShare();
         Export export = new(world.Pool, volume);
         EndingChannel channel = new(Write(4096), isReset: false);
         ReplySender sender = new(channel, null, share.Return);
         Task serving = new TransmissionLoop(new ClientInput(channel), sender, export, default, share, static () => true).RunAsync();
-        Assert.Equal(1, world.Cluster.Objecter.InFlight);
+        await swallowed.Task.WaitAsync(VolumeWorld.Limit);
         await world.Cluster.Objecter.DisposeAsync();
         await serving.WaitAsync(VolumeWorld.Limit);
         Assert.Equal((0, true), (channel.Sent, channel.IsAborted));
