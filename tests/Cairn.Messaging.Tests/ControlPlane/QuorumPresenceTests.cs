@@ -9,6 +9,14 @@ public sealed class QuorumPresenceTests
     private static readonly MonitorPresence C = new("10.0.0.3:3300") { Name = "c" };
 
     [Fact]
+    public void Monitors_that_are_too_old_to_tell_are_not_said_to_lack_a_quorum_if_they_are_enough()
+    {
+        MonitorPresence old = A with { IsTooOldToTell = true };
+        Assert.Null(new QuorumPresence([old, old, B]).WhyNone());
+        Assert.NotNull(new QuorumPresence([old, B, B]).WhyNone());
+    }
+
+    [Fact]
     public void Without_a_quorum_those_that_are_missing_are_named_with_where_they_should_be()
     {
         Assert.Equal(

@@ -11,6 +11,8 @@ namespace Cairn.Cli.Cluster;
 /// </summary>
 internal sealed class QuorumNotice(CairnConfig config, TextWriter error)
 {
+    private const int RoundsMax = 10;
+
     // With the time for an answer it is said within three seconds.
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan AnswerPatience = TimeSpan.FromSeconds(1);
@@ -50,12 +52,28 @@ internal sealed class QuorumNotice(CairnConfig config, TextWriter error)
         }
     }
 
+    /// <summary>A program that is still starting on a busy machine misses its own time limit. That says nothing of the monitors.</summary>
+    private async Task<QuorumPresence> AskUntilSureAsync(CancellationToken answered)
+    {
+        for (int round = 1; ; round++)
+        {
+            TimeSpan before = Environment.CpuUsage.TotalTime;
+            QuorumPresence presence = await AskAsync(answered);
+            answered.ThrowIfCancellationRequested();
+            bool wasBusy = Environment.CpuUsage.TotalTime - before > AnswerPatience / 8;
+            if (!wasBusy || round == RoundsMax || presence.Monitors.All(static m => m.Answers || m.Problem.Length > 0))
+            {
+                return presence;
+            }
+        }
+    }
+
     private async Task TellAsync(CancellationToken answered)
     {
         try
         {
             await Task.Delay(Patience, answered);
-            if (_missing is null && (await AskAsync(answered)).WhyNone() is { } missing)
+            if (_missing is null && (await AskUntilSureAsync(answered)).WhyNone() is { } missing)
             {
                 _missing = missing;
                 await error.WriteLineAsync($"cairn: {missing}; waiting".AsMemory(), answered);

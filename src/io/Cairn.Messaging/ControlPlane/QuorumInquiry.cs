@@ -44,6 +44,10 @@ public static class QuorumInquiry
                 .MonStatAsync(new MonStatRequest(), deadline: deadline, cancellationToken: cancellationToken).ConfigureAwait(false);
             return presence with { Known = [.. stat.Monitors.Where(static m => !m.Joining).Select(static m => (m.Address, m.Name))] };
         }
+        catch (RpcException e) when (e.StatusCode == StatusCode.Unimplemented && !presence.Answers)
+        {
+            return presence with { Answers = true, IsTooOldToTell = true };
+        }
         catch (RpcException e)
         {
             return presence with { Problem = e.StatusCode == StatusCode.DeadlineExceeded ? "" : RpcFailures.ReasonOf(e) };
@@ -62,6 +66,9 @@ public sealed record MonitorPresence(string Address)
 
     public bool KnowsLeader { get; init; }
 
+    /// <summary>It runs a program that does not know the question. It may well be in a quorum.</summary>
+    public bool IsTooOldToTell { get; init; }
+
     /// <summary>Why it does not answer; empty: it says nothing at all.</summary>
     public string Problem { get; init; } = "";
 
@@ -74,17 +81,18 @@ public sealed record MonitorPresence(string Address)
 /// <summary>Which monitors answer.</summary>
 public sealed record QuorumPresence(IReadOnlyList<MonitorPresence> Monitors)
 {
-    /// <summary>"no quorum: mon.a answers, no answer from mon.b (10.0.0.2:3300, Connection refused)"; null if one knows a leader.</summary>
+    /// <summary>"no quorum: mon.a answers, no answer from mon.b (10.0.0.2:3300, Connection refused)".</summary>
+    /// <returns>Null if a monitor knows a leader, or may know one.</returns>
     public string? WhyNone()
     {
-        if (Monitors.Any(static m => m.KnowsLeader))
+        MonitorPresence[] present = [.. Monitors.Where(static m => m.Answers)];
+        MonitorPresence[] silent = [.. Monitors.Where(static m => !m.Answers)];
+        int lacking = (Monitors.Count / 2) + 1 - present.Length;
+        if (present.Any(m => m.KnowsLeader || (m.IsTooOldToTell && lacking <= 0)))
         {
             return null;
         }
 
-        MonitorPresence[] present = [.. Monitors.Where(static m => m.Answers)];
-        MonitorPresence[] silent = [.. Monitors.Where(static m => !m.Answers)];
-        int lacking = (Monitors.Count / 2) + 1 - present.Length;
         string there = present.Length == 0 ? ""
             : $"{string.Join(", ", present.AsEnumerable())} {(present.Length == 1 ? "answers" : "answer")}, ";
         if (silent.Length == 0)
