@@ -209,6 +209,14 @@ groups:
         annotations:
           summary: "For a day some OSDs have been kept in: if they are down, their data gets no new copies"
           command: "cairn host ls; cairn host maintenance exit HOST"
+      - alert: CairnClientsKeptOut
+        expr: >-
+          (ceph_health_detail{name=~"CLIENTS_KEPT_OUT"} == 1) unless on (cluster, name) cairn_health_muted
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "Daemons turn clients away, since another client takes all that it can"
+          command: "cairn health detail"
       - alert: CairnToBeTidied
         expr: >-
           (ceph_health_detail{name=~"DAEMON_METRICS_CLOSED|DAEMON_OLD_VERSION|MON_NOT_JOINED|OSDMAP_FLAGS|POOL_NO_REDUNDANCY|SNAPSHOTS_MANY|TOO_FEW_OSDS"} == 1) unless on (cluster, name) cairn_health_muted

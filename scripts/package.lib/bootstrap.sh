@@ -19,7 +19,8 @@ prepare_host() {
     install -d -o cairn -g cairn -m 0750 /var/lib/cairn /var/lib/cairn/mon /var/lib/cairn/osd
 }
 
-# Daemons read their configuration and their own keys; only root writes them. All other keys are those of who has them: the CA's root's alone.
+# Daemons read their configuration and their own keys; only root writes them. All other keys are those of who has them: the CA's is root's,
+# and on a monitor's host the monitor's too.
 own_conf() {
     local key
     chmod 0644 "$CONF" "$TLS"/*.crt
@@ -32,12 +33,20 @@ own_conf() {
             chown root:cairn "$key"
             chmod 0640 "$key"
             ;;
+        ca.key)
+            if compgen -G '/var/lib/cairn/mon/mon.*' >/dev/null; then
+                chown root:cairn "$key"
+                chmod 0640 "$key"
+            else
+                chown root:root "$key"
+                chmod 0600 "$key"
+            fi
+            ;;
         *)
             chmod 0600 "$key"
             ;;
         esac
     done
-    [ ! -e "$TLS/ca.key" ] || chown root:root "$TLS/ca.key"
 }
 
 # Disks belong to the group disk, as in the daemons' units.

@@ -32,6 +32,8 @@ public sealed class ConfigTests
 
         ProgramRun tooLate = await cluster.TryCairnAsync("config", "set", "mon", "mon_election_timeout", "1s");
         Assert.Contains("stands in the file of each monitor's host", tooLate.Error, StringComparison.Ordinal);
+        ProgramRun cutsOff = await cluster.TryCairnAsync("config", "set", "global", "ms_mode", "crc");
+        Assert.Contains("stands in the file of each host", cutsOff.Error, StringComparison.Ordinal);
 
         await cluster.CairnAsync("config", "rm", "osd", "osd_max_write_size");
         await WaitForShownAsync(cluster, "osd.2", "osd_max_write_size", "90MiB", "default", "-");

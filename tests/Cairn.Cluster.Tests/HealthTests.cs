@@ -16,7 +16,7 @@ public sealed class HealthTests
         await cluster.DevAsync("stop", "osd.1", "osd.2");
         using (ClusterCa ca = ClusterCa.Open(tls))
         {
-            ca.Renew(tls, new PastTime(TimeSpan.FromDays((20 * 365) - 10))); // It ends in ten days, and with it all that it issues.
+            ca.Renew(tls, new TimeAgo(TimeSpan.FromDays((20 * 365) - 10))); // It ends in ten days, and with it all that it issues.
         }
 
         await cluster.CairnAsync("auth", "issue", "osd.1");
@@ -37,7 +37,7 @@ public sealed class HealthTests
 
         Directory.Move(store + ".away", store);
         await cluster.CairnAsync("auth", "renew-ca");
-        await cluster.CairnAsync("auth", "issue", "osd.1");
+        await cluster.CairnAsync("auth", "issue", "osd.1", "--keep-old");
         await cluster.DevAsync("stop", "osd.1");
         await cluster.DevAsync("start", "all");
         await cluster.WaitForAsync("none of them", static s => s.Health.Checks.All(
@@ -52,10 +52,5 @@ public sealed class HealthTests
             .Single(c => c.GetProperty("code").GetString() == code);
         Assert.Contains(detail, check.GetProperty("detail").ToString(), StringComparison.Ordinal);
         Assert.NotEqual(0, check.GetProperty("since_unix_ms").GetInt64());
-    }
-
-    private sealed class PastTime(TimeSpan ago) : TimeProvider
-    {
-        public override DateTimeOffset GetUtcNow() => System.GetUtcNow() - ago;
     }
 }

@@ -253,6 +253,21 @@ public sealed class CrushCommandTests
     }
 
     [Fact]
+    public void A_map_that_is_refused_leaves_only_its_answer_in_the_log()
+    {
+        Change change = _world.Change(new Command { CrushSetMap = new CrushSetMap { Text = "no map" + new string(' ', 100_000) } });
+        LogEntry entry = new() { Rules = Rules.Newest, Changes = { change } };
+        AppliedEntry tried = _world.State.Apply(entry);
+        Assert.False(CostlyRefusals.TakeOut(new LogEntry(entry) { Rules = Rules.Operations - 1 }, tried.Results));
+        Assert.True(CostlyRefusals.TakeOut(entry, tried.Results));
+        Assert.Null(entry.Changes[0].Command);
+        Assert.Equal(tried.Results[0], _world.Apply([.. entry.Changes])[0]);
+
+        change.Command.CrushSetMap.Text = CrushText.Write(_world.Map.Crush);
+        Assert.Equal(tried.Results[0], _world.Apply(change)[0]); // By its id it is a retry.
+    }
+
+    [Fact]
     public void A_whole_map_without_an_OSD_or_without_places_for_a_pool_takes_force()
     {
         _world.CreatePool("data", size: 4);

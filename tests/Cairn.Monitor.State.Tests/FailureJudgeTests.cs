@@ -41,12 +41,16 @@ public sealed class FailureJudgeTests
         Assert.Empty(Judge(world));
     }
 
-    [Fact]
-    public void A_refused_connection_is_the_hosts_own_word_and_enough()
+    [Theory]
+    [InlineData(3, FailureKind.ProcessSeenGone)]
+    [InlineData(2, FailureKind.ProcessGone)]
+    public void That_a_process_is_gone_needs_a_second_sign(int second, FailureKind kind)
     {
         World world = World.WithOsds(4);
         Report(world, 3, 0, FailureKind.ProcessGone);
-        Assert.Equal([0], Judge(world));
+        Assert.Empty(Judge(world));
+        Report(world, second, 0, kind);
+        Assert.Equal(DownCause.ProcessGone, Assert.Single(_judge.Judge(world.Map, Options, world.NowMs)).Cause);
     }
 
     [Fact]
@@ -135,7 +139,7 @@ public sealed class FailureJudgeTests
     {
         World world = World.WithOsds(4);
         world.Command(new Command { ChangeFlags = new ChangeFlags { Set = { "nodown" } } });
-        Report(world, 3, 0, FailureKind.ProcessGone);
+        Report(world, 3, 0, FailureKind.ProcessSeenGone);
         Assert.Empty(Judge(world));
     }
 
@@ -148,7 +152,7 @@ public sealed class FailureJudgeTests
             world.MarkDown(i);
         }
 
-        Report(world, 6, 7, FailureKind.ProcessGone);
+        Report(world, 6, 7, FailureKind.ProcessSeenGone);
         Assert.Empty(Judge(world));
     }
 

@@ -53,6 +53,9 @@ public sealed partial class CairnClient : IMonitorCommands, IAsyncDisposable, ID
 
     internal Messaging.Configuration.CairnConfig Config { get; }
 
+    /// <summary>Who this client is. Its certificate is renewed as long as the client is connected.</summary>
+    internal EntityIdentity Identity => _identity;
+
     /// <summary>The newest map that has come; null before the first.</summary>
     internal OsdMap? NewestMap => _objecter.Map;
 

@@ -75,6 +75,7 @@ public sealed partial record OsdMap
         SnapshotsMadeIn = delta.HasSnapshotsMadeIn ? new Epoch(delta.SnapshotsMadeIn) : SnapshotsMadeIn,
         SnapshotTrims = ApplyTrims(SnapshotTrims, delta.SnapshotTrims),
         SnapshotSchedules = ScheduleCodec.Apply(SnapshotSchedules, delta.SnapshotSchedules),
+        Keys = delta.Keys is { } keys ? KeyBook.FromWire(keys) : Keys,
     };
 
     private static ImmutableSortedDictionary<long, Epoch> ApplyTrims(

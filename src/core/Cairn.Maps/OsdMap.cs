@@ -48,6 +48,9 @@ public sealed partial record OsdMap
     public ImmutableSortedDictionary<string,
     ClientCaps> Auth { get; init; } = ImmutableSortedDictionary.Create<string, ClientCaps>(StringComparer.Ordinal);
 
+    /// <summary>Which certificates count.</summary>
+    public KeyBook Keys { get; init; } = KeyBook.Empty;
+
     /// <summary>Whom to ask for newer maps.</summary>
     public MonitorMap Monitors { get; init; } = MonitorMap.None;
 
@@ -64,6 +67,9 @@ public sealed partial record OsdMap
     public OsdState? Osd(OsdId id) => id.Value >= 0 && id.Value < Osds.Length ? Osds[id.Value] : null;
 
     public bool IsUp(OsdId id) => Osd(id) is { Up: true };
+
+    /// <summary>The generation for a certificate that is issued now. It counts until the entity's keys are next taken back.</summary>
+    public uint GenerationFor(string entity) => Math.Max(Epoch.Value, Keys.Generations.GetValueOrDefault(entity));
 
     public Pool? FindPool(string name) => Pools.Values.FirstOrDefault(p => p.Name == name);
 }

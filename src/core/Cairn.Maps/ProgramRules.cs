@@ -19,7 +19,7 @@ public static class ProgramRules
     /// <summary>The monitors keep the cluster's log.</summary>
     public const uint ClusterLog = 7;
 
-    /// <summary>The monitors know more of what operators do.</summary>
+    /// <summary>The map says which certificates count, which OSDs are in maintenance, and which pools get PGs by themselves.</summary>
     public const uint Operations = 8;
 
     /// <summary>Of this program.</summary>

@@ -22,13 +22,19 @@ public static class DaemonHost
 {
     /// <summary>A host that serves gRPC at the address; add services and map them.</summary>
     /// <param name="guard">Asked at each call.</param>
+    /// <param name="admitsStrangers">Whether it serves some calls to peers without a certificate.</param>
     public static WebApplicationBuilder CreateBuilder(
-        HostPort grpcAddress, EntityIdentity identity, Func<IServiceProvider, PeerGuard> guard)
+        HostPort grpcAddress,
+        EntityIdentity identity,
+        ClientShares shares,
+        Func<IServiceProvider, PeerGuard> guard,
+        bool admitsStrangers = false)
     {
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions { ApplicationName = "cairn" });
         builder.WebHost.UseKestrelCore().UseKestrelHttpsConfiguration();
-        builder.WebHost.ConfigureKestrel(
-            kestrel => kestrel.ListenGrpc(new IPEndPoint(IPAddress.Parse(grpcAddress.Host), grpcAddress.Port), identity));
+        builder.WebHost.ConfigureKestrel(kestrel =>
+            kestrel.ListenGrpc(new IPEndPoint(IPAddress.Parse(grpcAddress.Host), grpcAddress.Port), identity, shares, admitsStrangers));
+        builder.Services.AddSingleton(shares);
         AddLogging(builder.Logging);
         builder.Services.AddRouting();
         builder.Services.AddSingleton(guard);

@@ -1,4 +1,5 @@
 using System.Net;
+using System.Net.Security;
 using System.Security.Authentication;
 using System.Security.Cryptography.X509Certificates;
 using Cairn.Messaging;
@@ -25,7 +26,13 @@ public static class GrpcEndpoint
     private const int FramingBytes = 64;
 
     /// <summary>Listens for gRPC with mutual TLS.</summary>
-    public static void ListenGrpc(this KestrelServerOptions kestrel, IPEndPoint endPoint, EntityIdentity identity)
+    /// <param name="admitsStrangers">Peers without a certificate may connect. <see cref="UseStrangers"/> says what they may call.</param>
+    public static void ListenGrpc(
+        this KestrelServerOptions kestrel,
+        IPEndPoint endPoint,
+        EntityIdentity identity,
+        ClientShares? shares = null,
+        bool admitsStrangers = false)
     {
         kestrel.AddServerHeader = false;
         kestrel.Limits.MaxConcurrentConnections = OpenFiles.Max / 4;
@@ -40,24 +47,47 @@ public static class GrpcEndpoint
         kestrel.Listen(endPoint, listen =>
         {
             listen.Protocols = HttpProtocols.Http2;
-            listen.UseHttps(new HttpsConnectionAdapterOptions
+            PeerConnections connections = new(shares);
+            listen.Use(next => connection => connections.BeginAsync(connection, next));
+            RemoteCertificateValidationCallback isOfCluster = identity.ValidatePeer(static _ => true);
+            // The options are made for each connection, since the certificate may have been renewed.
+            listen.UseHttps(new TlsHandshakeCallbackOptions
             {
-                ServerCertificate = identity.Certificate,
-                ClientCertificateMode = ClientCertificateMode.RequireCertificate,
-                SslProtocols = SslProtocols.Tls13,
-                ClientCertificateValidation = (certificate, _, _) => identity.TryVerify(certificate, out _, out _),
+                OnConnection = _ => ValueTask.FromResult(new SslServerAuthenticationOptions
+                {
+                    ServerCertificateContext = identity.TlsContext,
+                    ClientCertificateRequired = true,
+                    EnabledSslProtocols = SslProtocols.Tls13,
+                    CertificateRevocationCheckMode = X509RevocationMode.NoCheck,
+                    RemoteCertificateValidationCallback = (sender, certificate, chain, errors) =>
+                        certificate is null ? admitsStrangers : isOfCluster(sender, certificate, chain, errors),
+                }),
             });
+            listen.Use(next => connection => connections.ServeAsync(connection, next));
         });
     }
+
+    /// <summary>Keeps peers without a certificate from all services but one, before anything of their message is read.</summary>
+    /// <param name="service">Its full name.</param>
+    public static void UseStrangers(this IApplicationBuilder app, string service) => app.Use((context, next) =>
+    {
+        if (context.Features.Get<PeerFeature>() is not null || context.Request.Path.StartsWithSegments($"/{service}"))
+        {
+            return next(context);
+        }
+
+        context.Response.StatusCode = StatusCodes.Status401Unauthorized;
+        return Task.CompletedTask;
+    });
 
     /// <summary>
     /// Lets some send requests of up to <see cref="GrpcChannels.MessageBytesMax"/>. A message is in memory before its method
     /// can ask who calls.
     /// </summary>
     /// <param name="mayBeLarge">Asked at each call, before anything of its message is read.</param>
-    public static void UseLargeRequests(this IApplicationBuilder app, Func<EntityName, bool> mayBeLarge) => app.Use((context, next) =>
+    public static void UseLargeRequests(this IApplicationBuilder app, Func<Credential, bool> mayBeLarge) => app.Use((context, next) =>
     {
-        if (TryGetPeerEntity(context, out EntityName peer) && mayBeLarge(peer))
+        if (context.Features.Get<PeerFeature>() is { } peer && mayBeLarge(peer.Credential))
         {
             context.Features.GetRequiredFeature<IHttpMaxRequestBodySizeFeature>().MaxRequestBodySize =
                 GrpcChannels.MessageBytesMax + FramingBytes;
@@ -68,10 +98,13 @@ public static class GrpcEndpoint
 
     /// <summary>The authenticated caller.</summary>
     /// <exception cref="RpcException">Unauthenticated.</exception>
-    public static EntityName GetPeerEntity(this ServerCallContext context) =>
-        TryGetPeerEntity(context.GetHttpContext(), out EntityName entity)
-            ? entity
-            : throw new RpcException(new Status(StatusCode.Unauthenticated, "no certificate of this cluster"));
+    public static EntityName GetPeerEntity(this ServerCallContext context) => context.GetPeerCredential().Name;
+
+    /// <summary>What the caller's certificate says.</summary>
+    /// <exception cref="RpcException">Unauthenticated.</exception>
+    public static Credential GetPeerCredential(this ServerCallContext context) =>
+        context.GetHttpContext().Features.Get<PeerFeature>()?.Credential
+            ?? throw new RpcException(new Status(StatusCode.Unauthenticated, "no certificate of this cluster"));
 
     /// <summary>"10.0.0.5": from where it calls; empty if that is not known.</summary>
     public static string GetPeerAddress(this ServerCallContext context) =>
@@ -81,7 +114,4 @@ public static class GrpcEndpoint
             { IsIPv4MappedToIPv6: true } mapped => mapped.MapToIPv4().ToString(),
             var address => address.ToString(),
         };
-
-    private static bool TryGetPeerEntity(HttpContext context, out EntityName entity) =>
-        EntityName.TryParse(context.Connection.ClientCertificate?.GetNameInfo(X509NameType.SimpleName, forIssuer: false), out entity);
 }

@@ -1,4 +1,4 @@
-using Cairn.Messaging;
+using Cairn.Messaging.Security;
 using Grpc.Core;
 using Grpc.Core.Interceptors;
 
@@ -10,7 +10,7 @@ namespace Cairn.Daemons;
 /// </summary>
 /// <param name="objection">Why the peer's good certificate is worth nothing; null: it counts.</param>
 /// <param name="open">Names of calls that decide by themselves whom they answer.</param>
-public sealed class PeerGuard(Func<EntityName, string?> objection, params string[] open) : Interceptor
+public sealed class PeerGuard(Func<Credential, string?> objection, params string[] open) : Interceptor
 {
     private const string RefusesPeer = "cairn-refuses-peer";
 
@@ -36,7 +36,7 @@ public sealed class PeerGuard(Func<EntityName, string?> objection, params string
     private void Require(ServerCallContext context)
     {
         bool isOpen = Array.Exists(open, name => context.Method.EndsWith($"/{name}", StringComparison.Ordinal));
-        if (!isOpen && objection(context.GetPeerEntity()) is { } why)
+        if (!isOpen && objection(context.GetPeerCredential()) is { } why)
         {
             throw new RpcException(new Status(StatusCode.PermissionDenied, why), new Metadata { { RefusesPeer, "1" } });
         }

@@ -1,8 +1,8 @@
 using System.Globalization;
 using Cairn.Maps;
-using Cairn.Messaging;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;
+using Cairn.Messaging.Security;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Osd.Heartbeats;
@@ -42,7 +42,7 @@ internal sealed class DataPlaneEndpoint(
                 connection.Send(new OpRejectedFrame(request.Id, request.MapEpoch, maps.Newest.Epoch));
                 break;
             case PassedOverFrame request:
-                connection.Send(new OsdOpReplyFrame(Refuse(connection.Peer, request)));
+                connection.Send(new OsdOpReplyFrame(Refuse(connection.Credential, request)));
                 break;
             case PgMessageFrame message when IsFrom(connection, message.From):
                 Settle(connection);
@@ -72,15 +72,16 @@ internal sealed class DataPlaneEndpoint(
         // The requests of a client that has disconnected are carried out all the same. Their answers are dropped.
     }
 
-    private OsdOpReply Refuse(EntityName client, PassedOverFrame request)
+    private OsdOpReply Refuse(Credential client, PassedOverFrame request)
     {
         const int Max = ObjectLimits.OperationBytesMax;
         bool isBanned = !maps.IsEmpty && clients.Of(client).IsBanned(maps.Newest, request.Id.Client);
         (OpStatus status, string message) =
             request.PayloadLength > Max
                 ? (OpStatus.TooLarge, $"the operation carries {request.PayloadLength} bytes, at most {Max} are allowed")
-            : isBanned ? (OpStatus.Blocklisted, $"{client} is on the blocklist")
-            : (OpStatus.PermissionDenied, $"{client} has no capability for OSDs");
+            : isBanned ? (OpStatus.Blocklisted, $"{client.Name} is on the blocklist")
+            : (OpStatus.PermissionDenied,
+                client.RevocationIn(maps.IsEmpty ? null : maps.Newest) ?? $"{client.Name} has no capability for OSDs");
         return new OsdOpReply(request.Id, status, default, [], message);
     }
 

@@ -2,12 +2,14 @@ using System.Globalization;
 using Cairn.Daemons;
 using Cairn.Daemons.Metrics;
 using Cairn.Maps;
+using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Stats;
 using Cairn.Messaging;
 using Cairn.Messaging.Configuration;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.DataPlane;
+using Cairn.Messaging.Hosting;
 using Cairn.Messaging.Security;
 using Cairn.Messaging.Wire;
 using Cairn.Metrics;
@@ -33,6 +35,9 @@ internal sealed class OsdDaemon : IAsyncDisposable
     /// <summary>Of osd.0; each other one's is higher by its number, as a host has many.</summary>
     private const int MetricsPort = 9300;
 
+    /// <summary>Busy clients wait for memory all the time, but each of them for moments only.</summary>
+    private const long ShortagePatienceMs = 5000;
+
     private readonly CentralOptions _central;
     private readonly Reservations _reservations;
     private readonly ShardServices _services;
@@ -53,6 +58,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
     private readonly ClientDirectory _clients = new();
     private readonly StatsBoard _board = new();
     private readonly EntityIdentity _identity;
+    private readonly KeptOut _keptOut;
     private readonly Func<string, Task> _lastWords;
     private readonly DiskPace _pace;
     private readonly string _disk;
@@ -85,6 +91,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
         ILoggerFactory loggers)
     {
         _identity = identity;
+        _keptOut = dataPlane.KeptOut;
         _lastWords = lastWords;
         _options = options;
         _central = central;
@@ -198,18 +205,25 @@ internal sealed class OsdDaemon : IAsyncDisposable
     /// <summary>
     /// Why a peer's certificate is worth nothing here; null: it counts. Clients have capabilities; monitors have nothing to ask of an OSD.
     /// </summary>
-    public string? ObjectionTo(EntityName peer) => peer.Type switch
+    public string? ObjectionTo(Credential peer) => peer.Name.Type switch
     {
         EntityType.Client => null,
-        EntityType.Monitor => $"{peer} has no business here: OSDs serve clients and each other",
+        EntityType.Monitor => $"{peer.Name} has no business here: OSDs serve clients and each other",
         _ => _maps.IsEmpty
-            ? $"osd.{_options.Id.Value} has no map yet that could tell whether there is an {peer}"
+            ? $"osd.{_options.Id.Value} has no map yet that could tell whether there is an {peer.Name}"
             : Roster.Objection(peer, _maps.Newest),
     };
 
+    /// <summary>Why a gRPC call is refused whatever it asks for; null: it is not.</summary>
+    public string? ObjectionToCall(Credential peer) => ObjectionTo(peer) ?? peer.RevocationIn(NewestMap);
+
     /// <summary>Whether there is anything that this entity may ask this OSD for, as far as the newest map here says.</summary>
-    public bool MayAsk(EntityName entity) =>
+    public bool MayAsk(Credential entity) =>
         ObjectionTo(entity) is null && (_maps.IsEmpty || !_clients.Of(entity).MayNothing(_maps.Newest));
+
+    /// <summary>Whether the entity may write anything. Nobody else has data to send.</summary>
+    public bool MayWrite(Credential entity) =>
+        MayAsk(entity) && (_maps.IsEmpty || _clients.Of(entity).CapsIn(_maps.Newest).AllowsAnywhere(Access.Write));
 
     /// <summary>Catches up, boots, and serves. Returns when the map has this OSD up.</summary>
     /// <param name="adminAddress">Where its gRPC services listen.</param>
@@ -292,6 +306,12 @@ internal sealed class OsdDaemon : IAsyncDisposable
             return;
         }
 
+        if (_identity.Credential.RevocationIn(view.Map) is { } revocation)
+        {
+            StopWith(revocation);
+            return;
+        }
+
         _boot.OnMap(view.Map, self);
     }
 
@@ -371,6 +391,11 @@ internal sealed class OsdDaemon : IAsyncDisposable
 
     private OsdStat DescribeOsd()
     {
+        if (RequestBudget.DescribeShortage(ShortagePatienceMs) is { } shortage)
+        {
+            _keptOut.Note(shortage);
+        }
+
         StoreUsage usage = _store.Usage;
         var stat = new OsdStat
         {
@@ -390,6 +415,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
             DeepScrubIntervalMs = (ulong)_options.Pg.ScrubTimes.DeepIntervalMs,
             Version = ProgramVersion.Text,
             Rules = ProgramRules.Newest,
+            KeptOut = { _keptOut.Reasons },
             CertificateEndsUnixMs = _identity.EndsUnixMs,
             CaEndsUnixMs = _identity.AuthorityEndsUnixMs,
             OrphanedPgs = (uint)_shards.All.Sum(static s => s.Counts.Orphans),

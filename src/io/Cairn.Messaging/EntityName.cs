@@ -58,7 +58,8 @@ public readonly record struct EntityName(EntityType Type, string Id)
             return false;
         }
 
-        if (type == EntityType.Osd && !int.TryParse(id, System.Globalization.NumberStyles.None, null, out _))
+        // An OSD has one name: "osd.07" would count as osd.7, and still count after the keys of that were taken back.
+        if (type == EntityType.Osd && (!int.TryParse(id, System.Globalization.NumberStyles.None, null, out _) || id is ['0', _, ..]))
         {
             return false;
         }

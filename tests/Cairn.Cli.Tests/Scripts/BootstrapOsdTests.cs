@@ -78,6 +78,7 @@ public sealed class BootstrapOsdTests : IDisposable
         string unit = File.ReadAllText(At("etc/systemd/system/cairn-osd@7.service.d/data.conf"));
         Assert.Contains($"RequiresMountsFor=\"{_data}\"", unit, StringComparison.Ordinal);
         Assert.Contains($"ReadWritePaths=\"{_data}\"", unit, StringComparison.Ordinal);
+        Assert.Equal("[Service]\nDeviceAllow=\n", File.ReadAllText(At("etc/systemd/system/cairn-osd@7.service.d/disk.conf")));
         // Mounted late, the disk starts its OSD.
         FileInfo wanted = new(At("etc/systemd/system/srv.mount.wants/cairn-osd@7.service"));
         Assert.Equal(At("usr/lib/systemd/system/cairn-osd@.service"), wanted.LinkTarget);

@@ -55,7 +55,7 @@ public class ConnectionLimitTests : IDisposable
     {
         EntityName admin = EntityName.Client("admin"), none = EntityName.Client("none");
         await using DataListener listener = Listen(
-            _cluster.Options(Osd) with { ConnectionsMax = 16, MayAsk = peer => peer != none }, new RecordingHandler());
+            _cluster.Options(Osd) with { ConnectionsMax = 16, MayAsk = peer => peer.Name != none }, new RecordingHandler());
         Task<DataConnection> ConnectAsync(EntityName who) =>
             new DataConnector(_cluster.Options(who))
                 .ConnectAsync(listener.Address, Osd, new RecordingHandler(), TestContext.Current.CancellationToken);

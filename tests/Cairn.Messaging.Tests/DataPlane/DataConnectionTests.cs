@@ -504,7 +504,7 @@ public class DataConnectionTests : IDisposable
         string? objection = null;
         RecordingHandler server = new();
         await using DataListener listener = new(
-            _cluster.Options(Osd) with { Objection = peer => peer == Admin ? objection : null },
+            _cluster.Options(Osd) with { Objection = peer => peer.Name == Admin ? objection : null },
             new IPEndPoint(IPAddress.Loopback, 0),
             _ => server,
             _ => null,

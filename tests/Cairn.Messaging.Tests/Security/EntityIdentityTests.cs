@@ -15,8 +15,8 @@ public sealed class EntityIdentityTests : IDisposable
     {
         using EntityIdentity mon = _cluster.Identity(EntityName.Monitor("a"));
         using EntityIdentity osd = _cluster.Identity(EntityName.Osd(7));
-        Assert.True(mon.TryVerify(osd.Certificate, out EntityName name, out _));
-        Assert.Equal(EntityName.Osd(7), name);
+        Assert.True(mon.TryVerify(osd.Certificate, out Credential holder, out _));
+        Assert.Equal(EntityName.Osd(7), holder.Name);
     }
 
     [Fact]

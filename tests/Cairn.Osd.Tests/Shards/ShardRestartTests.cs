@@ -5,6 +5,7 @@ using Cairn.Maps;
 using Cairn.Messaging;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;
+using Cairn.Messaging.Security;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Objects.Transactions;
@@ -417,6 +418,8 @@ public sealed class ShardRestartTests : IDisposable
     private sealed class Client : IFrameSink
     {
         public EntityName Peer => EntityName.Client("admin");
+
+        public Credential Credential => new(Peer);
 
         public bool IsClosed { get; set; }
 

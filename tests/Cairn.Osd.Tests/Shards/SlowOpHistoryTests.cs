@@ -1,5 +1,6 @@
 using Cairn.Maps;
 using Cairn.Messaging;
+using Cairn.Messaging.Security;
 using Cairn.Messaging.DataPlane;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
@@ -36,7 +37,7 @@ public sealed class SlowOpHistoryTests
 
     private void Answer(long tookMs)
     {
-        using CallReply client = new(EntityName.Client("a"), "", CancellationToken.None);
+        using CallReply client = new(new Credential(EntityName.Client("a")), "", CancellationToken.None);
         OsdOp op = new(new RequestId(1, 1), new PgId(1, 0), null, new Epoch(1), []);
         ClientRequest request = new(op, client, PooledBuffer.Empty, arrivedUs: 0) { TakenUs = 300_000 };
         _history.Note(request, OpStatus.Ok, tookMs * 1000, new OsdClock(TimeProvider.System));

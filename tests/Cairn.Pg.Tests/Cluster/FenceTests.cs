@@ -45,6 +45,21 @@ public sealed class FenceTests
         Assert.Equal("", ContentOnceWhole());
     }
 
+    [Fact]
+    public void A_write_that_waits_for_its_pg_is_refused_as_soon_as_its_certificate_is_taken_back()
+    {
+        _cluster.Down([1, 2], [0]);
+        ulong waiting = Write("a", "old");
+        _cluster.Run();
+        _cluster.NextMap(null, static m => m with { Keys = m.Keys with { Generations = m.Keys.Generations.SetItem(Old, 1) } });
+        _cluster.Run();
+        Assert.Equal(OpStatus.PermissionDenied, _cluster.ReplyTo(waiting)?.Status);
+        _cluster.Client = new ClientRights(Old, generation: 1);
+        ulong renewed = Write("b", "new");
+        Assert.Equal("", ContentOnceWhole());
+        Assert.Equal(OpStatus.Ok, _cluster.ReplyTo(renewed)?.Status);
+    }
+
     /// <summary>Whether it was applied before, the log must tell first; that it was not is no leave to do it now.</summary>
     [Fact]
     public void A_write_that_was_sent_again_and_waits_is_not_applied_after_its_client_was_banned()

@@ -2,6 +2,8 @@ using System.CommandLine;
 using Cairn.Cli.Shell;
 using Cairn.Messaging;
 using Cairn.Messaging.Security;
+using AuthRevoke = Cairn.Maps.Commands.AuthRevoke;
+using Change = Cairn.Maps.Commands.Command;
 
 namespace Cairn.Cli.Auth;
 
@@ -11,7 +13,7 @@ namespace Cairn.Cli.Auth;
 /// </summary>
 internal static class AuthCommands
 {
-    private static readonly Option<DirectoryInfo?> Folder = new("--tls-dir")
+    public static readonly Option<DirectoryInfo?> Folder = new("--tls-dir")
     {
         Description = "Where the CA is. Else tls_dir of the configuration.",
         HelpName = "DIR",
@@ -19,7 +21,8 @@ internal static class AuthCommands
 
     public static Command Create() => new("auth", "The cluster's CA, the certificates of daemons and clients, and what clients may do.")
     {
-        Init(), RenewCa(), Issue(), CapsCommands.Add(), CapsCommands.Caps(), CapsCommands.Get(), CapsCommands.List(), CapsCommands.Remove(),
+        Init(), RenewCa(), RotateCaCommand.Create(), IssueCommand.Create(), TokenCommands.Token(), TokenCommands.Join(), Renew(), Revoke(),
+        CapsCommands.Add(), CapsCommands.Caps(), CapsCommands.Get(), CapsCommands.List(), CapsCommands.Remove(),
     };
 
     private static Command Init()
@@ -47,33 +50,34 @@ internal static class AuthCommands
             return Task.CompletedTask;
         });
 
-    private static Command Issue()
+    private static Command Revoke()
     {
-        Argument<string> name = new("entity") { Description = "mon.a, osd.3, client.backup." };
-        Option<DirectoryInfo?> into = new("--into") { Description = "Where the new files go. Else beside the CA.", HelpName = "DIR" };
-        Option<string[]> hosts = new("--host")
+        Argument<EntityName> entity = CertificateOrder.EntityArgument();
+        Option<bool> confirm = CertificateOrder.ConfirmOption();
+        return new Command("revoke", "Voids all certificates and tokens of an entity, at once. A client keeps its capabilities.")
         {
-            Description = "A name or address of its host, for who serves volumes over a network. Can be given again.",
-            HelpName = "NAME",
-        };
-        return new Command("issue", "Issues a certificate and key to an entity; those of an earlier issue stay valid.")
-        {
-            name, Folder, into, hosts,
-        }.Runs((cli, _) =>
-        {
-            EntityName entity = EntityName.TryParse(cli.Get(name), out EntityName parsed)
-                ? parsed
-                : throw new CliException($"'{cli.Get(name)}' is no entity: expected mon.NAME, osd.NUMBER or client.NAME", ExitCode.Usage);
-            string folder = FolderOf(cli);
-            string target = cli.Get(into)?.FullName ?? folder;
-            using ClusterCa ca = ClusterCa.Open(folder);
-            ca.Issue(target, entity, TimeProvider.System, cli.Get(hosts) ?? []);
-            cli.Show(new AuthView(entity.ToString(), target), output => output.WriteLine($"issued {target}/{entity}.crt and {entity}.key"));
-            return Task.CompletedTask;
-        });
+            entity, confirm,
+        }.Runs((cli, ct) => cli.ApplyAsync(
+            new Change { AuthRevoke = new AuthRevoke { Entity = cli.Get(entity).ToString(), Confirm = cli.Get(confirm) } }, ct));
     }
 
-    private static string FolderOf(Invocation cli) => cli.Get(Folder)?.FullName ?? cli.Config.TlsDirectory;
+    private static Command Renew() =>
+        new Command("renew", "Renews your own certificate, and learns which CAs there are. Programs do that by themselves when it is due.")
+            .Runs(async (cli, ct) =>
+            {
+                await cli.Monitors.RenewAsync(ct);
+                EntityIdentity own = cli.Monitors.Identity;
+                if (own.WhyNotKept is { } why)
+                {
+                    throw new CliException($"the renewed certificate can't be written: {why}");
+                }
+
+                cli.Show(
+                    new AuthView(own.Name.ToString(), cli.Config.TlsDirectory),
+                    output => output.WriteLine($"renewed {cli.Config.TlsDirectory}/{own.Name}.crt"));
+            });
+
+    public static string FolderOf(Invocation cli) => cli.Get(Folder)?.FullName ?? cli.Config.TlsDirectory;
 }
 
 internal sealed record AuthView(string Entity, string Folder);

@@ -55,7 +55,7 @@ internal static class CapsCommands
 
     public static Command Remove()
     {
-        Command command = new("rm", "Takes all capabilities of a client away, from now on.") { Entity };
+        Command command = new("rm", "Takes all capabilities of a client away, and voids its certificates.") { Entity };
         command.Aliases.Add("del");
         return command.Runs((cli, ct) => cli.ApplyAsync(new Change { AuthRemove = new AuthRemove { Entity = cli.Get(Entity) } }, ct));
     }

@@ -25,7 +25,9 @@ internal static class MapReader
                 $"cairn: the monitors have no quorum: this is by map e{update.LastEpoch}, and there may be newer ones");
         }
 
-        return OsdMap.Decode(update.Full.Span);
+        OsdMap map = OsdMap.Decode(update.Full.Span);
+        monitors.Identity.Follow(map);
+        return map;
     }
 
     /// <exception cref="CliException">There is no such pool.</exception>

@@ -19,12 +19,23 @@ internal sealed class Monitors : IAsyncDisposable
     private readonly QuorumNotice? _notice;
 
     /// <param name="notice">Says whom it waits for, if not null.</param>
-    public Monitors(CairnConfig config, QuorumNotice? notice = null)
+    /// <param name="identity">Given. Null: that of the configuration.</param>
+    public Monitors(CairnConfig config, QuorumNotice? notice = null, EntityIdentity? identity = null)
     {
         _notice = notice;
-        _identity = EntityIdentity.Load(config.TlsDirectory, config.Entity);
+        _identity = identity ?? EntityIdentity.Load(config.TlsDirectory, config.Entity);
         _session = new MonitorSession(config, _identity, NullLogger.Instance);
     }
+
+    /// <summary>Who asks.</summary>
+    public EntityIdentity Identity => _identity;
+
+    /// <inheritdoc cref="MonitorSession.RenewAsync"/>
+    public Task RenewAsync(CancellationToken cancellationToken) => _session.RenewAsync(cancellationToken);
+
+    /// <summary>Submits a change, whose refusal the caller looks into.</summary>
+    public Task<CommandResult> SubmitAsync(Command command, CancellationToken cancellationToken) =>
+        WatchAsync(_session.SubmitAsync(command, cancellationToken));
 
     /// <inheritdoc cref="MonitorSession.Each"/>
     public IEnumerable<MonitorService.MonitorServiceClient> Each => _session.Each;
@@ -66,7 +77,7 @@ internal sealed class Monitors : IAsyncDisposable
     /// <exception cref="CliException">The cluster refused it; the message says why.</exception>
     public async Task<CommandResult> ApplyAsync(Command command, CancellationToken cancellationToken)
     {
-        CommandResult result = await WatchAsync(_session.SubmitAsync(command, cancellationToken));
+        CommandResult result = await SubmitAsync(command, cancellationToken);
         return result.Status == CommandStatus.Ok ? result : throw new CliException(result.Message);
     }
 

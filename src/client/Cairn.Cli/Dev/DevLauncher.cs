@@ -5,6 +5,7 @@ using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Messaging;
 using Cairn.Messaging.Configuration;
+using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Security;
 using Cairn.Messaging.Wire;
 using Google.Protobuf;
@@ -50,13 +51,9 @@ internal sealed class DevLauncher(TextWriter progress)
         int id = cluster.Osds.Select(o => int.Parse(o.Id, CultureInfo.InvariantCulture)).DefaultIfEmpty(-1).Max() + 1;
         DevDaemon osd = new() { Name = $"osd.{id}" };
         CairnConfig config = CairnConfig.Load(cluster.ConfPath, "client.admin");
-        using (ClusterCa ca = ClusterCa.Open(config.TlsDirectory))
-        {
-            ca.Issue(config.TlsDirectory, EntityName.Parse(osd.Name), TimeProvider.System);
-        }
-
         Guid uuid = Guid.NewGuid();
         await using Monitors monitors = new(config);
+        await IssueAsync(config, monitors, osd, cancellationToken);
         await CreateOsdAsync(monitors, osd, uuid, cancellationToken);
         await DaemonPrograms.MkfsAsync(cluster, osd, ["--uuid", uuid.ToString()], cancellationToken);
         // Not before there is an OSD: the next attempt would write the section again, and nobody reads a file that has an option twice.
@@ -71,12 +68,8 @@ internal sealed class DevLauncher(TextWriter progress)
     {
         DevDaemon monitor = new() { Name = $"mon.{(char)(cluster.Monitors.Max(static m => m.Id[0]) + 1)}" };
         CairnConfig config = CairnConfig.Load(cluster.ConfPath, "client.admin");
-        using (ClusterCa ca = ClusterCa.Open(config.TlsDirectory))
-        {
-            ca.Issue(config.TlsDirectory, EntityName.Parse(monitor.Name), TimeProvider.System);
-        }
-
         await using Monitors monitors = new(config);
+        await IssueAsync(config, monitors, monitor, cancellationToken);
         SetAside(cluster.DataOf(monitor));
         (string address, string raft) = DevConf.AddMonitor(cluster, monitor);
         await monitors.ApplyAsync(
@@ -162,6 +155,14 @@ internal sealed class DevLauncher(TextWriter progress)
         }
     }
 
+    /// <summary>The name may have been another daemon's, whose certificates were voided when it was removed.</summary>
+    private static async Task IssueAsync(CairnConfig config, Monitors monitors, DevDaemon daemon, CancellationToken cancellationToken)
+    {
+        uint generation = (await monitors.MapAsync(cancellationToken)).GenerationFor(daemon.Name);
+        using ClusterCa ca = ClusterCa.Open(config.TlsDirectory);
+        ca.Issue(config.TlsDirectory, new Credential(EntityName.Parse(daemon.Name), generation), TimeProvider.System);
+    }
+
     private static Task CreateOsdAsync(Monitors monitors, DevDaemon osd, Guid uuid, CancellationToken cancellationToken) =>
         monitors.ApplyAsync(
             new Command
@@ -186,6 +187,11 @@ internal sealed class DevLauncher(TextWriter progress)
             "the monitors to elect a leader",
             async deadline =>
             {
+                if (monitors.Identity.HasEnded && !await TryRenewAsync(monitors, cancellationToken))
+                {
+                    return false;
+                }
+
                 foreach (MonitorService.MonitorServiceClient monitor in monitors.Each)
                 {
                     ProbeReply? reply = await TryProbeAsync(monitor, deadline, cancellationToken);
@@ -216,9 +222,22 @@ internal sealed class DevLauncher(TextWriter progress)
         {
             return await monitor.ProbeAsync(new ProbeRequest(), deadline: deadline, cancellationToken: cancellationToken);
         }
-        catch (RpcException e) when (e.StatusCode == StatusCode.Unavailable)
+        catch (RpcException e) when (e.StatusCode is StatusCode.Unavailable or StatusCode.Internal)
         {
-            return null;
+            return null; // Internal: TLS failed, since its certificate has ended and is not renewed yet.
+        }
+    }
+
+    private static async Task<bool> TryRenewAsync(Monitors monitors, CancellationToken cancellationToken)
+    {
+        try
+        {
+            await monitors.RenewAsync(cancellationToken);
+            return true;
+        }
+        catch (MonitorException e) when (e.Status == StatusCode.Unavailable)
+        {
+            return false;
         }
     }
 

@@ -1,5 +1,8 @@
 using System.Diagnostics;
+using System.Text;
 using Cairn.Cli.Shell;
+using Cairn.Messaging;
+using Cairn.Messaging.Hosting;
 using Spectre.Console;
 
 namespace Cairn.Cli.Objects;
@@ -18,7 +21,7 @@ internal static class TransferProgress
         Task running = transfer(count);
         if (!Console.IsErrorRedirected && !cli.IsJson)
         {
-            await ShowAsync(title, total, count, running);
+            await ShowAsync(PrintableText.Of(title), total, count, running);
         }
 
         await running;
@@ -28,7 +31,7 @@ internal static class TransferProgress
 
     private static async Task ShowAsync(string title, long? total, TransferCount count, Task running)
     {
-        IAnsiConsole console = AnsiConsole.Create(new AnsiConsoleSettings { Out = new AnsiConsoleOutput(Console.Error) });
+        IAnsiConsole console = AnsiConsole.Create(new AnsiConsoleSettings { Out = new ErrorTerminal() });
         Progress progress = console.Progress()
             .AutoClear(true)
             .Columns(
@@ -51,5 +54,24 @@ internal static class TransferProgress
 
             bar.Value = count.Bytes;
         });
+    }
+
+    /// <summary>The bar is drawn with escape codes, which must get past <see cref="PrintableWriter"/>.</summary>
+    private sealed class ErrorTerminal : IAnsiConsoleOutput
+    {
+        private readonly AnsiConsoleOutput _measured = new(Console.Error);
+
+        public TextWriter Writer => PrintableWriter.RawError;
+
+        public bool IsTerminal => true;
+
+        public int Width => _measured.Width;
+
+        public int Height => _measured.Height;
+
+        public void SetEncoding(Encoding encoding)
+        {
+            // The terminal has that of the locale.
+        }
     }
 }

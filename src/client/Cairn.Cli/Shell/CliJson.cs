@@ -89,6 +89,7 @@ namespace Cairn.Cli.Shell;
 [JsonSerializable(typeof(IReadOnlyList<ChangeExtentView>))]
 [JsonSerializable(typeof(RestoredView))]
 [JsonSerializable(typeof(ScheduleView))]
+[JsonSerializable(typeof(TokenView))]
 [JsonSerializable(typeof(TransferView))]
 [JsonSerializable(typeof(WaitView))]
 internal sealed partial class CliJson : JsonSerializerContext;

@@ -26,10 +26,10 @@ internal static class GlobalOptions
 
     public static readonly Option<string> Id = new("--id")
     {
-        Description = "Who asks: the certificate of client.ID is used.",
+        Description = "Who asks: the certificate of client.ID is used. Else $CAIRN_ID, or admin.",
         HelpName = "ID",
         Recursive = true,
-        DefaultValueFactory = _ => "admin",
+        DefaultValueFactory = _ => Environment.GetEnvironmentVariable("CAIRN_ID") is { Length: > 0 } id ? id : "admin",
     };
 
     public static readonly Option<string[]> Set = new("--option", "-o")

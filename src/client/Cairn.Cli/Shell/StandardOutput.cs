@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using Cairn.Messaging.Hosting;
 
 namespace Cairn.Cli.Shell;
 
@@ -31,7 +32,7 @@ internal sealed partial class StandardOutput : Stream
     public static bool HasNoReader(Exception e) => e is IOException { HResult: BrokenPipe };
 
     /// <summary>For text, each line of which leaves at once.</summary>
-    public static TextWriter OpenText() => new StreamWriter(new StandardOutput()) { AutoFlush = true };
+    public static TextWriter OpenText() => new PrintableWriter(new StreamWriter(new StandardOutput()) { AutoFlush = true });
 
     public override unsafe void Write(ReadOnlySpan<byte> buffer)
     {

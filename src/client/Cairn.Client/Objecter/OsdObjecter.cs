@@ -31,6 +31,7 @@ internal sealed partial class OsdObjecter : IMapSink, IAsyncDisposable
     private readonly SessionTable _sessions;
     private readonly HeldSends _held;
     private readonly StallWatch _stalls;
+    private readonly RevocationWatch _revocation;
     private readonly Timer _timer;
     private TaskCompletionSource _nextMap = NewSignal();
     private OsdMap? _map;
@@ -46,6 +47,7 @@ internal sealed partial class OsdObjecter : IMapSink, IAsyncDisposable
         _sessions = new SessionTable(this, connector, logger);
         _held = new HeldSends(_lock, connector, _ops);
         _stalls = new StallWatch(logger);
+        _revocation = new RevocationWatch(connector.Options.Identity.Credential);
         _logger = logger;
         ClientId = BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(8));
         _timer = new Timer(static state => ((OsdObjecter)state!).Tick(), this, TickMs, TickMs);
@@ -485,6 +487,7 @@ internal sealed partial class OsdObjecter : IMapSink, IAsyncDisposable
     private void Tick()
     {
         List<(PendingOp Op, string Silent)> late = [];
+        List<PendingOp> revoked;
         lock (_lock)
         {
             if (_isDisposed)
@@ -502,6 +505,7 @@ internal sealed partial class OsdObjecter : IMapSink, IAsyncDisposable
                 }
             }
 
+            revoked = _revocation.GiveUp(_map, _ops, now);
             _stalls.Look(_ops.All, now, WhoIsSilent);
             AdmitWaiting(); // None of those whose time is over.
 
@@ -517,6 +521,7 @@ internal sealed partial class OsdObjecter : IMapSink, IAsyncDisposable
             }
         }
 
+        FailAll(revoked, _revocation.ErrorOf);
         foreach ((PendingOp op, string silent) in late)
         {
             op.Fail(new OperationTimeoutException(

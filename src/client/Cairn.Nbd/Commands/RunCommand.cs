@@ -41,7 +41,8 @@ internal static class RunCommand
         string place = Listening.PlaceOf(listening);
         try
         {
-            using EntityIdentity identity = EntityIdentity.Load(options.Config.TlsDirectory, options.Config.Entity);
+            // A missing key is told before anything waits for the cluster.
+            EntityIdentity.Load(options.Config.TlsDirectory, options.Config.Entity).Dispose();
             SystemdNotifier systemd = new();
             RequestBudget budget = new(BufferBytes);
             LocalWriters writers = new();
@@ -64,7 +65,7 @@ internal static class RunCommand
                 connected.SetResult(new HostCluster(exports, OwnProcesses.Enter(DiskHost.ProcessesPath, client.Id)));
             }
 
-            NbdServer server = new(exports, budget, identity, options.NeedsTlsEverywhere, logger);
+            NbdServer server = new(exports, budget, client.Identity, options.NeedsTlsEverywhere, logger);
             await server.RunAsync(listening, stopping);
             systemd.Notify(ServiceState.Stopping);
             await (disks?.WhenStoppedAsync() ?? Task.CompletedTask);

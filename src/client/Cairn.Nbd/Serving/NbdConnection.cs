@@ -180,22 +180,22 @@ internal sealed class NbdConnection(
     private async Task StartTlsAsync(CancellationToken cancellationToken)
     {
         SslStream stream = new(new NetworkStream(socket));
-        EntityName peer = default;
+        Credential peer = default;
         await stream.AuthenticateAsServerAsync(
             new SslServerAuthenticationOptions
             {
                 ServerCertificateContext = identity!.TlsContext,
                 ClientCertificateRequired = true,
                 EnabledSslProtocols = SslProtocols.Tls13,
-                RemoteCertificateValidationCallback = identity.ValidatePeer(name =>
+                RemoteCertificateValidationCallback = identity.ValidatePeer(holder =>
                 {
-                    peer = name;
+                    peer = holder;
                     return true;
                 }),
             },
             cancellationToken).ConfigureAwait(false);
         _channel = new TlsChannel(socket, stream);
-        _by = new ClientRights(peer.ToString());
+        _by = new ClientRights(peer.Name.ToString(), peer.Generation);
     }
 
     /// <summary>Nothing more is to come; answers may still leave.</summary>

@@ -9,7 +9,8 @@ namespace Cairn.Maps.Auth;
 /// entity's operations asks, and capabilities are texts.
 /// </summary>
 /// <param name="entity">As its certificate says: <c>client.backup</c>. Daemons may do all.</param>
-public sealed class ClientRights(string entity)
+/// <param name="generation">That of its certificate.</param>
+public sealed class ClientRights(string entity, uint generation = 0)
 {
     // Swapped whole: any thread may ask.
     private volatile Known? _known;
@@ -21,7 +22,10 @@ public sealed class ClientRights(string entity)
 
     private bool IsClient { get; } = entity.StartsWith("client.", StringComparison.Ordinal);
 
-    public OsdCaps CapsIn(OsdMap map) => IsClient ? LookUp(map).Caps : OsdCaps.All;
+    public OsdCaps CapsIn(OsdMap map) => LookUp(map).Caps;
+
+    /// <summary>Says that its certificate was taken back, which leaves it no capabilities. Null: the certificate counts.</summary>
+    public string? RevocationIn(OsdMap map) => LookUp(map).Revocation;
 
     /// <param name="incarnation">The number that the client drew at its start: one process may be banned by itself.</param>
     public bool IsBanned(OsdMap map, ulong incarnation) =>
@@ -33,12 +37,16 @@ public sealed class ClientRights(string entity)
     private Known LookUp(OsdMap map)
     {
         Known? known = _known;
-        if (known is null || !ReferenceEquals(known.Auth, map.Auth) || !ReferenceEquals(known.Blocklist, map.Blocklist))
+        if (known is null || !ReferenceEquals(known.Auth, map.Auth) || !ReferenceEquals(known.Blocklist, map.Blocklist)
+            || !ReferenceEquals(known.Keys, map.Keys))
         {
+            string? revocation = map.Keys.ObjectionTo(Entity, generation);
             _known = known = new Known(
                 map.Auth,
                 map.Blocklist,
-                OsdCaps.Parse(ClientCaps.Of(map, Entity).Osd),
+                map.Keys,
+                revocation,
+                revocation is not null ? OsdCaps.Parse("") : IsClient ? OsdCaps.Parse(ClientCaps.Of(map, Entity).Osd) : OsdCaps.All,
                 map.Blocklist.ContainsKey(Entity),
                 FindBannedIncarnations(map));
         }
@@ -60,6 +68,8 @@ public sealed class ClientRights(string entity)
     private sealed record Known(
         ImmutableSortedDictionary<string, ClientCaps> Auth,
         ImmutableSortedDictionary<string, long> Blocklist,
+        KeyBook Keys,
+        string? Revocation,
         OsdCaps Caps,
         bool IsBanned,
         ImmutableArray<ulong> BannedIncarnations);

@@ -13,6 +13,9 @@ internal sealed record Grant(
     /// <summary>The object that names a pool's volumes; others of theirs have a dot behind that.</summary>
     private const string VolumeDirectory = "volumes";
 
+    /// <summary>It lets a host add OSDs to the cluster.</summary>
+    public bool IsOfOsdHost { get; init; }
+
     public bool IsConfined => Pool is not null || Namespace is not null || ObjectPrefix.Length > 0;
 
     public bool Covers(string pool, string? ns, string? name) =>

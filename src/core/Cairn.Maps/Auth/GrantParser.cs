@@ -4,8 +4,9 @@ namespace Cairn.Maps.Auth;
 
 /// <summary>
 /// Reads Ceph's capability texts: <c>allow rw pool=a namespace=b, allow r</c>. Values may stand in quotes, and a blank may stand for the
-/// equals sign. Of Ceph's profiles there is one, <c>profile volumes pool=vms</c>, for hosts that use the volumes of a pool. A text that
-/// is not understood gives nothing at all: half a capability may be more than was meant.
+/// equals sign. There are two profiles: <c>profile volumes pool=vms</c> is for hosts that use the volumes of a pool, and the monitors'
+/// <c>profile osd-host</c> for hosts that add OSDs. A text that is not understood gives nothing at all, since
+/// half a capability may be more than was meant.
 /// </summary>
 internal static class GrantParser
 {
@@ -40,6 +41,11 @@ internal static class GrantParser
 
     private static Grant? ParseGrant(ReadOnlySpan<string> words, bool confinable, ref string error)
     {
+        if (!confinable && words is ["profile", "osd-host"])
+        {
+            return new Grant(Access.Read) { IsOfOsdHost = true };
+        }
+
         if (words.Length > 0 && words[0] == "profile")
         {
             return ParseProfile(words, ref error);

@@ -9,12 +9,18 @@ public sealed record MonCaps(Access Access, ImmutableArray<string> VolumePools)
     /// <summary>Whether it may follow the cluster's maps.</summary>
     public bool MayReadMaps => Allows(Access.Read) || !VolumePools.IsEmpty;
 
+    /// <summary>Whether it may create OSDs, and get their certificates or give them back as long as they have never been up.</summary>
+    public bool MayAddOsds { get; init; }
+
     public static bool TryParse(string text, out MonCaps caps, out string error)
     {
         bool understood = GrantParser.TryParse(text, confinable: false, out ImmutableArray<Grant> grants, out error);
         caps = new MonCaps(
             grants.Where(static g => !g.IsOfVolumes).Aggregate(Access.None, static (all, grant) => all | grant.Access),
-            [.. grants.Where(static g => g.IsOfVolumes).Select(static g => g.Pool!)]);
+            [.. grants.Where(static g => g.IsOfVolumes).Select(static g => g.Pool!)])
+        {
+            MayAddOsds = grants.Any(static g => g.IsOfOsdHost),
+        };
         return understood;
     }
 

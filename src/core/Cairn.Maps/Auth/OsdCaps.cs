@@ -36,6 +36,9 @@ public sealed class OsdCaps
     /// <summary>Whether the access is allowed to everything.</summary>
     public bool AllowsEverywhere(Access needed) => (_everywhere & needed) == needed;
 
+    /// <summary>Whether the access is allowed to anything at all.</summary>
+    public bool AllowsAnywhere(Access needed) => _grants.Any(g => (g.Access & needed) == needed);
+
     public bool IsNothing => _grants.IsEmpty;
 
     /// <param name="ns">Null: all namespaces at once, which a listing may ask for.</param>

@@ -71,6 +71,7 @@ internal sealed class MapEncoding
                 map.SnapshotTrims.Select(static t => new Wire.SnapshotTrim { Pool = t.Key, Since = t.Value.Value }));
         });
         AddPart(map.SnapshotSchedules, wire => wire.SnapshotSchedules.AddRange(map.SnapshotSchedules.Values.Select(ScheduleCodec.ToWire)));
+        AddPart(map.Keys, wire => wire.Keys = map.Keys.IsEmpty ? null : map.Keys.ToWire());
         _before = null;
     }
 

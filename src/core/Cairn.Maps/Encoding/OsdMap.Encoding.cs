@@ -73,6 +73,7 @@ public sealed partial record OsdMap
             SnapshotsMadeIn = new Epoch(wire.SnapshotsMadeIn),
             SnapshotTrims = ApplyTrims(ImmutableSortedDictionary<long, Epoch>.Empty, wire.SnapshotTrims),
             SnapshotSchedules = ScheduleCodec.Apply(ImmutableSortedDictionary<NamespaceId, SnapshotSchedule>.Empty, wire.SnapshotSchedules),
+            Keys = KeyBook.FromWire(wire.Keys),
         };
     }
 }

@@ -44,6 +44,11 @@ internal static class OsdMapDiff
             delta.Monitors = now.Monitors.ToWire();
         }
 
+        if (!ReferenceEquals(old.Keys, now.Keys))
+        {
+            delta.Keys = now.Keys.ToWire();
+        }
+
         AddNamespaces(delta, old.Namespaces, now.Namespaces);
         AddSnapshots(delta, old, now);
         return delta;

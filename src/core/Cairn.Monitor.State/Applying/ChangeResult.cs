@@ -12,6 +12,12 @@ public sealed record ChangeResult(CommandStatus Status, string Message)
     /// <summary>The number of one that was made; 0 otherwise.</summary>
     public ulong Snapshot { get; init; }
 
+    /// <summary>The generation that a new certificate needs, after keys were taken back or a token was used; 0 otherwise.</summary>
+    public uint Generation { get; init; }
+
+    /// <summary>The entity whose token was used; empty otherwise.</summary>
+    public string Redeemed { get; init; } = "";
+
     /// <summary>The epoch that holds the change, or the current one if nothing had to change.</summary>
     public uint Epoch { get; init; }
 
@@ -19,6 +25,9 @@ public sealed record ChangeResult(CommandStatus Status, string Message)
     public bool Retry { get; init; }
 
     public long RetryAfterMs { get; init; }
+
+    /// <summary>The command was refused, and finding that out may have taken long. It is not worth finding out again.</summary>
+    public bool WasCostly { get; init; }
 
     public static ChangeResult Ok(string message = "") => new(CommandStatus.Ok, message);
 
@@ -36,8 +45,12 @@ public sealed record ChangeResult(CommandStatus Status, string Message)
     public CommandResult ToWire() => new()
     {
         Status = Status, Message = Message, Epoch = Epoch, Osd = Osd, Pool = Pool, Snapshot = Snapshot,
+        Generation = Generation, Redeemed = Redeemed,
     };
 
-    public static ChangeResult FromWire(CommandResult result) =>
-        new(result.Status, result.Message) { Osd = result.Osd, Pool = result.Pool, Snapshot = result.Snapshot, Epoch = result.Epoch };
+    public static ChangeResult FromWire(CommandResult result) => new(result.Status, result.Message)
+    {
+        Osd = result.Osd, Pool = result.Pool, Snapshot = result.Snapshot, Epoch = result.Epoch,
+        Generation = result.Generation, Redeemed = result.Redeemed,
+    };
 }

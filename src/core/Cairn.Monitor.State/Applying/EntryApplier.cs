@@ -6,11 +6,13 @@ using Cairn.Monitor.State.Commands;
 using Cairn.Monitor.State.Crashes;
 using Cairn.Monitor.State.Daemons;
 using Cairn.Monitor.State.History;
+using Cairn.Monitor.State.Keys;
 using Cairn.Monitor.State.Membership;
 using Cairn.Monitor.State.Namespaces;
 using Cairn.Monitor.State.Quotas;
 using Cairn.Monitor.State.Records;
 using Cairn.Monitor.State.Wire;
+using Google.Protobuf;
 
 namespace Cairn.Monitor.State.Applying;
 
@@ -113,6 +115,8 @@ internal static class EntryApplier
         int index) => change.KindCase switch
     {
         Change.KindOneofCase.Command => ApplyCommand(draft, change.Command, memory, fresh, results, index),
+        Change.KindOneofCase.Refused => AnswerOnce(change.Refused.Id, memory, fresh, results, index)
+            ?? ChangeResult.FromWire(change.Refused.Result),
         Change.KindOneofCase.OsdBooted => BootHandler.Apply(draft, change.OsdBooted),
         Change.KindOneofCase.OsdMarkDown => DownHandler.Apply(draft, change.OsdMarkDown),
         Change.KindOneofCase.OsdMarkOut => OutHandler.Apply(draft, change.OsdMarkOut),
@@ -133,15 +137,16 @@ internal static class EntryApplier
         _ => ChangeResult.Invalid("the change is of a kind that this version does not know"),
     };
 
-    private static ChangeResult ApplyCommand(
-        Draft draft, Command command, CommandMemory memory, List<(Guid Id, int Index)> fresh, ChangeResult[] results, int index)
+    /// <returns>The answer to a command that has had one, or that has no id. Null: it is new, and its answer will be remembered.</returns>
+    private static ChangeResult? AnswerOnce(
+        ByteString commandId, CommandMemory memory, List<(Guid Id, int Index)> fresh, ChangeResult[] results, int index)
     {
-        if (command.Id.Length != 16)
+        if (commandId.Length != 16)
         {
             return ChangeResult.Invalid("the command has no id: 16 bytes are required");
         }
 
-        Guid id = WireGuid.Read(command.Id);
+        Guid id = WireGuid.Read(commandId);
         if (memory.Find(id) is { } before)
         {
             return ChangeResult.FromWire(before);
@@ -156,6 +161,17 @@ internal static class EntryApplier
         }
 
         fresh.Add((id, index));
+        return null;
+    }
+
+    private static ChangeResult ApplyCommand(
+        Draft draft, Command command, CommandMemory memory, List<(Guid Id, int Index)> fresh, ChangeResult[] results, int index)
+    {
+        if (AnswerOnce(command.Id, memory, fresh, results, index) is { } answer)
+        {
+            return answer;
+        }
+
         OsdMap map = draft.Map;
         try
         {
@@ -199,5 +215,6 @@ internal static class EntryApplier
         }
 
         TrashCommands.Expire(draft);
+        Invitations.Expire(draft);
     }
 }

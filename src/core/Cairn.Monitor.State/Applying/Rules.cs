@@ -50,6 +50,8 @@ public static class Rules
     /// <summary>
     /// Single OSDs have the flag noout, or are in maintenance. A pool says whether the autoscaler may give it more PGs, and a number that
     /// is given by hand switches that off.
+    /// The map says which certificates count. Removing an OSD, a monitor or a client voids its certificates, and from then on no OSD
+    /// comes up whose program would not mind that.
     /// </summary>
     public const uint Operations = ProgramRules.Operations;
 
@@ -63,7 +65,7 @@ public static class Rules
         NamespaceWriters => "volumes, which one process writes at a time, and their trash",
         Snapshots => "snapshots",
         ClusterLog => "the cluster's log",
-        Operations => "hosts in maintenance, the PG autoscaler",
+        Operations => "hosts in maintenance, the PG autoscaler, keys that can be taken back",
         _ => $"what came with version {version}",
     };
 

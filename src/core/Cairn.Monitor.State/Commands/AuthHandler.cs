@@ -2,6 +2,7 @@ using System.Text.RegularExpressions;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Keys;
 
 namespace Cairn.Monitor.State.Commands;
 
@@ -51,7 +52,8 @@ internal static partial class AuthHandler
 
         bool found = draft.Map.Auth.ContainsKey(command.Entity);
         draft.Map = draft.Map with { Auth = draft.Map.Auth.Remove(command.Entity) };
-        return ChangeResult.Ok(found ? $"{command.Entity} removed" : $"there is no {command.Entity}");
+        return ChangeResult.Ok(
+            found ? $"{command.Entity} removed{Revocations.OfRemoved(draft, command.Entity)}" : $"there is no {command.Entity}");
     }
 
     private static ChangeResult? Objection(Draft draft, string entity, ClientCaps caps)
@@ -80,6 +82,12 @@ internal static partial class AuthHandler
         {
             return ChangeResult.Invalid(
                 "a monitor runs an older program, which knows no profiles: bring the upgrade to its end ('cairn versions')");
+        }
+
+        if (draft.Rules < Rules.Operations && mon.MayAddOsds)
+        {
+            return ChangeResult.Invalid(
+                "a monitor runs an older program, which does not know this profile: bring the upgrade to its end ('cairn versions')");
         }
 
         return entity == ClientCaps.Administrator && !mon.Allows(Access.All)

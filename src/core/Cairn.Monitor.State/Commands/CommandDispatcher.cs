@@ -1,6 +1,7 @@
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Crashes;
+using Cairn.Monitor.State.Keys;
 using Cairn.Monitor.State.Membership;
 using Cairn.Monitor.State.Namespaces;
 
@@ -70,6 +71,10 @@ internal static class CommandDispatcher
         Command.ActionOneofCase.AuthAdd => AuthHandler.Add(draft, command.AuthAdd),
         Command.ActionOneofCase.AuthCaps => AuthHandler.SetCaps(draft, command.AuthCaps),
         Command.ActionOneofCase.AuthRemove => AuthHandler.Remove(draft, command.AuthRemove),
+        Command.ActionOneofCase.AuthRevoke => Revocations.Revoke(draft, command.AuthRevoke),
+        Command.ActionOneofCase.AuthInvite => Invitations.Invite(draft, command.AuthInvite),
+        Command.ActionOneofCase.AuthRedeem => Invitations.Redeem(draft, command.AuthRedeem),
+        Command.ActionOneofCase.AuthSetAuthorities => AuthorityChanges.Set(draft, command.AuthSetAuthorities),
 
         Command.ActionOneofCase.MonAdd => MemberHandler.Add(draft, command.MonAdd),
         Command.ActionOneofCase.MonRemove => MemberHandler.Remove(draft, command.MonRemove),

@@ -7,6 +7,9 @@ namespace Cairn.Monitor.State.Commands;
 /// <summary>The way every edit of the hierarchy takes: an edit, then a look at what it would do to the pools.</summary>
 internal static class CrushEdit
 {
+    /// <summary>For all pools together: about a second, in which the monitors do nothing else. Sound rules need far less.</summary>
+    private const long WorkMax = 3L * CrushMapper.WorkMax;
+
     public static ChangeResult Apply(Draft draft, bool force, string done, Action<CrushEditor> edit)
     {
         CrushEditor editor = draft.EditCrush();
@@ -23,11 +26,18 @@ internal static class CrushEdit
         }
 
         OsdMap next = draft.Map with { Crush = crush };
-        foreach (Pool pool in draft.Map.Pools.Values)
+        long spent = 0;
+        foreach (Pool pool in force ? [] : draft.Map.Pools.Values)
         {
-            if (!force && FewerPlaces(draft, next, pool) is { } why)
+            if (FewerPlaces(draft, next, pool, ref spent) is { } why)
             {
-                return ChangeResult.Refused(why);
+                return ChangeResult.Refused(why) with { WasCostly = spent > CrushMapper.WorkMax };
+            }
+
+            if (spent > WorkMax && draft.Rules >= Rules.Operations)
+            {
+                string slow = $"the CRUSH rules take too long to find the places of all pools, as far as '{pool.Name}'";
+                return ChangeResult.Refused($"{slow}: they have too many tries or steps") with { WasCostly = true };
             }
         }
 
@@ -35,16 +45,23 @@ internal static class CrushEdit
         return ChangeResult.Ok(done);
     }
 
-    private static string? FewerPlaces(Draft draft, OsdMap after, Pool pool)
+    private static string? FewerPlaces(Draft draft, OsdMap after, Pool pool, ref long spent)
     {
-        int places = PlacesFor(after, pool, draft.Rules);
-        return places < pool.Size && places < PlacesFor(draft.Map, pool, draft.Rules)
+        int places = PlacesFor(after, pool, draft.Rules, ref spent);
+        return places < pool.Size && places < PlacesFor(draft.Map, pool, draft.Rules, ref spent)
             ? $"pool '{pool.Name}' wants {pool.Size} copies, but its CRUSH rule could then place {places}; force it if that is meant"
             : null;
     }
 
-    private static int PlacesFor(OsdMap map, Pool pool, uint rules) =>
-        map.Crush.Rules.TryGetValue(pool.CrushRule, out CrushRule? rule)
-            ? PoolLimits.CopiesPlaceable(map, rule, pool.Size, rules, pool.Id)
-            : 0;
+    private static int PlacesFor(OsdMap map, Pool pool, uint rules, ref long spent)
+    {
+        if (!map.Crush.Rules.TryGetValue(pool.CrushRule, out CrushRule? rule))
+        {
+            return 0;
+        }
+
+        int places = PoolLimits.CopiesPlaceable(map, rule, pool.Size, rules, pool.Id, out long work);
+        spent += work;
+        return places;
+    }
 }

@@ -2,6 +2,7 @@ using Cairn.Crush;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Keys;
 
 namespace Cairn.Monitor.State.Commands;
 
@@ -61,7 +62,7 @@ internal static class OsdLifecycle
 
         OsdState state = draft.Map.Osd(osd)!;
         draft.SetOsd(osd, state with { Destroyed = true, New = true });
-        return ChangeResult.Ok($"{osd} destroyed; its id and place wait for a new disk");
+        return ChangeResult.Ok($"{osd} destroyed; its id and place wait for a new disk{Revocations.OfRemoved(draft, osd.ToString())}");
     }
 
     public static ChangeResult Lost(Draft draft, OsdLost command)
@@ -104,7 +105,7 @@ internal static class OsdLifecycle
 
         draft.SetOsd(osd, null);
         draft.Osds = draft.Osds.Remove(osd);
-        return ChangeResult.Ok($"{osd} removed");
+        return ChangeResult.Ok($"{osd} removed{Revocations.OfRemoved(draft, osd.ToString())}");
     }
 
     private static ChangeResult? Unusable(Draft draft, OsdId osd, bool confirmed, string consequence) => draft.Map.Osd(osd) switch

@@ -25,7 +25,7 @@ internal static class PoolLimits
     public static string? CheckFit(Draft draft, string name, int size, uint pgNum, CrushRule rule, long replaced = -1)
     {
         OsdMap map = draft.Map;
-        int placeable = CopiesPlaceable(map, rule, size, draft.Rules);
+        int placeable = CopiesPlaceable(map, rule, size, draft.Rules, ChooseArgs.DefaultSet, out _);
         if (placeable < size)
         {
             return $"pool '{name}' wants {size} copies, but CRUSH rule '{rule.Name}' can place {placeable} on the OSDs there are";
@@ -44,7 +44,8 @@ internal static class PoolLimits
     /// </summary>
     /// <param name="rules">Of the entry: later ones give up on a rule that takes too long.</param>
     /// <param name="weightSet">The pool's id, whose weight set counts if it has one.</param>
-    public static int CopiesPlaceable(OsdMap map, CrushRule rule, int wanted, uint rules, long weightSet = ChooseArgs.DefaultSet)
+    /// <param name="spent">How many items CRUSH has looked at for the answer.</param>
+    public static int CopiesPlaceable(OsdMap map, CrushRule rule, int wanted, uint rules, long weightSet, out long spent)
     {
         // CRUSH gives up on single inputs where it is hard; so many of them don't fail together by chance.
         const int Inputs = 64;
@@ -55,7 +56,7 @@ internal static class PoolLimits
         }
 
         int best = 0;
-        long spent = 0;
+        spent = 0;
         int[] found = new int[wanted];
         for (uint x = 0; x < Inputs && best < wanted && (spent < CrushMapper.WorkMax || rules < Rules.OneHistory); x++)
         {

@@ -3,6 +3,7 @@ using Cairn.Crush;
 using Cairn.Maps;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Keys;
 using Cairn.Monitor.State.Namespaces;
 using Cairn.Monitor.State.Wire;
 
@@ -43,9 +44,14 @@ internal static class BootHandler
             return ChangeResult.Later($"{osd} was up: its earlier process is marked down first");
         }
 
-        if (NamespaceChecks.ObjectionToBoot(draft, osd, boot.Rules) is { } older)
+        if ((NamespaceChecks.ObjectionToBoot(draft, osd, boot.Rules) ?? Revocations.ObjectionToBoot(draft, osd, boot.Rules)) is { } older)
         {
             return ChangeResult.Later(older, afterMs: 1000);
+        }
+
+        if (draft.Map.Keys.ObjectionTo(osd.ToString(), boot.Generation) is { } revocation)
+        {
+            return ChangeResult.Refused(revocation); // It was taken back while the boot waited to be proposed.
         }
 
         if (draft.Map.Flags.HasFlag(OsdMapFlags.NoUp))
@@ -58,6 +64,7 @@ internal static class BootHandler
             return ChangeResult.Later($"{osd} went down too often of late", record.HoldUntilUnixMs - draft.ClockMs);
         }
 
+        Revocations.TellAnew(draft, record);
         MarkUp(draft, osd, state, record, boot);
         return ChangeResult.Ok($"{osd} is up") with { Epoch = draft.Next.Value };
     }

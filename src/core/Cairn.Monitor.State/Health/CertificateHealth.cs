@@ -27,7 +27,8 @@ internal static class CertificateHealth
             "DAEMON_CERTIFICATE_ENDS",
             "daemon certificate(s)",
             [.. known.Select(k => (k.Name, k.Ends))],
-            static name => $"'cairn auth issue {name}' where the CA's key is; copy {name}.crt and .key to its host's tls, and restart it");
+            static name => "no monitor has renewed it: let one read the CA's key, or run "
+                + $"'cairn auth issue {name} --keep-old' where that is, copy {name}.crt and .key to its host's tls, and restart it");
         Add(
             checks,
             input.NowUnixMs,
@@ -43,7 +44,8 @@ internal static class CertificateHealth
         if (input.Caller is { } caller)
         {
             Add(checks, input.NowUnixMs, "CLIENT_CERTIFICATE_ENDS", "client certificate(s)", [caller], static name =>
-                $"'cairn auth issue {name}' where the CA's key is; copy {name}.crt and {name}.key to where it is used");
+                "no monitor has renewed it: let one read the CA's key, or run "
+                + $"'cairn auth issue {name} --keep-old' where that is, and copy {name}.crt and {name}.key to where it is used");
         }
     }
 

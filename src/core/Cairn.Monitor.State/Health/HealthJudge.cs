@@ -20,6 +20,7 @@ public static class HealthJudge
         CrashHealth.Check(input, checks);
         CertificateHealth.Check(input, checks);
         CertificateHealth.CheckCaller(input, checks);
+        KeptOutHealth.Check(input, checks);
         MetricsHealth.Check(input, checks);
         PoolHealth.Check(input, checks);
         SnapshotHealth.Check(input, checks);

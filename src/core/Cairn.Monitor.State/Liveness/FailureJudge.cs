@@ -11,6 +11,8 @@ namespace Cairn.Monitor.State.Liveness;
 /// <remarks>Source: Ceph, "Configuring Monitor/OSD interaction".</remarks>
 public sealed class FailureJudge
 {
+    private const int ReportersNamedMax = 3;
+
     private readonly SortedDictionary<OsdId, SortedDictionary<OsdId, Heard>> _reports = [];
     private long _judgedAtMs = long.MinValue;
 
@@ -91,7 +93,8 @@ public sealed class FailureJudge
         uint upFrom = map.Osd(osd)!.UpFrom.Value;
         foreach ((OsdId reporter, Heard report) in heard)
         {
-            if (report.Kind == FailureKind.ProcessGone)
+            // One OSD's word is not enough: whoever had its key could have all others marked down, as often as he liked.
+            if (report.Kind == FailureKind.ProcessSeenGone)
             {
                 return new OsdMarkDown
                 {
@@ -113,12 +116,15 @@ public sealed class FailureJudge
             ? $" on the {only} network"
             : "";
         int needed = domains.Count >= options.DownReportersMin ? options.DownReportersMin : PossibleDomains(map, options, osd);
+        bool isGone = heard.Values.Any(static r => r.Kind == FailureKind.ProcessGone);
         return domains.Count < Math.Max(needed, 1) ? null : new OsdMarkDown
         {
             Osd = osd.Value,
             UpFrom = upFrom,
-            Cause = DownCause.Unresponsive,
-            Reason = $"{heard.Count} reporters in {domains.Count} {options.ReporterSubtreeType}s get no answer{network}",
+            Cause = isGone ? DownCause.ProcessGone : DownCause.Unresponsive,
+            Reason = isGone
+                ? $"its host refuses connections (reported by {string.Join(", ", heard.Keys.Take(ReportersNamedMax))})"
+                : $"{heard.Count} reporters in {domains.Count} {options.ReporterSubtreeType}s get no answer{network}",
         };
     }
 

@@ -9,6 +9,9 @@ public enum FailureKind
     /// <summary>Connections are refused: the host answers, and says that the process is gone.</summary>
     ProcessGone,
 
+    /// <summary>The reporter says that connections are refused, and the leader's own was refused as well.</summary>
+    ProcessSeenGone,
+
     /// <summary>It answers again.</summary>
     StillAlive,
 }

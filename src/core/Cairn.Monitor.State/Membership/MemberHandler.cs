@@ -1,6 +1,7 @@
 using Cairn.Maps.Commands;
 using Cairn.Maps.Monitors;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Keys;
 using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Membership;
@@ -82,7 +83,7 @@ internal static class MemberHandler
             draft.Map = draft.Map with { Monitors = monitors.WithoutJoiner(remove.Name) };
             return monitors.Joiner(remove.Name) is null
                 ? ChangeResult.Ok($"there is no mon.{remove.Name}")
-                : ChangeResult.Ok($"mon.{remove.Name} is not to join any more");
+                : ChangeResult.Ok($"mon.{remove.Name} is not to join any more{Revocations.OfRemoved(draft, $"mon.{remove.Name}")}");
         }
 
         if (remove.Version != monitors.Version)
@@ -96,7 +97,8 @@ internal static class MemberHandler
         }
 
         draft.Map = draft.Map with { Monitors = monitors.WithoutMember(remove.Name).WithoutJoiner(remove.Name) };
-        return ChangeResult.Ok($"mon.{remove.Name} is no monitor any more: its process ends by itself");
+        return ChangeResult.Ok(
+            $"mon.{remove.Name} is no monitor any more: its process ends by itself{Revocations.OfRemoved(draft, $"mon.{remove.Name}")}");
     }
 
     public static ChangeResult Ready(Draft draft, MonitorReady ready)

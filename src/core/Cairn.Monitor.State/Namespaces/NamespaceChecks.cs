@@ -39,7 +39,7 @@ internal static class NamespaceChecks
     /// <param name="since">The rules that all programs must know.</param>
     /// <param name="brought">What came with them.</param>
     /// <param name="fault">What an OSD would do that does not.</param>
-    private static ChangeResult? ObjectionToPrograms(Draft draft, uint since, string brought, string fault)
+    public static ChangeResult? ObjectionToPrograms(Draft draft, uint since, string brought, string fault)
     {
         if (draft.Rules < since)
         {

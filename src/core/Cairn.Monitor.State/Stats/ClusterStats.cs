@@ -167,7 +167,8 @@ public sealed class ClusterStats
         PoolReports reports = ReportsOf(pool);
         PgStat? before = reports.Stats[pg.Seed];
         bool samePrimary = before?.ActingPrimary == pg.ActingPrimary;
-        if (!samePrimary && map.MapPg(id).ActingPrimary.Value != pg.ActingPrimary)
+        // Mapping a PG takes too long for every report. But a former primary must not keep the next one out by newer and newer epochs.
+        if ((!samePrimary || before!.ReportedEpoch != pg.ReportedEpoch) && map.MapPg(id).ActingPrimary.Value != pg.ActingPrimary)
         {
             return; // Only who leads it speaks for a PG.
         }

@@ -5,9 +5,9 @@ using Cairn.Objects.Operations;
 namespace Cairn.Pg.Clients;
 
 /// <summary>
-/// Whether a client may have done what it asks for: the blocklist, its capabilities, and who may write the namespace, as the map has
-/// them. The shell asks when an operation arrives; the PG asks again when it carries it out, since what had to wait may have been
-/// forbidden meanwhile: whoever takes over a disk relies on it.
+/// Whether a client may have done what it asks for: the blocklist, its certificate, its capabilities, and who may write the namespace,
+/// as the map has them. The shell asks when an operation arrives; the PG asks again when it carries it out, since what had to wait may
+/// have been forbidden meanwhile: whoever takes over a disk relies on it.
 /// </summary>
 public static class ClientGate
 {
@@ -17,6 +17,11 @@ public static class ClientGate
         if (by.IsBanned(map, op.Id.Client))
         {
             return Refuse(op, OpStatus.Blocklisted, $"{by.Entity} is on the blocklist");
+        }
+
+        if (by.RevocationIn(map) is { } revocation)
+        {
+            return Refuse(op, OpStatus.PermissionDenied, revocation);
         }
 
         Access needed = Needed(op);

@@ -205,6 +205,7 @@ internal sealed class ClientOps
     {
         OsdMap map = _pg.Map;
         if (ReferenceEquals(map.Blocklist, _judgedBy?.Blocklist) && ReferenceEquals(map.Auth, _judgedBy.Auth)
+            && ReferenceEquals(map.Keys, _judgedBy.Keys)
             && ReferenceEquals(map.Namespaces, _judgedBy.Namespaces))
         {
             return;

@@ -6,6 +6,9 @@ namespace Cairn.Pg.Ops;
 /// <summary>Checks of a request that need nothing but the request: done once, before it waits for anything.</summary>
 public static class OpValidation
 {
+    /// <summary>A page takes about a millisecond, and nothing interrupts an operation: all other PGs of its shard wait for it.</summary>
+    private const int OmapPagesMax = 16;
+
     /// <returns>Null if the request is well formed.</returns>
     public static OpFault? Check(OsdOp op, OpLimits limits)
     {
@@ -90,6 +93,11 @@ public static class OpValidation
         if (op.Steps.Count > 1 && op.Steps.Any(static s => s is RestoreOp))
         {
             return Invalid("an object is restored by an operation of its own");
+        }
+
+        if (op.Steps.Count > OmapPagesMax && op.Steps.Count(static s => s is OmapGetRangeOp) is > OmapPagesMax and int pages)
+        {
+            return new(OpStatus.TooLarge, $"the operation reads {pages} pages of the omap, over the limit of {OmapPagesMax}");
         }
 
         long payload = 0;

@@ -6,6 +6,7 @@ using Cairn.Messaging.Configuration;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Hosting;
 using Cairn.Messaging.Security;
+using Cairn.Monitor.Certificates;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Leading;
 using Cairn.Monitor.Membership;
@@ -29,7 +30,7 @@ internal static class MonitorHost
     public static async Task RunAsync(CairnConfig config, CancellationToken cancellationToken)
     {
         MonitorSettings settings = MonitorSettings.From(config);
-        using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, EntityName.Monitor(settings.Name));
+        using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, EntityName.Monitor(settings.Name), settings.DataDirectory);
         try
         {
             await RunAsync(config, settings, identity, cancellationToken);
@@ -49,8 +50,17 @@ internal static class MonitorHost
         using CrashKeeper crashes = CrashKeeper.Begin(settings.DataDirectory, identity.Name, TimeProvider.System);
         IPEndPoint address = await settings.Self.Address.ResolveAsync(cancellationToken);
 
-        WebApplicationBuilder builder = DaemonHost.CreateBuilder(HostPort.From(address), identity, services =>
-            new PeerGuard(services.GetRequiredService<MemberDirectory>().ObjectionTo, nameof(MonitorRpc.Probe)));
+        ClientShares shares = new(config) { IsPaced = true, Streams = [nameof(MonitorRpc.SubscribeMaps), nameof(MonitorRpc.Watch)] };
+        WebApplicationBuilder builder = DaemonHost.CreateBuilder(
+            HostPort.From(address),
+            identity,
+            shares,
+            static services => new PeerGuard(
+                services.GetRequiredService<MemberDirectory>().ObjectionTo,
+                nameof(MonitorRpc.Probe),
+                nameof(CertificateIssuer.Renew),
+                nameof(CertificateIssuer.Redeem)),
+            admitsStrangers: true);
         // Every failed heartbeat to a monitor that is down is a warning there; health says it once.
         DaemonHost.SetMinimumLevel(config);
         builder.Logging.AddFilter("DotNext", static level =>
@@ -65,6 +75,7 @@ internal static class MonitorHost
         builder.Services.AddSingleton(crashes);
         builder.Services.AddSingleton<StateFeed>();
         builder.Services.AddSingleton<MemberDirectory>();
+        builder.Services.AddSingleton<CertificateIssuer>();
         builder.Services.AddSingleton<EventFeed>();
         builder.Services.AddSingleton<LeaderMemory>();
         builder.Services.AddSingleton<MonitorParts>();
@@ -74,9 +85,13 @@ internal static class MonitorHost
         await using WebApplication app = builder.Build();
         await app.Services.GetRequiredService<MonitorParts>().OpenAsync(cancellationToken);
         StateFeed feed = app.Services.GetRequiredService<StateFeed>();
+        app.UseStrangers("cairn.certificates.CertificateService");
+        shares.MayAsk = peer => Callers.Objection(peer, feed.State.Map, Access.Read, static (caps, _) => caps.MayReadMaps) is null;
+        app.Use(shares.ServeAsync);
         // CRUSH maps, statistics.
         app.UseLargeRequests(peer => Callers.Objection(peer, feed.State.Map, Access.Read | Access.Write) is null);
         app.MapGrpcService<MonitorRpc>();
+        app.MapGrpcService<CertificateIssuer>();
         await app.RunAsync(cancellationToken);
     }
 }

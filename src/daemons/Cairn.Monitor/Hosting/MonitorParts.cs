@@ -1,9 +1,11 @@
 using Cairn.Daemons;
 using Cairn.Daemons.Metrics;
 using Cairn.Maps;
+using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Security;
 using Cairn.Messaging.Wire;
+using Cairn.Monitor.Certificates;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Leading;
 using Cairn.Monitor.Membership;
@@ -24,8 +26,10 @@ internal sealed class MonitorParts(
     EntityIdentity identity,
     StateFeed feed,
     MemberDirectory members,
+    CertificateIssuer issuer,
     EventFeed events,
     LeaderMemory memory,
+    ClientShares shares,
     CrashKeeper crashes,
     TimeProvider time,
     IHostApplicationLifetime lifetime,
@@ -63,7 +67,7 @@ internal sealed class MonitorParts(
                 settings.ElectionTimeoutMs,
                 MonitorDirectory.IsNew(settings.DataDirectory))
             {
-                IsPeer = members.IsKnown,
+                IsPeer = peer => peer.Name.Type == EntityType.Monitor && members.ObjectionTo(peer) is null,
             },
             identity,
             machine,
@@ -108,7 +112,7 @@ internal sealed class MonitorParts(
                 ["/sd"] = stop => told!.ListTargetsAsync(stop),
             },
             _logger);
-        SelfReport self = new(settings, identity, disk, metrics);
+        SelfReport self = new(settings, identity, disk, metrics, shares.KeptOut);
         MonStatCalls monitors = new(node, feed, settings, members, leaders, clock, self, past);
         ClockWatch clocks = new(node, gateway, members, time);
         MonitorPoll poll = new(node, gateway, members, current, self, time);
@@ -126,7 +130,7 @@ internal sealed class MonitorParts(
         MemberCalls memberCalls = new(node, proposer, gateway, members, settings);
         Rpc = new MonitorRpc(
             gateway,
-            new CommandCalls(proposer, feed, current, status, safety, memberCalls, _logger),
+            new CommandCalls(proposer, feed, current, status, safety, memberCalls, identity, _logger),
             new OsdCalls(proposer, feed, memory, past, duties, settings, time),
             new MapCalls(feed, settings),
             status,
@@ -162,6 +166,8 @@ internal sealed class MonitorParts(
             healthWatch.RunAsync,
             mutes.RunAsync,
             metrics.RunAsync,
+            new CertificateKeeper(identity, issuer.RenewOwnAsync, _logger).RunAsync,
+            FollowKeysAsync,
             stop => crashes.SendAsync(crashCalls.TellAsync, stop),
         ];
     }
@@ -192,6 +198,17 @@ internal sealed class MonitorParts(
         _gateway?.Dispose();
         _leaders?.Dispose();
         _stop.Dispose();
+    }
+
+    /// <summary>Has this monitor's own connections go by the keys and CAs of the newest map.</summary>
+    private async Task FollowKeysAsync(CancellationToken stop)
+    {
+        for (OsdMap? map = null; ;)
+        {
+            map = (await feed.WaitForAsync(map?.Epoch.Next ?? new Epoch(1), stop)).Map!;
+            identity.Follow(map);
+            _node!.Tls.CloseVoid(map);
+        }
     }
 
     private async Task RunAsync(Func<CancellationToken, Task> loop)

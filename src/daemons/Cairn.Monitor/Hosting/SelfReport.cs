@@ -1,12 +1,14 @@
 using Cairn.Daemons.Metrics;
 using Cairn.Maps.Stats;
 using Cairn.Messaging.ControlPlane;
+using Cairn.Messaging.Hosting;
 using Cairn.Messaging.Security;
 
 namespace Cairn.Monitor.Hosting;
 
 /// <summary>What this monitor tells of itself, for health. <see cref="DiskWatch"/> looks at its disk: who asks does not wait.</summary>
-internal sealed class SelfReport(MonitorSettings settings, EntityIdentity identity, DiskWatch disk, MetricsEndpoint metrics)
+internal sealed class SelfReport(
+    MonitorSettings settings, EntityIdentity identity, DiskWatch disk, MetricsEndpoint metrics, KeptOut keptOut)
 {
     public MonitorStat Describe() => new()
     {
@@ -17,6 +19,7 @@ internal sealed class SelfReport(MonitorSettings settings, EntityIdentity identi
         DataAvailableMinBytes = (ulong)settings.DataAvailMin,
         CertificateEndsUnixMs = identity.EndsUnixMs,
         CaEndsUnixMs = identity.AuthorityEndsUnixMs,
+        KeptOut = { keptOut.Reasons },
         Version = ProgramVersion.Text,
         MetricsAddress = metrics.Address,
         MetricsProblem = metrics.Problem,

@@ -1,5 +1,6 @@
 using Cairn.Maps.Monitors;
 using Cairn.Messaging;
+using Cairn.Messaging.Security;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Hosting;
@@ -59,9 +60,17 @@ internal sealed class MemberDirectory(MonitorSettings settings, StateFeed feed)
         entity.Type == EntityType.Monitor
         && (Members.Any(m => m.Name == entity.Id) || Newest.Joiner(entity.Id) is not null || Own.Member(entity.Id) is not null);
 
-    /// <summary>Why a monitor's certificate is worth nothing; null: it is known, or no monitor.</summary>
-    public string? ObjectionTo(EntityName peer) =>
-        peer.Type != EntityType.Monitor || IsKnown(peer) ? null : $"{peer} is no monitor of this cluster";
+    /// <summary>
+    /// Why a certificate is worth nothing: it is of a monitor that is not known, or it was taken back. Null: it counts. That the map
+    /// lacks an OSD is no reason here, since a newer map may have it.
+    /// </summary>
+    public string? ObjectionTo(Credential peer) => peer.Name.Type switch
+    {
+        EntityType.Monitor when !IsKnown(peer.Name) => $"{peer.Name} is no monitor of this cluster",
+        EntityType.Osd when feed.State.Map is { } map && Roster.Objection(peer.Name, map) is { } gone =>
+            peer.RevocationIn(map) is null ? null : gone,
+        _ => peer.RevocationIn(feed.State.Map),
+    };
 
     public void Hear(ProbeReply reply)
     {

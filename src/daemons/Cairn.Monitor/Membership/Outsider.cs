@@ -75,7 +75,8 @@ internal sealed class Outsider(
         {
             end($"mon.{settings.Name} was removed from the cluster, "
                 + $"whose monitors are {string.Join(", ", newest.Members.Select(static m => m.Name))}: "
-                + $"its folder {settings.DataDirectory} can go, or 'cairn mon add {settings.Name} {self.Address}' takes it back");
+                + $"its folder {settings.DataDirectory} can go, or 'cairn auth issue mon.{settings.Name}' "
+                + $"and 'cairn mon add {settings.Name} {self.Address}' take it back");
         }
         else
         {

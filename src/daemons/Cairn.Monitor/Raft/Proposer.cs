@@ -108,6 +108,7 @@ internal sealed class Proposer(
         try
         {
             tried = before.Apply(entry);
+            tried = CostlyRefusals.TakeOut(entry, tried.Results) ? before.Apply(entry) : tried;
         }
         catch (Exception bug) when (batch.Count == 1)
         {

@@ -1,17 +1,12 @@
 using System.Collections.Immutable;
 using System.Net;
-using System.Net.Security;
 using System.Net.Sockets;
-using System.Security.Authentication;
-using System.Security.Cryptography.X509Certificates;
-using Cairn.Messaging;
 using Cairn.Messaging.Security;
 using Cairn.Monitor.State;
 using DotNext.Net.Cluster;
 using DotNext.Net.Cluster.Consensus;
 using DotNext.Net.Cluster.Consensus.Raft;
 using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
-using DotNext.Net.Security;
 using DotNext.Threading;
 using Microsoft.Extensions.Logging;
 
@@ -57,6 +52,8 @@ internal sealed class RaftNode : IAsyncDisposable
     public RaftCluster Cluster { get; }
 
     public MonitorStateMachine Machine { get; }
+
+    public required RaftTls Tls { get; init; }
 
     /// <summary>The leader as far as this monitor knows; null while there is none.</summary>
     public MonitorPeer? Leader => Cluster.Leader is { } leader ? _peers.GetValueOrDefault(leader.EndPoint) : null;
@@ -128,6 +125,7 @@ internal sealed class RaftNode : IAsyncDisposable
 
         (int lower, int upper) = settings.OwnElectionTimeoutMs(members);
         RaftMembers storage = new(peers.Keys);
+        RaftTls tls = new(identity, settings.IsPeer);
         RaftCluster.TcpConfiguration configuration = new(self)
         {
             ColdStart = false,
@@ -144,9 +142,9 @@ internal sealed class RaftNode : IAsyncDisposable
             GracefulShutdownTimeout = TimeSpan.FromSeconds(1),
             ConfigurationStorage = storage,
             LoggerFactory = logs,
-            SslOptions = Tls(identity, settings.IsPeer),
+            SslOptions = tls.Options,
         };
-        return new RaftNode(log, new RaftCluster(configuration) { AuditTrail = log }, machine, storage, peers);
+        return new RaftNode(log, new RaftCluster(configuration) { AuditTrail = log }, machine, storage, peers) { Tls = tls };
     }
 
     public Task StartAsync(CancellationToken cancellationToken) => Cluster.StartAsync(cancellationToken);
@@ -380,30 +378,5 @@ internal sealed class RaftNode : IAsyncDisposable
         {
             // It was broken, somebody else closed it, or this monitor stops: closed either way.
         }
-    }
-
-    private static SslOptions Tls(EntityIdentity identity, Func<EntityName, bool> isPeer)
-    {
-        RemoteCertificateValidationCallback onlyMembers = identity.ValidatePeer(isPeer);
-        return new SslOptions
-        {
-            ServerOptions = new SslServerAuthenticationOptions
-            {
-                ServerCertificateContext = identity.TlsContext,
-                ClientCertificateRequired = true,
-                EnabledSslProtocols = SslProtocols.Tls13,
-                CertificateRevocationCheckMode = X509RevocationMode.NoCheck,
-                RemoteCertificateValidationCallback = onlyMembers,
-            },
-            ClientOptions = new SslClientAuthenticationOptions
-            {
-                // Certificates are issued to entities, not to hosts: the callback checks.
-                TargetHost = "cairn-mon",
-                ClientCertificateContext = identity.TlsContext,
-                EnabledSslProtocols = SslProtocols.Tls13,
-                CertificateRevocationCheckMode = X509RevocationMode.NoCheck,
-                RemoteCertificateValidationCallback = onlyMembers,
-            },
-        };
     }
 }

@@ -1,4 +1,5 @@
 using Cairn.Messaging;
+using Cairn.Messaging.Security;
 
 namespace Cairn.Monitor.Raft;
 
@@ -13,7 +14,7 @@ internal sealed record RaftSettings(
     MonitorPeer Self, string Directory, IReadOnlyList<MonitorPeer> Members, int ElectionTimeoutMs, bool IsNew)
 {
     /// <summary>Whose certificate counts: one that was removed still has its key.</summary>
-    public Func<EntityName, bool> IsPeer { get; init; } = static peer => peer.Type == EntityType.Monitor;
+    public Func<Credential, bool> IsPeer { get; init; } = static peer => peer.Name.Type == EntityType.Monitor;
 
     /// <summary>
     /// Each monitor has a time of its own, far enough from the others'. Of two that stand at the same moment neither wins, and an election

@@ -89,7 +89,8 @@ internal sealed class MonitorRescue(CairnConfig config, RescueSources sources, T
 
     private async Task<Succession> FindAsync(MonitorState past, CancellationToken cancellationToken)
     {
-        using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, EntityName.Monitor(_settings.Name));
+        using EntityIdentity identity =
+            EntityIdentity.Load(config.TlsDirectory, EntityName.Monitor(_settings.Name), _settings.DataDirectory);
         OsdSearch search = new(config, identity, sources.Skipped);
         if (!sources.MayGoWithout)
         {

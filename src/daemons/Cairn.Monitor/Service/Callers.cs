@@ -1,3 +1,4 @@
+using System.Globalization;
 using Cairn.Daemons;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
@@ -46,8 +47,34 @@ internal static class Callers
     /// <summary>What a command needs: who could give capabilities could give them to itself, so that takes all of them.</summary>
     public static Access NeededFor(Command command) =>
         command.ActionCase is Command.ActionOneofCase.AuthAdd or Command.ActionOneofCase.AuthCaps or Command.ActionOneofCase.AuthRemove
+            or Command.ActionOneofCase.AuthRevoke or Command.ActionOneofCase.AuthInvite or Command.ActionOneofCase.AuthSetAuthorities
             ? Access.All
             : Access.Read | Access.Write;
+
+    /// <summary>Only the monitor that issues the certificate may use a token up, since only that one has seen the token.</summary>
+    public static void RequireMonitorFor(Command command, ServerCallContext context)
+    {
+        if (command.AuthRedeem is not null && LeaderGateway.CallerOf(context) is { Type: not EntityType.Monitor } caller)
+        {
+            throw new RpcException(new Status(StatusCode.PermissionDenied, $"{caller} is no monitor: 'cairn auth join' uses a token"));
+        }
+    }
+
+    /// <summary>Whether a host that may add OSDs may send the command. It has no say about an OSD that has ever been up.</summary>
+    public static bool IsForNewOsds(Command command, MonCaps caps, OsdMap? map)
+    {
+        bool IsUnused(int id) => map?.Osd(new OsdId(id)) is { Destroyed: false } osd && osd.UpFrom < osd.CreatedIn;
+        return caps.MayAddOsds && command.ActionCase switch
+        {
+            Command.ActionOneofCase.OsdCreate => true,
+            Command.ActionOneofCase.OsdRemove => IsUnused(command.OsdRemove.Osd),
+            Command.ActionOneofCase.OsdDestroy => IsUnused(command.OsdDestroy.Osd),
+            Command.ActionOneofCase.AuthInvite => command.AuthInvite.Invitation is { Hosts.Count: 0 } invitation
+                && EntityName.TryParse(invitation.Entity, out EntityName entity) && entity.IsOsd
+                && IsUnused(int.Parse(entity.Id, CultureInfo.InvariantCulture)),
+            _ => false,
+        };
+    }
 
     /// <summary>
     /// Whether a host that may use a pool's volumes may send the command, though it may send no others.
@@ -72,17 +99,27 @@ internal static class Callers
 
     /// <summary>Why the caller may not, or null. Monitors may, and OSDs as long as the map has them.</summary>
     /// <param name="orElse">Also enough.</param>
-    public static string? Objection(EntityName caller, OsdMap? map, Access needed, Func<MonCaps, OsdMap?, bool>? orElse = null)
+    public static string? Objection(Credential caller, OsdMap? map, Access needed, Func<MonCaps, OsdMap?, bool>? orElse = null)
     {
-        if (caller.Type != EntityType.Client)
+        string? worthless = map is null ? null : Roster.Objection(caller, map);
+        if (worthless is not null || caller.Name.Type != EntityType.Client)
         {
-            return map is null ? null : Roster.Objection(caller, map);
+            return worthless;
         }
 
-        string name = caller.ToString();
+        string name = caller.Name.ToString();
         string text = map is not null ? ClientCaps.Of(map, name).Mon : name == ClientCaps.Administrator ? "allow *" : "";
         MonCaps caps = MonCaps.Parse(text);
         return caps.Allows(needed) || orElse?.Invoke(caps, map) == true ? null : $"{name} has mon '{text}': this needs '{Name(needed)}'";
+    }
+
+    /// <summary>Ends a stream that was opened with a certificate which the map has voided since.</summary>
+    public static void RequireNotVoid(Credential caller, OsdMap? map)
+    {
+        if (caller.RevocationIn(map) is { } why)
+        {
+            throw new RpcException(new Status(StatusCode.PermissionDenied, why));
+        }
     }
 
     private static string Name(Access needed) => needed switch

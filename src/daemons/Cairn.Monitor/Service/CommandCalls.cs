@@ -2,6 +2,8 @@ using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Messaging;
 using Cairn.Messaging.Configuration;
+using Cairn.Messaging.Security;
+using Cairn.Monitor.Certificates;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Hosting;
 using Cairn.Monitor.Raft;
@@ -20,6 +22,7 @@ internal sealed class CommandCalls(
     StatusCalls status,
     SafetyCalls safety,
     MemberCalls members,
+    EntityIdentity identity,
     ILogger logger)
 {
     /// <param name="caller">Who wants it, for the journal and the cluster's log.</param>
@@ -74,6 +77,11 @@ internal sealed class CommandCalls(
             return ChangeResult.Refused(objection).ToWire();
         }
 
+        if (!isKnown && command.AuthSetAuthorities?.Authorities is { } cas && CertificateIssuer.ObjectionTo(cas, identity) is { } unfit)
+        {
+            return ChangeResult.Refused(unfit).ToWire();
+        }
+
         Sender sender = new() { Who = caller.ToString(), Address = address };
         ChangeResult result = await proposer.ProposeAsync(
             new Change { Command = settings.Current.Pools.Fill(command), Sender = sender }, cancellationToken);
@@ -104,6 +112,11 @@ internal sealed class CommandCalls(
         if (option.TakesRestart && option.Name.StartsWith("mon_", StringComparison.Ordinal))
         {
             return $"{option.Name} stands in the file of each monitor's host: monitors need it before they know what they keep for all";
+        }
+
+        if (option.IsLocal)
+        {
+            return $"{option.Name} stands in the file of each host: set for all at once, it could cut daemons off from the cluster";
         }
 
         try

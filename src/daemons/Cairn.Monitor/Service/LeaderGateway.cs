@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Globalization;
 using Cairn.Daemons;
 using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
@@ -22,6 +23,9 @@ internal sealed class LeaderGateway(
     // Beside it: the address that the entity asked from.
     private const string AskedFrom = "cairn-asked-from";
 
+    // Beside it: the generation of the entity's certificate. The leader may know of a revocation that the other monitor does not.
+    private const string OfGeneration = "cairn-of-generation";
+
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(50);
 
     private static readonly TimeSpan AskTimeout = TimeSpan.FromSeconds(1);
@@ -32,11 +36,20 @@ internal sealed class LeaderGateway(
     public Func<string?> Advice { get; set; } = static () => null;
 
     /// <summary>Who asks: the peer itself, or, where a monitor passes the request on, the one that asked that monitor.</summary>
-    public static EntityName CallerOf(ServerCallContext context)
+    public static EntityName CallerOf(ServerCallContext context) => CredentialOf(context).Name;
+
+    /// <summary>What the certificate of <see cref="CallerOf"/> says.</summary>
+    public static Credential CredentialOf(ServerCallContext context)
     {
-        EntityName peer = context.GetPeerEntity();
-        return peer.Type == EntityType.Monitor
-            && EntityName.TryParse(context.RequestHeaders.GetValue(OnBehalfOf), out EntityName original) ? original : peer;
+        Credential peer = context.GetPeerCredential();
+        if (peer.Name.Type != EntityType.Monitor || !EntityName.TryParse(context.RequestHeaders.GetValue(OnBehalfOf), out EntityName first))
+        {
+            return peer;
+        }
+
+        // A monitor of an older program tells none. As long as there is one, no key is taken back.
+        _ = uint.TryParse(context.RequestHeaders.GetValue(OfGeneration), CultureInfo.InvariantCulture, out uint generation);
+        return new Credential(first, generation);
     }
 
     /// <summary>The address of who asks; empty: a monitor of an older version passed the request on.</summary>
@@ -185,7 +198,13 @@ internal sealed class LeaderGateway(
         using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, reign);
         try
         {
-            Metadata origin = new() { { OnBehalfOf, CallerOf(context).ToString() }, { AskedFrom, AddressOf(context) } };
+            Credential caller = CredentialOf(context);
+            Metadata origin = new()
+            {
+                { OnBehalfOf, caller.Name.ToString() },
+                { OfGeneration, caller.Generation.ToString(CultureInfo.InvariantCulture) },
+                { AskedFrom, AddressOf(context) },
+            };
             return (true, await remote(ClientOf(leader), new CallOptions(origin, deadline, end.Token)));
         }
         catch (RpcException e)

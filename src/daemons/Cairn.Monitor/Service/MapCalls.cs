@@ -1,5 +1,6 @@
 using Cairn.Maps;
 using Cairn.Messaging.ControlPlane;
+using Cairn.Messaging.Security;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Hosting;
@@ -18,7 +19,7 @@ internal sealed class MapCalls(StateFeed feed, MonitorSettings settings)
     private const int IncrementalBytesPerMessage = GrpcChannels.MessageBytesMax / 8;
 
     public async Task SubscribeAsync(
-        SubscribeMapsRequest request, IServerStreamWriter<MapUpdate> stream, CancellationToken cancellationToken)
+        SubscribeMapsRequest request, Credential caller, IServerStreamWriter<MapUpdate> stream, CancellationToken cancellationToken)
     {
         Callers.RequireFsid(settings.Fsid, request.Fsid);
         Epoch have = new(request.HaveEpoch);
@@ -29,6 +30,11 @@ internal sealed class MapCalls(StateFeed feed, MonitorSettings settings)
             MapUpdate update = NextFor(state, have, request.Newest);
             await stream.WriteAsync(update, cancellationToken);
             have = new Epoch(update.LastEpoch);
+            if (have == state.Epoch)
+            {
+                // Not before it has the map that says so: an OSD ends by that.
+                Callers.RequireNotVoid(caller, state.Map);
+            }
         }
     }
 

@@ -6,6 +6,7 @@ using Cairn.Maps.Commands;
 using Cairn.Maps.Records;
 using Cairn.Maps.Stats;
 using Cairn.Messaging.ControlPlane;
+using Cairn.Messaging.Security;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Raft;
@@ -38,7 +39,11 @@ internal sealed class MonitorRpc(
     public override async Task<CommandResult> SubmitCommand(Command request, ServerCallContext context)
     {
         Callers.RequireNoOsd(context);
-        await RequireAsync(context, Callers.NeededFor(request), (caps, map) => Callers.IsForVolumes(request, caps, map));
+        Callers.RequireMonitorFor(request, context);
+        await RequireAsync(
+            context,
+            Callers.NeededFor(request),
+            (caps, map) => Callers.IsForVolumes(request, caps, map) || Callers.IsForNewOsds(request, caps, map));
         CommandResult result = await leader.CallAsync(
             context,
             token => commands.SubmitAsync(request, LeaderGateway.CallerOf(context), LeaderGateway.AddressOf(context), token),
@@ -55,7 +60,7 @@ internal sealed class MonitorRpc(
         await SayHereAsync(context);
         CancellationToken leaderless = leaders.LeaderlessToken;
         using CancellationTokenSource end = UntilStopped(context, leaderless);
-        await EndQuietlyAsync(maps.SubscribeAsync(request, responseStream, end.Token), context, leaderless);
+        await EndQuietlyAsync(maps.SubscribeAsync(request, context.GetPeerCredential(), responseStream, end.Token), context, leaderless);
     }
 
     public override async Task<MapUpdate> GetMaps(GetMapsRequest request, ServerCallContext context)
@@ -75,7 +80,9 @@ internal sealed class MonitorRpc(
     {
         await RequireOsdAsync(context, request.Osd);
         return await leader.CallAsync(
-            context, token => osds.BootAsync(request, token), (client, options) => client.OsdBootAsync(request, options));
+            context,
+            token => osds.BootAsync(request, LeaderGateway.CredentialOf(context).Generation, token),
+            (client, options) => client.OsdBootAsync(request, options));
     }
 
     public override async Task<OsdFailureReply> OsdFailure(OsdFailureRequest request, ServerCallContext context)
@@ -228,7 +235,8 @@ internal sealed class MonitorRpc(
         Channel<ClusterEvent> watcher = events.Subscribe((int)Math.Min(request.Past, 1000));
         try
         {
-            await EndQuietlyAsync(PumpAsync(watcher, responseStream, end.Token), context, CancellationToken.None);
+            await EndQuietlyAsync(
+                PumpAsync(watcher, context.GetPeerCredential(), responseStream, end.Token), context, CancellationToken.None);
         }
         finally
         {
@@ -278,7 +286,7 @@ internal sealed class MonitorRpc(
     /// </exception>
     private async Task RequireAsync(ServerCallContext context, Access needed, Func<MonCaps, OsdMap?, bool>? orElse = null)
     {
-        if (Callers.Objection(LeaderGateway.CallerOf(context), feed.State.Map, needed, orElse) is null)
+        if (Callers.Objection(LeaderGateway.CredentialOf(context), feed.State.Map, needed, orElse) is null)
         {
             return;
         }
@@ -286,7 +294,7 @@ internal sealed class MonitorRpc(
         // Not by Raft's read barrier, which would leave a connection to the leader: if that hung, an election would wait for it.
         ProbeReply newest = await AskLeaderAsync(context);
         await feed.WaitForAsync(new Epoch(newest.Epoch), context.CancellationToken);
-        if (Callers.Objection(LeaderGateway.CallerOf(context), feed.State.Map, needed, orElse) is { } why)
+        if (Callers.Objection(LeaderGateway.CredentialOf(context), feed.State.Map, needed, orElse) is { } why)
         {
             throw new RpcException(new Status(StatusCode.PermissionDenied, why));
         }
@@ -328,11 +336,12 @@ internal sealed class MonitorRpc(
     private Task<ProbeReply> AskLeaderAsync(ServerCallContext context) => leader.CallAsync(
         context, monitors.ProbeLeaderAsync, static (client, options) => client.ProbeAsync(new ProbeRequest { Confirm = true }, options));
 
-    private static async Task PumpAsync(
-        Channel<ClusterEvent> watcher, IServerStreamWriter<ClusterEvent> stream, CancellationToken cancellationToken)
+    private async Task PumpAsync(
+        Channel<ClusterEvent> watcher, Credential caller, IServerStreamWriter<ClusterEvent> stream, CancellationToken cancellationToken)
     {
         await foreach (ClusterEvent item in watcher.Reader.ReadAllAsync(cancellationToken))
         {
+            Callers.RequireNotVoid(caller, feed.State.Map);
             await stream.WriteAsync(item, cancellationToken);
         }
     }

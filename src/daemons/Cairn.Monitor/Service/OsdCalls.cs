@@ -26,7 +26,9 @@ internal sealed class OsdCalls(
     MonitorSettings settings,
     TimeProvider time)
 {
-    public async Task<OsdBootReply> BootAsync(OsdBootRequest request, CancellationToken cancellationToken)
+    private readonly GoneCheck _gone = new(memory, duties.Wake);
+
+    public async Task<OsdBootReply> BootAsync(OsdBootRequest request, uint generation, CancellationToken cancellationToken)
     {
         Callers.RequireFsid(settings.Fsid, request.Fsid);
         foreach (string address in (string[])[request.DataAddress, request.HeartbeatAddress, request.AdminAddress])
@@ -51,6 +53,7 @@ internal sealed class OsdCalls(
             DeviceClass = request.DeviceClass,
             Incarnation = request.Incarnation,
             Rules = request.Rules,
+            Generation = generation,
         };
         if (request.UpdateCrush)
         {
@@ -83,21 +86,24 @@ internal sealed class OsdCalls(
         OsdMap map = RequireMemory();
         foreach (OsdFailureRequest.Types.Failure failure in request.Failures)
         {
-            memory.AddFailure(
-                map,
-                new FailureReport(
-                    new OsdId(request.Reporter),
-                    new Epoch(request.ReporterUpFrom),
-                    new OsdId(failure.Osd),
-                    new Epoch(failure.UpFrom),
-                    failure.Kind switch
-                    {
-                        Messaging.Wire.FailureKind.ProcessGone => State.Liveness.FailureKind.ProcessGone,
-                        Messaging.Wire.FailureKind.StillAlive => State.Liveness.FailureKind.StillAlive,
-                        _ => State.Liveness.FailureKind.NoAnswer,
-                    },
-                    (long)failure.FailedForMs,
-                    failure.Network));
+            FailureReport report = new(
+                new OsdId(request.Reporter),
+                new Epoch(request.ReporterUpFrom),
+                new OsdId(failure.Osd),
+                new Epoch(failure.UpFrom),
+                failure.Kind switch
+                {
+                    Messaging.Wire.FailureKind.ProcessGone => State.Liveness.FailureKind.ProcessGone,
+                    Messaging.Wire.FailureKind.StillAlive => State.Liveness.FailureKind.StillAlive,
+                    _ => State.Liveness.FailureKind.NoAnswer,
+                },
+                (long)failure.FailedForMs,
+                failure.Network);
+            memory.AddFailure(map, report);
+            if (report.Kind == State.Liveness.FailureKind.ProcessGone)
+            {
+                _ = _gone.ConfirmAsync(map, report);
+            }
         }
 
         duties.Wake();

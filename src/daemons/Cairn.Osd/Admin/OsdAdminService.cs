@@ -5,6 +5,7 @@ using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
+using Cairn.Messaging.Security;
 using Cairn.Messaging.Wire;
 using Cairn.Osd.Disks;
 using Cairn.Osd.Shards;
@@ -238,14 +239,15 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
     {
         OsdMap map = daemon.NewestMap
             ?? throw new RpcException(new Status(StatusCode.Unavailable, $"osd.{daemon.Id.Value} has no map yet"));
-        EntityName caller = context.GetPeerEntity();
-        if (caller.Type != EntityType.Monitor)
+        Credential caller = context.GetPeerCredential();
+        bool isMonitor = caller.Name.Type == EntityType.Monitor;
+        if ((isMonitor ? caller.RevocationIn(map) : daemon.ObjectionToCall(caller)) is { } why)
         {
-            if (daemon.ObjectionTo(caller) is { } why)
-            {
-                throw new RpcException(new Status(StatusCode.PermissionDenied, why));
-            }
+            throw new RpcException(new Status(StatusCode.PermissionDenied, why));
+        }
 
+        if (!isMonitor)
+        {
             AdminCallers.Require(context, map, Access.Read);
         }
 

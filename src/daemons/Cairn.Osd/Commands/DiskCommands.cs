@@ -14,7 +14,8 @@ namespace Cairn.Osd.Commands;
 /// <summary><c>cairn-osd disks</c> and <c>cairn-osd zap</c>: the disks of this host, before and after their time as OSDs.</summary>
 internal static class DiskCommands
 {
-    private const string Administrator = "client.admin";
+    /// <summary>A host that has joined by a token has a client of its own, and not the administrator's key.</summary>
+    private static string Client => $"client.{(Environment.GetEnvironmentVariable("CAIRN_ID") is { Length: > 0 } id ? id : "admin")}";
 
     /// <param name="guard">Runs a command, and turns what it throws into a sentence and an exit code.</param>
     public static Command List(Option<string> conf, Func<Func<Task<int>>, Task<int>> guard)
@@ -23,7 +24,7 @@ internal static class DiskCommands
         Command list = new("disks", "Lists the disks of this host, and what is on them.") { conf, free };
         list.SetAction((parsed, _) => guard(() =>
         {
-            Guid fsid = CairnConfig.Load(parsed.GetValue(conf), Administrator).Fsid;
+            Guid fsid = CairnConfig.Load(parsed.GetValue(conf), Client).Fsid;
             foreach (ListDisksReply.Types.Disk disk in DiskSurvey.OfThisHost(fsid).List())
             {
                 if (!parsed.GetValue(free))
@@ -63,7 +64,7 @@ internal static class DiskCommands
         using ClaimedDisk disk = DiskTool.Claim(path);
         if (!isConfirmed)
         {
-            CairnConfig config = CairnConfig.Load(conf, Administrator);
+            CairnConfig config = CairnConfig.Load(conf, Client);
             OsdMap? map = disk.Content.Owner?.Fsid == config.Fsid ? await FetchMapAsync(config, stopping) : null;
             if (ZapJudge.Objection(disk.Content, config.Fsid, map) is { } why)
             {

@@ -25,7 +25,7 @@ internal static class RunCommand
 
     public static async Task<int> RunAsync(CairnConfig config, int id, CancellationToken stopping)
     {
-        using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, EntityName.Osd(id));
+        using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, EntityName.Osd(id), config.GetText("osd_data"));
         Task SayWhyAsync(string reason) => LastWords.SayAsync(MonitorsOf(config), identity, reason);
         try
         {
@@ -54,11 +54,13 @@ internal static class RunCommand
         RequireOurs(store.Identity, options);
         using CrashKeeper crashes = CrashKeeper.Begin(options.DataDirectory, identity.Name, TimeProvider.System);
 
+        ClientShares shares = new(config);
         WebApplicationBuilder builder = DaemonHost.CreateBuilder(
             options.AdminAddress,
             identity,
+            shares,
             static services => new PeerGuard(
-                services.GetRequiredService<OsdDaemon>().ObjectionTo,
+                services.GetRequiredService<OsdDaemon>().ObjectionToCall,
                 nameof(OsdAdminService.GetNewestMap),
                 nameof(OsdAdminService.GetKnownMaps)));
         DaemonHost.SetMinimumLevel(config);
@@ -71,12 +73,14 @@ internal static class RunCommand
             new OsdMemory(store, options.MemoryTarget),
             identity,
             monitors,
-            DataPlaneOptions.From(config, identity),
+            DataPlaneOptions.From(config, identity) with { KeptOut = shares.KeptOut },
             lastWords,
             services.GetRequiredService<ILoggerFactory>()));
         WebApplication host = builder.Build();
         OsdDaemon daemon = host.Services.GetRequiredService<OsdDaemon>();
-        host.UseLargeRequests(daemon.MayAsk);
+        shares.MayAsk = daemon.MayAsk;
+        host.Use(shares.ServeAsync);
+        host.UseLargeRequests(daemon.MayWrite);
         host.MapGrpcService<OsdAdminService>();
         host.MapGrpcService<ObjectGateway>();
         IHostApplicationLifetime lifetime = host.Services.GetRequiredService<IHostApplicationLifetime>();

@@ -2,6 +2,7 @@ using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;
+using Cairn.Messaging.Security;
 using Cairn.Messaging.Wire;
 
 namespace Cairn.Osd.Gateway;
@@ -10,14 +11,16 @@ namespace Cairn.Osd.Gateway;
 /// Takes the answer to one operation that came as a call. Disposed when the client has taken it, or the call has ended without.
 /// </summary>
 /// <param name="ended">Of the call.</param>
-internal sealed class CallReply(EntityName peer, string host, CancellationToken ended) : IFrameSink, IDisposable
+internal sealed class CallReply(Credential peer, string host, CancellationToken ended) : IFrameSink, IDisposable
 {
     /// <summary>The answer's part of the OSD's budget, which it has as long as it is here.</summary>
     private IDisposable? _room;
 
     private readonly TaskCompletionSource<OperateReply?> _answer = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    public EntityName Peer => peer;
+    public EntityName Peer => peer.Name;
+
+    public Credential Credential => peer;
 
     public string Host => host;
 

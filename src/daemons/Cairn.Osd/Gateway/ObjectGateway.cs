@@ -86,7 +86,7 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
 
         payload.ReckonWithAnswer(AnswerSize.Guess(op.Steps));
         string host = context.GetHttpContext().Connection.RemoteIpAddress?.ToString() ?? "";
-        var reply = new CallReply(context.GetPeerEntity(), host, context.CancellationToken);
+        var reply = new CallReply(context.GetPeerCredential(), host, context.CancellationToken);
         context.GetHttpContext().Response.RegisterForDispose(reply);
         daemon.Shards.Of(pg).Post(new ClientWork(new ClientRequest(op, reply, payload, daemon.Clock.MonotonicUs)));
         OperateReply? answer = await reply.Answer.WaitAsync(context.CancellationToken);

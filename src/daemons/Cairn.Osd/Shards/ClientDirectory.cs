@@ -1,6 +1,6 @@
 using System.Collections.Concurrent;
 using Cairn.Maps.Auth;
-using Cairn.Messaging;
+using Cairn.Messaging.Security;
 
 namespace Cairn.Osd.Shards;
 
@@ -10,7 +10,7 @@ namespace Cairn.Osd.Shards;
 /// </summary>
 internal sealed class ClientDirectory
 {
-    private readonly ConcurrentDictionary<EntityName, ClientRights> _rights = new();
+    private readonly ConcurrentDictionary<Credential, ClientRights> _rights = new();
 
-    public ClientRights Of(EntityName entity) => _rights.GetOrAdd(entity, static e => new ClientRights(e.ToString()));
+    public ClientRights Of(Credential holder) => _rights.GetOrAdd(holder, static h => new ClientRights(h.Name.ToString(), h.Generation));
 }

@@ -1,4 +1,5 @@
 using Cairn.Maps.Auth;
+using Cairn.Messaging;
 using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Objects.Operations;
 using Cairn.Osd.Scheduling;
@@ -23,6 +24,8 @@ internal sealed class RequestIntake(
     /// </summary>
     public const long MapPatienceMs = 10_000;
 
+    private const int PlainStepsMax = 8;
+
     private static readonly GiveWay GiveWay = new();
 
     private readonly RecentReads _recentReads = new();
@@ -32,12 +35,31 @@ internal sealed class RequestIntake(
     public IEnumerable<(ClientRequest Request, string Where)> InFlight =>
         open.All.Select(static r => (r, "in pg"))
             .Concat(pgs.Waiting.OfType<ClientRequest>().Select(static r => (r, "waiting for pg")))
-            .Concat(disk.Waiting.Select(static r => (r, "queued")));
+            .Concat(disk.Waiting.Select(static r => (r, "queued")))
+            .Concat(Turns.Waiting.Select(static r => (r, "waiting for its client's turn")));
+
+    /// <summary>Requests pass this first, and then the scheduler of the disk.</summary>
+    public ClientTurns<ClientRequest> Turns { get; } = new();
+
+    /// <summary>Accepts a request whose turn it is, and charges its client if it is of a kind that can take long.</summary>
+    public void Begin(ClientRequest request)
+    {
+        if (!Turns.IsShared(request.ArrivedUs) || !MayTakeLong(request.Op))
+        {
+            Accept(request);
+            return;
+        }
+
+        EntityName client = request.Connection.Peer;
+        long from = services.Clock.MonotonicUs;
+        Accept(request);
+        Turns.Charge(client, from, services.Clock.MonotonicUs);
+    }
 
     public void Accept(ClientRequest request)
     {
         OsdOp op = request.Op;
-        ClientRights by = services.Clients.Of(request.Connection.Peer);
+        ClientRights by = services.Clients.Of(request.Connection.Credential);
         Reception reception = pgs.Receive(op, by, request, out PgHost? host, out OsdOpReply? refusal);
         if (reception == Reception.Here)
         {
@@ -112,6 +134,20 @@ internal sealed class RequestIntake(
 
         _slowOps = slow;
         return new ShardCounts { SlowOps = slow, OldestOpMs = oldest, OpsInFlight = open, OpsQueued = disk.Waiting.Count() };
+    }
+
+    /// <summary>
+    /// Plain reads and writes are not timed: they take microseconds, and would be charged for each time that the thread was interrupted.
+    /// </summary>
+    private static bool MayTakeLong(OsdOp op)
+    {
+        bool isCostly = op.Object is null || op.Steps.Count > PlainStepsMax;
+        for (int i = 0; i < op.Steps.Count && !isCostly; i++)
+        {
+            isCostly = op.Steps[i] is OmapGetRangeOp or OmapGetKeysOp or GetXattrsOp or MapDataOp or MapChangesOp;
+        }
+
+        return isCostly;
     }
 
     private void LetIn(ClientRequest request, PgHost host, ClientRights by)

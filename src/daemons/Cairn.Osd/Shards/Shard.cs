@@ -33,6 +33,9 @@ internal sealed class Shard : ITurnWork, ICommitSink
 
     private static readonly Tick Ticked = new();
 
+    /// <summary>It does nothing but have the shard run again.</summary>
+    private static readonly QueryWork NextRound = new(static _ => { });
+
     private readonly ConcurrentQueue<ShardWork> _queue = new();
     private readonly ShardServices _services;
     private readonly EventLoop _loop;
@@ -154,6 +157,7 @@ internal sealed class Shard : ITurnWork, ICommitSink
         LoopTurn.Begin();
         try
         {
+            _requests.Turns.BeginRound();
             for (int done = 0; done < WorkPerRun && _queue.TryDequeue(out ShardWork? work); done++)
             {
                 if (!_stopped || work is QueryWork)
@@ -163,9 +167,14 @@ internal sealed class Shard : ITurnWork, ICommitSink
                 }
             }
 
+            if (!_stopped && _requests.Turns.HasWaiting)
+            {
+                GiveTurns();
+            }
+
             while (!_stopped && _disk.TryTakeNext(out ClientRequest? request))
             {
-                _requests.Accept(request);
+                _requests.Begin(request);
                 Settle();
             }
 
@@ -193,14 +202,42 @@ internal sealed class Shard : ITurnWork, ICommitSink
         }
     }
 
+    /// <summary>Begins the requests whose turn has come, and sees to it that there is another run for the rest.</summary>
+    private void GiveTurns()
+    {
+        ClientTurns<ClientRequest> turns = _requests.Turns;
+        while (turns.TryTakeNext(_services.Clock.MonotonicUs, out ClientRequest? request))
+        {
+            if (_disk.TryBegin(request))
+            {
+                _requests.Begin(request);
+                Settle();
+            }
+        }
+
+        if (!turns.HasWaiting)
+        {
+            return;
+        }
+
+        if (turns.NextAtUs <= _services.Clock.MonotonicUs)
+        {
+            _queue.Enqueue(NextRound);
+        }
+        else
+        {
+            WakeAt((turns.NextAtUs / 1000) + 1);
+        }
+    }
+
     private void Do(ShardWork work)
     {
         switch (work)
         {
             case ClientWork { Request: var request }:
-                if (_disk.TryBegin(request))
+                if (_requests.Turns.TryBegin(request.Connection.Peer, request, request.ArrivedUs) && _disk.TryBegin(request))
                 {
-                    _requests.Accept(request);
+                    _requests.Begin(request);
                 }
 
                 break;

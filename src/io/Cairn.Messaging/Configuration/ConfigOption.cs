@@ -15,6 +15,9 @@ public sealed record ConfigOption(string Name, OptionKind Kind, string? Default,
     /// <summary>Whether a daemon that runs goes on as it was: another value holds from its next start on.</summary>
     public bool TakesRestart { get; init; }
 
+    /// <summary>Whether the monitors refuse to keep it, since a wrong value would cut daemons off or switch encryption off.</summary>
+    public bool IsLocal { get; init; }
+
     /// <summary>Whether it may stand only in a section of one daemon, such as <c>[mon.a]</c>.</summary>
     public bool PerDaemon { get; init; }
 }

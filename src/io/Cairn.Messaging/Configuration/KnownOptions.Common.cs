@@ -52,6 +52,11 @@ public static partial class KnownOptions
         {
             Min = 8, Max = 1_000_000,
         },
+        new("ms_max_control_connections", OptionKind.Number, "2048",
+            "gRPC connections of clients that a daemon keeps at a time. When all are taken, the client that has most loses one.")
+        {
+            Min = 8, Max = 1_000_000,
+        },
         new("ms_send_queue_bytes", OptionKind.Bytes, "64MiB",
             "Answers queued for one slow client, above which no more of its requests are read.")
         {

@@ -11,7 +11,7 @@ public static partial class KnownOptions
     private static readonly FrozenSet<string> TakeRestart =
     [
         "fsid", "mon_host", "tls_dir", "ms_mode", "ms_local_sockets", "ms_connect_timeout", "ms_tcp_user_timeout", "ms_tcp_keepalive_idle",
-        "ms_max_connections", "ms_send_queue_bytes",
+        "ms_max_connections", "ms_max_control_connections", "ms_send_queue_bytes",
         "mon_data", "mon_addr", "mon_raft_addr", "mon_client_timeout", "mon_disk_timeout", "mon_data_avail_min", "mon_election_timeout",
         "mon_debug_rules_max",
         "osd_data", "osd_store_size", "osd_store_block", "osd_store_separate_files", "osd_memory_target", "osd_addr", "osd_admin_addr",
@@ -19,8 +19,15 @@ public static partial class KnownOptions
         "osd_store_db", "osd_io_uring",
     ];
 
+    /// <summary>Which cluster a daemon belongs to, how it is reached, and where its keys and its data are.</summary>
+    private static readonly FrozenSet<string> Local =
+    [
+        "fsid", "tls_dir", "ms_mode", "osd_data", "osd_store_block", "osd_store_separate_files", "osd_addr", "osd_admin_addr",
+    ];
+
     private static readonly FrozenDictionary<string, ConfigOption> ByName = Common().Concat(Monitor()).Concat(Osd()).Concat(Client())
-        .Select(static o => o with { TakesRestart = TakeRestart.Contains(o.Name) }).ToFrozenDictionary(static o => o.Name);
+        .Select(static o => o with { TakesRestart = TakeRestart.Contains(o.Name), IsLocal = Local.Contains(o.Name) })
+        .ToFrozenDictionary(static o => o.Name);
 
     public static IEnumerable<ConfigOption> All => ByName.Values.OrderBy(o => o.Name, StringComparer.Ordinal);
 

@@ -15,7 +15,27 @@ public static class GrpcChannels
 
     /// <param name="address">Of the daemon.</param>
     /// <param name="peerType">What it must be: a client must not take an OSD's answer for a monitor's.</param>
-    public static GrpcChannel Create(HostPort address, EntityIdentity identity, EntityType peerType, TimeSpan? connectTimeout = null)
+    public static GrpcChannel Create(HostPort address, EntityIdentity identity, EntityType peerType, TimeSpan? connectTimeout = null) =>
+        Create(address, connectTimeout, new SslClientAuthenticationOptions
+        {
+            EnabledSslProtocols = SslProtocols.Tls13,
+            // The handshake names no host: certificates are issued to entities.
+            ClientCertificates = new X509CertificateCollection { identity.Certificate },
+            LocalCertificateSelectionCallback = (_, _, _, _, _) => identity.Certificate,
+            RemoteCertificateValidationCallback =
+                identity.ValidatePeer(peer => peer.Name.Type == peerType && identity.ObjectionTo(peer) is null),
+        });
+
+    /// <summary>A channel to a monitor on which only the monitor proves who it is. It is good for getting certificates.</summary>
+    public static GrpcChannel CreateAnonymous(HostPort monitor, Authorities trusted) =>
+        Create(monitor, null, new SslClientAuthenticationOptions
+        {
+            EnabledSslProtocols = SslProtocols.Tls13,
+            RemoteCertificateValidationCallback = (_, certificate, _, _) => certificate is X509Certificate2 peer
+                && EntityIdentity.TryVerify(trusted, peer, out Credential holder, out _) && holder.Name.Type == EntityType.Monitor,
+        });
+
+    private static GrpcChannel Create(HostPort address, TimeSpan? connectTimeout, SslClientAuthenticationOptions tls)
     {
         SocketsHttpHandler handler = new()
         {
@@ -30,14 +50,7 @@ public static class GrpcChannels
             EnableMultipleHttp2Connections = true,
             InitialHttp2StreamWindowSize = 2 << 20,
             UseProxy = false,
-            SslOptions = new SslClientAuthenticationOptions
-            {
-                EnabledSslProtocols = SslProtocols.Tls13,
-                // The handshake names no host: certificates are issued to entities.
-                ClientCertificates = new X509CertificateCollection { identity.Certificate },
-                LocalCertificateSelectionCallback = (_, _, _, _, _) => identity.Certificate,
-                RemoteCertificateValidationCallback = identity.ValidatePeer(peer => peer.Type == peerType),
-            },
+            SslOptions = tls,
         };
         return GrpcChannel.ForAddress($"https://{address}", new GrpcChannelOptions
         {

@@ -29,13 +29,17 @@ public sealed class MonitorSession : IAsyncDisposable
     private static readonly TimeSpan BackoffMax = TimeSpan.FromSeconds(1);
 
     private readonly MonitorRing _ring;
+    private readonly EntityIdentity _identity;
+    private readonly CertificateKeeper _keeper;
     private readonly Guid _fsid;
     private readonly TimeSpan _callTimeout;
     private readonly ILogger _logger;
     private readonly CancellationTokenSource _stopping = new();
     private readonly Reminder _foreign = new();
     private volatile bool _hasAnswer;
+    private volatile bool _hasTriedRenewal;
     private Task _subscription = Task.CompletedTask;
+    private Task _renewals = Task.CompletedTask;
 
     public MonitorSession(CairnConfig config, EntityIdentity identity, ILogger logger)
         : this(config.MonitorHosts, identity, config.Fsid, config.GetDuration("rados_mon_op_timeout"), logger)
@@ -51,6 +55,8 @@ public sealed class MonitorSession : IAsyncDisposable
         }
 
         _ring = new MonitorRing(monitors, identity);
+        _identity = identity;
+        _keeper = new CertificateKeeper(identity, RenewAsync, logger);
         _fsid = fsid;
         _callTimeout = callTimeout;
         _logger = logger;
@@ -73,8 +79,20 @@ public sealed class MonitorSession : IAsyncDisposable
     {
         Invariant.Require(_subscription.IsCompleted && Fault is null, "a session has one subscription");
         _ring.Follow(have?.Monitors ?? MonitorMap.None);
+        if (have is not null)
+        {
+            _identity.Follow(have);
+        }
+
+        _hasTriedRenewal = true; // From now on no call has to wait for that.
+        _renewals = Task.Run(() => _keeper.RunAsync(_stopping.Token));
         _subscription = Task.Run(() => FollowAsync(have, sink, holdsData));
     }
+
+    /// <summary>Has the certificate renewed now. The session does that by itself when it is due.</summary>
+    /// <exception cref="MonitorException">The monitors refuse, or none could do it.</exception>
+    public Task RenewAsync(CancellationToken cancellationToken) =>
+        CertificateDesk.RenewAsync(_identity, _ring.All.Select(static m => m.Address), cancellationToken);
 
     /// <summary>Submits a command, with an id of its own if it has none. Retries are applied once.</summary>
     /// <returns>The result, which may be a refusal.</returns>
@@ -142,6 +160,7 @@ public sealed class MonitorSession : IAsyncDisposable
     {
         await _stopping.CancelAsync().ConfigureAwait(false);
         await _subscription.ConfigureAwait(false);
+        await _renewals.ConfigureAwait(false);
         _ring.Dispose();
     }
 
@@ -190,6 +209,11 @@ public sealed class MonitorSession : IAsyncDisposable
                     map = MapUpdates.Apply(map, update, sink);
                     wantsFull = map is null;
                     _ring.Follow(map?.Monitors ?? MonitorMap.None);
+                    if (map is not null)
+                    {
+                        _identity.Follow(map);
+                    }
+
                     wasLetIn = true;
                     backoff = BackoffMin;
                 }
@@ -272,6 +296,7 @@ public sealed class MonitorSession : IAsyncDisposable
         Func<MonitorRing.Monitor, CallOptions, (IDisposable Call, Task<T> Answer)> ask, CancellationToken cancellationToken)
     {
         DateTime deadline = DateTime.UtcNow + _callTimeout;
+        await RenewFirstAsync(cancellationToken).ConfigureAwait(false);
         TimeSpan backoff = BackoffMin;
         RpcException? last = null;
         var asked = new Dictionary<MonitorRing.Monitor, (IDisposable Call, Task<T> Answer)>();
@@ -322,6 +347,24 @@ public sealed class MonitorSession : IAsyncDisposable
             {
                 pending.Dispose();
             }
+        }
+    }
+
+    /// <summary>
+    /// A command follows no maps and is gone soon, so it tries once to renew its certificate before its first call. Without a certificate
+    /// that holds, no call is worth making.
+    /// </summary>
+    private async Task RenewFirstAsync(CancellationToken cancellationToken)
+    {
+        if (_hasTriedRenewal && !_identity.HasEnded)
+        {
+            return;
+        }
+
+        _hasTriedRenewal = true;
+        if (await _keeper.TryRenewAsync(cancellationToken).ConfigureAwait(false) is { } failure && _identity.HasEnded)
+        {
+            throw new MonitorException(failure.Status, $"{failure.Message}; {_identity.DescribeTime()}", failure);
         }
     }
 

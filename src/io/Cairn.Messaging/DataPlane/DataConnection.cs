@@ -5,6 +5,7 @@ using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Messaging.DataPlane.Handshake;
 using Cairn.Messaging.DataPlane.Loops;
 using Cairn.Messaging.DataPlane.Transport;
+using Cairn.Messaging.Security;
 
 namespace Cairn.Messaging.DataPlane;
 
@@ -56,7 +57,7 @@ public sealed class DataConnection : IFrameSink, ITurnWork
         _writer = new FrameWriter(_channel);
         _options = options;
         _since = handshake.Since;
-        Peer = handshake.Peer;
+        Credential = handshake.Peer;
         Remote = remote;
         IsAccepted = isAccepted;
         // Only clients are paused. Two OSDs that had both stopped reading would wait for each other for ever.
@@ -66,7 +67,10 @@ public sealed class DataConnection : IFrameSink, ITurnWork
     }
 
     /// <summary>The peer, as its certificate proves.</summary>
-    public EntityName Peer { get; }
+    public EntityName Peer => Credential.Name;
+
+    /// <inheritdoc/>
+    public Credential Credential { get; }
 
     public HostPort Remote { get; }
 

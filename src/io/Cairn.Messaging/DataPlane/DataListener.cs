@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using Cairn.Messaging.DataPlane.Handshake;
 using Cairn.Messaging.DataPlane.Loops;
 using Cairn.Messaging.DataPlane.Transport;
+using Cairn.Messaging.Hosting;
 using Microsoft.Extensions.Logging;
 
 namespace Cairn.Messaging.DataPlane;
@@ -26,6 +27,9 @@ public sealed class DataListener : IAsyncDisposable
     private readonly CancellationTokenSource _stopping = new();
     private readonly Lock _lock = new();
     private readonly HashSet<DataConnection> _connections = [];
+    private readonly Places<DataConnection> _clients;
+    private readonly Handshakes _handshakes = new();
+    private readonly LogAllowance _lines = new();
     private readonly Task _accepting;
     private readonly Timer _stallCheck;
     private int _open;
@@ -45,6 +49,8 @@ public sealed class DataListener : IAsyncDisposable
         _accept = accept;
         _budgetOf = budgetOf;
         _logger = logger;
+        // A quarter of all places is reserved for OSDs.
+        _clients = new(options.ConnectionsMax - (options.ConnectionsMax / 4), "data connections", options.MayAsk, options.KeptOut);
         _socket = Bind(new Socket(endPoint.AddressFamily, SocketType.Stream, ProtocolType.Tcp), endPoint, listens: true);
         var address = (IPEndPoint)_socket.LocalEndPoint!;
         Address = HostPort.From(address);
@@ -114,7 +120,7 @@ public sealed class DataListener : IAsyncDisposable
         {
             foreach (DataConnection connection in _connections)
             {
-                if (_options.Objection(connection.Peer) is { } why)
+                if (_options.Objection(connection.Credential) is { } why)
                 {
                     connection.Close(new IOException(why));
                 }
@@ -154,9 +160,10 @@ public sealed class DataListener : IAsyncDisposable
             try
             {
                 Socket socket = await listening.AcceptAsync(_stopping.Token).ConfigureAwait(false);
-                if (Interlocked.Increment(ref _open) > _options.ConnectionsMax)
+                if (Interlocked.Increment(ref _open) > _options.ConnectionsMax && !_handshakes.TryEndOldest())
                 {
-                    MessagingLog.TooManyConnections(_logger, RemoteOf(socket), _options.ConnectionsMax);
+                    _options.KeptOut.Note($"all {_options.ConnectionsMax} places for data connections are taken");
+                    NoteTooMany(RemoteOf(socket));
                     Interlocked.Decrement(ref _open);
                     socket.Dispose();
                     continue;
@@ -202,7 +209,8 @@ public sealed class DataListener : IAsyncDisposable
             }
 
             await connection.Closed.ConfigureAwait(false);
-            if (connection.Reason is FrameFormatException fault)
+            _clients.Leave(connection.Credential, connection);
+            if (connection.Reason is FrameFormatException fault && _lines.TryTake())
             {
                 // People who write a client learn nowhere else what was wrong.
                 MessagingLog.HungUp(_logger, connection.Peer, remote, fault.Message);
@@ -216,7 +224,7 @@ public sealed class DataListener : IAsyncDisposable
         catch (Exception e)
             when (e is IOException or SocketException or OperationCanceledException or ObjectDisposedException or TimeoutException)
         {
-            if (!_stopping.IsCancellationRequested)
+            if (!_stopping.IsCancellationRequested && _lines.TryTake())
             {
                 MessagingLog.HandshakeFailed(_logger, remote, e.Message);
             }
@@ -229,27 +237,26 @@ public sealed class DataListener : IAsyncDisposable
         }
     }
 
-    /// <summary>
-    /// Decides whether there is a place for another connection. A quarter of all is reserved for OSDs. When the others are taken, clients
-    /// without any rights lose theirs.
-    /// </summary>
+    /// <summary>Finds a place for a client's connection, if need be at the cost of a client that has more.</summary>
     private void MakeRoomFor(DataConnection newcomer)
     {
-        if (newcomer.Peer.IsOsd || ConnectionCount <= _options.ConnectionsMax - (_options.ConnectionsMax / 4))
+        void HangUp(DataConnection loser)
         {
-            return;
+            NoteTooMany(loser.Remote);
+            loser.Close(new IOException("there are too many connections"));
         }
 
-        DataConnection[] useless;
-        lock (_lock)
+        if (!newcomer.Peer.IsOsd && !_clients.Take(newcomer.Credential, newcomer, HangUp))
         {
-            useless = [.. _connections.Where(c => !c.Peer.IsOsd && !_options.MayAsk(c.Peer))];
+            HangUp(newcomer);
         }
+    }
 
-        MessagingLog.TooManyConnections(_logger, newcomer.Remote, _options.ConnectionsMax);
-        foreach (DataConnection connection in useless.Length > 0 ? useless : [newcomer])
+    private void NoteTooMany(HostPort remote)
+    {
+        if (_lines.TryTake())
         {
-            connection.Close(new IOException("there are too many connections"));
+            MessagingLog.TooManyConnections(_logger, remote, _options.ConnectionsMax);
         }
     }
 
@@ -257,6 +264,7 @@ public sealed class DataListener : IAsyncDisposable
     {
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(_stopping.Token);
         limit.CancelAfter(_options.ConnectTimeout);
+        using IDisposable begun = _handshakes.Begin(() => limit.CancelAfter(0)); // By the timer: the caller holds a lock.
         if (socket.AddressFamily == AddressFamily.Unix)
         {
             LocalSocket.SetUp(socket);
@@ -274,7 +282,7 @@ public sealed class DataListener : IAsyncDisposable
         try
         {
             HandshakeResult handshake = await handshaker.AcceptAsync(limit.Token).ConfigureAwait(false);
-            handshake.Reader.Budget = _budgetOf(handshake.Peer)?.ShareOf(handshake.Peer);
+            handshake.Reader.Budget = _budgetOf(handshake.Peer.Name)?.ShareOf(handshake.Peer.Name);
             handshake.Reader.MayAsk = () => _options.MayAsk(handshake.Peer);
             return new DataConnection(handshake, _options, remote, isAccepted: true);
         }

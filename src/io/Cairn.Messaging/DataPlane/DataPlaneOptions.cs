@@ -38,7 +38,7 @@ public sealed record DataPlaneOptions
     /// <summary>
     /// Why a peer with a good certificate is refused all the same; null: it is not. Asked at each handshake, by both ends.
     /// </summary>
-    public Func<EntityName, string?> Objection { get; init; } = static _ => null;
+    public Func<Credential, string?> Objection { get; init; } = static _ => null;
 
     /// <summary>Bytes queued for sending above which an accepted client's requests are no longer read.</summary>
     public long SendQueueBytesMax { get; init; } = 64L << 20;
@@ -47,7 +47,10 @@ public sealed record DataPlaneOptions
     public long SendQueueBytesHardMax { get; init; } = 1L << 30;
 
     /// <summary>Whether there is anything that a client may ask for. Asked before room is taken for a large request.</summary>
-    public Func<EntityName, bool> MayAsk { get; init; } = static _ => true;
+    public Func<Credential, bool> MayAsk { get; init; } = static _ => true;
+
+    /// <summary>Where a listener notes that it turns clients away.</summary>
+    public KeptOut KeptOut { get; init; } = new(TimeProvider.System);
 
     public static DataPlaneOptions From(CairnConfig config, EntityIdentity identity) => new()
     {

@@ -1,4 +1,5 @@
 using Cairn.Messaging.DataPlane.Frames;
+using Cairn.Messaging.Security;
 
 namespace Cairn.Messaging.DataPlane;
 
@@ -10,6 +11,9 @@ public interface IFrameSink
 
     /// <summary>The address of the host that it asks from. Empty: not known.</summary>
     string Host => "";
+
+    /// <summary>What the peer's certificate says.</summary>
+    Credential Credential { get; }
 
     /// <summary>Nobody is there any more.</summary>
     bool IsClosed { get; }

@@ -41,6 +41,23 @@ public sealed class ReceiveBudget(long bytesMax, int countMax)
         }
     }
 
+    /// <summary>Says who has waited for room for long, if another client holds most of it. Null: nobody has.</summary>
+    public string? DescribeShortage(long patienceMs)
+    {
+        lock (_lock)
+        {
+            if (_waiting.Count == 0 || _shares.Count == 0)
+            {
+                return null;
+            }
+
+            (EntityName greedy, ReceiveShare most) = _shares.MaxBy(static s => s.Value.Bytes);
+            return _waiting.Any(w => w.Share != most && Environment.TickCount64 - w.SinceMs >= patienceMs)
+                ? $"clients wait for memory for their requests, most of which is held by {greedy}"
+                : null;
+        }
+    }
+
     /// <summary>Changes what it may hold. What it holds already stays.</summary>
     public void Resize(long bytes, int count)
     {
@@ -188,6 +205,8 @@ public sealed class ReceiveBudget(long bytesMax, int countMax)
 
     private sealed record Waiter(ReceiveShare Share, int Bytes, int Awaited)
     {
+        public long SinceMs { get; } = Environment.TickCount64;
+
         public TaskCompletionSource Admitted { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
     }
 }
@@ -195,7 +214,14 @@ public sealed class ReceiveBudget(long bytesMax, int countMax)
 /// <summary>What one client has of a <see cref="ReceiveBudget"/>.</summary>
 public sealed class ReceiveShare
 {
+    /// <summary>So much a client's receive buffers may grow together for speed: that is full size for 64 connections.</summary>
+    private const long FastBuffersMax = 16 << 20;
+
+    /// <summary>And so much for headers that don't fit. The largest one takes a buffer of 32 MiB.</summary>
+    private const long BuffersMax = FastBuffersMax + (40 << 20);
+
     private readonly ReceiveBudget _budget;
+    private long _buffers;
 
     internal ReceiveShare(ReceiveBudget budget) => _budget = budget;
 
@@ -208,6 +234,23 @@ public sealed class ReceiveShare
     internal int Count { get; set; }
 
     internal bool IsWaitedFor => _budget.IsWaitedFor;
+
+    /// <summary>
+    /// Counts that a receive buffer of one of the client's connections grows, or shrinks. A header is there before anybody knows whose
+    /// request it is, so this is apart from the room for requests.
+    /// </summary>
+    /// <param name="isNeeded">A frame does not fit otherwise.</param>
+    /// <returns>False: it may not grow.</returns>
+    internal bool TryResizeBuffer(int byBytes, bool isNeeded)
+    {
+        if (Interlocked.Add(ref _buffers, byBytes) <= (isNeeded ? BuffersMax : FastBuffersMax) || byBytes <= 0)
+        {
+            return true;
+        }
+
+        Interlocked.Add(ref _buffers, -byBytes);
+        return false;
+    }
 
     internal bool TryAcquire(int bytes, int awaited = 0) => _budget.TryAcquire(this, bytes, awaited);
 

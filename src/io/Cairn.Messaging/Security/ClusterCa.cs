@@ -5,40 +5,66 @@ using System.Security.Cryptography.X509Certificates;
 namespace Cairn.Messaging.Security;
 
 /// <summary>
-/// The cluster's certificate authority: made once, and needed only where identities are issued. Keys are ECDSA P-256, files PEM.
+/// The cluster's certificate authority, with its key: needed only where identities are issued. Keys are ECDSA P-256, files PEM.
 /// </summary>
 public sealed class ClusterCa : IDisposable
 {
-    private const string CertificateFile = "ca.crt";
+    /// <summary>Has the key of each CA that was made here.</summary>
     private const string KeyFile = "ca.key";
-    private const UnixFileMode OwnerOnly = UnixFileMode.UserRead | UnixFileMode.UserWrite;
+    private const string AlternativeNamesOid = "2.5.29.17";
     private static readonly TimeSpan ClockSkew = TimeSpan.FromDays(1);
     private static readonly TimeSpan CaLifetime = TimeSpan.FromDays(20 * 365);
     private static readonly TimeSpan EntityLifetime = TimeSpan.FromDays(10 * 365);
 
-    private readonly X509Certificate2 _certificate;
+    private ClusterCa(X509Certificate2 certificate) => Certificate = certificate;
 
-    private ClusterCa(X509Certificate2 certificate) => _certificate = certificate;
+    /// <summary>Its own certificate, with the private key.</summary>
+    public X509Certificate2 Certificate { get; }
 
     /// <summary>Makes a new authority in <paramref name="tlsDirectory"/>: ca.crt and ca.key.</summary>
     /// <exception cref="IOException">There is one already.</exception>
     public static ClusterCa Create(string tlsDirectory, Guid fsid, TimeProvider time)
     {
         Directory.CreateDirectory(tlsDirectory);
-        using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
-        X509Certificate2 certificate = SelfSigned(new X500DistinguishedName($"CN=cairn cluster {fsid}"), key, time);
-        WriteNew(Path.Combine(tlsDirectory, KeyFile), key.ExportPkcs8PrivateKeyPem(), secret: true);
-        WriteNew(Path.Combine(tlsDirectory, CertificateFile), certificate.ExportCertificatePem(), secret: false);
-        return new ClusterCa(certificate);
+        ClusterCa ca = Make(tlsDirectory, FileMode.CreateNew, $"cairn cluster {fsid}", time);
+        string pem = new Authorities(0, [ca.Certificate]).ToPem();
+        PemFiles.Write(Path.Combine(tlsDirectory, Authorities.FileName), FileMode.CreateNew, pem, isSecret: false);
+        return ca;
     }
 
+    /// <summary>Makes an authority that is to take over from the current one. Nobody trusts it yet.</summary>
+    /// <remarks>Its key is added to ca.key, so that the file keeps its owner and its mode.</remarks>
+    /// <param name="number">Tells its name from those of the cluster's earlier CAs.</param>
+    public static ClusterCa CreateNext(string tlsDirectory, Guid fsid, uint number, TimeProvider time) =>
+        Make(tlsDirectory, FileMode.Append, $"cairn cluster {fsid} {number}", time);
+
+    /// <summary>Whether the folder has a CA's key, be it readable or not.</summary>
+    public static bool IsIn(string tlsDirectory) => File.Exists(Path.Combine(tlsDirectory, KeyFile));
+
+    /// <summary>Opens the CA that issues certificates, as ca.crt has it.</summary>
     /// <exception cref="IdentityException">The folder has no ca.crt and ca.key that belong together.</exception>
-    public static ClusterCa Open(string tlsDirectory)
+    public static ClusterCa Open(string tlsDirectory) => Open(tlsDirectory, Authorities.Read(tlsDirectory).Current);
+
+    /// <summary>Opens the CA of this certificate.</summary>
+    /// <exception cref="IdentityException">The folder's ca.key can't be read, or does not have its key.</exception>
+    public static ClusterCa Open(string tlsDirectory, X509Certificate2 authority)
     {
         try
         {
-            return new ClusterCa(
-                X509Certificate2.CreateFromPemFile(Path.Combine(tlsDirectory, CertificateFile), Path.Combine(tlsDirectory, KeyFile)));
+            ReadOnlySpan<char> rest = File.ReadAllText(Path.Combine(tlsDirectory, KeyFile));
+            byte[] wanted = authority.PublicKey.ExportSubjectPublicKeyInfo();
+            for (; PemEncoding.TryFind(rest, out PemFields found); rest = rest[found.Location.End..])
+            {
+                using ECDsa key = ECDsa.Create();
+                key.ImportFromPem(rest[found.Location]);
+                if (key.ExportSubjectPublicKeyInfo().AsSpan().SequenceEqual(wanted))
+                {
+                    using X509Certificate2 bare = X509CertificateLoader.LoadCertificate(authority.RawData);
+                    return new ClusterCa(bare.CopyWithPrivateKey(key));
+                }
+            }
+
+            throw new CryptographicException($"{KeyFile} does not have the key of '{authority.Subject}'");
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or CryptographicException or ArgumentException)
         {
@@ -46,35 +72,52 @@ public sealed class ClusterCa : IDisposable
         }
     }
 
+    /// <summary>Makes a key of the kind that all entities have.</summary>
+    public static ECDsa NewKey() => ECDsa.Create(ECCurve.NamedCurves.nistP256);
+
     /// <summary>Replaces ca.crt by one that lasts longer, of the same name and key: whoever has either knows all that was issued.</summary>
-    /// <exception cref="IdentityException">The key in ca.key is not one as <see cref="Create"/> makes it.</exception>
     public void Renew(string tlsDirectory, TimeProvider time)
     {
-        using ECDsa key = _certificate.GetECDsaPrivateKey() ?? throw new IdentityException($"{tlsDirectory}/{KeyFile} is no ECDSA key");
-        using X509Certificate2 renewed = SelfSigned(_certificate.SubjectName, key, time);
-        string path = Path.Combine(tlsDirectory, CertificateFile);
-        string next = path + ".new";
-        File.Delete(next);
-        WriteNew(next, renewed.ExportCertificatePem(), secret: false);
-        File.Move(next, path, overwrite: true);
+        using ECDsa key = Certificate.GetECDsaPrivateKey()!;
+        using X509Certificate2 renewed = SelfSigned(Certificate.SubjectName, key, time);
+        Authorities known = Authorities.Read(tlsDirectory);
+        known = known with { All = [.. known.All.Select(c => PemFiles.HaveSameKey(c, renewed) ? renewed : c)] };
+        PemFiles.Replace(Path.Combine(tlsDirectory, Authorities.FileName), known.ToPem(), isSecret: false);
     }
+
+    /// <summary>Issues a certificate of generation 0, which counts unless the entity's keys were ever taken back.</summary>
+    /// <inheritdoc cref="Issue(string, Credential, TimeProvider, IEnumerable{string})"/>
+    public void Issue(string tlsDirectory, EntityName entity, TimeProvider time, params IEnumerable<string> hosts) =>
+        Issue(tlsDirectory, new Credential(entity), time, hosts);
 
     /// <summary>Issues NAME.crt and NAME.key into <paramref name="tlsDirectory"/>, replacing those of an earlier issue.</summary>
     /// <param name="hosts">
     /// Names and addresses by which programs reach the entity that know hosts only, no entities: those that use volumes.
     /// </param>
-    public void Issue(string tlsDirectory, EntityName entity, TimeProvider time, params IEnumerable<string> hosts)
+    public void Issue(string tlsDirectory, Credential holder, TimeProvider time, params IEnumerable<string> hosts)
     {
-        using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
-        CertificateRequest request = new($"CN={entity}", key, HashAlgorithmName.SHA256);
-        request.CertificateExtensions.Add(new X509BasicConstraintsExtension(false, false, 0, true));
-        request.CertificateExtensions.Add(new X509KeyUsageExtension(X509KeyUsageFlags.DigitalSignature, true));
-        request.CertificateExtensions.Add(
-            new X509EnhancedKeyUsageExtension([new Oid("1.3.6.1.5.5.7.3.1"), new Oid("1.3.6.1.5.5.7.3.2")], false));
-        request.CertificateExtensions.Add(X509AuthorityKeyIdentifierExtension.CreateFromCertificate(_certificate, true, false));
+        using ECDsa key = NewKey();
+        using X509Certificate2 certificate = Sign(holder, new PublicKey(key), hosts, time);
+        PemFiles.WriteIdentity(tlsDirectory, holder.Name, key, certificate);
+    }
+
+    /// <summary>
+    /// An identity that lives in memory only, and that no map has voided. Whoever has the CA's key acts by it, so that a thief who has
+    /// taken back the administrator's keys locks nobody out.
+    /// </summary>
+    public EntityIdentity Impersonate(EntityName entity, Authorities trusted, TimeProvider time)
+    {
+        using ECDsa key = NewKey();
+        using X509Certificate2 certificate = Sign(new Credential(entity, uint.MaxValue), new PublicKey(key), [], time);
+        return EntityIdentity.ForOneCommand(entity, certificate.CopyWithPrivateKey(key), trusted);
+    }
+
+    /// <summary>Makes a certificate for a key that somebody else has.</summary>
+    public X509Certificate2 Sign(Credential holder, PublicKey key, IEnumerable<string> hosts, TimeProvider time)
+    {
         // gRPC in other languages checks a DNS name and lets one override it: the entity is that name.
         SubjectAlternativeNameBuilder names = new();
-        names.AddDnsName(entity.ToString());
+        names.AddDnsName(holder.Name.ToString());
         foreach (string host in hosts)
         {
             if (IPAddress.TryParse(host, out IPAddress? address))
@@ -87,25 +130,50 @@ public sealed class ClusterCa : IDisposable
             }
         }
 
-        request.CertificateExtensions.Add(names.Build());
-
-        DateTimeOffset now = time.GetUtcNow();
-        DateTimeOffset end = now + EntityLifetime;
-        using X509Certificate2 certificate = request.Create(
-            _certificate,
-            now - ClockSkew,
-            end < _certificate.NotAfter ? end : _certificate.NotAfter,
-            RandomNumberGenerator.GetBytes(16));
-        string keyPath = Path.Combine(tlsDirectory, $"{entity}.key");
-        string certificatePath = Path.Combine(tlsDirectory, $"{entity}.crt");
-        Directory.CreateDirectory(tlsDirectory);
-        File.Delete(keyPath);
-        File.Delete(certificatePath);
-        WriteNew(keyPath, key.ExportPkcs8PrivateKeyPem(), secret: true);
-        WriteNew(certificatePath, certificate.ExportCertificatePem(), secret: false);
+        return Sign(holder.ToSubject(), key, names.Build(), time);
     }
 
-    public void Dispose() => _certificate.Dispose();
+    /// <summary>Makes a certificate that says the same as this one, and holds from now on.</summary>
+    public X509Certificate2 SignAgain(X509Certificate2 old, TimeProvider time) =>
+        Sign(old.SubjectName, old.PublicKey, old.Extensions[AlternativeNamesOid], time);
+
+    public void Dispose() => Certificate.Dispose();
+
+    private X509Certificate2 Sign(X500DistinguishedName subject, PublicKey key, X509Extension? names, TimeProvider time)
+    {
+        CertificateRequest request = new(subject, key, HashAlgorithmName.SHA256);
+        request.CertificateExtensions.Add(new X509BasicConstraintsExtension(false, false, 0, true));
+        request.CertificateExtensions.Add(new X509KeyUsageExtension(X509KeyUsageFlags.DigitalSignature, true));
+        request.CertificateExtensions.Add(
+            new X509EnhancedKeyUsageExtension([new Oid("1.3.6.1.5.5.7.3.1"), new Oid("1.3.6.1.5.5.7.3.2")], false));
+        request.CertificateExtensions.Add(X509AuthorityKeyIdentifierExtension.CreateFromCertificate(Certificate, true, false));
+        if (names is not null)
+        {
+            request.CertificateExtensions.Add(names);
+        }
+
+        DateTimeOffset now = time.GetUtcNow();
+        if (now >= Certificate.NotAfter)
+        {
+            throw new IdentityException("the CA's certificate has ended: 'cairn auth renew-ca' makes it last longer");
+        }
+
+        DateTimeOffset end = now + EntityLifetime;
+        using ECDsa own = Certificate.GetECDsaPrivateKey()!;
+        return request.Create(
+            Certificate.SubjectName,
+            X509SignatureGenerator.CreateForECDsa(own),
+            now - ClockSkew,
+            end < Certificate.NotAfter ? end : Certificate.NotAfter,
+            RandomNumberGenerator.GetBytes(16));
+    }
+
+    private static ClusterCa Make(string tlsDirectory, FileMode keyMode, string name, TimeProvider time)
+    {
+        using ECDsa key = NewKey();
+        PemFiles.Write(Path.Combine(tlsDirectory, KeyFile), keyMode, key.ExportPkcs8PrivateKeyPem() + "\n", isSecret: true);
+        return new ClusterCa(SelfSigned(new X500DistinguishedName($"CN={name}"), key, time));
+    }
 
     private static X509Certificate2 SelfSigned(X500DistinguishedName name, ECDsa key, TimeProvider time)
     {
@@ -115,17 +183,5 @@ public sealed class ClusterCa : IDisposable
         request.CertificateExtensions.Add(new X509SubjectKeyIdentifierExtension(request.PublicKey, false));
         DateTimeOffset now = time.GetUtcNow();
         return request.CreateSelfSigned(now - ClockSkew, now + CaLifetime);
-    }
-
-    private static void WriteNew(string path, string pem, bool secret)
-    {
-        using FileStream file = new(path, new FileStreamOptions
-        {
-            Mode = FileMode.CreateNew,
-            Access = FileAccess.Write,
-            UnixCreateMode = secret ? OwnerOnly : OwnerOnly | UnixFileMode.GroupRead | UnixFileMode.OtherRead,
-        });
-        using StreamWriter writer = new(file);
-        writer.WriteLine(pem);
     }
 }

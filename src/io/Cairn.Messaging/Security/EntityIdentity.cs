@@ -2,119 +2,167 @@ using System.Globalization;
 using System.Net.Security;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using Cairn.Maps;
 
 namespace Cairn.Messaging.Security;
 
-/// <summary>Who we are, with the key that proves it, and the authority whose word on others counts.</summary>
+/// <summary>
+/// Who we are, with the key that proves it, and the authorities whose word on others counts. Name, key and generation stay the same for
+/// the life of a process. The certificate and the authorities may change, so they are read anew for each connection.
+/// </summary>
 public sealed class EntityIdentity : IDisposable
 {
     /// <summary>ECDSA P-256: the data plane's signatures have 64 bytes.</summary>
     private const int KeyBits = 256;
 
-    private readonly X509Certificate2 _authority;
+    /// <summary>Three times as early as health warns: that is for when renewing does not work.</summary>
+    private static readonly TimeSpan RenewalAhead = TimeSpan.FromDays(90);
 
-    private EntityIdentity(EntityName name, X509Certificate2 certificate, X509Certificate2 authority)
+    private readonly Lock _gate = new();
+    private readonly IdentityFiles? _files;
+    private volatile Proof _proof;
+    private volatile Authorities _authorities;
+    private volatile OsdMap? _map;
+
+    private EntityIdentity(Credential credential, X509Certificate2 certificate, Authorities authorities, IdentityFiles? files)
     {
-        Name = name;
-        Certificate = certificate;
-        _authority = authority;
-        TlsContext = SslStreamCertificateContext.Create(certificate, null, offline: true);
+        Credential = credential;
+        _proof = new Proof(certificate);
+        _authorities = authorities;
+        _files = files;
     }
 
-    public EntityName Name { get; }
+    /// <summary>Raised when the certificate or the authorities have changed.</summary>
+    public event Action? Changed;
+
+    public EntityName Name => Credential.Name;
+
+    /// <summary>What the certificate says of us.</summary>
+    public Credential Credential { get; }
 
     /// <summary>With its private key.</summary>
-    public X509Certificate2 Certificate { get; }
+    public X509Certificate2 Certificate => _proof.Certificate;
 
-    public SslStreamCertificateContext TlsContext { get; }
+    public SslStreamCertificateContext TlsContext => _proof.TlsContext;
+
+    /// <summary>The CAs that we trust.</summary>
+    public Authorities Authorities => _authorities;
+
+    /// <summary>Why the newest change could not be written to the files, so that it lasts only as long as this process.</summary>
+    public string? WhyNotKept { get; private set; }
 
     /// <summary>When the certificate ends, and nobody lets us in any more.</summary>
     public long EndsUnixMs => new DateTimeOffset(Certificate.NotAfter).ToUnixTimeMilliseconds();
 
     /// <summary>When the CA's certificate ends as we have it, and we let nobody in any more.</summary>
-    public long AuthorityEndsUnixMs => new DateTimeOffset(_authority.NotAfter).ToUnixTimeMilliseconds();
+    public long AuthorityEndsUnixMs => new DateTimeOffset(_authorities.Current.NotAfter).ToUnixTimeMilliseconds();
 
-    /// <summary>Loads ca.crt, NAME.crt and NAME.key from <paramref name="tlsDirectory"/>.</summary>
+    /// <summary>Whether the certificate has to be renewed before anybody lets us in.</summary>
+    public bool HasEnded => Certificate.NotAfter <= DateTime.Now;
+
+    /// <summary>Whether the certificate is of the CA that issues them now.</summary>
+    public bool IsOfCurrentAuthority => Certificate.Issuer == _authorities.Current.Subject;
+
+    /// <summary>Whether the certificate ends soon, or is of a CA that is on its way out.</summary>
+    public bool IsRenewalDue => !IsForOneCommand && (Certificate.NotAfter <= DateTime.Now + RenewalAhead || !IsOfCurrentAuthority);
+
+    private bool IsForOneCommand => Credential.Generation == uint.MaxValue;
+
+    /// <summary>Loads ca.crt, NAME.crt and NAME.key. A certificate that has ended is taken, since the monitors renew it.</summary>
+    /// <param name="dataDirectory">Where a daemon keeps its renewed certificate. A client has none, and writes beside its key.</param>
     /// <exception cref="IdentityException">A file is missing or unreadable, or they do not belong together.</exception>
-    public static EntityIdentity Load(string tlsDirectory, EntityName name)
+    public static EntityIdentity Load(string tlsDirectory, EntityName name, string? dataDirectory = null)
     {
-        string certificatePath = Path.Combine(tlsDirectory, $"{name}.crt");
-        X509Certificate2 certificate = Read(
-            certificatePath, p => X509Certificate2.CreateFromPemFile(p, Path.ChangeExtension(p, null) + ".key"));
-        X509Certificate2 authority = Read(Path.Combine(tlsDirectory, "ca.crt"), X509CertificateLoader.LoadCertificateFromFile);
-        return Create(name, certificate, authority, certificatePath);
+        IdentityFiles files = new(tlsDirectory, name, dataDirectory);
+        (X509Certificate2 certificate, Authorities authorities) = files.Read();
+        return new EntityIdentity(Check(name, certificate, authorities, files.CertificatePath), certificate, authorities, files);
     }
 
     /// <summary>An identity of certificates that are not in files. They stay the caller's.</summary>
     /// <param name="certificate">With its private key.</param>
     /// <exception cref="IdentityException">They do not belong together, or are not the entity's.</exception>
-    public static EntityIdentity Of(EntityName name, X509Certificate2 certificate, X509Certificate2 authority) =>
-        Create(name, new X509Certificate2(certificate), new X509Certificate2(authority), $"the certificate of {name}");
-
-    /// <param name="source">Names the certificate in messages.</param>
-    private static EntityIdentity Create(EntityName name, X509Certificate2 certificate, X509Certificate2 authority, string source)
+    public static EntityIdentity Of(EntityName name, X509Certificate2 certificate, X509Certificate2 authority)
     {
-        using (ECDsa? key = certificate.GetECDsaPrivateKey())
-        {
-            if (key?.KeySize != KeyBits)
-            {
-                throw new IdentityException(
-                    $"{source}: its key is {(key is null ? "no" : $"an {key.KeySize} bit")} ECDSA key; "
-                    + $"{KeyBits} bits are due, as 'cairn auth issue' makes them");
-            }
-        }
-
-        EntityIdentity identity = new(name, certificate, authority);
-        return identity.TryVerify(certificate, out EntityName issuedTo, out string error) && issuedTo == name
-            ? identity
-            : throw new IdentityException(error.Length > 0 ? $"{source}: {error}" : $"{source} was issued to {issuedTo}, not to {name}");
+        Authorities authorities = new(0, [new X509Certificate2(authority)]);
+        Credential credential = Check(name, certificate, authorities, $"the certificate of {name}");
+        return new EntityIdentity(credential, new X509Certificate2(certificate), authorities, null);
     }
 
-    /// <summary>Whether the cluster CA issued the certificate, it holds today, and to whom it was issued.</summary>
-    public bool TryVerify(X509Certificate2 certificate, out EntityName name, out string error)
+    /// <summary>Whether one of the authorities issued the certificate, it holds today, and to whom it was issued.</summary>
+    public static bool TryVerify(Authorities authorities, X509Certificate2 certificate, out Credential holder, out string error)
     {
-        name = default;
-        using X509Chain chain = new();
-        chain.ChainPolicy.TrustMode = X509ChainTrustMode.CustomRootTrust;
-        chain.ChainPolicy.CustomTrustStore.Add(_authority);
-        chain.ChainPolicy.RevocationMode = X509RevocationMode.NoCheck;
-        chain.ChainPolicy.DisableCertificateDownloads = true;
-        if (!chain.Build(certificate))
+        holder = default;
+        if (!authorities.HaveIssued(certificate, atAnyTime: false, out error))
         {
-            chain.ChainPolicy.VerificationFlags = X509VerificationFlags.IgnoreNotTimeValid;
-            error = chain.Build(certificate)
-                ? DescribeTime(certificate)
-                : "the certificate is not one of this cluster's CA: "
-                    + string.Join(", ", chain.ChainStatus.Select(s => s.StatusInformation.Trim()));
+            error = authorities.HaveIssued(certificate, atAnyTime: true, out string wrong)
+                ? DescribeTime(certificate, authorities)
+                : $"the certificate is not one of this cluster's CA: {wrong}";
             return false;
         }
 
-        string commonName = certificate.GetNameInfo(X509NameType.SimpleName, forIssuer: false);
-        error = EntityName.TryParse(commonName, out name) ? "" : $"the certificate's common name '{commonName}' is no entity";
+        error = Credential.TryRead(certificate, out holder) ? "" : $"the certificate's subject '{certificate.Subject}' is no entity";
         return error.Length == 0;
     }
 
-    // It was made in the past, whoever's clock is right: so one that begins in the future tells that ours is
-    // behind, or that of who made it was ahead.
-    private string DescribeTime(X509Certificate2 certificate)
+    /// <summary>Whether the cluster CA issued the certificate, it holds today, and to whom it was issued.</summary>
+    public bool TryVerify(X509Certificate2 certificate, out Credential holder, out string error) =>
+        TryVerify(_authorities, certificate, out holder, out error);
+
+    /// <summary>Learns from a map which CAs there are, and which daemons' certificates are void.</summary>
+    public void Follow(OsdMap map)
     {
-        DateTime now = DateTime.UtcNow;
-        DateTime from = new[] { certificate.NotBefore, _authority.NotBefore }.Max().ToUniversalTime();
-        DateTime to = new[] { certificate.NotAfter, _authority.NotAfter }.Min().ToUniversalTime();
-        string times = string.Create(
-            CultureInfo.InvariantCulture,
-            $"the certificate holds from {from:yyyy-MM-dd HH:mm} to {to:yyyy-MM-dd HH:mm} UTC, "
-            + $"and this host's clock says {now:yyyy-MM-dd HH:mm}");
-        return now < from
-            ? $"{times}: the clock is probably wrong ('timedatectl' shows and sets it)"
-            : $"{times}: if the clock is right ('timedatectl' tells), the certificate has ended, and 'cairn auth issue' makes a new one";
+        _map = map;
+        if (map.Keys.Authorities is { } listed && listed.Version > _authorities.Version)
+        {
+            Take(null, Authorities.Of(listed));
+        }
     }
+
+    /// <summary>Goes on with a renewed certificate, and with the authorities if they are newer than ours.</summary>
+    /// <param name="renewed">For our key; null: only the authorities change.</param>
+    /// <exception cref="IdentityException">The certificate is not ours, or does not hold.</exception>
+    public void Take(X509Certificate2? renewed, Authorities authorities)
+    {
+        lock (_gate)
+        {
+            authorities = _authorities.Merge(authorities);
+            if (renewed is not null)
+            {
+                if (!TryVerify(authorities, renewed, out Credential holder, out string error)
+                    || holder != Credential || !PemFiles.HaveSameKey(renewed, Certificate))
+                {
+                    throw new IdentityException($"the renewed certificate is of no use: {(error.Length > 0 ? error : "it is another's")}");
+                }
+
+                using ECDsa key = Certificate.GetECDsaPrivateKey()!;
+                // The old one is not disposed: handshakes may be using it.
+                _proof = new Proof(renewed.CopyWithPrivateKey(key));
+            }
+
+            _authorities = authorities;
+            Keep();
+        }
+
+        Changed?.Invoke();
+    }
+
+    /// <summary>
+    /// Says that a daemon's certificate is void by the map that we follow; null: it is not. Clients are told so in the answers to what
+    /// they ask, since a refused connection would only make them try again.
+    /// </summary>
+    public string? ObjectionTo(Credential peer) => peer.Name.Type == EntityType.Client ? null : peer.RevocationIn(_map);
 
     /// <summary>
     /// For TLS stacks: accepts peers of this cluster that <paramref name="accept"/> takes. Host names mean nothing here: the entity does.
     /// </summary>
-    public RemoteCertificateValidationCallback ValidatePeer(Func<EntityName, bool> accept) => (_, certificate, _, _) =>
-        certificate is X509Certificate2 peer && TryVerify(peer, out EntityName name, out _) && accept(name);
+    public RemoteCertificateValidationCallback ValidatePeer(Func<Credential, bool> accept) => (_, certificate, _, _) =>
+        certificate is X509Certificate2 peer && TryVerify(peer, out Credential holder, out _) && accept(holder);
+
+    public void Dispose() => Certificate.Dispose();
+
+    /// <param name="certificate">Given. It need not be of a CA that is trusted here.</param>
+    internal static EntityIdentity ForOneCommand(EntityName name, X509Certificate2 certificate, Authorities trusted) =>
+        new(new Credential(name, uint.MaxValue), certificate, trusted, null);
 
     /// <summary>Signs with the entity's key: ECDSA P-256 over SHA-256, 64 bytes.</summary>
     internal byte[] Sign(ReadOnlySpan<byte> data)
@@ -129,21 +177,63 @@ public sealed class EntityIdentity : IDisposable
         return key is not null && key.VerifyData(data, signature, HashAlgorithmName.SHA256);
     }
 
-    public void Dispose()
+    /// <summary>Says when our certificate holds, and what time it is.</summary>
+    internal string DescribeTime() => DescribeTime(Certificate, _authorities);
+
+    /// <param name="source">Names the certificate in messages.</param>
+    private static Credential Check(EntityName name, X509Certificate2 certificate, Authorities authorities, string source)
     {
-        Certificate.Dispose();
-        _authority.Dispose();
+        using (ECDsa? key = certificate.GetECDsaPrivateKey())
+        {
+            if (key?.KeySize != KeyBits)
+            {
+                throw new IdentityException(
+                    $"{source}: its key is {(key is null ? "no" : $"an {key.KeySize} bit")} ECDSA key; "
+                    + $"{KeyBits} bits are due, as 'cairn auth issue' makes them");
+            }
+        }
+
+        DateTime now = DateTime.Now;
+        bool isUsable = TryVerify(authorities, certificate, out Credential holder, out string error)
+            || (certificate.NotAfter <= now && now < authorities.Current.NotAfter
+                && authorities.HaveIssued(certificate, atAnyTime: true, out _) && Credential.TryRead(certificate, out holder));
+        return !isUsable ? throw new IdentityException($"{source}: {error}")
+            : holder.Name != name ? throw new IdentityException($"{source} was issued to {holder.Name}, not to {name}")
+            : holder;
     }
 
-    private static X509Certificate2 Read(string path, Func<string, X509Certificate2> load)
+    // It was made in the past, whoever's clock is right: so one that begins in the future tells that ours is
+    // behind, or that of who made it was ahead.
+    private static string DescribeTime(X509Certificate2 certificate, Authorities authorities)
+    {
+        X509Certificate2 authority = authorities.All.FirstOrDefault(a => a.Subject == certificate.Issuer) ?? authorities.Current;
+        DateTime now = DateTime.UtcNow;
+        DateTime from = new[] { certificate.NotBefore, authority.NotBefore }.Max().ToUniversalTime();
+        DateTime to = new[] { certificate.NotAfter, authority.NotAfter }.Min().ToUniversalTime();
+        string times = string.Create(
+            CultureInfo.InvariantCulture,
+            $"the certificate holds from {from:yyyy-MM-dd HH:mm} to {to:yyyy-MM-dd HH:mm} UTC, "
+            + $"and this host's clock says {now:yyyy-MM-dd HH:mm}");
+        return now < from
+            ? $"{times}: the clock is probably wrong ('timedatectl' shows and sets it)"
+            : $"{times}: if the clock is right ('timedatectl' tells), the certificate has ended, and 'cairn auth issue' makes a new one";
+    }
+
+    private void Keep()
     {
         try
         {
-            return load(path);
+            _files?.Write(Certificate, _authorities);
+            WhyNotKept = null;
         }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException or CryptographicException or ArgumentException)
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException or IdentityException)
         {
-            throw new IdentityException($"can't load the identity {path}: {e.Message}", e);
+            WhyNotKept = e.Message;
         }
+    }
+
+    private sealed record Proof(X509Certificate2 Certificate)
+    {
+        public SslStreamCertificateContext TlsContext { get; } = SslStreamCertificateContext.Create(Certificate, null, offline: true);
     }
 }

@@ -1,4 +1,5 @@
 using Cairn.Messaging.DataPlane.Transport;
+using Cairn.Messaging.Security;
 
 namespace Cairn.Messaging.DataPlane.Handshake;
 
@@ -7,4 +8,4 @@ namespace Cairn.Messaging.DataPlane.Handshake;
 /// When the connection began, by <see cref="DataPlaneOptions.Time"/>. The acceptor takes the moment before it answers, the initiator one
 /// after it has the answer: so for the acceptor it never is younger.
 /// </param>
-internal sealed record HandshakeResult(EntityName Peer, IByteChannel Channel, FrameReader Reader, long Since);
+internal sealed record HandshakeResult(Credential Peer, IByteChannel Channel, FrameReader Reader, long Since);

@@ -18,7 +18,9 @@ namespace Cairn.Messaging.DataPlane.Handshake;
 /// <param name="plain">The channel on the socket; given.</param>
 internal sealed class Handshaker(Socket socket, IByteChannel plain, HostPort remote, DataPlaneOptions options)
 {
-    private const int HandshakeFrameBytesMax = 64 << 10;
+    /// <summary>It fits the receive buffer that a connection begins with, so strangers can't make that grow.</summary>
+    private const int HandshakeFrameBytesMax = 15 << 10;
+
     private const int NonceBytes = 32;
 
     /// <summary>Of a text that anybody may send, in a line of the log.</summary>
@@ -28,6 +30,9 @@ internal sealed class Handshaker(Socket socket, IByteChannel plain, HostPort rem
     private IByteChannel _channel = plain;
     private FrameReader? _reader;
     private X509Certificate2? _tlsPeer;
+
+    /// <summary>The certificate in the peer's Hello, in mode crc.</summary>
+    private X509Certificate2? _shown;
 
     /// <param name="target">Whom we want to reach; null: whoever answers.</param>
     public async Task<HandshakeResult> InitiateAsync(EntityName? target, CancellationToken cancellationToken)
@@ -46,10 +51,10 @@ internal sealed class Handshaker(Socket socket, IByteChannel plain, HostPort rem
         HelloReply reply = (
             await ReceiveAsync(FrameHeader.MessageOneofCase.HelloReply, cancellationToken).ConfigureAwait(false)).HelloReply;
         Hello theirs = ParseHello(reply.Hello);
-        EntityName peer = CheckPeer(theirs, HandshakeText.Acceptor, mine.Span, reply.Hello.Span, reply.Signature.Span);
-        if (target is { } expected && peer != expected)
+        Credential peer = CheckPeer(theirs, HandshakeText.Acceptor, mine.Span, reply.Hello.Span, reply.Signature.Span);
+        if (target is { } expected && peer.Name != expected)
         {
-            throw new HandshakeException(HandshakeFailure.WrongPeer, $"{remote} is {peer}, not {expected}");
+            throw new HandshakeException(HandshakeFailure.WrongPeer, $"{remote} is {peer.Name}, not {expected}");
         }
 
         ByteString signature = Sign(HandshakeText.Initiator, mine.Span, reply.Hello.Span);
@@ -90,7 +95,7 @@ internal sealed class Handshaker(Socket socket, IByteChannel plain, HostPort rem
             }
 
             CheckHello(theirs);
-            if (EntityName.TryParse(theirs.Entity, out EntityName claimed))
+            if (Credential.TryRead(CertificateOf(theirs), out Credential claimed))
             {
                 RequireNoObjection(claimed); // Who it is, it proves last, and then takes itself for connected.
             }
@@ -120,7 +125,7 @@ internal sealed class Handshaker(Socket socket, IByteChannel plain, HostPort rem
         _channel.Dispose();
     }
 
-    private HandshakeResult Result(EntityName peer, long since)
+    private HandshakeResult Result(Credential peer, long since)
     {
         _reader!.HeaderMax = FramePrelude.HeaderBytesMax;
         _reader.PayloadMax = FramePrelude.PayloadBytesMax;
@@ -178,32 +183,34 @@ internal sealed class Handshaker(Socket socket, IByteChannel plain, HostPort rem
         }
     }
 
-    private EntityName CheckPeer(
+    private Credential CheckPeer(
         Hello hello, ReadOnlySpan<byte> role, ReadOnlySpan<byte> initiator, ReadOnlySpan<byte> acceptor, ReadOnlySpan<byte> signature)
     {
         CheckHello(hello);
-        X509Certificate2 certificate = _tlsPeer ?? LoadCertificate(hello.Certificate.Span);
-        if (!options.Identity.TryVerify(certificate, out EntityName peer, out string error) || peer.ToString() != hello.Entity)
+        X509Certificate2 certificate = CertificateOf(hello);
+        if (!options.Identity.TryVerify(certificate, out Credential peer, out string error) || peer.Name.ToString() != hello.Entity)
         {
             throw new HandshakeException(
                 HandshakeFailure.NotAuthenticated,
                 error.Length > 0
                     ? error
-                    : $"the peer calls itself '{PrintableText.Cut(hello.Entity, TextCharsMax)}', but its certificate is {peer}'s");
+                    : $"the peer calls itself '{PrintableText.Cut(hello.Entity, TextCharsMax)}', but its certificate is {peer.Name}'s");
         }
 
         if (_tlsPeer is null && !EntityIdentity.VerifySignature(certificate, HandshakeText.Signed(role, initiator, acceptor), signature))
         {
-            throw new HandshakeException(HandshakeFailure.NotAuthenticated, $"the signature of {peer} is wrong");
+            throw new HandshakeException(HandshakeFailure.NotAuthenticated, $"the signature of {peer.Name} is wrong");
         }
 
         RequireNoObjection(peer);
         return peer;
     }
 
-    private void RequireNoObjection(EntityName peer)
+    private X509Certificate2 CertificateOf(Hello theirs) => _tlsPeer ?? (_shown ??= LoadCertificate(theirs.Certificate.Span));
+
+    private void RequireNoObjection(Credential peer)
     {
-        if (options.Objection(peer) is { } why)
+        if ((options.Objection(peer) ?? options.Identity.ObjectionTo(peer)) is { } why)
         {
             throw new HandshakeException(HandshakeFailure.NotAuthenticated, why);
         }

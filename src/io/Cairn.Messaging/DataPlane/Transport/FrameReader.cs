@@ -32,6 +32,9 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
     private byte[] _buffer = ArrayPool<byte>.Shared.Rent(FirstBufferBytes);
     private int _start;
     private int _end;
+
+    /// <summary>By how much the buffer has grown, as <see cref="Budget"/> counts it.</summary>
+    private int _grown;
     private long _pieces;
     private long _awaited;
 
@@ -131,6 +134,7 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         if (buffer.Length > 0)
         {
             ArrayPool<byte>.Shared.Return(buffer);
+            Budget?.TryResizeBuffer(-_grown, isNeeded: false);
         }
     }
 
@@ -300,7 +304,7 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         int there = _end - _start;
         bool isFull = _end == _buffer.Length && there > 0 && (_buffer.Length < BufferBytesMax || there == _buffer.Length);
         int size = isFull ? _buffer.Length * 2 : count <= BufferBytesMax ? Math.Min(_buffer.Length, BufferBytesMax) : _buffer.Length;
-        if (size != _buffer.Length)
+        if (size != _buffer.Length && TryResize(size, isNeeded: there == _buffer.Length))
         {
             byte[] other = ArrayPool<byte>.Shared.Rent(size);
             _buffer.AsSpan(_start, there).CopyTo(other);
@@ -314,5 +318,22 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
 
         _end = there;
         _start = 0;
+    }
+
+    /// <summary>A client could otherwise take all memory, by sending most of a large header on each of many connections.</summary>
+    private bool TryResize(int size, bool isNeeded)
+    {
+        if (Budget is not { } share)
+        {
+            return true;
+        }
+
+        if (share.TryResizeBuffer(size - FirstBufferBytes - _grown, isNeeded))
+        {
+            _grown = size - FirstBufferBytes;
+            return true;
+        }
+
+        return isNeeded ? throw new FrameFormatException("the client's connections hold too many large headers at once") : false;
     }
 }

@@ -1,0 +1,31 @@
+using Cairn.Maps;
+using Cairn.Messaging.Security;
+using Cairn.Objects.Operations;
+
+namespace Cairn.Client.Objecter;
+
+/// <summary>
+/// Gives up the operations of a client whose certificate was taken back. The monitors send it no more maps, so an operation that waits
+/// for one would wait for ever.
+/// </summary>
+internal sealed class RevocationWatch(Credential own)
+{
+    /// <summary>So long an OSD has to refuse an operation. Its answer says for sure that nothing was done.</summary>
+    private const long PatienceMs = 2000;
+
+    private long? _sinceMs;
+
+    /// <summary>Takes such operations off the books. The caller fails them once it has left its lock.</summary>
+    public List<PendingOp> GiveUp(OsdMap? map, OpLedger ops, long nowMs)
+    {
+        _sinceMs = own.RevocationIn(map) is null ? null : _sinceMs ?? nowMs;
+        List<PendingOp> hopeless = _sinceMs is { } since
+            ? [.. ops.All.Where(o => nowMs - Math.Max(since, o.SubmittedMs) >= PatienceMs)]
+            : [];
+        hopeless.ForEach(ops.GiveUp);
+        return hopeless;
+    }
+
+    public Exception ErrorOf(PendingOp op) => new CairnException(
+        op.MayBeApplied ? OpStatus.OutcomeUnknown : OpStatus.PermissionDenied, $"the certificate of {own.Name} was taken back");
+}

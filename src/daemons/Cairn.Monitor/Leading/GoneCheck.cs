@@ -1,0 +1,48 @@
+using System.Collections.Concurrent;
+using System.Net.Sockets;
+using Cairn.Maps;
+using Cairn.Messaging;
+using Cairn.Monitor.State.Liveness;
+
+namespace Cairn.Monitor.Leading;
+
+/// <summary>
+/// Looks for itself when an OSD says that another's process is gone. A host refuses a connection within one round trip, so this second
+/// sign costs a fail-over next to nothing. Where the leader can't reach the host, the reports of two hosts do instead.
+/// </summary>
+internal sealed class GoneCheck(LeaderMemory memory, Action wake)
+{
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(1);
+
+    /// <summary>The OSDs that are being tried: one connection to each at a time, however many reports come.</summary>
+    private readonly ConcurrentDictionary<OsdId, bool> _trying = new();
+
+    public async Task ConfirmAsync(OsdMap map, FailureReport report)
+    {
+        if (!map.IsUp(report.Reporter) || map.Osd(report.Osd) is not { Up: true } osd || osd.UpFrom != report.UpFrom
+            || !HostPort.TryParse(osd.HeartbeatAddress, out HostPort address) || !_trying.TryAdd(report.Osd, true))
+        {
+            return;
+        }
+
+        try
+        {
+            using CancellationTokenSource limit = new(Patience);
+            using Socket socket = new(SocketType.Stream, ProtocolType.Tcp);
+            await socket.ConnectAsync(address.Host, address.Port, limit.Token);
+        }
+        catch (SocketException e) when (e.SocketErrorCode == SocketError.ConnectionRefused)
+        {
+            memory.AddFailure(map, report with { Kind = FailureKind.ProcessSeenGone });
+            wake();
+        }
+        catch (Exception e) when (e is SocketException or OperationCanceledException)
+        {
+            // That says nothing about the process.
+        }
+        finally
+        {
+            _trying.TryRemove(report.Osd, out _);
+        }
+    }
+}

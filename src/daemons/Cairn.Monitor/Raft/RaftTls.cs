@@ -1,0 +1,87 @@
+using System.Net.Security;
+using System.Security.Authentication;
+using System.Security.Cryptography.X509Certificates;
+using Cairn.Maps;
+using Cairn.Messaging.Security;
+using DotNext.Net.Security;
+
+namespace Cairn.Monitor.Raft;
+
+/// <summary>
+/// TLS between the monitors' Raft ports. Raft believes whatever comes over a connection that was let in, so a monitor whose certificate
+/// is taken back must lose the connections that it has.
+/// </summary>
+internal sealed class RaftTls
+{
+    private readonly Lock _gate = new();
+
+    // Weak, since Raft does not tell when it has closed one.
+    private readonly List<(WeakReference<SslStream> Stream, Credential Peer)> _open = [];
+
+    /// <param name="isPeer">Whose certificate counts.</param>
+    public RaftTls(EntityIdentity identity, Func<Credential, bool> isPeer)
+    {
+        bool Validate(object sender, X509Certificate? certificate, X509Chain? chain, SslPolicyErrors errors)
+        {
+            if (certificate is not X509Certificate2 shown || !identity.TryVerify(shown, out Credential peer, out _))
+            {
+                return false;
+            }
+
+            // One lock around both: else a revocation between them would miss this connection.
+            lock (_gate)
+            {
+                if (!isPeer(peer))
+                {
+                    return false;
+                }
+
+                _open.RemoveAll(static o => !o.Stream.TryGetTarget(out _));
+                _open.Add((new WeakReference<SslStream>((SslStream)sender), peer));
+                return true;
+            }
+        }
+
+        Options = new SslOptions
+        {
+            ServerOptions = new SslServerAuthenticationOptions
+            {
+                ServerCertificateContext = identity.TlsContext,
+                ClientCertificateRequired = true,
+                EnabledSslProtocols = SslProtocols.Tls13,
+                CertificateRevocationCheckMode = X509RevocationMode.NoCheck,
+                RemoteCertificateValidationCallback = Validate,
+            },
+            ClientOptions = new SslClientAuthenticationOptions
+            {
+                // Certificates are issued to entities, not to hosts: the callback checks.
+                TargetHost = "cairn-mon",
+                ClientCertificateContext = identity.TlsContext,
+                EnabledSslProtocols = SslProtocols.Tls13,
+                CertificateRevocationCheckMode = X509RevocationMode.NoCheck,
+                RemoteCertificateValidationCallback = Validate,
+            },
+        };
+        identity.Changed += () =>
+            Options.ServerOptions.ServerCertificateContext = Options.ClientOptions.ClientCertificateContext = identity.TlsContext;
+    }
+
+    public SslOptions Options { get; }
+
+    /// <summary>Closes the connections of monitors whose certificates the map has voided.</summary>
+    public void CloseVoid(OsdMap map)
+    {
+        lock (_gate)
+        {
+            foreach ((WeakReference<SslStream> open, Credential peer) in _open)
+            {
+                if (peer.RevocationIn(map) is not null && open.TryGetTarget(out SslStream? stream))
+                {
+                    stream.Dispose();
+                }
+            }
+
+            _open.RemoveAll(o => o.Peer.RevocationIn(map) is not null);
+        }
+    }
+}

@@ -1,0 +1,136 @@
+using System.Diagnostics.CodeAnalysis;
+using Cairn.Messaging;
+
+namespace Cairn.Osd.Scheduling;
+
+/// <summary>
+/// Shares a shard's processor time among clients, while it has more than one. A client with many requests gets a few of them begun in each
+/// round, so that another's single request does not wait behind all of them. A client whose requests take long to work out pauses after
+/// them. The requests of one client stay in order, and a client that is alone never waits.
+/// </summary>
+/// <remarks>This type is pure: it is told the time, in microseconds of one monotonic clock.</remarks>
+/// <typeparam name="T">What stands for a request.</typeparam>
+internal sealed class ClientTurns<T>
+{
+    private const int RequestsPerRound = 32;
+
+    /// <summary>Clients count as sharing the shard for so long after one has followed another.</summary>
+    private const long SharedForUs = 1_000_000;
+
+    /// <summary>So a client's costly requests get a quarter of the shard's time.</summary>
+    private const int PauseFactor = 4;
+
+    /// <summary>A pause shorter than this is put off: timers are no more exact, and most clients never get that far.</summary>
+    private const long PauseMinUs = 4_000;
+
+    private readonly Dictionary<EntityName, Account> _accounts = [];
+    private readonly List<Account> _waiting = [];
+    private Account? _last;
+    private long _sharedUntilUs = long.MinValue;
+    private long _round;
+
+    /// <summary>The requests that wait for their turn.</summary>
+    public IEnumerable<T> Waiting => _waiting.SelectMany(static a => a.Requests);
+
+    /// <summary>Whether any does.</summary>
+    public bool HasWaiting => _waiting.Count > 0;
+
+    /// <summary>The earliest time at which one of them may begin, in a new round.</summary>
+    public long NextAtUs => _waiting.Min(static a => a.BusyUntilUs) - PauseMinUs;
+
+    /// <summary>Begins a round. Between two rounds the shard lets new requests come in.</summary>
+    public void BeginRound() => _round++;
+
+    /// <summary>Whether the time that requests take has to be told to <see cref="Charge"/>.</summary>
+    public bool IsShared(long nowUs) => nowUs < _sharedUntilUs;
+
+    /// <returns>False: the request waits here, until <see cref="TryTakeNext"/> gives it back.</returns>
+    public bool TryBegin(EntityName client, T request, long nowUs)
+    {
+        Account? account = _last;
+        if (account?.Client != client)
+        {
+            _sharedUntilUs = account is null ? _sharedUntilUs : nowUs + SharedForUs;
+            if (!_accounts.TryGetValue(client, out account))
+            {
+                _accounts.Add(client, account = new Account(client));
+            }
+
+            _last = account;
+        }
+
+        if (account!.Requests.Count == 0)
+        {
+            if (!IsShared(nowUs) || TryTakeTurn(account, nowUs))
+            {
+                return true;
+            }
+
+            _waiting.Add(account);
+        }
+
+        account.Requests.Enqueue(request);
+        return false;
+    }
+
+    /// <summary>Takes out a request whose turn has come.</summary>
+    public bool TryTakeNext(long nowUs, [MaybeNullWhen(false)] out T request)
+    {
+        for (int i = 0; i < _waiting.Count; i++)
+        {
+            Account account = _waiting[i];
+            if (TryTakeTurn(account, nowUs))
+            {
+                request = account.Requests.Dequeue();
+                if (account.Requests.Count == 0)
+                {
+                    _waiting.RemoveAt(i);
+                }
+
+                return true;
+            }
+        }
+
+        request = default;
+        return false;
+    }
+
+    /// <summary>Notes that a request of the client has kept the shard busy for this time.</summary>
+    public void Charge(EntityName client, long fromUs, long toUs)
+    {
+        if (_accounts.TryGetValue(client, out Account? account))
+        {
+            account.BusyUntilUs = Math.Max(account.BusyUntilUs, fromUs) + (PauseFactor * (toUs - fromUs));
+        }
+    }
+
+    private bool TryTakeTurn(Account account, long nowUs)
+    {
+        if (account.Round != _round)
+        {
+            (account.Round, account.Begun) = (_round, 0);
+        }
+
+        if (account.Begun >= RequestsPerRound || account.BusyUntilUs - PauseMinUs > nowUs)
+        {
+            return false;
+        }
+
+        account.Begun++;
+        return true;
+    }
+
+    private sealed class Account(EntityName client)
+    {
+        public EntityName Client => client;
+
+        public Queue<T> Requests { get; } = new();
+
+        public long BusyUntilUs { get; set; }
+
+        public long Round { get; set; }
+
+        /// <summary>How many requests it has begun in <see cref="Round"/>.</summary>
+        public int Begun { get; set; }
+    }
+}

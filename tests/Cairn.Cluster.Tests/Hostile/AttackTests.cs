@@ -1,0 +1,150 @@
+using System.Diagnostics;
+using System.Globalization;
+using System.Text.Json;
+using Cairn.Client;
+using Cairn.Cluster.Tests.Harness;
+using Cairn.Messaging;
+using Cairn.Messaging.Configuration;
+using Cairn.Messaging.Security;
+
+namespace Cairn.Cluster.Tests.Hostile;
+
+/// <summary>
+/// One client does its worst, and the others are served. Here all attacks run at once for a moment, against small limits.
+/// <c>scripts/soak hostile</c> runs each by itself against the usual limits, and prints what it costs the others.
+/// </summary>
+public sealed class AttackTests
+{
+    private const long MonitorGrowthMax = 256 << 20;
+
+    /// <summary>The default of osd_memory_target, and a quarter.</summary>
+    private const long OsdMemoryMax = 640 << 20;
+
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
+
+    [Fact]
+    public async Task A_client_that_takes_all_it_can_keeps_nobody_out_and_health_names_it()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(
+            mons: 1, osds: 1, "ms_max_connections=64", "ms_max_control_connections=16", "osd_mon_report_interval=500ms");
+        await using CairnClient other = await PrepareAsync(cluster);
+        using Attacker attacker = AttackerOf(cluster, other, "client.reader", crowd: 50, other.Config.MonitorHosts[0]);
+        using CancellationTokenSource stop = new();
+        // Silent connections hold each place for a second. With so few places and so many of them, getting in is a matter of luck.
+        Task attacks = Task.WhenAll(attacker.Attacks.Where(static a => a.Name != "silent connections").Select(a => a.Run(stop.Token)));
+        try
+        {
+            string[] shortages = ["data connections", "gRPC connections", "gRPC calls"];
+            HashSet<string> told = [];
+            for (Stopwatch waited = Stopwatch.StartNew(); told.Count < shortages.Length;)
+            {
+                string health = await cluster.CairnAsync("health", "detail");
+                Assert.True(waited.Elapsed < Patience, health);
+                told.UnionWith(shortages.Where(
+                    s => health.Contains($"{s} of clients are taken, most of them by client.reader", StringComparison.Ordinal)));
+            }
+
+            await using CairnClient newcomer = await cluster.ConnectAsync();
+            await (await newcomer.OpenPoolAsync("p")).WriteFullAsync("o", new byte[1 << 20]).WaitAsync(Patience);
+            RequireBoundedMemory(cluster, monitorBefore: 128 << 20);
+        }
+        finally
+        {
+            await stop.CancelAsync();
+            await attacks;
+        }
+    }
+
+    [Theory]
+    [InlineData("client.none")]
+    [InlineData("client.reader")]
+    public async Task Each_attack_by_itself(string entity)
+    {
+        string? seconds = Environment.GetEnvironmentVariable("CAIRN_HOSTILE_SECONDS");
+        Assert.SkipWhen(seconds is null, "it takes minutes: scripts/soak hostile");
+        await using TestCluster cluster = await TestCluster.StartAsync(mons: 3, osds: 1);
+        await using CairnClient other = await PrepareAsync(cluster);
+        PoolContext pool = await other.OpenPoolAsync("p");
+        string leader = await cluster.LeaderAsync();
+        HostPort at = HostPort.Parse(other.Map.Monitors.Member(leader["mon.".Length..])!.Address);
+        using Attacker attacker = AttackerOf(cluster, other, entity, crowd: 2500, at);
+        TimeSpan each = TimeSpan.FromSeconds(double.Parse(seconds!, CultureInfo.InvariantCulture)) / attacker.Attacks.Count();
+        long before = PeakOf(cluster, "mon.");
+        Console.WriteLine($"{entity,-14} {"no attack",-20} {await MeasureAsync(pool, each)}");
+        foreach ((string name, Func<CancellationToken, Task> run) in attacker.Attacks)
+        {
+            using CancellationTokenSource stop = new();
+            Task attack = run(stop.Token);
+            string figures = await MeasureAsync(pool, each);
+            await using (CairnClient newcomer = await cluster.ConnectAsync())
+            {
+                await (await newcomer.OpenPoolAsync("p")).WriteFullAsync("o", new byte[1 << 20]).WaitAsync(Patience);
+            }
+
+            await stop.CancelAsync();
+            await attack;
+            Console.WriteLine(
+                $"{entity,-14} {name,-20} {figures}, peak of OSD {PeakOf(cluster, "osd.") >> 20} MiB, "
+                + $"of a monitor +{(PeakOf(cluster, "mon.") - before) >> 20} MiB");
+            Assert.Equal(leader, await cluster.LeaderAsync());
+        }
+
+        RequireBoundedMemory(cluster, before);
+        await cluster.WaitForAsync("the warning to end", static s => s.Health.Checks.All(static c => c.Code != "CLIENTS_KEPT_OUT"), 20);
+    }
+
+    private static async Task<CairnClient> PrepareAsync(TestCluster cluster)
+    {
+        await cluster.CreatePoolAsync("p", size: 1, pgs: 1);
+        await cluster.CairnAsync("auth", "add", "client.reader", "mon", "allow r", "osd", "allow r pool=p");
+        CairnClient client = await cluster.ConnectAsync();
+        PoolContext pool = await client.OpenPoolAsync("p");
+        await pool.WriteFullAsync("large", new byte[4 << 20]);
+        await pool.WriteFullAsync("small", new byte[4096]);
+        await pool.SetOmapAsync(
+            "omap", Enumerable.Range(0, 1000).Select(static i => KeyValuePair.Create($"k{i}", (ReadOnlyMemory<byte>)new byte[1])));
+        return client;
+    }
+
+    private static Attacker AttackerOf(TestCluster cluster, CairnClient client, string entity, int crowd, HostPort monitor)
+    {
+        CairnConfig config = CairnConfig.Load(cluster.ConfPath, entity);
+        using ClusterCa ca = ClusterCa.Open(config.TlsDirectory);
+        ca.Issue(config.TlsDirectory, config.Entity, TimeProvider.System);
+        return new Attacker(config, client.Map, client.Map.FindPool("p")!, monitor, crowd);
+    }
+
+    /// <summary>Reads 4 KiB, one read after the other.</summary>
+    private static async Task<string> MeasureAsync(PoolContext pool, TimeSpan duration)
+    {
+        List<double> ms = [];
+        for (Stopwatch all = Stopwatch.StartNew(); all.Elapsed < duration;)
+        {
+            long start = Stopwatch.GetTimestamp();
+            await pool.ReadAsync("small").WaitAsync(Patience);
+            ms.Add(Stopwatch.GetElapsedTime(start).TotalMilliseconds);
+        }
+
+        ms.Sort();
+        return FormattableString.Invariant($"{ms.Count,7} reads, p99 {ms[ms.Count * 99 / 100],7:0.00} ms, slowest {ms[^1],5:0} ms");
+    }
+
+    private static void RequireBoundedMemory(TestCluster cluster, long monitorBefore)
+    {
+        Assert.InRange(PeakOf(cluster, "osd."), 0, OsdMemoryMax);
+        Assert.InRange(PeakOf(cluster, "mon.") - monitorBefore, long.MinValue, MonitorGrowthMax);
+    }
+
+    /// <summary>The most memory that one of these daemons has ever had.</summary>
+    private static long PeakOf(TestCluster cluster, string kind)
+    {
+        using JsonDocument state = JsonDocument.Parse(File.ReadAllText(Path.Combine(cluster.Folder, "dev.json")));
+        return state.RootElement.GetProperty("daemons").EnumerateArray()
+            .Where(d => d.GetProperty("name").GetString()!.StartsWith(kind, StringComparison.Ordinal))
+            .Max(static d =>
+            {
+                using Process daemon = Process.GetProcessById(d.GetProperty("pid").GetInt32());
+                return daemon.PeakWorkingSet64;
+            });
+    }
+}

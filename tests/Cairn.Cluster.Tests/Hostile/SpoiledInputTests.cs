@@ -1,0 +1,141 @@
+using System.Collections;
+using System.Globalization;
+using Cairn.Maps;
+using Cairn.Messaging.DataPlane;
+using Cairn.Messaging.DataPlane.Wire;
+using Cairn.Messaging.Wire;
+using Cairn.Pg.Messages;
+using Google.Protobuf;
+using Google.Protobuf.Reflection;
+
+namespace Cairn.Cluster.Tests.Hostile;
+
+/// <summary>
+/// Whatever bytes a peer sends behind a correct checksum, a parser takes them or says that they are malformed, and it takes no memory for
+/// what they only announce. <c>scripts/soak hostile</c> tries millions, with other seeds.
+/// </summary>
+public sealed class SpoiledInputTests
+{
+    private const int CorpusMax = 2000;
+    private const long AllocatedMax = 8 << 20;
+
+    private static readonly int Inputs = NumberOf("CAIRN_HOSTILE_INPUTS", 10_000);
+    private static readonly long[] Numbers = [0, 1, 2, 3, 16, 127, 128, 4096, 1 << 24, int.MaxValue, uint.MaxValue, long.MaxValue, -1];
+    private static readonly byte[] Payload = new byte[16];
+
+    private readonly int _seed = NumberOf("CAIRN_HOSTILE_SEED", 1);
+    private readonly Random _random;
+
+    public SpoiledInputTests() => _random = new Random(_seed);
+
+    /// <summary>The frames of the handshake are among them.</summary>
+    [Fact]
+    public void Headers_of_frames() => Try<FrameFormatException>(
+        Enumerable.Range(0, CorpusMax).Select(_ => Any(FrameHeader.Descriptor, depth: 0).ToByteArray()),
+        static bytes => FrameDecoder.Decode(bytes, Payload.AsMemory(0, bytes.Length % 2 * Payload.Length)));
+
+    /// <summary>Zeroes of the right length are a message of most kinds.</summary>
+    [Fact]
+    public void Messages_between_OSDs() => Try<FormatException>(
+        from kind in Enumerable.Range(0, 40)
+        from length in Enumerable.Range(0, 200)
+        select (byte[])[1, (byte)kind, .. new byte[length]],
+        static bytes => PgMessageCodec.Decode(bytes, default, bytes.Length % 7 == 0 ? bytes.AsSpan(bytes.Length / 2) : default));
+
+    [Fact]
+    public void Maps() => Try<MapFormatException>(
+        Enumerable.Range(0, CorpusMax).Select(_ => (byte[])
+        [
+            .. new OsdMap { Fsid = Guid.Empty, Crush = Crush.CrushMap.CreateDefault() }.Encode(),
+            .. Any(Cairn.Maps.Wire.OsdMapFull.Descriptor, depth: 0).ToByteArray(),
+        ]),
+        static bytes => OsdMap.Decode(bytes));
+
+    private static int NumberOf(string variable, int otherwise) =>
+        Environment.GetEnvironmentVariable(variable) is { } text ? int.Parse(text, CultureInfo.InvariantCulture) : otherwise;
+
+    /// <summary>Spoils inputs that the parser has taken. Those that it takes again are spoiled further.</summary>
+    private void Try<TMalformed>(IEnumerable<byte[]> seeds, Action<byte[]> parse)
+        where TMalformed : Exception
+    {
+        bool IsTaken(byte[] input)
+        {
+            long before = GC.GetAllocatedBytesForCurrentThread();
+            Exception? failure = Record.Exception(() => parse(input));
+            long allocated = GC.GetAllocatedBytesForCurrentThread() - before;
+            if (failure is not (null or TMalformed) || allocated > AllocatedMax)
+            {
+                Assert.Fail($"seed {_seed}, input {Convert.ToHexString(input)}: {allocated} bytes allocated, {failure}");
+            }
+
+            return failure is null;
+        }
+
+        List<byte[]> corpus = [.. seeds.Where(IsTaken)];
+        int sound = corpus.Count;
+        Assert.True(sound >= 10, $"only {sound} inputs to begin with");
+        for (int i = 0; i < Inputs; i++)
+        {
+            byte[] input = Spoil(corpus[_random.Next(corpus.Count)], corpus[_random.Next(corpus.Count)]);
+            if (IsTaken(input) && input.Length < 4096)
+            {
+                corpus.Add(input);
+                if (corpus.Count > sound + CorpusMax)
+                {
+                    corpus.RemoveAt(_random.Next(sound, corpus.Count));
+                }
+            }
+        }
+    }
+
+    private byte[] Spoil(byte[] input, byte[] other)
+    {
+        int at = _random.Next(input.Length + 1);
+        int end = Math.Min(input.Length, at + _random.Next(5));
+        int from = _random.Next(other.Length + 1);
+        return _random.Next(6) switch
+        {
+            0 => [.. input[..at], (byte)_random.Next(256), .. input[Math.Min(input.Length, at + 1)..]],
+            1 => [.. input[..at], .. BitConverter.GetBytes(Number())[..(end - at)], .. input[end..]],
+            2 => [.. input[..at], .. input[end..]],
+            3 => [.. input[..at], .. other[from..Math.Min(other.Length, from + _random.Next(64))], .. input[at..]],
+            // A count of one, and room for what it counts.
+            4 => [.. input[..at], 1, .. input[Math.Min(input.Length, at + 1)..], .. new byte[_random.Next(64)]],
+            _ => [.. input[..at], 0xff, 0xff, 0xff, 0xff, 0x07, .. input[end..]],
+        };
+    }
+
+    private long Number() => _random.Next(2) == 0 ? _random.Next(40) : Numbers[_random.Next(Numbers.Length)];
+
+    /// <summary>A message that is well formed as protobuf, with some of its fields.</summary>
+    private IMessage Any(MessageDescriptor type, int depth)
+    {
+        IMessage message = type.Parser.ParseFrom([]);
+        foreach (FieldDescriptor field in type.Fields.InDeclarationOrder().Where(f => !f.IsMap && _random.Next(depth == 0 ? 8 : 2) == 0))
+        {
+            object value = field.FieldType switch
+            {
+                FieldType.Message => Any(field.MessageType, depth + 1),
+                FieldType.String => "client.x"[.._random.Next(9)],
+                FieldType.Bytes => ByteString.CopyFrom(new byte[_random.Next(3) * 16]),
+                FieldType.Bool => true,
+                FieldType.Double => (double)Number(),
+                FieldType.Enum => Enum.ToObject(field.EnumType.ClrType, _random.Next(40)),
+                FieldType.Int32 or FieldType.SInt32 => (int)Number(),
+                FieldType.UInt32 or FieldType.Fixed32 => (uint)Number(),
+                FieldType.Int64 or FieldType.SInt64 => Number(),
+                _ => (ulong)Number(),
+            };
+            if (field.IsRepeated)
+            {
+                ((IList)field.Accessor.GetValue(message)).Add(value);
+            }
+            else
+            {
+                field.Accessor.SetValue(message, value);
+            }
+        }
+
+        return message;
+    }
+}
