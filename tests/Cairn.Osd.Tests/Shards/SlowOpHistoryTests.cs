@@ -1,7 +1,7 @@
 using Cairn.Maps;
 using Cairn.Messaging;
-using Cairn.Messaging.Security;
 using Cairn.Messaging.DataPlane;
+using Cairn.Messaging.Security;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Osd.Gateway;
