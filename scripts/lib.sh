@@ -54,6 +54,9 @@ need_linker() {
     install_packages gcc libc6-dev binutils
 }
 
+# A script builds with exactly the packages that the lock files name. After a change of packages, 'dotnet restore' writes them anew.
+export RestoreLockedMode=true
+
 need_dotnet() {
     command -v dotnet >/dev/null || fail "the .NET SDK 10 is missing: see https://dotnet.microsoft.com/download"
     dotnet --version >/dev/null 2>&1 || fail "no .NET SDK that global.json accepts: $(dotnet --list-sdks | tr '\n' ';')"

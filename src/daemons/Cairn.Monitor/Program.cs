@@ -1,9 +1,16 @@
 using System.CommandLine;
+using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Hosting;
 using Cairn.Messaging.Security;
 using Cairn.Monitor.Hosting;
 
 PrintableWriter.Protect();
+if (args is ["--version"])
+{
+    Console.WriteLine(ProgramVersion.WithRuntime);
+    return 0;
+}
+
 SystemAuthorities.TrustNone();
 // Else it would be cut off before its own time to stop is over.
 return await MonitorCommandLine.Build().Parse(args).InvokeAsync(new InvocationConfiguration { ProcessTerminationTimeout = null });

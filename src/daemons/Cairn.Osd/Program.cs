@@ -1,7 +1,14 @@
+using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Hosting;
 using Cairn.Messaging.Security;
 using Cairn.Osd.Commands;
 
 PrintableWriter.Protect();
+if (args is ["--version"])
+{
+    Console.WriteLine(ProgramVersion.WithRuntime);
+    return 0;
+}
+
 SystemAuthorities.TrustNone();
 return await OsdCommandLine.RunAsync(args);

@@ -1,0 +1,42 @@
+using System.IO.Enumeration;
+using System.Text.Json;
+using System.Text.RegularExpressions;
+
+namespace Cairn.Architecture.Tests;
+
+/// <summary>docs/linked.md names what the lock files say is linked into the programs, and nothing else.</summary>
+public sealed partial class LinkedTests
+{
+    private static readonly string[] Programs = ["client/Cairn.Cli", "client/Cairn.Nbd", "daemons/Cairn.Monitor", "daemons/Cairn.Osd"];
+    private static readonly string[] BuildTools = ["Microsoft.DotNet.ILCompiler", "Microsoft.NET.ILLink.Tasks"];
+
+    private static string Page => File.ReadAllText(Path.Combine(ProjectFile.Root, "docs/linked.md"));
+
+    [Fact]
+    public void The_page_and_the_lock_files_name_the_same_packages()
+    {
+        (string Names, string Version)[] rows = [.. Row().Matches(Page).Select(static m => (m.Groups[1].Value, m.Groups[2].Value))];
+        (string Name, string Version)[] linked = [.. Locked().Where(static p => !BuildTools.Contains(p.Name))];
+        Assert.All(linked, package => Assert.Contains(rows, row => Covers(row, package)));
+        Assert.All(rows, row => Assert.Contains(linked, package => Covers(row, package)));
+
+        static bool Covers((string Names, string Version) row, (string Name, string Version) package) =>
+            row.Version == package.Version && FileSystemName.MatchesSimpleExpression(row.Names, package.Name);
+    }
+
+    [Fact]
+    public void The_page_names_the_runtime_that_the_programs_are_compiled_with() => Assert.Contains(
+        $"| .NET and ASP.NET Core | {Assert.Single(Locked(), static p => p.Name == BuildTools[0]).Version} |",
+        Page,
+        StringComparison.Ordinal);
+
+    private static IEnumerable<(string Name, string Version)> Locked() => Programs
+        .Select(static p => JsonElement.Parse(File.ReadAllText(Path.Combine(ProjectFile.Root, "src", p, "packages.lock.json"))))
+        .SelectMany(static file => file.GetProperty("dependencies").GetProperty("net10.0").EnumerateObject())
+        .Where(static p => p.Value.GetProperty("type").GetString() != "Project")
+        .Select(static p => (p.Name, p.Value.GetProperty("resolved").GetString()!))
+        .Distinct();
+
+    [GeneratedRegex(@"^\| `(\S+)` \| (\S+) \|", RegexOptions.Multiline)]
+    private static partial Regex Row();
+}
