@@ -12,7 +12,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Osd;
 
-/// <summary>Has the map show this OSD up: at start, and again when others had it marked down though it lives.</summary>
+/// <summary>Asks the monitors to mark this OSD up: at startup, and again whenever it was wrongly marked down.</summary>
 internal sealed class BootKeeper(
     OsdOptions options, Guid uuid, IObjectStore store, MonitorSession monitors, HeartbeatService heartbeats, HostPort dataAddress,
     HostPort? clusterAddress, ILogger logger)
@@ -57,8 +57,8 @@ internal sealed class BootKeeper(
     }
 
     /// <summary>
-    /// Tells the monitors that we stop, and waits a little for the map that says so: with it our PGs turn their clients away, to primaries
-    /// that have already taken over.
+    /// Tells the monitors that this OSD is stopping, and waits briefly for the map that marks it down. With that map its PGs redirect their
+    /// clients to the new primaries.
     /// </summary>
     public async Task StopAsync(MapHistory maps)
     {
@@ -77,7 +77,7 @@ internal sealed class BootKeeper(
         }
         catch (Exception e) when (e is MonitorException or OperationCanceledException)
         {
-            // The others will notice.
+            // The other OSDs will notice that this one is gone.
             logger.ReportFailed(e.Message);
         }
     }
@@ -98,7 +98,7 @@ internal sealed class BootKeeper(
 
                 try
                 {
-                    // One for all that are asked: the same incarnation twice is one boot.
+                    // Every monitor that is tried gets the same request: a repeated incarnation counts as a single boot.
                     OsdBootRequest request = NewRequest();
                     OsdBootReply reply = await monitors.CallAsync((client, call) => client.OsdBootAsync(request, call), cancellationToken);
                     _bootedIn = new Epoch(reply.Epoch);
@@ -118,14 +118,14 @@ internal sealed class BootKeeper(
         }
         catch (OperationCanceledException)
         {
-            // Stopping.
+            // The OSD is stopping.
         }
         finally
         {
-            Interlocked.Exchange(ref _booting, 0); // With a full fence: who brings a map meanwhile sees it, or the map is seen below.
+            Interlocked.Exchange(ref _booting, 0); // This is a full fence: a concurrent OnMap sees it, or its map is seen below.
         }
 
-        // A map that came meanwhile may show it down again, and no other may come for long.
+        // A map that arrived meanwhile may show this OSD down again, and the next map may be a long time coming.
         OsdMap newest = _maps!.Newest;
         if (newest.Epoch > _bootedIn && newest.Osd(options.Id) is { } self)
         {

@@ -32,7 +32,7 @@ internal static partial class DeviceClass
         return Find(File.Exists(block) ? block : dataDirectory, orBelow: true);
     }
 
-    /// <param name="orBelow">Of a file or folder, find the device that it lies on.</param>
+    /// <param name="orBelow">If the path is a file or folder, find the device that holds it.</param>
     private static DirectoryInfo? Find(string path, bool orBelow)
     {
         if (statx(FromWorkingDirectory, path, 0, DeviceFields, out Status status) != 0)

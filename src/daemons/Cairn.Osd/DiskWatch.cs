@@ -12,7 +12,7 @@ internal sealed class DiskWatch(int ticksMax)
     private ulong _durable;
     private int _tenths;
 
-    /// <summary>Looks after the disk. Called every second.</summary>
+    /// <summary>Checks the disk. Called every second.</summary>
     /// <param name="durable">The number of the last transaction that is on the disk.</param>
     /// <param name="hasPending">Whether further transactions wait to get there.</param>
     /// <param name="isLocked">
@@ -24,6 +24,6 @@ internal sealed class DiskWatch(int ticksMax)
     {
         _tenths = (hasPending || isLocked) && durable == _durable ? _tenths + (isLocked ? 1 : 10) : 0;
         _durable = durable;
-        return _tenths > 10 * ticksMax; // The first time says nothing: the transaction may have come just now.
+        return _tenths > 10 * ticksMax; // The first check proves nothing: the transaction may have only just arrived.
     }
 }

@@ -32,10 +32,10 @@ namespace Cairn.Osd;
 /// <summary>One OSD from its start to its end: opens the store, catches up with the maps, boots, serves, and stops in order.</summary>
 internal sealed class OsdDaemon : IAsyncDisposable
 {
-    /// <summary>Of osd.0; each other one's is higher by its number, as a host has many.</summary>
+    /// <summary>The metrics port of osd.0. Every other OSD adds its id, because a host runs many OSDs.</summary>
     private const int MetricsPort = 9300;
 
-    /// <summary>Busy clients wait for memory all the time, but each of them for moments only.</summary>
+    /// <summary>Busy clients wait for memory all the time, but only briefly. Only a longer wait is reported.</summary>
     private const long ShortagePatienceMs = 5000;
 
     private readonly CentralOptions _central;
@@ -78,7 +78,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
     private Task _loops = Task.CompletedTask;
     private Task _servesMetrics = Task.CompletedTask;
 
-    /// <param name="lastWords">Tells the monitors why it ends.</param>
+    /// <param name="lastWords">Tells the monitors why the OSD is ending.</param>
     public OsdDaemon(
         OsdOptions options,
         CentralOptions central,
@@ -116,7 +116,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
         HostPort? clusterAddress = PeerRoutes.ChooseAddress(options.ClusterNetworks, options.DataAddress, PeerRoutes.ListOwnAddresses());
         var routes = new PeerRoutes(HasClusterNetwork: clusterAddress is not null);
         _peers = new PeerLinks(options.Id, connector, _logger, routes);
-        // Heartbeats are to notice a network that is gone.
+        // Heartbeats avoid local sockets, because they have to notice a failed network.
         var overNetwork = new DataConnector(dataPlane with { LocalSockets = false });
         _heartbeats = new HeartbeatService(
             options.Id, overNetwork, monitors, _maps, _clock, options.HeartbeatInterval, options.HeartbeatGrace, routes, _logger);
@@ -164,24 +164,24 @@ internal sealed class OsdDaemon : IAsyncDisposable
     /// <summary>Completes, with the reason, when the OSD must stop at once.</summary>
     public Task<string> Fatal => _fatal.Task;
 
-    /// <summary>What <see cref="Fatal"/> came of, if that was a bug.</summary>
+    /// <summary>The exception behind <see cref="Fatal"/>, if the cause was a bug.</summary>
     public Exception? Bug { get; private set; }
 
     /// <summary>
-    /// Completes, with the reason, when only a new start can bring it up to date: it was away for longer than the monitors keep maps.
+    /// Completes, with the reason, when the OSD has to restart to catch up: it was away for longer than the monitors keep maps.
     /// </summary>
     public Task<string> Outdated => _outdated.Task;
 
     public OsdId Id => _options.Id;
 
-    /// <summary>By which it goes now.</summary>
+    /// <summary>The configuration that is currently in force.</summary>
     public ConfigInForce Config => _central.Options;
 
     public TimeSpan OpComplaintTime => _options.OpComplaintTime;
 
     public Guid Fsid => _options.Fsid;
 
-    /// <summary>Bounds what it holds of clients' requests, however they came.</summary>
+    /// <summary>Limits the memory held by clients' requests, whether they came over the data plane or over gRPC.</summary>
     public ReceiveBudget RequestBudget { get; }
 
     public StatsBoard Stats => _board;
@@ -192,10 +192,12 @@ internal sealed class OsdDaemon : IAsyncDisposable
 
     public MapHistory Maps => _maps;
 
-    /// <summary>Also while it waits for monitors that know as much; null: it has never had one.</summary>
+    /// <summary>
+    /// The newest map, or the stored one while the OSD still waits for the monitors. Null if the OSD has never had a map.
+    /// </summary>
     public OsdMap? NewestMap => _maps.IsEmpty ? _storedMap : _maps.Newest;
 
-    /// <summary><see cref="NewestMap"/>, after some that led to it.</summary>
+    /// <summary>Returns <see cref="NewestMap"/> together with some of the maps before it.</summary>
     public MapUpdate KnownMaps() => _maps.IsEmpty ? StoredMap.ReadAll(_store)! : _maps.ToUpdate();
 
     public OsdClock Clock => _clock;
@@ -203,7 +205,8 @@ internal sealed class OsdDaemon : IAsyncDisposable
     public string State => _stopping.IsCancellationRequested ? "stopping" : _boot.IsUp ? "active" : "booting";
 
     /// <summary>
-    /// Why a peer's certificate is worth nothing here; null: it counts. Clients have capabilities; monitors have nothing to ask of an OSD.
+    /// Returns why a peer's certificate is not accepted here, or null if it is. Clients are limited by their capabilities instead. Monitors
+    /// have nothing to ask of an OSD.
     /// </summary>
     public string? ObjectionTo(Credential peer) => peer.Name.Type switch
     {
@@ -214,7 +217,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
             : Roster.Objection(peer, _maps.Newest),
     };
 
-    /// <summary>Why a gRPC call is refused whatever it asks for; null: it is not.</summary>
+    /// <summary>Returns why all gRPC calls of this peer are refused, or null if they are not.</summary>
     public string? ObjectionToCall(Credential peer) => ObjectionTo(peer) ?? peer.RevocationIn(NewestMap);
 
     /// <summary>Whether there is anything that this entity may ask this OSD for, as far as the newest map here says.</summary>
@@ -254,7 +257,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
             GuardAsync(WatchDiskAsync(_stopping.Token)),
             GuardAsync(WatchStoreAsync(_stopping.Token)));
 
-        // Others send to an OSD that is up: not before its PGs are where the map is.
+        // Others send work to an OSD as soon as it is up, so it must not boot before its PGs have caught up with the map.
         await Task.WhenAny(_shards.RestAsync(), _fatal.Task).WaitAsync(cancellationToken);
         if (!_fatal.Task.IsCompleted)
         {
@@ -343,14 +346,14 @@ internal sealed class OsdDaemon : IAsyncDisposable
         }
     }
 
-    /// <summary>Apart from all that waits for the store.</summary>
+    /// <summary>Runs in its own loop, so that nothing that waits for the store can block it.</summary>
     private async Task WatchDiskAsync(CancellationToken stopping)
     {
         var disk = new DiskWatch((int)Math.Ceiling(_options.DiskTimeout.TotalSeconds));
         using var timer = new PeriodicTimer(TimeSpan.FromSeconds(1));
         while (await timer.WaitForNextTickAsync(stopping))
         {
-            _store.Kick(); // What a long turn holds back would seem to wait for the disk.
+            _store.Kick(); // Transactions held back by a long loop iteration would otherwise seem to wait for the disk.
             if (disk.IsHung(_store.DurableSequence, _store.HasPending, _store.IsLocked))
             {
                 HungDisk.End(
@@ -368,7 +371,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
         StopWith($"the store failed: {failure.Message}");
     }
 
-    /// <summary>What can change while PGs are served does, once each shard has come to it.</summary>
+    /// <summary>Applies the options that can change at run time. Each shard picks them up when it reaches the posted work.</summary>
     private async Task TakeOptionsAsync(ulong digest, CancellationToken stopping)
     {
         if (!await _central.RefreshAsync(digest, stopping))
@@ -469,7 +472,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
         }
         catch (OperationCanceledException) when (_stopping.IsCancellationRequested)
         {
-            // The end.
+            // The OSD is stopping.
         }
         catch (Exception e)
         {

@@ -14,8 +14,8 @@ namespace Cairn.Osd;
 /// <summary>What an OSD takes from its configuration.</summary>
 internal sealed record OsdOptions
 {
-    // Half the processors: the store's threads and the other OSDs of the host need some as well. Beyond eight the store's lock is what
-    // counts.
+    // By default there is one shard for every two processors, because the store's threads and the host's other OSDs need processors too.
+    // With more than eight shards, the store's lock is the bottleneck.
     private const int ShardsMax = 8;
 
     public required OsdId Id { get; init; }
@@ -28,13 +28,13 @@ internal sealed record OsdOptions
 
     public required long MemoryTarget { get; init; }
 
-    /// <summary>Buffers of the network and of large reads, in use and idle, above which none is kept.</summary>
+    /// <summary>The limit for buffers of the network and of large reads, used or idle. Above it, no buffer is kept in the pool.</summary>
     public long NetworkBytesMax => MemoryTarget / 6;
 
     /// <summary>Null: the store is in a file of the data directory, or in several.</summary>
     public required string? StoreBlock { get; init; }
 
-    /// <summary>Null: log and index are with the data.</summary>
+    /// <summary>Null: the log and the index are stored with the data.</summary>
     public required string? StoreFastDevice { get; init; }
 
     /// <summary><c>osd_store_separate_files</c>.</summary>
@@ -72,7 +72,7 @@ internal sealed record OsdOptions
 
     public required TraceOptions Traces { get; init; }
 
-    /// <summary>Loops that PGs and connections are spread over.</summary>
+    /// <summary>The number of event loops that PGs and connections are spread over.</summary>
     public required int ShardCount { get; init; }
 
     public bool UsesIoUring { get; init; }
@@ -137,7 +137,7 @@ internal sealed record OsdOptions
     };
 
     /// <summary>
-    /// PGs that recover at a time. Each has an equal part of the objects that may: more than there are of those would exceed them.
+    /// How many PGs may recover at once. They share the limit on recovering objects equally, so there must not be more PGs than objects.
     /// </summary>
     private static int RecoveringPgs(CairnConfig config) =>
         Math.Min(config.GetInt("osd_max_backfills"), config.GetInt("osd_recovery_max_active"));

@@ -21,7 +21,7 @@ internal sealed class StoreSpace(IObjectStore store, MapHistory maps, ILogger lo
     /// </summary>
     private const double BackfillMargin = 0.01;
 
-    /// <summary>After this time at the latest, data that was taken is in what the store says it uses.</summary>
+    /// <summary>After this time at the latest, accepted data shows up in the store's usage.</summary>
     private const long SettledAfterMs = 500;
 
     private long _takenSinceMs;
@@ -54,7 +54,7 @@ internal sealed class StoreSpace(IObjectStore store, MapHistory maps, ILogger lo
         }
     }
 
-    /// <summary>Data of the last moment. Some of it may not count as used yet.</summary>
+    /// <summary>The bytes accepted most recently. Some of them may not count as used yet.</summary>
     private long TakenBytes
     {
         get
@@ -65,7 +65,8 @@ internal sealed class StoreSpace(IObjectStore store, MapHistory maps, ILogger lo
     }
 
     /// <summary>
-    /// Data was taken that is yet to be stored. Others are to know at once if there is no room for more: they send on meanwhile.
+    /// Accounts for data that was accepted but is not stored yet. Other OSDs keep sending, so they must learn at once if there is no room
+    /// for more.
     /// </summary>
     public void Take(long bytes)
     {
@@ -79,8 +80,8 @@ internal sealed class StoreSpace(IObjectStore store, MapHistory maps, ILogger lo
     /// </summary>
     /// <param name="bytes">How much data that is.</param>
     /// <param name="isLogged">
-    /// It is a write. When one is dropped, all later ones wait for it, removals as well. So recovery has to leave half of the headroom to
-    /// them.
+    /// Whether the data is a logged write. When one is dropped, all later writes wait for it, including removals. So recovery has to leave
+    /// half of the headroom to writes.
     /// </param>
     public bool HasRoomFor(long bytes, bool isLogged)
     {

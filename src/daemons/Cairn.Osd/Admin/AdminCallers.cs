@@ -7,7 +7,7 @@ using Grpc.Core;
 
 namespace Cairn.Osd.Admin;
 
-/// <summary>Who may ask this OSD what: clients what their capabilities allow on all pools, OSDs anything.</summary>
+/// <summary>Authorizes admin calls. A client may do what its capabilities allow on all pools, and an OSD may do anything.</summary>
 internal static class AdminCallers
 {
     public static void Require(ServerCallContext context, OsdMap map, Access needed)

@@ -20,15 +20,15 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Osd.Admin;
 
-/// <summary>What an administrator may ask of this OSD, over gRPC.</summary>
+/// <summary>The gRPC service for administrators' requests to this OSD.</summary>
 internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime lifetime, ILoggerFactory loggers)
     : OsdAdmin.OsdAdminBase
 {
-    // People read it: states have a '+', and names any character.
+    // People read this output, so it is not escaped: states contain '+', and names may contain any character.
     private static readonly PgQueryJson Json = new(
         new JsonSerializerOptions(PgQueryJson.Default.Options) { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping });
 
-    // Names are long at worst, and a message holds 4 MiB.
+    // Object names can be long, and a message holds only 4 MiB.
     private const int UnfoundShownMax = 100;
 
     public override Task<GetNewestMapReply> GetNewestMap(GetNewestMapRequest request, ServerCallContext context)
@@ -75,7 +75,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
             ops.AddRange(await AskAsync(shard, s => s.OpsInFlight.Select(o => o.Request.Describe(o.Where, now)).ToList()));
         }
 
-        // Who only reads need not know how others number their requests.
+        // A read-only caller has no need to see other clients' request ids.
         if (!AdminCallers.May(context, daemon.Maps.Newest, Access.All))
         {
             ops.ForEach(static op => op.Request = "");
@@ -161,7 +161,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
 
     public override async Task<ListDisksReply> ListDisks(ListDisksRequest request, ServerCallContext context)
     {
-        AdminCallers.Require(context, daemon.Maps.Newest, Access.All); // It wakes disks that sleep, and tells of all that the host has.
+        AdminCallers.Require(context, daemon.Maps.Newest, Access.All); // Listing wakes sleeping disks, and reveals all disks of the host.
         return new ListDisksReply { Disks = { await Task.Run(() => DiskSurvey.OfThisHost(daemon.Fsid).List()) } };
     }
 
@@ -215,8 +215,8 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
         }
 
         Shard shard = daemon.Shards.Of(pg);
-        // A scrub waits until the PG is clean. But a PG that does not serve yet may still hear of a copy: what it would give up, it
-        // can't tell.
+        // A scrub waits until the PG is clean, so it can be ordered at any time. But a PG that is not active yet may still find a copy, so
+        // it can't tell which objects it would give up.
         bool isReady = await AskAsync(shard, s => s.Groups.Any(g => g.Id == pg && (g.IsActive || command is ScrubCommand)));
         if (!isReady)
         {
@@ -234,7 +234,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
         return answer.Task;
     }
 
-    /// <summary>The newest map, for who may know it: also monitors, who may have lost theirs.</summary>
+    /// <summary>Returns the newest map if the caller may see it. Monitors may, because they may have lost their own.</summary>
     private OsdMap RequireMap(ServerCallContext context)
     {
         OsdMap map = daemon.NewestMap

@@ -34,7 +34,9 @@ internal sealed record PgQuery
 
     public uint? LastEpochClean { get; init; }
 
-    /// <summary>Since it was last clean. It has to hear of one OSD of each that may have taken writes.</summary>
+    /// <summary>
+    /// The intervals since the PG was last clean. The PG must hear from one OSD of each interval that may have accepted writes.
+    /// </summary>
     public IEnumerable<Past>? PastIntervals { get; init; }
 
     public IEnumerable<Copy>? Peers { get; init; }

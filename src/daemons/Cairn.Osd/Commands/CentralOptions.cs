@@ -7,7 +7,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Osd.Commands;
 
-/// <summary>The options that the monitors keep for this OSD, and all others by which it goes.</summary>
+/// <summary>The OSD's options in force: those that the monitors keep for it, combined with the local ones.</summary>
 internal sealed class CentralOptions(CairnConfig local, MonitorSession monitors, ILogger logger)
 {
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(500);
@@ -18,8 +18,8 @@ internal sealed class CentralOptions(CairnConfig local, MonitorSession monitors,
     public ConfigInForce Options => _options;
 
     /// <summary>
-    /// Waits for monitors with a quorum: without one the OSD could not boot either. Those that don't know this OSD may have been given an
-    /// older copy of their data: the right ones will be back.
+    /// Waits for monitors with a quorum, without which the OSD could not boot anyway. It also keeps waiting if they don't know this OSD:
+    /// they may have been restored from an older copy, and the right monitors will be back.
     /// </summary>
     /// <exception cref="ConfigException">An option is unknown to this version.</exception>
     public async Task StartAsync(CancellationToken stopping)
@@ -46,9 +46,9 @@ internal sealed class CentralOptions(CairnConfig local, MonitorSession monitors,
         }
     }
 
-    /// <summary>Takes over what has changed.</summary>
-    /// <param name="digest">As the monitors told it with the answer to a report; 0: they are of an older program.</param>
-    /// <returns>Whether anything did.</returns>
+    /// <summary>Fetches and applies the options if they have changed.</summary>
+    /// <param name="digest">The digest from the monitors' answer to a report. It is 0 if they run an older version.</param>
+    /// <returns>Whether anything has changed.</returns>
     public async Task<bool> RefreshAsync(ulong digest, CancellationToken stopping)
     {
         if (digest == 0 || digest == _digest)
@@ -66,12 +66,12 @@ internal sealed class CentralOptions(CairnConfig local, MonitorSession monitors,
         }
         catch (MonitorException e)
         {
-            logger.ReportFailed(e.Message); // The next report tells again that there is something new.
+            logger.ReportFailed(e.Message); // The answer to the next report announces the change again.
             return false;
         }
         catch (ConfigException e)
         {
-            // They are checked before the monitors take them: these come from another version.
+            // The monitors validate options before they accept them, so these must come from another version.
             logger.OptionsIgnored(e.Message);
             return false;
         }

@@ -60,7 +60,7 @@ internal static class DiskCommands
 
     private static async Task<int> ZapAsync(string path, string? conf, bool isConfirmed, CancellationToken stopping)
     {
-        // Nobody else can open it from here on: what was judged is what is wiped.
+        // From here on nobody else can open the disk, so it can't change between the check and the wipe.
         using ClaimedDisk disk = DiskTool.Claim(path);
         if (!isConfirmed)
         {
@@ -78,7 +78,7 @@ internal static class DiskCommands
         return 0;
     }
 
-    /// <summary>The leader confirms it: an older map would not have an OSD that is new.</summary>
+    /// <summary>Fetches a map that the leader has confirmed. An older map could lack a new OSD.</summary>
     private static async Task<OsdMap> FetchMapAsync(CairnConfig config, CancellationToken stopping)
     {
         using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, config.Entity);

@@ -20,7 +20,7 @@ namespace Cairn.Osd.Commands;
 /// <summary><c>cairn-osd --id N</c>: serves until told to stop.</summary>
 internal static class RunCommand
 {
-    // Calls that wait for a primary wait for ever; systemd, and `cairn dev down`, do not.
+    // Calls that wait for a primary may wait for ever, but systemd and `cairn dev down` do not.
     private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(4);
 
     public static async Task<int> RunAsync(CairnConfig config, int id, CancellationToken stopping)
@@ -33,7 +33,7 @@ internal static class RunCommand
         }
         catch (Exception e) when (e is not (OperationCanceledException or MonitorException or StoreInUseException))
         {
-            // Not where nobody would hear, nor where this OSD runs already.
+            // The filter skips the cases where no monitor would hear the reason, and where this OSD is already running.
             await SayWhyAsync(e.Message);
             throw;
         }
@@ -114,13 +114,15 @@ internal static class RunCommand
         }
 
         await serving;
-        await Task.WhenAny(telling); // What was not told is at the next start.
+        await Task.WhenAny(telling); // Unsent crash reports are sent after the next start.
         await daemon.DisposeAsync();
         await host.StopAsync(CancellationToken.None);
         return 0;
     }
 
-    /// <summary>Until it is to end, which may be before it has got as far as serving: without a quorum it would try for ever.</summary>
+    /// <summary>
+    /// Serves until the OSD is told to stop. That may happen during startup, which would go on for ever without a quorum.
+    /// </summary>
     private static async Task ServeAsync(OsdDaemon daemon, HostPort adminAddress, CancellationToken ending)
     {
         try
@@ -130,11 +132,11 @@ internal static class RunCommand
         }
         catch (OperationCanceledException) when (ending.IsCancellationRequested)
         {
-            // As it should.
+            // This is a normal shutdown.
         }
     }
 
-    /// <summary>As the configuration file names them, and as the last map did.</summary>
+    /// <summary>Returns the monitors from the configuration file together with those from the last map.</summary>
     private static HostPort[] MonitorsOf(CairnConfig config) =>
         [.. config.MonitorHosts.Union(MonitorAddressFile.Read(config.GetText("osd_data")))];
 

@@ -5,23 +5,23 @@ using Disk = Cairn.Messaging.Wire.ListDisksReply.Types.Disk;
 namespace Cairn.Osd.Disks;
 
 /// <summary>
-/// Lists the disks of a host, and says which of them a new OSD could have. A disk is free only if nothing at all speaks against it: free
-/// ones may be taken without a further question.
+/// Lists the disks of a host, and says which of them a new OSD could use. A disk counts as free only if there is no doubt at all, because
+/// free disks may be taken without confirmation.
 /// </summary>
 /// <param name="devices">The folder of the device nodes.</param>
 /// <param name="findInSys">Finds the folder in which the kernel describes a node; null if that is no block device.</param>
-/// <param name="fsid">Of our cluster.</param>
+/// <param name="fsid">The id of our cluster.</param>
 internal sealed class DiskSurvey(string devices, Func<string, string?> findInSys, Guid fsid)
 {
     private const long SectorBytes = 512;
     private const long BytesMin = 1L << 30;
 
-    /// <summary>These are no disks of the host. Some are volumes of a cluster, on which an OSD would wait for itself.</summary>
+    /// <summary>These devices are not local disks. Some are volumes of a cluster, on which an OSD would wait for itself.</summary>
     private static readonly string[] NoDisks = ["loop", "ram", "zram", "nbd", "rbd", "drbd", "ublk", "sr", "fd"];
 
     public static DiskSurvey OfThisHost(Guid fsid) => new("/dev", DeviceClass.FindInSys, fsid);
 
-    /// <summary>Lists whole disks, and those parts and compounds of disks that hold a store.</summary>
+    /// <summary>Lists whole disks, and also partitions and composite devices that hold a store.</summary>
     public List<Disk> List()
     {
         List<Disk> disks = [];
@@ -86,7 +86,7 @@ internal sealed class DiskSurvey(string devices, Func<string, string?> findInSys
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            return ""; // Each driver tells other things.
+            return ""; // Each driver provides different files.
         }
     }
 }

@@ -3,11 +3,11 @@ using Cairn.Store.Tools;
 
 namespace Cairn.Osd.Disks;
 
-/// <summary>Decides whether a disk may be wiped without a question: only if it is known that nobody needs what is on it.</summary>
+/// <summary>Decides whether a disk may be wiped without confirmation. It may only if its contents are known to be unneeded.</summary>
 internal static class ZapJudge
 {
     /// <param name="map">The cluster's newest map. It is needed only for a store of this cluster.</param>
-    /// <returns>Why it may not; null if it may.</returns>
+    /// <returns>The reason not to wipe the disk, or null if there is none.</returns>
     public static string? Objection(DiskContent content, Guid fsid, OsdMap? map) => content switch
     {
         { Kind: DiskKind.Empty } => null,

@@ -8,12 +8,12 @@ using Cairn.Messaging.Wire;
 namespace Cairn.Osd.Gateway;
 
 /// <summary>
-/// Takes the answer to one operation that came as a call. Disposed when the client has taken it, or the call has ended without.
+/// Receives the answer to one operation that came as a gRPC call. It is disposed when the client has the answer, or the call has ended.
 /// </summary>
-/// <param name="ended">Of the call.</param>
+/// <param name="ended">Cancelled when the call ends.</param>
 internal sealed class CallReply(Credential peer, string host, CancellationToken ended) : IFrameSink, IDisposable
 {
-    /// <summary>The answer's part of the OSD's budget, which it has as long as it is here.</summary>
+    /// <summary>The answer's share of the OSD's memory budget, held until this object is disposed.</summary>
     private IDisposable? _room;
 
     private readonly TaskCompletionSource<OperateReply?> _answer = new(TaskCreationOptions.RunContinuationsAsynchronously);

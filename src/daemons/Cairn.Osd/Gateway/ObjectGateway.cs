@@ -12,12 +12,12 @@ using OsdOp = Cairn.Objects.Operations.OsdOp;
 namespace Cairn.Osd.Gateway;
 
 /// <summary>
-/// The object service: operations of clients that have no map. Those on PGs that this OSD leads go to their shard as if the data plane had
-/// brought them; for the others the client is told whom to ask.
+/// The gRPC object service, for clients that have no map. An operation on a PG that this OSD leads goes to its shard, as if it had come
+/// over the data plane. For other PGs the client is redirected to the primary.
 /// </summary>
 internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServiceBase
 {
-    /// <summary>Until the next look at the map, while nobody leads the PG or another map is on its way.</summary>
+    /// <summary>How long to wait before checking the map again, while the PG has no primary or a new map is on its way.</summary>
     private static readonly TimeSpan MapPause = TimeSpan.FromMilliseconds(50);
 
     public override Task<DescribePoolReply> DescribePool(DescribePoolRequest request, ServerCallContext context)
@@ -37,7 +37,7 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
 
         long arrivedMs = daemon.Clock.MonotonicMs;
         uint toldMs = request.Op.AgeMs;
-        request.Op.BegunIn = daemon.Maps.Newest.Epoch.Value; // Not of a later map, by which it may be sent again below.
+        request.Op.BegunIn = daemon.Maps.Newest.Epoch.Value; // This stays the same if the loop below retries with a later map.
         while (true)
         {
             OsdMap map = daemon.Maps.Newest;
@@ -60,7 +60,7 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
 
             await Task.Delay(MapPause, context.CancellationToken);
 
-            // The client may have sent it again, elsewhere, meanwhile.
+            // Meanwhile the client may have resent the operation to another OSD.
             request.Op.AgeMs = (uint)Math.Min(toldMs + (daemon.Clock.MonotonicMs - arrivedMs) + 1, uint.MaxValue);
         }
     }
@@ -70,7 +70,7 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
     {
         request.Op.PgSeed = pg.Seed;
         request.Op.MapEpoch = map.Epoch.Value;
-        request.Op.Backoff = OsdOp.NoBackoff; // Refused for want of room, it is tried again.
+        request.Op.Backoff = OsdOp.NoBackoff; // If it is refused for lack of room, this gateway retries it.
         ReceiveShare share = daemon.RequestBudget.ShareOf(context.GetPeerEntity());
         PooledBuffer payload = await PooledBuffer.CopyAsync(request.Payload.Memory, share, context.CancellationToken);
         OsdOp op;

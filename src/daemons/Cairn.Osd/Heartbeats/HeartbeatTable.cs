@@ -5,7 +5,7 @@ namespace Cairn.Osd.Heartbeats;
 
 /// <summary>
 /// Decides which peers have failed. A peer has failed when its host refuses connections, or when it has answered no ping for the grace
-/// time. Where it is reached over two networks, that on one of them is enough. This type is pure: it is told the time, in milliseconds of
+/// time. If a peer is reached over two networks, a failure on either is enough. This type is pure: it is told the time, in milliseconds of
 /// one monotonic clock.
 /// </summary>
 internal sealed class HeartbeatTable(long graceMs, long intervalMs)

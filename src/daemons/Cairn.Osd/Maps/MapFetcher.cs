@@ -4,10 +4,10 @@ using Cairn.Messaging.Wire;
 
 namespace Cairn.Osd.Maps;
 
-/// <summary>Gets past maps from the monitors, as long as they are of the history that this OSD has seen.</summary>
+/// <summary>Fetches past maps from the monitors, and checks that they belong to the history that this OSD has seen.</summary>
 internal sealed class MapFetcher(MonitorSession monitors)
 {
-    /// <summary>The next question goes to another monitor.</summary>
+    /// <summary>Sends the next request to another monitor.</summary>
     public void AskAnother() => monitors.AskAnother();
 
     /// <param name="mine">The newest map that this OSD has seen.</param>
@@ -19,9 +19,9 @@ internal sealed class MapFetcher(MonitorSession monitors)
         return (maps[^1], new Epoch(update.OldestEpoch));
     }
 
-    /// <summary>The maps from one epoch to another, both included, as far as there are any yet.</summary>
+    /// <summary>Fetches the maps from one epoch to another, both included, as far as they exist yet.</summary>
     /// <exception cref="MonitorException">The first is no longer kept, or nobody answered.</exception>
-    /// <exception cref="ForeignMapException">They are of another history than ours.</exception>
+    /// <exception cref="ForeignMapException">The maps belong to a different history than ours.</exception>
     public async Task<IReadOnlyList<OsdMap>> FetchRangeAsync(Epoch first, Epoch last, OsdMap? mine, CancellationToken stopping)
     {
         var all = new List<OsdMap>();
@@ -48,7 +48,7 @@ internal sealed class MapFetcher(MonitorSession monitors)
         MapUpdates.Apply(have, update, collected);
         if (mine is not null && collected.Maps.Find(m => m.Epoch >= mine.Epoch) is { } later && (have is null || have.Epoch < mine.Epoch))
         {
-            RequireOurs(mine, later, update.Past.ToPoint()); // Those after it name it as their parent.
+            RequireOurs(mine, later, update.Past.ToPoint()); // Each later map names its parent, so one check is enough.
         }
 
         return (collected.Maps, update);

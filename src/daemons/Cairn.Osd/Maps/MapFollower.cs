@@ -66,7 +66,7 @@ internal sealed class MapFollower(
     {
         if (!history.IsEmpty && epoch <= history.Newest.Epoch)
         {
-            return; // It is on its way to the shards, which must not wait here until it is.
+            return; // The map is on its way to the shards. They must not wait here for the lock meanwhile.
         }
 
         lock (_lock)

@@ -79,7 +79,7 @@ internal sealed class MemoryBalance
         }
 
         _collectedAt = at;
-        _rests.Clear(); // It is over with what it was.
+        _rests.Clear(); // The samples from before the collection no longer apply.
         return true;
     }
 }

@@ -32,7 +32,7 @@ internal sealed class OsdMemory
         PooledBuffer.Grew = LookSoon;
     }
 
-    /// <summary>Each second.</summary>
+    /// <summary>Called every second.</summary>
     public void Tick()
     {
         if (++_looks % LooksIdle == 0)

@@ -16,7 +16,9 @@ internal readonly record struct PeerRoutes(bool HasClusterNetwork)
     /// <summary>Chooses where to listen on the cluster network.</summary>
     /// <param name="own">The addresses of this host.</param>
     /// <returns>Null: there is no such network, or the public address is in it.</returns>
-    /// <exception cref="ConfigException">This host has no address there. Replication must not quietly go the other way.</exception>
+    /// <exception cref="ConfigException">
+    /// This host has no address there. Replication must not silently fall back to the public network.
+    /// </exception>
     public static HostPort? ChooseAddress(IReadOnlyList<IPNetwork> networks, HostPort publicAddress, IEnumerable<IPAddress> own)
     {
         if (networks.Count == 0)
@@ -53,7 +55,8 @@ internal readonly record struct PeerRoutes(bool HasClusterNetwork)
     public string ForMessages(OsdState peer) => SharesClusterNetwork(peer) ? peer.HeartbeatAddress : peer.DataAddress;
 
     /// <summary>
-    /// Where heartbeats go. An OSD that only one of the networks reaches is of no use: either clients wait for it, or its peers do.
+    /// The addresses that heartbeats go to. An OSD that is reachable over only one network is useless: either its clients or its peers wait
+    /// for it.
     /// </summary>
     public IEnumerable<(PeerNetwork Network, HostPort Address)> ForHeartbeats(OsdState peer)
     {

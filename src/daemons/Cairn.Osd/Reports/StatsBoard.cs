@@ -15,7 +15,7 @@ internal sealed class StatsBoard
     /// <summary>Called when the state of a PG has changed, which should be reported at once.</summary>
     public Action StateChanged { get; set; } = static () => { };
 
-    /// <summary>What all PGs that this OSD has led since its start have recovered meanwhile.</summary>
+    /// <summary>The totals that PGs have recovered under this OSD as their primary, since its start.</summary>
     public (long Objects, long Bytes) Recovered
     {
         get

@@ -25,7 +25,7 @@ internal sealed class StatsReporter(
     Func<ulong, CancellationToken, Task> onOptions,
     ILogger logger)
 {
-    /// <summary>A report names so many clients. The leading monitor keeps that many for each of thousands of OSDs.</summary>
+    /// <summary>A report names at most this many clients, because the leading monitor keeps them for each of thousands of OSDs.</summary>
     private const int ClientsNamedMax = 32;
 
     /// <summary>The states of many PGs change together. So a report waits this long for the others.</summary>
@@ -36,7 +36,7 @@ internal sealed class StatsReporter(
     private ulong _leaderTerm;
     private bool _resendAll = true;
 
-    /// <summary>The state that the last report had.</summary>
+    /// <summary>How far this OSD's clock was ahead of the monitor's at the last report.</summary>
     private long _clockAheadMs;
 
     public void ReportSoon() => _wake.Writer.TryWrite(true);

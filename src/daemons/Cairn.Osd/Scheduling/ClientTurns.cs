@@ -4,23 +4,23 @@ using Cairn.Messaging;
 namespace Cairn.Osd.Scheduling;
 
 /// <summary>
-/// Shares a shard's processor time among clients, while it has more than one. A client with many requests gets a few of them begun in each
-/// round, so that another's single request does not wait behind all of them. A client whose requests take long to work out pauses after
-/// them. The requests of one client stay in order, and a client that is alone never waits.
+/// Shares a shard's processor time fairly among its clients. Each round starts only a few requests of each client, so that one client's
+/// single request does not wait behind another's many. A client whose requests take long to compute has to pause after them. The requests
+/// of one client stay in order, and a client that is alone never waits.
 /// </summary>
 /// <remarks>This type is pure: it is told the time, in microseconds of one monotonic clock.</remarks>
-/// <typeparam name="T">What stands for a request.</typeparam>
+/// <typeparam name="T">The type that represents a request.</typeparam>
 internal sealed class ClientTurns<T>
 {
     private const int RequestsPerRound = 32;
 
-    /// <summary>Clients count as sharing the shard for so long after one has followed another.</summary>
+    /// <summary>The shard counts as shared for this long after requests of two different clients have followed each other.</summary>
     private const long SharedForUs = 1_000_000;
 
-    /// <summary>So a client's costly requests get a quarter of the shard's time.</summary>
+    /// <summary>With this factor, a client's costly requests get a quarter of the shard's time.</summary>
     private const int PauseFactor = 4;
 
-    /// <summary>A pause shorter than this is put off: timers are no more exact, and most clients never get that far.</summary>
+    /// <summary>A shorter pause is postponed: timers are not that precise, and most clients never accumulate this much.</summary>
     private const long PauseMinUs = 4_000;
 
     private readonly Dictionary<EntityName, Account> _accounts = [];
@@ -32,10 +32,10 @@ internal sealed class ClientTurns<T>
     /// <summary>The requests that wait for their turn.</summary>
     public IEnumerable<T> Waiting => _waiting.SelectMany(static a => a.Requests);
 
-    /// <summary>Whether any does.</summary>
+    /// <summary>Whether any request is waiting.</summary>
     public bool HasWaiting => _waiting.Count > 0;
 
-    /// <summary>The earliest time at which one of them may begin, in a new round.</summary>
+    /// <summary>The earliest time at which a waiting request may begin, in a new round.</summary>
     public long NextAtUs => _waiting.Min(static a => a.BusyUntilUs) - PauseMinUs;
 
     /// <summary>Begins a round. Between two rounds the shard lets new requests come in.</summary>

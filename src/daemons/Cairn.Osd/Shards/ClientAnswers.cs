@@ -72,7 +72,7 @@ internal sealed class ClientAnswers(
     /// Has an answer keep its request's share of the OSD's memory budget until the client has received it. So a client that reads slowly
     /// gets no more memory than others leave.
     /// </summary>
-    /// <param name="bytes">Those of the answer.</param>
+    /// <param name="bytes">The size of the answer.</param>
     /// <param name="owners">The owners of the data that the answer is sent from.</param>
     private static IDisposable? KeepRoom(ClientRequest request, long bytes, IDisposable? owners)
     {

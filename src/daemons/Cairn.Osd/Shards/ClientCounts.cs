@@ -14,15 +14,19 @@ internal sealed class ClientCounts(long nowMs)
 {
     public const int ClientsMax = 256;
 
-    /// <summary>The rates cover so many seconds: as many as lie between two reports to the monitors, so that no burst is missed.</summary>
+    /// <summary>
+    /// The rates cover this many seconds. That is the interval between two reports to the monitors, so no burst is missed.
+    /// </summary>
     private const int Seconds = 5;
 
-    // The sums of the others take one more place for each pool.
+    // Clients that find the table full take one extra entry for each pool.
     private readonly Dictionary<Who, Counts> _counts = new(2 * ClientsMax);
     private volatile Second[] _past = [];
     private long _sinceMs = nowMs;
 
-    /// <summary>What clients had done a second, over the last seconds. A client may have several lines. Any thread may ask.</summary>
+    /// <summary>
+    /// Each client's load per second, averaged over the last seconds. A client may have several entries. Any thread may read this.
+    /// </summary>
     public IEnumerable<ClientLoad> Rates
     {
         get
@@ -48,7 +52,7 @@ internal sealed class ClientCounts(long nowMs)
         sums.TookUs += tookUs;
     }
 
-    /// <summary>Ends a second. Ticks that come in between, as after a change of the free space, are passed over.</summary>
+    /// <summary>Closes the current second. Extra ticks in between, such as after a change of the free space, are ignored.</summary>
     public void Tick(long nowMs)
     {
         if (nowMs - _sinceMs >= 500)
@@ -72,7 +76,7 @@ internal sealed class ClientCounts(long nowMs)
         WriteSeconds = counts.Writes.TookUs / 1e6 * perSecond,
     };
 
-    /// <param name="Client">Null: all that found no place.</param>
+    /// <param name="Client">Null stands for all clients that did not fit into the table.</param>
     private readonly record struct Who(EntityName? Client, string Host, long Pool);
 
     private sealed record Second(long LengthMs, ImmutableArray<KeyValuePair<Who, Counts>> Clients);

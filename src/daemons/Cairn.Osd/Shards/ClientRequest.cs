@@ -20,10 +20,10 @@ internal sealed class ClientRequest(OsdOp op, IFrameSink connection, PooledBuffe
 
     public long ArrivedMs => ArrivedUs / 1000;
 
-    /// <summary>When its PG took it. Until then it waited for its shard, for its turn at the disk, or for a map.</summary>
+    /// <summary>When the PG took the request. Until then it waited for its shard, for its turn at the disk, or for a map.</summary>
     public long TakenUs { get; set; }
 
-    /// <summary>Its span at this OSD, if it is traced.</summary>
+    /// <summary>The request's span at this OSD, if it is traced.</summary>
     public Activity? Span { get; set; }
 
     public LentBuffer? Buffer { get; set; }

@@ -33,7 +33,7 @@ internal sealed class DiskTurns(ShardServices services, Shard shard, OpenRequest
 
     private bool HasRoom => _underWay < services.Scheduling.DepthMax;
 
-    /// <summary>Goes by the options of <see cref="ShardServices"/> from now on.</summary>
+    /// <summary>Applies the current options of <see cref="ShardServices"/>.</summary>
     public void TakeOptions()
     {
         _scheduler.Share(services.Scheduling.SharesOfOne(services.Shards.Progress.Count));

@@ -3,8 +3,8 @@ using System.Numerics;
 namespace Cairn.Osd.Shards;
 
 /// <summary>
-/// Counts operations by how long they took. One thread at a time counts, and costs hardly anything. Any may read, and may find the last
-/// operation counted by half.
+/// A latency histogram. Only one thread at a time adds to it, which costs almost nothing. Any thread may read it, but may see the last
+/// operation only partly counted.
 /// </summary>
 internal sealed class LatencyCounts
 {
@@ -29,7 +29,9 @@ internal sealed class LatencyCounts
         TookUs += tookUs;
     }
 
-    /// <summary>How many took longer than the bound before, and not longer than this one. Those above the last bound are missing.</summary>
+    /// <summary>
+    /// Adds up several histograms, bucket by bucket. The counts are not cumulative, and operations above the last bound are left out.
+    /// </summary>
     public static IEnumerable<(double BoundSeconds, long Count)> Sum(IReadOnlyCollection<LatencyCounts> all) =>
         Enumerable.Range(0, Bounds).Select(i => ((1L << (FirstBoundLog + i)) / 1e6, all.Sum(c => c._counts[i])));
 }

@@ -3,7 +3,7 @@ using Cairn.Store.Rings;
 
 namespace Cairn.Osd.Shards;
 
-/// <summary>Gives a shard's loop an io_uring, which the store then uses for what that loop asks of it.</summary>
+/// <summary>Gives a shard's event loop an io_uring. The store uses it for the I/O that this loop requests.</summary>
 internal sealed class LoopRing(KernelRing ring) : ILoopDevice
 {
     public int Descriptor => ring.Descriptor;

@@ -17,7 +17,7 @@ internal sealed class PgHost(PlacementGroup group) : HostedPg(group)
 
     public long WakeAtMs { get; set; } = long.MaxValue;
 
-    /// <summary>Whether the PG had clients wait when it was last looked at, a second ago.</summary>
+    /// <summary>Whether the PG was making clients wait at the last check, a second ago.</summary>
     public bool LetClientsWait { get; set; }
 
     /// <summary>

@@ -10,10 +10,11 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Osd.Shards;
 
-/// <summary>At start: which PGs the store holds, and the maps they have missed.</summary>
+/// <summary>Finds out at startup which PGs the store holds, and fetches the maps that they have missed.</summary>
 /// <param name="askLeader">
-/// Tells the leader of the monitors which map this OSD has, and returns what speaks against theirs. An OSD that was away would else follow
-/// monitors with an older copy of their data to where the others don't go, and could not come back.
+/// Tells the leading monitor which map this OSD has, and returns the reason, if any, not to trust the monitors' maps. Without this check,
+/// an OSD that was away could follow monitors restored from an older copy. Its history would then diverge from that of the other OSDs for
+/// good.
 /// </param>
 internal sealed class PgLoader(IObjectStore store, MapFetcher fetcher, Func<CancellationToken, Task<string>> askLeader, ILogger logger)
 {
@@ -21,7 +22,7 @@ internal sealed class PgLoader(IObjectStore store, MapFetcher fetcher, Func<Canc
 
     private readonly Reminder _waiting = new();
 
-    /// <summary>Waits for monitors that know what this OSD has seen, and go on from there: for ever, if need be.</summary>
+    /// <summary>Waits until the monitors have the maps that this OSD has seen, and continue that history. There is no time limit.</summary>
     /// <param name="known">The newest map that this OSD had.</param>
     /// <returns>All maps needed, in order, and each PG with the map it was stored at, or the oldest kept since.</returns>
     public async Task<(IReadOnlyList<OsdMap> Maps, IReadOnlyList<(PgId Pg, OsdMap Map)> Stored)> FindAsync(
@@ -35,7 +36,7 @@ internal sealed class PgLoader(IObjectStore store, MapFetcher fetcher, Func<Canc
             {
                 if (await askLeader(stopping) is { Length: > 0 } lost)
                 {
-                    fetcher.AskAnother(); // There may be two that lead, since one was promoted.
+                    fetcher.AskAnother(); // Two monitors may be leading if one was promoted.
                     throw new ForeignMapException(lost);
                 }
 
@@ -45,8 +46,7 @@ internal sealed class PgLoader(IObjectStore store, MapFetcher fetcher, Func<Canc
                     return await LoadAsync(pgs, known, newest, oldestKept, stopping);
                 }
 
-                // A monitor that just started as well does not know yet how much of its log is committed. If it stays so, its past was
-                // lost.
+                // A monitor that has just started does not know yet how much of its log is committed. If it stays behind, it has lost data.
                 if (_waiting.IsDue())
                 {
                     logger.MonitorsBehind(newest.Epoch, needed);
@@ -86,7 +86,7 @@ internal sealed class PgLoader(IObjectStore store, MapFetcher fetcher, Func<Canc
         var byEpoch = maps.ToDictionary(static m => m.Epoch);
         foreach ((PgId pg, Epoch at) in pgs.From(first))
         {
-            // Only a store that an older program wrote has no map of its own, by which this shows earlier.
+            // This only happens with a store from an older version, which has no stored map to reveal the mismatch earlier.
             if (pgs[pg] >= first && !byEpoch[at].Pools.ContainsKey(pg.Pool))
             {
                 throw new ForeignMapException($"pg {pg} was stored in {at}, and map {at} of the monitors has no such pool");

@@ -38,7 +38,7 @@ internal sealed class RequestIntake(
             .Concat(disk.Waiting.Select(static r => (r, "queued")))
             .Concat(Turns.Waiting.Select(static r => (r, "waiting for its client's turn")));
 
-    /// <summary>Requests pass this first, and then the scheduler of the disk.</summary>
+    /// <summary>Requests pass this per-client queue first, and then the disk scheduler.</summary>
     public ClientTurns<ClientRequest> Turns { get; } = new();
 
     /// <summary>Accepts a request whose turn it is, and charges its client if it is of a kind that can take long.</summary>

@@ -16,7 +16,7 @@ internal sealed record ShardCounts
     /// <summary>Clients' operations that have no answer yet.</summary>
     public int OpsInFlight { get; init; }
 
-    /// <summary>Of them, those that wait for the store to have room for more work.</summary>
+    /// <summary>How many of the operations in flight wait for the store to accept more work.</summary>
     public int OpsQueued { get; init; }
 
     /// <summary>How often, since the start, data for a client or another copy could not be read, or did not match its checksum.</summary>

@@ -10,7 +10,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Osd.Shards;
 
-/// <summary>What the shards of an OSD share. All of it may be called from any thread.</summary>
+/// <summary>The services that the shards of an OSD share. All of them may be called from any thread.</summary>
 internal sealed class ShardServices
 {
     public required OsdId Whoami { get; init; }
@@ -19,7 +19,7 @@ internal sealed class ShardServices
 
     public required StoreSpace Space { get; init; }
 
-    /// <summary>What may be changed while the OSD runs can be set; shards take it over in <see cref="Shard.TakeOptions"/>.</summary>
+    /// <summary>Options that can change at run time have setters. Shards apply them in <see cref="Shard.TakeOptions"/>.</summary>
     public required PgOptions PgOptions { get; set; }
 
     public required MapHistory Maps { get; init; }

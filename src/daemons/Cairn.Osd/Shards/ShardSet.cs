@@ -6,7 +6,7 @@ using Cairn.Store.Rings;
 
 namespace Cairn.Osd.Shards;
 
-/// <summary>The shards of an OSD, and which PG is whose.</summary>
+/// <summary>The shards of an OSD, and the assignment of PGs to them.</summary>
 internal sealed class ShardSet
 {
     private Shard[] _shards = [];
@@ -18,11 +18,11 @@ internal sealed class ShardSet
     /// <summary>Which map each shard has reached.</summary>
     public PgShards Progress { get; private set; } = new(1);
 
-    /// <summary>How small reads and commits reach the disk, and why if not by io_uring.</summary>
+    /// <summary>Says how small reads and commits reach the disk. If io_uring is not used, it also says why.</summary>
     public string DiskIo { get; private set; } = "";
 
-    /// <summary>Makes the shards, each with a loop of its own as its home.</summary>
-    /// <param name="usesRings">Whether the loops are to get an io_uring each, if the kernel allows it.</param>
+    /// <summary>Creates the shards, each with its own event loop.</summary>
+    /// <param name="usesRings">Whether each loop should get an io_uring, if the kernel allows it.</param>
     public void Start(int count, bool usesRings, Func<EventLoop, int, Shard> create)
     {
         DiskIo = usesRings ? "io_uring" : "threads (osd_io_uring is false)";

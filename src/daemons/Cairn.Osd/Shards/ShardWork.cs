@@ -26,7 +26,7 @@ internal sealed record PeerConnection(long Number, Action Close);
 internal sealed record MessageWork(
     OsdId From, PgMessage Message, ReadOnlyMemory<byte> Data, IDisposable Payload, PeerConnection? Connection = null) : ShardWork, IArrival
 {
-    /// <summary>The span of a write that is traced. It is dropped with the message if the PG does not store that.</summary>
+    /// <summary>The span of a traced write. It is dropped with the message if the PG does not store the write.</summary>
     public Activity? Span { get; init; }
 
     int IArrival.Bytes => Data.Length;

@@ -4,7 +4,7 @@ using Op = Cairn.Messaging.Wire.ListOpsReply.Types.Op;
 namespace Cairn.Osd.Shards;
 
 /// <summary>
-/// Remembers operations that took long, for whoever comes to look when it is over. It keeps the newest ones and the slowest since the
+/// Remembers slow operations, so that an administrator can inspect them afterwards. It keeps the newest ones and the slowest since the
 /// start, so that a flood of mildly slow ones does not hide the worst. Any thread may call it.
 /// </summary>
 internal sealed class SlowOpHistory
@@ -19,7 +19,7 @@ internal sealed class SlowOpHistory
     /// <summary><c>osd_op_history_slow_op_threshold</c>.</summary>
     public long ThresholdUs { get; set; } = 1_000_000;
 
-    /// <summary>Looks at a request that has just been answered. One that was quick costs a comparison.</summary>
+    /// <summary>Records a request that has just been answered, if it was slow. A fast request costs only one comparison.</summary>
     public void Note(ClientRequest request, OpStatus status, long nowUs, OsdClock clock)
     {
         if (nowUs - request.ArrivedUs < ThresholdUs)
@@ -46,7 +46,7 @@ internal sealed class SlowOpHistory
         }
     }
 
-    /// <summary>Copies of all that are kept.</summary>
+    /// <summary>Returns copies of all recorded operations.</summary>
     public List<Op> List()
     {
         lock (_lock)

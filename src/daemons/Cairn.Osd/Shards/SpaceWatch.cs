@@ -29,7 +29,9 @@ internal sealed class SpaceWatch(ShardServices services, PgRoster<PgHost> pgs)
         return isNew;
     }
 
-    /// <summary>Data comes that is to be stored. If it leaves no room for more, all PGs tell their primaries at once.</summary>
+    /// <summary>
+    /// Accounts for data that is about to be stored. If it leaves no room for more, all PGs tell their primaries at once.
+    /// </summary>
     public void Take(long bytes)
     {
         services.Space.Take(bytes);
@@ -53,7 +55,7 @@ internal sealed class SpaceWatch(ShardServices services, PgRoster<PgHost> pgs)
 
         if (!services.Space.HasRoomFor(work.Data.Length + SmallestBytes, isLogged: work.Message is RepOp))
         {
-            return true; // It is sent again and again, and must not count each time as if it were stored.
+            return true; // The message is resent again and again, and must not count as stored each time.
         }
 
         Take(work.Data.Length);
