@@ -1,14 +1,15 @@
 namespace Cairn.Client;
 
-/// <summary>For threads that block until an operation is done.</summary>
+/// <summary>Lets a thread block until an operation is done.</summary>
 /// <remarks>
-/// As <c>GetAwaiter().GetResult()</c>, but for less: that spins before it sleeps, for a shorter time than any write takes. For threads of
-/// your own: on one of .NET's pool it is the same, since the pool must know that the thread is blocked to let another do its work.
+/// This works like <c>GetAwaiter().GetResult()</c> but uses less CPU, because it does not spin before it sleeps: no write finishes within
+/// the spin. That only helps threads of your own. A thread of .NET's pool waits in the usual way, because the pool must know that it is
+/// blocked in order to let another thread do its work.
 /// </remarks>
 public static class BlockingWait
 {
     /// <summary>Blocks the calling thread until the operation is done.</summary>
-    /// <exception cref="CairnException">The operation failed; its kind says how.</exception>
+    /// <exception cref="CairnException">The operation failed. The exception's type says how.</exception>
     public static T WaitForResult<T>(this Task<T> operation)
     {
         Wait(operation);

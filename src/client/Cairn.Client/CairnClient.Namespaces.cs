@@ -5,10 +5,10 @@ namespace Cairn.Client;
 
 public sealed partial class CairnClient
 {
-    /// <summary>Who may write a namespace, and its way through the trash.</summary>
+    /// <summary>Returns the control over who may write a namespace, and over moving it into and out of the trash.</summary>
     internal NamespaceControl ControlOf(PoolContext ns, string place = "") => new(this, ns, place);
 
-    /// <summary>Of a pool's namespaces, those that somebody writes, or that are in the trash.</summary>
+    /// <summary>Lists the namespaces of a pool that have a writer or are in the trash.</summary>
     internal IReadOnlyList<NamespaceState> NamespacesIn(PoolContext pool) =>
         [.. Map.Namespaces.Values.Where(n => n.Id.Pool == pool.PoolId)];
 }

@@ -3,15 +3,15 @@ using Cairn.Messaging.Wire;
 
 namespace Cairn.Client;
 
-// What programs need of a cluster beside its objects. All else is done with `cairn`.
+// The pool operations that programs need. All other administration is done with `cairn`.
 public sealed partial class CairnClient
 {
     /// <summary>Creates a pool.</summary>
     /// <param name="name">Its name: letters, digits, '.', '_' and '-'.</param>
-    /// <param name="copies">Copies of each object; null: as the cluster is set (<c>osd_pool_default_size</c>).</param>
-    /// <param name="pgNum">Placement groups; null: the cluster chooses, and adds more as the pool grows.</param>
+    /// <param name="copies">How many copies each object has. Null uses the cluster's default (<c>osd_pool_default_size</c>).</param>
+    /// <param name="pgNum">The number of placement groups. With null the cluster chooses, and adds more as the pool grows.</param>
     /// <param name="cancellationToken">Ends the wait, not the operation.</param>
-    /// <returns>Where its objects are written and read.</returns>
+    /// <returns>The context for reading and writing the pool's objects.</returns>
     /// <exception cref="CommandRefusedException">
     /// The monitors refused it: <see cref="CairnStatus.Exists"/> if the name is taken.
     /// </exception>

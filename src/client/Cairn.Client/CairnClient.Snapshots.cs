@@ -6,16 +6,16 @@ namespace Cairn.Client;
 
 public sealed partial class CairnClient
 {
-    /// <summary>Keeps several namespaces as they are at one instant, of one pool or of several.</summary>
-    /// <param name="namespaces">Which: at most 1,000.</param>
+    /// <summary>Takes a snapshot of several namespaces at the same instant. They may belong to different pools.</summary>
+    /// <param name="namespaces">The namespaces, at most 1,000.</param>
     /// <param name="cancellationToken">Ends the wait; the snapshot may be made all the same.</param>
     /// <returns>
-    /// The snapshot. All that was answered before the call is in it, and nothing that this client sends from now on. If a write is in it,
-    /// so is every write that was answered before that one was sent, whichever clients made the two.
+    /// The snapshot. It contains every write that was acknowledged before the call, and nothing that this client sends from now on. If it
+    /// contains a write, it also contains every write that was acknowledged before that one was sent, even by another client.
     /// </returns>
     /// <remarks>
-    /// Operations on the namespaces wait for some milliseconds, and the call waits until every PG of their pools serves. Volumes that
-    /// one process writes need neither.
+    /// Operations on the namespaces pause for a few milliseconds, and the call waits until every PG of their pools is serving. Neither is
+    /// needed for volumes that a single process writes.
     /// </remarks>
     /// <exception cref="CommandRefusedException">The monitors refused it, as they do while a daemon runs an older program.</exception>
     public Task<SnapshotInfo> CreateSnapshotAsync(IEnumerable<PoolContext> namespaces, CancellationToken cancellationToken = default)

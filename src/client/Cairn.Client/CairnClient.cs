@@ -11,10 +11,10 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Client;
 
 /// <summary>
-/// A connection to a cluster: follows its maps, and sends operations straight to the OSDs that hold the objects. Thread-safe; one
-/// serves a whole process. It connects when it is first used, so that it can be made before there is a cluster.
+/// A connection to a cluster. It follows the cluster's maps, and sends operations straight to the OSDs that hold the objects. It is
+/// thread-safe, and one is enough for a whole process. It connects on first use, so it can be created before the cluster is up.
 /// </summary>
-/// <remarks>Source: the shape of Ceph's librados: a cluster handle, and an I/O context a pool.</remarks>
+/// <remarks>Source: Ceph's librados, which also has a cluster handle and one I/O context for each pool.</remarks>
 public sealed partial class CairnClient : IMonitorCommands, IAsyncDisposable, IDisposable
 {
     private readonly ILogger _logger;
@@ -28,7 +28,7 @@ public sealed partial class CairnClient : IMonitorCommands, IAsyncDisposable, ID
     /// <summary>Makes a client that connects when it is first used.</summary>
     /// <param name="options">How to reach the cluster, and as whom.</param>
     /// <exception cref="CairnException">
-    /// <see cref="CairnStatus.Misconfigured"/>: an option is wrong or missing, or the certificate is.
+    /// <see cref="CairnStatus.Misconfigured"/>: an option or the certificate is wrong or missing.
     /// </exception>
     /// <exception cref="PlatformNotSupportedException">This is not Linux.</exception>
     public CairnClient(CairnClientOptions options)
@@ -48,7 +48,7 @@ public sealed partial class CairnClient : IMonitorCommands, IAsyncDisposable, ID
         _metrics = new ClientMetrics(_objecter);
     }
 
-    /// <summary>Names this client in the cluster's blocklist: random, new for every one.</summary>
+    /// <summary>The id of this client in the cluster's blocklist. It is random, and new for every instance.</summary>
     public ulong Id => _objecter.ClientId;
 
     internal Messaging.Configuration.CairnConfig Config { get; }
@@ -56,16 +56,16 @@ public sealed partial class CairnClient : IMonitorCommands, IAsyncDisposable, ID
     /// <summary>Who this client is. Its certificate is renewed as long as the client is connected.</summary>
     internal EntityIdentity Identity => _identity;
 
-    /// <summary>The newest map that has come; null before the first.</summary>
+    /// <summary>The newest map received, or null before the first one.</summary>
     internal OsdMap? NewestMap => _objecter.Map;
 
-    /// <summary>The newest map, of a client that is connected.</summary>
+    /// <summary>The newest map. The client must be connected.</summary>
     internal OsdMap Map => _objecter.Map!;
 
-    /// <summary>For what the monitors offer beyond <see cref="CommandAsync"/>.</summary>
+    /// <summary>The session with the monitors, for calls other than <see cref="CommandAsync"/>.</summary>
     internal MonitorSession Monitors { get; private set; }
 
-    /// <summary>Makes a client, and connects it at once: for programs that are of no use without their cluster.</summary>
+    /// <summary>Creates a client and connects it at once. This suits programs that are useless without their cluster.</summary>
     /// <param name="options">How to reach the cluster, and as whom.</param>
     /// <param name="cancellationToken">Ends the attempt.</param>
     /// <returns>The client.</returns>
@@ -85,7 +85,7 @@ public sealed partial class CairnClient : IMonitorCommands, IAsyncDisposable, ID
         }
     }
 
-    /// <summary>Connects now, rather than at the first use. It may be called again after a failure, as all that connects.</summary>
+    /// <summary>Connects now rather than on first use. Like every method that connects, it may be called again after a failure.</summary>
     /// <param name="cancellationToken">Ends the attempt.</param>
     /// <returns>A task that completes when the client knows the cluster's map.</returns>
     /// <exception cref="CairnException">
@@ -94,12 +94,14 @@ public sealed partial class CairnClient : IMonitorCommands, IAsyncDisposable, ID
     public Task ConnectAsync(CancellationToken cancellationToken = default) =>
         _objecter.Map is null ? WaitForFirstMapAsync(cancellationToken) : Task.CompletedTask;
 
-    /// <summary>Opens a pool by its name. A pool made a moment ago is found: before it says no, it asks the monitors.</summary>
+    /// <summary>
+    /// Opens a pool by its name. Even a pool created a moment ago is found, because the client asks the monitors before it gives up.
+    /// </summary>
     /// <param name="name">The pool's name.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
-    /// <returns>Where its objects are written and read.</returns>
-    /// <exception cref="PoolNotFoundException">There is none.</exception>
-    /// <exception cref="CairnException">It is not in the map here, and the monitors can't tell.</exception>
+    /// <returns>The context for reading and writing the pool's objects.</returns>
+    /// <exception cref="PoolNotFoundException">There is no such pool.</exception>
+    /// <exception cref="CairnException">The pool is not in this client's map, and the monitors could not be asked.</exception>
     public async Task<PoolContext> OpenPoolAsync(string name, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(name);
@@ -147,7 +149,7 @@ public sealed partial class CairnClient : IMonitorCommands, IAsyncDisposable, ID
     Task<CommandResult> IMonitorCommands.CommandAsync(Command command, CancellationToken cancellationToken) =>
         CommandAsync(command, cancellationToken);
 
-    /// <summary>Submits an administrative command to the monitors; retried under one id until answered.</summary>
+    /// <summary>Submits an administrative command to the monitors. It is retried with the same id until it is answered.</summary>
     /// <returns>The result, once this client has the map that shows it.</returns>
     /// <exception cref="CommandRefusedException">The monitors understood, and refused. Nothing was changed.</exception>
     /// <exception cref="OperationTimeoutException">No quorum within <c>rados_mon_op_timeout</c>.</exception>
@@ -165,7 +167,7 @@ public sealed partial class CairnClient : IMonitorCommands, IAsyncDisposable, ID
     }
 
     /// <summary>Awaits an answer of the monitors.</summary>
-    /// <param name="isChange">What was asked for may be done even if no answer comes.</param>
+    /// <param name="isChange">The request changes something, and may take effect even if no answer comes.</param>
     internal static async Task<T> AskAsync<T>(Task<T> answer, bool isChange = false)
     {
         try
@@ -189,7 +191,7 @@ public sealed partial class CairnClient : IMonitorCommands, IAsyncDisposable, ID
         using CancellationTokenSource giveUp = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         Task<OsdMap> first = WaitForMapAsync(new Epoch(1), giveUp.Token);
         Stopwatch waited = Stopwatch.StartNew();
-        // In slices, to hear at once of a subscription that was refused.
+        // Wait in short steps, to notice at once if the subscription is refused.
         while (!first.IsCompleted && Monitors.Fault is null && waited.Elapsed < limit)
         {
             await Task.WhenAny(first, Task.Delay(50, cancellationToken)).ConfigureAwait(false);
@@ -197,7 +199,7 @@ public sealed partial class CairnClient : IMonitorCommands, IAsyncDisposable, ID
 
         if (!first.IsCompleted)
         {
-            await giveUp.CancelAsync().ConfigureAwait(false); // Nobody will ask for what came of it.
+            await giveUp.CancelAsync().ConfigureAwait(false); // Nobody will await this wait any more.
             throw Monitors.Fault is { } fault
                 ? MonitorErrors.Create(fault)
                 : new CairnException(
@@ -209,7 +211,10 @@ public sealed partial class CairnClient : IMonitorCommands, IAsyncDisposable, ID
         await first.ConfigureAwait(false);
     }
 
-    /// <summary>Once, and again when the monitors have refused it: an administrator may have let us in since.</summary>
+    /// <summary>
+    /// Subscribes to maps once. If the monitors have refused the subscription, it tries again: an administrator may have granted access
+    /// since.
+    /// </summary>
     private async Task SubscribeAsync()
     {
         MonitorSession? refused = null;

@@ -8,11 +8,11 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace Cairn.Client;
 
 /// <summary>
-/// How to reach a cluster, and as whom. What is set here rules over the configuration file; with all of it there need be none.
+/// How to reach a cluster, and as whom. These options override the configuration file. If all are set, no file is needed.
 /// </summary>
 public sealed record CairnClientOptions
 {
-    /// <summary>Options that are yet to be set.</summary>
+    /// <summary>Creates empty options.</summary>
     public CairnClientOptions()
     {
     }
@@ -35,14 +35,15 @@ public sealed record CairnClientOptions
     /// </summary>
     public IReadOnlyList<string>? Monitors { get; init; }
 
-    /// <summary>The cluster's id (<c>fsid</c>). Monitors of another cluster are not believed.</summary>
+    /// <summary>The cluster's id (<c>fsid</c>). Monitors of another cluster are rejected.</summary>
     public Guid? Fsid { get; init; }
 
     /// <summary>The folder of <c>ca.crt</c>, <c>ENTITY.crt</c> and <c>ENTITY.key</c> (<c>tls_dir</c>).</summary>
     public string? TlsDirectory { get; init; }
 
     /// <summary>
-    /// The entity's certificate with its private key, for who has them elsewhere than in files. <see cref="Authority"/> belongs to it.
+    /// The entity's certificate with its private key, for programs that don't keep them in files. <see cref="Authority"/> must be set with
+    /// it.
     /// </summary>
     public X509Certificate2? Certificate { get; init; }
 
@@ -50,8 +51,8 @@ public sealed record CairnClientOptions
     public X509Certificate2? Authority { get; init; }
 
     /// <summary>
-    /// An operation that is unanswered for this long fails, and may still be applied (<c>rados_osd_op_timeout</c>). Zero, as it is unless
-    /// set: it waits for as long as nobody can serve it.
+    /// An operation fails if it gets no answer for this long, but may still be applied (<c>rados_osd_op_timeout</c>). With zero, the
+    /// default, it waits until an OSD can serve it.
     /// </summary>
     public TimeSpan? OperationTimeout { get; init; }
 
@@ -61,10 +62,10 @@ public sealed record CairnClientOptions
     /// <summary>Any other option by its name in the file; <c>cairn config help</c> lists them.</summary>
     public IReadOnlyDictionary<string, string> Settings { get; init; } = new Dictionary<string, string>();
 
-    /// <summary>Where log lines go. A warning says whom operations have been waiting for, for half a minute.</summary>
+    /// <summary>Where log lines go. When operations have waited for half a minute, a warning says what they are waiting for.</summary>
     public ILoggerFactory LoggerFactory { get; init; } = NullLoggerFactory.Instance;
 
-    /// <summary>Loaded already, by programs of ours.</summary>
+    /// <summary>A configuration that is already loaded. Cairn's own programs use this.</summary>
     internal CairnConfig? Config { get; init; }
 
     /// <summary>Options from a configuration file.</summary>
@@ -74,14 +75,14 @@ public sealed record CairnClientOptions
     public static CairnClientOptions FromFile(string configFile, string entity) => new() { Entity = entity, ConfigFile = configFile };
 
     /// <summary>
-    /// Options for the cluster that <c>cairn</c> would take: that of <c>$CAIRN_CONF</c>, the one that <c>cairn dev up</c> has made here, or
-    /// the one this host belongs to (<c>/etc/cairn/cairn.conf</c>).
+    /// Options for the cluster that <c>cairn</c> would use: the one in <c>$CAIRN_CONF</c>, else the one that <c>cairn dev up</c> created
+    /// here, else the one that this host belongs to (<c>/etc/cairn/cairn.conf</c>).
     /// </summary>
     /// <param name="entity">Who the program is, such as <c>client.web</c>.</param>
     /// <returns>The options; the file is read when a client is made of them.</returns>
     public static CairnClientOptions Discover(string entity) => FromFile(ConfigFiles.Find(), entity);
 
-    /// <exception cref="CairnException">The file is missing, or an option.</exception>
+    /// <exception cref="CairnException">The file or a required option is missing.</exception>
     internal CairnConfig LoadConfig()
     {
         try

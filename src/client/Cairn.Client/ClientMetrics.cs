@@ -4,7 +4,7 @@ using Cairn.Client.Objecter;
 namespace Cairn.Client;
 
 /// <summary>
-/// What a client tells of itself to whoever listens to the meter <c>Cairn.Client</c>. It costs nothing unless somebody does.
+/// Publishes a client's metrics on the meter <c>Cairn.Client</c>. This costs nothing unless somebody listens.
 /// </summary>
 internal sealed class ClientMetrics : IDisposable
 {

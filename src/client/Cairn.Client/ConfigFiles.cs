@@ -3,11 +3,11 @@ namespace Cairn.Client;
 /// <summary>Where the configuration of a cluster is looked for.</summary>
 internal static class ConfigFiles
 {
-    /// <summary>Of the cluster that this host belongs to.</summary>
+    /// <summary>The configuration of the cluster that this host belongs to.</summary>
     public const string System = "/etc/cairn/cairn.conf";
 
     /// <summary>
-    /// What the programs of this user remember. It outlasts a restart of the machine, as the clusters do that are made here.
+    /// The folder for this user's state. It survives a reboot, as the clusters created here do.
     /// </summary>
     public static string StateFolder => Path.Combine(
         Environment.GetEnvironmentVariable("XDG_STATE_HOME") is { Length: > 0 } state

@@ -2,12 +2,12 @@ using Cairn.Maps.Commands;
 
 namespace Cairn.Client;
 
-/// <summary>What of a cluster is changed by its monitors. Tests have one without them.</summary>
+/// <summary>The commands that change a cluster through its monitors. Tests implement this without monitors.</summary>
 internal interface IMonitorCommands
 {
     /// <inheritdoc cref="CairnClient.CommandAsync"/>
     Task<CommandResult> CommandAsync(Command command, CancellationToken cancellationToken = default);
 
-    /// <summary>Waits for the newest map that there is at the call.</summary>
+    /// <summary>Waits for the map that is the newest at the time of the call.</summary>
     Task RefreshAsync(CancellationToken cancellationToken);
 }

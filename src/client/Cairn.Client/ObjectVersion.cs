@@ -18,7 +18,7 @@ public readonly record struct ObjectVersion(uint Epoch, ulong Number) : ICompara
 
     /// <summary>Reads what <see cref="ToString"/> wrote, such as an HTTP entity tag that came back.</summary>
     /// <param name="text">The text, as <c>12'345</c>.</param>
-    /// <param name="version">The version; its default if the text is none.</param>
+    /// <param name="version">The version, or the default value if the text is not a version.</param>
     /// <returns>Whether the text is a version.</returns>
     public static bool TryParse(string? text, out ObjectVersion version)
     {

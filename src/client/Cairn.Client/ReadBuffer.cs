@@ -2,7 +2,7 @@ using Cairn.Messaging.DataPlane;
 
 namespace Cairn.Client;
 
-/// <summary>Data that was read, in a recycled buffer. Given: dispose it when done with the bytes.</summary>
+/// <summary>Data that was read, in a pooled buffer. The caller owns it, and must dispose it when done with the bytes.</summary>
 public sealed class ReadBuffer : IDisposable
 {
     private PooledBuffer? _payload;
@@ -14,7 +14,7 @@ public sealed class ReadBuffer : IDisposable
         _data = data;
     }
 
-    /// <summary>The data, until this is disposed.</summary>
+    /// <summary>The data. It is valid until this buffer is disposed.</summary>
     public ReadOnlyMemory<byte> Memory => _payload is null ? throw new ObjectDisposedException(nameof(ReadBuffer)) : _data;
 
     /// <inheritdoc/>

@@ -1,8 +1,8 @@
 namespace Cairn.Client;
 
-/// <summary>An instant at which the objects of a namespace are kept, or of several at once.</summary>
+/// <summary>A snapshot: the objects of one or more namespaces as they were at one instant.</summary>
 /// <param name="Id">
-/// Its number: the same in all namespaces that were kept at that instant, higher than those of earlier ones, never used again.
+/// The snapshot's number. It is the same in all namespaces of the snapshot, higher than that of any earlier one, and never reused.
 /// </param>
-/// <param name="Created">When, to the second, by the monitors' clock: for people.</param>
+/// <param name="Created">When it was taken, to the second, by the monitors' clock. This is meant for display.</param>
 public sealed record SnapshotInfo(long Id, DateTimeOffset Created);

@@ -22,6 +22,6 @@ public sealed record StepOutput
     /// <summary>Xattrs or omap entries, in the order of the keys' UTF-8 bytes.</summary>
     public IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> Entries { get; }
 
-    /// <summary>The omap has more entries behind these.</summary>
+    /// <summary>The omap has more entries after these.</summary>
     public bool More { get; }
 }

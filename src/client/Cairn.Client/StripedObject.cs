@@ -6,23 +6,24 @@ using Cairn.Objects;
 namespace Cairn.Client;
 
 /// <summary>
-/// A file of any size in a pool: a small one is one plain object, a larger one lies over objects of 4 MiB. The first object has the
-/// file's name and its layout; the others lie in the namespace NAMESPACE.stripes, where no listing of files meets them.
+/// A file of any size in a pool. A small file is one plain object, and a larger one is striped over objects of 4 MiB. The first object has
+/// the file's name and holds its layout. The others are in the namespace NAMESPACE.stripes, so that listings of files don't show them.
 /// </summary>
 /// <remarks>
-/// A file is replaced at once: the new pieces are written beside the old ones, then the first object changes to them in one operation,
-/// then the old pieces are removed. Who reads meanwhile gets the old file, or an error that it changed, never a mixture. Of two writers
-/// at once one wins whole. Plain objects of any writer are read, replaced and removed as well. A <see cref="PoolContext"/> gets a
-/// <see cref="StripedFileException"/> where it would take the first object of a striped file for the whole.
+/// A file is replaced atomically. The new pieces are written beside the old ones, then one operation switches the first object to them, and
+/// then the old pieces are removed. A concurrent reader gets the old file or an error that it has changed, never a mixture. If two clients
+/// write at once, one of them wins completely. This class also reads, replaces and removes plain objects, whoever wrote them. A
+/// <see cref="PoolContext"/> throws a <see cref="StripedFileException"/> rather than mistake the first object of a striped file for the
+/// whole file.
 /// </remarks>
-/// <param name="pool">Where it lies, or is to lie.</param>
+/// <param name="pool">The pool and namespace of the file.</param>
 /// <param name="name">The file's name: at most 2022 bytes of UTF-8, in a namespace of at most 248.</param>
 public sealed class StripedObject(PoolContext pool, string name)
 {
     /// <summary>Ceph's usual object size: large enough for the disk, small enough to spread.</summary>
     public const int ObjectSize = StripedFiles.PieceBytes;
 
-    /// <summary>What one operation carries: no plain object can be written whole that is larger.</summary>
+    /// <summary>The most data that one operation carries. A larger plain object can't be written in one go.</summary>
     public const int PlainBytesLimit = ObjectLimits.OperationBytesMax;
 
     internal const int PiecesInFlight = 8;
@@ -35,16 +36,18 @@ public sealed class StripedObject(PoolContext pool, string name)
     public string Name => name;
 
     /// <summary>
-    /// Files of up to this size are written as one plain object, which any client reads whole. That takes as much memory: 4 MiB unless told
-    /// otherwise, at most <see cref="PlainBytesLimit"/>, as with <c>cairn put</c>.
+    /// Files of up to this size are written as one plain object, which any client can read whole. Writing one takes that much memory. The
+    /// default is 4 MiB, and the maximum is <see cref="PlainBytesLimit"/>, which <c>cairn put</c> uses.
     /// </summary>
     public int PlainBytesMax { get; init; } = ObjectSize;
 
-    /// <summary>Stores the file whole, from where the stream stands to its end.</summary>
+    /// <summary>Stores the whole file, reading the stream from its current position to its end.</summary>
     /// <param name="source">The data. It stays open.</param>
-    /// <param name="xattrs">Kept with the file; those of an earlier version that are not given stay.</param>
-    /// <param name="progress">Told of bytes as they become durable.</param>
-    /// <param name="cancellationToken">Leaves the old file, or, if it comes at the last step, the old or the new one.</param>
+    /// <param name="xattrs">Xattrs to store with the file. Those of an earlier version stay unless they are given again.</param>
+    /// <param name="progress">Receives counts of bytes as they become durable.</param>
+    /// <param name="cancellationToken">
+    /// Cancelling leaves the old file. During the last step, it leaves either the old or the new one.
+    /// </param>
     /// <returns>Bytes written.</returns>
     public async Task<long> UploadAsync(
         Stream source,
@@ -66,10 +69,10 @@ public sealed class StripedObject(PoolContext pool, string name)
 
     /// <summary>Fetches the file whole into a stream.</summary>
     /// <param name="destination">Gets the data. It stays open.</param>
-    /// <param name="progress">Told of bytes as they are written there.</param>
-    /// <param name="cancellationToken">Ends it; a part may have been written.</param>
-    /// <returns>What <see cref="StatAsync"/> would.</returns>
-    /// <exception cref="ObjectNotFoundException">There is none.</exception>
+    /// <param name="progress">Receives counts of bytes as they are written to the destination.</param>
+    /// <param name="cancellationToken">Cancels the download. Part of the file may have been written.</param>
+    /// <returns>The same information that <see cref="StatAsync"/> returns.</returns>
+    /// <exception cref="ObjectNotFoundException">There is no such file.</exception>
     public async Task<StripedInfo> DownloadToAsync(
         Stream destination, IProgress<long>? progress = null, CancellationToken cancellationToken = default)
     {
@@ -92,13 +95,13 @@ public sealed class StripedObject(PoolContext pool, string name)
         return info;
     }
 
-    /// <summary>Opens the file for reading, at any place of it: for parts of large files.</summary>
+    /// <summary>Opens the file for random access, to read parts of a large file.</summary>
     /// <param name="cancellationToken">Ends the wait.</param>
     /// <returns>
-    /// A stream that can seek. It is of the version that is there now: once that is replaced or removed, reading on ends with a
+    /// A seekable stream of the current version. Once that version is replaced or removed, further reads fail with a
     /// <see cref="CairnException"/>.
     /// </returns>
-    /// <exception cref="ObjectNotFoundException">There is none.</exception>
+    /// <exception cref="ObjectNotFoundException">There is no such file.</exception>
     public async Task<Stream> OpenReadAsync(CancellationToken cancellationToken = default)
     {
         OperationResult head = await pool.OperateAsync(
@@ -110,7 +113,7 @@ public sealed class StripedObject(PoolContext pool, string name)
     /// <summary>Asks for size, time, version and xattrs.</summary>
     /// <param name="cancellationToken">Ends the wait.</param>
     /// <returns>What is known of the file.</returns>
-    /// <exception cref="ObjectNotFoundException">There is none.</exception>
+    /// <exception cref="ObjectNotFoundException">There is no such file.</exception>
     public async Task<StripedInfo> StatAsync(CancellationToken cancellationToken = default)
     {
         OperationResult head = await pool.OperateAsync(name, new ObjectOperation().Stat().GetXattrs(), cancellationToken)
@@ -119,14 +122,14 @@ public sealed class StripedObject(PoolContext pool, string name)
     }
 
     /// <summary>Removes the file with all its pieces.</summary>
-    /// <param name="cancellationToken">Ends it; a part of the pieces may be gone. Remove it again.</param>
+    /// <param name="cancellationToken">Cancels the removal. Some pieces may be gone already, so remove the file again.</param>
     /// <returns>A task that completes when all is gone.</returns>
-    /// <exception cref="ObjectNotFoundException">There is none.</exception>
+    /// <exception cref="ObjectNotFoundException">There is no such file.</exception>
     public async Task RemoveAsync(CancellationToken cancellationToken = default)
     {
         while (true)
         {
-            // The pieces first: whoever removes it again after a failure must still find them.
+            // The pieces go first, so that a retry after a failure can still find them through the first object.
             StripeLayout? layout = await StripeLayout.FindAsync(pool, name, cancellationToken).ConfigureAwait(false);
             if (layout is not null)
             {
@@ -146,7 +149,9 @@ public sealed class StripedObject(PoolContext pool, string name)
         }
     }
 
-    /// <summary>Makes the file what it was at a snapshot of its namespace, by writing it anew. If there was none, it is removed.</summary>
+    /// <summary>
+    /// Restores the file from a snapshot of its namespace, by rewriting it. If the file did not exist then, it is removed.
+    /// </summary>
     /// <param name="snapshot">The snapshot's number.</param>
     /// <param name="cancellationToken">As for <see cref="UploadAsync"/>.</param>
     /// <returns>A task that completes when it is done.</returns>
@@ -169,7 +174,7 @@ public sealed class StripedObject(PoolContext pool, string name)
             }
             catch (ObjectNotFoundException)
             {
-                // As then.
+                // The file is absent, as it was at the snapshot.
             }
         }
     }
@@ -198,7 +203,7 @@ public sealed class StripedObject(PoolContext pool, string name)
     }
 
     /// <summary>
-    /// One limit for files of all sizes: a larger one has pieces, with longer names and in a namespace with a longer name.
+    /// Applies one limit to files of all sizes. It leaves room for the longer names and namespace of a large file's pieces.
     /// </summary>
     private void CheckName()
     {

@@ -3,12 +3,12 @@ using System.Runtime.InteropServices;
 namespace Cairn.Client;
 
 /// <summary>
-/// Where a thread sleeps until another lets it go on: a semaphore of the C library, two system calls. With .NET's own events a write took
-/// half as much CPU again, and a read twice as much.
+/// Lets a thread sleep until another wakes it. It uses a semaphore of the C library, which costs two system calls. With .NET's own events a
+/// write took 50% more CPU, and a read twice as much.
 /// </summary>
 internal sealed unsafe partial class ThreadGate
 {
-    private const int SemaphoreBytesMax = 64; // sem_t has 32 where we know it.
+    private const int SemaphoreBytesMax = 64; // sem_t has 32 bytes on the platforms that we know.
 
     [ThreadStatic]
     private static ThreadGate? t_gate;
@@ -28,12 +28,12 @@ internal sealed unsafe partial class ThreadGate
     /// <summary>Lets the thread pass, once.</summary>
     public Action Open { get; }
 
-    /// <summary>By the gate's own thread: returns when it was opened.</summary>
+    /// <summary>Blocks until the gate is opened. Only the gate's own thread calls this.</summary>
     public void Pass()
     {
         while (sem_wait(_semaphore) != 0)
         {
-            // A signal came.
+            // A signal interrupted the wait.
         }
     }
 

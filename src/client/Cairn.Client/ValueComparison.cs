@@ -1,7 +1,7 @@
 namespace Cairn.Client;
 
-/// <summary>How a stored value must compare with the given one, as bytes: the stored one stands first.</summary>
-/// <remarks>librados has the given value first for xattrs, so a guard that is ported from there must be turned round.</remarks>
+/// <summary>How a stored value must compare with the given one, byte by byte. The stored value is the left operand.</summary>
+/// <remarks>For xattrs, librados puts the given value on the left. A condition that is ported from there must be reversed.</remarks>
 public enum ValueComparison
 {
     /// <summary>Both are the same.</summary>

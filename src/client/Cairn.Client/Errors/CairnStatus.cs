@@ -54,22 +54,22 @@ public enum CairnStatus
     /// <summary>The operation was applied, once, but what it read was lost on the way: read again.</summary>
     ResultsLost = 17,
 
-    /// <summary>The operation may have been applied or not, and won't be from now on: look at the object, then decide.</summary>
+    /// <summary>The operation may or may not have been applied, but won't be from now on. Check the object before you retry.</summary>
     OutcomeUnknown = 18,
 
-    /// <summary>The object begins a striped file, and the operation would have taken it for the whole.</summary>
+    /// <summary>The object is the first piece of a striped file, and the operation would have mistaken it for the whole file.</summary>
     Striped = 19,
 
-    /// <summary>Others write the volume, and this client does not. Nothing was changed.</summary>
+    /// <summary>Other clients hold the volume for writing, and this client does not. Nothing was changed.</summary>
     Fenced = 20,
 
-    /// <summary>There is no such snapshot, or no longer.</summary>
+    /// <summary>The snapshot does not exist, or exists no longer.</summary>
     NoSuchSnapshot = 21,
 
     /// <summary>No monitor answers, or too few of them run.</summary>
     Unreachable = 100,
 
-    /// <summary>An option is wrong or missing, or this client's certificate is.</summary>
+    /// <summary>An option or this client's certificate is wrong or missing.</summary>
     Misconfigured = 101,
 
     /// <summary>The cluster's state forbids the change; the message says why.</summary>

@@ -3,7 +3,7 @@ using Grpc.Core;
 
 namespace Cairn.Client;
 
-/// <summary>Turns what came of asking the monitors into the library's own exception.</summary>
+/// <summary>Turns a failed call to the monitors into the library's own exception.</summary>
 internal static class MonitorErrors
 {
     public static CairnException Create(MonitorException error)

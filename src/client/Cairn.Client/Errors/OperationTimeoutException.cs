@@ -2,7 +2,7 @@ namespace Cairn.Client;
 
 /// <summary>There was no answer in time (<see cref="CairnClientOptions.OperationTimeout"/>).</summary>
 /// <param name="message">One sentence for people.</param>
-/// <param name="mayBeApplied">It changes something, and was sent. Then its buffers must be left alone for good.</param>
+/// <param name="mayBeApplied">The operation is a change, and was sent. In that case its buffers must never be modified again.</param>
 public sealed class OperationTimeoutException(string message, bool mayBeApplied = true) : CairnException(CairnStatus.TimedOut, message)
 {
     /// <inheritdoc/>

@@ -1,4 +1,4 @@
 namespace Cairn.Client;
 
-/// <summary>There is no such snapshot, or no longer.</summary>
+/// <summary>The snapshot does not exist, or exists no longer.</summary>
 public sealed class SnapshotNotFoundException(string message) : CairnException(CairnStatus.NoSuchSnapshot, message);

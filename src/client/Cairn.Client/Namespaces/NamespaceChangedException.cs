@@ -1,6 +1,6 @@
 namespace Cairn.Client.Namespaces;
 
 /// <summary>
-/// Somebody else changed who writes a namespace since the caller looked: look again, and decide again. Nothing was changed.
+/// Somebody else has changed a namespace's writers since the caller looked. Nothing was changed: check again, and decide again.
 /// </summary>
 internal sealed class NamespaceChangedException(string message) : IOException(message);

@@ -6,30 +6,32 @@ using Google.Protobuf;
 
 namespace Cairn.Client.Namespaces;
 
-/// <summary>Who may write a namespace, and its way through the trash. Light, and thread-safe.</summary>
+/// <summary>Controls who may write a namespace, and moves it into and out of the trash. It is cheap to create, and thread-safe.</summary>
 /// <param name="place">See <see cref="NamespaceWriter.Place"/>.</param>
 internal sealed class NamespaceControl(CairnClient client, PoolContext pool, string place = "")
 {
     private readonly NamespaceId _id = new(pool.PoolId, pool.Namespace);
 
-    /// <summary>What the newest map here says; null: nothing.</summary>
+    /// <summary>The namespace's state in this client's newest map, or null if the map has none.</summary>
     public NamespaceState? State => client.Map.Namespaces.GetValueOrDefault(_id);
 
-    /// <summary>This client as a writer of it, by the newest map here; null: it may not write it.</summary>
+    /// <summary>This client's entry among the writers in its newest map, or null if it is not a writer.</summary>
     public NamespaceWriter? Own => State?.FindWriter(Entity, client.Id);
 
     private string Entity => client.Config.Entity.ToString();
 
     /// <summary>
-    /// Makes this client the only writer. When it returns, nothing of the former ones will be applied any more, whatever waits where: it
-    /// is safe at any time. What this client itself sent before is refused from then on, too.
+    /// Makes this client the only writer. Once this returns, no write of a former writer can be applied, wherever it may be waiting. So it
+    /// is safe to call at any time. Writes that this client itself sent earlier are refused from then on, too.
     /// </summary>
-    /// <param name="seen">The epoch of the map by which the caller decided, from before it looked whether the volume is there.</param>
-    /// <param name="share">Beside those who write now, not in their place.</param>
+    /// <param name="seen">
+    /// The epoch of the map that the caller's decision is based on, read before it checked that the volume exists.
+    /// </param>
+    /// <param name="share">Join the current writers instead of replacing them.</param>
     /// <param name="names">Objects to look for.</param>
-    /// <param name="shares">Others may write beside it.</param>
-    /// <returns>Since when it writes: what it begins from then on counts. And which of the objects exist.</returns>
-    /// <exception cref="NamespaceChangedException">Somebody was faster.</exception>
+    /// <param name="shares">Whether others may write alongside this client.</param>
+    /// <returns>The epoch from which this client's writes count, and which of the objects exist.</returns>
+    /// <exception cref="NamespaceChangedException">Somebody else changed the writers first.</exception>
     public async Task<(Epoch Since, BitArray Exist)> TakeAsync(
         Epoch seen, bool share, IReadOnlyList<string> names, CancellationToken cancellationToken, bool shares = false)
     {
@@ -38,21 +40,23 @@ internal sealed class NamespaceControl(CairnClient client, PoolContext pool, str
         return (since, await pool.FindObjectsAsync(names, cancellationToken).ConfigureAwait(false));
     }
 
-    /// <summary>Lets go. Call it when all writes were answered; it is never needed for safety.</summary>
-    /// <param name="mayReturn">Clients that had it from here may come back: they are to learn whether others have written since.</param>
+    /// <summary>Gives up the right to write. Call it when all writes are answered. It is never needed for safety.</summary>
+    /// <param name="mayReturn">
+    /// Clients that were served from this place may come back, and must then learn whether others have written since.
+    /// </param>
     public Task ReleaseAsync(CancellationToken cancellationToken, bool mayReturn = false) =>
         EndAsync(Entity, client.Id, mayReturn ? "" : place, isForced: false, cancellationToken);
 
-    /// <summary>Of what was lost: nobody will come back here who had it.</summary>
+    /// <summary>Records, after the namespace was lost, that none of the clients served from this place will come back.</summary>
     public Task LeaveAsync(CancellationToken cancellationToken) => EndAsync("", 0, place, isForced: false, cancellationToken);
 
-    /// <summary>Takes a writer out, whoever it is.</summary>
+    /// <summary>Fences off a writer, whoever it is.</summary>
     public Task FenceOffAsync(string entity, ulong incarnation, CancellationToken cancellationToken) =>
         EndAsync(entity, incarnation, leftPlace: "", isForced: true, cancellationToken);
 
     /// <summary>
-    /// Takes all writers out. If there is none, it forgets where former ones were: their clients may come back, and write on, since nobody
-    /// else can tell whether they know what was written meanwhile.
+    /// Fences off all writers. If there are none, it forgets the places of former writers instead, so that their clients may come back and
+    /// continue to write. Only the caller can tell whether those clients know what was written meanwhile.
     /// </summary>
     public async Task FenceOffAllAsync(CancellationToken cancellationToken)
     {
@@ -72,8 +76,10 @@ internal sealed class NamespaceControl(CairnClient client, PoolContext pool, str
         }
     }
 
-    /// <summary>Completes when this client may no longer write, or has taken it anew, and others may have written between.</summary>
-    /// <param name="since">Since when it does.</param>
+    /// <summary>
+    /// Completes when this client may no longer write, or has taken the namespace anew, so that others may have written in between.
+    /// </summary>
+    /// <param name="since">The epoch since which this client has been a writer.</param>
     public async Task WaitUntilLostAsync(Epoch since, CancellationToken cancellationToken)
     {
         for (OsdMap map = client.Map; map.Namespaces.GetValueOrDefault(_id)?.FindWriter(Entity, client.Id)?.Since == since;)
@@ -83,12 +89,12 @@ internal sealed class NamespaceControl(CairnClient client, PoolContext pool, str
     }
 
     /// <summary>
-    /// Puts the namespace into the trash: nobody writes it from then on, and the OSDs remove its objects when the time is over.
+    /// Moves the namespace to the trash. Nobody can write it from then on, and the OSDs remove its objects when its time is over.
     /// </summary>
     /// <param name="seen">As for <see cref="TakeAsync"/>.</param>
-    /// <param name="keep">How long it can be restored, by the cluster's own time; zero: not at all.</param>
-    /// <param name="label">For people.</param>
-    /// <param name="note">At most 1 KiB, for who restores it.</param>
+    /// <param name="keep">How long it can still be restored, by the cluster's clock. Zero means not at all.</param>
+    /// <param name="label">A name to show to people.</param>
+    /// <param name="note">Up to 1 KiB of data for whoever restores it.</param>
     /// <exception cref="NamespaceChangedException">Somebody took it meanwhile.</exception>
     public Task TrashAsync(
         Epoch seen, TimeSpan keep, string label, ReadOnlyMemory<byte> note, CancellationToken cancellationToken) => ChangeAsync(
@@ -107,7 +113,7 @@ internal sealed class NamespaceControl(CairnClient client, PoolContext pool, str
         cancellationToken);
 
     /// <summary>Takes it out of the trash.</summary>
-    /// <exception cref="CommandRefusedException">It is not there, or its objects are being removed.</exception>
+    /// <exception cref="CommandRefusedException">The namespace is not in the trash, or its objects are being removed.</exception>
     public Task RestoreAsync(CancellationToken cancellationToken) => ChangeAsync(
         new Command { NamespaceRestore = new NamespaceRestore { Pool = _id.Pool, Namespace = _id.Name } }, cancellationToken);
 
@@ -131,12 +137,12 @@ internal sealed class NamespaceControl(CairnClient client, PoolContext pool, str
         },
         cancellationToken);
 
-    /// <returns>The epoch from which on it holds.</returns>
+    /// <returns>The epoch from which the change is in force.</returns>
     /// <exception cref="CairnException"><see cref="CairnStatus.Unreachable"/>: no answer in time. It may be done all the same.</exception>
     private async Task<Epoch> ChangeAsync(Command command, CancellationToken cancellationToken)
     {
         CommandResult result = await CairnClient.AskAsync(client.Monitors.SubmitAsync(command, cancellationToken)).ConfigureAwait(false);
-        await client.WaitForMapAsync(new Epoch(result.Epoch), cancellationToken).ConfigureAwait(false); // Also to look again.
+        await client.WaitForMapAsync(new Epoch(result.Epoch), cancellationToken).ConfigureAwait(false); // A retry needs this map, too.
         if (result.Status != CommandStatus.Ok)
         {
             throw result.Status == CommandStatus.Exists

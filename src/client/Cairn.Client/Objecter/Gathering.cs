@@ -3,14 +3,14 @@ using System.Diagnostics;
 namespace Cairn.Client.Objecter;
 
 /// <summary>
-/// Whether small writes that are submitted one after the other leave together. OSDs then commit them together, which takes less of all
-/// processors; but whoever waits for others loses time, the more so the more OSDs there are. So now and then a window goes the other way,
-/// and writes wait for each other unless this makes them a quarter slower.
+/// Adaptive batching: decides whether consecutive small writes are sent together. OSDs then commit them together, which saves CPU
+/// everywhere. But a write that waits for others loses time, and more so with more OSDs. So now and then one time window tries the opposite
+/// setting. Batching stays on unless it makes writes a quarter slower.
 /// </summary>
 internal sealed class Gathering
 {
-    private const int TrialsMin = 3; // One says little: any machine stands still for a moment.
-    // From one trial to the next, as long as it is in doubt, and before the first: connecting takes time.
+    private const int TrialsMin = 3; // One trial proves little: any machine stalls now and then.
+    // The number of windows between trials while the result is in doubt. It also delays the first trial, because connecting takes time.
     private const int WindowsMin = 16;
     private const int WindowsMax = 64;
     private const int AnswersMin = 16;
@@ -23,19 +23,19 @@ internal sealed class Gathering
     private int _answers;
     private int _untilTrial = WindowsMin;
     private int _betweenTrials = WindowsMin;
-    private double _last; // Mean time of a write in the last window that was no trial.
-    private double _trial; // In the last window, if that was one.
-    private int _against; // Trials that spoke against the usual way, less those that did not.
+    private double _last; // The mean latency in the last window that was not a trial.
+    private double _trial; // The mean latency in the last window, if that was a trial.
+    private int _against; // Trials against the current setting, minus those for it.
     private bool _pays = true;
 
     /// <summary>Whether writes are to wait for each other now.</summary>
     public bool IsOn { get; private set; } = true;
 
-    /// <summary>To be told of each answer to a small write.</summary>
+    /// <summary>Records the answer to a small write. Call it for each one.</summary>
     /// <param name="submitted">When the write was submitted, in ticks of <see cref="Stopwatch"/>.</param>
     public void OnAnswer(long submitted, long now)
     {
-        // What was submitted in the window before may have gone the other way.
+        // A write from the previous window may have been sent with the other setting.
         if (submitted < _began)
         {
             return;
@@ -60,7 +60,7 @@ internal sealed class Gathering
         {
             if (_trial > 0)
             {
-                // The faster of its neighbours: a machine that was slow before a trial, or became so after it, says nothing.
+                // Compare with the faster neighbouring window, in case the machine was slow only before or after the trial.
                 Judge(Math.Min(_last, mean));
                 _trial = 0;
             }

@@ -5,13 +5,14 @@ using Cairn.Messaging.DataPlane.Loops;
 namespace Cairn.Client.Objecter;
 
 /// <summary>
-/// What is submitted by code that awaited answers leaves when all such code of a turn has run. Small writes wait longer, until all that are
-/// under way are answered or a millisecond is over, as long as <see cref="Gathering"/> finds that this pays.
+/// Holds back operations to send them in batches. Those submitted by inlined continuations are sent when all continuations of the loop
+/// iteration have run. Small writes wait longer if <see cref="Gathering"/> finds that this pays: until all that are in flight are answered,
+/// or a millisecond has passed.
 /// </summary>
 /// <param name="gate">The objecter's lock, which guards all of this.</param>
 internal sealed class HeldSends(Lock gate, DataConnector connector, OpLedger ops) : IHeldSends
 {
-    /// <summary>So many have nothing to gain from more.</summary>
+    /// <summary>A batch of this size gains nothing from growing further.</summary>
     private const int GatheredMax = 64;
 
     private readonly Gathering _gathering = new();
@@ -52,7 +53,7 @@ internal sealed class HeldSends(Lock gate, DataConnector connector, OpLedger ops
     /// <summary>Whether this operation is to wait for <see cref="TrySend"/>.</summary>
     public bool IsToWait(PendingOp op)
     {
-        // Threads that waited for an answer submit soon after such code: their small writes gain as much.
+        // Threads that blocked on an answer submit soon after the continuations, so their small writes gain from batching, too.
         if (!EventLoop.IsRunningContinuation && !op.IsSmallWrite)
         {
             return false;

@@ -3,7 +3,7 @@ using Cairn.Objects.Operations;
 
 namespace Cairn.Client.Objecter;
 
-/// <summary>A reply, and the buffer that its data lies in. Given: whoever awaits it disposes the payload.</summary>
+/// <summary>A reply, and the buffer that holds its data. Whoever awaits it owns the payload, and must dispose it.</summary>
 internal readonly record struct OpAnswer(OsdOpReply Reply, PooledBuffer Payload) : IDisposable
 {
     public void Dispose() => Payload.Dispose();

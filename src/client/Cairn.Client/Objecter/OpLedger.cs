@@ -3,32 +3,34 @@ using Cairn.Objects.Operations;
 namespace Cairn.Client.Objecter;
 
 /// <summary>
-/// The operations under way, and those that wait for room in the budget, first come, first served, so that the order of submission is
-/// kept. Guarded by the objecter's lock.
+/// Tracks the operations in flight, and those that wait for room in the budget. They are admitted first come, first served, which keeps the
+/// order of submission. The objecter's lock guards this.
 /// </summary>
 internal sealed class OpLedger(ObjecterOptions options)
 {
-    /// <summary>For what a read returns whose size nobody knows, as long as nothing speaks against it.</summary>
+    /// <summary>The initial and smallest estimate for the answer to a read of unknown size.</summary>
     private const long LittleBytes = 64 << 10;
 
     private readonly Dictionary<ulong, PendingOp> _inFlight = [];
     private readonly LinkedList<PendingOp> _waiting = [];
 
-    /// <summary>Given up, but their data has yet to leave: who gives up again and again would else queue without bound.</summary>
+    /// <summary>
+    /// Abandoned operations whose data has not been sent yet. They still count, or a caller that keeps giving up could queue without limit.
+    /// </summary>
     private readonly List<PendingOp> _leaving = [];
     private ulong _nextSequence = 1;
     private long _bytes;
     private int _count;
 
     /// <summary>
-    /// What reads of unknown size returned of late. The next have room for as much: with room for the largest object only few would run at
-    /// a time, and most objects are small.
+    /// The size of recent answers to reads of unknown size. The next such reads reserve this much. Reserving room for the largest possible
+    /// object would let only a few run at once, and most objects are small.
     /// </summary>
     private long _usualAnswer = LittleBytes;
 
     public int Count => Volatile.Read(ref _count);
 
-    /// <summary>Of those under way.</summary>
+    /// <summary>How many of the operations in flight are small writes.</summary>
     public int SmallWrites { get; private set; }
 
     public IEnumerable<PendingOp> InFlight => _inFlight.Values;
@@ -39,12 +41,13 @@ internal sealed class OpLedger(ObjecterOptions options)
 
     public PendingOp? Find(ulong sequence) => _inFlight.GetValueOrDefault(sequence);
 
-    /// <summary>Numbers the operation and books it.</summary>
+    /// <summary>Gives the operation its sequence number, and charges it to the budget.</summary>
     /// <returns>False: it waits until <see cref="TryAdmitNext"/> finds room.</returns>
     public bool TryEnter(PendingOp op)
     {
         op.Sequence = _nextSequence++;
-        // Even when there is room: who came first goes first. But the room may be full of writes that wait for a pause to end.
+        // Queue behind earlier operations even if there is room. Pause and resume skip the queue: the budget may be full of writes that
+        // wait for the pause to end.
         if ((_waiting.Count > 0 || !HasRoom(op)) && op.Steps is not [PauseOp or ResumeOp])
         {
             op.Place = _waiting.AddLast(op);
@@ -55,7 +58,7 @@ internal sealed class OpLedger(ObjecterOptions options)
         return true;
     }
 
-    /// <summary>The next of those that wait, now booked; null if there is none, or no room for it.</summary>
+    /// <summary>Admits the next waiting operation. Returns null if there is none, or no room for it.</summary>
     public PendingOp? TryAdmitNext()
     {
         if (_waiting.First is not { Value: var next } || !HasRoom(next))
@@ -68,7 +71,7 @@ internal sealed class OpLedger(ObjecterOptions options)
         return next;
     }
 
-    /// <summary>Takes the operation off the books: from here on whoever called completes it, and nobody else.</summary>
+    /// <summary>Removes the operation from the ledger. From here on, only the caller may complete it.</summary>
     public void Finish(PendingOp op)
     {
         op.State = OpState.Finished;
@@ -85,7 +88,7 @@ internal sealed class OpLedger(ObjecterOptions options)
         }
     }
 
-    /// <summary>As <see cref="Finish"/>, of one that has no answer. Its bytes stay booked until they have left.</summary>
+    /// <summary>Like <see cref="Finish"/>, for an unanswered operation. Its bytes stay charged until they have been sent.</summary>
     public void GiveUp(PendingOp op)
     {
         if (op.IsLent && _inFlight.ContainsKey(op.Sequence))
@@ -97,7 +100,7 @@ internal sealed class OpLedger(ObjecterOptions options)
         Finish(op);
     }
 
-    /// <summary>Learns from what a read returned.</summary>
+    /// <summary>Updates the estimate of answer sizes from what a read returned.</summary>
     public void NoteAnswer(PendingOp op, long bytes)
     {
         if (op.AnswerBytes > LittleBytes)

@@ -6,7 +6,7 @@ internal enum OpState
     /// <summary>It waits for room in the budget, behind others of this client.</summary>
     Queued,
 
-    /// <summary>By the newest map nobody can serve it: it waits for another.</summary>
+    /// <summary>According to the newest map no OSD can serve it, so it waits for another map.</summary>
     Unserved,
 
     /// <summary>It was sent to its session's OSD, or will be as soon as that is connected.</summary>
@@ -18,6 +18,6 @@ internal enum OpState
     /// <summary>The OSD dropped it, since it has another map: it is sent again once we have that one.</summary>
     Dropped,
 
-    /// <summary>Answered, timed out, cancelled or refused: whoever set this completes it.</summary>
+    /// <summary>It was answered, timed out, cancelled or refused. Whoever set this state completes it.</summary>
     Finished,
 }

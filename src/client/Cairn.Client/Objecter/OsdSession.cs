@@ -18,7 +18,7 @@ internal sealed class OsdSession(OsdObjecter objecter, OsdId osd, HostPort addre
 
     public HostPort Address { get; } = address;
 
-    /// <summary>Of the OSD's incarnation: after a restart it is another session.</summary>
+    /// <summary>The epoch in which the OSD came up. A restarted OSD gets a new session.</summary>
     public Epoch UpFrom { get; } = upFrom;
 
     /// <summary>Null while connecting.</summary>
@@ -27,7 +27,7 @@ internal sealed class OsdSession(OsdObjecter objecter, OsdId osd, HostPort addre
     /// <summary>The map no longer has this incarnation of the OSD: the session is not to be connected again.</summary>
     public bool IsRetired { get; set; }
 
-    /// <summary>Its connection has operations that wait for others.</summary>
+    /// <summary>Whether the connection holds back operations for a batch.</summary>
     public bool HoldsOps { get; set; }
 
     public SessionBackoffs Backoffs { get; } = new();
@@ -56,7 +56,7 @@ internal sealed class OsdSession(OsdObjecter objecter, OsdId osd, HostPort addre
                 payload.Dispose();
                 break;
             default:
-                // Map notices and the like: the monitors tell us of maps.
+                // Map notices and the like are ignored, because maps come from the monitors.
                 payload.Dispose();
                 break;
         }

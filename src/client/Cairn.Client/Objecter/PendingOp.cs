@@ -18,10 +18,10 @@ internal sealed class PendingOp : IValueTaskSource<OpAnswer>, IDisposable, IThre
     private readonly Activity? _span;
     private ManualResetValueTaskSourceCore<OpAnswer> _source;
     private (OsdOpReply Reply, PooledBuffer Payload) _answer;
-    private int _awaited = 1; // The answer, and each frame that is sent from the caller's buffers.
+    private int _awaited = 1; // Counts the answer, and each frame that is sent from the caller's buffers.
     private bool _isSentAgain;
 
-    /// <param name="describe">What it is done to, for the message of an exception.</param>
+    /// <param name="describe">Describes the operation's target, for the message of an exception.</param>
     public PendingOp(long pool, ObjectId? target, PgId? pg, IReadOnlyList<ObjectOp> steps, Func<PendingOp, string> describe)
     {
         _describe = describe;
@@ -51,32 +51,36 @@ internal sealed class PendingOp : IValueTaskSource<OpAnswer>, IDisposable, IThre
 
     public bool IsWrite { get; }
 
-    /// <summary>It is asked for a volume's data, or where that is.</summary>
+    /// <summary>Whether the operation concerns a volume's data, or asks which of a volume's objects exist.</summary>
     public bool IsOfDisk =>
         VolumeNamespace.IsOne(Object?.Namespace ?? (Steps is [FindObjectsOp { Namespace: { } ns }, ..] ? ns : ""));
 
-    /// <summary>A write that OSDs commit at less cost together with others. From 16 KiB on they took longer together than apart.</summary>
+    /// <summary>
+    /// Whether this is a write that OSDs commit more cheaply in a batch. From 16 KiB on, batched writes were slower than separate ones.
+    /// </summary>
     public bool IsSmallWrite => IsWrite && PayloadBytes + AnswerBytes < 16 << 10;
 
     public long PayloadBytes { get; }
 
-    /// <summary>What it may return, at most: see <see cref="ObjectOp.AnswerBytes"/>.</summary>
+    /// <summary>The most that it can return: see <see cref="ObjectOp.AnswerBytes"/>.</summary>
     public long AnswerBytes { get; }
 
-    /// <summary>What it has of the budget of bytes in flight: for what it sends, and what it asks to read.</summary>
+    /// <summary>Its share of the budget of bytes in flight, for what it sends and what it asks to read.</summary>
     public long BookedBytes { get; set; }
 
     public ulong Sequence { get; set; }
 
-    /// <summary>Of a write, in ticks of <see cref="Stopwatch"/>.</summary>
+    /// <summary>When a write was submitted, in ticks of <see cref="Stopwatch"/>.</summary>
     public long SubmittedAt { get; set; }
 
-    /// <summary>By <see cref="Environment.TickCount64"/>.</summary>
+    /// <summary>When it was submitted, by <see cref="Environment.TickCount64"/>.</summary>
     public long SubmittedMs { get; set; }
 
     public OpState State { get; set; }
 
-    /// <summary>Among those that wait for room: a great many may, and be given up at once.</summary>
+    /// <summary>
+    /// Its node in the list of operations that wait for room. Removal must be cheap, because very many may be cancelled at once.
+    /// </summary>
     public LinkedListNode<PendingOp>? Place { get; set; }
 
     public PgTarget? Target { get; set; }
@@ -84,13 +88,16 @@ internal sealed class PendingOp : IValueTaskSource<OpAnswer>, IDisposable, IThre
     /// <summary>Where it was sent, or will be when that session is connected; null: nowhere yet.</summary>
     public OsdSession? Session { get; set; }
 
-    /// <summary>Of the map by which the caller decided on it. None: there was no map yet, and the first attempt's counts.</summary>
+    /// <summary>
+    /// The epoch of the map that the caller's decision was based on. If there was no map yet, it is None, and the first attempt's epoch
+    /// counts.
+    /// </summary>
     public Epoch BegunIn { get; set; }
 
     /// <summary>The map epoch of the last attempt.</summary>
     public Epoch SentEpoch { get; set; }
 
-    /// <summary>The map of the OSD that dropped it, if its state is that.</summary>
+    /// <summary>The map epoch of the OSD that dropped it. This is only valid in the state Dropped.</summary>
     public Epoch DroppedBy { get; set; }
 
     public CancellationTokenRegistration Cancellation { get; set; }
@@ -100,19 +107,19 @@ internal sealed class PendingOp : IValueTaskSource<OpAnswer>, IDisposable, IThre
     /// <summary>What OSDs are told, so that their spans join this operation's. Null: nobody records it.</summary>
     public TraceParent? Trace => _span?.AsParent();
 
-    /// <summary>At least once.</summary>
+    /// <summary>Whether it was sent at least once.</summary>
     public bool IsSent { get; private set; }
 
     /// <summary>It changes something, and was sent: an OSD may carry it out at any time.</summary>
     public bool MayBeApplied => IsWrite && IsSent;
 
-    /// <summary>Of a write.</summary>
+    /// <summary>When a write was first sent.</summary>
     public FirstSending FirstSent { get; private set; }
 
-    /// <summary>A frame has its data that has not left yet.</summary>
+    /// <summary>Whether a frame that has not been sent yet still refers to its data.</summary>
     public bool IsLent => Volatile.Read(ref _awaited) > 1;
 
-    /// <summary>The caller's buffers are lent to one more frame, until what is returned is disposed.</summary>
+    /// <summary>Lends the caller's buffers to one more frame, until the returned object is disposed.</summary>
     public IDisposable Lend()
     {
         _isSentAgain = IsSent;
@@ -127,8 +134,8 @@ internal sealed class PendingOp : IValueTaskSource<OpAnswer>, IDisposable, IThre
     }
 
     /// <summary>
-    /// Gives the answer to whoever waits. If it was sent more than once, not before the last frame has left: the answer to one says nothing
-    /// of the others, and the caller will use its buffers again.
+    /// Hands the answer to the caller. If the operation was sent more than once, this waits until the last frame has left. The answer to
+    /// one frame says nothing about the others, and the caller is going to reuse its buffers.
     /// </summary>
     public void Complete(OsdOpReply reply, PooledBuffer payload)
     {
@@ -147,18 +154,18 @@ internal sealed class PendingOp : IValueTaskSource<OpAnswer>, IDisposable, IThre
     {
         if (Interlocked.Decrement(ref _awaited) == 0)
         {
-            ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false); // Who sends may hold locks.
+            ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false); // The sender may hold locks.
         }
     }
 
-    /// <summary>By a thread that whoever awaits the answer may go on in.</summary>
+    /// <summary>Runs on a thread on which the caller's continuation may run inline.</summary>
     void IThreadPoolWorkItem.Execute()
     {
         _source.RunContinuationsAsynchronously = false;
         Give(_answer.Reply, _answer.Payload);
     }
 
-    /// <summary>An answer that tells of a failure becomes its exception here, so that no method between has to await it.</summary>
+    /// <summary>Turns an error reply into its exception here, so that the methods in between need not await the answer.</summary>
     private void Give(OsdOpReply reply, PooledBuffer payload)
     {
         if (reply.Status == OpStatus.Ok)

@@ -2,7 +2,7 @@ using Cairn.Maps;
 
 namespace Cairn.Client.Objecter;
 
-/// <summary>Where operations go by one map: each PG is mapped once a map. Guarded by the objecter's lock.</summary>
+/// <summary>Caches where operations go under one map, so that each PG is mapped only once. The objecter's lock guards this.</summary>
 internal sealed class PgTargets(OsdMap map)
 {
     private readonly Dictionary<PgId, PgTarget> _targets = [];

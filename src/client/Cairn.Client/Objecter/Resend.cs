@@ -2,20 +2,20 @@ using Cairn.Maps;
 
 namespace Cairn.Client.Objecter;
 
-/// <summary>Decides whether an operation is sent again. It depends on nothing but what is given.</summary>
+/// <summary>Decides whether an operation is sent again. The decision depends only on the arguments.</summary>
 /// <remarks>
-/// In an interval a primary keeps what it got: to send it again would only cost time. A new interval's primary has nothing of it, and the
-/// old one drops what it has.
+/// Within an interval a primary keeps the operations that it has received, so resending would only cost time. In a new interval the old
+/// primary drops them, and the new one does not have them.
 /// </remarks>
 internal static class Resend
 {
-    /// <summary>When a new map has come.</summary>
-    /// <param name="before">Where it went by the map before; null: nowhere.</param>
-    /// <param name="now">Where it goes by the new map.</param>
+    /// <summary>Decides whether to resend an operation after a new map has arrived.</summary>
+    /// <param name="before">Its target in the previous map, or null if it had none.</param>
+    /// <param name="now">Its target in the new map.</param>
     /// <param name="isGap">
-    /// Between the two maps were others that we did not see: the PG may have been through intervals that neither shows.
+    /// We missed some maps between the two, so the PG may have gone through intervals that neither shows.
     /// </param>
-    /// <param name="epoch">Of the new map.</param>
+    /// <param name="epoch">The epoch of the new map.</param>
     public static bool IsDue(PendingOp op, PgTarget? before, PgTarget now, bool isGap, Epoch epoch) => op.State switch
     {
         OpState.Unserved or OpState.Held => true,
@@ -26,6 +26,6 @@ internal static class Resend
             || HasMapOfDropper(op, epoch) && epoch > op.SentEpoch,
     };
 
-    /// <summary>Whether its OSD can serve it by a map that we have by now.</summary>
+    /// <summary>Whether an OSD dropped the operation, and we have since caught up with that OSD's map.</summary>
     public static bool HasMapOfDropper(PendingOp op, Epoch epoch) => op.State == OpState.Dropped && epoch >= op.DroppedBy;
 }

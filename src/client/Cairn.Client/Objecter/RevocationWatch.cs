@@ -5,17 +5,17 @@ using Cairn.Objects.Operations;
 namespace Cairn.Client.Objecter;
 
 /// <summary>
-/// Gives up the operations of a client whose certificate was taken back. The monitors send it no more maps, so an operation that waits
-/// for one would wait for ever.
+/// Gives up the operations of a client whose certificate was revoked. The monitors send it no more maps, so an operation that waits for one
+/// would wait for ever.
 /// </summary>
 internal sealed class RevocationWatch(Credential own)
 {
-    /// <summary>So long an OSD has to refuse an operation. Its answer says for sure that nothing was done.</summary>
+    /// <summary>An OSD gets this long to refuse an operation. That is better, because its answer proves that nothing was applied.</summary>
     private const long PatienceMs = 2000;
 
     private long? _sinceMs;
 
-    /// <summary>Takes such operations off the books. The caller fails them once it has left its lock.</summary>
+    /// <summary>Removes such operations from the ledger. The caller fails them after it has released its lock.</summary>
     public List<PendingOp> GiveUp(OsdMap? map, OpLedger ops, long nowMs)
     {
         _sinceMs = own.RevocationIn(map) is null ? null : _sinceMs ?? nowMs;

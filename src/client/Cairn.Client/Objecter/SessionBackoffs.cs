@@ -5,8 +5,9 @@ using Cairn.Objects.Operations;
 namespace Cairn.Client.Objecter;
 
 /// <summary>
-/// PGs, and single objects, that an OSD can't serve, and has no room for their requests to wait. They are asked for again now and then, and
-/// get all that was held once something of them is answered. Guarded by the objecter's lock.
+/// Tracks the PGs and objects that an OSD has told this client to back off from, because it can't serve them and has no room to queue their
+/// requests. The client retries now and then. Once one request is answered, it sends all that it held back. The objecter's lock guards
+/// this.
 /// </summary>
 internal sealed class SessionBackoffs
 {
@@ -16,8 +17,8 @@ internal sealed class SessionBackoffs
     public bool IsAny => _refused.Count > 0;
 
     /// <summary>
-    /// The newest order for the PG or an object of it: said in all that is sent, so that the OSD can tell it from what was on the way
-    /// before.
+    /// The newest backoff order for the PG or one of its objects. Every request carries it, so that the OSD can recognize those that were
+    /// sent before the order.
     /// </summary>
     public uint OrderFor(PgId pg) => _orders.Count > 0 && _orders.TryGetValue(pg, out uint order) ? order : OsdOp.NoBackoff;
 
@@ -38,14 +39,14 @@ internal sealed class SessionBackoffs
         _refused.Add((pg, isOfObject ? refused.Object : null));
     }
 
-    /// <summary>The operation was answered: its object is served.</summary>
-    /// <returns>Whether others may be sent for that.</returns>
+    /// <summary>Ends the backoff after an operation was answered, which shows that its object is served.</summary>
+    /// <returns>Whether held operations may now be sent.</returns>
     public bool End(PendingOp answered) =>
         _refused.Count > 0 && (_refused.Remove((answered.Target!.Pg, null)) | _refused.Remove((answered.Target.Pg, answered.Object)));
 
     public void EndAll() => _refused.Clear();
 
-    /// <summary>Of a new connection: the OSD has forgotten its orders.</summary>
+    /// <summary>Resets the state for a new connection, on which the OSD has forgotten its orders.</summary>
     public void Clear()
     {
         _orders.Clear();

@@ -7,8 +7,8 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Client.Objecter;
 
 /// <summary>
-/// The sessions with OSDs: one for each that operations go to, connected when first needed, and again when it breaks, until the map says
-/// that the OSD is down or was started anew. But for the connecting itself, guarded by the objecter's lock.
+/// The sessions with OSDs, one for each OSD that operations go to. A session connects when first needed, and reconnects until the map shows
+/// the OSD down or restarted. The objecter's lock guards everything except the connecting itself.
 /// </summary>
 internal sealed class SessionTable(OsdObjecter objecter, DataConnector connector, ILogger logger)
 {
@@ -56,7 +56,7 @@ internal sealed class SessionTable(OsdObjecter objecter, DataConnector connector
     /// <summary>Connects, again and again until the session is retired. The objecter hears of the outcome.</summary>
     public void Connect(OsdSession session) => _ = ConnectAsync(session);
 
-    /// <summary>Hangs up, and connects no more. Not under the lock.</summary>
+    /// <summary>Closes the connections and stops connecting. Don't call this under the lock.</summary>
     public async Task CloseAsync(IReadOnlyList<DataConnection> connections)
     {
         await _stopping.CancelAsync().ConfigureAwait(false);
@@ -82,7 +82,7 @@ internal sealed class SessionTable(OsdObjecter objecter, DataConnector connector
             }
             catch (HandshakeException e) when (e.Reason is HandshakeFailure.WrongMode or HandshakeFailure.WrongVersion)
             {
-                // Not before one of the two is started anew with other settings: only a disk is to wait for that.
+                // This lasts until one side is restarted with other settings. Only operations on volumes wait for that.
                 if (!objecter.OnUnreachable(session, OpStatus.NotSupported, e, disksWait: true))
                 {
                     return;
@@ -100,7 +100,7 @@ internal sealed class SessionTable(OsdObjecter objecter, DataConnector connector
             }
             catch (Exception e)
             {
-                // Not the network's, so it would come again: who waits must hear of it.
+                // This is not a network error, so it would recur. The waiting callers must be told.
                 objecter.OnUnreachable(session, OpStatus.IoError, e);
                 return;
             }

@@ -4,8 +4,8 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Client.Objecter;
 
 /// <summary>
-/// Tells of operations that nobody serves. They wait without end unless a time limit is set, and the program that waits shows no other sign
-/// of why: a warning for each PG, once a minute.
+/// Logs a warning about stalled operations, once a minute for each PG. Without a timeout they wait for ever, and the program would show no
+/// other sign of why.
 /// </summary>
 internal sealed class StallWatch(ILogger logger)
 {
@@ -17,7 +17,7 @@ internal sealed class StallWatch(ILogger logger)
     private long _lookedMs;
     private int _stalled;
 
-    /// <summary>How many there are.</summary>
+    /// <summary>How many operations are stalled.</summary>
     public int Stalled => Volatile.Read(ref _stalled);
 
     /// <param name="whoIsSilent">Names whom an operation waits for.</param>
@@ -32,7 +32,7 @@ internal sealed class StallWatch(ILogger logger)
         List<PendingOp> stalled = [.. ops.Where(op => nowMs - op.SubmittedMs >= StalledAfterMs)];
         Volatile.Write(ref _stalled, stalled.Count);
 
-        // Those that only wait for others of this client have no PG yet, and need no word of their own.
+        // Operations that are only queued behind others of this client have no PG yet, and need no warning.
         foreach (IGrouping<PgId, PendingOp> pg in stalled.Where(static op => op.Target is not null).GroupBy(static op => op.Target!.Pg))
         {
             if (nowMs - _toldMs.GetValueOrDefault(pg.Key, long.MinValue / 2) >= RepeatedAfterMs)

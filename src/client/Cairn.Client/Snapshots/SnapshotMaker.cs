@@ -8,13 +8,13 @@ using Cairn.Objects.Operations;
 
 namespace Cairn.Client.Snapshots;
 
-/// <summary>Makes a snapshot that is one instant for all clients. <see cref="PauseOp"/> explains how.</summary>
+/// <summary>Takes a snapshot that is consistent across all clients. <see cref="PauseOp"/> explains how.</summary>
 /// <remarks>A snapshot that may be torn, because a PG did not stay paused until it was made, is removed and made again.</remarks>
 internal sealed class SnapshotMaker(IMonitorCommands monitors, OsdObjecter objecter, IReadOnlyList<NamespaceId> namespaces)
 {
     private const int AttemptsMax = 8;
 
-    /// <summary>PGs that have paused wait no longer for one that has not: their clients are waiting.</summary>
+    /// <summary>Paused PGs wait at most this long for the others to pause, because their clients are blocked meanwhile.</summary>
     private static readonly TimeSpan s_gatherMax = TimeSpan.FromMilliseconds(PauseOp.LongestMs / 4);
 
     public async Task<Snapshot> MakeAsync(CancellationToken cancellationToken)

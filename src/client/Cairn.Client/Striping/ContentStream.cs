@@ -1,8 +1,8 @@
 namespace Cairn.Client.Striping;
 
 /// <summary>
-/// One version of a file as a stream that can seek. Who reads on from where the last read ended gets ever larger parts read ahead, up to a
-/// whole piece; after a seek it begins with little again.
+/// One version of a file as a seekable stream. During sequential reads the read-ahead grows, up to a whole piece. After a seek it starts
+/// small again.
 /// </summary>
 internal sealed class ContentStream(FileContent content) : Stream
 {

@@ -2,7 +2,7 @@ using Cairn.Objects.Operations;
 
 namespace Cairn.Client.Striping;
 
-/// <summary>The data of one version of a file, wherever it lies. What another writer has put in its place is never taken for it.</summary>
+/// <summary>The data of one version of a file, plain or striped. It never returns data of a version that has replaced this one.</summary>
 /// <param name="layout">Null: the file is one plain object.</param>
 internal sealed class FileContent(PoolContext pool, PoolContext pieces, string name, StripedInfo info, StripeLayout? layout)
 {
@@ -42,7 +42,7 @@ internal sealed class FileContent(PoolContext pool, PoolContext pieces, string n
             return pool.ReadCheckedAsync(name, new AssertVersionOp(info.Version.ToEversion()), offset, length, cancellationToken);
         }
 
-        // No piece behind the first is ever written again; the first takes another layout when the file is replaced.
+        // Pieces after the first are never rewritten. The first one gets a different layout when the file is replaced.
         (long index, long start) = Math.DivRem(offset, PieceBytes);
         return index == 0
             ? pool.ReadCheckedAsync(

@@ -1,6 +1,6 @@
 namespace Cairn.Client.Striping;
 
-/// <summary>All of a file behind its first piece, some pieces ahead of who writes them away.</summary>
+/// <summary>Copies everything after a file's first piece to a stream, reading a few pieces ahead.</summary>
 internal sealed class FurtherPieces(FileContent content)
 {
     private readonly int _end = (int)((content.Size + content.PieceBytes - 1) / content.PieceBytes);
@@ -26,7 +26,7 @@ internal sealed class FurtherPieces(FileContent content)
         }
         finally
         {
-            // After a failure: pieces that are still to come.
+            // After a failure, release the pieces that are still being read.
             foreach (Task<ReadBuffer> late in reads)
             {
                 _ = DropAsync(late);

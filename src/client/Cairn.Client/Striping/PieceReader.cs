@@ -2,7 +2,7 @@ using System.Buffers;
 
 namespace Cairn.Client.Striping;
 
-/// <summary>A part of a file in a recycled buffer: to be returned, but by who gave up an operation that may yet be sent.</summary>
+/// <summary>A part of a file in a pooled buffer. Return the buffer, unless an abandoned operation may still be sent from it.</summary>
 internal readonly record struct Piece(byte[] Buffer, int Length)
 {
     public ReadOnlyMemory<byte> Data => Buffer.AsMemory(0, Length);
@@ -21,10 +21,10 @@ internal sealed class PieceReader(Stream source)
     /// <summary>Bytes to come, as far as that is known; 0 for a pipe.</summary>
     public long Expected => source.CanSeek ? source.Length - source.Position : 0;
 
-    /// <summary>Small files, by far the most, need no buffer of 4 MiB.</summary>
+    /// <summary>Reads the next piece. Most files are small, and get a buffer smaller than 4 MiB.</summary>
     public async Task<Piece> NextAsync(CancellationToken cancellationToken)
     {
-        // One byte more than there should be: a buffer that is not filled has seen the end.
+        // Ask for one byte more than expected: if the buffer is not filled, the stream has ended.
         byte[] buffer = ArrayPool<byte>.Shared.Rent((int)Math.Clamp(source.CanSeek ? Expected + 1 : Whole, 1, Whole));
         int room = Math.Min(buffer.Length, Whole);
         int length = await source.ReadAtLeastAsync(buffer.AsMemory(0, room), room, false, cancellationToken).ConfigureAwait(false);

@@ -5,12 +5,12 @@ using Cairn.Objects;
 namespace Cairn.Client.Striping;
 
 /// <summary>
-/// How a file larger than one object lies over objects. Kept in an xattr of its first object, so that it changes with it, at once.
+/// How a file larger than one object is striped. This is stored in an xattr of the first object, so both change atomically.
 /// </summary>
 /// <param name="Size">Bytes of the whole file.</param>
 /// <param name="ObjectSize">Bytes of each object but the last.</param>
 /// <param name="Generation">
-/// Random, new for each write of the file: its pieces never overwrite those of the version that is still read.
+/// A random number, new for each write of the file. So new pieces never overwrite those of a version that is still being read.
 /// </param>
 internal sealed record StripeLayout(long Size, int ObjectSize, ulong Generation)
 {
@@ -47,7 +47,7 @@ internal sealed record StripeLayout(long Size, int ObjectSize, ulong Generation)
 
     /// <summary>The operation fails with <see cref="ConditionFailedException"/> if the file has another layout than this by now.</summary>
     public static ObjectOperation AddCheck(ObjectOperation operation, StripeLayout? found) =>
-        operation.CompareXattr(Xattr, ValueComparison.Equal, found?.Encode() ?? []); // As is one that is not there.
+        operation.CompareXattr(Xattr, ValueComparison.Equal, found?.Encode() ?? []); // A missing xattr counts as empty.
 
     /// <exception cref="CairnException">Not a layout we know.</exception>
     public static StripeLayout Decode(ReadOnlySpan<byte> bytes, string name)
@@ -59,7 +59,7 @@ internal sealed record StripeLayout(long Size, int ObjectSize, ulong Generation)
             && int.TryParse(parts[2], NumberStyles.None, CultureInfo.InvariantCulture, out int objectSize) && objectSize > 0
             && ulong.TryParse(parts[3], NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out ulong generation)
             && size > objectSize && (size - 1) / objectSize < int.MaxValue
-            // Or it could not be compared with.
+            // The encoding must be canonical, or a later comparison with the xattr would fail.
             && new StripeLayout(size, objectSize, generation) is var layout && bytes.SequenceEqual(layout.Encode())
                 ? layout
                 : throw new CairnException(

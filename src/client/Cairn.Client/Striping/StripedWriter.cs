@@ -5,10 +5,10 @@ using Cairn.Objects;
 namespace Cairn.Client.Striping;
 
 /// <summary>
-/// One write of a <see cref="StripedObject"/>: all at once if it is to be one object; else the pieces first, then the first object, which
-/// makes them count.
+/// One write of a <see cref="StripedObject"/>. A plain object is written in one operation. Otherwise the pieces are written first, and then
+/// the first object, which commits them.
 /// </summary>
-/// <param name="plainBytesMax">Up to here it is one plain object.</param>
+/// <param name="plainBytesMax">A file of up to this size becomes one plain object.</param>
 internal sealed class StripedWriter(PoolContext pool, PoolContext pieces, string name, int plainBytesMax, IProgress<long>? progress)
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
@@ -24,7 +24,7 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext pieces, string
     /// <summary>The version that was replaced, whose pieces are of no use any more; null: it had none.</summary>
     public StripeLayout? Replaced { get; private set; }
 
-    /// <summary>Xattrs of an earlier version that are not given go, rather than stay.</summary>
+    /// <summary>Whether to remove xattrs of an earlier version that are not given again.</summary>
     public bool ReplacesXattrs { get; init; }
 
     private bool IsStriped => _layout.Size > StripedObject.ObjectSize;
@@ -38,7 +38,7 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext pieces, string
         long length = start.Sum(static p => (long)p.Length);
         if (!reader.HasEnded || length > plainMax || !await TryWritePlainAsync(start, xattrs, cancellationToken).ConfigureAwait(false))
         {
-            // What can't be replaced says so before much is sent.
+            // If the file can't be replaced, fail before much data is sent.
             _ = await StripeLayout.FindAsync(pool, name, cancellationToken).ConfigureAwait(false);
             await WritePiecesAsync(start.Skip(1), reader, cancellationToken).ConfigureAwait(false);
             length = _layout.Size;
@@ -46,13 +46,13 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext pieces, string
             await ReplaceAsync(start, xattrs, cancellationToken).ConfigureAwait(false);
         }
 
-        // Only after success: an operation that was given up may still be sent from its buffers.
+        // Buffers are returned only after success, because an abandoned operation may still be sent from them.
         start.ForEach(static p => p.Return());
         progress?.Report(start.Sum(static p => (long)p.Length));
         return length;
     }
 
-    /// <summary>Reads until the file ends, or is too large for one object: from there on it is not held, but sent piece by piece.</summary>
+    /// <summary>Buffers the file until it ends or is too large for one object. The rest of a large file is sent piece by piece.</summary>
     private static async Task<List<Piece>> ReadStartAsync(PieceReader reader, long plainMax, CancellationToken cancellationToken)
     {
         bool mayBePlain = reader.Expected <= plainMax;
@@ -71,7 +71,7 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext pieces, string
         return start;
     }
 
-    /// <returns>False: this cluster takes less at a time than others (<c>osd_max_write_size</c>, <c>osd_max_object_size</c>).</returns>
+    /// <returns>False if this cluster has lower limits than usual (<c>osd_max_write_size</c>, <c>osd_max_object_size</c>).</returns>
     private async Task<bool> TryWritePlainAsync(
         List<Piece> file, IReadOnlyDictionary<string, byte[]> xattrs, CancellationToken cancellationToken)
     {
@@ -102,11 +102,11 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext pieces, string
         StripeLayout? found = await StripeLayout.FindAsync(pool, name, cancellationToken).ConfigureAwait(false);
         if (found?.Generation == _layout.Generation)
         {
-            return true; // It was applied before, its answer lost, and then refused for the layout that it had made itself.
+            return true; // An earlier attempt was applied, but its answer was lost. The retry was then refused because of our own layout.
         }
 
         _mayCount = false;
-        Replaced = found ?? Replaced; // None may be what this writer itself has left, of a small file.
+        Replaced = found ?? Replaced; // If there is no layout, our own earlier attempt may have removed it, by writing a small file.
         ObjectOperation operation = StripeLayout.AddCheck(new ObjectOperation().WriteFull(content[0].Data), found);
         for (int i = 1; i < content.Count; i++)
         {
@@ -143,11 +143,11 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext pieces, string
         }
         catch (ConditionFailedException)
         {
-            return false; // Another's layout is there, or our own.
+            return false; // The layout has changed, to another writer's or to our own.
         }
         catch (CairnException e) when (e is not OperationTimeoutException && e.Status != CairnStatus.OutcomeUnknown)
         {
-            _mayCount = false; // Refused. Given up, it may still be applied, and else may have been.
+            _mayCount = false; // The write was refused. After a timeout or an unknown outcome it may have been applied.
             throw;
         }
     }
@@ -165,10 +165,12 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext pieces, string
     }
 
     /// <summary>
-    /// After a failure: takes back the pieces written so far, as far as the cluster lets us, unless they may be part of the file. The
-    /// failure is what the caller hears of.
+    /// Cleans up after a failure: removes the pieces written so far, unless they may be part of the file. Errors are ignored here, so that
+    /// the caller sees the original failure.
     /// </summary>
-    /// <param name="isCancelled">Somebody waits for the end: what takes longer than some seconds stays.</param>
+    /// <param name="isCancelled">
+    /// The caller has cancelled and is waiting, so pieces that can't be removed within a few seconds stay.
+    /// </param>
     public async Task RemoveWrittenAsync(bool isCancelled)
     {
         if (_mayCount)
@@ -177,7 +179,7 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext pieces, string
         }
 
         using CancellationTokenSource limit = new(Patience);
-        Action? onRemoved = isCancelled ? null : () => limit.CancelAfter(Patience); // As long as it gets on.
+        Action? onRemoved = isCancelled ? null : () => limit.CancelAfter(Patience); // Keep going while there is progress.
         try
         {
             await RemovePiecesAsync(pieces, name, _layout, onRemoved, limit.Token).ConfigureAwait(false);
@@ -208,10 +210,10 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext pieces, string
     }
 
     /// <summary>
-    /// When one fails, the others have some seconds to end: they can be removed then. For longer nobody waits, since a piece whose PG
-    /// does not serve would keep the caller from hearing of the failure.
+    /// Writes the pieces in parallel. When one fails, the others get a few seconds to finish, so that they can be removed. The wait is
+    /// limited because a piece whose PG is not serving would keep the caller from hearing of the failure.
     /// </summary>
-    /// <param name="held">Those that were read already, from the second on.</param>
+    /// <param name="held">The pieces that were read already, from the second on.</param>
     private async Task WritePiecesAsync(IEnumerable<Piece> held, PieceReader reader, CancellationToken cancellationToken)
     {
         using CancellationTokenSource giveUp = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
@@ -241,7 +243,7 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext pieces, string
         }
     }
 
-    /// <summary>All pieces behind the first with their numbers. Counts the file's size.</summary>
+    /// <summary>Yields all pieces after the first with their numbers, and adds up the file's size.</summary>
     private async IAsyncEnumerable<(int Index, Piece Piece)> NumberAsync(
         IEnumerable<Piece> held,
         PieceReader reader,
