@@ -4,10 +4,10 @@ using Cairn.Client;
 namespace Cairn.Volumes.Clones;
 
 /// <summary>
-/// Makes a clone independent of its parent while it is in use: brings up one object after the other, and rests four times as long as each
-/// took. So it leaves the cluster to those who wait for it, the more the busier that is.
+/// Flattens a clone while it is in use. It copies up one object after the other, and then rests four times as long as the copy took. So the
+/// busier the cluster is, the more it yields to other clients.
 /// </summary>
-/// <param name="leaveParent">Called when the parent has nothing any more that the clone has not.</param>
+/// <param name="leaveParent">Called when the clone no longer needs anything from its parent.</param>
 internal sealed class Independence(TimeProvider time, Func<CancellationToken, Task> leaveParent)
 {
     private const int RestFactor = 4;
@@ -19,7 +19,7 @@ internal sealed class Independence(TimeProvider time, Func<CancellationToken, Ta
     private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private int _hasBegun;
 
-    /// <summary>Begins, if it has not. The volume is held: somebody writes it.</summary>
+    /// <summary>Starts flattening, unless it has started already. This process must hold the volume for writing.</summary>
     public void Begin(Volume volume)
     {
         if (Volatile.Read(ref _hasBegun) == 0 && Interlocked.Exchange(ref _hasBegun, 1) == 0)
@@ -28,7 +28,7 @@ internal sealed class Independence(TimeProvider time, Func<CancellationToken, Ta
         }
     }
 
-    /// <summary>Returns when nothing more is brought up. The next who opens the volume goes on.</summary>
+    /// <summary>Stops flattening, and waits until it has stopped. Whoever opens the volume next continues it.</summary>
     public async Task EndAsync()
     {
         await _ending.CancelAsync().ConfigureAwait(false);
@@ -50,7 +50,7 @@ internal sealed class Independence(TimeProvider time, Func<CancellationToken, Ta
         }
         catch (Exception e) when (e is OperationCanceledException or ObjectDisposedException or VolumeException)
         {
-            // It is closed, or another process has it by now.
+            // The volume is closed, or another process has taken it.
         }
         finally
         {

@@ -4,12 +4,11 @@ using Cairn.Volumes.Writing;
 namespace Cairn.Volumes.Clones;
 
 /// <summary>
-/// What a clone shows where it has no object of its own: its parent as it was at a snapshot. That never changes, so what is known of it
-/// once
-/// is known for good.
+/// The data that a clone shows where it has no object of its own: its parent at a snapshot. That never changes, so whatever is learned
+/// about it can be cached for good.
 /// </summary>
-/// <param name="parent">Opened at the snapshot. Given.</param>
-/// <param name="shown">Behind so many bytes the clone has nothing of its parent.</param>
+/// <param name="parent">The parent, opened at the snapshot. This object disposes it.</param>
+/// <param name="shown">The overlap with the parent: beyond this many bytes the clone shows nothing of it.</param>
 internal sealed class ParentLayer(Volume parent, long shown) : IAsyncDisposable
 {
     private readonly ObjectBitmap _objects = new();
@@ -23,16 +22,20 @@ internal sealed class ParentLayer(Volume parent, long shown) : IAsyncDisposable
     /// <summary>How many objects of the clone the parent may have something for.</summary>
     public long Objects => (Size + (1L << _shift) - 1) >> _shift;
 
-    /// <summary>The clone has objects of its own for all that is here: where it has none, that was removed since.</summary>
+    /// <summary>
+    /// Stops showing the parent, once the clone has copied everything. An object that the clone lacks from then on was removed.
+    /// </summary>
     public void Leave() => Volatile.Write(ref _size, 0);
 
-    /// <summary>Whether the parent has anything for this object of the clone: one that hides what its own parent has counts, too.</summary>
+    /// <summary>
+    /// Whether the parent has anything for this object of the clone. An object that only hides a grandparent's data counts, too.
+    /// </summary>
     public ValueTask<bool> HasAsync(long number) => number >= Objects ? ValueTask.FromResult(false)
         : _objects.Knows(number) ? ValueTask.FromResult(_objects.MayExist(number))
         : new ValueTask<bool>(AskAsync(number));
 
     /// <summary>Reads a piece that lies in one object.</summary>
-    /// <returns>Given: dispose it.</returns>
+    /// <returns>The piece, which the caller must dispose.</returns>
     public async ValueTask<VolumePiece> ReadAsync(long offset, int length)
     {
         int there = (int)Math.Clamp(Size - offset, 0, length);
@@ -64,7 +67,7 @@ internal sealed class ParentLayer(Volume parent, long shown) : IAsyncDisposable
     }
 
     /// <summary>Those objects of the clone that the parent has something for.</summary>
-    /// <param name="to">The one behind the last.</param>
+    /// <param name="to">The end of the range, exclusive.</param>
     public async IAsyncEnumerable<long> ListAsync(
         long from, long to, [EnumeratorCancellation] CancellationToken cancellationToken = default)
     {

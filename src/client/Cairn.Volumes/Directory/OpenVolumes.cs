@@ -3,7 +3,7 @@ using Cairn.Client;
 namespace Cairn.Volumes.Directory;
 
 /// <summary>
-/// The open volumes of a pool, which hear what changes in its directory: sizes, names, limits. One small read a second serves all of them.
+/// Keeps the open volumes of a pool up to date with its directory: sizes, names and limits. One small read per second serves all of them.
 /// </summary>
 internal sealed class OpenVolumes(VolumeDirectory directory, TimeProvider time)
 {
@@ -43,7 +43,7 @@ internal sealed class OpenVolumes(VolumeDirectory directory, TimeProvider time)
         last?.Cancel();
     }
 
-    /// <summary>Tells all open volumes what is known of them now.</summary>
+    /// <summary>Rereads the records of all open volumes, and passes on the changes.</summary>
     public async Task UpdateAsync(CancellationToken cancellationToken)
     {
         Volume[] volumes;
@@ -86,7 +86,7 @@ internal sealed class OpenVolumes(VolumeDirectory directory, TimeProvider time)
         }
         catch (Exception e) when (e is OperationCanceledException or ObjectDisposedException)
         {
-            // None is open any more, or the client is gone.
+            // No volume is open any more, or the client was disposed.
         }
     }
 }

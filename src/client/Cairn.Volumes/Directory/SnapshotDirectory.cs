@@ -8,14 +8,14 @@ using Google.Protobuf;
 namespace Cairn.Volumes.Directory;
 
 /// <summary>
-/// What a pool's directory says of its volumes' snapshots: names, and which clones need them. Which there are is in the map.
+/// The snapshot records in a pool's directory: their names, and which clones need them. The map says which snapshots exist.
 /// </summary>
 internal sealed class SnapshotDirectory(VolumeDirectory volumes)
 {
     private const string RecordPrefix = "snapshot/";
     private const int PageEntries = 500;
 
-    /// <summary>What is said of a volume's snapshots, by their numbers. Of some it may be that are gone.</summary>
+    /// <summary>Lists the records of a volume's snapshots, by number. Some may belong to snapshots that are gone.</summary>
     public async Task<IReadOnlyDictionary<ulong, SnapshotRecord>> ListAsync(string volume, CancellationToken cancellationToken)
     {
         Dictionary<ulong, SnapshotRecord> records = [];
@@ -42,7 +42,7 @@ internal sealed class SnapshotDirectory(VolumeDirectory volumes)
         return records;
     }
 
-    /// <summary>Ids of volumes of whose snapshots something is said.</summary>
+    /// <summary>Lists the ids of the volumes that have snapshot records.</summary>
     public async IAsyncEnumerable<string> ListVolumesAsync([EnumeratorCancellation] CancellationToken cancellationToken)
     {
         string after = RecordPrefix;
@@ -51,11 +51,11 @@ internal sealed class SnapshotDirectory(VolumeDirectory volumes)
         {
             string id = key[RecordPrefix.Length..].Split('/')[0];
             yield return id;
-            after = RecordPrefix + id + "0"; // Behind all that is said of this one: "0" follows "/".
+            after = RecordPrefix + id + "0"; // Skip all records of this volume: "0" sorts right after "/".
         }
     }
 
-    /// <returns>What is said of a snapshot; null: nothing.</returns>
+    /// <returns>The snapshot's record, or null if it has none.</returns>
     public async Task<SnapshotRecord?> GetAsync(string volume, ulong snapshot, CancellationToken cancellationToken) =>
         (await volumes.GetOmapAsync([RecordKey(volume, snapshot)], cancellationToken).ConfigureAwait(false))
             .Values.Select(SnapshotRecord.Parser.ParseFrom).FirstOrDefault();
@@ -66,8 +66,8 @@ internal sealed class SnapshotDirectory(VolumeDirectory volumes)
             ? ulong.Parse(Encoding.UTF8.GetString(number), NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture)
             : null;
 
-    /// <summary>Names a snapshot of which nothing is said yet.</summary>
-    /// <returns>False: it is another's name.</returns>
+    /// <summary>Names a snapshot that has no record yet.</summary>
+    /// <returns>False if the name is taken, or the snapshot has a record already.</returns>
     public Task<bool> TryNameAsync(string volume, ulong snapshot, string name, CancellationToken cancellationToken) =>
         volumes.TryAsync(
             new ObjectOperation()
@@ -81,8 +81,8 @@ internal sealed class SnapshotDirectory(VolumeDirectory volumes)
                 ]),
             cancellationToken);
 
-    /// <summary>Changes what is said of a snapshot; does so again if it changed meanwhile.</summary>
-    /// <param name="change">Changes what it is given. It may be called more than once.</param>
+    /// <summary>Changes a snapshot's record, and retries if somebody else changed it meanwhile.</summary>
+    /// <param name="change">Modifies the record that it is given. It may be called more than once.</param>
     public async Task ChangeAsync(
         string volume, ulong snapshot, Func<SnapshotRecord, Task> change, CancellationToken cancellationToken)
     {

@@ -3,15 +3,15 @@ using Cairn.Volumes.Format;
 namespace Cairn.Volumes.Directory;
 
 /// <summary>
-/// A volume's record, and the very bytes that it was read from: whoever changes it compares with these, since another program may
-/// encode it otherwise.
+/// A volume's record, with the exact bytes that it was read from. An update compares against these bytes, because another program may
+/// encode the same record differently.
 /// </summary>
 internal sealed class StoredVolume(byte[] bytes)
 {
-    /// <summary>What has no object of its own is in a parent.</summary>
+    /// <summary>The volume is a clone: where it has no object of its own, the data is in its parent.</summary>
     public const string NeedsParent = "parent";
 
-    /// <summary>Somebody began to make it what it was at a snapshot, and has not come to the end.</summary>
+    /// <summary>A restore from a snapshot was started, and has not finished.</summary>
     public const string NeedsRestore = "restore";
 
     private const int SectorBytes = 4096;
@@ -36,8 +36,10 @@ internal sealed class StoredVolume(byte[] bytes)
         Limits = new VolumeLimits((long)record.OperationsPerSecond, (long)record.BytesPerSecond),
     };
 
-    /// <exception cref="VolumeException">A newer program made it in a way that this one does not know.</exception>
-    /// <param name="isAtSnapshot">Not as it is now.</param>
+    /// <exception cref="VolumeException">
+    /// The volume can't be used: it is being restored, needs a newer program, or has a damaged record.
+    /// </exception>
+    /// <param name="isAtSnapshot">The volume is opened at a snapshot, so an unfinished restore does not matter.</param>
     public void RequireUnderstood(bool isAtSnapshot = false)
     {
         if (!isAtSnapshot && Record.Needs.Contains(NeedsRestore))

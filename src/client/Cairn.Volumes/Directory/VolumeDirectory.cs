@@ -8,7 +8,7 @@ using Google.Protobuf;
 namespace Cairn.Volumes.Directory;
 
 /// <summary>Which volumes a pool has: the omap of its object "volumes", as volumes.proto describes it.</summary>
-/// <remarks>Every change compares with what was read, in one operation: of two who change the same, one does it again.</remarks>
+/// <remarks>Every change is a compare-and-swap. If two clients change the same entry, one of them retries.</remarks>
 internal sealed class VolumeDirectory(PoolContext pool)
 {
     private const string ObjectName = "volumes";
@@ -26,11 +26,11 @@ internal sealed class VolumeDirectory(PoolContext pool)
         return found ?? throw new VolumeNotFoundException($"there is no volume '{name}' in pool '{pool.PoolName}'");
     }
 
-    /// <returns>Null: there is none of this id.</returns>
+    /// <returns>Null if there is no volume with this id.</returns>
     public async Task<StoredVolume?> FindAsync(string id, CancellationToken cancellationToken) =>
         (await ReadAsync([id], cancellationToken).ConfigureAwait(false)).GetValueOrDefault(id);
 
-    /// <returns>Those of the volumes that are there, by id.</returns>
+    /// <returns>The volumes that exist, by id.</returns>
     public async Task<IReadOnlyDictionary<string, StoredVolume>> ReadAsync(IEnumerable<string> ids, CancellationToken cancellationToken)
     {
         IReadOnlyDictionary<string, byte[]> found = await GetOmapAsync(
@@ -61,7 +61,7 @@ internal sealed class VolumeDirectory(PoolContext pool)
         }
     }
 
-    /// <exception cref="VolumeExistsException">The name is another's.</exception>
+    /// <exception cref="VolumeExistsException">The name is taken.</exception>
     public async Task AddAsync(VolumeRecord record, CancellationToken cancellationToken)
     {
         ObjectOperation add = new ObjectOperation()
@@ -78,8 +78,8 @@ internal sealed class VolumeDirectory(PoolContext pool)
         }
     }
 
-    /// <summary>Changes a volume's record; does so again if it changed meanwhile.</summary>
-    /// <param name="change">Changes what it is given, a copy. It may be called more than once.</param>
+    /// <summary>Changes a volume's record, and retries if somebody else changed it meanwhile.</summary>
+    /// <param name="change">Modifies the copy that it is given. It may be called more than once.</param>
     /// <returns>The record as it is now.</returns>
     /// <exception cref="VolumeNotFoundException">There is no such volume.</exception>
     public async Task<VolumeRecord> ChangeAsync(string name, Action<VolumeRecord> change, CancellationToken cancellationToken)
@@ -96,7 +96,7 @@ internal sealed class VolumeDirectory(PoolContext pool)
         }
     }
 
-    /// <exception cref="VolumeExistsException">The new name is another's.</exception>
+    /// <exception cref="VolumeExistsException">The new name is taken.</exception>
     public async Task RenameAsync(string name, string newName, CancellationToken cancellationToken)
     {
         while (true)
@@ -165,7 +165,7 @@ internal sealed class VolumeDirectory(PoolContext pool)
         }
     }
 
-    /// <returns>False: something is not as it was read.</returns>
+    /// <returns>False if an entry has changed since it was read.</returns>
     internal async Task<bool> TryAsync(ObjectOperation operation, CancellationToken cancellationToken)
     {
         try

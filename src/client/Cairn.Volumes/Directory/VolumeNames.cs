@@ -9,8 +9,8 @@ internal static class VolumeNames
 {
     private const int CharsMax = 128;
 
-    /// <summary>Names stand in paths, URIs and names of units: they have no character that means something there.</summary>
-    /// <exception cref="VolumeException">No volume can be called so.</exception>
+    /// <summary>Names appear in paths, URIs and unit names, so they may not contain characters that are special there.</summary>
+    /// <exception cref="VolumeException">The name is not valid for a volume.</exception>
     public static void Check(string name)
     {
         if (name.Length is 0 or > CharsMax
@@ -23,8 +23,10 @@ internal static class VolumeNames
         }
     }
 
-    /// <summary>A snapshot may be called what Ceph's commonly are: a time is a good name. All digits are its number.</summary>
-    /// <exception cref="VolumeException">No snapshot can be called so.</exception>
+    /// <summary>
+    /// Allows the names that are common for Ceph's snapshots, such as timestamps. Digits alone would mean a snapshot's number.
+    /// </summary>
+    /// <exception cref="VolumeException">The name is not valid for a snapshot.</exception>
     public static void CheckSnapshot(string name)
     {
         if (name.Length is 0 or > CharsMax

@@ -4,9 +4,8 @@ using Microsoft.Win32.SafeHandles;
 namespace Cairn.Volumes.Freezing;
 
 /// <summary>
-/// Has a file system write down all that it has, and pause: who writes to it waits. So a snapshot of its disk needs no repair. Whoever
-/// pauses
-/// one must see to it that it goes on, whatever becomes of him.
+/// Freezes a file system: it flushes everything, and writers wait. A snapshot of its disk then needs no repair. The caller must make sure
+/// that the file system is thawed again, even if the caller itself dies.
 /// </summary>
 /// <remarks>Source: Linux, <c>ioctl_fs.h</c>, FIFREEZE and FITHAW, as <c>fsfreeze(8)</c> uses them.</remarks>
 internal static partial class FileSystemPause
@@ -17,8 +16,8 @@ internal static partial class FileSystemPause
     private const int AlreadyFrozen = 16; // EBUSY
     private const int NotFrozen = 22; // EINVAL
 
-    /// <summary>Writes down what there is while others go on: what is left for the pause takes no time.</summary>
-    /// <exception cref="IOException">It can't be written.</exception>
+    /// <summary>Flushes the file system while writers still run, so that little is left for the freeze.</summary>
+    /// <exception cref="IOException">The flush failed.</exception>
     public static void Write(string mountPoint)
     {
         using SafeFileHandle root = Open(mountPoint);
@@ -28,7 +27,7 @@ internal static partial class FileSystemPause
         }
     }
 
-    /// <exception cref="IOException">It can't, or is paused by somebody else.</exception>
+    /// <exception cref="IOException">The file system can't be frozen, or somebody else has frozen it.</exception>
     public static void Begin(string mountPoint)
     {
         using SafeFileHandle root = Open(mountPoint);
@@ -41,8 +40,8 @@ internal static partial class FileSystemPause
         }
     }
 
-    /// <returns>False: it was not paused, or no longer.</returns>
-    /// <exception cref="IOException">Nobody knows.</exception>
+    /// <returns>False if the file system was not frozen.</returns>
+    /// <exception cref="IOException">The thaw failed, and the file system's state is unknown.</exception>
     public static bool End(string mountPoint)
     {
         using SafeFileHandle root = Open(mountPoint);

@@ -1,6 +1,6 @@
 namespace Cairn.Volumes.Snapshots;
 
-/// <summary>Bytes of a volume as ranges in order, none of which touches another. Immutable.</summary>
+/// <summary>An immutable set of bytes of a volume, as sorted ranges that don't touch each other.</summary>
 internal sealed class RangeSet
 {
     public RangeSet(IEnumerable<(long Start, long End)> ranges)
@@ -27,7 +27,7 @@ internal sealed class RangeSet
 
     public long Length => Ranges.Sum(static r => r.End - r.Start);
 
-    /// <summary>What is in both.</summary>
+    /// <summary>Returns the intersection.</summary>
     public RangeSet And(RangeSet other)
     {
         List<(long, long)> common = [];
@@ -35,7 +35,7 @@ internal sealed class RangeSet
         {
             (long Start, long End) a = Ranges[i];
             (long Start, long End) b = other.Ranges[k];
-            // If they do not meet it ends before it begins, and is left out.
+            // If the two don't overlap, this range is empty and gets dropped.
             common.Add((Math.Max(a.Start, b.Start), Math.Min(a.End, b.End)));
             i += a.End <= b.End ? 1 : 0;
             k += b.End <= a.End ? 1 : 0;
@@ -44,7 +44,7 @@ internal sealed class RangeSet
         return new RangeSet(common);
     }
 
-    /// <summary>What is in this one only.</summary>
+    /// <summary>Returns the bytes that are in this set but not in the other.</summary>
     public RangeSet Except(RangeSet other)
     {
         List<(long, long)> rest = [];

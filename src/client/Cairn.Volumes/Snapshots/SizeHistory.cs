@@ -4,21 +4,20 @@ using Cairn.Volumes.Format;
 namespace Cairn.Volumes.Snapshots;
 
 /// <summary>
-/// How large a volume was at each of its snapshots, and how much of its parent it showed. It is noted in the volume's record when that
-/// changes:
-/// so it is known of every snapshot, whoever made it.
+/// Tracks a volume's size, and its overlap with its parent, at each of its snapshots. The volume's record notes them whenever they change,
+/// so they are known for every snapshot, whoever took it.
 /// </summary>
 internal static class SizeHistory
 {
-    /// <summary>The record also is the note that goes with a volume into the trash, which is small.</summary>
+    /// <summary>The record must stay small, because it is also the note that goes into the trash with the volume.</summary>
     private const int EntriesMax = 24;
 
-    /// <summary>What the volume was at a snapshot. Its <see cref="PastSize.UpTo"/> says nothing.</summary>
+    /// <summary>Returns the volume's sizes at a snapshot. The result's <see cref="PastSize.UpTo"/> is meaningless.</summary>
     public static PastSize At(VolumeRecord record, ulong snapshot) =>
         record.PastSizes.FirstOrDefault(p => p.UpTo >= snapshot) ?? Now(record);
 
-    /// <summary>Changes sizes, and leaves to the snapshots what they have.</summary>
-    /// <param name="snapshots">The volume's, ascending.</param>
+    /// <summary>Changes the sizes, and preserves the old ones for the existing snapshots.</summary>
+    /// <param name="snapshots">The volume's snapshots, in ascending order.</param>
     /// <exception cref="VolumeException">There is no room for so much history.</exception>
     public static void Change(VolumeRecord record, IReadOnlyList<ulong> snapshots, Action<VolumeRecord> change)
     {
@@ -38,7 +37,7 @@ internal static class SizeHistory
         }
     }
 
-    /// <summary>Forgets what is of no snapshot any more, and a parent that nothing needs.</summary>
+    /// <summary>Drops entries that no snapshot uses any more, and the parent if nothing needs it.</summary>
     public static void Prune(VolumeRecord record, IReadOnlyList<ulong> snapshots)
     {
         PastSize[] all = [.. record.PastSizes];
@@ -50,7 +49,7 @@ internal static class SizeHistory
             if (snapshots.Any(s => s > after && s <= all[i].UpTo) && !IsSame(all[i], next))
             {
                 record.PastSizes.Insert(0, all[i]);
-                next = all[i]; // What is forgotten between two says nothing of the earlier one.
+                next = all[i]; // The next earlier entry is compared with this one, not with a dropped one.
             }
         }
 

@@ -6,7 +6,7 @@ using Cairn.Volumes.Writing;
 
 namespace Cairn.Volumes.Snapshots;
 
-/// <summary>Of a volume as it was: nobody writes it.</summary>
+/// <summary>The writers of a volume that is opened at a snapshot: there are none.</summary>
 internal sealed class SnapshotReaders(PoolContext data) : IVolumeWriters
 {
     public string? OtherWriter => null;

@@ -5,12 +5,12 @@ using Cairn.Maps.Namespaces;
 namespace Cairn.Volumes.Writing;
 
 /// <summary>
-/// Has the first write of a process look whether the volume still is what it was when it was opened. Between the two somebody may have
-/// restored it, and a file system that knows it from before would destroy it.
+/// Checks at a process's first write that the volume is still what it was when it was opened. Somebody may have restored it in between, and
+/// a file system that remembers the old contents would corrupt it.
 /// </summary>
-/// <param name="writers">Who may write, by the cluster's word.</param>
+/// <param name="writers">The cluster's record of who may write.</param>
 /// <param name="findObjection">Says why the volume may not be written as it was opened; null: it may.</param>
-/// <param name="lose">Called if it may not: only who opens it anew may write it.</param>
+/// <param name="lose">Called if it may not be written. It then has to be opened again first.</param>
 internal sealed class CheckedWriters(IVolumeWriters writers, Func<Task<string?>> findObjection, Action lose) : IVolumeWriters
 {
     public string? OtherWriter => writers.OtherWriter;
@@ -21,7 +21,8 @@ internal sealed class CheckedWriters(IVolumeWriters writers, Func<Task<string?>>
 
     public async Task<(Epoch Since, BitArray Exist)> TakeAsync(IReadOnlyList<string> names, Func<NamespaceState, string?>? objection)
     {
-        // First, so that it is taken from nobody in vain; and once it is ours, since somebody may have begun to restore it until then.
+        // Check first, so that the volume is not taken from somebody for nothing. Check again once it is ours, because a restore may have
+        // begun in between.
         string? why = await findObjection().ConfigureAwait(false);
         (Epoch, BitArray) taken = default;
         if (why is null)

@@ -45,7 +45,7 @@ internal sealed class ClusterWriters(CairnClient client, PoolContext data, strin
         bool isHeld = ReferenceEquals(_book.Held.GetValueOrDefault(id), this) || (IsLeftTaken && _book.Held.TryAdd(id, this));
         if (!isHeld && (mayReturn || place.Length == 0))
         {
-            return; // It was lost, and somebody else here may have it by now.
+            return; // The volume was lost, and another user in this process may hold it by now.
         }
 
         try
@@ -55,7 +55,7 @@ internal sealed class ClusterWriters(CairnClient client, PoolContext data, strin
         }
         catch (IOException)
         {
-            // The next one takes it all the same.
+            // The next writer can take the volume anyway.
         }
         finally
         {
@@ -71,7 +71,7 @@ internal sealed class ClusterWriters(CairnClient client, PoolContext data, strin
 
     public void LetGo() => _book.Held.TryRemove(new KeyValuePair<string, object>(id, this));
 
-    /// <summary>For people.</summary>
+    /// <summary>Describes the writers for a message.</summary>
     public static string Describe(IEnumerable<NamespaceWriter> writers) => string.Join(", ", writers.Select(static w =>
         $"{w.Entity} on {w.Host} since {DateTimeOffset.FromUnixTimeMilliseconds(w.SinceUnixMs).ToLocalTime():yyyy-MM-dd HH:mm:ss}"));
 
@@ -79,7 +79,7 @@ internal sealed class ClusterWriters(CairnClient client, PoolContext data, strin
     {
         while (true)
         {
-            Epoch seen = client.Map.Epoch; // First: who takes it while we look makes us too late.
+            Epoch seen = client.Map.Epoch; // Read first, so that our command fails if somebody takes the volume while we check.
             NamespaceState state = State;
             if (state.Removal is not null)
             {
@@ -93,13 +93,13 @@ internal sealed class ClusterWriters(CairnClient client, PoolContext data, strin
 
             try
             {
-                // Who does not share it relies on being alone, and would not see what we write.
+                // A writer that does not share the volume relies on being alone, and would not see our writes.
                 bool share = shares && OthersIn(state).All(static w => w.Shares);
                 return await _control.TakeAsync(seen, share, names, CancellationToken.None, shares).ConfigureAwait(false);
             }
             catch (NamespaceChangedException)
             {
-                // Another was faster. By now we have the map that says who.
+                // Another client was faster. By now we have the map that says which.
             }
         }
     }

@@ -4,8 +4,8 @@ using System.Numerics;
 namespace Cairn.Volumes.Writing;
 
 /// <summary>
-/// Which objects of a volume exist, as its only writer knows: a bit for each, learnt in chunks when they are first touched. What has no
-/// object costs no operation to read, discard or zero. Thread-safe.
+/// Records which objects of a volume exist, as known to its only writer. There is one bit for each object, loaded in chunks on first use.
+/// Reading, discarding or zeroing a missing object then costs no operation. Thread-safe.
 /// </summary>
 internal sealed class ObjectBitmap
 {
@@ -23,8 +23,8 @@ internal sealed class ObjectBitmap
     public bool Knows(long number) => ChunkAt(ChunkOf(number)) is not null;
 
     /// <param name="exists">
-    /// Of each object of the chunk from its first on. Those behind it may exist: another may have written there after the volume grew,
-    /// which is not known here yet.
+    /// Records which objects of a chunk exist, starting at its first. Objects beyond the given bits count as existing: the volume may have
+    /// grown without our knowledge, and somebody may have written there.
     /// </param>
     public void Learn(int chunk, BitArray exists)
     {
@@ -42,12 +42,12 @@ internal sealed class ObjectBitmap
                 Array.Resize(ref chunks, Math.Max(chunk + 1, chunks.Length * 2));
             }
 
-            chunks[chunk] ??= words; // Who learnt it first may have written since.
+            chunks[chunk] ??= words; // Keep a chunk that is already there: it may record newer writes.
             Volatile.Write(ref _chunks, chunks);
         }
     }
 
-    /// <summary>Whether it exists. Of what is not known, yes: somebody has to look.</summary>
+    /// <summary>Whether the object may exist. For an unknown object this is true, so that the caller asks the cluster.</summary>
     public bool MayExist(long number) =>
         ChunkAt(ChunkOf(number)) is not { } words || (Volatile.Read(ref words[WordOf(number)]) & BitOf(number)) != 0;
 
@@ -63,8 +63,8 @@ internal sealed class ObjectBitmap
     public void Remove(long number) => Interlocked.And(ref ChunkAt(ChunkOf(number))![WordOf(number)], ~BitOf(number));
 
     /// <returns>
-    /// The first object that may exist of those from <paramref name="from"/> up to, not with, <paramref name="to"/>; else
-    /// <paramref name="to"/>.
+    /// Returns the first object that may exist, from <paramref name="from"/> up to but excluding <paramref name="to"/>. If there is none,
+    /// it returns <paramref name="to"/>.
     /// </returns>
     public long NextOf(long from, long to)
     {

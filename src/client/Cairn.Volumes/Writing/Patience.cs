@@ -4,9 +4,8 @@ using Cairn.Objects.Operations;
 namespace Cairn.Volumes.Writing;
 
 /// <summary>
-/// What a volume does with an operation that the cluster refused. Who uses a disk does not know what to do with "no space left": so the
-/// operation waits and is
-/// tried again, and the volume says what it waits for.
+/// Handles operations on a volume that the cluster has refused. The user of a disk can't cope with "no space left", so the operation waits
+/// and is retried, and the volume reports what it is waiting for.
 /// </summary>
 internal sealed class Patience(TimeProvider time)
 {
@@ -19,12 +18,12 @@ internal sealed class Patience(TimeProvider time)
     /// <summary>What operations wait for now; null: nothing.</summary>
     public string? Reason => Volatile.Read(ref _waiting) > 0 ? Volatile.Read(ref _reason) : null;
 
-    /// <summary>Whether it helps to try again. Not where another writes the volume, or somebody may no longer, nor where data is
-    /// lost.</summary>
+    /// <summary>
+    /// Whether a retry can help. It can't if another process writes the volume, if access was withdrawn, or if data is lost.
+    /// </summary>
     /// <remarks>
-    /// Of a write whose outcome is unknown its PG says that the first attempt won't be applied from now on. Where only the client library
-    /// gave up, it may yet be, over
-    /// what was written after it.
+    /// When a PG reports an unknown outcome, it guarantees that the first attempt won't be applied later. If only the client library gave
+    /// up, that attempt may still be applied, and overwrite newer data.
     /// </remarks>
     public static bool IsWorthWhile(CairnException refusal) =>
         refusal.Status is CairnStatus.NoSpace or CairnStatus.QuotaExceeded or CairnStatus.Unreachable

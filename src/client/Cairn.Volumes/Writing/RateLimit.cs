@@ -1,8 +1,8 @@
 namespace Cairn.Volumes.Writing;
 
 /// <summary>
-/// When the next operation may begin so that there are no more a second, nor more bytes, than allowed. What was not used is not saved up,
-/// but for a tenth of a second: guests come in bursts. Pure: it is told the time.
+/// Decides when the next operation may begin, within the limits on operations and bytes per second. Unused allowance is saved for only a
+/// tenth of a second, because guests send in bursts. This type is pure: it is told the time.
 /// </summary>
 /// <remarks>Source: the "generic cell rate algorithm" of ATM networks (ITU-T I.371), with bytes beside cells.</remarks>
 internal sealed class RateLimit(VolumeLimits limits)
@@ -13,9 +13,9 @@ internal sealed class RateLimit(VolumeLimits limits)
 
     public VolumeLimits Limits => limits;
 
-    /// <summary>Takes an operation's share, which may be more than there is: the next ones wait for it.</summary>
+    /// <summary>Charges an operation. It may overdraw the allowance, and then the next operations wait.</summary>
     /// <param name="now">On any clock that never goes back.</param>
-    /// <returns>Zero: it may begin. Else nothing was taken: ask again after this time.</returns>
+    /// <returns>Zero if the operation may begin. Otherwise nothing was charged, and the caller asks again after this time.</returns>
     public TimeSpan TryTake(TimeSpan now, long bytes)
     {
         if (_paidUntil > now + s_burst)

@@ -1,6 +1,8 @@
 namespace Cairn.Volumes.Writing;
 
-/// <summary>Has operations wait as the volume's limits want it, first come, first served. The limits may change while some wait.</summary>
+/// <summary>
+/// Delays operations to keep within the volume's limits, first come, first served. The limits may change while some wait.
+/// </summary>
 internal sealed class Throttle(TimeProvider time)
 {
     private readonly SemaphoreSlim _queue = new(1, 1);
@@ -8,7 +10,7 @@ internal sealed class Throttle(TimeProvider time)
     private CancellationTokenSource _changed = new();
     private RateLimit? _limit;
 
-    /// <summary>Without limits nothing has to ask.</summary>
+    /// <summary>Whether there are no limits, so that operations can skip the throttle.</summary>
     public bool IsOff => Volatile.Read(ref _limit) is null;
 
     public void Set(VolumeLimits limits)

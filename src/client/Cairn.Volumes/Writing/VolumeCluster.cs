@@ -43,7 +43,7 @@ internal sealed class VolumeCluster(CairnClient client, PoolContext pool, string
             }
             catch (NamespaceChangedException)
             {
-                // Somebody took it, or let it go: we look again.
+                // Somebody took or released the volume meanwhile, so check again.
             }
         }
     }

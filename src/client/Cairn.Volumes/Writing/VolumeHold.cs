@@ -7,13 +7,13 @@ using Cairn.Volumes.Directory;
 namespace Cairn.Volumes.Writing;
 
 /// <summary>
-/// "I may write": the first write of a process takes the volume, and as long as it has it, it knows which objects exist. What another
-/// process took over is lost for good: only who opens the volume anew may take it again.
+/// A process's right to write a volume. Its first write takes the volume, and while it holds the volume it knows which objects exist. Once
+/// another process has taken over, the volume has to be opened again before it can be retaken.
 /// </summary>
-/// <param name="writers">Who may write, by the cluster's word.</param>
+/// <param name="writers">The cluster's record of who may write.</param>
 /// <param name="countObjects">How many objects the volume can have by its size, as far as that is known here.</param>
-/// <param name="patience">For an outage in which nobody can say who may write.</param>
-/// <param name="shares">Others write it too: what exists is known only when one looks.</param>
+/// <param name="patience">Waits out an outage during which the cluster can't say who may write.</param>
+/// <param name="shares">Others write the volume too, so which objects exist has to be looked up each time.</param>
 internal sealed class VolumeHold(IVolumeWriters writers, Func<long> countObjects, Patience patience, bool shares = false)
 {
     private readonly SemaphoreSlim _taking = new(1, 1);
@@ -27,23 +27,23 @@ internal sealed class VolumeHold(IVolumeWriters writers, Func<long> countObjects
     public Task Lost => _lost.Task;
 
     /// <summary>
-    /// Ends writes that have no answer when the volume is lost. Sent again once this process has taken it anew, they would be applied over
-    /// what the other wrote between.
+    /// Cancels unanswered writes when the volume is lost. If they were resent after this process retook the volume, they would overwrite
+    /// what the other process wrote in between.
     /// </summary>
     public CancellationToken UntilLost => _losing.Token;
 
     public bool IsHeld => _isHeld;
 
-    /// <summary>From which epoch on the volume is ours: writes are for this time alone, however often they have to be tried.</summary>
+    /// <summary>The epoch since which we hold the volume. Writes are valid only for this period, however often they are retried.</summary>
     public Epoch Since { get; private set; }
 
-    /// <summary>What exists, for who alone holds the volume.</summary>
+    /// <summary>The objects that exist. This is only maintained for a volume that is not shared.</summary>
     public ObjectBitmap Objects { get; } = new();
 
     /// <summary>Whether it is certain that there is no such object.</summary>
     public bool IsAbsent(long number) => _isHeld && !shares && !Objects.MayExist(number);
 
-    /// <summary>An object will exist from now on. After <see cref="EnsureAsync"/>.</summary>
+    /// <summary>Notes that an object exists from now on. Call <see cref="EnsureAsync"/> first.</summary>
     public void NoteWritten(long number)
     {
         if (!shares)
@@ -61,8 +61,8 @@ internal sealed class VolumeHold(IVolumeWriters writers, Func<long> countObjects
         }
     }
 
-    /// <summary>Those of these objects that may exist, in their order. After <see cref="EnsureAsync"/>.</summary>
-    /// <param name="to">The one behind the last.</param>
+    /// <summary>Lists the objects in a range that may exist, in order. Call <see cref="EnsureAsync"/> first.</summary>
+    /// <param name="to">The end of the range, exclusive.</param>
     public async IAsyncEnumerable<long> ExistingAsync(long first, long to)
     {
         for (long end; first < to; first = end)
@@ -77,7 +77,7 @@ internal sealed class VolumeHold(IVolumeWriters writers, Func<long> countObjects
         }
     }
 
-    /// <summary>Before anything is written to these objects: the volume is ours, and what exists of them is known.</summary>
+    /// <summary>Makes sure that we hold the volume, and know which of these objects exist. Call it before writing to them.</summary>
     /// <exception cref="VolumeTakenException">It was taken from us.</exception>
     public ValueTask EnsureAsync(long first, long last) =>
         _isHeld && (shares || KnowsAll(first, last))
@@ -86,7 +86,7 @@ internal sealed class VolumeHold(IVolumeWriters writers, Func<long> countObjects
 
     /// <summary>Takes the volume now, if it is not held.</summary>
     /// <param name="objection">See <see cref="IVolumeWriters.TakeAsync"/>. It is asked also if the volume is held.</param>
-    /// <exception cref="VolumeTakenException">It was taken from us, or something speaks against taking it.</exception>
+    /// <exception cref="VolumeTakenException">The volume was taken from us, or there is a reason not to take it.</exception>
     public Task TakeAsync(Func<NamespaceState, string?>? objection) =>
         objection?.Invoke(writers.State) is { } why ? Task.FromException(new VolumeTakenException(why))
         : _isHeld ? Task.CompletedTask
@@ -105,7 +105,7 @@ internal sealed class VolumeHold(IVolumeWriters writers, Func<long> countObjects
     public async Task ReleaseAsync(bool mayReturn)
     {
         await _closing.CancelAsync().ConfigureAwait(false);
-        // Nobody may wait any more for the take that is under way, but it may succeed yet. Those behind it end by themselves.
+        // An attempt to take the volume may still succeed even if nobody waits for it any more. Those queued behind it end by themselves.
         await _taking.WaitAsync().ConfigureAwait(false);
         if (_wasHeld || writers.IsLeftTaken)
         {
@@ -125,7 +125,7 @@ internal sealed class VolumeHold(IVolumeWriters writers, Func<long> countObjects
         return await writers.FindAsync(NamesOf(first, count)).ConfigureAwait(false);
     }
 
-    /// <summary>What exists now, of objects of which others make and remove some at any time.</summary>
+    /// <summary>Looks up which objects of a chunk exist now. In a shared volume, others create and remove them at any time.</summary>
     private async Task<ObjectBitmap> LookAsync(long chunkStart)
     {
         ObjectBitmap objects = new();
@@ -164,7 +164,7 @@ internal sealed class VolumeHold(IVolumeWriters writers, Func<long> countObjects
                     continue;
                 }
 
-                // What was lost a moment ago stays with who has it.
+                // The volume is taken only once: if we lost it a moment ago, it stays with its new holder.
                 string[] names = shares ? [] : NamesIn(start);
                 (Epoch since, BitArray exist) = _wasHeld
                     ? (Since, await AskAsync(names, writers.FindAsync).ConfigureAwait(false))
@@ -188,7 +188,7 @@ internal sealed class VolumeHold(IVolumeWriters writers, Func<long> countObjects
         }
     }
 
-    /// <summary>However often that has to be tried.</summary>
+    /// <summary>Asks the cluster, and retries for as long as a retry can help.</summary>
     private async Task<T> AskAsync<T>(IReadOnlyList<string> names, Func<IReadOnlyList<string>, Task<T>> ask)
     {
         while (true)
@@ -217,7 +217,7 @@ internal sealed class VolumeHold(IVolumeWriters writers, Func<long> countObjects
         }
         catch (ObjectDisposedException)
         {
-            // The client is.
+            // The client was disposed.
         }
     }
 

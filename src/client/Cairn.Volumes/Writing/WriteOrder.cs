@@ -3,8 +3,8 @@ using System.Threading.Tasks.Sources;
 namespace Cairn.Volumes.Writing;
 
 /// <summary>
-/// The writes of a volume that are under way. One that touches bytes of an earlier one begins when that has ended, however often that has
-/// to be tried: what was written last stays, as on a disk that does one thing after the other. Thread-safe.
+/// Orders the writes in flight on a volume. A write that overlaps an earlier one begins only when that one has ended, including its
+/// retries. So the last write wins, as on a disk that does one thing at a time. Thread-safe.
 /// </summary>
 internal sealed class WriteOrder
 {
@@ -59,7 +59,7 @@ internal sealed class WriteOrder
         idle?.SetResult();
     }
 
-    /// <summary>Completes when nothing is written.</summary>
+    /// <summary>Completes when no write is in flight.</summary>
     public Task WhenIdleAsync()
     {
         lock (_lock)
@@ -88,7 +88,7 @@ internal sealed class WriteOrder
 
         public LinkedListNode<Turn> Place { get; }
 
-        /// <summary>Earlier writes that it waits for. Under the order's lock.</summary>
+        /// <summary>How many earlier writes it waits for. The order's lock guards this.</summary>
         public int Blockers
         {
             get;
