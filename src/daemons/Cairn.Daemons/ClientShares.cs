@@ -8,18 +8,18 @@ using Microsoft.AspNetCore.Http;
 namespace Cairn.Daemons;
 
 /// <summary>
-/// What clients may have of a daemon's gRPC port: connections, calls under way, and streams. Each takes memory before any method can ask
-/// who calls. Daemons are not counted, so they always have what clients can't take.
+/// Limits what clients may use of a daemon's gRPC port: connections, calls in flight, and streams. Each of these takes memory before any
+/// method can check the caller. Other daemons are not counted, so clients can't lock them out.
 /// </summary>
 public sealed class ClientShares
 {
-    /// <summary>Each can hold a request of 256 KiB that is never finished.</summary>
+    /// <summary>Each call can hold an unfinished request of 256 KiB.</summary>
     private const int CallsMax = 256;
 
     /// <summary>A client with more calls under way than this is slowed down, where <see cref="IsPaced"/>.</summary>
     private const int UnpacedCallsMax = 16;
 
-    /// <summary>For each further call under way. That leaves a client about 500 calls a second.</summary>
+    /// <summary>The delay for each further call in flight. That leaves a client about 500 calls a second.</summary>
     private static readonly TimeSpan Pace = TimeSpan.FromMilliseconds(2);
 
     private readonly Places<HttpContext> _calls;
@@ -34,7 +34,7 @@ public sealed class ClientShares
         _streams = new(2 * connections, "gRPC streams", c => MayAsk(c), KeptOut);
     }
 
-    /// <summary>Why clients were turned away of late, on this port and on the daemon's others.</summary>
+    /// <summary>The reasons why clients were recently turned away, on this port and on the daemon's others.</summary>
     public KeptOut KeptOut { get; } = new(TimeProvider.System);
 
     /// <summary>Whether a client has any rights here.</summary>
@@ -43,7 +43,7 @@ public sealed class ClientShares
     /// <summary>Whether calls share the processor with something that must not wait, such as Raft's heartbeats.</summary>
     public bool IsPaced { get; init; }
 
-    /// <summary>The names of the methods whose answers have no end.</summary>
+    /// <summary>The names of the methods that return an endless stream.</summary>
     public IReadOnlyList<string> Streams { get; init; } = [];
 
     internal Places<ConnectionContext> Connections { get; }
@@ -88,7 +88,7 @@ public sealed class ClientShares
     private static bool TryTake(Places<HttpContext> places, Credential client, HttpContext call) =>
         places.Take(client, call, static loser => loser.Abort());
 
-    /// <summary>Its request has been read, and from now on it mostly waits.</summary>
+    /// <summary>Counts a call as a stream from now on: its request has been read, and it mostly waits.</summary>
     private Task BecomeStream(Credential client, HttpContext call)
     {
         // A call that has failed begins its answer only after it has given up its place.

@@ -8,21 +8,21 @@ using Google.Protobuf;
 namespace Cairn.Daemons;
 
 /// <summary>
-/// Sees to it that the monitors learn of a daemon's crash. Who dies of a bug writes a report into the daemon's folder, and of one that was
-/// killed the next start finds that it did not come to its own end. Then the daemon tells, once it can.
+/// Makes sure that the monitors learn of a daemon's crash. A daemon that dies of a bug writes a report into its folder. If it was killed,
+/// the next start notices the unclean exit. The daemon sends the report as soon as it can.
 /// </summary>
 /// <remarks>
-/// Nothing here may keep a daemon from its work: what can't be written, on a full disk for one, is not reported. One that crashes at each
-/// start tells every ten minutes how often.
+/// Nothing here may keep a daemon from its work, so a report that can't be written, for example on a full disk, is dropped. A daemon that
+/// crashes at every start reports every ten minutes, with the number of crashes.
 /// </remarks>
 public sealed class CrashKeeper : IDisposable
 {
-    /// <summary>Between two reports, and two tries to hand one over.</summary>
+    /// <summary>The pause between two reports, and between two attempts to send one.</summary>
     private static readonly TimeSpan PauseBetweenReports = TimeSpan.FromMinutes(10);
 
     private static readonly TimeSpan PauseBetweenTries = TimeSpan.FromSeconds(10);
 
-    /// <summary>Its disk may hang: for longer nobody waits at the end.</summary>
+    /// <summary>The longest wait for the disk at exit, because the disk may hang.</summary>
     public static readonly TimeSpan PatienceAtEnd = TimeSpan.FromSeconds(1);
 
     private readonly string _folder;
@@ -40,8 +40,8 @@ public sealed class CrashKeeper : IDisposable
 
     private string ToldPath => Path.Combine(_folder, "crash.told");
 
-    /// <summary>From now on, until it is disposed, an end of this process is a crash.</summary>
-    /// <param name="folder">The daemon's, which no other process uses.</param>
+    /// <summary>Starts watching. Until the result is disposed, any exit of this process counts as a crash.</summary>
+    /// <param name="folder">The daemon's folder, which no other process uses.</param>
     public static CrashKeeper Begin(string folder, EntityName daemon, TimeProvider time)
     {
         CrashKeeper keeper = new(folder, daemon, time);
@@ -59,15 +59,15 @@ public sealed class CrashKeeper : IDisposable
         return keeper;
     }
 
-    /// <summary>The process ends because of a bug.</summary>
+    /// <summary>Records that the process is ending because of a bug.</summary>
     public void Write(Exception bug) => Try(() =>
     {
         Write($"{bug.GetType().Name}: {bug.Message}", bug.ToString(), RecentLines.All);
-        RunningMark.Clear(_folder); // It did say a word.
+        RunningMark.Clear(_folder); // The next start must not report this crash as a kill.
     });
 
-    /// <summary>Hands over what is to be told, if there is anything. Returns when that is done.</summary>
-    /// <param name="send">Throws if the monitors did not take it: then it is tried again.</param>
+    /// <summary>Sends the waiting report, if there is one, and returns when the monitors have it.</summary>
+    /// <param name="send">Sends a report. If it throws, it is tried again.</param>
     public async Task SendAsync(Func<CrashReport, CancellationToken, Task> send, CancellationToken stop)
     {
         CrashReport? report = null;
@@ -77,7 +77,7 @@ public sealed class CrashKeeper : IDisposable
             return;
         }
 
-        TimeSpan sinceLast = _time.GetUtcNow() - File.GetLastWriteTimeUtc(ToldPath); // Of a file that is not there, for ever.
+        TimeSpan sinceLast = _time.GetUtcNow() - File.GetLastWriteTimeUtc(ToldPath); // A missing file counts as very old.
         if (sinceLast >= TimeSpan.Zero && sinceLast < PauseBetweenReports)
         {
             await Task.Delay(PauseBetweenReports - sinceLast, _time, stop);
@@ -105,7 +105,7 @@ public sealed class CrashKeeper : IDisposable
         });
     }
 
-    /// <summary>It comes to its own end.</summary>
+    /// <summary>Records a clean exit.</summary>
     public void Dispose()
     {
         AppDomain.CurrentDomain.UnhandledException -= OnUnhandled;
@@ -120,7 +120,7 @@ public sealed class CrashKeeper : IDisposable
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or InvalidProtocolBufferException)
         {
-            // See above.
+            // Reporting a crash must not keep the daemon from its work.
         }
     }
 
@@ -141,7 +141,7 @@ public sealed class CrashKeeper : IDisposable
             Times = 1 + (Read()?.Times ?? 0),
             Log = { log },
         };
-        string made = $"{WaitingPath}.new"; // On a full disk only a part of it may get there.
+        string made = $"{WaitingPath}.new"; // Use a temporary file: on a full disk only part may be written.
         File.WriteAllBytes(made, report.ToByteArray());
         File.Move(made, WaitingPath, overwrite: true);
     }

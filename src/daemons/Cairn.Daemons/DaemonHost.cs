@@ -20,8 +20,8 @@ namespace Cairn.Daemons;
 /// </summary>
 public static class DaemonHost
 {
-    /// <summary>A host that serves gRPC at the address; add services and map them.</summary>
-    /// <param name="guard">Asked at each call.</param>
+    /// <summary>Creates a host that serves gRPC at the address. The caller adds services and maps them.</summary>
+    /// <param name="guard">Creates the guard that checks each call.</param>
     /// <param name="admitsStrangers">Whether it serves some calls to peers without a certificate.</param>
     public static WebApplicationBuilder CreateBuilder(
         HostPort grpcAddress,
@@ -44,14 +44,14 @@ public static class DaemonHost
             grpc.MaxSendMessageSize = GrpcChannels.MessageBytesMax;
             grpc.Interceptors.Add<PeerGuard>();
         });
-        // Nobody here compresses. Whoever does makes a daemon unpack a thousand times what was sent, before anything asks who it is. After
-        // AddGrpc's own defaults.
+        // Cairn never compresses. An attacker could make a daemon unpack a thousand times what was sent, before the caller is checked.
+        // PostConfigure runs after AddGrpc has set its defaults.
         builder.Services.PostConfigure<GrpcServiceOptions>(static grpc => grpc.CompressionProviders.Clear());
         return builder;
     }
 
     /// <summary>
-    /// A host that serves gRPC to programs of this machine, through a Unix socket. Who may come is a matter of the file's rights.
+    /// Creates a host that serves gRPC to local programs through a Unix socket. The file's permissions control access.
     /// </summary>
     public static WebApplicationBuilder CreateLocalBuilder(string socketPath)
     {
@@ -86,7 +86,7 @@ public static class DaemonHost
         _ => LogLevel.Information,
     };
 
-    /// <summary>Lines for the journal, on stderr.</summary>
+    /// <summary>Sets up logging to stderr, in the journal's format.</summary>
     public static void AddLogging(ILoggingBuilder logging)
     {
         logging.SetMinimumLevel(LogLevel.Trace);

@@ -19,10 +19,10 @@ namespace Cairn.Daemons;
 /// <summary>How daemons serve gRPC: HTTP/2 over TLS 1.3, peers authenticated by their certificate.</summary>
 public static class GrpcEndpoint
 {
-    /// <summary>Largest request of who was not let send larger ones: nearly all have some hundred bytes.</summary>
+    /// <summary>The size limit for requests, unless the caller is allowed larger ones. Nearly all have a few hundred bytes.</summary>
     private const int SmallRequestBytesMax = 256 << 10;
 
-    // Beside the message itself.
+    // Room for the framing around a message.
     private const int FramingBytes = 64;
 
     /// <summary>Listens for gRPC with mutual TLS.</summary>
@@ -67,8 +67,8 @@ public static class GrpcEndpoint
         });
     }
 
-    /// <summary>Keeps peers without a certificate from all services but one, before anything of their message is read.</summary>
-    /// <param name="service">Its full name.</param>
+    /// <summary>Restricts peers without a certificate to one service, before any of their message is read.</summary>
+    /// <param name="service">The full name of that service.</param>
     public static void UseStrangers(this IApplicationBuilder app, string service) => app.Use((context, next) =>
     {
         if (context.Features.Get<PeerFeature>() is not null || context.Request.Path.StartsWithSegments($"/{service}"))
@@ -81,8 +81,8 @@ public static class GrpcEndpoint
     });
 
     /// <summary>
-    /// Lets some send requests of up to <see cref="GrpcChannels.MessageBytesMax"/>. A message is in memory before its method
-    /// can ask who calls.
+    /// Lets some callers send requests of up to <see cref="GrpcChannels.MessageBytesMax"/>. The others may not, because a message is in
+    /// memory before its method can check the caller.
     /// </summary>
     /// <param name="mayBeLarge">Asked at each call, before anything of its message is read.</param>
     public static void UseLargeRequests(this IApplicationBuilder app, Func<Credential, bool> mayBeLarge) => app.Use((context, next) =>
@@ -106,7 +106,7 @@ public static class GrpcEndpoint
         context.GetHttpContext().Features.Get<PeerFeature>()?.Credential
             ?? throw new RpcException(new Status(StatusCode.Unauthenticated, "no certificate of this cluster"));
 
-    /// <summary>"10.0.0.5": from where it calls; empty if that is not known.</summary>
+    /// <summary>The caller's IP address, such as "10.0.0.5". Empty if it is not known.</summary>
     public static string GetPeerAddress(this ServerCallContext context) =>
         context.GetHttpContext().Connection.RemoteIpAddress switch
         {

@@ -2,12 +2,12 @@ using System.Diagnostics;
 
 namespace Cairn.Daemons;
 
-/// <summary>What a daemon does when its disk answers no more.</summary>
+/// <summary>What a daemon does when its disk stops answering.</summary>
 public static class HungDisk
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(1);
 
-    /// <summary>Ends this process at once: an orderly end would wait for the disk too, as would a line for a log that is there.</summary>
+    /// <summary>Kills this process at once. An orderly shutdown would wait for the disk, and so might a log line.</summary>
     /// <param name="lastWords">Tells the monitors.</param>
     public static void End(string program, string reason, Func<string, Task> lastWords)
     {

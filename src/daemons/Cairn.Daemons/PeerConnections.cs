@@ -7,13 +7,13 @@ using Microsoft.AspNetCore.Http.Features;
 namespace Cairn.Daemons;
 
 /// <summary>
-/// The gRPC connections of a daemon, once TLS has said whose they are. Strangers have few places, and not for long. When all of those
-/// are taken the oldest connection goes, so that nobody can keep them by doing nothing.
+/// Manages a daemon's gRPC connections, once TLS has identified the peer. Peers without a certificate get only a few slots, and only
+/// briefly. When those are all taken the oldest connection is closed, so that nobody can hold them by idling.
 /// </summary>
 /// <param name="shares">Null: clients have as many connections as Kestrel allows.</param>
 internal sealed class PeerConnections(ClientShares? shares)
 {
-    /// <summary>From so many handshakes on, each new connection ends one that has had its time.</summary>
+    /// <summary>With this many handshakes in progress, each new connection ends one that has taken too long.</summary>
     private static readonly int HandshakesMax = Math.Min(1024, OpenFiles.Max / 16);
 
     private const int StrangersMax = 32;
@@ -25,7 +25,7 @@ internal sealed class PeerConnections(ClientShares? shares)
     private readonly LinkedList<ConnectionContext> _strangers = new();
     private readonly Handshakes _handshakes = new();
 
-    /// <summary>Whom the calls of all peers without a certificate are counted against. No entity can have this name.</summary>
+    /// <summary>The identity that all peers without a certificate are counted under. No entity can have this name.</summary>
     public static Credential Stranger { get; } = new(EntityName.Client("(no certificate)"));
 
     /// <summary>Serves a connection from its first byte on, before TLS.</summary>

@@ -5,11 +5,11 @@ using Grpc.Core.Interceptors;
 namespace Cairn.Daemons;
 
 /// <summary>
-/// Refuses all calls of daemons that the cluster no longer has, whatever service they are to: who was removed still has its key, and
-/// daemons may do nearly everything.
+/// Refuses all calls from daemons that are no longer in the cluster, to any service. A removed daemon still has its key, and daemons may do
+/// nearly everything.
 /// </summary>
-/// <param name="objection">Why the peer's good certificate is worth nothing; null: it counts.</param>
-/// <param name="open">Names of calls that decide by themselves whom they answer.</param>
+/// <param name="objection">Returns why the peer's valid certificate is not accepted, or null if it is.</param>
+/// <param name="open">The names of the calls that check their callers themselves.</param>
 public sealed class PeerGuard(Func<Credential, string?> objection, params string[] open) : Interceptor
 {
     private const string RefusesPeer = "cairn-refuses-peer";

@@ -4,7 +4,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Daemons;
 
-/// <summary>The last lines of this process's log: for the report, if it crashes.</summary>
+/// <summary>Keeps the last lines of this process's log for a crash report.</summary>
 internal sealed class RecentLines : ILoggerProvider, ILogger
 {
     private const int LinesMax = 50;

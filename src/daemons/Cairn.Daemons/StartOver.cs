@@ -3,8 +3,8 @@ using System.Runtime.InteropServices;
 namespace Cairn.Daemons;
 
 /// <summary>
-/// Has the program begin anew, as a crash and a restart would, but without anybody who would have to restart it: the process stays, and
-/// with it its number, its service and its log.
+/// Restarts the program as a crash and a restart would, but without a supervisor. It uses exec, so the process keeps its id, its service
+/// and its log.
 /// </summary>
 public static partial class StartOver
 {
@@ -12,7 +12,7 @@ public static partial class StartOver
     public static void Now()
     {
         string[] arguments = File.ReadAllText("/proc/self/cmdline").Split('\0');
-        arguments[^1] = null!; // Behind the last one's end: the list ends with nothing.
+        arguments[^1] = null!; // The empty string after the last argument becomes the null that ends the list.
         _ = execv(Environment.ProcessPath!, arguments);
     }
 

@@ -7,9 +7,9 @@ namespace Cairn.Daemons;
 /// <summary>What systemd is told of a daemon.</summary>
 public static class SystemdNotice
 {
-    /// <summary>Has systemd told when the daemon has started and when it stops, if it wants to know.</summary>
+    /// <summary>Notifies systemd when the daemon has started and when it stops, if systemd has asked for that.</summary>
     /// <remarks>
-    /// The package's own AddSystemd asks who the parent process is, and is told nothing where the unit hides others' processes.
+    /// The package's own AddSystemd checks the parent process, which fails if the unit hides other users' processes.
     /// </remarks>
     public static void AddSystemdNotice(this IServiceCollection services)
     {

@@ -1,7 +1,7 @@
 namespace Cairn.Daemons.Metrics;
 
 /// <summary>
-/// Makes an answer at most once a second, and one at a time, however many ask: who may not use the cluster may not keep it busy either.
+/// Caches a reply for a second, and computes only one at a time. So unauthenticated callers can't keep the daemon busy.
 /// </summary>
 internal sealed class KeptReply(Func<CancellationToken, Task<MetricsReply>> make, TimeProvider time)
 {
@@ -11,7 +11,7 @@ internal sealed class KeptReply(Func<CancellationToken, Task<MetricsReply>> make
     private Task<MetricsReply>? _newest;
     private long _madeAt;
 
-    /// <param name="stop">Not of a request, since others wait for the same answer.</param>
+    /// <param name="stop">The daemon's token, not a request's, because others wait for the same reply.</param>
     public Task<MetricsReply> GetAsync(CancellationToken stop)
     {
         lock (_lock)

@@ -13,12 +13,12 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Daemons.Metrics;
 
 /// <summary>
-/// Serves metrics over plain HTTP, to everybody: that is how Prometheus asks. It has a server of its own, since a daemon must go on where
-/// this one can't listen. Then it says why, and tries again.
+/// Serves metrics over plain HTTP without authentication, as Prometheus expects. It has its own server, because the daemon must keep
+/// running if this one can't listen. In that case it logs why, and retries.
 /// </summary>
-/// <param name="host">By which others reach this daemon.</param>
-/// <param name="wanted">Where it is to listen; null: nowhere. May change at any time.</param>
-/// <param name="pages">By path: <c>/metrics</c>.</param>
+/// <param name="host">The host by which others reach this daemon.</param>
+/// <param name="wanted">Returns where to listen, or null for nowhere. The answer may change at any time.</param>
+/// <param name="pages">The pages by path, such as <c>/metrics</c>.</param>
 public sealed class MetricsEndpoint(
     string host,
     Func<HostPort?> wanted,
@@ -29,7 +29,7 @@ public sealed class MetricsEndpoint(
 
     private static readonly TimeSpan Round = TimeSpan.FromSeconds(2);
 
-    /// <summary>Who still reads an answer then may ask again.</summary>
+    /// <summary>A client that is still reading after this time can ask again.</summary>
     private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(1);
 
     private readonly Dictionary<string, KeptReply> _pages =
@@ -52,7 +52,7 @@ public sealed class MetricsEndpoint(
         : DefaultOf(grpc, port);
 
     /// <summary>
-    /// On loopback all daemons of a cluster share one address, and maybe with those of other clusters: there it is any free port.
+    /// The default address. On loopback it uses any free port, because all daemons share that address, maybe even with other clusters.
     /// </summary>
     public static HostPort DefaultOf(HostPort grpc, int port)
     {
@@ -60,13 +60,13 @@ public sealed class MetricsEndpoint(
         return grpc with { Port = isLoopback || port > ushort.MaxValue ? 0 : port };
     }
 
-    /// <summary>Nobody can connect to "all addresses of this machine".</summary>
+    /// <summary>Replaces a wildcard address, which nobody can connect to, with the host.</summary>
     public static HostPort SeenFromOutside(HostPort bound, string host) =>
         IPAddress.TryParse(bound.Host, out IPAddress? ip) && (ip.Equals(IPAddress.Any) || ip.Equals(IPAddress.IPv6Any))
             ? bound with { Host = host }
             : bound;
 
-    /// <summary>Listens where it is to, until it is told to stop.</summary>
+    /// <summary>Listens at the wanted address until it is told to stop.</summary>
     public async Task RunAsync(CancellationToken stop)
     {
         _stopping = stop;
@@ -92,7 +92,7 @@ public sealed class MetricsEndpoint(
         }
     }
 
-    /// <returns>Why it can't; empty: it does.</returns>
+    /// <returns>Why it can't listen, or an empty string if it does.</returns>
     private async Task<string> TryListenAsync(HostPort address, CancellationToken stop)
     {
         try
@@ -157,7 +157,7 @@ public sealed class MetricsEndpoint(
         await context.Response.Body.WriteAsync(reply.Body, context.RequestAborted);
     }
 
-    /// <summary>Signals are for the daemon, which ends this server when it is time.</summary>
+    /// <summary>Ignores signals. The daemon handles them, and stops this server itself.</summary>
     private sealed class OthersLifetime : IHostLifetime
     {
         public Task WaitForStartAsync(CancellationToken cancellationToken) => Task.CompletedTask;

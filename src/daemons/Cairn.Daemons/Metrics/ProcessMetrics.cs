@@ -5,10 +5,10 @@ using Cairn.Metrics;
 
 namespace Cairn.Daemons.Metrics;
 
-/// <summary>What every daemon tells of its process, by the names that Prometheus' own libraries use.</summary>
+/// <summary>The process metrics of every daemon, under the names that Prometheus' own libraries use.</summary>
 public static class ProcessMetrics
 {
-    /// <param name="daemon">"osd.3".</param>
+    /// <param name="daemon">The daemon's name, such as "osd.3".</param>
     public static void AddTo(MetricPage page, string daemon)
     {
         using Process self = Process.GetCurrentProcess();
