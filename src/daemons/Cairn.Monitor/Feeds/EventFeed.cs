@@ -3,12 +3,12 @@ using Cairn.Messaging.Wire;
 
 namespace Cairn.Monitor.Feeds;
 
-/// <summary>Events to everyone who watches, and the last ones for those who come late.</summary>
+/// <summary>Publishes events to all watchers, and keeps the most recent ones for watchers that join later.</summary>
 internal sealed class EventFeed
 {
     private const int KeptMax = 1000;
 
-    // A watcher that reads slower than this many events come misses the oldest: it must not hold the monitor up.
+    // A watcher that falls this far behind misses the oldest events, so that it can't hold the monitor up.
     private const int QueuedMax = 1000;
 
     private readonly Lock _gate = new();
@@ -43,7 +43,7 @@ internal sealed class EventFeed
         }
     }
 
-    /// <summary>Past events, then new ones. Unsubscribe when done.</summary>
+    /// <summary>Returns a channel with past events, and then new ones. Unsubscribe when done.</summary>
     public Channel<ClusterEvent> Subscribe(int past)
     {
         Channel<ClusterEvent> watcher = Channel.CreateBounded<ClusterEvent>(

@@ -3,14 +3,14 @@ using Cairn.Monitor.State;
 
 namespace Cairn.Monitor.Feeds;
 
-/// <summary>The newest state this monitor has applied, and a bell for those who wait for the next epoch.</summary>
+/// <summary>Holds the newest state that this monitor has applied, and wakes those who wait for the next epoch.</summary>
 internal sealed class StateFeed
 {
     private readonly Lock _gate = new();
     private MonitorState _state = MonitorState.Empty;
     private TaskCompletionSource _next = NewBell();
 
-    // Encoding the whole map for each new subscriber would be waste: it changes once an epoch.
+    // The encoded map is cached for new subscribers, because it changes only once per epoch.
     private (Epoch Epoch, byte[] Bytes) _full;
 
     public MonitorState State => Volatile.Read(ref _state);
@@ -34,7 +34,7 @@ internal sealed class StateFeed
         ring.TrySetResult();
     }
 
-    /// <summary>The state once its epoch is at least that.</summary>
+    /// <summary>Waits until the state has at least this epoch, and returns it.</summary>
     public async ValueTask<MonitorState> WaitForAsync(Epoch epoch, CancellationToken cancellationToken)
     {
         while (true)

@@ -8,7 +8,7 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Monitor.Hosting;
 
 /// <summary>
-/// This monitor's settings as the central options have them now. Where it listens and keeps its data stays as it was at the start.
+/// This monitor's settings, with the current central options applied. Its addresses and data folder stay as they were at the start.
 /// </summary>
 internal sealed class CurrentSettings(CairnConfig config, MonitorSettings atStart, StateFeed feed, ILogger<CurrentSettings> logger)
 {

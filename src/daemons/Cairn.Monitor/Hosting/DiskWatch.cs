@@ -3,8 +3,8 @@ using Cairn.Daemons;
 namespace Cairn.Monitor.Hosting;
 
 /// <summary>
-/// Ends a monitor whose disk hangs or is full. One whose disk hangs still talks to its peers: as the leader it would keep the lead and
-/// commit nothing, and elections would wait for its vote, which it can't write down.
+/// Ends a monitor whose disk hangs or is full. With a hung disk it would still talk to its peers. As the leader it would keep the lead but
+/// commit nothing, and elections would wait for a vote that it can't persist.
 /// </summary>
 internal sealed class DiskWatch(MonitorSettings settings, Func<string, Task> lastWords, TimeProvider time)
 {
@@ -14,7 +14,7 @@ internal sealed class DiskWatch(MonitorSettings settings, Func<string, Task> las
     private const int TooManyFiles = 24;
     private const int TooManyFilesOfAll = 23;
 
-    /// <summary>The room of its file system, as last seen.</summary>
+    /// <summary>The space on the monitor's file system at the last check.</summary>
     public DiskRoom Room { get; private set; } = new(0, 0);
 
     public async Task RunAsync(CancellationToken stop)
@@ -36,7 +36,7 @@ internal sealed class DiskWatch(MonitorSettings settings, Func<string, Task> las
             }
             catch (IOException e) when (e.HResult is TooManyFiles or TooManyFilesOfAll)
             {
-                // That others have left no file descriptors says nothing of the disk.
+                // Running out of file descriptors says nothing about the disk.
             }
         }
     }
@@ -48,7 +48,7 @@ internal sealed class DiskWatch(MonitorSettings settings, Func<string, Task> las
         long avail = disk.AvailableFreeSpace;
         if (avail < settings.DataAvailMin)
         {
-            // The log is mapped into memory: where it finds no room, the kernel ends the process.
+            // The log is memory-mapped, so the kernel kills the process if it runs out of space.
             throw new IOException(
                 $"{settings.DataDirectory} has room for {avail >> 20} MiB only, mon_data_avail_min is {settings.DataAvailMin >> 20} MiB");
         }

@@ -5,6 +5,6 @@ internal static class ExitCode
 {
     public const int Failed = 1;
 
-    /// <summary>To start it again would not help before somebody has done something: systemd's unit knows this code.</summary>
+    /// <summary>A restart won't help until somebody intervenes. The systemd unit knows this code.</summary>
     public const int Final = 78;
 }

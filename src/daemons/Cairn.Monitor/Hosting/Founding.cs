@@ -8,14 +8,16 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Monitor.Hosting;
 
 /// <summary>
-/// Whether monitors that know no map may make the first one. Only if somebody has said that the cluster is new: else they have lost their
-/// disks, and an empty cluster would take the place of the one whose objects the OSDs still have.
+/// Decides whether monitors without a map may create the first one. They may only if somebody has declared the cluster new. Otherwise they
+/// have lost their disks, and an empty cluster would replace the one whose objects the OSDs still hold.
 /// </summary>
 internal sealed class Founding(LeaderGateway gateway, MemberDirectory members, MonitorSettings settings, StateFeed feed, ILogger logger)
 {
     private volatile bool _hasComplained;
 
-    /// <summary>What to do if all monitors are new and the cluster is not; null: that is not so, as far as this one knows.</summary>
+    /// <summary>
+    /// What the operator should do if all monitors are new but the cluster is not. Null if that does not seem to be the case.
+    /// </summary>
     public string? Advice => !_hasComplained || feed.State.Map is not null || MonitorDirectory.MayFound(settings.DataDirectory) ? null
         : $"the monitors know no map, and nobody has said that cluster {settings.Fsid} is new. If it has existed: "
         + $"'cairn-mon restore --id {settings.Name} FILE' goes on from a backup, "
@@ -31,7 +33,7 @@ internal sealed class Founding(LeaderGateway gateway, MemberDirectory members, M
     /// <summary>Returns when this monitor knows a map.</summary>
     public async Task WaitForMapAsync(CancellationToken stop) => await feed.WaitForAsync(new Maps.Epoch(1), stop);
 
-    /// <summary>Asks the others, too: it is enough if one of them was told.</summary>
+    /// <summary>Asks the other monitors, too. It is enough if one of them was told that the cluster is new.</summary>
     public async Task<bool> IsAllowedAsync(CancellationToken stop) =>
         IsAllowed((await Task.WhenAll(members.Others.Select(m => gateway.TryProbeAsync(m, confirm: false, stop)))).OfType<ProbeReply>());
 

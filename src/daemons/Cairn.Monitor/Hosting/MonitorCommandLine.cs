@@ -67,7 +67,7 @@ internal static class MonitorCommandLine
         return CairnConfig.Load(conf, EntityName.Monitor(id).ToString(), overrides);
     }
 
-    // What an operator can put right is one sentence; anything else is a bug and shows where.
+    // Prints a problem that an operator can fix as one sentence. Anything else is a bug, and shows its stack trace.
     private static async Task<int> GuardAsync(Func<Task> action)
     {
         try

@@ -2,23 +2,25 @@ using Cairn.Messaging;
 
 namespace Cairn.Monitor.Hosting;
 
-/// <summary>A monitor's folder: whose it is, so that it can't be taken for another's, and its Raft log and snapshots.</summary>
+/// <summary>
+/// A monitor's folder. It holds the Raft log and snapshots, and names its owner so that it can't be mistaken for another's.
+/// </summary>
 internal static class MonitorDirectory
 {
-    /// <summary>Each disk with a file system of its own has that.</summary>
+    /// <summary>This exists at the root of a disk with its own file system.</summary>
     public const string LostAndFound = "lost+found";
 
     private const string FsidFile = "fsid";
     private const string NameFile = "name";
 
-    /// <summary>There until the monitor has the cluster's state.</summary>
+    /// <summary>This file exists until the monitor has the cluster's state.</summary>
     private const string NewFile = "new";
 
-    /// <summary>There until a new cluster has its first map.</summary>
+    /// <summary>This file exists until a new cluster has its first map.</summary>
     private const string FounderFile = "new-cluster";
 
     /// <summary>Makes the folder of a new monitor.</summary>
-    /// <param name="isFounder">The cluster is new as well. That may also be said once the folder is there, and knows nothing yet.</param>
+    /// <param name="isFounder">The cluster is new as well. This can also be declared later, while the folder has no state yet.</param>
     /// <exception cref="StartException">There is something in it already, or it can't be written.</exception>
     public static void Create(string path, Guid fsid, string name, bool isFounder)
     {
@@ -26,7 +28,7 @@ internal static class MonitorDirectory
         {
             bool isThere = isFounder && IsNew(path) && File.Exists(Path.Combine(path, FsidFile));
             IEnumerable<string?> files = Directory.Exists(path) ? Directory.EnumerateFileSystemEntries(path).Select(Path.GetFileName) : [];
-            // What was cut off before it was whole is begun again.
+            // An interrupted attempt leaves only these files, and is simply started again.
             if (!isThere && files.Any(static f => f is not (NameFile or NewFile or FounderFile or LostAndFound)))
             {
                 throw new StartException($"{path} is in use: it is not empty. Nothing was changed.");
@@ -54,15 +56,15 @@ internal static class MonitorDirectory
         }
     }
 
-    /// <summary>Has a monitor that runs begin as a new one, as if it had lost its disk.</summary>
-    /// <returns>Where what it had is now.</returns>
+    /// <summary>Gives a running monitor a new, empty folder, as if it had lost its disk.</summary>
+    /// <returns>The path that the old folder was moved to.</returns>
     public static string BeginAnew(string path, Guid fsid, string name, DateTimeOffset now)
     {
         path = Path.TrimEndingDirectorySeparator(Path.GetFullPath(path));
         string made = $"{path}.made";
         if (Directory.Exists(made))
         {
-            Directory.Delete(made, recursive: true); // It was cut off.
+            Directory.Delete(made, recursive: true); // An earlier attempt was interrupted.
         }
 
         Create(made, fsid, name, isFounder: false);
@@ -72,14 +74,14 @@ internal static class MonitorDirectory
         return old;
     }
 
-    /// <summary>Says whose folder it is. To be done last: one with an fsid is whole.</summary>
+    /// <summary>Records the folder's owner. Do this last, because a folder with an fsid counts as complete.</summary>
     public static void SetOwner(string path, Guid fsid, string name)
     {
         Write(Path.Combine(path, NameFile), EntityName.Monitor(name).ToString());
         Write(Path.Combine(path, FsidFile), fsid.ToString());
     }
 
-    /// <summary>Whether a file is the one that makes a folder whole.</summary>
+    /// <summary>Whether this is the file that marks a folder as complete.</summary>
     public static bool IsOwnersMark(string file) => Path.GetFileName(file) == FsidFile;
 
     /// <summary>Checks that the folder is this monitor's, of this cluster.</summary>
@@ -120,7 +122,7 @@ internal static class MonitorDirectory
 
     public static void SetSettled(string path) => File.Delete(NewFileOf(path));
 
-    /// <summary>Whether somebody has said that the cluster is new. Where nobody did, its map was lost.</summary>
+    /// <summary>Whether somebody has declared the cluster new. If not, a missing map means that it was lost.</summary>
     public static bool MayFound(string path) => File.Exists(Path.Combine(path, FounderFile));
 
     public static void SetFounded(string path) => File.Delete(Path.Combine(path, FounderFile));

@@ -61,7 +61,7 @@ internal static class MonitorHost
                 nameof(CertificateIssuer.Renew),
                 nameof(CertificateIssuer.Redeem)),
             admitsStrangers: true);
-        // Every failed heartbeat to a monitor that is down is a warning there; health says it once.
+        // DotNext logs a warning for every failed heartbeat to a monitor that is down, so it is filtered. Health reports that once.
         DaemonHost.SetMinimumLevel(config);
         builder.Logging.AddFilter("DotNext", static level =>
             level >= (DaemonHost.MinimumLevel <= LogLevel.Debug ? DaemonHost.MinimumLevel : LogLevel.Error));
@@ -88,7 +88,7 @@ internal static class MonitorHost
         app.UseStrangers("cairn.certificates.CertificateService");
         shares.MayAsk = peer => Callers.Objection(peer, feed.State.Map, Access.Read, static (caps, _) => caps.MayReadMaps) is null;
         app.Use(shares.ServeAsync);
-        // CRUSH maps, statistics.
+        // CRUSH maps and statistics need large requests.
         app.UseLargeRequests(peer => Callers.Objection(peer, feed.State.Map, Access.Read | Access.Write) is null);
         app.MapGrpcService<MonitorRpc>();
         app.MapGrpcService<CertificateIssuer>();

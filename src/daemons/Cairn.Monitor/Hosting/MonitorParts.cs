@@ -96,7 +96,7 @@ internal sealed class MonitorParts(
         Founding founding = new(gateway, members, settings, feed, _logger);
         gateway.Advice = () => founding.Advice;
         LeaderDuties duties = new(node, proposer, feed, memory, programs, founding, current, clock, _logger);
-        node.Cluster.LeaderChanged += (_, _) => duties.Wake(); // Until a leader has begun its duties it tells nobody how the cluster is.
+        node.Cluster.LeaderChanged += (_, _) => duties.Wake(); // A new leader reports no status until it has begun its duties.
         BalancerDuty balancer = new(node, proposer, feed, memory, current, time, _logger);
         AutoscaleDuty autoscaler = new(node, proposer, feed, memory, current, time, _logger);
         LeaderWatch leaders = new(node, events, time, _logger);
@@ -200,7 +200,7 @@ internal sealed class MonitorParts(
         _stop.Dispose();
     }
 
-    /// <summary>Has this monitor's own connections go by the keys and CAs of the newest map.</summary>
+    /// <summary>Keeps this monitor's own connections in line with the keys and CAs of the newest map.</summary>
     private async Task FollowKeysAsync(CancellationToken stop)
     {
         for (OsdMap? map = null; ;)
@@ -228,7 +228,7 @@ internal sealed class MonitorParts(
                 MonitorLog.LoopBroken(_logger, e);
                 if (e is not IOException)
                 {
-                    crashes.Write(e); // Else its disk is at fault: nothing is to wait for that.
+                    crashes.Write(e); // After an IOException the disk is at fault, and writing to it could block.
                 }
             }
 
@@ -268,8 +268,8 @@ internal sealed class MonitorParts(
 
     private void OnBroken(Exception bug)
     {
-        _isBroken = true; // What ends because of it is no news.
-        _ = SayWhyAsync(bug.Message); // While it stops.
+        _isBroken = true; // Further failures follow from this one, and are not logged.
+        _ = SayWhyAsync(bug.Message); // This runs while the monitor stops.
         if (bug is not NewerProgramException)
         {
             MonitorLog.EntryBroken(_logger, bug);
@@ -285,7 +285,7 @@ internal sealed class MonitorParts(
     /// <summary>Tells the other monitors why this one ends.</summary>
     private Task SayWhyAsync(string reason) => LastWords.SayAsync(members.Advisers.Select(static m => m.Address), identity, reason);
 
-    /// <summary>For good: somebody has to do something first.</summary>
+    /// <summary>Stops the monitor for good: somebody has to intervene before it can run again.</summary>
     private void End(string reason)
     {
         MonitorLog.Ended(_logger, reason);

@@ -7,9 +7,9 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Monitor.Hosting;
 
 /// <summary>
-/// Keeps a new monitor from leading until it knows what the cluster knows, and from voting for one that may not. Of three monitors two that
-/// lost their disks would else outvote the third, which alone has the cluster's map, and begin the cluster anew; and one that lost its disk
-/// would help a monitor to lead that lacks what only the dead leader and the lost disk had.
+/// Keeps a new monitor from leading until it has caught up, and from voting for a monitor that may be behind. Otherwise two of three
+/// monitors that lost their disks would outvote the only one that has the map, and start the cluster afresh. Or a single one would help to
+/// elect a leader that lacks entries which only the dead leader and the lost disk had.
 /// </summary>
 internal sealed class Newcomer(
     RaftNode node,
@@ -22,7 +22,7 @@ internal sealed class Newcomer(
 {
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(50);
 
-    /// <summary>Of one that is no member yet: that may take until somebody lets it join.</summary>
+    /// <summary>The pause for a monitor that is not a member yet. It may have to wait until somebody lets it join.</summary>
     private static readonly TimeSpan OutsidePause = TimeSpan.FromSeconds(1);
 
     /// <summary>Others may start a little later.</summary>
@@ -41,7 +41,7 @@ internal sealed class Newcomer(
         long? known = 0;
         if (members.Members.Count == 1 && node.IsMember)
         {
-            await founding.WaitForMapAsync(stop); // Alone it leads already.
+            await founding.WaitForMapAsync(stop); // A single monitor leads already.
         }
         else
         {
@@ -73,8 +73,9 @@ internal sealed class Newcomer(
     }
 
     /// <summary>
-    /// Finds out for whom to vote: for nobody if the others can do without. If not, as when a second monitor joins the first, for those
-    /// whose log is the newest, once so many have told theirs that one of them has each entry that was acknowledged.
+    /// Decides whom to vote for. If the others have a quorum without this monitor, it votes for nobody. Otherwise, as when a second monitor
+    /// joins the first, it votes for those with the newest log. It first waits for enough answers that one of them must have every
+    /// acknowledged entry.
     /// </summary>
     private async Task<long?> AskAllAsync(CancellationToken stop)
     {
@@ -87,8 +88,7 @@ internal sealed class Newcomer(
         if (answers.Length > 0 && (answers.Length == others.Length || settled.Length >= all - (all / 2)))
         {
             (ulong, ulong) newest = answers.Max(EndOf);
-            // Of others that are behind one may always be the first to stand. By abstaining now and then this monitor lets the newest have
-            // its turn.
+            // A monitor that is behind may always be the first to stand. Abstaining now and then gives the newest one its turn.
             bool isNeeded = settled.Length <= all / 2 && (settled.All(r => EndOf(r) == newest) || Random.Shared.Next(2) == 0);
             node.VoteOnlyFor(others.Where((_, i) => isNeeded && replies[i] is { } reply && EndOf(reply) == newest));
         }

@@ -6,7 +6,10 @@ using Cairn.Messaging.Security;
 
 namespace Cairn.Monitor.Hosting;
 
-/// <summary>What this monitor tells of itself, for health. <see cref="DiskWatch"/> looks at its disk: who asks does not wait.</summary>
+/// <summary>
+/// What this monitor reports about itself for health checks. <see cref="DiskWatch"/> checks the disk in the background, so callers never
+/// wait for it.
+/// </summary>
 internal sealed class SelfReport(
     MonitorSettings settings, EntityIdentity identity, DiskWatch disk, MetricsEndpoint metrics, KeptOut keptOut)
 {

@@ -12,11 +12,11 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Monitor.Leading;
 
-/// <summary>The leader's PG autoscaler: it looks now and then, and takes the step that <see cref="AutoscaleJudge"/> finds due.</summary>
+/// <summary>The leader's PG autoscaler. It checks periodically, and takes the step that <see cref="AutoscaleJudge"/> finds due.</summary>
 internal sealed class AutoscaleDuty(
     RaftNode node, Proposer proposer, StateFeed feed, LeaderMemory memory, CurrentSettings current, TimeProvider time, ILogger logger)
 {
-    // The interval is a central option: it may be cut short while it is waited for.
+    // The loop ticks often because the interval is a central option, which may be shortened during the wait.
     private static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(500);
 
     /// <summary>What the autoscaler would do now with each pool.</summary>

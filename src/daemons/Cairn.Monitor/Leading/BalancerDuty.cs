@@ -13,12 +13,13 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Monitor.Leading;
 
 /// <summary>
-/// The leader's balancer: looks now and then, and moves a little. A loop of its own, since on a large map a look takes seconds.
+/// The leader's balancer. It checks periodically, and moves a little each time. It has its own loop because a check of a large map takes
+/// seconds.
 /// </summary>
 internal sealed class BalancerDuty(
     RaftNode node, Proposer proposer, StateFeed feed, LeaderMemory memory, CurrentSettings current, TimeProvider time, ILogger logger)
 {
-    // The interval is a central option: it may be cut short while it is waited for.
+    // The loop ticks often because the interval is a central option, which may be shortened during the wait.
     private static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(500);
 
     public async Task RunAsync(CancellationToken stop)

@@ -14,7 +14,7 @@ internal sealed class ClockWatch(RaftNode node, LeaderGateway gateway, MemberDir
 
     private volatile ImmutableDictionary<string, long> _aheadMs = ImmutableDictionary<string, long>.Empty;
 
-    /// <summary>By name; of those that answered last time.</summary>
+    /// <summary>How far each monitor's clock is ahead, by name. It has only those that answered the last time.</summary>
     public ImmutableDictionary<string, long> AheadMs => _aheadMs;
 
     public async Task RunAsync(CancellationToken stop)

@@ -7,8 +7,8 @@ using Cairn.Monitor.State.Liveness;
 namespace Cairn.Monitor.Leading;
 
 /// <summary>
-/// Looks for itself when an OSD says that another's process is gone. A host refuses a connection within one round trip, so this second
-/// sign costs a fail-over next to nothing. Where the leader can't reach the host, the reports of two hosts do instead.
+/// Verifies an OSD's report that another OSD's process is gone. A host refuses a connection within one round trip, so this confirmation
+/// hardly delays a failover. If the leader can't reach the host, reports from two hosts are enough instead.
 /// </summary>
 internal sealed class GoneCheck(LeaderMemory memory, Action wake)
 {

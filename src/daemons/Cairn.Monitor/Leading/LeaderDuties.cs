@@ -16,7 +16,9 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Monitor.Leading;
 
-/// <summary>What the leader does of its own accord: makes the cluster, judges who is down and who is out, forgets what has ended.</summary>
+/// <summary>
+/// The work that the leader does on its own: creating the cluster, marking OSDs down and out, and expiring what has ended.
+/// </summary>
 internal sealed class LeaderDuties(
     RaftNode node,
     Proposer proposer,
@@ -28,19 +30,19 @@ internal sealed class LeaderDuties(
     ClusterClock clock,
     ILogger logger)
 {
-    // Also the delay with which a silence is noticed; failure reports are judged as they come.
+    // This is also how late a silent OSD may be noticed. Failure reports are judged as they come.
     private static readonly TimeSpan Round = TimeSpan.FromMilliseconds(500);
 
-    // Everybody waits for a new leader to begin, and for the first to make the cluster.
+    // The first rounds are short, because everybody waits for a new leader to begin, and for the first one to create the cluster.
     private static readonly TimeSpan FirstRound = TimeSpan.FromMilliseconds(20);
 
-    // Trimming in lumps: every epoch trimmed costs one application of its incremental, and nothing else is applied meanwhile. After
-    // weeks of recovery there are thousands.
+    // Maps are trimmed in batches. Each trimmed epoch costs one application of its incremental, and nothing else is applied meanwhile.
+    // After weeks of recovery there are thousands.
     private const uint TrimLumpEpochs = 200;
 
     private const long TellTimeEveryMs = 60_000;
 
-    // What is due is made at once. If something forbids it, as an older program does, it stays due.
+    // Due snapshots are taken at once. If something prevents that, such as an older program, they stay due and are retried this often.
     private const long TellDueEveryMs = 5_000;
 
     private readonly SemaphoreSlim _wake = new(0, 1);
@@ -116,7 +118,7 @@ internal sealed class LeaderDuties(
                 return;
             }
 
-            await programs.AskAsync(stop); // So that a new cluster goes by the newest rules from its beginning.
+            await programs.AskAsync(stop); // This lets a new cluster use the newest rules from the start.
             await proposer.ProposeAsync(
                 new Change { Genesis = new Genesis { Fsid = WireGuid.Write(settings.Current.Fsid), Monitors = programs.Found?.ToWire() } },
                 stop);
@@ -166,7 +168,8 @@ internal sealed class LeaderDuties(
         return changes;
     }
 
-    // Something ends; or it lasts, and would last longer by all that was not told if the monitors stopped now.
+    // Whether to write the time into the log. That is needed when something expires. It is also done periodically while something is due to
+    // expire, because time that was not logged is lost if the monitors stop.
     private static bool IsTimeToTell(MonitorState state, OsdMap map, long now)
     {
         long[] ends =
@@ -178,7 +181,7 @@ internal sealed class LeaderDuties(
         return ends.Any(until => until <= now) || (ends.Length > 0 && now - state.ClockMs >= TellTimeEveryMs);
     }
 
-    // PGs that are not clean need the maps since they were, to know who may hold their writes.
+    // A PG that is not clean needs all maps since it last was, to know which OSDs may hold its writes.
     private Epoch? OldestNeeded(MonitorState state, OsdMap map)
     {
         uint kept = state.History.Newest.Value - state.History.Oldest.Value;

@@ -8,11 +8,12 @@ using Cairn.Monitor.State.Wire;
 namespace Cairn.Monitor.Leading;
 
 /// <summary>
-/// What only the leader knows, and loses with the lead: statistics and failure reports. One lock: calls come from many threads.
+/// The statistics and failure reports that only the leader has, and loses with the lead. A lock guards them, because calls come from many
+/// threads.
 /// </summary>
 internal sealed class LeaderMemory(TimeProvider time)
 {
-    /// <summary>A leader looks twice a second.</summary>
+    /// <summary>The leader checks twice a second, so a longer gap means that it stalled.</summary>
     private const long StillMaxMs = 2_000;
 
     private readonly Lock _gate = new();
@@ -28,7 +29,9 @@ internal sealed class LeaderMemory(TimeProvider time)
     /// <summary>The term of the lead that this memory belongs to; 0 while another monitor leads.</summary>
     public long Term { get; private set; }
 
-    /// <summary>Names this lead: another after each restart, even in the same term, so that OSDs know to report everything again.</summary>
+    /// <summary>
+    /// Identifies this period of leadership. It changes after each restart, even in the same term, so that OSDs report everything again.
+    /// </summary>
     public ulong LeadId { get; private set; }
 
     public void Begin(long term)
@@ -64,8 +67,8 @@ internal sealed class LeaderMemory(TimeProvider time)
     }
 
     /// <summary>
-    /// Time in which this monitor could listen. The wall clock may jump by hours, and a monitor may stand still, halted or on a host that
-    /// is too busy: every OSD would seem silent at once whose reports only wait to be read.
+    /// A clock that counts only the time in which this monitor could listen. The wall clock may jump by hours, and a monitor may stall
+    /// because it is stopped or its host is too busy. OSDs whose reports are only waiting to be read would then all seem silent.
     /// </summary>
     private long NowMs
     {
@@ -107,7 +110,7 @@ internal sealed class LeaderMemory(TimeProvider time)
     }
 
     /// <summary>
-    /// Looks at the statistics with nobody changing them; the second argument is the time now, by the clock that they go by.
+    /// Reads the statistics under the lock. The function's second argument is the current time, by the clock that they use.
     /// </summary>
     public T Read<T>(Func<ClusterStats, long, T> read)
     {
@@ -132,7 +135,7 @@ internal sealed class LeaderMemory(TimeProvider time)
         }
     }
 
-    // Under a lock of its own: after a change of the CRUSH map it takes seconds where PGs are many, and reports must not wait for it.
+    // Maps all PGs, under a separate lock. With many PGs this takes seconds after a CRUSH change, and reports must not wait for it.
     private ClusterMapping PlacesIn(OsdMap map)
     {
         lock (_mapping)

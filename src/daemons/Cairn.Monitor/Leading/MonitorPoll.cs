@@ -7,7 +7,7 @@ using Cairn.Monitor.Service;
 
 namespace Cairn.Monitor.Leading;
 
-/// <summary>While this monitor leads it asks the others how they are. What was heard last of one that is silent now stays.</summary>
+/// <summary>Polls the other monitors' state while this one leads. If one stops answering, its last answer is kept.</summary>
 internal sealed class MonitorPoll(
     RaftNode node, LeaderGateway gateway, MemberDirectory members, CurrentSettings settings, SelfReport self, TimeProvider time)
 {
@@ -16,7 +16,7 @@ internal sealed class MonitorPoll(
     private volatile ImmutableSortedDictionary<string, MonitorStat> _heard =
         ImmutableSortedDictionary.Create<string, MonitorStat>(StringComparer.Ordinal);
 
-    /// <summary>By the monitor's name. Those of older programs tell nothing.</summary>
+    /// <summary>The last answer of each monitor, by name. Older versions report nothing.</summary>
     public IReadOnlyDictionary<string, MonitorStat> Heard => _heard;
 
     public async Task RunAsync(CancellationToken stop)

@@ -17,8 +17,8 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Monitor.Leading;
 
 /// <summary>
-/// Whether the leader's past is the cluster's. OSDs tell it their newest map with what they report; before it changes anything for the
-/// first time since it was started, it asks some of them, for its disk may have been restored from an older copy.
+/// Checks that the leader's history is the cluster's, because its disk may have been restored from an older copy. OSDs name their newest
+/// map in their reports. The leader also asks some of them before its first change after a start.
 /// </summary>
 internal sealed class PastWatch(
     RaftNode node, StateFeed feed, EntityIdentity identity, CurrentSettings settings, TimeProvider time, ILogger logger)
@@ -26,7 +26,9 @@ internal sealed class PastWatch(
     /// <summary>Enough that one of them knows the newest map.</summary>
     private const int AskedMax = 7;
 
-    /// <summary>Those that started with this monitor may not listen yet. Longer, nobody waits for what may be dead.</summary>
+    /// <summary>
+    /// OSDs that started together with this monitor may not be listening yet. It waits no longer, because they may be dead.
+    /// </summary>
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(3);
 
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(50);
@@ -62,18 +64,18 @@ internal sealed class PastWatch(
         }
     }
 
-    /// <summary>Takes in which map an OSD has.</summary>
+    /// <summary>Records which map an OSD has.</summary>
     /// <exception cref="NotLeadingException">This monitor can't tell whether it knows the map.</exception>
     public async ValueTask HearAsync(OsdId osd, MapPoint? newest, CancellationToken cancellationToken)
     {
         if (newest is not { } told)
         {
-            return; // An older program.
+            return; // The OSD runs an older version.
         }
 
         if (PastWitnesses.IsUnknown(feed.State, told))
         {
-            // It may have been committed, and not be applied here yet; or another monitor leads by now.
+            // The map may be committed but not yet applied here, or another monitor may lead by now.
             await node.ConfirmLeadAsync(cancellationToken);
         }
 
@@ -109,7 +111,7 @@ internal sealed class PastWatch(
     /// <inheritdoc cref="LostPast.IsGivenUpBy"/>
     public bool IsGivenUpBy(Change change) => Lost?.IsGivenUpBy(change) == true;
 
-    /// <summary>Returns when most of those asked have told their map, in whatever way, or there was time enough.</summary>
+    /// <summary>Returns when at least half of the OSDs asked have named their map, here or in a report, or when the time is up.</summary>
     private async Task AskAsync()
     {
         OsdId[] up = feed.State.Map is { } map
@@ -150,7 +152,7 @@ internal sealed class PastWatch(
             }
             catch (RpcException e) when (e.StatusCode == StatusCode.Unimplemented)
             {
-                await HearAsync(osd, new MapPoint(Epoch.None, 0), enough); // Of an older program: it will never tell.
+                await HearAsync(osd, new MapPoint(Epoch.None, 0), enough); // An older version will never answer this.
                 return;
             }
             catch (Exception e) when (e is RpcException or NotLeadingException or OperationCanceledException)

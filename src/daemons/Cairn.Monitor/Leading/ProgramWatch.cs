@@ -13,8 +13,8 @@ using Cairn.Monitor.State.Stats;
 namespace Cairn.Monitor.Leading;
 
 /// <summary>
-/// Asks the other monitors, while this one leads, which rules their programs understand: the log must not have what one of them can't
-/// apply. One that is down counts with what it said last, and one that this leader has not heard as an old one.
+/// While this monitor leads, it asks the others which rules their programs understand. The log must not contain anything that one of them
+/// can't apply. A monitor that is down counts with its last answer, and one that this leader has never heard counts as old.
 /// </summary>
 internal sealed class ProgramWatch(
     RaftNode node, LeaderGateway gateway, MemberDirectory members, MonitorSettings settings, StateFeed feed, TimeProvider time)
@@ -24,7 +24,7 @@ internal sealed class ProgramWatch(
     private long _mixedSince;
     private volatile Heard _heard = new(0, ImmutableDictionary<string, ProbeReply>.Empty);
 
-    /// <summary>The version of the rules that the next entry goes by.</summary>
+    /// <summary>The version of the rules that the next entry uses.</summary>
     public uint Agreed
     {
         get
@@ -53,7 +53,8 @@ internal sealed class ProgramWatch(
     }
 
     /// <summary>
-    /// One line for each version, if daemons have run different ones for too long; to be asked now and then, for it notes since when.
+    /// Returns one line for each version, if daemons have run different versions for too long. Call it periodically, because it notes when
+    /// the mix began.
     /// </summary>
     public IReadOnlyList<string> VersionsSideBySide(ClusterStats stats)
     {
@@ -93,14 +94,14 @@ internal sealed class ProgramWatch(
         ProbeReply?[] replies = await Task.WhenAll(others.Select(o => gateway.TryProbeAsync(o, confirm: false, stop)));
         foreach (ProbeReply reply in replies.OfType<ProbeReply>())
         {
-            members.Hear(reply); // One that was promoted meanwhile leads a cluster of which this monitor is none any more.
+            members.Hear(reply); // If one was promoted meanwhile, it leads a cluster that this monitor no longer belongs to.
         }
 
         _heard = new Heard(term, HeardIn(term).SetItems(
             others.Zip(replies).Where(static o => o.Second is not null).Select(static o => KeyValuePair.Create(o.First.Name, o.Second!))));
     }
 
-    // While another led, one may have gone back to an older program.
+    // Answers from earlier terms don't count: a monitor may have been downgraded while another led.
     private ImmutableDictionary<string, ProbeReply> HeardIn(long term)
     {
         Heard heard = _heard;

@@ -16,7 +16,7 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Monitor.Membership;
 
 /// <summary>
-/// The leader lets monitors in that are to join, one at a time, once they run, are in reach, and know nearly all that the cluster knows.
+/// The leader admits joining monitors one at a time, once they are running, reachable, and nearly caught up.
 /// </summary>
 internal sealed class JoinDuty(
     RaftNode node,
@@ -31,7 +31,7 @@ internal sealed class JoinDuty(
     private static readonly TimeSpan Round = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan ConnectMax = TimeSpan.FromSeconds(1);
 
-    /// <summary>Of each monitor that is to join, why it does not count yet. The leader's alone is right.</summary>
+    /// <summary>For each joining monitor, why it is not a member yet. This is only valid on the leader.</summary>
     public IReadOnlyDictionary<string, string> WhyNot { get; private set; } = ImmutableSortedDictionary<string, string>.Empty;
 
     public async Task RunAsync(CancellationToken stop)
@@ -68,13 +68,13 @@ internal sealed class JoinDuty(
             }
 
             await LetInAsync(joiner, monitors, stop);
-            break; // Whether the next may come is to be seen with the new members.
+            break; // The next one has to be judged against the new members.
         }
 
         WhyNot = whyNot;
     }
 
-    /// <returns>Null: it runs, and knows enough.</returns>
+    /// <returns>Why it can't join yet, or null if it is running and has caught up.</returns>
     private async Task<string?> ObjectionAsync(MonitorPeer joiner, CancellationToken stop) =>
         await gateway.TryProbeAsync(joiner, confirm: false, stop) is not { } reply
             ? $"it does not serve there yet: start it there (cairn-bootstrap-mon --id {joiner.Name})"

@@ -9,8 +9,8 @@ using Cairn.Monitor.Raft;
 namespace Cairn.Monitor.Membership;
 
 /// <summary>
-/// The monitors, as this one knows them: by its state, which may be behind, and by what others have told it. The configuration file
-/// says who they are only until the state does.
+/// The monitors as this one knows them: from its own state, which may be behind, and from what others have told it. The configuration file
+/// counts only until the state has members.
 /// </summary>
 internal sealed class MemberDirectory(MonitorSettings settings, StateFeed feed)
 {
@@ -19,16 +19,16 @@ internal sealed class MemberDirectory(MonitorSettings settings, StateFeed feed)
 
     public MonitorPeer Self => settings.Self;
 
-    /// <summary>As this monitor's state has them.</summary>
+    /// <summary>The monitor map in this monitor's own state.</summary>
     public MonitorMap Own => feed.State.Map?.Monitors ?? MonitorMap.None;
 
-    /// <summary>The newest that is known of: its own, or another monitor's.</summary>
+    /// <summary>The newest monitor map known, be it this monitor's or another's.</summary>
     public MonitorMap Newest => _heard is { } heard && heard.Version > Own.Version ? heard : Own;
 
     /// <summary>Others have gone on without this monitor, whatever its own state says.</summary>
     public bool IsLeftOut => _heard is { } heard && heard.Version > Own.Version && heard.Member(settings.Name) is null;
 
-    /// <summary>Those that count, as far as this monitor knows.</summary>
+    /// <summary>The voting members, as far as this monitor knows.</summary>
     public IReadOnlyList<MonitorPeer> Members
     {
         get
@@ -47,8 +47,8 @@ internal sealed class MemberDirectory(MonitorSettings settings, StateFeed feed)
     public IEnumerable<MonitorPeer> Others => Members.Where(m => m.Name != settings.Name);
 
     /// <summary>
-    /// Everybody who may know more, also those of the configuration file. Its sections about others may be old; whom to ask first it also
-    /// says by address alone.
+    /// All monitors that may know more than this one, including those in the configuration file. The file's sections may be outdated, so
+    /// the plain addresses in mon_host are included too.
     /// </summary>
     public IEnumerable<MonitorPeer> Advisers =>
         Others.Concat(Own.Members.Select(MonitorPeer.Of)).Concat(settings.Members)
@@ -61,8 +61,8 @@ internal sealed class MemberDirectory(MonitorSettings settings, StateFeed feed)
         && (Members.Any(m => m.Name == entity.Id) || Newest.Joiner(entity.Id) is not null || Own.Member(entity.Id) is not null);
 
     /// <summary>
-    /// Why a certificate is worth nothing: it is of a monitor that is not known, or it was taken back. Null: it counts. That the map
-    /// lacks an OSD is no reason here, since a newer map may have it.
+    /// Returns why a certificate is not accepted: it belongs to an unknown monitor, or was revoked. Null if it is accepted. An OSD that is
+    /// missing from the map is not rejected for that, because a newer map may have it.
     /// </summary>
     public string? ObjectionTo(Credential peer) => peer.Name.Type switch
     {

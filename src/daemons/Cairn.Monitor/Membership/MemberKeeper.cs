@@ -6,7 +6,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Monitor.Membership;
 
-/// <summary>Has Raft count the members that the state has. Before this monitor has any of it, those that it has heard of.</summary>
+/// <summary>Keeps Raft's members in line with those in the state. A new monitor without state uses those that it has heard of.</summary>
 internal sealed class MemberKeeper(RaftNode node, MemberDirectory members, StateFeed feed, TimeProvider time, ILogger logger)
 {
     private static readonly TimeSpan NewRound = TimeSpan.FromMilliseconds(100);

@@ -12,10 +12,10 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Monitor.Membership;
 
 /// <summary>
-/// What a monitor does when the leader's log has other entries in the place of acknowledged ones. It takes monitors that went on from an
-/// older copy of their data, and those who followed them meanwhile: when the newest data is back, each log is a truth of its own. The
-/// cluster's history is the one that the OSDs know. If they know a map of the leader that this monitor lacks, this one begins anew, as if
-/// it had lost its disk. Else it keeps what it knows, and away from that leader.
+/// Handles a leader whose log has different entries in place of acknowledged ones. That happens when monitors continued from an older copy
+/// of their data, and then the newest data comes back: the two logs have diverged. The history that the OSDs know wins. If they know a map
+/// of the leader that this monitor lacks, this one starts afresh, as if it had lost its disk. Otherwise it keeps its data, and stays away
+/// from that leader.
 /// </summary>
 internal sealed class OtherHistory(
     RaftNode node,
@@ -46,7 +46,7 @@ internal sealed class OtherHistory(
 
     private void Judge(MonitorPeer leader, ProbeReply? reply)
     {
-        // Another may lead by now, even this monitor: whoever is asked passes the question on.
+        // Check who answered: the question is forwarded to the current leader, which by now may be another monitor, or this one.
         if (reply?.Name == leader.Name && PastWitnesses.IsAgainst(feed.State, reply.PastLost, reply.Witnessed.ToPoint()))
         {
             string old = MonitorDirectory.BeginAnew(settings.DataDirectory, settings.Fsid, settings.Name, time.GetUtcNow());

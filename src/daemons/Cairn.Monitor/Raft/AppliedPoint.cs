@@ -2,5 +2,5 @@ using Cairn.Monitor.State;
 
 namespace Cairn.Monitor.Raft;
 
-/// <summary>What the log came to with a certain entry.</summary>
+/// <summary>The state after a certain log entry.</summary>
 internal sealed record AppliedPoint(MonitorState State, long Index, long Term);

@@ -2,18 +2,17 @@ using Cairn.Monitor.Feeds;
 
 namespace Cairn.Monitor.Raft;
 
-/// <summary>Takes the cluster's own time on from entry to entry, whoever leads: see <see cref="State.MonitorState.ClockMs"/>.</summary>
+/// <summary>Advances the cluster's own clock from entry to entry, whoever leads: see <see cref="State.MonitorState.ClockMs"/>.</summary>
 /// <remarks>
-/// Each monitor counts on its monotonic clock what has passed since it learned of an entry. So a new leader goes on where the last
-/// one was, at most a little behind, and neither a wall clock that is wrong nor one that is set right makes the time leap: who was
-/// banned for an hour would be free at once.
+/// Each monitor measures on its monotonic clock how much time has passed since it learned of an entry. So a new leader continues where the
+/// last one was, at most a little behind. A wrong or corrected wall clock can't make the time jump, which could end an hour's ban at once.
 /// </remarks>
 internal sealed class ClusterClock(StateFeed feed, TimeProvider time)
 {
     private readonly Lock _gate = new();
     private (long ClockMs, long SeenAt) _known;
 
-    /// <summary>For what people read: events, and when the map was modified.</summary>
+    /// <summary>The wall clock, for what people read: events, and when the map was modified.</summary>
     public long WallMs => time.GetUtcNow().ToUnixTimeMilliseconds();
 
     public long NowMs
@@ -23,14 +22,14 @@ internal sealed class ClusterClock(StateFeed feed, TimeProvider time)
             lock (_gate)
             {
                 Learn();
-                return _known.ClockMs == 0 ? WallMs : CountedMs; // The cluster is made with this entry.
+                return _known.ClockMs == 0 ? WallMs : CountedMs; // At 0, this entry creates the cluster.
             }
         }
     }
 
     private long CountedMs => _known.ClockMs + (long)time.GetElapsedTime(_known.SeenAt).TotalMilliseconds;
 
-    /// <summary>An entry was applied: later its time would seem younger than it is.</summary>
+    /// <summary>Notes the time of an entry that was just applied. If that were done later, the clock would lag.</summary>
     public void OnApplied()
     {
         lock (_gate)
@@ -39,7 +38,7 @@ internal sealed class ClusterClock(StateFeed feed, TimeProvider time)
         }
     }
 
-    // The leader's own entries come back to it a little late, and tell it nothing.
+    // The clock only moves forward. The leader's own entries come back to it a little late, and change nothing.
     private void Learn()
     {
         long clockMs = feed.State.ClockMs;

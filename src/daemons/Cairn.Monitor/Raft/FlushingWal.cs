@@ -9,17 +9,17 @@ namespace Cairn.Monitor.Raft;
 
 /// <summary>DotNext's write-ahead log, made durable before Raft hears of an entry.</summary>
 /// <remarks>
-/// The stock log of 6.12.0 answers an append when it has only asked for a flush, and a leader counts its own entries as soon as they are
-/// in memory: commands that had been acknowledged were lost when all monitors, or the only one, were killed. <see cref="IPersistentState"/>
-/// is named again so that these members take the place of the base's.
+/// The stock log of 6.12.0 acknowledges an append when it has only requested a flush, and a leader counts its own entries as soon as they
+/// are in memory. So acknowledged commands were lost when all monitors, or the only one, were killed. <see cref="IPersistentState"/> is
+/// listed again so that the members here replace those of the base class.
 /// </remarks>
 internal sealed class FlushingWal : WriteAheadLog, IPersistentState
 {
     /// <summary>Marks entries that change the members (<see cref="Cairn.Monitor.State.Membership.MemberChanges"/>).</summary>
     public const int MembersChange = 1;
 
-    // The base's flush can be awaited by one at a time only. And one that began before some entries were written over must not say that
-    // this is done.
+    // Only one caller at a time can await the base's flush. Also, a flush that began before entries were overwritten must not report the
+    // overwrite as done.
     private readonly SemaphoreSlim _flushing = new(1);
     private readonly OverwriteMark _overwriting;
     private long _durable;
@@ -56,7 +56,7 @@ internal sealed class FlushingWal : WriteAheadLog, IPersistentState
     /// <summary>Index of the last entry that is on the disk.</summary>
     public long LastDurableIndex => Math.Min(Volatile.Read(ref _durable), LastEntryIndex);
 
-    /// <summary>What a leader sends to others, and counts as its own vote for an entry.</summary>
+    /// <summary>A leader sends only durable entries to others, and counts only those as its own vote.</summary>
     long IAuditTrail.LastEntryIndex => LastDurableIndex;
 
     /// <summary>Whom this monitor may vote for; null: for anybody whose log goes as far as this one.</summary>
@@ -66,7 +66,7 @@ internal sealed class FlushingWal : WriteAheadLog, IPersistentState
         set => _candidates = value;
     }
 
-    /// <summary>Who gets no vote, until this monitor leads or follows another.</summary>
+    /// <summary>The monitors that get no vote, until this one leads or follows another.</summary>
     public IReadOnlySet<ClusterMemberId> Distrusted
     {
         get => _distrusted;
@@ -74,8 +74,8 @@ internal sealed class FlushingWal : WriteAheadLog, IPersistentState
     }
 
     /// <summary>
-    /// Whether a leader's log has other entries in the place of acknowledged ones. Raft rules that out: monitors have gone on from an older
-    /// copy of their data.
+    /// Whether a leader's log has different entries in place of acknowledged ones. Raft rules that out, so monitors must have continued
+    /// from an older copy of their data.
     /// </summary>
     public bool IsRefuted => _isRefuted;
 
@@ -101,16 +101,16 @@ internal sealed class FlushingWal : WriteAheadLog, IPersistentState
     }
 
     /// <summary>
-    /// A follower is asked for this only when a snapshot comes, and refuses one that does not go beyond it. A leader that missed the answer
-    /// to a snapshot would send it for ever, and nothing else: so none is refused.
+    /// A follower is asked for this only when a snapshot arrives, and refuses one that does not go beyond it. A leader that missed the
+    /// answer to a snapshot would resend it for ever, and nothing else. So followers answer 0, and refuse none.
     /// </summary>
     long IAuditTrail.LastCommittedEntryIndex => IsLeaders ? LastCommittedEntryIndex : 0;
 
     /// <summary>
-    /// Of a monitor that votes for nobody, an older one than any other's, to which the library gives no part in elections. Else one with an
-    /// old log would be encouraged to stand, by it, again and again, and keep the others from standing.
+    /// A monitor that votes for nobody reports an older version than all others, so that the library leaves it out of elections. Otherwise
+    /// it would keep encouraging a monitor with an old log to stand, which keeps the others from standing.
     /// </summary>
-    /// <remarks>And of one that must not win, a newer one: nobody votes for that.</remarks>
+    /// <remarks>A monitor that must not win reports a newer version, which nobody votes for.</remarks>
     int IPersistentState.Version => Candidates is { Count: 0 } && !IsLed ? -1
         : !IsLeaders && (((IPersistentState)this).Term == Volatile.Read(ref _termToLose) || !MayWin()) ? int.MaxValue
         : 0;
@@ -133,8 +133,8 @@ internal sealed class FlushingWal : WriteAheadLog, IPersistentState
     }
 
     /// <summary>
-    /// A leader changes the members only when it has applied all before: so what stands before such an entry is committed, whether this
-    /// monitor was told or not. It has to know, for its next vote counts by the members of then.
+    /// Commits everything before the last membership change. A leader changes the members only when it has applied all earlier entries, so
+    /// those are committed even if this monitor was not told. It has to know them, because its next vote depends on who the members were.
     /// </summary>
     public async ValueTask CommitWhatIsProvenAsync(CancellationToken token)
     {
@@ -238,8 +238,8 @@ internal sealed class FlushingWal : WriteAheadLog, IPersistentState
     }
 
     /// <summary>
-    /// From here a leader sends a follower what it lacks. Of the first majority's answers the library takes the middle one: of five
-    /// monitors, one that has got a snapshot, and not yet what follows, would let two decide.
+    /// A leader reads here what it sends to a follower. The library takes the median of the first majority's answers. With five monitors,
+    /// one that has received a snapshot but not the entries after it would let just two decide.
     /// </summary>
     ValueTask<TResult> IAuditTrail<IRaftLogEntry>.ReadAsync<TResult>(
         ILogEntryConsumer<IRaftLogEntry, TResult> reader, long startIndex, long endIndex, CancellationToken token) =>
@@ -249,7 +249,7 @@ internal sealed class FlushingWal : WriteAheadLog, IPersistentState
             endIndex,
             token);
 
-    // The base's own, which C# can't call from a class that has one too.
+    // These call the base class's explicit implementations, which C# can't reach from a class that has its own.
     [UnsafeAccessor(UnsafeAccessorKind.Method, Name = "DotNext.Net.Cluster.Consensus.Raft.IPersistentState.IsVotedFor")]
     private static extern bool IsVotedFor(WriteAheadLog log, in ClusterMemberId candidate);
 
@@ -262,8 +262,8 @@ internal sealed class FlushingWal : WriteAheadLog, IPersistentState
         return options;
     }
 
-    /// <summary>Takes nothing from a leader that lacks what was acknowledged here.</summary>
-    /// <exception cref="IOException">It does.</exception>
+    /// <summary>Refuses entries from a leader that lacks entries which were acknowledged here.</summary>
+    /// <exception cref="IOException">The leader lacks such entries.</exception>
     private async Task RequireAcknowledgedAsync(List<WholeEntry> entries, long startIndex, CancellationToken token)
     {
         long last = Math.Min(LastCommittedEntryIndex, startIndex + entries.Count - 1);
@@ -293,8 +293,8 @@ internal sealed class FlushingWal : WriteAheadLog, IPersistentState
     }
 
     /// <summary>
-    /// How many of them this log has, as far as it agrees: a leader sends again what it does not know of. What may be acknowledged stays
-    /// untouched.
+    /// Counts how many of the entries this log already has, up to the first difference. A leader resends entries that it does not know to
+    /// have arrived, and those that may be acknowledged must not be overwritten.
     /// </summary>
     private async ValueTask<int> CountThereAsync(List<WholeEntry> entries, long startIndex, CancellationToken token)
     {

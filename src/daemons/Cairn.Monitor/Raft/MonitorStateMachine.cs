@@ -21,7 +21,7 @@ internal sealed class MonitorStateMachine : SimpleStateMachine
     private long _sinceSnapshot;
 
     /// <param name="applied">Called in log order, after <see cref="State"/> shows the entry. Must not block.</param>
-    /// <param name="broken">Called when an entry can't be applied: the daemon must stop, it would go another way than its peers.</param>
+    /// <param name="broken">Called when an entry can't be applied. The daemon must stop, or it would diverge from its peers.</param>
     public MonitorStateMachine(DirectoryInfo directory, Action<AppliedEntry> applied, Action<Exception> broken)
         : base(directory)
     {
@@ -48,7 +48,7 @@ internal sealed class MonitorStateMachine : SimpleStateMachine
         AppliedIndex = entry.Index;
         if (payload.IsEmpty)
         {
-            return false; // A new leader's mark.
+            return false; // A new leader appends an empty entry.
         }
 
         try
@@ -77,7 +77,9 @@ internal sealed class MonitorStateMachine : SimpleStateMachine
         batch?.Complete(applied.Results);
     }
 
-    /// <summary>Writes the snapshot that a folder's log goes on from, if there is no newer one; named as the library finds it.</summary>
+    /// <summary>
+    /// Writes the snapshot that a folder's log continues from, unless there is a newer one. It is named as the library expects.
+    /// </summary>
     public static async Task WriteSnapshotAsync(string directory, MonitorState state, long index, long term, CancellationToken token)
     {
         string name = string.Create(CultureInfo.InvariantCulture, $"{index}-{term}");
@@ -87,7 +89,7 @@ internal sealed class MonitorStateMachine : SimpleStateMachine
         file.Flush(flushToDisk: true);
     }
 
-    /// <summary>Of a monitor that does not run.</summary>
+    /// <summary>Opens the state machine of a monitor that is not running.</summary>
     public static async Task<MonitorStateMachine> OpenAsync(string directory, CancellationToken token)
     {
         MonitorStateMachine machine = new(Directory.CreateDirectory(SnapshotsOf(directory)), static _ => { }, static _ => { });

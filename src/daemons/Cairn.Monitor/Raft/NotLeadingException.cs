@@ -1,6 +1,6 @@
 namespace Cairn.Monitor.Raft;
 
 /// <summary>
-/// This monitor does not lead, or led no longer before the change was known to be committed: ask the leader, with the same id.
+/// This monitor does not lead, or lost the lead before it knew the change to be committed. Ask the leader, with the same id.
 /// </summary>
 internal sealed class NotLeadingException(string message) : Exception(message);

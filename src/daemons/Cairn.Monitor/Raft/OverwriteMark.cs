@@ -4,9 +4,9 @@ using Microsoft.Win32.SafeHandles;
 namespace Cairn.Monitor.Raft;
 
 /// <summary>
-/// Says on the disk which entries of the log are being written over. The library does so in place, and takes all up to its checkpoint's
-/// last for whole when it starts: of a monitor that stopped meanwhile it would refuse the log, or take the old entries behind the new ones
-/// for theirs.
+/// Records on disk which log entries are being overwritten. The library overwrites in place, and at startup trusts everything up to its
+/// checkpoint's last entry. If a monitor stopped midway, the library would refuse the log, or mistake old entries for successors of the new
+/// ones.
 /// </summary>
 internal sealed class OverwriteMark(string directory)
 {
@@ -16,12 +16,12 @@ internal sealed class OverwriteMark(string directory)
 
     private readonly string _path = Path.Combine(directory, "overwriting");
 
-    /// <summary>From this index on; 0: none.</summary>
+    /// <summary>The first index that is being overwritten, or 0 if there is none.</summary>
     public long First { get; private set; }
 
     /// <summary>
-    /// Ends a log that was being written over before those entries. A newer leader had refuted what was there, and has not counted what is
-    /// to take its place. To be called before the log is opened.
+    /// Truncates the log before the entries that were being overwritten. That is safe: a newer leader had rejected the old entries, and has
+    /// not counted the new ones yet. Call this before the log is opened.
     /// </summary>
     /// <exception cref="IOException">The checkpoint has a form that this program does not know.</exception>
     public static void CutOff(string directory)
@@ -58,14 +58,14 @@ internal sealed class OverwriteMark(string directory)
         mark.Clear();
     }
 
-    /// <summary>Durable when this returns.</summary>
+    /// <summary>Sets the mark, durably.</summary>
     public void Set(long first)
     {
         First = First == 0 ? first : Math.Min(First, first);
         WriteDurably(_path, 0, First);
     }
 
-    /// <summary>Durable when this returns: else a start would cut off what was acknowledged since.</summary>
+    /// <summary>Clears the mark, durably. Otherwise a restart would cut off entries that were acknowledged since.</summary>
     public void Clear()
     {
         WriteDurably(_path, 0, 0);

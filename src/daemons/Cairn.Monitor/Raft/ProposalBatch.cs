@@ -3,17 +3,17 @@ using Cairn.Monitor.State.Applying;
 
 namespace Cairn.Monitor.Raft;
 
-/// <summary>The changes of one log entry on its way; travels beside the entry to where it is applied.</summary>
+/// <summary>The changes of one log entry in flight. This object accompanies the entry until it is applied.</summary>
 /// <param name="before">The state that the entry was tried out on.</param>
-/// <param name="tried">What came of it.</param>
-/// <param name="term">The lead that it was proposed in.</param>
+/// <param name="tried">The result of that trial.</param>
+/// <param name="term">The term that it was proposed in.</param>
 internal sealed class ProposalBatch(IReadOnlyList<Proposal> proposals, MonitorState before, AppliedEntry tried, long term)
 {
     public long Term => term;
 
     /// <summary>
-    /// What came of the entry when it was tried out on that very state: to apply it twice takes long with thousands of OSDs. Null: on
-    /// another.
+    /// Returns the result of the trial if it ran on exactly this state, and otherwise null. That saves applying the entry twice, which is
+    /// slow with thousands of OSDs.
     /// </summary>
     public AppliedEntry? TriedOn(MonitorState state) => ReferenceEquals(state, before) ? tried : null;
 

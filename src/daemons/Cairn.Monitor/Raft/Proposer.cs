@@ -13,7 +13,7 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Monitor.Raft;
 
 /// <summary>
-/// Gathers changes while the entry before is under way, and proposes them as one: so that a rack that fails costs a few epochs, not
+/// Gathers changes while the previous entry is in flight, and proposes them as one entry. So a failed rack costs a few epochs, not
 /// hundreds.
 /// </summary>
 internal sealed class Proposer(
@@ -26,10 +26,10 @@ internal sealed class Proposer(
     ClusterClock clock,
     ILogger logger)
 {
-    /// <summary>To be waited for before the members change: <see cref="RaftNode.SettleAsync"/>.</summary>
+    /// <summary>Awaited before the members change: see <see cref="RaftNode.SettleAsync"/>.</summary>
     public Func<CancellationToken, Task> SettleAsync { get; init; } = static _ => Task.CompletedTask;
 
-    /// <summary>"mon.a": who wants the commands of which nobody else does.</summary>
+    /// <summary>This monitor's name, such as "mon.a". It is the sender of commands that have no other.</summary>
     public string Name { get; init; } = "";
 
     private const int ChangesPerEntryMax = 1024;
@@ -41,7 +41,7 @@ internal sealed class Proposer(
     /// <summary>Why nothing may be changed now; null: it may.</summary>
     public Func<CancellationToken, ValueTask<string?>> ObjectionAsync { get; init; } = static _ => default;
 
-    /// <summary>Whether a change may be made in spite of the objection, since it is a way to end that.</summary>
+    /// <summary>Whether a change is allowed despite the objection, because it resolves it.</summary>
     public Func<Change, bool> EndsObjection { get; init; } = static _ => false;
 
     /// <summary>Has a change committed and applied here.</summary>
@@ -73,7 +73,7 @@ internal sealed class Proposer(
 
             if (leadTerm() != 0 && await ObjectionAsync(stop) is { } why)
             {
-                Proposal[] refused = [.. batch.Where(p => !EndsObjection(p.Change))]; // Asked once: the answer may be another by now.
+                Proposal[] refused = [.. batch.Where(p => !EndsObjection(p.Change))]; // Ask once: the answer may change.
                 Array.ForEach(refused, p => p.Complete(ChangeResult.Refused(why)));
                 batch.RemoveAll(refused.Contains);
                 if (batch.Count == 0)
@@ -87,8 +87,8 @@ internal sealed class Proposer(
     }
 
     /// <summary>
-    /// Tries the changes out first: one that can't be applied would end every monitor, and again at each start, since it would be in the
-    /// log.
+    /// Tries the changes out first. A change that can't be applied would crash every monitor once it is in the log, and again at each
+    /// start.
     /// </summary>
     private async Task ProposeAsync(List<Proposal> batch, CancellationToken stop)
     {
@@ -145,7 +145,8 @@ internal sealed class Proposer(
         }
     }
 
-    // Followers learn what is committed with the next message, which without this is the next heartbeat: too long for the maps they serve.
+    // Tells the followers at once what is committed. They would otherwise learn it with the next heartbeat, which is too late for the maps
+    // that they serve.
     private async Task TellFollowersAsync(CancellationToken stop)
     {
         try
@@ -175,7 +176,7 @@ internal sealed class Proposer(
             await cluster.ReplicateAsync(
                 new BinaryLogEntry { Content = entry.ToByteArray(), Term = proposals.Term, CommandId = mark, Context = proposals },
                 limit.Token);
-            // Applied on return, so its results are in. If they are not, the entry was overtaken by another leader's.
+            // The entry is applied by now, so its proposals are complete. If they are not, another leader's entry has replaced it.
             proposals.Fail(new NotLeadingException("the entry was given up by a new leader"));
             if (!_waiting.Reader.TryPeek(out _))
             {

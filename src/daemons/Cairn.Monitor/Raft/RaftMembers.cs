@@ -6,7 +6,7 @@ using DotNext.Net.Cluster.Consensus.Raft.Membership;
 namespace Cairn.Monitor.Raft;
 
 /// <summary>
-/// Whom Raft counts. The monitors' state says who that is, and nobody else: a list that comes with another monitor's snapshot is not taken.
+/// Raft's list of members. It comes only from the monitors' state: a list that arrives with another monitor's snapshot is ignored.
 /// </summary>
 internal sealed class RaftMembers(IEnumerable<EndPoint> members) : IClusterConfigurationStorage<EndPoint>
 {
@@ -14,7 +14,7 @@ internal sealed class RaftMembers(IEnumerable<EndPoint> members) : IClusterConfi
 
     public event Func<IClusterConfiguration<EndPoint>, CancellationToken, ValueTask>? ConfigurationChanged;
 
-    /// <summary>Raft takes it over soon after this.</summary>
+    /// <summary>Sets the members. Raft applies them soon afterwards.</summary>
     public ValueTask SetAsync(IEnumerable<EndPoint> members, CancellationToken cancellationToken)
     {
         _now = new Configuration([.. members]);

@@ -58,7 +58,7 @@ internal sealed class RaftNode : IAsyncDisposable
     /// <summary>The leader as far as this monitor knows; null while there is none.</summary>
     public MonitorPeer? Leader => Cluster.Leader is { } leader ? _peers.GetValueOrDefault(leader.EndPoint) : null;
 
-    /// <summary>Cancelled when <see cref="Leader"/> changes, which is to be read after this.</summary>
+    /// <summary>Cancelled when <see cref="Leader"/> changes. Read this token first, and the leader second.</summary>
     public CancellationToken ReignToken => Volatile.Read(ref _reign).Token;
 
     /// <summary>Whether this monitor leads, as far as it knows: a read barrier or a commit proves it.</summary>
@@ -68,8 +68,8 @@ internal sealed class RaftNode : IAsyncDisposable
     public long Term => ((IRaftCluster)Cluster).Term;
 
     /// <summary>
-    /// The term in which this monitor leads; 0: it does not. Raft's own is ahead of it while the lead is given up: an entry with that one
-    /// would be taken for the next leader's.
+    /// The term in which this monitor leads, or 0 if it does not. Raft's own term runs ahead while the lead is given up, and an entry with
+    /// that term would be mistaken for the next leader's.
     /// </summary>
     public long LeadTerm => Volatile.Read(ref _leadTerm);
 
@@ -92,14 +92,14 @@ internal sealed class RaftNode : IAsyncDisposable
     public uint MembersVersion => _membersVersion;
 
     /// <summary>
-    /// Members whose hosts have no address now, as when a name went with its host. They count as others that are down do: else a quorum
-    /// could not begin without them.
+    /// Members whose host names don't resolve now, for example because the name went away with the host. They count like members that are
+    /// down. Otherwise a quorum could not start without them.
     /// </summary>
     public IEnumerable<string> Unresolved => _peers.Where(static p => IsNowhere(p.Key)).Select(static p => p.Value.Name);
 
     /// <summary>
-    /// Whether the members that the log has agreed on, as far as this monitor knows, are those that Raft counts. While they are not it must
-    /// not win an election: by now two quorums may be possible that have no monitor in common.
+    /// Whether Raft uses the members that the log has agreed on, as far as this monitor knows. Until it does, this monitor must not win an
+    /// election, because two quorums with no monitor in common may be possible.
     /// </summary>
     private bool HasMembersInForce => _log.LastAppliedIndex >= _log.LastCommittedEntryIndex && _membersVersion == VersionOf(Machine.State);
 
@@ -118,7 +118,7 @@ internal sealed class RaftNode : IAsyncDisposable
         ImmutableDictionary<EndPoint, MonitorPeer> peers = await ResolveAsync(members, cancellationToken);
         if (peers.Count == 1 && peers.ContainsKey(self))
         {
-            // It leads without an election. In the old term its entries could be taken for those of a leader that it had then.
+            // A single monitor leads without an election. It needs a new term, or its entries could be mistaken for an earlier leader's.
             IPersistentState raft = log;
             await raft.UpdateTermAsync(raft.Term + 1, resetLastVote: true, cancellationToken);
         }
@@ -132,12 +132,12 @@ internal sealed class RaftNode : IAsyncDisposable
             Standby = settings.IsNew && peers.Count > 1,
             LowerElectionTimeout = lower,
             UpperElectionTimeout = upper,
-            // The same for all: a part of what they have in common.
+            // All monitors get the same heartbeat interval: a fraction of the common election timeout.
             HeartbeatThreshold = 0.4 * settings.ElectionTimeoutMs / lower,
             RequestTimeout = RequestTimeout,
-            // An election waits so long for a monitor that hangs, twice.
+            // An election waits this long, twice, for a monitor that hangs.
             ConnectTimeout = TimeSpan.FromMilliseconds(settings.ElectionTimeoutMs / 2),
-            // Silent strangers are hung up on after seconds only: the other monitors must not wait behind a few of them.
+            // Silent strangers are only disconnected after seconds, and the other monitors must not queue behind a few of them.
             ServerBacklog = 1024,
             GracefulShutdownTimeout = TimeSpan.FromSeconds(1),
             ConfigurationStorage = storage,
@@ -150,8 +150,8 @@ internal sealed class RaftNode : IAsyncDisposable
     public Task StartAsync(CancellationToken cancellationToken) => Cluster.StartAsync(cancellationToken);
 
     /// <summary>
-    /// Ends with the failure that ended the log's work, as when there was no room for a snapshot. Raft itself would go on, and this monitor
-    /// apply nothing more.
+    /// Throws the failure that stops the log, such as a lack of room for a snapshot. Raft itself would keep running, while this monitor
+    /// applied nothing more.
     /// </summary>
     public async Task WatchLogAsync(CancellationToken stop)
     {
@@ -166,8 +166,8 @@ internal sealed class RaftNode : IAsyncDisposable
     }
 
     /// <summary>
-    /// Closes what connections to the leader there are, now and then. One stays when this monitor asked for votes and the leader was only
-    /// late; if that hung later, the next election would wait for it until <see cref="RequestTimeout"/>.
+    /// Closes connections to the leader now and then. One is left over if this monitor asked for votes while the leader was only late. If
+    /// that leader hung later, the next election would wait for it until <see cref="RequestTimeout"/>.
     /// </summary>
     public async Task KeepHungUpAsync(CancellationToken stop)
     {
@@ -187,13 +187,13 @@ internal sealed class RaftNode : IAsyncDisposable
     /// <summary>Whether this monitor has not had the cluster's state since its folder was made.</summary>
     public bool IsNew => _log.Candidates is not null;
 
-    /// <summary>Whom a new monitor may vote for from now on; before this is called, nobody.</summary>
+    /// <summary>Sets whom a new monitor may vote for. Until this is called, it votes for nobody.</summary>
     public void VoteOnlyFor(IEnumerable<MonitorPeer> candidates) => _log.Candidates = Cluster.Members
         .Where(m => _peers.GetValueOrDefault(m.EndPoint) is { } peer && candidates.Contains(peer))
         .Select(static m => ((IClusterMember)m).Id)
         .ToHashSet();
 
-    /// <summary>Whether the leader's log has others in the place of entries that this monitor knows to be acknowledged.</summary>
+    /// <summary>Whether the leader's log has different entries in place of some that this monitor knows to be acknowledged.</summary>
     public bool IsRefuted => _log.IsRefuted;
 
     /// <summary>Gives a monitor no vote, until this one leads or follows another.</summary>
@@ -215,7 +215,7 @@ internal sealed class RaftNode : IAsyncDisposable
         ImmutableDictionary<EndPoint, MonitorPeer> peers = await ResolveAsync(members, cancellationToken);
         if (!AreCounted(peers))
         {
-            _peers = _peers.SetItems(peers); // The old ones are still spoken with.
+            _peers = _peers.SetItems(peers); // Raft still talks to the old members.
             await _members.SetAsync(peers.Keys, cancellationToken);
             while (!AreCounted(peers))
             {
@@ -232,8 +232,8 @@ internal sealed class RaftNode : IAsyncDisposable
         SetMembersAsync([.. _peers.Values], _membersVersion, cancellationToken);
 
     /// <summary>
-    /// Returns on a leader that has applied all of its log, and whose quorum is that of the newest members. Only then may the next change
-    /// of members begin: quorums of before and after a single change always have a monitor in common, of more they may not.
+    /// Returns once this leader has applied its whole log, and its quorum is that of the newest members. Only then may the next membership
+    /// change begin. The quorums before and after a single change always overlap, but after several they may not.
     /// </summary>
     /// <exception cref="NotLeadingException">It does not lead, or has no quorum.</exception>
     public async Task SettleAsync(CancellationToken cancellationToken)
@@ -246,14 +246,15 @@ internal sealed class RaftNode : IAsyncDisposable
                 await Task.Delay(MembersPause, cancellationToken);
             }
 
-            // A round of replication that was under way may still have gone to the members of before.
+            // A round of replication that was in flight may still have gone to the previous members.
             await ConfirmLeadAsync(cancellationToken);
         }
         while (!HasMembersInForce || _log.LastAppliedIndex < _log.LastEntryIndex);
     }
 
     /// <summary>
-    /// Gives up the lead, and returns when another monitor has it: one that leaves can't tell the others that they may go on without it.
+    /// Gives up the lead, and returns when another monitor has it. A leader that is leaving could not tell the others that they may
+    /// continue without it.
     /// </summary>
     public async Task HandOverAsync(CancellationToken cancellationToken)
     {
@@ -282,7 +283,7 @@ internal sealed class RaftNode : IAsyncDisposable
         }
     }
 
-    /// <summary>Begins with what another monitor has applied, instead of the whole log.</summary>
+    /// <summary>Installs a snapshot of another monitor's state, instead of replaying the whole log.</summary>
     public async Task InstallAsync(byte[] snapshot, long index, long term, CancellationToken cancellationToken)
     {
         IPersistentState log = _log;
@@ -354,20 +355,20 @@ internal sealed class RaftNode : IAsyncDisposable
                 at = Nowhere(peers.Count);
             }
 
-            // The name of one that is gone may lead to another's host by now.
+            // The name of a monitor that is gone may resolve to another's host by now.
             peers.Add(peers.ContainsKey(at) ? Nowhere(peers.Count) : at, peer);
         }
 
         return peers.ToImmutableDictionary();
     }
 
-    // In place of an address: nobody has it, and each needs another.
+    // A placeholder address that nobody has. Each member needs a different one.
     private static IPEndPoint Nowhere(int number) => new(IPAddress.Broadcast, number + 1);
 
     private static bool IsNowhere(EndPoint at) => at is IPEndPoint { Address: var address } && address.Equals(IPAddress.Broadcast);
 
-    // Who stands for election asks every monitor and waits for each: for one that hangs until RequestTimeout over a connection
-    // left from the last election, and until ConnectTimeout without one.
+    // A candidate asks every monitor and waits for each. For one that hangs, it waits until RequestTimeout if a connection is left from the
+    // last election, but only until ConnectTimeout without one.
     private static async Task HangUpAsync(RaftClusterMember leader)
     {
         try
@@ -376,7 +377,7 @@ internal sealed class RaftNode : IAsyncDisposable
         }
         catch (Exception e) when (e is IOException or ObjectDisposedException or PendingTaskInterruptedException)
         {
-            // It was broken, somebody else closed it, or this monitor stops: closed either way.
+            // The connection broke, somebody else closed it, or this monitor is stopping. It is closed in any case.
         }
     }
 }

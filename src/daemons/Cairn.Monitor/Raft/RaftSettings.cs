@@ -4,25 +4,25 @@ using Cairn.Messaging.Security;
 namespace Cairn.Monitor.Raft;
 
 /// <param name="Self">This monitor: where it listens.</param>
-/// <param name="Directory">Of log and snapshots.</param>
-/// <param name="Members">The configuration file's: they count only until the monitors' state has some.</param>
+/// <param name="Directory">The folder of the log and snapshots.</param>
+/// <param name="Members">The members in the configuration file. They count only until the monitors' state has members.</param>
 /// <param name="ElectionTimeoutMs">
-/// Silence of the leader after which others stand for election, at the earliest; less than twice that for all.
+/// How long the leader must be silent before another monitor stands for election. Every monitor's own timeout is less than twice this.
 /// </param>
 /// <param name="IsNew">It does not stand for election, and votes only as it is told to, before <see cref="RaftNode.StandAsync"/>.</param>
 internal sealed record RaftSettings(
     MonitorPeer Self, string Directory, IReadOnlyList<MonitorPeer> Members, int ElectionTimeoutMs, bool IsNew)
 {
-    /// <summary>Whose certificate counts: one that was removed still has its key.</summary>
+    /// <summary>Whether a certificate is accepted. A removed monitor still has its key.</summary>
     public Func<Credential, bool> IsPeer { get; init; } = static peer => peer.Name.Type == EntityType.Monitor;
 
     /// <summary>
-    /// Each monitor has a time of its own, far enough from the others'. Of two that stand at the same moment neither wins, and an election
-    /// that waits for a monitor that hangs takes as long again.
+    /// Gives each monitor its own election timeout, well apart from the others'. If two stand at the same moment neither wins, and an
+    /// election that waits for a hung monitor takes twice as long.
     /// </summary>
     /// <returns>
-    /// The times between which it chooses one; another after each election that it lost. So two whose times came to be
-    /// close, as monitors came and went, part again.
+    /// The range that the monitor picks from, anew after each lost election. This separates two monitors whose timeouts have become close
+    /// as members came and went.
     /// </returns>
     public (int Lower, int Upper) OwnElectionTimeoutMs(IReadOnlyList<MonitorPeer> members)
     {

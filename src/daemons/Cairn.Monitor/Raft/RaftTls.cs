@@ -8,17 +8,17 @@ using DotNext.Net.Security;
 namespace Cairn.Monitor.Raft;
 
 /// <summary>
-/// TLS between the monitors' Raft ports. Raft believes whatever comes over a connection that was let in, so a monitor whose certificate
-/// is taken back must lose the connections that it has.
+/// TLS between the monitors' Raft ports. Raft trusts everything that comes over an accepted connection, so a monitor whose certificate is
+/// revoked must lose its open connections.
 /// </summary>
 internal sealed class RaftTls
 {
     private readonly Lock _gate = new();
 
-    // Weak, since Raft does not tell when it has closed one.
+    // The references are weak because Raft does not say when it closes a stream.
     private readonly List<(WeakReference<SslStream> Stream, Credential Peer)> _open = [];
 
-    /// <param name="isPeer">Whose certificate counts.</param>
+    /// <param name="isPeer">Whether a certificate is accepted.</param>
     public RaftTls(EntityIdentity identity, Func<Credential, bool> isPeer)
     {
         bool Validate(object sender, X509Certificate? certificate, X509Chain? chain, SslPolicyErrors errors)
@@ -28,7 +28,7 @@ internal sealed class RaftTls
                 return false;
             }
 
-            // One lock around both: else a revocation between them would miss this connection.
+            // Check and register under one lock, or a revocation in between would miss this connection.
             lock (_gate)
             {
                 if (!isPeer(peer))
@@ -68,7 +68,7 @@ internal sealed class RaftTls
 
     public SslOptions Options { get; }
 
-    /// <summary>Closes the connections of monitors whose certificates the map has voided.</summary>
+    /// <summary>Closes the connections of monitors whose certificates the map has revoked.</summary>
     public void CloseVoid(OsdMap map)
     {
         lock (_gate)

@@ -3,7 +3,7 @@ using DotNext.Net.Cluster.Consensus.Raft;
 
 namespace Cairn.Monitor.Raft;
 
-/// <summary>An entry or snapshot that has come whole. The library takes one that breaks off half way for what it should be.</summary>
+/// <summary>An entry or snapshot that has arrived completely. The library itself would accept a truncated one.</summary>
 internal sealed class WholeEntry : IRaftLogEntry
 {
     private readonly byte[] _content;
@@ -33,7 +33,7 @@ internal sealed class WholeEntry : IRaftLogEntry
 
     public static WholeEntry Snapshot(byte[] content, long term) => new(content) { Term = term, IsSnapshot = true };
 
-    /// <exception cref="IOException">It ended before its time.</exception>
+    /// <exception cref="IOException">The entry is truncated.</exception>
     public static async ValueTask<WholeEntry> ReadAsync<TEntry>(TEntry entry, CancellationToken token)
         where TEntry : IRaftLogEntry
     {

@@ -8,9 +8,9 @@ using Google.Protobuf;
 
 namespace Cairn.Monitor.Rescue;
 
-/// <summary>What the monitors know, in a file: a line that says of which cluster and epoch it is, and a snapshot of the state.</summary>
+/// <summary>A backup of the monitors' state: a header line with the cluster and epoch, followed by a snapshot.</summary>
 /// <remarks>
-/// Without past maps and answers to commands, which nobody needs of a cluster that has gone on: little more than the map.
+/// It omits past maps and the results of commands, which are useless once the cluster has moved on. So it is little larger than the map.
 /// </remarks>
 internal static class BackupFile
 {
@@ -18,7 +18,7 @@ internal static class BackupFile
     private const string Version = "1";
     private const int LineLengthMax = 200;
 
-    /// <param name="state">With a map.</param>
+    /// <param name="state">The state, which must have a map.</param>
     public static byte[] Encode(MonitorState state, DateTimeOffset taken)
     {
         OsdMap map = state.Map!;
@@ -29,8 +29,8 @@ internal static class BackupFile
         return [.. Encoding.ASCII.GetBytes(line), .. snapshot];
     }
 
-    /// <param name="name">Of the file, for messages.</param>
-    /// <exception cref="StartException">It is no backup, or not whole.</exception>
+    /// <param name="name">The file's name, for messages.</param>
+    /// <exception cref="StartException">The file is not a backup, or is incomplete.</exception>
     public static MonitorState Decode(ReadOnlySpan<byte> file, string name)
     {
         int end = file[..Math.Min(file.Length, LineLengthMax)].IndexOf((byte)'\n');

@@ -13,7 +13,7 @@ using Grpc.Net.Client;
 
 namespace Cairn.Monitor.Rescue;
 
-/// <summary>Makes the folder of a monitor that takes the place of all others, while none of them runs.</summary>
+/// <summary>Creates the folder of a monitor that replaces all others. None of them may be running.</summary>
 internal sealed class MonitorRescue(CairnConfig config, RescueSources sources, TimeProvider time, TextWriter output)
 {
     private static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(2);
@@ -21,8 +21,8 @@ internal sealed class MonitorRescue(CairnConfig config, RescueSources sources, T
     private readonly MonitorSettings _settings = MonitorSettings.From(config);
     private readonly string _folder = Path.TrimEndingDirectorySeparator(Path.GetFullPath(config.GetText("mon_data")));
 
-    /// <summary>Goes on from what is left of a state that no monitor has any more.</summary>
-    /// <param name="past"><see cref="MonitorState.Empty"/>: nothing is.</param>
+    /// <summary>Continues from what is left of a state that no monitor has any more.</summary>
+    /// <param name="past">What is left, or <see cref="MonitorState.Empty"/> if nothing is.</param>
     public async Task RestoreAsync(MonitorState past, CancellationToken cancellationToken)
     {
         RequireOurs(past);
@@ -41,7 +41,7 @@ internal sealed class MonitorRescue(CairnConfig config, RescueSources sources, T
         await MakeAsync(there, succession, cancellationToken);
     }
 
-    /// <summary>Has a monitor that has its folder go on without the others.</summary>
+    /// <summary>Lets a monitor that still has its folder continue without the others.</summary>
     public async Task PromoteAsync(bool isConfirmed, CancellationToken cancellationToken)
     {
         using FolderLock folder = Lock() ?? throw new StartException($"there is no {_folder}: 'cairn-mon restore' and 'rebuild' make one");
@@ -73,7 +73,7 @@ internal sealed class MonitorRescue(CairnConfig config, RescueSources sources, T
 
         if (Directory.EnumerateFileSystemEntries(_folder).Any())
         {
-            MonitorDirectory.Check(_folder, _settings.Fsid, _settings.Name); // What is not a monitor's is not touched.
+            MonitorDirectory.Check(_folder, _settings.Fsid, _settings.Name); // Never touch a folder that is not a monitor's.
         }
 
         return FolderLock.Take(_folder);
@@ -140,7 +140,7 @@ internal sealed class MonitorRescue(CairnConfig config, RescueSources sources, T
         + (past is null ? "" : $". To go on from map {past.Epoch} of {DateTimeOffset.FromUnixTimeMilliseconds(past.ModifiedUnixMs):u} "
             + "all the same, add --without-osds: what was changed since is lost, and OSDs that have seen it will not obey");
 
-    /// <summary>Two clusters would go on from here, each with some of the OSDs.</summary>
+    /// <summary>If another monitor still ran, the cluster would split in two, each half with some of the OSDs.</summary>
     private async Task RequireOthersGoneAsync(EntityIdentity identity, OsdMap map, CancellationToken cancellationToken)
     {
         IEnumerable<MonitorPeer> members = map.Monitors.Members.Select(MonitorPeer.Of).Concat(_settings.Members);
@@ -159,7 +159,7 @@ internal sealed class MonitorRescue(CairnConfig config, RescueSources sources, T
             }
             catch (RpcException) when (!cancellationToken.IsCancellationRequested)
             {
-                // As it should be.
+                // That monitor does not answer, as required.
             }
         }
     }

@@ -14,10 +14,10 @@ using Grpc.Net.Client;
 namespace Cairn.Monitor.Rescue;
 
 /// <summary>
-/// Finds the newest map that any OSD has. Those that run are asked: the newest map that is known so far says where they are. The stores of
-/// this host's OSDs that don't run are read.
+/// Finds the newest map that any OSD has. It asks the running OSDs, at the addresses in the newest map known so far. It also reads the
+/// stores of this host's stopped OSDs.
 /// </summary>
-/// <param name="skipped">Names of OSDs to take no notice of.</param>
+/// <param name="skipped">The names of OSDs to ignore.</param>
 internal sealed class OsdSearch(CairnConfig config, EntityIdentity identity, IReadOnlySet<string> skipped)
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);

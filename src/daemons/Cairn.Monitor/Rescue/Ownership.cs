@@ -3,11 +3,11 @@ using Cairn.Monitor.Hosting;
 
 namespace Cairn.Monitor.Rescue;
 
-/// <summary>An administrator is root, daemons are not: what he makes for them must be theirs.</summary>
+/// <summary>Administrators work as root, but daemons don't. So files that are created for a daemon must be given to its user.</summary>
 internal static class Ownership
 {
-    /// <summary>Gives a folder, with all that is in it, to whom the folder around it belongs.</summary>
-    /// <exception cref="StartException">It can't be given.</exception>
+    /// <summary>Gives a folder and its contents to the owner of its parent folder.</summary>
+    /// <exception cref="StartException">The owner can't be changed.</exception>
     public static void GiveToOwnerOfParent(string folder)
     {
         if (Environment.IsPrivilegedProcess)
@@ -16,8 +16,8 @@ internal static class Ownership
         }
     }
 
-    /// <summary>A program that works in a folder as its owner would.</summary>
-    /// <remarks>In the group that disks belong to, as the daemons' units have it.</remarks>
+    /// <summary>Prepares a program to run as the owner of a folder.</summary>
+    /// <remarks>It also gets the group that disks belong to, as in the daemons' units.</remarks>
     public static ProcessStartInfo AsOwnerOf(string folder, string[] command) => Environment.IsPrivilegedProcess && Directory.Exists(folder)
         ? new ProcessStartInfo("runuser", ["-u", Run("stat", "-c", "%U", folder), "-G", "disk", "--", .. command])
         : new ProcessStartInfo(command[0], command[1..]);

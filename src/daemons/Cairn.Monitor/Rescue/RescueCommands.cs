@@ -6,8 +6,8 @@ using Cairn.Monitor.State;
 namespace Cairn.Monitor.Rescue;
 
 /// <summary>
-/// The ways back when monitors are lost. Each makes a folder whose monitor needs nobody's consent, and goes on from the newest map that any
-/// OSD has: they differ in what else is left.
+/// The commands that recover from lost monitors. Each creates the folder of a monitor that needs no others for a quorum, and continues from
+/// the newest map that any OSD has. They differ in what else has survived.
 /// </summary>
 internal static class RescueCommands
 {
@@ -84,7 +84,7 @@ internal static class RescueCommands
 
 /// <summary>Where to look for maps.</summary>
 /// <param name="Osds">Addresses of OSDs that run.</param>
-/// <param name="Files">Written of OSDs that don't.</param>
-/// <param name="Skipped">Names of OSDs.</param>
+/// <param name="Files">Files with the maps of stopped OSDs.</param>
+/// <param name="Skipped">The names of OSDs to ignore.</param>
 /// <param name="MayGoWithout">Whether to go on though none has a map.</param>
 internal sealed record RescueSources(string[] Osds, string[] Files, HashSet<string> Skipped, bool MayGoWithout);

@@ -5,22 +5,22 @@ using DotNext.Net.Cluster.Consensus.Raft;
 
 namespace Cairn.Monitor.Rescue;
 
-/// <summary>What the folder of a monitor knows that does not run.</summary>
-/// <param name="Index">Of the log's last entry.</param>
-/// <param name="Term">The newest that the monitor has heard of.</param>
+/// <summary>The state in the folder of a monitor that is not running.</summary>
+/// <param name="Index">The index of the log's last entry.</param>
+/// <param name="Term">The newest term that the monitor has heard of.</param>
 internal sealed record StoppedMonitor(MonitorState State, long Index, long Term)
 {
-    /// <summary>Of a monitor that has lost all.</summary>
+    /// <summary>The state of a monitor that has lost everything.</summary>
     public static StoppedMonitor Nothing { get; } = new(MonitorState.Empty, 0, 0);
 
     private const string OldPrefix = "old-";
 
-    // No log has so many entries for each map. The log of a monitor that comes back with an old folder must not be longer than the new one.
+    // No log has this many entries per epoch. So if a monitor comes back with an old folder, its log is not longer than the new one.
     private const long EntriesPerEpochMax = 1000;
 
-    /// <summary>Reads a copy: should nothing come of it, the monitor can start as if nobody had looked.</summary>
+    /// <summary>Reads a copy of the folder, so that the monitor can start unchanged if the rescue is abandoned.</summary>
     /// <remarks>
-    /// With all that the log has. The last entries may have been acknowledged, and those who would know are lost.
+    /// It applies the whole log. The last entries may have been acknowledged, and the monitors that would know are lost.
     /// </remarks>
     public static async Task<StoppedMonitor> ReadAsync(string directory, CancellationToken cancellationToken)
     {
@@ -50,16 +50,15 @@ internal sealed record StoppedMonitor(MonitorState State, long Index, long Term)
     }
 
     /// <summary>
-    /// Makes a monitor's folder that goes on from a state. What was there stays in a folder within it, which may be a disk of its own:
-    /// nothing can be beside that.
+    /// Rebuilds a monitor's folder from a state. The old contents move to a subfolder, because the folder may be a mount point.
     /// </summary>
-    /// <returns>Where that is; null: there was nothing.</returns>
+    /// <returns>The path of that subfolder, or null if there was no state to keep.</returns>
     public async Task<string?> ReplaceAsync(
         string directory, MonitorState state, string name, DateTimeOffset now, CancellationToken cancellationToken)
     {
         string made = EmptyPlace(directory, "made");
         long index = Math.Max(Index + 1, state.Epoch.Value * EntriesPerEpochMax);
-        long term = Math.Max(Term + 1, now.ToUnixTimeSeconds()); // Nor may its term be as high: there is not an election every second.
+        long term = Math.Max(Term + 1, now.ToUnixTimeSeconds()); // No old monitor's term is this high: elections don't happen every second.
         await MonitorStateMachine.WriteSnapshotAsync(made, state, index, term, cancellationToken);
         await using (MonitorStateMachine machine = await MonitorStateMachine.OpenAsync(made, cancellationToken))
         await using (FlushingWal log = await FlushingWal.OpenAsync(made, machine, cancellationToken))
@@ -83,7 +82,7 @@ internal sealed record StoppedMonitor(MonitorState State, long Index, long Term)
         return old;
     }
 
-    /// <summary>The fsid goes first and comes last: a monitor starts in none but a whole folder.</summary>
+    /// <summary>The fsid file leaves first and arrives last, so that a monitor can only start in a complete folder.</summary>
     private static void Move(IEnumerable<string> entries, string to, bool isArriving)
     {
         foreach (string entry in entries.OrderBy(e => MonitorDirectory.IsOwnersMark(e) == isArriving).ToArray())
@@ -98,7 +97,7 @@ internal sealed record StoppedMonitor(MonitorState State, long Index, long Term)
             && name[0] != '.' && name is not (FolderLock.Name or MonitorDirectory.LostAndFound)
             && !name.StartsWith(OldPrefix, StringComparison.Ordinal));
 
-    /// <summary>On the same file system as the folder.</summary>
+    /// <summary>Returns an unused path on the same file system as the folder.</summary>
     private static string EmptyPlace(string directory, string purpose)
     {
         string path = Path.Combine(directory, $".{purpose}");

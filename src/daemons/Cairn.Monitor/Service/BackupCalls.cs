@@ -7,10 +7,10 @@ using Google.Protobuf;
 
 namespace Cairn.Monitor.Service;
 
-/// <summary>Gives what the monitors know to somebody who keeps it elsewhere.</summary>
+/// <summary>Hands out backups of the monitors' state.</summary>
 internal sealed class BackupCalls(RaftNode node, StateFeed feed, TimeProvider time)
 {
-    /// <summary>With all that was acknowledged before the call.</summary>
+    /// <summary>The backup includes everything that was acknowledged before the call.</summary>
     public async Task<BackupReply> BackupAsync(CancellationToken cancellationToken)
     {
         await node.ConfirmLeadAsync(cancellationToken);

@@ -11,7 +11,7 @@ using Grpc.Core;
 
 namespace Cairn.Monitor.Service;
 
-/// <summary>Who may ask what.</summary>
+/// <summary>Authorizes calls to the monitors.</summary>
 internal static class Callers
 {
     /// <summary>An OSD speaks for itself alone.</summary>
@@ -24,7 +24,7 @@ internal static class Callers
         }
     }
 
-    /// <summary>The whole state has what no client may see.</summary>
+    /// <summary>Only monitors may fetch the whole state, because it contains data that no client may see.</summary>
     public static void RequireMonitor(ServerCallContext context)
     {
         EntityName caller = context.GetPeerEntity();
@@ -44,7 +44,9 @@ internal static class Callers
         }
     }
 
-    /// <summary>What a command needs: who could give capabilities could give them to itself, so that takes all of them.</summary>
+    /// <summary>
+    /// The access that a command needs. Managing capabilities needs full access, because whoever can grant them can grant them to itself.
+    /// </summary>
     public static Access NeededFor(Command command) =>
         command.ActionCase is Command.ActionOneofCase.AuthAdd or Command.ActionOneofCase.AuthCaps or Command.ActionOneofCase.AuthRemove
             or Command.ActionOneofCase.AuthRevoke or Command.ActionOneofCase.AuthInvite or Command.ActionOneofCase.AuthSetAuthorities
@@ -60,7 +62,7 @@ internal static class Callers
         }
     }
 
-    /// <summary>Whether a host that may add OSDs may send the command. It has no say about an OSD that has ever been up.</summary>
+    /// <summary>Whether a host that may add OSDs may send the command. It may not touch an OSD that has ever been up.</summary>
     public static bool IsForNewOsds(Command command, MonCaps caps, OsdMap? map)
     {
         bool IsUnused(int id) => map?.Osd(new OsdId(id)) is { Destroyed: false } osd && osd.UpFrom < osd.CreatedIn;
@@ -98,7 +100,7 @@ internal static class Callers
     }
 
     /// <summary>Why the caller may not, or null. Monitors may, and OSDs as long as the map has them.</summary>
-    /// <param name="orElse">Also enough.</param>
+    /// <param name="orElse">Another condition that is also enough.</param>
     public static string? Objection(Credential caller, OsdMap? map, Access needed, Func<MonCaps, OsdMap?, bool>? orElse = null)
     {
         string? worthless = map is null ? null : Roster.Objection(caller, map);
@@ -113,7 +115,7 @@ internal static class Callers
         return caps.Allows(needed) || orElse?.Invoke(caps, map) == true ? null : $"{name} has mon '{text}': this needs '{Name(needed)}'";
     }
 
-    /// <summary>Ends a stream that was opened with a certificate which the map has voided since.</summary>
+    /// <summary>Ends a stream whose certificate was revoked after it was opened.</summary>
     public static void RequireNotVoid(Credential caller, OsdMap? map)
     {
         if (caller.RevocationIn(map) is { } why)

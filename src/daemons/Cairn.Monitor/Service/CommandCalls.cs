@@ -25,8 +25,8 @@ internal sealed class CommandCalls(
     EntityIdentity identity,
     ILogger logger)
 {
-    /// <param name="caller">Who wants it, for the journal and the cluster's log.</param>
-    /// <param name="address">From where; empty: not known.</param>
+    /// <param name="caller">The sender, for the journal and the cluster's log.</param>
+    /// <param name="address">The sender's address, or empty if it is not known.</param>
     public async Task<CommandResult> SubmitAsync(Command command, EntityName caller, string address, CancellationToken cancellationToken)
     {
         if (command.ConfigSet is { } set)
@@ -45,12 +45,12 @@ internal sealed class CommandCalls(
 
         if (command.NamespaceTake is { } take && caller.Type == EntityType.Client)
         {
-            take.Entity = caller.ToString(); // What it will write is known by its certificate's name.
+            take.Entity = caller.ToString(); // Its writes are identified by the name in its certificate.
         }
 
-        // The first leader makes the cluster at once: who asks before that waits for it.
+        // The first leader creates the cluster at once. An earlier caller waits for that.
         await feed.WaitForAsync(new Epoch(1), cancellationToken);
-        // Then its result is given again.
+        // A repeated command skips the checks, and gets its earlier result again.
         bool isKnown = command.Id.Length == 16 && feed.State.Commands.Find(WireGuid.Read(command.Id)) is not null;
         if (!isKnown && command.HealthMute is { Sticky: false } mute && !await IsRaisedAsync(mute.Code, cancellationToken))
         {
@@ -96,7 +96,7 @@ internal sealed class CommandCalls(
     private async Task<bool> IsRaisedAsync(string code, CancellationToken cancellationToken) =>
         (await status.HealthAsync(detail: false, cancellationToken)).Checks.Any(c => c.Code == code);
 
-    // The table of options is the daemons', not the state's: checked before the option becomes part of the log.
+    // Validates an option before it enters the log. The state can't do that, because the table of options belongs to the daemons.
     private static string? Objection(ConfigSet set)
     {
         if (set.Section is not ("global" or "mon" or "osd" or "client") && !EntityName.TryParse(set.Section, out _))

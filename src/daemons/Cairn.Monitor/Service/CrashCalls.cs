@@ -17,9 +17,11 @@ internal sealed class CrashCalls(RaftNode node, Proposer proposer, LeaderGateway
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
 
-    /// <summary>As the leader.</summary>
-    /// <param name="daemon">Who tells, and whose crash it is.</param>
-    /// <exception cref="RpcException">PermissionDenied: it is none. FailedPrecondition: a monitor's program is older.</exception>
+    /// <summary>Accepts a report, on the leader.</summary>
+    /// <param name="daemon">The daemon that crashed, and sends the report.</param>
+    /// <exception cref="RpcException">
+    /// PermissionDenied: the caller is not a daemon. FailedPrecondition: a monitor's program is older.
+    /// </exception>
     public async Task<ReportCrashReply> TakeAsync(CrashReport report, EntityName daemon, CancellationToken cancellationToken)
     {
         if (daemon.Type == EntityType.Client)
@@ -29,11 +31,11 @@ internal sealed class CrashCalls(RaftNode node, Proposer proposer, LeaderGateway
 
         if (feed.State.Rules < Rules.ClusterLog)
         {
-            // It asks again and again: each entry would cost a sync on all monitors.
+            // Refuse early: the daemon keeps retrying, and each log entry would cost a sync on all monitors.
             throw new RpcException(new Status(StatusCode.FailedPrecondition, "a monitor runs an older program, which keeps no reports"));
         }
 
-        // People are told to type the id, and all monitors go by the time: neither is left to a daemon that may be damaged.
+        // People have to type the id, and all monitors rely on the time. So neither is trusted from a daemon that may be damaged.
         long nowMs = time.GetUtcNow().ToUnixTimeMilliseconds();
         DateTimeOffset when = DateTimeOffset.FromUnixTimeMilliseconds(Math.Clamp(report.UnixMs, 0, nowMs));
         CrashReport bound = CrashBook.Bound(report);

@@ -8,7 +8,7 @@ using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.Service;
 
-/// <summary>The leader has it written into the cluster's log when health is other than that says.</summary>
+/// <summary>On the leader, records changes of health in the cluster's log.</summary>
 internal sealed class HealthRecorder(Proposer proposer, StateFeed feed, ClusterClock clock)
 {
     public async Task NoteAsync(HealthReport report, CancellationToken cancellationToken)

@@ -12,7 +12,7 @@ using Cairn.Monitor.State.Stats;
 
 namespace Cairn.Monitor.Service;
 
-/// <summary>Gathers what the leader knows of the cluster's health, and has it judged and measured.</summary>
+/// <summary>Gathers what the leader knows about the cluster's health, and turns it into reports and metrics.</summary>
 internal sealed class HealthSource(
     RaftNode node,
     LeaderMemory memory,
@@ -28,7 +28,7 @@ internal sealed class HealthSource(
     TimeProvider time)
 {
     /// <param name="isHearsay">This monitor has not heard of everything yet.</param>
-    /// <param name="caller">Who asks, and when its certificate ends; 0: it does not say.</param>
+    /// <param name="caller">The caller, and when its certificate expires, or 0 if it does not say.</param>
     public HealthReport Judge(
         MonitorState state, OsdMap map, IReadOnlyList<PgView> pgs, bool isHearsay, (string Name, long EndsUnixMs) caller)
     {

@@ -10,8 +10,7 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Monitor.Service;
 
 /// <summary>
-/// Follows the cluster's health: the leader writes into its journal what begins and ends, and every monitor makes events
-/// of it for those who watch.
+/// Follows the cluster's health. The leader logs each check that is raised or cleared, and every monitor publishes events for its watchers.
 /// </summary>
 internal sealed class HealthWatch(
     RaftNode node,
@@ -26,7 +25,7 @@ internal sealed class HealthWatch(
 {
     private static readonly TimeSpan Round = TimeSpan.FromSeconds(1);
 
-    // Looking costs the leader a walk over all PGs.
+    // Health is checked less often while nobody watches, because it costs the leader a walk over all PGs.
     private const int RoundsUnwatched = 5;
 
     private bool _hasLooked;
@@ -105,7 +104,7 @@ internal sealed class HealthWatch(
                 }
 
                 break;
-            case { Now: { } now } when isWatched: // While data recovers its numbers change each second: that is for those who look.
+            case { Now: { } now } when isWatched: // During recovery the numbers change every second, which only watchers care about.
                 Publish(now.Code, now.Severity, $"Health check update: {now.Summary} ({now.Code})");
                 break;
         }

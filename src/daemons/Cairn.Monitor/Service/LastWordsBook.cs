@@ -9,17 +9,19 @@ using Grpc.Core;
 
 namespace Cairn.Monitor.Service;
 
-/// <summary>What daemons said when they ended. Each monitor is told, and remembers while it runs: the next leader knows it too.</summary>
+/// <summary>
+/// The reasons that daemons gave when they ended. Every monitor is told and keeps them in memory, so the next leader knows them too.
+/// </summary>
 internal sealed class LastWordsBook(StateFeed feed, MemberDirectory members, TimeProvider time)
 {
     private const int ReasonLengthMax = 1000;
 
-    /// <summary>A monitor takes less to end, and the leader to notice.</summary>
+    /// <summary>Within this time a monitor has ended, and the leader has noticed.</summary>
     private static readonly TimeSpan EndingMax = TimeSpan.FromSeconds(30);
 
     private ImmutableSortedDictionary<string, LastWord> _words = ImmutableSortedDictionary.Create<string, LastWord>(StringComparer.Ordinal);
 
-    /// <summary>By daemon: "osd.3".</summary>
+    /// <summary>The last words by daemon, such as "osd.3".</summary>
     public IReadOnlyDictionary<string, LastWord> Words => Volatile.Read(ref _words);
 
     /// <exception cref="RpcException">PermissionDenied: it is no daemon of this cluster.</exception>
@@ -37,7 +39,7 @@ internal sealed class LastWordsBook(StateFeed feed, MemberDirectory members, Tim
     }
 
     /// <summary>
-    /// All monitors are in the quorum: what those said that came back is history. One that has just spoken still ends, and is not missed
+    /// Forgets monitors' last words once all are back in the quorum. Recent ones stay: that monitor may still be ending, and is not missed
     /// yet.
     /// </summary>
     public void ForgetMonitors()

@@ -13,17 +13,19 @@ using Grpc.Net.Client;
 
 namespace Cairn.Monitor.Service;
 
-/// <summary>Brings a request to the leader, whoever that is, within a bounded time: here if this monitor leads, else over gRPC.</summary>
+/// <summary>
+/// Gets a request to the current leader within a bounded time. It runs here if this monitor leads, and is forwarded over gRPC otherwise.
+/// </summary>
 internal sealed class LeaderGateway(
     RaftNode node, EntityIdentity identity, MonitorSettings settings, MemberDirectory members, TimeProvider time) : IDisposable
 {
-    // Set by a monitor that passes a request on; the entity that asked first.
+    // A monitor that forwards a request sets this header to the original caller.
     private const string OnBehalfOf = "cairn-on-behalf-of";
 
-    // Beside it: the address that the entity asked from.
+    // This header has the original caller's address.
     private const string AskedFrom = "cairn-asked-from";
 
-    // Beside it: the generation of the entity's certificate. The leader may know of a revocation that the other monitor does not.
+    // This header has the generation of the caller's certificate. The leader may know of a revocation that the other monitor does not.
     private const string OfGeneration = "cairn-of-generation";
 
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(50);
@@ -35,7 +37,7 @@ internal sealed class LeaderGateway(
     /// <summary>What a person has to do before there can be a leader; null: nothing that this monitor knows of.</summary>
     public Func<string?> Advice { get; set; } = static () => null;
 
-    /// <summary>Who asks: the peer itself, or, where a monitor passes the request on, the one that asked that monitor.</summary>
+    /// <summary>The original caller: the peer itself, or the entity whose request a monitor has forwarded.</summary>
     public static EntityName CallerOf(ServerCallContext context) => CredentialOf(context).Name;
 
     /// <summary>What the certificate of <see cref="CallerOf"/> says.</summary>
@@ -47,12 +49,12 @@ internal sealed class LeaderGateway(
             return peer;
         }
 
-        // A monitor of an older program tells none. As long as there is one, no key is taken back.
+        // An older monitor sends no generation. As long as one is in the cluster, no key is revoked.
         _ = uint.TryParse(context.RequestHeaders.GetValue(OfGeneration), CultureInfo.InvariantCulture, out uint generation);
         return new Credential(first, generation);
     }
 
-    /// <summary>The address of who asks; empty: a monitor of an older version passed the request on.</summary>
+    /// <summary>The original caller's address. It is empty if an older monitor forwarded the request.</summary>
     public static string AddressOf(ServerCallContext context) =>
         context.GetPeerEntity().Type == EntityType.Monitor && context.RequestHeaders.GetValue(OnBehalfOf) is not null
             ? context.RequestHeaders.GetValue(AskedFrom) ?? ""
@@ -94,8 +96,8 @@ internal sealed class LeaderGateway(
                 }
                 catch (RpcException e) when (PeerGuard.IsRefusal(e))
                 {
-                    // Removed just now, this monitor does not know it yet. Its callers are to ask another one, and not to think that
-                    // they may not.
+                    // This monitor was just removed, and does not know it yet. Its callers should try another one, and not think that they
+                    // are forbidden.
                     throw new RpcException(new Status(
                         StatusCode.Unavailable, $"the leader does not listen to mon.{settings.Name} any more"));
                 }
@@ -128,7 +130,7 @@ internal sealed class LeaderGateway(
     }
 
     /// <summary>
-    /// What another monitor that leads answers to a question this one could answer less well; null if it can't be had at once.
+    /// Asks the leader a question that this monitor could only answer less well. Null if this monitor leads, or no answer comes at once.
     /// </summary>
     public async Task<TReply?> TryAskLeaderAsync<TReply>(
         ServerCallContext context, Func<MonitorService.MonitorServiceClient, CallOptions, AsyncUnaryCall<TReply>> remote)
@@ -156,7 +158,7 @@ internal sealed class LeaderGateway(
         identity));
 
     /// <summary>What another monitor says of itself.</summary>
-    /// <param name="confirm">It answers only if it surely leads.</param>
+    /// <param name="confirm">Whether the answer must come from a confirmed leader.</param>
     /// <returns>Null: no answer within a second.</returns>
     public async Task<ProbeReply?> TryProbeAsync(MonitorPeer peer, bool confirm, CancellationToken cancellationToken)
     {
@@ -182,7 +184,9 @@ internal sealed class LeaderGateway(
         }
     }
 
-    /// <returns>False: no other monitor leads, or it lost the lead before it answered. One that hangs would not say so.</returns>
+    /// <returns>
+    /// False if no other monitor leads, or if it lost the lead before it answered. A leader that hangs would not say so itself.
+    /// </returns>
     private async Task<(bool IsAnswered, TReply Reply)> TryPassOnAsync<TReply>(
         ServerCallContext context,
         DateTime deadline,

@@ -6,10 +6,10 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Monitor.Service;
 
-/// <summary>Notes who leads, since when, and tells.</summary>
+/// <summary>Tracks who leads and since when, and announces changes.</summary>
 internal sealed class LeaderWatch : IDisposable
 {
-    // Longer than an election takes: map subscribers need not move for that.
+    // This is longer than an election takes, so that map subscribers need not move because of one.
     private static readonly TimeSpan LeaderlessPatience = TimeSpan.FromSeconds(3);
 
     private readonly Lock _gate = new();
@@ -51,7 +51,7 @@ internal sealed class LeaderWatch : IDisposable
 
     public long SinceUnixMs => Volatile.Read(ref _sinceUnixMs);
 
-    /// <summary>Whoever follows maps here is to follow them elsewhere.</summary>
+    /// <summary>Makes this monitor's map subscribers move to another monitor.</summary>
     public void GiveUp()
     {
         CancellationTokenSource ended;

@@ -10,12 +10,12 @@ using Grpc.Core;
 
 namespace Cairn.Monitor.Service;
 
-/// <summary>Maps, from what this monitor has applied: with or without a leader.</summary>
+/// <summary>Serves maps from this monitor's applied state, with or without a leader.</summary>
 internal sealed class MapCalls(StateFeed feed, MonitorSettings settings)
 {
     private const int IncrementalsPerMessageMax = 500;
 
-    // One that changes the CRUSH map carries all of it: of thousands of OSDs, 500 would be more than a channel takes.
+    // An incremental that changes the CRUSH map carries all of it. With thousands of OSDs, 500 of those would not fit into a message.
     private const int IncrementalBytesPerMessage = GrpcChannels.MessageBytesMax / 8;
 
     public async Task SubscribeAsync(
@@ -32,7 +32,7 @@ internal sealed class MapCalls(StateFeed feed, MonitorSettings settings)
             have = new Epoch(update.LastEpoch);
             if (have == state.Epoch)
             {
-                // Not before it has the map that says so: an OSD ends by that.
+                // End the stream only after the caller has the map with the revocation, which makes an OSD stop.
                 Callers.RequireNotVoid(caller, state.Map);
             }
         }
@@ -45,7 +45,7 @@ internal sealed class MapCalls(StateFeed feed, MonitorSettings settings)
         Epoch oldest = state.History.Oldest;
         if (first > state.Epoch)
         {
-            // Who asks has heard of it, so another monitor has it. One that took this for "not kept" would go on without it.
+            // The caller has heard of this map, so another monitor has it. On "not kept" the caller would continue without it.
             throw new RpcException(new Status(
                 StatusCode.Unavailable, $"this monitor has not got to map {first} yet: its newest is {state.Epoch}"));
         }
@@ -89,7 +89,9 @@ internal sealed class MapCalls(StateFeed feed, MonitorSettings settings)
         NewestEpoch = state.Epoch.Value,
     };
 
-    /// <param name="newest">The newest map of whoever gets it: what he can recognise this history by.</param>
+    /// <param name="newest">
+    /// The receiver's newest map. The reply includes a digest near it, by which the receiver can recognize this history.
+    /// </param>
     private void AddFull(MapUpdate update, MonitorState state, Epoch epoch, MapName? newest)
     {
         update.Past = newest is not null && state.Digests.Near(new Epoch(newest.Epoch)) is { } past

@@ -13,14 +13,14 @@ using Grpc.Core;
 
 namespace Cairn.Monitor.Service;
 
-/// <summary>What the leader sees to when monitors come and go.</summary>
+/// <summary>The leader's part in adding and removing monitors.</summary>
 internal sealed class MemberCalls(
     RaftNode node, Proposer proposer, LeaderGateway gateway, MemberDirectory members, MonitorSettings settings)
 {
     private const int PartBytes = 1 << 20;
 
     /// <summary>Makes a command ready to be proposed.</summary>
-    /// <returns>Why it is refused; null: it may be.</returns>
+    /// <returns>Why the command is refused, or null if it may be proposed.</returns>
     /// <exception cref="NotLeadingException">This monitor itself is to go: it has handed the lead over.</exception>
     public async Task<string?> PrepareAsync(Command command, CancellationToken cancellationToken)
     {
@@ -55,7 +55,7 @@ internal sealed class MemberCalls(
         return null;
     }
 
-    /// <summary>Raft takes a while to notice that a monitor is gone: those that it counts on are asked.</summary>
+    /// <summary>Probes the monitors that Raft counts on, because Raft takes a while to notice that one is gone.</summary>
     private async Task<string[]> InReachAsync(CancellationToken cancellationToken)
     {
         MonitorPeer[] counted = [.. node.InQuorum];
@@ -71,7 +71,7 @@ internal sealed class MemberCalls(
             await node.ConfirmLeadAsync(cancellationToken);
             if (node.Machine.Point is null)
             {
-                // Since its start it has applied nothing.
+                // The monitor has applied nothing since its start, so propose a harmless entry.
                 await proposer.ProposeAsync(new Change { Expire = new Expire() }, cancellationToken);
             }
         }

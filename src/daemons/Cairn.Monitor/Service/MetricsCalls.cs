@@ -14,8 +14,8 @@ using Grpc.Core;
 namespace Cairn.Monitor.Service;
 
 /// <summary>
-/// What this monitor tells Prometheus: of itself, of the cluster while it leads, and whom else to ask. Only the leader tells of the
-/// cluster, since Prometheus asks all monitors, and would add up what several say.
+/// This monitor's metrics for Prometheus: its own, the cluster's while it leads, and the list of other targets. Only the leader reports on
+/// the cluster, because Prometheus scrapes all monitors and would add up their values.
 /// </summary>
 internal sealed class MetricsCalls(
     RaftNode node,
@@ -28,12 +28,12 @@ internal sealed class MetricsCalls(
     LeaderGateway gateway,
     MemberDirectory members)
 {
-    /// <summary>That of Ceph's manager.</summary>
+    /// <summary>This is the port of Ceph's manager.</summary>
     public const int Port = 9283;
 
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(3);
 
-    /// <summary>Waits for nobody.</summary>
+    /// <summary>Builds the page of metrics without waiting for any other daemon.</summary>
     public MetricsReply Describe()
     {
         MetricPage own = new();
@@ -54,8 +54,8 @@ internal sealed class MetricsCalls(
     }
 
     /// <summary>
-    /// Where all daemons serve metrics, for Prometheus' HTTP discovery. Without an answer it goes on with the last one, so a part of the
-    /// list would do harm.
+    /// Lists where all daemons serve metrics, for Prometheus' HTTP discovery. Without an answer Prometheus keeps the last list, so no list
+    /// is better than a partial one.
     /// </summary>
     public async Task<MetricsReply> ListTargetsAsync(CancellationToken stop)
     {
@@ -78,7 +78,7 @@ internal sealed class MetricsCalls(
         }
     }
 
-    /// <summary>One that is down may be back soon, unless it has been given up.</summary>
+    /// <summary>An OSD that is down may be back soon, unless it was marked out.</summary>
     private static bool IsExpected(DfReply.Types.Osd osd) => osd.Stat is not null && (osd.Up || osd.In);
 
     private MetricPage? DescribeCluster()
@@ -89,7 +89,9 @@ internal sealed class MetricsCalls(
             : null;
     }
 
-    /// <returns>Empty: it serves none. That of one that is down is guessed, for Prometheus is to notice.</returns>
+    /// <returns>
+    /// Empty if it serves no metrics. The address of a monitor that is down is guessed, so that Prometheus notices the outage.
+    /// </returns>
     private async Task<string> AddressOfAsync(MonitorPeer other, CancellationToken stop) =>
         await gateway.TryProbeAsync(other, confirm: false, stop) is { } heard ? heard.Stat?.MetricsAddress ?? ""
         : MetricsEndpoint.DefaultOf(other.Address, Port) is { Port: > 0 } guess ? guess.ToString()

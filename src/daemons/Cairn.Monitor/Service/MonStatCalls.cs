@@ -10,7 +10,7 @@ using Cairn.Monitor.State;
 
 namespace Cairn.Monitor.Service;
 
-/// <summary>The monitors themselves; answered without a leader too.</summary>
+/// <summary>Answers questions about the monitors themselves, even without a leader.</summary>
 internal sealed class MonStatCalls(
     RaftNode node,
     StateFeed feed,
@@ -64,7 +64,7 @@ internal sealed class MonStatCalls(
         return leaders;
     }
 
-    /// <summary>As <see cref="Probe"/>, once it is sure that this monitor leads: its epoch is the newest.</summary>
+    /// <summary>Like <see cref="Probe"/>, but first confirms that this monitor leads, so that its epoch is the newest.</summary>
     public async Task<ProbeReply> ProbeLeaderAsync(CancellationToken cancellationToken)
     {
         await node.ConfirmLeadAsync(cancellationToken);

@@ -17,7 +17,7 @@ using Status = Grpc.Core.Status;
 
 namespace Cairn.Monitor.Service;
 
-/// <summary>The monitors' gRPC service: who may, and where it is answered. The answers are elsewhere.</summary>
+/// <summary>The monitors' gRPC service. It authorizes each call and routes it, and other classes compute the answers.</summary>
 internal sealed class MonitorRpc(
     LeaderGateway leader,
     CommandCalls commands,
@@ -48,7 +48,7 @@ internal sealed class MonitorRpc(
             context,
             token => commands.SubmitAsync(request, LeaderGateway.CallerOf(context), LeaderGateway.AddressOf(context), token),
             (client, options) => client.SubmitCommandAsync(request, options));
-        // Whoever asks this monitor next sees what it has just been told.
+        // Wait for the map, so that the caller's next request to this monitor sees the change.
         await feed.WaitForAsync(new Epoch(result.Epoch), context.CancellationToken);
         return result;
     }
@@ -277,10 +277,10 @@ internal sealed class MonitorRpc(
         request.Confirm ? AskLeaderAsync(context) : monitors.ProbeLogAsync(context.CancellationToken);
 
     /// <summary>
-    /// Lets through who has the capability, if need be by a newer map than this monitor's: it may have been given just now, or the OSD
-    /// made.
+    /// Admits a caller that has the capability. Before it refuses, it catches up with the leader's map: the capability may have been
+    /// granted, or the OSD created, just now.
     /// </summary>
-    /// <param name="orElse">What is enough, too.</param>
+    /// <param name="orElse">Another condition that is also enough.</param>
     /// <exception cref="RpcException">
     /// PermissionDenied, with what it has and what it would need; Unavailable: no leader could say.
     /// </exception>
@@ -291,7 +291,7 @@ internal sealed class MonitorRpc(
             return;
         }
 
-        // Not by Raft's read barrier, which would leave a connection to the leader: if that hung, an election would wait for it.
+        // Raft's read barrier is avoided, because it leaves a connection to the leader. If that leader hung, an election would wait for it.
         ProbeReply newest = await AskLeaderAsync(context);
         await feed.WaitForAsync(new Epoch(newest.Epoch), context.CancellationToken);
         if (Callers.Objection(LeaderGateway.CredentialOf(context), feed.State.Map, needed, orElse) is { } why)
@@ -330,7 +330,7 @@ internal sealed class MonitorRpc(
         }
     }
 
-    // A stream may have nothing to bring for long: who opened it asks another monitor if this one doesn't say a word.
+    // Sends the headers at once. A stream may have no data for a long time, and the caller tries another monitor if this one stays silent.
     private static Task SayHereAsync(ServerCallContext context) => context.WriteResponseHeadersAsync([]);
 
     private Task<ProbeReply> AskLeaderAsync(ServerCallContext context) => leader.CallAsync(
@@ -349,7 +349,7 @@ internal sealed class MonitorRpc(
     private CancellationTokenSource UntilStopped(ServerCallContext context, CancellationToken leaderless) =>
         CancellationTokenSource.CreateLinkedTokenSource(context.CancellationToken, lifetime.ApplicationStopping, leaderless);
 
-    // A stream without end is over when the client hangs up; when this monitor stops, the client is told to ask another.
+    // An endless stream ends quietly when the client hangs up. When this monitor stops, the client is told to ask another.
     private async Task EndQuietlyAsync(Task stream, ServerCallContext context, CancellationToken leaderless)
     {
         try

@@ -10,13 +10,13 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Monitor.Service;
 
-/// <summary>The leader's look at muted checks: one that got worse, or went away, is heard of again.</summary>
+/// <summary>On the leader, ends the mutes of health checks that got worse or went away.</summary>
 internal sealed class MuteWatch(
     RaftNode node, Proposer proposer, StateFeed feed, LeaderMemory memory, StatusCalls status, TimeProvider time, ILogger logger)
 {
     private static readonly TimeSpan Round = TimeSpan.FromSeconds(1);
 
-    // A new leader has not heard of everything: a check would seem gone that is not.
+    // A new leader does not have all reports yet, so a check could wrongly seem to be gone.
     private const long HearsayMs = 10_000;
 
     private readonly MuteJudge _judge = new();

@@ -16,7 +16,7 @@ using Grpc.Core;
 
 namespace Cairn.Monitor.Service;
 
-/// <summary>What OSDs say, as the leader hears it.</summary>
+/// <summary>The calls of OSDs, as the leader handles them.</summary>
 internal sealed class OsdCalls(
     Proposer proposer,
     StateFeed feed,
@@ -33,7 +33,7 @@ internal sealed class OsdCalls(
         Callers.RequireFsid(settings.Fsid, request.Fsid);
         foreach (string address in (string[])[request.DataAddress, request.HeartbeatAddress, request.AdminAddress])
         {
-            // They travel with every map, and are printed.
+            // The addresses travel with every map and are printed, so they must be valid.
             if (!HostPort.TryParse(address, out _))
             {
                 throw new RpcException(new Status(StatusCode.InvalidArgument, $"'{PrintableText.Cut(address, 64)}' is no HOST:PORT"));
@@ -146,7 +146,7 @@ internal sealed class OsdCalls(
         RequireMemory();
         OsdStat osd = request.Osd ?? throw new RpcException(new Status(StatusCode.InvalidArgument, "the report names no OSD"));
         await past.HearAsync(new OsdId(osd.Osd), request.Newest.ToPoint(), cancellationToken);
-        OsdMap map = RequireMemory(); // At least the OSD's: what it says of PGs by a newer one would be dropped.
+        OsdMap map = RequireMemory(); // This map is at least as new as the OSD's. PG statistics from a newer one would be dropped.
         if (request.Starts)
         {
             return new ReportStatsReply { Epoch = map.Epoch.Value, PastLost = await past.ObjectionAsync(cancellationToken) ?? "" };
@@ -163,7 +163,7 @@ internal sealed class OsdCalls(
         };
     }
 
-    /// <summary>What a leader is told before it has begun its duties it would forget when it does.</summary>
+    /// <summary>A leader clears its memory when it begins its duties, so reports that came earlier would be lost.</summary>
     private OsdMap RequireMemory()
     {
         if (memory.Term == 0)

@@ -18,7 +18,10 @@ internal sealed class SafetyCalls(StatusCalls status, MonStatCalls monitors, Mon
     public Task<SafetyReply> AskAsync(SafetyRequest request, CancellationToken cancellationToken) =>
         AskAsync(request, [.. feed.State.InMaintenance], cancellationToken);
 
-    /// <summary>Asks whether the OSDs may stop with the monitors of their hosts, and notes in the command whom it took for gone.</summary>
+    /// <summary>
+    /// Checks whether the OSDs may stop together with the monitors of their hosts. It notes in the command which OSDs it counted as already
+    /// in maintenance.
+    /// </summary>
     /// <returns>Why they may not; null if they may.</returns>
     public async Task<string?> ObjectionToMaintenanceAsync(OsdHold hold, CancellationToken cancellationToken)
     {
@@ -32,11 +35,11 @@ internal sealed class SafetyCalls(StatusCalls status, MonStatCalls monitors, Mon
         return await AskAsync(request, away, cancellationToken) is { Safe: false } reply ? reply.Reason : null;
     }
 
-    /// <returns>Why the data of a down OSD is not to be given up without a question; null if it may go.</returns>
+    /// <returns>Why the data of a down OSD must not be given up without confirmation, or null if it may go.</returns>
     public async Task<string?> ObjectionToRemovalAsync(OsdId osd, CancellationToken cancellationToken)
     {
         (OsdMap map, PgView[] pgs) = await status.PgsAsync(cancellationToken);
-        return map.IsUp(osd) ? null : DestroyJudge.Judge(map, [osd], pgs).Objection; // One that is up is refused for that.
+        return map.IsUp(osd) ? null : DestroyJudge.Judge(map, [osd], pgs).Objection; // An OSD that is up is refused elsewhere.
     }
 
     /// <param name="away">OSDs in maintenance. They may still run, but they and the monitors of their hosts may stop at any moment.</param>
@@ -75,7 +78,7 @@ internal sealed class SafetyCalls(StatusCalls status, MonStatCalls monitors, Mon
     private static IEnumerable<string> HostsOf(OsdMap map, IEnumerable<OsdId> osds) =>
         osds.SelectMany(osd => map.Crush.Tree.LocationOf(osd.Value).Take(1)).Select(static parent => parent.Name).Distinct();
 
-    // Within seconds OSDs tell a new leader of all their PGs: until then it says neither yes nor no.
+    // OSDs report all their PGs to a new leader within seconds. Until then it gives no verdict.
     private async Task<(OsdMap Map, PgView[] Pgs)> HeardPgsAsync(CancellationToken cancellationToken)
     {
         (OsdMap map, PgView[] pgs) = await status.PgsAsync(cancellationToken);
@@ -84,7 +87,10 @@ internal sealed class SafetyCalls(StatusCalls status, MonStatCalls monitors, Mon
             : (map, pgs);
     }
 
-    /// <summary>Those asked for, by name or host, and those on hosts whose OSDs are asked for: both stop with the host.</summary>
+    /// <summary>
+    /// The monitors that were asked about by name or host, plus those on the hosts whose OSDs were asked about, because they stop with the
+    /// host.
+    /// </summary>
     private IEnumerable<string> MonitorsOf(SafetyRequest request, MonStatReply stat)
     {
         string[] members = [.. stat.Monitors.Select(m => m.Name)];

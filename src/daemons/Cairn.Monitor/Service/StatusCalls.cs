@@ -22,7 +22,7 @@ internal sealed class StatusCalls(
     /// <summary>This monitor has led for too short a time to have heard of everything.</summary>
     public bool IsHearsay => memory.LeadingForMs < HearsayMs;
 
-    /// <param name="caller">Who asks, and when its certificate ends, for health; 0: it does not say.</param>
+    /// <param name="caller">The caller, and when its certificate expires, or 0 if it does not say. This is for a health check.</param>
     public async Task<StatusReply> StatusAsync((string Name, long EndsUnixMs) caller, CancellationToken cancellationToken)
     {
         await ConfirmAsync(cancellationToken);
@@ -118,7 +118,7 @@ internal sealed class StatusCalls(
         return reply;
     }
 
-    /// <summary>By what this monitor goes.</summary>
+    /// <summary>Shows the configuration that this monitor uses.</summary>
     public ShowConfigReply ShowConfig(bool all) => settings.Options.Describe(all);
 
     public async Task<GetConfigReply> ConfigAsync(string entity, CancellationToken cancellationToken)
@@ -149,7 +149,7 @@ internal sealed class StatusCalls(
         return (map, Pgs(map));
     }
 
-    /// <summary>What an earlier lead had heard says nothing any more.</summary>
+    /// <summary>Confirms the lead, and that the statistics belong to it: those from an earlier term are outdated.</summary>
     private async Task ConfirmAsync(CancellationToken cancellationToken)
     {
         await node.ConfirmLeadAsync(cancellationToken);

@@ -13,7 +13,7 @@ namespace Cairn.Monitor.Service;
 /// <summary>Which program each daemon runs, and what waits for those that are behind.</summary>
 internal sealed class VersionCalls(MemberDirectory members, LeaderGateway gateway, MonitorSettings settings, StateFeed feed)
 {
-    /// <param name="osds">As the leader knows them; null: there is no leader.</param>
+    /// <param name="osds">The OSDs as the leader knows them, or null if there is no leader.</param>
     public async Task<VersionsReply> AskAsync(DfReply? osds, CancellationToken cancellationToken)
     {
         MonitorState state = feed.State;
