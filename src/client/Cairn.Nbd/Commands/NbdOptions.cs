@@ -8,8 +8,8 @@ namespace Cairn.Nbd.Commands;
 internal sealed record NbdOptions
 {
     /// <summary>
-    /// The server bounds by itself what is under way, for each volume: the client library must not have those of one that waits keep out
-    /// all others. And a disk has no time limit.
+    /// The server limits the requests in flight itself, for each volume. The client library's own limits are lifted, or one stalled volume
+    /// could block all others. There is no timeout, because a disk has none.
     /// </summary>
     private static readonly KeyValuePair<string, string>[] s_always =
     [
@@ -18,7 +18,7 @@ internal sealed record NbdOptions
 
     public required CairnConfig Config { get; init; }
 
-    /// <summary>None: all.</summary>
+    /// <summary>The volumes to export. If the list is empty, all are exported.</summary>
     public required IReadOnlyList<ExportName> Volumes { get; init; }
 
     public required IReadOnlyList<string> Sockets { get; init; }

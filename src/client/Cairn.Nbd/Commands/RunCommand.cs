@@ -14,7 +14,7 @@ namespace Cairn.Nbd.Commands;
 /// <summary>Serves until told to stop.</summary>
 internal static class RunCommand
 {
-    /// <summary>Of requests and their answers, over all volumes.</summary>
+    /// <summary>The memory budget for requests and their answers, over all volumes.</summary>
     private const long BufferBytes = 256 << 20;
 
     private static readonly HostPort s_usualAddress = new("127.0.0.1", 10809);
@@ -29,7 +29,7 @@ internal static class RunCommand
             logger.MayWaitForItself(danger);
         }
 
-        // Before the cluster is asked: clients may come at once, and wait.
+        // Listen before contacting the cluster, so that clients can connect at once and wait.
         List<Socket> listening = [.. Listening.Inherited()];
         listening.AddRange(options.Sockets.Select(Listening.AtPath));
         bool isToldWhere = options.AttachesToHost || options.Addresses.Count + listening.Count > 0;
@@ -41,13 +41,13 @@ internal static class RunCommand
         string place = Listening.PlaceOf(listening);
         try
         {
-            // A missing key is told before anything waits for the cluster.
+            // Report a missing key before anything waits for the cluster.
             EntityIdentity.Load(options.Config.TlsDirectory, options.Config.Entity).Dispose();
             SystemdNotifier systemd = new();
             RequestBudget budget = new(BufferBytes);
             LocalWriters writers = new();
             TaskCompletionSource<IHostCluster> connected = new(TaskCreationOptions.RunContinuationsAsynchronously);
-            // Disks of this host can be ended while the cluster is dead: their users wait for that.
+            // This starts before connecting, so that disks can be detached while the cluster is down. Their users may be waiting for that.
             await using DiskHost? disks = options.AttachesToHost
                 ? await DiskHost.StartAsync(connected.Task, budget, writers, logger, stopping)
                 : null;
@@ -79,7 +79,7 @@ internal static class RunCommand
         }
     }
 
-    /// <param name="isPatient">An outage is to pass by itself, however long it takes.</param>
+    /// <param name="isPatient">Keep retrying through an outage, however long it lasts.</param>
     private static async Task<CairnClient> ConnectAsync(
         CairnClientOptions options, bool isPatient, ILogger logger, CancellationToken stopping)
     {

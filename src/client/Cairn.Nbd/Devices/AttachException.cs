@@ -1,4 +1,4 @@
 namespace Cairn.Nbd.Devices;
 
-/// <summary>A volume can't become a disk of this host now, or can't cease to be one; says why.</summary>
+/// <summary>A volume can't be attached to this host or detached from it now. The message says why.</summary>
 internal sealed class AttachException(string message) : Exception(message);

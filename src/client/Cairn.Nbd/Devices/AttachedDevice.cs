@@ -5,10 +5,12 @@ using Cairn.Nbd.Serving;
 namespace Cairn.Nbd.Devices;
 
 /// <summary>
-/// A volume as a disk of this host. It serves what the kernel asks through a socket, and offers another one whenever that has ended. The
-/// kernel takes it only if the last one is dead, and else closes it at once: then it is offered again.
+/// A volume that is attached as a disk of this host. It serves the kernel's requests through a socket, and offers a new socket whenever
+/// that one ends. The kernel accepts it only if the last one is dead. Otherwise it closes it at once, and another is offered.
 /// </summary>
-/// <remarks>One socket: of several the kernel takes one for dead on which a request is not answered in time, as in an outage.</remarks>
+/// <remarks>
+/// There is only one socket. With several, the kernel declares one dead if a request on it times out, as happens in an outage.
+/// </remarks>
 internal sealed class AttachedDevice
 {
     private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(100);
@@ -31,18 +33,18 @@ internal sealed class AttachedDevice
 
     public Export Export { get; }
 
-    /// <summary>As the volume is called now.</summary>
+    /// <summary>The volume's current name.</summary>
     public string Volume => Export.Volume.Info.ToString();
 
-    /// <summary>Its bytes, as far as the kernel knows them.</summary>
+    /// <summary>The size that the kernel was last told.</summary>
     public long Size => Interlocked.Read(ref _size);
 
     /// <summary>
-    /// Why all that it is asked fails: while no process served it, another host has taken the volume. Null: none has.
+    /// Why all requests fail, if another host took the volume while no process served this disk. Otherwise null.
     /// </summary>
     public string? Loss { get; private init; }
 
-    /// <summary>All that it is asked fails.</summary>
+    /// <summary>Whether the volume was taken over, so that all requests fail.</summary>
     public bool IsLost => Loss is not null || Export.Volume.Lost.IsCompleted;
 
     /// <summary>What is wrong with it; empty: nothing.</summary>
@@ -51,14 +53,14 @@ internal sealed class AttachedDevice
         : Export.Volume.WaitsFor is { } reason ? $"waits: {reason}"
         : "";
 
-    /// <summary>Completes when nothing more is served: it was ended, or is gone, or this process stops.</summary>
+    /// <summary>Completes when serving has stopped: the device was ended or is gone, or this process is stopping.</summary>
     public Task Ended { get; private set; } = Task.CompletedTask;
 
     /// <summary>Completes when others may have the volume, as far as this disk is concerned.</summary>
     public Task Closed { get; set; } = Task.CompletedTask;
 
     /// <summary>Makes a new device.</summary>
-    /// <param name="export">Lent until <see cref="Ended"/>.</param>
+    /// <param name="export">The export, which must stay open until <see cref="Ended"/>.</param>
     /// <exception cref="IOException">The kernel refuses.</exception>
     public static async Task<AttachedDevice> ConnectAsync(DeviceHosting host, DeviceBackend backend, Export export)
     {
@@ -83,7 +85,7 @@ internal sealed class AttachedDevice
         return device;
     }
 
-    /// <summary>Goes on with a device that was served by a process before this one.</summary>
+    /// <summary>Resumes a device that an earlier process was serving.</summary>
     /// <inheritdoc cref="ConnectAsync" path="/param"/>
     public static AttachedDevice Resume(DeviceHosting host, int number, DeviceBackend backend, Export export, string? loss)
     {
@@ -113,10 +115,10 @@ internal sealed class AttachedDevice
         }
     }
 
-    /// <summary>Serves no more, whatever is under way. The device itself is to be ended then.</summary>
+    /// <summary>Stops serving, even with requests in flight. The caller then has to disconnect the device itself.</summary>
     public void End() => _ending.Cancel();
 
-    /// <summary>Calls the kernel on a thread of its own: it may wait for the very device that is served here.</summary>
+    /// <summary>Calls the kernel on a separate thread, because the call may wait for the very device that is served here.</summary>
     public static Task<T> RunBlockingAsync<T>(Func<T> call) =>
         Task.Factory.StartNew(call, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
 
@@ -152,7 +154,7 @@ internal sealed class AttachedDevice
             }
             catch (IOException e)
             {
-                // The kernel refuses, or this process has too many files open: that passes, and the disk waits.
+                // The kernel refused, or this process has too many files open. That is temporary, and the disk waits meanwhile.
                 _host.Logger.DeviceTrouble(Number, Volume, e.Message);
                 pause = s_pauseAfterTrouble;
             }
@@ -161,18 +163,18 @@ internal sealed class AttachedDevice
         }
     }
 
-    /// <summary>Somebody else may have ended it.</summary>
-    /// <exception cref="IOException">Nobody can say now.</exception>
+    /// <summary>Whether the device still exists. Somebody else may have disconnected it.</summary>
+    /// <exception cref="IOException">That can't be determined now.</exception>
     private bool IsThere() => _host.Driver.FindAll().GetValueOrDefault(Number) == Backend.ToString();
 
-    /// <param name="socket">Given.</param>
+    /// <param name="socket">The socket, which this method closes.</param>
     private async Task ServeAsync(Socket socket)
     {
         EventLoop loop = EventLoop.NextConnecting();
         using LoopChannel channel = new(socket, loop);
         RequestBudget.Share share = _host.Budget.NewShare();
         ReplySender sender = new(channel, loop, share.Return);
-        // Of a volume that is lost reads fail too: a file system that went on would mix its own past with what is there now.
+        // Reads fail too once the volume is lost. Otherwise a file system would mix its cached state with the volume's new contents.
         TransmissionLoop transmission = new(new ClientInput(channel), sender, Export, default, share, () => !IsLost);
         using (_host.Stopping.UnsafeRegister(static s => NbdConnection.EndReading((Socket)s!), socket))
         using (_ending.Token.UnsafeRegister(static c => ((LoopChannel)c!).Abort(), channel))

@@ -6,31 +6,31 @@ using Cairn.Volumes;
 namespace Cairn.Nbd.Devices;
 
 /// <summary>
-/// The volumes that are disks of this host. Which there are the kernel knows, also when the process that made them is gone: here is who
-/// serves them.
+/// Serves the volumes that are attached as disks of this host. The kernel keeps the list of devices, even after the process that created
+/// them is gone. This class tracks what serves each of them.
 /// </summary>
-/// <param name="ended">Those that were ended, and are in use still.</param>
-/// <param name="lost">Those whose volume was taken over by another host.</param>
-/// <param name="cluster">Completes when that has answered. What needs no cluster does not wait for it.</param>
+/// <param name="ended">Marks the devices that were detached but are still in use.</param>
+/// <param name="lost">Marks the devices whose volume was taken over by another host.</param>
+/// <param name="cluster">Completes when the cluster has answered. Work that needs no cluster does not wait for it.</param>
 internal sealed class AttachedDevices(
     DeviceHosting host, DeviceLinks links, DeviceMarks ended, DeviceMarks lost, Task<IHostCluster> cluster)
 {
     private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_retry = TimeSpan.FromSeconds(5);
 
-    /// <summary>As for other clients: what is not answered by then, the kernel asks the next process for.</summary>
+    /// <summary>The same limit as for other clients. The kernel resends unanswered requests to the next process.</summary>
     private static readonly TimeSpan s_stopMax = TimeSpan.FromSeconds(8);
 
     private readonly SemaphoreSlim _making = new(1, 1);
     private readonly ConcurrentDictionary<int, AttachedDevice> _served = [];
     private readonly Dictionary<string, Task> _resuming = [];
 
-    /// <summary>Goes on with the devices of the process before this one. To be called first, and once.</summary>
+    /// <summary>Resumes the devices of the previous process. Call this first, and only once.</summary>
     public void Start()
     {
         foreach ((int number, DeviceBackend backend) in FindAll())
         {
-            // What was lost or ended writes nothing more. All others are to be known before the first client comes.
+            // Lost and detached disks write nothing more. All others must be registered before the first client connects.
             if (backend.WritesAlone && !lost.Contains(number) && !ended.Contains(number))
             {
                 host.Writers.TryAddDisk(backend, backend.Id);
@@ -44,10 +44,10 @@ internal sealed class AttachedDevices(
 
     public IReadOnlyList<AttachedState> List() => [.. FindAll().OrderBy(static d => d.Number).Select(d => StateOf(d.Number, d.Backend))];
 
-    /// <summary>Makes a volume a disk. One that is attached already stays as it is.</summary>
-    /// <param name="volume">As clients call exports.</param>
-    /// <param name="take">Also if another process writes it.</param>
-    /// <exception cref="AttachException">It can't be.</exception>
+    /// <summary>Attaches a volume as a disk. One that is attached already stays as it is.</summary>
+    /// <param name="volume">The volume, in the form of an export name.</param>
+    /// <param name="take">Attach it even if another process writes it.</param>
+    /// <exception cref="AttachException">The volume can't be attached.</exception>
     /// <exception cref="IOException">The kernel refuses.</exception>
     public async Task<AttachedState> AttachAsync(string volume, bool isReadOnly, bool take, CancellationToken cancellationToken)
     {
@@ -80,9 +80,9 @@ internal sealed class AttachedDevices(
                 AttachedDevice? device = Find(export.Volume.Info.Id);
                 if (device is null)
                 {
-                    // What is known of the last device of this number says nothing of this one.
+                    // The marks of an earlier device with the same number are removed below.
                     device = await AttachedDevice.ConnectAsync(host, backend, export).ConfigureAwait(false);
-                    export = null; // The device's.
+                    export = null; // The device owns it now.
                     ended.Remove(device.Number);
                     lost.Remove(device.Number);
                     Serve(volumes, device);
@@ -112,8 +112,8 @@ internal sealed class AttachedDevices(
         }
     }
 
-    /// <summary>Ends a disk.</summary>
-    /// <param name="volume">As it was attached, or as it is called now.</param>
+    /// <summary>Detaches a disk.</summary>
+    /// <param name="volume">The volume's name when it was attached, or its current name.</param>
     /// <param name="force">Even if it is in use. Then nothing here waits for the cluster.</param>
     /// <exception cref="AttachException">It is not attached, or in use.</exception>
     /// <exception cref="IOException">The kernel refuses.</exception>
@@ -130,13 +130,13 @@ internal sealed class AttachedDevices(
         }
 
         AttachedDevice? device;
-        // What another process has taken can't be written any more.
+        // If another process has taken the volume, pending data can't be written any more.
         bool writesRest = _served.GetValueOrDefault(number) is not { IsLost: true };
         using (force ? null : await AttachedDevice.RunBlockingAsync(() => host.Driver.Claim(number, writesRest)).ConfigureAwait(false)
             ?? throw new AttachException($"{volume} is in use: unmount {links.PathOf(backend)} first"))
         {
             ended.Add(number);
-            // Our end of the socket first: the kernel may wait for room in it, and would do so for ever.
+            // Close our end of the socket first. The kernel may be waiting for room in it, and would wait for ever.
             if (_served.TryRemove(number, out device))
             {
                 device.End();
@@ -149,12 +149,12 @@ internal sealed class AttachedDevices(
         host.Logger.DeviceEnded(number, volume);
         if (!force && device is not null)
         {
-            // A host that is shut down would else be gone before the cluster knows that it no longer writes the volume.
+            // Otherwise a host that is shutting down could be gone before the cluster learns that it no longer writes the volume.
             await device.Closed.WaitAsync(s_stopMax, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
-    /// <summary>Returns when the process stops and what the kernel had asked for is answered, or after a while. The devices stay.</summary>
+    /// <summary>While the process stops, waits a limited time until the kernel's requests are answered. The devices stay.</summary>
     public async Task WhenStoppedAsync()
     {
         Task all = Task.WhenAll(_served.Values.Select(static d => d.Ended));
@@ -181,7 +181,7 @@ internal sealed class AttachedDevices(
         }
     }
 
-    /// <summary>Returns when the device is served, or is no more.</summary>
+    /// <summary>Returns when the device is being served, or no longer exists.</summary>
     private async Task ResumeAsync(int number, DeviceBackend backend)
     {
         try
@@ -198,11 +198,11 @@ internal sealed class AttachedDevices(
         }
         catch (OperationCanceledException)
         {
-            // The next process goes on with it.
+            // The next process resumes the device.
         }
     }
 
-    /// <returns>False: it is to be tried again.</returns>
+    /// <returns>False if it has to be tried again.</returns>
     private async Task<bool> TryResumeAsync(int number, DeviceBackend backend)
     {
         try
@@ -214,7 +214,7 @@ internal sealed class AttachedDevices(
 
             if (ended.Contains(number))
             {
-                // The process before this one may not have come so far.
+                // The previous process may have died before it disconnected the device.
                 await AttachedDevice.RunBlockingAsync(() => host.Driver.Disconnect(number)).ConfigureAwait(false);
                 links.Remove(number, backend);
                 return true;
@@ -229,7 +229,8 @@ internal sealed class AttachedDevices(
         }
         catch (VolumeNotFoundException e)
         {
-            // It was lost, or only read, and then removed. Nothing will answer the disk's users any more: they need errors to let go of it.
+            // The volume was removed after it was lost, or while it was only read. Nothing will answer the disk's users any more, and they
+            // need errors to let go of it.
             host.Logger.DeviceTrouble(number, backend.Volume, e.Message);
             ended.Add(number);
             return await TryResumeAsync(number, backend).ConfigureAwait(false);
@@ -245,8 +246,8 @@ internal sealed class AttachedDevices(
         return true;
     }
 
-    /// <summary>Makes the volume this process's, which was that of the one before. If that fails, it is closed.</summary>
-    /// <returns>Null; or why it is lost.</returns>
+    /// <summary>Takes over the volume from the previous process. If that throws, the export is closed.</summary>
+    /// <returns>Why the volume is lost, or null if it is not.</returns>
     private async Task<string?> GoOnAsync(IHostCluster volumes, Export export)
     {
         try

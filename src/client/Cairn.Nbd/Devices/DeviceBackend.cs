@@ -3,12 +3,12 @@ using System.Globalization;
 namespace Cairn.Nbd.Devices;
 
 /// <summary>
-/// What a device is, as a text that the kernel keeps with it (<c>/sys/block/nbd0/backend</c>). So whoever comes after us finds the truth
-/// there, and no file has to agree with it. The rule for udev reads the volume's name out of it too.
+/// Describes a device, in a text that the kernel keeps with it (<c>/sys/block/nbd0/backend</c>). So the next process finds the truth there,
+/// and no file has to be kept in sync. The udev rule reads the volume's name from it too.
 /// </summary>
 /// <param name="Volume">POOL/NAME, as it was attached: paths to the device keep this name, whatever the volume is called later.</param>
 /// <param name="Pool">The pool's id.</param>
-/// <param name="Id">The volume's.</param>
+/// <param name="Id">The volume's id.</param>
 /// <param name="IsShared">Other hosts may write the volume, too.</param>
 internal sealed record DeviceBackend(string Volume, long Pool, string Id, bool IsReadOnly, bool IsShared = false)
 {
@@ -17,7 +17,7 @@ internal sealed record DeviceBackend(string Volume, long Pool, string Id, bool I
     private const string Writable = "rw";
     private const string Shared = "shared";
 
-    /// <summary>Nobody else may write the volume.</summary>
+    /// <summary>Whether this disk must be the volume's only writer.</summary>
     public bool WritesAlone => !IsReadOnly && !IsShared;
 
     /// <returns>Null: the device is none of ours.</returns>

@@ -4,8 +4,9 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Nbd.Devices;
 
 /// <summary>What all devices of this process share.</summary>
-/// <param name="Writers">Those of this process, be they disks or not.</param>
-/// <param name="Stopping">The process is to end: what the kernel asked for by then is answered, and the devices stay for the next
-/// one.</param>
+/// <param name="Writers">The writers in this process, both disks and NBD clients.</param>
+/// <param name="Stopping">
+/// Signals that the process is ending. Requests received by then are answered, and the devices stay for the next process.
+/// </param>
 internal sealed record DeviceHosting(
     INbdDriver Driver, RequestBudget Budget, LocalWriters Writers, ILogger Logger, CancellationToken Stopping);

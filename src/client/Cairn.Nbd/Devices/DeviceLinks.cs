@@ -1,11 +1,11 @@
 namespace Cairn.Nbd.Devices;
 
 /// <summary>
-/// The paths <c>/dev/cairn/POOL/VOLUME</c>. They are udev's to make, so that systemd knows the disks by them; where nobody else does, they
-/// are made here.
+/// Manages the paths <c>/dev/cairn/POOL/VOLUME</c>. Normally udev creates them, so that systemd knows the disks by these paths. If it does
+/// not, they are created here.
 /// </summary>
 /// <param name="folder">/dev/cairn</param>
-/// <param name="udev">What is there while udev runs.</param>
+/// <param name="udev">A path that exists while udev is running.</param>
 internal sealed class DeviceLinks(DeviceHosting host, string folder, string udev)
 {
     private static readonly TimeSpan s_look = TimeSpan.FromMilliseconds(20);

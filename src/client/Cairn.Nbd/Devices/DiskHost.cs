@@ -8,15 +8,15 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Nbd.Devices;
 
 /// <summary>
-/// Lets volumes become disks of this host: listens for who wants it, whether the cluster answers or not. A host has one process that does
-/// so.
+/// Lets volumes be attached as disks of this host. It listens for such requests whether or not the cluster answers. Only one process on a
+/// host does this.
 /// </summary>
 internal sealed class DiskHost : IAsyncDisposable
 {
     /// <summary>Where <see cref="OwnProcesses"/> are kept.</summary>
     public const string ProcessesPath = "/var/lib/cairn/nbd/processes";
 
-    /// <summary>Which file systems pause, should this process be killed.</summary>
+    /// <summary>Lists the frozen file systems, in case this process is killed.</summary>
     public const string FrozenPath = RunFolder + "/frozen";
 
     private const string RunFolder = "/run/cairn/nbd";
@@ -68,7 +68,10 @@ internal sealed class DiskHost : IAsyncDisposable
         await _lock.DisposeAsync().ConfigureAwait(false);
     }
 
-    /// <summary>Two processes would take the volumes from each other. One that was killed a moment ago may not be gone yet.</summary>
+    /// <summary>
+    /// Takes the host's lock, because two processes would take the volumes from each other. It waits a while, since a process that was just
+    /// killed may not be gone yet.
+    /// </summary>
     private static async Task<FileStream> LockAsync(string path, CancellationToken cancellationToken)
     {
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);

@@ -8,7 +8,7 @@ namespace Cairn.Nbd.Devices;
 /// <inheritdoc/>
 internal sealed class HostCluster(Exports exports, OwnProcesses own) : IHostCluster
 {
-    /// <exception cref="AttachException">It is a snapshot: the kernel's record of a disk has no word for that.</exception>
+    /// <exception cref="AttachException">It is a snapshot, which the kernel's record of a disk can't describe.</exception>
     public Task<Export> OpenAsync(string volume, CancellationToken cancellationToken) => volume.Contains('@')
         ? throw new AttachException(
             $"{volume} is a snapshot, which can't be a disk of this host: 'cairn volume clone' makes a volume of it")
@@ -25,15 +25,15 @@ internal sealed class HostCluster(Exports exports, OwnProcesses own) : IHostClus
     public Task<string?> TryGoOnAsync(Export export, CancellationToken cancellationToken) =>
         TryTakeAsync(export, state => ObjectionToGoOn(state, export.Volume.IsShared, own), cancellationToken);
 
-    /// <summary>Who writes a volume, if he may live, and does not share it with us.</summary>
+    /// <summary>Names the other writers of a volume that may still be alive and don't share it with us. Null if there are none.</summary>
     public static string? ObjectionToTake(NamespaceState state, bool shares, OwnProcesses own) =>
         state.Writers.Where(w => !own.Contains(w.Incarnation) && !(shares && w.Shares)).ToArray() is [_, ..] others
             ? $"is written by {ClusterWriters.Describe(others)}"
             : null;
 
     /// <summary>
-    /// A disk goes on only if its volume was ours all the time. Where nobody writes it now, somebody may have written it since, and what
-    /// the kernel remembers of it would be out of date.
+    /// A disk may resume only if its volume was ours the whole time. If nobody writes it now, somebody may have written it in between, and
+    /// the kernel's cached data would be stale.
     /// </summary>
     public static string? ObjectionToGoOn(NamespaceState state, bool shares, OwnProcesses own) =>
         ObjectionToTake(state, shares, own)

@@ -4,10 +4,10 @@ using Grpc.Core;
 
 namespace Cairn.Nbd.Devices;
 
-/// <summary>What <c>cairn volume snapshot create --freeze</c> asks.</summary>
+/// <summary>Serves <c>cairn volume snapshot create --freeze</c>.</summary>
 internal sealed partial class HostVolumesService
 {
-    /// <summary>One at a time: two snapshots of one disk would thaw each other's.</summary>
+    /// <summary>Only one freeze runs at a time. Two snapshots of the same disk would thaw each other's file systems.</summary>
     private static readonly SemaphoreSlim s_freezing = new(1, 1);
 
     public override async Task Freeze(

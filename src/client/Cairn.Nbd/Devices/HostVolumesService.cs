@@ -6,7 +6,7 @@ using Grpc.Core;
 
 namespace Cairn.Nbd.Devices;
 
-/// <summary>What <c>cairn volume attach</c> and its like ask.</summary>
+/// <summary>Serves <c>cairn volume attach</c> and related commands.</summary>
 internal sealed partial class HostVolumesService(AttachedDevices devices) : HostVolumes.HostVolumesBase
 {
     public override Task<AttachedVolume> Attach(AttachRequest request, ServerCallContext context) => TellingWhyAsync(

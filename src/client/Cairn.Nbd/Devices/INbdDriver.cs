@@ -3,34 +3,34 @@ using System.Net.Sockets;
 namespace Cairn.Nbd.Devices;
 
 /// <summary>
-/// The kernel's nbd driver and its devices, each known by its number N in <c>/dev/nbdN</c>. Tests have one without a kernel. Calls may take
-/// long.
+/// The kernel's nbd driver and its devices, each known by its number N in <c>/dev/nbdN</c>. Calls may take long. Tests implement this
+/// without a kernel.
 /// </summary>
 internal interface INbdDriver
 {
-    /// <summary>The devices in use, by whomever: what each is.</summary>
+    /// <summary>Returns the backend text of each device in use, whoever created it.</summary>
     /// <exception cref="IOException">This process has too many files open.</exception>
     IReadOnlyDictionary<int, string> FindAll();
 
-    /// <summary>Makes a device that is served through the socket, from before this returns.</summary>
-    /// <param name="socket">Lent. The kernel speaks the protocol from the first request on, without a handshake.</param>
+    /// <summary>Creates a device that is served through the socket. Requests may arrive before this returns.</summary>
+    /// <param name="socket">The caller still owns the socket. The kernel starts with requests, without a handshake.</param>
     /// <exception cref="IOException">The kernel refuses.</exception>
     int Connect(DeviceSetup setup, Socket socket);
 
-    /// <summary>Gives a device another socket. If its last one lives yet, the kernel closes this one at once.</summary>
+    /// <summary>Gives a device a new socket. If its last one is still alive, the kernel closes the new one at once.</summary>
     /// <inheritdoc cref="Connect" path="/exception"/>
     void Reconnect(int device, string backend, Socket socket);
 
     /// <inheritdoc cref="Connect" path="/exception"/>
     void Resize(int device, string backend, long size);
 
-    /// <summary>Ends a device: what it was asked, and is asked from now on, fails.</summary>
+    /// <summary>Disconnects a device. Its pending and future requests fail.</summary>
     /// <inheritdoc cref="Connect" path="/exception"/>
     void Disconnect(int device);
 
     /// <summary>Keeps others from mounting a device.</summary>
-    /// <param name="writesRest">What the kernel has not written yet is written first.</param>
-    /// <returns>To be disposed; null: it is in use.</returns>
+    /// <param name="writesRest">Whether to flush the kernel's unwritten data first.</param>
+    /// <returns>The claim, which the caller disposes, or null if the device is in use.</returns>
     IDisposable? Claim(int device, bool writesRest);
 
     /// <summary>Has udev look at a device again.</summary>

@@ -18,8 +18,8 @@ internal sealed partial class KernelDriver : INbdDriver
     private const int NoSuchDevice = 19;
 
     /// <summary>
-    /// What was under way when its socket died is sent again when the kernel next looks how long it takes. That is after 30 s, if nobody
-    /// says otherwise. A shorter time has a price in an outage: a line in the kernel's log for each request that waits, each time.
+    /// Requests that were in flight when their socket died are resent at the kernel's next timeout check, by default after 30 s. A shorter
+    /// time has a price in an outage: each check logs a kernel line for each waiting request.
     /// </summary>
     private const string LookMs = "5000";
 
@@ -104,11 +104,11 @@ internal sealed partial class KernelDriver : INbdDriver
         }
         catch (Exception e) when (e is FileNotFoundException or DirectoryNotFoundException || e.HResult == NoSuchDevice)
         {
-            return null; // Not for want of files, say: a device that is there must not be taken for gone.
+            return null; // Other errors, such as too many open files, must not make a device seem gone.
         }
     }
 
-    /// <summary>For speed alone: without it the device works too.</summary>
+    /// <summary>Tunes a queue setting. This only affects speed, so failures are ignored.</summary>
     private static void Set(int device, string setting, string value)
     {
         try

@@ -3,8 +3,8 @@ using System.Globalization;
 namespace Cairn.Nbd.Devices;
 
 /// <summary>
-/// The processes of this host that made volumes its disks, as the cluster knows them: by the number that each draws at its start. There is
-/// one at a time, so that all before this one are dead, also those before a reboot: what they had is taken from them without a question.
+/// The client ids of this host's past and present processes that attach disks. Each draws a new id at its start. Only one runs at a time,
+/// so all earlier ones are dead, including those from before a reboot. Their volumes are taken over without asking.
 /// </summary>
 internal sealed class OwnProcesses
 {
@@ -14,8 +14,8 @@ internal sealed class OwnProcesses
 
     private OwnProcesses(HashSet<ulong> ids) => _ids = ids;
 
-    /// <summary>Adds this process, before it takes anything.</summary>
-    /// <param name="path">On this host's own disk.</param>
+    /// <summary>Records this process. Call this before it takes any volume.</summary>
+    /// <param name="path">A file on this host's own disk.</param>
     /// <exception cref="IOException">The file can't be written, or is damaged.</exception>
     public static OwnProcesses Enter(string path, ulong id)
     {

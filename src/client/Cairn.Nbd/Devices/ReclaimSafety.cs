@@ -3,8 +3,8 @@ using System.Runtime.InteropServices;
 namespace Cairn.Nbd.Devices;
 
 /// <summary>
-/// Keeps this process from waiting for itself. The kernel, short of memory, writes what programs have written to our disks; that takes
-/// memory here, for which the kernel must not write to our disks again.
+/// Keeps this process from deadlocking on memory reclaim. When memory is short, the kernel writes dirty pages to our disks. Serving those
+/// writes needs memory, and the kernel must not free that by writing to our disks again.
 /// </summary>
 internal static partial class ReclaimSafety
 {
@@ -13,15 +13,15 @@ internal static partial class ReclaimSafety
     private const int LockAllAsUsed = 1 | 2 | 4; // MCL_CURRENT, MCL_FUTURE and MCL_ONFAULT.
 
     /// <summary>
-    /// To be called at the start. The program begins anew, since threads have from those that made them what the kernel is told here.
+    /// Call this at startup. It re-executes the program, because threads only inherit the flag from the thread that creates them.
     /// </summary>
-    /// <returns>Null; or why there is a danger.</returns>
+    /// <returns>A warning if the protection could not be set up, and otherwise null.</returns>
     public static string? Ensure()
     {
         if (prctl(GetFlusher, 0, 0, 0, 0) == 0 && prctl(SetFlusher, 1, 0, 0, 0) == 0)
         {
             string[] arguments = File.ReadAllText("/proc/self/cmdline").Split('\0');
-            arguments[^1] = null!; // Behind the last one's end: the list ends with nothing.
+            arguments[^1] = null!; // The empty string after the last argument becomes the null that ends the list.
             _ = execv(Environment.ProcessPath!, arguments);
         }
 

@@ -12,8 +12,12 @@ internal sealed record ExportInfo(string Name, long Size, bool IsReadOnly)
     /// <summary>The most data of one read or write.</summary>
     public const uint PayloadBytesMax = 32 << 20;
 
-    /// <summary>All of it is true whoever is connected: what is answered is durable for all connections at once.</summary>
-    /// <param name="structured">The client understands answers in pieces, without which it can't ask for one piece.</param>
+    /// <summary>
+    /// The export's flags. They hold with any number of connections, because an answered write is durable for all of them at once.
+    /// </summary>
+    /// <param name="structured">
+    /// Whether the client understands structured replies. Without them it can't ask for an unfragmented one.
+    /// </param>
     public ExportFlags Flags(bool structured) =>
         ExportFlags.HasFlags | ExportFlags.SendFlush | ExportFlags.SendFua | ExportFlags.SendTrim | ExportFlags.SendWriteZeroes
         | ExportFlags.CanMultiConnect | ExportFlags.SendCache | ExportFlags.SendFastZero

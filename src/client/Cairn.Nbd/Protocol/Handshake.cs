@@ -5,14 +5,13 @@ using System.Text;
 namespace Cairn.Nbd.Protocol;
 
 /// <summary>
-/// The server's side of the handshake ("fixed newstyle"): bytes in, what to do next out. It waits for nothing and knows no socket, so that
-/// a test
-/// can tell it anything.
+/// The server's side of the "fixed newstyle" handshake. It takes bytes, and returns what to do next. It never waits and knows no socket, so
+/// that a test can feed it anything.
 /// </summary>
 /// <param name="needsTls">Until <see cref="TlsStarted"/> a client may only ask for TLS, or leave.</param>
 internal sealed class Handshake(bool needsTls)
 {
-    /// <summary>The longest name, and a few words of context beside it. More is read and refused.</summary>
+    /// <summary>Room for the longest name and a few contexts. A longer option is read and refused.</summary>
     public const int OptionBytesMax = 16 << 10;
 
     private const string Allocation = "base:allocation";
@@ -45,7 +44,7 @@ internal sealed class Handshake(bool needsTls)
 
     public static ReadOnlyMemory<byte> Greeting { get; } = OptionWriter.Greeting(FixedNewstyle | NoZeroes);
 
-    /// <summary>So many bytes are to be given to <see cref="Take"/> next; 0: none, it goes on with what it has.</summary>
+    /// <summary>How many bytes to pass to <see cref="Take"/> next. With 0, it continues with what it has.</summary>
     public int Wanted => _state switch
     {
         State.Flags => sizeof(uint),
@@ -84,14 +83,15 @@ internal sealed class Handshake(bool needsTls)
         }
     }
 
-    /// <summary>The connection has TLS now. Nothing that was agreed on before counts any more: somebody between may have had his
-    /// say.</summary>
+    /// <summary>
+    /// Notes that the connection has TLS now. Everything negotiated before is discarded, because an attacker may have tampered with it.
+    /// </summary>
     public void TlsStarted()
     {
         (_hasTls, _structured, _contextExport, _state) = (true, false, null, State.Header);
     }
 
-    /// <summary>The export that was looked for.</summary>
+    /// <summary>Continues with the export that was looked up.</summary>
     public HandshakeStep Found(ExportInfo export)
     {
         switch (_option)
@@ -108,11 +108,11 @@ internal sealed class Handshake(bool needsTls)
         }
     }
 
-    /// <summary>The export can't be had.</summary>
-    /// <param name="reply">Why, for programs.</param>
-    /// <param name="reason">And for people.</param>
+    /// <summary>Refuses the export.</summary>
+    /// <param name="reply">The reason as a code, for programs.</param>
+    /// <param name="reason">The reason as text, for people.</param>
     public HandshakeStep Refuse(OptionReply reply, string reason) =>
-        // The oldest way has no words for it.
+        // The oldest option has no way to report an error.
         _option == OptionCode.ExportName ? new HangUp(default(ReadOnlyMemory<byte>)) : Answer(reply, reason);
 
     public HandshakeStep Listed(IEnumerable<string> names)
@@ -176,7 +176,7 @@ internal sealed class Handshake(bool needsTls)
     private HandshakeStep DecideContexts(OptionData data)
     {
         string name = data.Text();
-        // Each takes four bytes at least: a count beyond that is a lie.
+        // Each query takes at least four bytes, so a larger count can't be true.
         uint count = Math.Min(data.UInt32(), OptionBytesMax);
         List<string> queries = [];
         for (uint i = 0; i < count; i++)
@@ -221,9 +221,8 @@ internal sealed class Handshake(bool needsTls)
     }
 
     /// <summary>
-    /// Where data is, and, for programs that make backups, what changed since a snapshot: each if it is meant by its name, and in a list
-    /// also by the
-    /// beginning of that. Without a query all are listed.
+    /// Answers a query for meta contexts: where data is, and, for backup programs, what changed since a snapshot. A context matches by its
+    /// full name, and in a listing also by a prefix. A listing without a query shows all.
     /// </summary>
     private OptionWriter Contexts(ExportInfo export)
     {
@@ -260,7 +259,7 @@ internal sealed class Handshake(bool needsTls)
         }
     }
 
-    // What was chosen for one export says nothing of another.
+    // Contexts that were selected for one export don't apply to another.
     private Terms TermsFor(string export) =>
         _contextExport == export ? new(_structured, _hasAllocation) { Changes = _changes } : new(_structured, false);
 

@@ -10,7 +10,7 @@ internal sealed record ReadOn(ReadOnlyMemory<byte> Reply) : HandshakeStep(Reply)
 
 /// <summary>Looks for an export, and tells <see cref="Handshake.Found"/> or <see cref="Handshake.Refuse"/>.</summary>
 /// <param name="IsToUse">The client wants to use it, not only to know of it.</param>
-/// <param name="HasToTellSnapshots">It asks for <see cref="ExportInfo.Snapshots"/>, which cost something.</param>
+/// <param name="HasToTellSnapshots">The client asks for <see cref="ExportInfo.Snapshots"/>, which take extra work to list.</param>
 internal sealed record FindExport(string Name, bool IsToUse, bool HasToTellSnapshots = false)
     : HandshakeStep(default(ReadOnlyMemory<byte>));
 
@@ -27,14 +27,14 @@ internal sealed record Transmit(ReadOnlyMemory<byte> Reply, Terms Terms) : Hands
 internal sealed record HangUp(ReadOnlyMemory<byte> Reply) : HandshakeStep(Reply);
 
 /// <summary>What client and server agreed on.</summary>
-/// <param name="Structured">Answers to reads are in pieces, and errors have words.</param>
+/// <param name="Structured">Structured replies: reads are answered in chunks, and errors carry a message.</param>
 /// <param name="HasAllocation">The client may ask where the export holds data (<c>base:allocation</c>).</param>
 internal readonly record struct Terms(bool Structured, bool HasAllocation)
 {
     /// <summary>The client may ask what changed since these snapshots (<c>qemu:dirty-bitmap:NAME</c>).</summary>
     public ImmutableArray<ChangeContext> Changes { get; init; }
 
-    /// <summary>The client may ask of what kind parts of the export are.</summary>
+    /// <summary>Whether the client may ask for block status.</summary>
     public bool HasContexts => HasAllocation || !Changes.IsDefaultOrEmpty;
 }
 

@@ -3,7 +3,7 @@ using System.Text;
 
 namespace Cairn.Nbd.Protocol;
 
-/// <summary>Reads the data of an option. What is not there reads as nothing, and <see cref="IsWhole"/> tells in the end.</summary>
+/// <summary>Reads the data of an option. Missing fields read as zero or empty, and <see cref="IsWhole"/> reports that at the end.</summary>
 internal ref struct OptionData(ReadOnlySpan<byte> data)
 {
     private ReadOnlySpan<byte> _rest = data;

@@ -15,7 +15,7 @@ internal sealed class OptionWriter
 
     public ReadOnlyMemory<byte> Written => _bytes.GetBuffer().AsMemory(0, (int)_bytes.Length);
 
-    /// <summary>The first that a server says.</summary>
+    /// <summary>The first message that a server sends.</summary>
     /// <param name="flags">What it understands of the handshake.</param>
     public static ReadOnlyMemory<byte> Greeting(ushort flags) => new OptionWriter().Add(ServerMagic).Add(OptionMagic).Add(flags).Written;
 

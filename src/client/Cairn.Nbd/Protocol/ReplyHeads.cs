@@ -3,7 +3,7 @@ using System.Text;
 
 namespace Cairn.Nbd.Protocol;
 
-/// <summary>Encodes answers, but for their data. Each method returns the bytes that it wrote.</summary>
+/// <summary>Encodes replies, except for their data. The methods that take a span return how many bytes they wrote.</summary>
 internal static class ReplyHeads
 {
     /// <summary>Enough for any head without an error's text.</summary>
@@ -12,7 +12,7 @@ internal static class ReplyHeads
     public const uint Hole = 1;
     public const uint Zero = 2;
 
-    /// <summary>Of a part that changed since a snapshot.</summary>
+    /// <summary>The status of an extent that changed since a snapshot.</summary>
     public const uint Dirty = 1;
 
     /// <summary>Names the context <c>base:allocation</c>; others follow.</summary>
@@ -31,7 +31,7 @@ internal static class ReplyHeads
         Error = (1 << 15) + 1,
     }
 
-    /// <summary>The old answer. The data of a read that went well follows.</summary>
+    /// <summary>A simple reply. The data of a successful read follows it.</summary>
     public static int Simple(Span<byte> to, ulong cookie, NbdError error)
     {
         BinaryPrimitives.WriteUInt32BigEndian(to, SimpleMagic);
@@ -57,7 +57,7 @@ internal static class ReplyHeads
         return head + sizeof(ulong) + sizeof(uint);
     }
 
-    /// <summary>An answer without data to a client that wants them in pieces.</summary>
+    /// <summary>A structured reply without data.</summary>
     public static byte[] Nothing(ulong cookie)
     {
         byte[] reply = new byte[20];
@@ -76,7 +76,9 @@ internal static class ReplyHeads
         return reply[..(at + 6 + words.Length)];
     }
 
-    /// <summary>Of what kind parts are, in one context: lengths in order from the request's offset on, each with what it is.</summary>
+    /// <summary>
+    /// The block status in one context: consecutive extents from the request's offset on, each with its length and status.
+    /// </summary>
     public static byte[] BlockStatus(ulong cookie, uint context, IReadOnlyList<(uint Length, uint Status)> extents, bool isLast)
     {
         byte[] reply = new byte[BytesMax + (extents.Count * 8)];

@@ -3,17 +3,17 @@ using System.Buffers.Binary;
 namespace Cairn.Nbd.Protocol;
 
 /// <summary>What a client wants of its export.</summary>
-/// <param name="Cookie">The client's own, to find the request again when it is answered.</param>
+/// <param name="Cookie">The client's id for the request, which the reply repeats.</param>
 internal readonly record struct Request(CommandFlags Flags, CommandCode Command, ulong Cookie, ulong Offset, uint Length)
 {
     public const int Bytes = 28;
 
     private const uint Magic = 0x25609513;
 
-    /// <summary>Only a write brings data, all of which is to be read, whatever becomes of the request.</summary>
+    /// <summary>Only a write carries data. All of it must be read, even if the request is refused.</summary>
     public uint PayloadLength => Command == CommandCode.Write ? Length : 0;
 
-    /// <returns>False: this is no request, and nobody knows where the next one begins.</returns>
+    /// <returns>False if this is not a request. The start of the next one is then unknown.</returns>
     public static bool TryParse(ReadOnlySpan<byte> bytes, out Request request)
     {
         request = new Request(

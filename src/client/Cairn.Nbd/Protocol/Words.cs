@@ -74,7 +74,7 @@ internal enum CommandFlags : ushort
 {
     None = 0,
 
-    /// <summary>Durable when it is answered: here everything is.</summary>
+    /// <summary>The write must be durable when it is answered. Here every write is.</summary>
     ForceUnitAccess = 1 << 0,
 
     /// <summary>Zeroes are to take their space.</summary>

@@ -3,11 +3,11 @@ using Cairn.Volumes;
 
 namespace Cairn.Nbd.Serving;
 
-/// <summary>Of what kind the parts of a volume are, as clients ask: lengths from an offset on, without gaps.</summary>
+/// <summary>Answers block status queries, as consecutive extents from an offset on, without gaps.</summary>
 internal static class BlockMap
 {
-    /// <summary>Where it holds data.</summary>
-    /// <param name="max">At most so many parts: who wants to know more asks again from there on.</param>
+    /// <summary>Finds where the volume holds data.</summary>
+    /// <param name="max">The most extents to return. A client that wants more asks again from there.</param>
     public static async Task<IReadOnlyList<(uint Length, uint Status)>> FindDataAsync(Volume volume, long offset, long length, int max)
     {
         List<(uint Length, uint Status)> extents = [];

@@ -2,7 +2,9 @@ using Cairn.Messaging.DataPlane.Transport;
 
 namespace Cairn.Nbd.Serving;
 
-/// <summary>What a client sends: small things from a buffer, large ones received where they are to be.</summary>
+/// <summary>
+/// Reads what a client sends. Small items come from a buffer, and large ones are received straight into their destination.
+/// </summary>
 internal sealed class ClientInput(IByteChannel channel)
 {
     private const int BufferBytes = 64 << 10;

@@ -5,8 +5,8 @@ using System.Net.Sockets;
 namespace Cairn.Nbd.Serving;
 
 /// <summary>
-/// The process at the other end of a connection on this machine. When it began tells whether it can have used a volume before: a virtual
-/// machine that was started anew knows nothing that is out of date, one that comes back does.
+/// The process at the other end of a local connection. Its start time tells whether it can have used a volume before. A newly started
+/// virtual machine has no stale state, but one that reconnects may.
 /// </summary>
 /// <remarks>
 /// Sources: <c>unix(7)</c> on SO_PEERCRED, <c>proc_pid_stat(5)</c>, <c>proc_net(5)</c>. All times are counted from the machine's start.
@@ -16,8 +16,8 @@ internal static class ClientProcess
     private const int SocketLevel = 1;
     private const int PeerCredentials = 17;
     private const int CredentialBytes = 12;
-    private const int TicksPerSecond = 100; // What programs are told of, whatever the kernel counts by.
-    private const int StartField = 19; // Behind the program's name, which may have any character.
+    private const int TicksPerSecond = 100; // The unit that /proc reports, whatever the kernel's own tick is.
+    private const int StartField = 19; // Counted from after the program's name, which may contain any character.
 
     public static TimeSpan Now => TimeSpan.FromSeconds(
         double.Parse(File.ReadAllText("/proc/uptime").Split(' ')[0], NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture));
@@ -58,7 +58,7 @@ internal static class ClientProcess
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            return null; // It has ended, or is of another container.
+            return null; // The process has ended, or is in another container.
         }
     }
 
@@ -71,7 +71,7 @@ internal static class ClientProcess
             .Select(static fields => fields[9])
             .FirstOrDefault();
 
-    /// <summary>Of several that have the socket the oldest: it made it, and the others have it from there.</summary>
+    /// <summary>If several processes have the socket, the oldest counts: it created the socket, and the others inherited it.</summary>
     private static TimeSpan? FindStartOfOwner(string socket) =>
         Directory.EnumerateDirectories("/proc")
             .Select(static folder => int.TryParse(Path.GetFileName(folder), CultureInfo.InvariantCulture, out int process) ? process : 0)

@@ -5,9 +5,8 @@ using Cairn.Volumes.Writing;
 namespace Cairn.Nbd.Serving;
 
 /// <summary>
-/// Which clients may write. To open a volume is not to take it; the first write is, as long as the client is new. One that had the volume,
-/// hung, or lost this server for a while, and comes back to write on, must not win it from who has taken it over meanwhile: what it knows
-/// of the volume is out of date.
+/// Decides which clients may write. Opening a volume does not take it. A new client's first write does. But a client that comes back after
+/// it hung, or lost this server for a while, must not take the volume back from a newer writer: its view of the volume is stale.
 /// </summary>
 /// <param name="place">Where clients find this server, and the one before it: see <see cref="NamespaceWriter.Place"/>.</param>
 internal sealed class Comebacks(string place, LocalWriters writers)
@@ -16,14 +15,14 @@ internal sealed class Comebacks(string place, LocalWriters writers)
     private readonly HashSet<VolumeClient> _clients = [];
 
     /// <summary>
-    /// Processes that had a volume when it was lost, and whose connection has ended since without a farewell: by the volume's id, and by
-    /// when they began.
+    /// The processes that had a volume when it was lost, and whose connection has since ended without a clean disconnect. Each is
+    /// identified by the volume's id and its own start time.
     /// </summary>
     private readonly HashSet<(string Volume, TimeSpan Start)> _outdated = [];
 
     public string Place => place;
 
-    /// <summary>Somebody uses a volume from now on. To be given to <see cref="Leave"/>.</summary>
+    /// <summary>Registers a client of a volume. Pass the result to <see cref="Leave"/> when it is done.</summary>
     /// <param name="findStart">When the client's process began; null: nobody knows.</param>
     public VolumeClient Enter(Volume volume, Func<TimeSpan?> findStart)
     {
@@ -36,7 +35,7 @@ internal sealed class Comebacks(string place, LocalWriters writers)
         return client;
     }
 
-    /// <summary>To be awaited before a client's first change. The volume is taken then.</summary>
+    /// <summary>Takes the volume for a client. Await this before the client's first change.</summary>
     /// <exception cref="VolumeTakenException">The client may not write.</exception>
     public async Task AdmitAsync(VolumeClient client)
     {
@@ -48,7 +47,7 @@ internal sealed class Comebacks(string place, LocalWriters writers)
         await client.Volume.TakeAsync(state => Objection(client, state)).ConfigureAwait(false);
     }
 
-    /// <param name="hasTakenLeave">The client has said so: if it comes back, it opens the volume anew.</param>
+    /// <param name="hasTakenLeave">The client disconnected cleanly, so if it comes back, it opens the volume afresh.</param>
     public void Leave(VolumeClient client, bool hasTakenLeave)
     {
         writers.RemoveClient(client);
@@ -85,14 +84,14 @@ internal sealed class Comebacks(string place, LocalWriters writers)
             return "others have written the volume since this client opened it: start it anew";
         }
 
-        // Who was here before this server may have had the volume from the one before it.
+        // A client that is older than this server may have had the volume from the previous server.
         return isTaken && !(client.Start > ClientProcess.OwnStart)
             ? "others have written the volume since, and nobody can tell whether this client knows: "
                 + "start it anew, and if that does not help, 'cairn volume release' lets it in"
             : null;
     }
 
-    /// <summary>When those processes began that had this volume when it was lost, and have not said farewell.</summary>
+    /// <summary>The start times of the processes that had this volume when it was lost, and have not disconnected cleanly.</summary>
     private TimeSpan[] FindOutdated(string volume)
     {
         VolumeClient[] connected;

@@ -3,7 +3,7 @@ using Cairn.Volumes;
 
 namespace Cairn.Nbd.Serving;
 
-/// <summary>A volume as its clients here share it: what one connection wrote and had answered, all others see.</summary>
+/// <summary>A volume as this server's clients share it. Once a write is answered on one connection, all others see it.</summary>
 internal sealed class Export(VolumePool pool, Volume volume)
 {
     private readonly TaskCompletionSource _closed = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -16,7 +16,7 @@ internal sealed class Export(VolumePool pool, Volume volume)
     /// <summary>Connections that use it. Under the lock of <see cref="Exports"/>.</summary>
     public int Users { get; set; }
 
-    /// <summary>What was logged that it waits for.</summary>
+    /// <summary>The reason for waiting that was last logged.</summary>
     public string? Reported { get; set; }
 
     /// <summary>Completes when the last of its users has left, and the volume is closed.</summary>
@@ -24,7 +24,7 @@ internal sealed class Export(VolumePool pool, Volume volume)
 
     public ExportInfo Info => new(volume.Info.ToString(), volume.Size, volume.IsReadOnly);
 
-    /// <summary>Somebody uses bytes that we do not know of: the volume may have grown a moment ago.</summary>
+    /// <summary>Rereads the volume's size after a request beyond its end, because it may have just grown.</summary>
     public Task UpdateAsync() => pool.UpdateAsync();
 
     public void SetClosed() => _closed.SetResult();

@@ -1,12 +1,12 @@
 namespace Cairn.Nbd.Serving;
 
-/// <summary>What clients call an export: POOL/VOLUME, and ":shared" behind it if other hosts may write the volume, too.</summary>
+/// <summary>The name of an export: POOL/VOLUME, followed by ":shared" if other hosts may write the volume too.</summary>
 internal readonly record struct ExportName(string Pool, string Volume, bool IsShared)
 {
     /// <summary>Names of volumes have no colon.</summary>
     private const string Shared = ":shared";
 
-    /// <returns>Null: no export is called so.</returns>
+    /// <returns>Null if the text is not an export name.</returns>
     public static ExportName? Parse(string name)
     {
         bool isShared = name.EndsWith(Shared, StringComparison.Ordinal);

@@ -10,12 +10,12 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Nbd.Serving;
 
 /// <summary>The volumes as exports: POOL/VOLUME, opened when the first client comes and closed when the last has left.</summary>
-/// <param name="client">Through which all are served.</param>
-/// <param name="only">Those that clients may have; none: all that there are.</param>
+/// <param name="client">The cluster client that serves all exports.</param>
+/// <param name="only">The volumes to export. If the list is empty, all are exported.</param>
 /// <param name="isReadOnly">Nobody may write.</param>
-/// <param name="isShared">All may be written by other hosts at the same time, not only those that a client asks for so.</param>
+/// <param name="isShared">Other hosts may write all volumes at the same time, not only those that a client opens as shared.</param>
 /// <param name="place">Where clients find this server, and the one before it.</param>
-/// <param name="writers">Those of this process.</param>
+/// <param name="writers">The writers in this process.</param>
 internal sealed class Exports(
     CairnClient client, IReadOnlyList<ExportName> only, bool isReadOnly, bool isShared, string place, LocalWriters writers, ILogger logger)
 {
@@ -26,7 +26,7 @@ internal sealed class Exports(
     /// <summary>Which clients may write.</summary>
     public Comebacks Comebacks { get; } = new(place, writers);
 
-    /// <summary>Those that are in use.</summary>
+    /// <summary>The exports that are in use.</summary>
     public IReadOnlyList<Export> Open
     {
         get
@@ -38,10 +38,10 @@ internal sealed class Exports(
         }
     }
 
-    /// <summary>What there is of an export, without opening it.</summary>
+    /// <summary>Describes an export without opening it.</summary>
     /// <param name="by">Who asks; null: somebody on this machine.</param>
     /// <param name="tellsSnapshots">See <see cref="ExportInfo.Snapshots"/>.</param>
-    /// <exception cref="ExportException">He can't have it.</exception>
+    /// <exception cref="ExportException">The caller may not have this export.</exception>
     public async Task<ExportInfo> DescribeAsync(string name, ClientRights? by, bool tellsSnapshots, CancellationToken cancellationToken)
     {
         (VolumePool pool, string volume, _) = await FindAsync(name, cancellationToken).ConfigureAwait(false);
@@ -52,7 +52,7 @@ internal sealed class Exports(
         };
     }
 
-    /// <summary>Opens an export, or shares it with who has it open. To be given to <see cref="CloseAsync"/>.</summary>
+    /// <summary>Opens an export, or shares it if it is open already. Pass the result to <see cref="CloseAsync"/> when done.</summary>
     /// <inheritdoc cref="DescribeAsync" path="/exception"/>
     public async Task<Export> OpenAsync(string name, ClientRights? by, CancellationToken cancellationToken)
     {
@@ -62,7 +62,7 @@ internal sealed class Exports(
     }
 
     /// <summary>Opens a volume for somebody on this machine, whatever it is called now.</summary>
-    /// <exception cref="VolumeNotFoundException">It is no more.</exception>
+    /// <exception cref="VolumeNotFoundException">The volume no longer exists.</exception>
     public async Task<Export> OpenAsync(long poolId, string id, bool shares, CancellationToken cancellationToken)
     {
         string name = client.Map.Pools.GetValueOrDefault(poolId)?.Name
@@ -72,7 +72,7 @@ internal sealed class Exports(
             .ConfigureAwait(false);
     }
 
-    /// <param name="mayReturn">Who used it may come back here, and go on where he was.</param>
+    /// <param name="mayReturn">The client may come back here, and continue where it was.</param>
     public async Task CloseAsync(Export export, bool mayReturn = false)
     {
         lock (_lock)
@@ -102,7 +102,7 @@ internal sealed class Exports(
         }
     }
 
-    /// <summary>All that this client may have.</summary>
+    /// <summary>Lists the exports that this client may use.</summary>
     public async Task<IReadOnlyList<string>> ListAsync(ClientRights? by, CancellationToken cancellationToken)
     {
         List<string> names = [];
@@ -123,14 +123,16 @@ internal sealed class Exports(
             }
             catch (CairnException e) when (e.Status is CairnStatus.PermissionDenied or CairnStatus.NoSuchPool)
             {
-                // Not a pool of ours.
+                // The pool is gone, or this server has no access to it.
             }
         }
 
         return names;
     }
 
-    /// <summary>Whether he may still use it, by the newest map: capabilities are taken away from those who are connected, too.</summary>
+    /// <summary>
+    /// Whether the client may still use the volume, by the newest map. Withdrawn capabilities also affect connected clients.
+    /// </summary>
     public bool MayUse(VolumeInfo volume, ClientRights? by) =>
         by is null || (client.Map is var map && !by.IsBanned(map, 0)
             && by.CapsIn(map).Allows(IsReadOnly(volume) ? Access.Read : Access.Read | Access.Write, volume.Pool, volume.Namespace, ""));
@@ -179,7 +181,7 @@ internal sealed class Exports(
 
             if (shared is not null)
             {
-                // One process has a volume once: who closes it would else take it from who opens it.
+                // Wait for the close to finish. A process holds a volume only once, so the close would release it for the new user too.
                 await shared.Closed.WaitAsync(cancellationToken).ConfigureAwait(false);
                 continue;
             }
@@ -200,14 +202,14 @@ internal sealed class Exports(
         }
     }
 
-    /// <returns>Whether it may be used; if not, it is being closed, or there is none.</returns>
+    /// <returns>Whether the export can be shared. If not, it is being closed, or there is none.</returns>
     private bool TryShare(string key, out Export? export)
     {
         lock (_lock)
         {
             if (_open.TryGetValue(key, out export) && export.Users > 0 && export.Volume.Lost.IsCompleted)
             {
-                // Who has it still may read. Who comes now opens it anew, and may write it again.
+                // Its current users may still read. A new user opens it afresh, and may write it again.
                 _open.Remove(key);
                 export = null;
             }
@@ -225,7 +227,7 @@ internal sealed class Exports(
     private async Task<(VolumePool Pool, string Volume, bool Shares)> FindAsync(string name, CancellationToken cancellationToken)
     {
         ExportName? wanted = name.Length == 0 && only.Count == 1 ? only[0] : ExportName.Parse(name);
-        string? volume = wanted?.ToString().Split('@')[0]; // Who may have a volume may have its snapshots.
+        string? volume = wanted?.ToString().Split('@')[0]; // Access to a volume includes its snapshots.
         ExportName[] offered = [.. only.Where(n => n.ToString() == volume || n == wanted)];
         if (wanted is not { } found || (only.Count > 0 && offered.Length == 0))
         {
@@ -251,7 +253,7 @@ internal sealed class Exports(
 
     private bool IsReadOnly(VolumeInfo volume) => isReadOnly || volume.Snapshot.Length > 0;
 
-    /// <param name="volume">Its name, and behind it perhaps "@" and a snapshot's.</param>
+    /// <param name="volume">The volume's name, optionally followed by "@" and a snapshot's name.</param>
     private static async Task<VolumeInfo> FindInfoAsync(VolumePool pool, string volume, CancellationToken cancellationToken) =>
         volume.Split('@', 2) is [var name, var snapshot]
             ? (await pool.GetSnapshotAsync(name, snapshot, cancellationToken).ConfigureAwait(false)).Volume

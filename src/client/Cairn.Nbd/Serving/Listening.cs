@@ -12,7 +12,7 @@ internal static class Listening
     private const string MachineIdPath = "/etc/machine-id";
     private const string NetworkPath = "/proc/self/ns/net";
 
-    /// <summary>Sockets of systemd's socket activation; none if there is no such.</summary>
+    /// <summary>The sockets from systemd's socket activation, if there are any.</summary>
     /// <remarks>Source: systemd, <c>sd_listen_fds(3)</c>.</remarks>
     public static IReadOnlyList<Socket> Inherited()
     {
@@ -23,8 +23,7 @@ internal static class Listening
     }
 
     /// <summary>
-    /// Where clients find this server, told from all others of the cluster: the next one that listens here goes on for the clients of this
-    /// one.
+    /// Identifies where clients find this server, uniquely within the cluster. The next server that listens here takes over its clients.
     /// </summary>
     public static string PlaceOf(IReadOnlyList<Socket> listening)
     {
@@ -36,7 +35,7 @@ internal static class Listening
         return $"{Environment.MachineName} {machine} {network} {address}";
     }
 
-    /// <summary>A Unix socket. One that a process left behind which is gone is replaced.</summary>
+    /// <summary>Listens on a Unix socket. A stale one from a dead process is replaced.</summary>
     /// <exception cref="IOException">It can't be made, or is in use.</exception>
     public static Socket AtPath(string path)
     {
@@ -56,7 +55,7 @@ internal static class Listening
         }
 
         Socket socket = Bind(new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified), address);
-        // Who may use the volumes: those whom the folder lets in, and of these the owner and his group.
+        // Only the owner and the group may use the volumes, and only if the folder lets them in.
         File.SetUnixFileMode(path, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.GroupRead | UnixFileMode.GroupWrite);
         return socket;
     }

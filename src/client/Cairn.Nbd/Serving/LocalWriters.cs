@@ -1,15 +1,17 @@
 namespace Cairn.Nbd.Serving;
 
 /// <summary>
-/// Who writes volumes through this process. To the cluster all of them are one writer. So it is decided here that a disk of this host and
-/// clients, each with a file system of its own in mind, never write the same volume. Thread-safe.
+/// Tracks who writes volumes through this process. The cluster sees them all as one writer. So this class makes sure that a disk of this
+/// host and NBD clients never write the same volume, since each would run its own file system on it. Thread-safe.
 /// </summary>
 internal sealed class LocalWriters
 {
     private readonly Lock _lock = new();
     private readonly HashSet<VolumeClient> _clients = [];
 
-    /// <summary>The volumes' ids. Told apart by reference: a volume may be on its way to become a disk twice.</summary>
+    /// <summary>
+    /// The volume id of each disk. Keys are compared by reference, because two attempts to attach a volume may be in progress.
+    /// </summary>
     private readonly Dictionary<object, string> _disks = new(ReferenceEqualityComparer.Instance);
 
     /// <returns>False: the volume is a disk of this host.</returns>
@@ -35,14 +37,14 @@ internal sealed class LocalWriters
         }
     }
 
-    /// <param name="disk">One that is to be written, and not shared with other hosts.</param>
+    /// <param name="disk">A disk that is writable, and not shared with other hosts.</param>
     /// <param name="volume">The volume's id.</param>
     /// <returns>False: clients write the volume.</returns>
     public bool TryAddDisk(object disk, string volume)
     {
         lock (_lock)
         {
-            // Of a volume that was lost nothing is applied that its clients still write.
+            // The clients of a lost volume don't count, because their writes are no longer applied.
             if (_clients.Any(c => c.Volume.Info.Id == volume && !c.Volume.Lost.IsCompleted))
             {
                 return false;
@@ -53,7 +55,7 @@ internal sealed class LocalWriters
         }
     }
 
-    /// <summary>The disk writes nothing more, or never came to be.</summary>
+    /// <summary>Removes a disk that no longer writes, or was never created.</summary>
     public void RemoveDisk(object disk)
     {
         lock (_lock)

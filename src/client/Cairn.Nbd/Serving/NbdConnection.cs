@@ -14,14 +14,14 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Nbd.Serving;
 
-/// <summary>A client from its first byte to its last.</summary>
-/// <param name="socket">Given.</param>
-/// <param name="loop">Whose thread waits for it, and for the cluster's answers too.</param>
-/// <param name="identity">Who we are to it, with TLS; null: without.</param>
+/// <summary>One client's connection, from its first byte to its last.</summary>
+/// <param name="socket">The socket, which this connection owns.</param>
+/// <param name="loop">The event loop that waits for the socket, and for the cluster's answers too.</param>
+/// <param name="identity">Our TLS identity, or null for a connection without TLS.</param>
 internal sealed class NbdConnection(
     Socket socket, EventLoop loop, EntityIdentity? identity, Exports exports, RequestBudget budget, ILogger logger)
 {
-    /// <summary>People may type in a client that is a shell.</summary>
+    /// <summary>This is long because the client may be an interactive shell.</summary>
     private static readonly TimeSpan s_handshakeMax = TimeSpan.FromMinutes(5);
 
     private readonly string _client = socket.AddressFamily == AddressFamily.Unix ? "a local client" : $"{socket.RemoteEndPoint}";
@@ -30,7 +30,7 @@ internal sealed class NbdConnection(
     private ClientRights? _by;
     private Export? _export;
 
-    /// <summary>It was not the client who ended the connection: it may come back, and go on where it was.</summary>
+    /// <summary>Whether the connection ended without the client's doing, so that it may come back and continue.</summary>
     private bool _mayReturn;
 
     /// <summary>Returns when the client has left, or the server is to stop.</summary>
@@ -78,7 +78,7 @@ internal sealed class NbdConnection(
             () => exports.MayUse(export.Volume.Info, _by),
             () => exports.Comebacks.AdmitAsync(client),
             OnTaken);
-        // Reading ends; what was asked for by then is answered.
+        // On stopping, reading ends, but the requests received by then are answered.
         using (stopping.UnsafeRegister(static s => EndReading((Socket)s!), socket))
         {
             try
@@ -95,8 +95,8 @@ internal sealed class NbdConnection(
     }
 
     /// <summary>
-    /// The client wrote, and the volume is another's. One that is silent is left alone: a virtual machine that has moved to another
-    /// host may come back.
+    /// Disconnects a client that wrote to a volume which another process has taken. An idle client is left alone, because a virtual machine
+    /// that has moved to another host may come back.
     /// </summary>
     private void OnTaken(string reason)
     {
@@ -132,7 +132,7 @@ internal sealed class NbdConnection(
                     return (transmit.Terms, input);
                 case HangUp:
                     return null;
-                case UpgradeToTls when input.IsEmpty: // What came before must not count as what came with TLS.
+                case UpgradeToTls when input.IsEmpty: // Plaintext sent ahead must not count as sent over TLS.
                     await StartTlsAsync(limit.Token).ConfigureAwait(false);
                     input = new ClientInput(_channel);
                     handshake.TlsStarted();
@@ -198,7 +198,7 @@ internal sealed class NbdConnection(
         _by = new ClientRights(peer.Name.ToString(), peer.Generation);
     }
 
-    /// <summary>Nothing more is to come; answers may still leave.</summary>
+    /// <summary>Shuts down receiving. Answers can still be sent.</summary>
     public static void EndReading(Socket socket)
     {
         try

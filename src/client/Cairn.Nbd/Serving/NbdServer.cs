@@ -7,25 +7,27 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Nbd.Serving;
 
 /// <summary>Accepts clients on all sockets that it is given, until it is stopped.</summary>
-/// <param name="identity">For those who come over a network: they need TLS, and a certificate of the cluster's CA.</param>
-/// <param name="needsTlsEverywhere">Even those on this machine.</param>
+/// <param name="identity">
+/// The identity for clients that come over a network. They need TLS, and a certificate from the cluster's CA.
+/// </param>
+/// <param name="needsTlsEverywhere">Local clients need TLS too.</param>
 internal sealed class NbdServer(Exports exports, RequestBudget budget, EntityIdentity identity, bool needsTlsEverywhere, ILogger logger)
 {
     private static readonly TimeSpan s_reportInterval = TimeSpan.FromSeconds(1);
 
-    /// <summary>Systemd and people wait for so long. What is not answered by then, clients send again when they are back.</summary>
+    /// <summary>Systemd and people wait about this long. Clients resend unanswered requests when they reconnect.</summary>
     private static readonly TimeSpan s_stopMax = TimeSpan.FromSeconds(8);
 
     private readonly Lock _lock = new();
     private readonly HashSet<Task> _connections = [];
 
-    /// <param name="listening">Given.</param>
+    /// <param name="listening">The listening sockets, which this method closes.</param>
     public async Task RunAsync(IReadOnlyList<Socket> listening, CancellationToken stopping)
     {
         Task report = ReportAsync(stopping);
         Task[] accepting = [.. listening.Select(socket => AcceptAsync(socket, stopping))];
         await Task.WhenAll(accepting).ConfigureAwait(false);
-        // There may be none to accept at.
+        // There may be no listening sockets at all, so wait for the stop explicitly.
         await Task.Delay(Timeout.Infinite, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         logger.Stopping();
         Task[] connections;
@@ -55,7 +57,7 @@ internal sealed class NbdServer(Exports exports, RequestBudget budget, EntityIde
                 }
                 catch (SocketException e)
                 {
-                    // No more files, or a client that left at once: others come.
+                    // File descriptors ran out, or a client left at once. Keep accepting others.
                     logger.ClientRefused("a client", e.Message);
                     await Task.Delay(s_reportInterval, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 }

@@ -3,7 +3,7 @@ using System.Runtime.InteropServices;
 
 namespace Cairn.Nbd.Serving;
 
-/// <summary>Answers that leave together: small ones copied behind each other, large ones sent from where they lie.</summary>
+/// <summary>Replies that are sent together. Small ones are copied into one buffer, and large ones are sent from their own.</summary>
 internal sealed class ReplyBatch
 {
     private const int StageBytes = 64 << 10;
@@ -22,7 +22,7 @@ internal sealed class ReplyBatch
     /// <summary>All that was added, once <see cref="Close"/> was called.</summary>
     public List<ArraySegment<byte>> Parts { get; } = [];
 
-    /// <summary>Requests that are answered with it, and what they have of the budget.</summary>
+    /// <summary>How many requests this batch answers.</summary>
     public int Requests { get; private set; }
 
     public long RequestBytes { get; private set; }
@@ -48,7 +48,7 @@ internal sealed class ReplyBatch
         }
     }
 
-    /// <summary>Adds data of a buffer, which is given: it is disposed when its data has left, or never will.</summary>
+    /// <summary>Adds data and takes ownership of its buffer, which is disposed once the data is sent or dropped.</summary>
     public void Add(ReadOnlyMemory<byte> data, IDisposable owner)
     {
         if (data.Length < LendFrom || !MemoryMarshal.TryGetArray(data, out ArraySegment<byte> segment))
@@ -74,7 +74,7 @@ internal sealed class ReplyBatch
     }
 
     /// <summary>One more request is answered with this.</summary>
-    /// <param name="bytes">What it has of the budget.</param>
+    /// <param name="bytes">The request's share of the budget.</param>
     public void CountRequest(long bytes)
     {
         Requests++;

@@ -5,13 +5,13 @@ using Cairn.Messaging.DataPlane.Transport;
 namespace Cairn.Nbd.Serving;
 
 /// <summary>
-/// Sends a connection's answers. What is answered in one turn of the connection's loop leaves together at its end, by the loop's own
-/// thread; other threads send by themselves, one at a time. Thread-safe.
+/// Sends a connection's replies. Those made in one iteration of the connection's loop are sent together at its end, by the loop's thread.
+/// Other threads send by themselves, one at a time. Thread-safe.
 /// </summary>
-/// <param name="channel">Where to.</param>
-/// <param name="loop">Whose thread receives; null: the channel has none.</param>
+/// <param name="channel">The channel to send on.</param>
+/// <param name="loop">The event loop that receives from the channel, or null if it has none.</param>
 /// <param name="answered">
-/// Called when answers have left, or never will: how many requests they were to, and what these have of the budget.
+/// Called when replies were sent or dropped, with the number of their requests and their share of the budget.
 /// </param>
 internal sealed class ReplySender(IByteChannel channel, EventLoop? loop, Action<int, long> answered) : IHeldSends, ITurnWork
 {
@@ -84,7 +84,7 @@ internal sealed class ReplySender(IByteChannel channel, EventLoop? loop, Action<
             }
             catch (Exception e) when (e is IOException or ObjectDisposedException or System.Net.Sockets.SocketException)
             {
-                HangUp(); // The client is gone: who receives will see it too.
+                HangUp(); // The client is gone. The receiving side will notice that too.
             }
 
             (int requests, long bytes) = (_sending.Requests, _sending.RequestBytes);

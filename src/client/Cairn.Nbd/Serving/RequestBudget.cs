@@ -1,14 +1,14 @@
 namespace Cairn.Nbd.Serving;
 
 /// <summary>
-/// The memory that requests and their answers take, over all connections and disks. Who finds no room is not read from, and waits. Each
-/// gets at most as much as it leaves free, so that one which gets no answers, or does not take them, leaves room for the others; and each
-/// has one request, however large. Thread-safe.
+/// Limits the memory of requests and their answers, over all connections and disks. A connection that finds no room is not read from until
+/// there is. Each gets at most as much as it leaves free, so a stalled one leaves room for the others. Each may always have one request,
+/// however large. Thread-safe.
 /// </summary>
-/// <param name="bytesMax">Of all together.</param>
+/// <param name="bytesMax">The limit for all of them together.</param>
 internal sealed class RequestBudget(long bytesMax)
 {
-    /// <summary>More at a time make nobody faster, but all others slower.</summary>
+    /// <summary>More requests at once make no client faster, but all others slower.</summary>
     private const int RequestsMax = 128;
 
     /// <summary>What a request takes beside its data.</summary>
@@ -18,7 +18,7 @@ internal sealed class RequestBudget(long bytesMax)
     private readonly LinkedList<(Share Share, long Bytes, TaskCompletionSource Granted)> _waiting = [];
     private long _bytes;
 
-    /// <summary>For a connection, or a disk.</summary>
+    /// <summary>Creates the share of one connection or disk.</summary>
     public Share NewShare() => new(this);
 
     private ValueTask TakeAsync(Share share, long bytes)
@@ -79,7 +79,7 @@ internal sealed class RequestBudget(long bytesMax)
     /// <summary>What one connection or disk has of the budget.</summary>
     internal sealed class Share(RequestBudget budget)
     {
-        /// <summary>Under the budget's lock, as all of it.</summary>
+        /// <summary>The budget's lock guards this and the bytes.</summary>
         public int Requests { get; set; }
 
         public long Bytes { get; set; }
@@ -87,7 +87,7 @@ internal sealed class RequestBudget(long bytesMax)
         /// <returns>Completes when there is room for a request, which is taken then.</returns>
         public ValueTask TakeAsync(long bytes) => budget.TakeAsync(this, bytes);
 
-        /// <summary>So many requests were answered.</summary>
+        /// <summary>Returns the share of requests that were answered.</summary>
         public void Return(int requests, long bytes) => budget.Return(this, requests, bytes);
     }
 }

@@ -5,19 +5,19 @@ using Cairn.Volumes;
 
 namespace Cairn.Nbd.Serving;
 
-/// <summary>The requests of a connection that are under way: each is carried out on the volume, and answered.</summary>
+/// <summary>Carries out a connection's requests on the volume, and answers them.</summary>
 internal sealed class RequestWork(ReplySender sender, Export export, Terms terms, Func<Task>? admit, Action<string>? onTaken)
 {
     /// <summary>A client that wants to know more asks again from there on.</summary>
     private const int ExtentsMax = 1024;
 
     private readonly TaskCompletionSource _done = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private int _underWay = 1; // The connection itself.
+    private int _underWay = 1; // The connection itself counts as one.
     private volatile bool _isAdmitted = admit is null;
 
     /// <summary>Carries a request out. Returns as soon as it has to wait.</summary>
-    /// <param name="taken">What it has of the budget.</param>
-    /// <param name="payload">Given.</param>
+    /// <param name="taken">The request's share of the budget.</param>
+    /// <param name="payload">The request's data, which this method takes over.</param>
     public void Begin(Request request, long taken, Payload payload)
     {
         Interlocked.Increment(ref _underWay);
@@ -27,7 +27,7 @@ internal sealed class RequestWork(ReplySender sender, Export export, Terms terms
     /// <summary>Answers without data.</summary>
     public void AnswerOnly(Request request, long taken, NbdError error, string reason)
     {
-        // Only reads, and questions where data is, are answered in pieces.
+        // Only reads and block status queries get structured replies.
         bool inPieces = terms.Structured && request.Command is CommandCode.Read or CommandCode.BlockStatus;
         sender.Send((request.Cookie, taken, error, reason, inPieces), static (batch, a) =>
         {
@@ -44,7 +44,7 @@ internal sealed class RequestWork(ReplySender sender, Export export, Terms terms
         });
     }
 
-    /// <summary>To be called once, when nothing more will begin: completes when all is answered.</summary>
+    /// <summary>Completes when all requests are answered. Call it once, when no more will begin.</summary>
     public Task WhenDoneAsync()
     {
         End();
@@ -88,14 +88,14 @@ internal sealed class RequestWork(ReplySender sender, Export export, Terms terms
         }
         catch (Exception e) when (e is ObjectDisposedException or OperationCanceledException)
         {
-            // This process stops while the cluster can't do what was asked, as in an outage, or the client has hung up. An error would
-            // reach whoever uses the disk: so the client is to find us gone, as after a crash, and to ask the next process.
+            // This process is stopping while the cluster can't do the work, as in an outage, or the client has hung up. An error would
+            // reach the disk's user. So hang up as in a crash, and the client will ask the next process.
             sender.HangUp();
             AnswerOnly(request, taken, NbdError.ShuttingDown, "");
         }
         catch (Exception e)
         {
-            // Its payload is left to the collector: somebody may have it still.
+            // The payload is left to the garbage collector, because it may still be in use.
             (NbdError error, string reason) = Explain(e);
             AnswerOnly(request, taken, error, reason);
             if (e is VolumeTakenException)
@@ -133,7 +133,8 @@ internal sealed class RequestWork(ReplySender sender, Export export, Terms terms
         CommandCode.Trim => export.Volume.DiscardAsync((long)request.Offset, request.Length),
         CommandCode.WriteZeroes => export.Volume.WriteZeroesAsync(
             (long)request.Offset, request.Length, request.Flags.HasFlag(CommandFlags.NoHole)),
-        _ => ValueTask.CompletedTask, // What was answered is durable. And nothing is read ahead: OSDs have caches of their own.
+        // A flush has nothing to do: answered writes are durable. Nor is anything read ahead, since OSDs have their own caches.
+        _ => ValueTask.CompletedTask,
     };
 
     private async ValueTask ReadAsync(Request request, long taken)
@@ -158,7 +159,7 @@ internal sealed class RequestWork(ReplySender sender, Export export, Terms terms
         Answer(request, taken, await Task.WhenAll(pieces).ConfigureAwait(false));
     }
 
-    /// <param name="pieces">Given.</param>
+    /// <param name="pieces">The pieces, which this method takes over.</param>
     private void Answer(Request request, long taken, VolumePiece[] pieces) =>
         sender.Send((request, taken, pieces, terms.Structured), static (batch, a) =>
         {
@@ -235,7 +236,7 @@ internal sealed class RequestWork(ReplySender sender, Export export, Terms terms
     {
         VolumeTakenException => (NbdError.ShuttingDown, e.Message),
         CairnException { Status: CairnStatus.PermissionDenied or CairnStatus.Blocklisted } => (NbdError.NotPermitted, e.Message),
-        ArgumentOutOfRangeException => (NbdError.Invalid, e.Message), // It was made smaller meanwhile.
+        ArgumentOutOfRangeException => (NbdError.Invalid, e.Message), // The volume has shrunk meanwhile.
         _ => (NbdError.Io, e.Message),
     };
 }

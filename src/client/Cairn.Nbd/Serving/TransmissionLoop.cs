@@ -6,9 +6,9 @@ using Cairn.Nbd.Protocol;
 namespace Cairn.Nbd.Serving;
 
 /// <summary>Takes a client's requests and has them carried out, many at a time, until it leaves.</summary>
-/// <param name="budget">Its own.</param>
+/// <param name="budget">This connection's share of the budget.</param>
 /// <param name="admit">Awaited before the first change: throws if the client may not write. Null: it may.</param>
-/// <param name="onTaken">Called when a write was refused since the volume is another's by now.</param>
+/// <param name="onTaken">Called when a write was refused because another process has taken the volume.</param>
 internal sealed class TransmissionLoop(
     ClientInput input,
     ReplySender sender,
@@ -21,7 +21,7 @@ internal sealed class TransmissionLoop(
 {
     private readonly RequestWork _work = new(sender, export, terms, admit, onTaken);
 
-    /// <summary>The client has said that it needs nothing more.</summary>
+    /// <summary>Whether the client has disconnected cleanly.</summary>
     public bool HasTakenLeave { get; private set; }
 
     /// <summary>Returns when nothing more comes, and all that was asked for is answered.</summary>
@@ -55,7 +55,7 @@ internal sealed class TransmissionLoop(
             return false;
         }
 
-        // Data is there before it is asked whether it may be written, and takes its place.
+        // A write's data arrives before the request is checked, so it is charged in any case.
         long taken = request.Command is CommandCode.Read or CommandCode.Write ? Math.Min(request.Length, ExportInfo.PayloadBytesMax) : 0;
         await budget.TakeAsync(taken).ConfigureAwait(false);
         NbdError fault;
@@ -110,7 +110,7 @@ internal sealed class TransmissionLoop(
             }
             catch (CairnException)
             {
-                return fault; // By what was known before.
+                return fault; // Go by the size that was known before.
             }
 
             fault = request.FindFault(export.Volume.Size, export.Volume.IsReadOnly, terms);
@@ -121,7 +121,7 @@ internal sealed class TransmissionLoop(
 }
 
 /// <summary>
-/// The data of a write, in an array that is used again: large ones in those that the client library sends without a copy.
+/// The data of a write, in a pooled array. Large writes use the arrays that the client library can send without a copy.
 /// </summary>
 internal readonly record struct Payload(byte[] Array, int Start, int Length)
 {

@@ -2,8 +2,8 @@ using Cairn.Volumes;
 
 namespace Cairn.Nbd.Serving;
 
-/// <summary>Who uses a volume through one connection.</summary>
-/// <param name="findStart">See <see cref="Start"/>. Called once at most, and only if that is needed: it costs something.</param>
+/// <summary>A client that uses a volume through one connection.</summary>
+/// <param name="findStart">See <see cref="Start"/>. This is costly, so it is called at most once, and only if needed.</param>
 internal sealed class VolumeClient(Volume volume, Func<TimeSpan?> findStart)
 {
     private readonly Lazy<TimeSpan?> _start = new(findStart);

@@ -3,9 +3,8 @@ using Cairn.Volumes.Freezing;
 namespace Cairn.Nbd.Devices.Freezing;
 
 /// <summary>
-/// File systems that pause for a snapshot. They go on when this is disposed, and after ten seconds in any case. If this process is killed,
-/// the next
-/// one has them go on: which they are stands in a file.
+/// File systems that are frozen for a snapshot. They are thawed when this is disposed, and after ten seconds in any case. A file lists
+/// them, so that the next process can thaw them if this one is killed.
 /// </summary>
 internal sealed class FrozenFileSystems : IDisposable
 {
@@ -23,9 +22,9 @@ internal sealed class FrozenFileSystems : IDisposable
         _limit = time.CreateTimer(static state => ((FrozenFileSystems)state!).Thaw(), this, s_pauseMax, Timeout.InfiniteTimeSpan);
     }
 
-    /// <summary>Returns when all pause.</summary>
-    /// <param name="record">Where it is noted for the next process.</param>
-    /// <exception cref="IOException">One can't. Those that paused go on.</exception>
+    /// <summary>Freezes the file systems, and returns when all are frozen.</summary>
+    /// <param name="record">The file that lists them for the next process.</param>
+    /// <exception cref="IOException">One can't be frozen. The others are thawed again.</exception>
     public static FrozenFileSystems Freeze(IReadOnlyList<string> mountPoints, string record, TimeProvider time)
     {
         foreach (string mountPoint in mountPoints)
@@ -52,7 +51,7 @@ internal sealed class FrozenFileSystems : IDisposable
         }
     }
 
-    /// <summary>Has go on what a process left that was killed.</summary>
+    /// <summary>Thaws the file systems that a killed process left frozen.</summary>
     public static void Recover(string record)
     {
         if (File.Exists(record))
@@ -62,8 +61,8 @@ internal sealed class FrozenFileSystems : IDisposable
         }
     }
 
-    /// <summary>Has them go on.</summary>
-    /// <returns>Whether all paused until now.</returns>
+    /// <summary>Thaws the file systems.</summary>
+    /// <returns>Whether all of them stayed frozen until now.</returns>
     public bool Thaw()
     {
         lock (_lock)

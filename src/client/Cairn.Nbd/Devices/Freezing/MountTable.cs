@@ -1,7 +1,7 @@
 namespace Cairn.Nbd.Devices.Freezing;
 
 /// <summary>
-/// Finds where the file systems of a disk are mounted, be they on its partitions, or on what is made of it, as with LVM or encryption.
+/// Finds where the file systems of a disk are mounted. That includes its partitions, and devices stacked on it, as with LVM or encryption.
 /// </summary>
 /// <param name="mountInfo">As in <c>/proc/self/mountinfo</c>: see <c>proc_pid_mountinfo(5)</c>.</param>
 /// <param name="blocks"><c>/sys/class/block</c></param>
@@ -15,7 +15,7 @@ internal sealed class MountTable(IEnumerable<string> mountInfo, string blocks)
 
     public static MountTable Read() => new(File.ReadAllLines("/proc/self/mountinfo"), "/sys/class/block");
 
-    /// <param name="disk">"nbd0"</param>
+    /// <param name="disk">The disk's name, such as "nbd0".</param>
     /// <returns>A path for each file system.</returns>
     public IReadOnlyList<string> FindMountsOf(string disk)
     {
@@ -26,7 +26,7 @@ internal sealed class MountTable(IEnumerable<string> mountInfo, string blocks)
         {
             int separator = Array.IndexOf(fields, "-");
             string source = separator >= 0 ? fields.ElementAtOrDefault(separator + SourceAfterSeparator) ?? "" : "";
-            // Some, such as btrfs, have a number of their own.
+            // Some file systems, such as btrfs, have their own device number, so match by name too.
             if (numbers.Contains(fields[NumberField])
                 || (source.StartsWith("/dev/", StringComparison.Ordinal) && names.Contains(Path.GetFileName(source))))
             {

@@ -1,12 +1,12 @@
 namespace Cairn.Nbd.Devices.Netlink;
 
-/// <summary>What the kernel's nbd driver is asked.</summary>
+/// <summary>Builds the requests to the kernel's nbd driver.</summary>
 /// <remarks>Source: Linux, <c>include/uapi/linux/nbd-netlink.h</c> and <c>genetlink.h</c>.</remarks>
 internal static class NbdRequests
 {
     public const string Family = "nbd";
 
-    // The family that knows the others' numbers, and what it is asked.
+    // The control family, which resolves the other families' numbers, and its command and attributes.
     private const ushort Control = 0x10;
     private const byte GetFamily = 3;
     private const ushort FamilyId = 1;
@@ -17,7 +17,7 @@ internal static class NbdRequests
     private const ushort SocketDescriptor = 1;
 
     /// <summary>
-    /// So long requests wait for a new socket when the last one is dead. Somebody may have to repair first what keeps us from giving one.
+    /// How long requests wait for a new socket after the last one died. It is long because somebody may have to repair something first.
     /// </summary>
     private static readonly TimeSpan s_deadMax = TimeSpan.FromHours(24);
 

@@ -11,9 +11,9 @@ internal sealed record NetlinkAnswer(int Error, IReadOnlyDictionary<ushort, Read
     private const ushort TypeMask = 0x3FFF; // The other bits say what kind of attribute it is.
 
     /// <summary>Adds what was received to what came before.</summary>
-    /// <param name="sequence">Of the request: answers to others are left out.</param>
+    /// <param name="sequence">The request's sequence number. Answers to other requests are skipped.</param>
     /// <returns>Null: there is more to come.</returns>
-    /// <exception cref="InvalidDataException">That is no netlink.</exception>
+    /// <exception cref="InvalidDataException">The data is not a netlink message.</exception>
     public static NetlinkAnswer? Read(ReadOnlyMemory<byte> received, uint sequence, Dictionary<ushort, ReadOnlyMemory<byte>> attributes)
     {
         while (!received.IsEmpty)

@@ -22,7 +22,7 @@ internal sealed class NetlinkRequest
     public NetlinkRequest(ushort family, byte command, uint sequence)
     {
         Span<byte> head = stackalloc byte[HeaderBytes + CommandBytes];
-        head.Clear(); // The length is not known yet, and the sender is the kernel's to know.
+        head.Clear(); // The length is not known yet, and the kernel fills in the sender.
         BinaryPrimitives.WriteUInt16LittleEndian(head[4..], family);
         BinaryPrimitives.WriteUInt16LittleEndian(head[6..], WantsAnswer);
         BinaryPrimitives.WriteUInt32LittleEndian(head[8..], sequence);
