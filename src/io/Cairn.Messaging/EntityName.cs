@@ -7,7 +7,9 @@ public enum EntityType : byte
     Monitor = 3,
 }
 
-/// <summary>Who speaks: <c>client.admin</c>, <c>osd.3</c>, <c>mon.a</c>. The common name of its certificate.</summary>
+/// <summary>
+/// The name of a client or daemon: <c>client.admin</c>, <c>osd.3</c>, <c>mon.a</c>. It is the common name of its certificate.
+/// </summary>
 public readonly record struct EntityName(EntityType Type, string Id)
 {
     private const int IdCharsMax = 64;
@@ -52,13 +54,13 @@ public readonly record struct EntityName(EntityType Type, string Id)
             "client" => EntityType.Client,
             _ => null,
         };
-        // An id becomes part of file names: nothing that could leave the folder.
+        // An id becomes part of file names, so it must not contain anything that could escape the folder.
         if (type is null || id.Length is 0 or > IdCharsMax || !id.All(static c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_'))
         {
             return false;
         }
 
-        // An OSD has one name: "osd.07" would count as osd.7, and still count after the keys of that were taken back.
+        // An OSD has only one spelling. "osd.07" would count as osd.7, even after the keys of osd.7 were revoked.
         if (type == EntityType.Osd && (!int.TryParse(id, System.Globalization.NumberStyles.None, null, out _) || id is ['0', _, ..]))
         {
             return false;

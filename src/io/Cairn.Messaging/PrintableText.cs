@@ -3,16 +3,16 @@ using System.Globalization;
 namespace Cairn.Messaging;
 
 /// <summary>
-/// Text that others chose, such as the names of objects: one line must not look like two, nor speak to the terminal that shows it.
+/// Escapes text that others chose, such as object names, so that one line can't look like two, or control the terminal.
 /// </summary>
 public static class PrintableText
 {
-    /// <summary>With control characters as <c>\x1b</c>, and those that turn the direction of text as <c>\u202e</c>.</summary>
+    /// <summary>Writes control characters as <c>\x1b</c>, and those that change the text direction as <c>\u202e</c>.</summary>
     public static string Of(string text) => !text.Any(IsUnprintable)
         ? text
         : string.Concat(text.Select(static c => IsUnprintable(c) ? Escape(c) : c.ToString()));
 
-    /// <summary>No more than its beginning.</summary>
+    /// <summary>Escapes the text, and shortens it if it is too long.</summary>
     public static string Cut(string text, int charsMax) => text.Length <= charsMax ? Of(text) : Of(text[..charsMax]) + "...";
 
     /// <summary>Besides control characters, these are Unicode's separators of lines, and what makes text read backwards.</summary>

@@ -46,7 +46,7 @@ public sealed class CairnConfig
 
     /// <param name="path">The INI file; null: no file, only overrides and defaults.</param>
     /// <param name="entityName">Whose options: <c>osd.0</c>.</param>
-    /// <param name="overrides">Options that rule over those of the file.</param>
+    /// <param name="overrides">Options that override those of the file.</param>
     /// <param name="origin">Where they come from, for messages.</param>
     /// <exception cref="ConfigException">The file can't be read, or something in it is unknown or malformed.</exception>
     public static CairnConfig Load(
@@ -85,7 +85,7 @@ public sealed class CairnConfig
         };
     }
 
-    /// <summary>A copy with options that the monitors keep, which rule over all others.</summary>
+    /// <summary>Returns a copy with the monitors' central options, which override all others.</summary>
     /// <exception cref="ConfigException">An option is unknown or malformed.</exception>
     public CairnConfig WithCentral(IEnumerable<KeyValuePair<string, string>> options)
     {

@@ -3,15 +3,15 @@ using Cairn.Messaging.Wire;
 namespace Cairn.Messaging.Configuration;
 
 /// <summary>
-/// The options that a running daemon goes by. Those that the monitors keep take effect as they change, but for such as say where the daemon
-/// is, or what it is made of: these stay as they were at its start.
+/// The options in force in a running daemon. Central options take effect as they change. The exceptions are those that need a restart, such
+/// as the daemon's addresses and disks: they keep their values from the start.
 /// </summary>
 public sealed class ConfigInForce
 {
     private readonly CairnConfig _local;
     private readonly KeyValuePair<string, string>[] _fixed;
 
-    /// <param name="local">Of file, environment and command line.</param>
+    /// <param name="local">The options from the file, the environment and the command line.</param>
     public ConfigInForce(CairnConfig local)
         : this(local, [], [])
     {
@@ -30,7 +30,7 @@ public sealed class ConfigInForce
     /// <summary>What would hold if the daemon was started again.</summary>
     public CairnConfig AfterRestart { get; }
 
-    /// <summary>Of a daemon that starts: all of the monitors' options hold.</summary>
+    /// <summary>Applies the central options at startup, when all of them take effect.</summary>
     /// <exception cref="ConfigException">An option is unknown to this version.</exception>
     public ConfigInForce StartedWith(IEnumerable<KeyValuePair<string, string>> central)
     {
@@ -38,11 +38,11 @@ public sealed class ConfigInForce
         return new ConfigInForce(_local, all, [.. all.Where(TakesRestart)]);
     }
 
-    /// <summary>Of a daemon that runs: the monitors' options are these now.</summary>
+    /// <summary>Applies changed central options to a running daemon.</summary>
     /// <inheritdoc cref="StartedWith"/>
     public ConfigInForce With(IEnumerable<KeyValuePair<string, string>> central) => new(_local, [.. central], _fixed);
 
-    /// <param name="all">Those at their defaults, too.</param>
+    /// <param name="all">Include the options that are at their defaults.</param>
     public ShowConfigReply Describe(bool all)
     {
         ShowConfigReply reply = new();

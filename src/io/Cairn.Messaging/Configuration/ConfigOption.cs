@@ -12,7 +12,7 @@ public sealed record ConfigOption(string Name, OptionKind Kind, string? Default,
 
     public IReadOnlyList<string> Choices { get; init; } = [];
 
-    /// <summary>Whether a daemon that runs goes on as it was: another value holds from its next start on.</summary>
+    /// <summary>Whether a new value takes effect only at the daemon's next start.</summary>
     public bool TakesRestart { get; init; }
 
     /// <summary>Whether the monitors refuse to keep it, since a wrong value would cut daemons off or switch encryption off.</summary>

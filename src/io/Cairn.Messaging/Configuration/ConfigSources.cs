@@ -2,7 +2,7 @@ using System.Collections;
 
 namespace Cairn.Messaging.Configuration;
 
-/// <summary>Gathers the values of one entity from the places they may stand in, each checked where it stands.</summary>
+/// <summary>Gathers one entity's values from all sources, and checks each where it is set.</summary>
 internal sealed class ConfigSources(string? path, EntityName entity)
 {
     private const string EnvironmentPrefix = "CAIRN_";
@@ -24,7 +24,7 @@ internal sealed class ConfigSources(string? path, EntityName entity)
 
     public Dictionary<string, string> Origins { get; } = [];
 
-    /// <summary>Every line is checked, also those of other daemons: a mistake is found before the daemon it is for starts.</summary>
+    /// <summary>Checks every line, including other daemons' sections, so that a mistake is found before that daemon starts.</summary>
     public void AddFile(IReadOnlyList<IniLine> lines)
     {
         Dictionary<(string Section, string Name), int> seen = [];
@@ -63,7 +63,9 @@ internal sealed class ConfigSources(string? path, EntityName entity)
         }
     }
 
-    /// <summary>Variables that name an option. Others that begin so (CAIRN_CONF) are not options.</summary>
+    /// <summary>
+    /// Returns the environment variables that name an option. Others with the same prefix, such as CAIRN_CONF, are ignored.
+    /// </summary>
     public static IEnumerable<KeyValuePair<string, string>> FromEnvironment()
     {
         foreach (DictionaryEntry variable in Environment.GetEnvironmentVariables())

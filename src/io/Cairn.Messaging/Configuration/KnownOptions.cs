@@ -7,7 +7,7 @@ namespace Cairn.Messaging.Configuration;
 /// </summary>
 public static partial class KnownOptions
 {
-    /// <summary>Where a daemon is, and what it is made of. All else takes effect while it runs.</summary>
+    /// <summary>The options that need a restart, such as a daemon's addresses and disks. All others take effect while it runs.</summary>
     private static readonly FrozenSet<string> TakeRestart =
     [
         "fsid", "mon_host", "tls_dir", "ms_mode", "ms_local_sockets", "ms_connect_timeout", "ms_tcp_user_timeout", "ms_tcp_keepalive_idle",

@@ -1,7 +1,7 @@
 namespace Cairn.Messaging.ControlPlane;
 
 /// <summary>
-/// Where an OSD that runs on this host can be asked, in its data directory. The map has it too, but who makes lost monitors anew has none.
+/// A file in an OSD's data directory with its admin address. The map has the address too, but whoever rebuilds lost monitors has no map.
 /// </summary>
 public static class AdminAddressFile
 {
@@ -19,7 +19,7 @@ public static class AdminAddressFile
         }
     }
 
-    /// <returns>Null: there is none. It may be one that nobody listens on any more.</returns>
+    /// <returns>Null if there is no such file. The address may be stale.</returns>
     public static HostPort? Read(string directory)
     {
         try

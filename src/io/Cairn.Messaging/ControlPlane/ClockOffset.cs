@@ -1,6 +1,6 @@
 namespace Cairn.Messaging.ControlPlane;
 
-/// <summary>What one question and its answer tell of another host's wall clock.</summary>
+/// <summary>Estimates the offset of another host's wall clock from one request and its answer.</summary>
 public static class ClockOffset
 {
     /// <summary>

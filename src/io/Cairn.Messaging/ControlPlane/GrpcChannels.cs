@@ -13,8 +13,8 @@ public static class GrpcChannels
     /// <summary>Largest message either way: a full map of a large cluster fits.</summary>
     public const int MessageBytesMax = 64 << 20;
 
-    /// <param name="address">Of the daemon.</param>
-    /// <param name="peerType">What it must be: a client must not take an OSD's answer for a monitor's.</param>
+    /// <param name="address">The daemon's address.</param>
+    /// <param name="peerType">The type that the peer must have, so that a client can't mistake an OSD's answer for a monitor's.</param>
     public static GrpcChannel Create(HostPort address, EntityIdentity identity, EntityType peerType, TimeSpan? connectTimeout = null) =>
         Create(address, connectTimeout, new SslClientAuthenticationOptions
         {
@@ -40,10 +40,10 @@ public static class GrpcChannels
         SocketsHttpHandler handler = new()
         {
             ConnectTimeout = connectTimeout ?? TimeSpan.FromSeconds(2),
-            // With a callback of our own the channel does not connect by itself, before anyone calls. Grpc.Net.Client 2.85, when that has
-            // failed for as long as ConnectTimeout, may at times wait for ever for an attempt that nobody makes.
+            // With our own callback the channel does not connect before the first call. That avoids a hang in Grpc.Net.Client 2.85: after
+            // connecting has failed for as long as ConnectTimeout, it sometimes waits for ever for an attempt that nobody makes.
             ConnectCallback = ConnectAsync,
-            // A subscription to a monitor that vanished without a word must move on before that costs anyone time.
+            // If a monitor vanishes silently, its subscribers must notice quickly and move on.
             KeepAlivePingDelay = TimeSpan.FromSeconds(3),
             KeepAlivePingTimeout = TimeSpan.FromSeconds(3),
             KeepAlivePingPolicy = HttpKeepAlivePingPolicy.WithActiveRequests,

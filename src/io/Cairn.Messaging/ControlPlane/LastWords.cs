@@ -6,8 +6,8 @@ using Grpc.Net.Client;
 namespace Cairn.Messaging.ControlPlane;
 
 /// <summary>
-/// A daemon that ends of itself tells every monitor why: it may stay down until somebody looks, and health can say what is in its
-/// host's journal.
+/// When a daemon stops by itself, it tells every monitor why. It may stay down until somebody looks, and this way health can show what is
+/// otherwise only in its host's journal.
 /// </summary>
 public static class LastWords
 {
@@ -30,7 +30,7 @@ public static class LastWords
         }
         catch (RpcException)
         {
-            // The journal has it.
+            // The reason is still in the journal.
         }
     }
 }

@@ -3,7 +3,7 @@ using Cairn.Messaging.Wire;
 
 namespace Cairn.Messaging.ControlPlane;
 
-/// <summary>What a monitor sent of maps, to maps.</summary>
+/// <summary>Turns a monitor's map updates into maps.</summary>
 public static class MapUpdates
 {
     /// <summary>Takes <paramref name="map"/> through an update, and tells <paramref name="sink"/> of every newer map on the way.</summary>
@@ -13,8 +13,8 @@ public static class MapUpdates
     /// <exception cref="MapFormatException">The monitor sent bytes that are no map.</exception>
     public static OsdMap? Apply(OsdMap? map, MapUpdate update, IMapSink sink)
     {
-        // After a reconnect the full map may be older than ours, which its incrementals then lead past. One of the same epoch was asked
-        // for: ours didn't fit.
+        // After a reconnect the full map may be older than ours, and its incrementals then lead past ours. A full map of the same epoch
+        // means that we asked for it, because ours didn't fit.
         if (!update.Full.IsEmpty && (map is null || update.FullEpoch >= map.Epoch.Value))
         {
             OsdMap full = OsdMap.Decode(update.Full.Span);

@@ -3,8 +3,8 @@ using Cairn.Maps.Monitors;
 namespace Cairn.Messaging.ControlPlane;
 
 /// <summary>
-/// Where an OSD last knew the monitors to be, in its data directory. All of them may have been replaced since somebody wrote the
-/// configuration file, and an OSD that starts again has to find those that there are.
+/// A file in an OSD's data directory with the monitors' last known addresses. All monitors may have been replaced since the configuration
+/// file was written, and a restarting OSD has to find the current ones.
 /// </summary>
 public static class MonitorAddressFile
 {
@@ -18,7 +18,7 @@ public static class MonitorAddressFile
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            // The configuration file may do, also where others have filled the disk.
+            // The disk may be full. The configuration file's addresses may be enough.
         }
     }
 

@@ -6,8 +6,8 @@ using Grpc.Net.Client;
 namespace Cairn.Messaging.ControlPlane;
 
 /// <summary>
-/// The monitors that a session asks, one after the other. The configuration says where it begins; from then on the map says who they are,
-/// and the configuration's are asked only when none of the map's answers.
+/// The monitors that a session asks in turn. It starts with those in the configuration, and then uses those in the map. The configured ones
+/// are asked again only when none of the map's answers.
 /// </summary>
 internal sealed class MonitorRing : IDisposable
 {
@@ -24,7 +24,7 @@ internal sealed class MonitorRing : IDisposable
     {
         _identity = identity;
         _members = _configured = [.. configured.Select(Open)];
-        // Clients that all begin with the first monitor of the list would load it alone.
+        // Start at random, or all clients would load the first monitor of the list.
         _current = _members[Random.Shared.Next(_members.Length)];
     }
 
@@ -69,7 +69,7 @@ internal sealed class MonitorRing : IDisposable
         }
     }
 
-    /// <summary>This one answered.</summary>
+    /// <summary>Notes that a monitor has answered.</summary>
     public void Trust(Monitor answered)
     {
         lock (_gate)
@@ -78,7 +78,7 @@ internal sealed class MonitorRing : IDisposable
         }
     }
 
-    /// <summary>The next one is to be asked, unless that is so already.</summary>
+    /// <summary>Moves on to the next monitor, unless that has happened already.</summary>
     public void MoveOn(Monitor failed)
     {
         lock (_gate)

@@ -12,18 +12,18 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Messaging.ControlPlane;
 
 /// <summary>
-/// What a client or OSD has with the monitors: calls and streams, and a subscription to the maps. Any monitor will do, since what needs the
-/// leader they forward: when one fails the next is asked, and when one says nothing for a while, the next is asked too and the first answer
+/// A client's or OSD's session with the monitors: calls, streams, and a subscription to the maps. Any monitor will do, because they forward
+/// what needs the leader. When one fails, the next is asked. When one is silent for a while, the next is asked too, and the first answer
 /// counts.
 /// </summary>
 public sealed class MonitorSession : IAsyncDisposable
 {
-    // Longer than most answers take; a monitor that hangs says nothing for ever.
+    // This is longer than most answers take. A monitor that hangs would never answer.
     private static readonly TimeSpan AnswerPatience = TimeSpan.FromMilliseconds(500);
 
-    // As long as none has answered, nothing is known of any.
+    // The wait is shorter until the first answer, because no monitor is known to work yet.
     private static readonly TimeSpan FirstPatience = TimeSpan.FromMilliseconds(100);
-    // For an election or two. Without a quorum maps are followed as they are: nobody makes new ones.
+    // Long enough for an election or two. Without a quorum the maps are followed unchecked, since nobody makes new ones.
     private static readonly TimeSpan LeaderPatience = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan BackoffMin = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan BackoffMax = TimeSpan.FromSeconds(1);
@@ -67,13 +67,15 @@ public sealed class MonitorSession : IAsyncDisposable
     /// </summary>
     public MonitorException? Fault { get; private set; }
 
-    /// <summary>Every monitor, for what only a certain one can say of itself.</summary>
+    /// <summary>A client for each monitor, for questions that a monitor can only answer about itself.</summary>
     public IEnumerable<MonitorService.MonitorServiceClient> Each => _ring.All.Select(static m => m.Client);
 
-    /// <summary>Follows the maps from <paramref name="have"/> (null: from the newest) until disposed. Once a session.</summary>
+    /// <summary>
+    /// Follows the maps from <paramref name="have"/> until disposed, or from the newest if that is null. Call it once per session.
+    /// </summary>
     /// <param name="holdsData">
-    /// An OSD's: it never leaves the history of its map. A client, which may have got its first map from the wrong monitors, goes over to
-    /// another one if their leader knows of no OSD that speaks against it.
+    /// True for an OSD, which never leaves the history of its map. A client may have got its first map from the wrong monitors. It switches
+    /// to another history if that one's leader knows of no OSD that contradicts it.
     /// </param>
     public void Subscribe(OsdMap? have, IMapSink sink, bool holdsData = false)
     {
@@ -101,7 +103,7 @@ public sealed class MonitorSession : IAsyncDisposable
         Command sent = command;
         if (command.Id.IsEmpty)
         {
-            // Not in the caller's: submitted again, that is another command, not a retry that the monitors answer as the first.
+            // Set the id in a copy. If the caller submits the same object again, that is a new command and not a retry.
             sent = command.Clone();
             sent.Id = ByteString.CopyFrom(Guid.NewGuid().ToByteArray(bigEndian: true));
         }
@@ -145,8 +147,10 @@ public sealed class MonitorSession : IAsyncDisposable
         return (monitor.Address, stream);
     }
 
-    /// <summary>The newest epoch that the monitors know, for whoever misses something in the map that he has.</summary>
-    /// <exception cref="MonitorException">Nobody answered in time; or they have forgotten a part of what there is, and say so.</exception>
+    /// <summary>Returns the newest epoch that the monitors know, for a caller that misses something in its own map.</summary>
+    /// <exception cref="MonitorException">
+    /// Nobody answered in time, or the monitors report that they have lost part of their history.
+    /// </exception>
     public async Task<Epoch> FindNewestEpochAsync(CancellationToken cancellationToken)
     {
         MonStatReply stat = await CallAsync(
@@ -249,7 +253,7 @@ public sealed class MonitorSession : IAsyncDisposable
             }
             catch (ForeignMapException e)
             {
-                // Ours stays: the right monitors will go on from it.
+                // Keep our map: the right monitors will continue from it.
                 if (_foreign.IsDue())
                 {
                     ControlPlaneLog.ForeignMonitors(_logger, monitor.Address, e.Message);
@@ -270,10 +274,10 @@ public sealed class MonitorSession : IAsyncDisposable
     }
 
     /// <summary>
-    /// Asked before the first map of each subscription that a break came before: monitors that were stopped, and given an older copy of
-    /// their data, lead those astray who have seen nothing of what is lost.
+    /// Asks whether the monitors have lost history, before the first map of a renewed subscription. Monitors that were restored from an
+    /// older copy would mislead anyone who has not seen the lost maps.
     /// </summary>
-    /// <returns>What their leader has heard from OSDs against its maps; empty: nothing; null: there is no leader to tell.</returns>
+    /// <returns>The leader's evidence from OSDs against its maps. Empty if there is none, and null if there is no leader to ask.</returns>
     private async Task<string?> PastLostAsync(CancellationToken cancellationToken)
     {
         using CancellationTokenSource patience = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
@@ -351,8 +355,8 @@ public sealed class MonitorSession : IAsyncDisposable
     }
 
     /// <summary>
-    /// A command follows no maps and is gone soon, so it tries once to renew its certificate before its first call. Without a certificate
-    /// that holds, no call is worth making.
+    /// A short-lived command follows no maps, so it tries once to renew its certificate before its first call. Without a valid certificate
+    /// no call can succeed.
     /// </summary>
     private async Task RenewFirstAsync(CancellationToken cancellationToken)
     {
@@ -368,7 +372,7 @@ public sealed class MonitorSession : IAsyncDisposable
         }
     }
 
-    /// <returns>Which; null: none while one is patient.</returns>
+    /// <returns>The monitor whose call ended first, or null if none ended in time.</returns>
     private async Task<MonitorRing.Monitor?> FirstEndedAsync<T>(Dictionary<MonitorRing.Monitor, (IDisposable, Task<T> Answer)> asked)
     {
         using CancellationTokenSource enough = new(_hasAnswer ? AnswerPatience : FirstPatience);
@@ -396,7 +400,7 @@ public sealed class MonitorSession : IAsyncDisposable
         return (monitor, call);
     }
 
-    /// <summary>Returns if it may go better next time.</summary>
+    /// <summary>Throws unless a retry may succeed.</summary>
     private static void ThrowIfFinal(RpcException e, CancellationToken cancellationToken)
     {
         if (e.StatusCode == StatusCode.Cancelled && cancellationToken.IsCancellationRequested)

@@ -9,8 +9,8 @@ using Google.Protobuf;
 namespace Cairn.Messaging.ControlPlane;
 
 /// <summary>
-/// Operations as the object service's messages carry them, to and from the core's records: by the data plane's own codec, so that both mean
-/// the same.
+/// Converts operations between the object service's messages and the core's records. It uses the data plane's codec, so that both paths
+/// mean the same.
 /// </summary>
 public static class OperationMessages
 {
@@ -19,7 +19,7 @@ public static class OperationMessages
     public static Objects.Operations.OsdOp Read(OsdOpRequest message, ReadOnlyMemory<byte> payload) =>
         OsdOpCodec.Read(message.ToByteArray(), payload, out _);
 
-    /// <summary>With all data copied.</summary>
+    /// <summary>Converts a reply, and copies all its data.</summary>
     public static OperateReply Write(Objects.Operations.OsdOpReply reply)
     {
         ProtoWriter header = new();

@@ -5,10 +5,12 @@ using Grpc.Net.Client;
 
 namespace Cairn.Messaging.ControlPlane;
 
-/// <summary>Asks each monitor whether it is there and knows a leader: where nothing else is answered, this tells which to start.</summary>
+/// <summary>Asks each monitor whether it runs and knows a leader. When nothing else is answered, this tells which ones to start.</summary>
 public static class QuorumInquiry
 {
-    /// <summary>Returns when all have answered, or the time is up; twice the time if one names others than were asked.</summary>
+    /// <summary>
+    /// Returns when all have answered, or the time is up. It can take twice as long if a monitor names others than those asked.
+    /// </summary>
     /// <param name="monitors">Where to begin. They may have moved since somebody wrote that down.</param>
     public static async Task<QuorumPresence> AskAsync(
         IReadOnlyList<HostPort> monitors, EntityIdentity identity, TimeSpan patience, CancellationToken cancellationToken)
@@ -22,7 +24,7 @@ public static class QuorumInquiry
 
         MonitorPresence[] others = await AskAllAsync(
             known.Select(static k => k.Address).Except(asked.Select(static m => m.Address)).Select(HostPort.Parse)).ConfigureAwait(false);
-        // Who does not answer does not say its name.
+        // A monitor that does not answer gets its name from the others.
         return new QuorumPresence([.. known.Select(k => asked.Concat(others).First(m => m.Address == k.Address) with { Name = k.Name })]);
 
         Task<MonitorPresence[]> AskAllAsync(IEnumerable<HostPort> all) =>
@@ -55,7 +57,7 @@ public static class QuorumInquiry
     }
 }
 
-/// <summary>One monitor, as somebody who asks finds it.</summary>
+/// <summary>What asking one monitor found out.</summary>
 /// <param name="Address">Where it was asked.</param>
 public sealed record MonitorPresence(string Address)
 {

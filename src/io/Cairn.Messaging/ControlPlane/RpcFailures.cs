@@ -2,10 +2,10 @@ using Grpc.Core;
 
 namespace Cairn.Messaging.ControlPlane;
 
-/// <summary>What failed calls tell.</summary>
+/// <summary>Interprets failed gRPC calls.</summary>
 internal static class RpcFailures
 {
-    /// <summary>Of two the one that says more: what a monitor answered says more than that another could not be reached.</summary>
+    /// <summary>Picks the more informative failure. A monitor's own answer says more than that another was unreachable.</summary>
     public static RpcException MoreTelling(RpcException? before, RpcException next) =>
         before is not null && IsAnswer(before) && !IsAnswer(next) ? before : next;
 

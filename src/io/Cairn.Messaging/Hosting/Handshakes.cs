@@ -1,8 +1,8 @@
 namespace Cairn.Messaging.Hosting;
 
 /// <summary>
-/// Connections whose peers have not proven yet who they are. When places are short, the one that has taken longest goes. Otherwise anybody
-/// could keep even the daemons out, by connecting and saying nothing.
+/// Tracks connections whose peers are not authenticated yet. When slots are short, the oldest is closed. Otherwise anybody could lock out
+/// even the daemons, by connecting and staying silent.
 /// </summary>
 public sealed class Handshakes
 {
@@ -29,7 +29,7 @@ public sealed class Handshakes
         return begun;
     }
 
-    /// <summary>Hangs up on the oldest one, if it has had its time.</summary>
+    /// <summary>Closes the oldest connection, if its handshake has taken too long.</summary>
     public bool TryEndOldest()
     {
         lock (_gate)

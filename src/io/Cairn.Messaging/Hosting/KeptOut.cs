@@ -1,6 +1,6 @@
 namespace Cairn.Messaging.Hosting;
 
-/// <summary>Why a daemon has turned clients away of late, in sentences for health.</summary>
+/// <summary>The reasons why a daemon has recently turned clients away, as sentences for health checks.</summary>
 public sealed class KeptOut(TimeProvider time)
 {
     private const int LinesMax = 8;

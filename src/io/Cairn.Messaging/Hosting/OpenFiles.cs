@@ -3,7 +3,7 @@ using System.Globalization;
 namespace Cairn.Messaging.Hosting;
 
 /// <summary>
-/// File descriptors that this process may have. At their end it could open no file of its own: whoever lets others in takes only a part.
+/// The limit on this process's file descriptors. Listeners use only a part of it, because a process that runs out can't open its own files.
 /// </summary>
 public static class OpenFiles
 {

@@ -3,9 +3,8 @@ using Cairn.Messaging.Security;
 namespace Cairn.Messaging.Hosting;
 
 /// <summary>
-/// A limited number of places, such as connections or calls, shared among clients. As long as there are free ones a client may have any
-/// number. When all are taken, the client that has most gives one up for a client that has fewer. So whoever takes all that he can keeps
-/// nobody out but himself.
+/// Shares a limited number of slots, such as connections or calls, among clients. While some are free, a client may have any number. When
+/// all are taken, the client with the most gives one up for a client with fewer. So a greedy client only locks itself out.
 /// </summary>
 /// <param name="max">How many there are.</param>
 /// <param name="what">What they are, for health: "connections".</param>
@@ -14,12 +13,12 @@ namespace Cairn.Messaging.Hosting;
 public sealed class Places<T>(int max, string what, Func<Credential, bool> mayAsk, KeptOut keptOut)
     where T : class
 {
-    /// <summary>They are enough to be told that one has no rights, also for many processes at once.</summary>
+    /// <summary>This is enough for a client to be told that it has no rights, even with many processes at once.</summary>
     private const int WithoutRightsMax = 64;
 
     private readonly Lock _gate = new();
 
-    // By certificate: a thief whose key was taken back does not count against the rightful holder of the name.
+    // Slots are counted by certificate, so that a thief with a revoked key does not count against the name's rightful holder.
     private readonly Dictionary<Credential, List<T>> _taken = [];
     private int _count;
 

@@ -3,8 +3,8 @@ using System.Text;
 namespace Cairn.Messaging.Hosting;
 
 /// <summary>
-/// The one way by which text leaves a program, to a terminal or a log. Whatever could speak to a terminal is escaped here, so it does not
-/// matter whether the code that prints a name has thought of who chose it.
+/// The only way by which text leaves a program, to a terminal or a log. Terminal control characters are escaped here, so code that prints a
+/// name need not care who chose it.
 /// </summary>
 /// <remarks>
 /// Tabs and ends of lines pass, since nothing here can tell whose they are. Where a stranger's text must stay one line, it goes through

@@ -1,6 +1,6 @@
 namespace Cairn.Messaging.Hosting;
 
-/// <summary>Lets through once a minute what would be said again and again for as long as a state lasts, which may be days.</summary>
+/// <summary>Rate-limits a repeated log message to once a minute. The state that it reports may last for days.</summary>
 public sealed class Reminder
 {
     private const long IntervalMs = 60_000;

@@ -3,18 +3,18 @@ using System.Globalization;
 namespace Cairn.Messaging.Hosting;
 
 /// <summary>
-/// A file in a daemon's folder while it runs. One that is there at its next start was left by a process that did not come to its own end,
-/// unless the host itself went down.
+/// A file that exists in a daemon's folder while it runs. If it is there at the next start, the last process did not exit cleanly, unless
+/// the host itself went down.
 /// </summary>
 public static class RunningMark
 {
-    /// <summary>Says when this process started.</summary>
+    /// <summary>Sets the mark, with this process's start time.</summary>
     public static void Set(string folder, DateTimeOffset now) => File.WriteAllText(
         PathIn(folder), string.Create(CultureInfo.InvariantCulture, $"{ReadBootId()}\n{now.ToUnixTimeMilliseconds()}\n"));
 
     public static void Clear(string folder) => File.Delete(PathIn(folder));
 
-    /// <summary>When the process started that left its mark; null: there is none, or the host was started anew since.</summary>
+    /// <summary>The start time of a process that left its mark behind. Null if there is no mark, or the host has rebooted since.</summary>
     public static DateTimeOffset? FindLeft(string folder) =>
         File.Exists(PathIn(folder)) && File.ReadAllLines(PathIn(folder)) is [var boot, var started, ..] && boot == ReadBootId()
             && long.TryParse(started, NumberStyles.None, CultureInfo.InvariantCulture, out long unixMs)

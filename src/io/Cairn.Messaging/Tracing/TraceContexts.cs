@@ -20,7 +20,7 @@ public static class TraceContexts
 
     /// <summary>Begins a span.</summary>
     /// <param name="parent">Null: the thread's current activity, or else a new trace.</param>
-    /// <returns>Null: nobody wants it.</returns>
+    /// <returns>Null if nobody listens.</returns>
     public static Activity? Begin(this ActivitySource source, string name, ActivityKind kind, TraceParent? parent = null)
     {
         Activity? current = Activity.Current;
@@ -64,7 +64,7 @@ public static class TraceContexts
 
     internal static void Write(ProtoWriter writer, TraceParent parent) => writer.Bytes(Field, ToBytes(parent, stackalloc byte[WireBytes]));
 
-    // .NET refuses to make one current that has ended, and would leave ours in its place.
+    // .NET refuses to make a stopped activity current, and would leave ours in its place.
     private static void Restore(Activity? current) => Activity.Current = current is { IsStopped: true } ? null : current;
 
     private static ActivityContext ContextOf(TraceParent parent)
