@@ -45,7 +45,7 @@ internal static class BalancerCommands
     private static Task SetAsync(Invocation cli, string mode, CancellationToken cancellationToken) =>
         cli.ApplyAsync(new Change { ConfigSet = new ConfigSet { Section = "mon", Name = Mode, Value = mode } }, cancellationToken);
 
-    // Central options come least specific first. What a monitor's own file says is not seen from here.
+    // Central options are listed least specific first. A monitor's own configuration file is not visible from here.
     private static string Value(GetConfigReply config, string name) =>
         config.Options.LastOrDefault(o => o.Name == name)?.Value ?? KnownOptions.Find(name)!.Default!;
 }

@@ -14,7 +14,7 @@ internal static class BenchCommands
     private const int ThreadsMax = 1024;
     private const long BytesInFlightMax = 4L << 30;
 
-    /// <summary>The program is ended after five seconds.</summary>
+    /// <summary>This must stay below the five seconds after which an interrupted program is ended.</summary>
     private static readonly TimeSpan PatienceWhenInterrupted = TimeSpan.FromSeconds(3);
 
     private static readonly Option<string> PoolName = new("--pool", "-p") { Description = "The pool.", Required = true };
@@ -175,7 +175,7 @@ internal static class BenchCommands
         });
 
     /// <summary>
-    /// Removes what an earlier run of this name left and this one does not write over: nobody would know of it afterwards.
+    /// Removes the objects of an earlier run with this name that this run won't overwrite. They would be forgotten otherwise.
     /// </summary>
     /// <returns>How many objects stay.</returns>
     private static async Task<long> MakeWayAsync(BenchClients clients, BenchOptions options, CancellationToken cancellationToken)
@@ -206,13 +206,15 @@ internal static class BenchCommands
         }
     }
 
-    /// <summary>Two that run at once would overwrite each other's objects, take them away, and call that damage.</summary>
+    /// <summary>
+    /// Picks a unique name. Two concurrent runs with one name would overwrite and remove each other's objects, and report that as damage.
+    /// </summary>
     private static string NameForOnce(Invocation cli) =>
         cli.IsGiven(Name) ? cli.Get(Name)! : string.Create(CultureInfo.InvariantCulture, $"{cli.Get(Name)}.{Random.Shared.Next():x8}");
 
     /// <summary>
-    /// A command that is stopped leaves its objects, and word of them for <c>cairn bench clean</c>: to remove them may take as long as to
-    /// write them.
+    /// An interrupted command leaves its objects, and a record of them for <c>cairn bench clean</c>. Removing them could take as long as
+    /// writing them did.
     /// </summary>
     /// <param name="old">Objects of an earlier run that were there when it began.</param>
     private static async Task<BenchReport> RememberIfInterruptedAsync(

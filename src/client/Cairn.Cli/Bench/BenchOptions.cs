@@ -19,22 +19,22 @@ internal sealed record BenchOptions
     /// <summary>Objects are called NAME.0, NAME.1, ...</summary>
     public required string Name { get; init; }
 
-    /// <summary>Of an object.</summary>
+    /// <summary>The size of an object.</summary>
     public required int Size { get; init; }
 
-    /// <summary>Of an operation; a divisor of <see cref="Size"/>.</summary>
+    /// <summary>The size of an operation, which divides <see cref="Size"/>.</summary>
     public required int OpSize { get; init; }
 
     /// <summary>Operations at a time, over all clients.</summary>
     public required int InFlight { get; init; }
 
-    /// <summary>Zero: until all is done once.</summary>
+    /// <summary>How long to run. With zero, the run covers each piece once.</summary>
     public required TimeSpan Duration { get; init; }
 
     /// <summary>Runs this long before it is measured.</summary>
     public TimeSpan WarmUp { get; init; }
 
-    /// <summary>Distinct objects; 0: no limit. Begun again with the first when time is left.</summary>
+    /// <summary>How many distinct objects there are, or 0 for no limit. If time is left, the run starts over with the first.</summary>
     public long Objects { get; init; }
 
     public BenchPattern Pattern { get; init; }

@@ -3,8 +3,8 @@ using System.Buffers.Binary;
 namespace Cairn.Cli.Bench;
 
 /// <summary>
-/// What the benchmark writes: noise that is the same for one seed, with the object's number each 512 bytes of the object, so that a reader
-/// knows each byte, whatever the size of the operation that wrote it, and bytes of another object or an older run are told apart.
+/// The data that the benchmark writes: noise from a seed, stamped with the object's number every 512 bytes. So a reader knows every byte,
+/// whatever size the writes had, and can recognize bytes of another object or an older run.
 /// </summary>
 internal sealed class BenchPayload
 {
@@ -75,7 +75,7 @@ internal sealed class BenchPayload
         }
     }
 
-    /// <summary>The part of the stamp that goes there; nothing if the range begins behind it.</summary>
+    /// <summary>The part of the stamp that falls into the range. It is empty if the range begins after the stamp.</summary>
     private ReadOnlySpan<byte> StampAt(int from, int to, long number, Span<byte> stamp)
     {
         int inBlock = from % StampDistance;

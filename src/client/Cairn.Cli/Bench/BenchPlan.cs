@@ -1,13 +1,13 @@
 namespace Cairn.Cli.Bench;
 
 /// <summary>
-/// Which piece of which object each operation of a run is about. Known beforehand, so that a run can be checked afterwards without notes.
+/// Maps each operation of a run to a piece of an object. The mapping is computable, so a run can be verified afterwards without a record.
 /// </summary>
 /// <param name="options">What the run was asked to do.</param>
-/// <param name="seed">Of a random order. A run that goes the way of an earlier one finds what that one left in caches.</param>
+/// <param name="seed">The seed of a random order. A run that repeated an earlier one's order would find its data in the caches.</param>
 internal sealed class BenchPlan(BenchOptions options, ulong seed)
 {
-    /// <summary>Different pieces; 0: no end.</summary>
+    /// <summary>How many distinct pieces there are, or 0 for no limit.</summary>
     public long Pieces => options.Objects * options.PiecesPerObject;
 
     /// <summary>The number of the piece that an operation is about.</summary>
@@ -15,7 +15,7 @@ internal sealed class BenchPlan(BenchOptions options, ulong seed)
     {
         0 => operation,
         _ when options.Pattern == BenchPattern.Sequential => operation % Pieces,
-        _ => (long)Math.BigMul(Scatter(operation), (ulong)Pieces, out _), // By the upper bits.
+        _ => (long)Math.BigMul(Scatter(operation), (ulong)Pieces, out _), // This uses the upper bits.
     };
 
     public long ObjectOf(long piece) => piece / options.PiecesPerObject;
@@ -23,7 +23,7 @@ internal sealed class BenchPlan(BenchOptions options, ulong seed)
     public int OffsetOf(long piece) => (int)(piece % options.PiecesPerObject) * options.OpSize;
 
     /// <summary>Whether an operation of a mixed run reads.</summary>
-    /// <remarks>By the lower bits: which piece it is says nothing of it.</remarks>
+    /// <remarks>This uses the lower bits, so it is independent of the choice of piece.</remarks>
     public bool IsRead(long operation, int readPercent) => (uint)Scatter(operation) % 100 < readPercent;
 
     /// <summary>The pieces that acknowledged operations, and no failed one, wrote.</summary>

@@ -10,7 +10,7 @@ internal sealed record BenchReport
 
     public required string Pattern { get; init; }
 
-    /// <summary>Of an object.</summary>
+    /// <summary>The size of an object.</summary>
     public required int Size { get; init; }
 
     public required int OpSize { get; init; }
@@ -51,11 +51,11 @@ internal sealed record BenchReport
     public double LongestStallMs { get; init; }
 
     /// <summary>
-    /// Operations that finished in each second, of an hour at most: how the rate went while something happened to the cluster.
+    /// The operations that finished in each second, for up to an hour. This shows how an event in the cluster affected the rate.
     /// </summary>
     public IReadOnlyList<long> OpsBySecond { get; init; } = [];
 
-    /// <summary>Operations of the slowest client over those of the mean one.</summary>
+    /// <summary>The slowest client's number of operations, divided by the mean.</summary>
     public required double SlowestThreadShare { get; init; }
 
     public required IReadOnlyList<HistogramBar> Histogram { get; init; }

@@ -3,7 +3,7 @@ using System.Globalization;
 
 namespace Cairn.Cli.Bench;
 
-/// <summary>Keeps a number of operations in flight for a time, and measures each. One loop an operation in flight.</summary>
+/// <summary>Keeps a number of operations in flight for a time, and measures each. There is one loop for each operation in flight.</summary>
 internal sealed class BenchRun(BenchOptions options)
 {
     private const int SecondsMax = 3600;

@@ -6,7 +6,7 @@ using Cairn.Client;
 namespace Cairn.Cli.Bench;
 
 /// <summary>What `cairn bench` does to a pool: writes numbered objects, reads them, checks them, removes them.</summary>
-/// <param name="pools">The pool as each client sees it: one a thread.</param>
+/// <param name="pools">The pool as each client sees it, one for each thread.</param>
 internal sealed class BenchWork(IReadOnlyList<PoolContext> pools, BenchOptions options, ulong seed)
 {
     /// <summary>Memory for objects that are written whole before or after a run.</summary>
@@ -18,7 +18,7 @@ internal sealed class BenchWork(IReadOnlyList<PoolContext> pools, BenchOptions o
     private readonly PoolContext[][] _contexts =
         [.. pools.Select(pool => Enumerable.Range(0, options.Namespaces).Select(n => NamespaceOf(pool, options.Name, n)).ToArray())];
 
-    /// <summary>Those that may have been written so far have lower numbers.</summary>
+    /// <summary>Every object that may have been written so far has a lower number than this.</summary>
     public long Objects => options.Objects > 0 && options.Pattern != BenchPattern.Sequential
         ? options.Objects
         : Math.Min(options.Objects > 0 ? options.Objects
@@ -30,7 +30,7 @@ internal sealed class BenchWork(IReadOnlyList<PoolContext> pools, BenchOptions o
     {
         if (options.Pattern == BenchPattern.Overwrite)
         {
-            // Else who reads it back could not tell whether it was overwritten.
+            // Fill with other data, or a reader could not tell whether a piece was overwritten.
             await FillAsync(new BenchPayload(~seed, options.Size), options.Objects, static number => number, cancellationToken);
         }
 
@@ -79,7 +79,7 @@ internal sealed class BenchWork(IReadOnlyList<PoolContext> pools, BenchOptions o
             cancellationToken);
     }
 
-    /// <summary>Writes each object whole that a run did not write all of: whoever reads it finds what its size promises.</summary>
+    /// <summary>Completes the objects that a run wrote only partly, so that readers find their full size.</summary>
     /// <param name="written">Pieces that are surely there.</param>
     public Task CompleteAsync(IReadOnlyList<long> written, long objects, CancellationToken cancellationToken)
     {
@@ -95,7 +95,7 @@ internal sealed class BenchWork(IReadOnlyList<PoolContext> pools, BenchOptions o
         return FillAsync(_payload, partial.Count, operation => partial[(int)operation], cancellationToken);
     }
 
-    /// <param name="end">The first that stays.</param>
+    /// <param name="end">The number of the first object that stays.</param>
     public Task RemoveAsync(long from, long end, CancellationToken cancellationToken) =>
         new BenchRun(AllOnce).RunAsync(
             "remove",

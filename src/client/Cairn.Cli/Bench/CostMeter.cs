@@ -20,7 +20,7 @@ internal sealed class CostMeter(OsdMap map, OsdAdmins osds, Monitors monitors)
     public async Task<IReadOnlyList<ProcessCost>> EndAsync(long operations, CancellationToken cancellationToken)
     {
         SortedDictionary<string, ProcessUsage> after = await ReadAsync(cancellationToken);
-        // Of one that was started anew meanwhile the cost is not known.
+        // The cost of a daemon that restarted meanwhile is not known.
         return
         [
             .. after.Where(a => _before.TryGetValue(a.Key, out ProcessUsage? before) && ProcessCost.IsOfOneProcess(before, a.Value))
@@ -66,7 +66,7 @@ internal sealed class CostMeter(OsdMap map, OsdAdmins osds, Monitors monitors)
         }
         catch (RpcException)
         {
-            // It is down, hangs or is on its way out, in whatever words: the run goes on without its figures.
+            // The daemon is down, hung or stopping. The run continues without its figures.
         }
     }
 }

@@ -2,23 +2,25 @@ using Cairn.Maps.Stats;
 
 namespace Cairn.Cli.Bench;
 
-/// <summary>What one process spent on a run, an operation.</summary>
+/// <summary>What one process spent on a run, mostly per operation.</summary>
 /// <param name="Name">"osd.0", "mon.a", "client".</param>
 /// <param name="CpuSPer1000Ops">User and system.</param>
-/// <param name="CpuUsPerOp">The same in other words.</param>
+/// <param name="CpuUsPerOp">The same time, in microseconds per operation.</param>
 /// <param name="PeakMemoryMib">Resident, since the process's start.</param>
 /// <param name="HeapMib">The managed heap after the run's last collection.</param>
-/// <param name="Collections">By the collector, during the run.</param>
-/// <param name="FullCollections">Of them, those that looked at the whole heap.</param>
+/// <param name="Collections">Garbage collections during the run.</param>
+/// <param name="FullCollections">How many of those covered the whole heap.</param>
 /// <param name="PauseMs">How long the process stood still for them, together.</param>
 /// <param name="WakesPerOp">Times that a thread woke a loop: a hop between threads.</param>
-/// <param name="CopiesPerByte">Of the payload bytes that the data plane carried, those that passed a buffer of its own.</param>
+/// <param name="CopiesPerByte">The share of the data plane's payload bytes that were copied through one of its own buffers.</param>
 internal sealed record ProcessCost(
     string Name, double CpuSPer1000Ops, double CpuUsPerOp, double PeakMemoryMib, double HeapMib,
     long Collections, long FullCollections, double PauseMs, double AllocatedBytesPerOp,
     double SendsPerOp, double ReceivesPerOp, double WakesPerOp, double RoundsPerOp, double CopiesPerByte)
 {
-    /// <summary>No counter falls while a process lives. One that began anew has caught up with some of them, hardly with all.</summary>
+    /// <summary>
+    /// No counter falls while a process lives. A restarted process may have caught up on some counters, but hardly on all.
+    /// </summary>
     public static bool IsOfOneProcess(ProcessUsage before, ProcessUsage after) =>
         before.CpuUs <= after.CpuUs && before.AllocatedBytes <= after.AllocatedBytes && before.Sends <= after.Sends
         && before.Collections <= after.Collections && before.FullCollections <= after.FullCollections

@@ -6,7 +6,7 @@ using Cairn.Messaging.Configuration;
 namespace Cairn.Cli.Cluster;
 
 /// <summary>
-/// Which cluster is meant: the one of --conf, of $CAIRN_CONF, the dev cluster that runs here, or the one this host belongs to.
+/// Finds the cluster to use. It tries --conf, $CAIRN_CONF, the dev cluster that runs here, and then the cluster of this host.
 /// </summary>
 internal static class ClusterDiscovery
 {

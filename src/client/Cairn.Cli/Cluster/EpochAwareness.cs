@@ -4,15 +4,15 @@ using Grpc.Core;
 
 namespace Cairn.Cli.Cluster;
 
-/// <summary>Whether OSDs have a map yet: until then they do what it forbids.</summary>
+/// <summary>Checks whether the OSDs have a map yet. Until they do, they still allow what that map forbids.</summary>
 internal sealed class EpochAwareness(Monitors monitors, OsdAdmins osds)
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan AnswerMax = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>Waits for all that the map shows up.</summary>
-    /// <returns>Those that have not said in time that they have the epoch.</returns>
+    /// <summary>Waits until all OSDs that are up have the epoch.</summary>
+    /// <returns>The OSDs that did not confirm it in time.</returns>
     public async Task<IReadOnlyList<OsdId>> WaitAsync(Epoch epoch, CancellationToken cancellationToken)
     {
         long start = Environment.TickCount64;

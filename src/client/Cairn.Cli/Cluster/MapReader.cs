@@ -8,7 +8,7 @@ internal static class MapReader
 {
     private static readonly TimeSpan ConfirmMax = TimeSpan.FromSeconds(3);
 
-    /// <summary>The newest map of the cluster. Without a quorum the one that some monitor has, and a word on it.</summary>
+    /// <summary>Fetches the cluster's newest map. Without a quorum it takes any monitor's map, and prints a warning.</summary>
     public static async Task<OsdMap> MapAsync(this Monitors monitors, CancellationToken cancellationToken)
     {
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);

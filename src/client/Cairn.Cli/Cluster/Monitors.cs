@@ -10,7 +10,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Cairn.Cli.Cluster;
 
-/// <summary>What commands ask the monitors.</summary>
+/// <summary>The commands' connection to the monitors.</summary>
 internal sealed class Monitors : IAsyncDisposable
 {
     private readonly EntityIdentity _identity;
@@ -18,8 +18,8 @@ internal sealed class Monitors : IAsyncDisposable
 
     private readonly QuorumNotice? _notice;
 
-    /// <param name="notice">Says whom it waits for, if not null.</param>
-    /// <param name="identity">Given. Null: that of the configuration.</param>
+    /// <param name="notice">Tells the user which monitors a call is waiting for. It may be null.</param>
+    /// <param name="identity">The identity, which this object disposes. With null it is loaded from the configuration.</param>
     public Monitors(CairnConfig config, QuorumNotice? notice = null, EntityIdentity? identity = null)
     {
         _notice = notice;
@@ -27,26 +27,28 @@ internal sealed class Monitors : IAsyncDisposable
         _session = new MonitorSession(config, _identity, NullLogger.Instance);
     }
 
-    /// <summary>Who asks.</summary>
+    /// <summary>The identity that calls are made with.</summary>
     public EntityIdentity Identity => _identity;
 
     /// <inheritdoc cref="MonitorSession.RenewAsync"/>
     public Task RenewAsync(CancellationToken cancellationToken) => _session.RenewAsync(cancellationToken);
 
-    /// <summary>Submits a change, whose refusal the caller looks into.</summary>
+    /// <summary>Submits a change. The caller has to check the result for a refusal.</summary>
     public Task<CommandResult> SubmitAsync(Command command, CancellationToken cancellationToken) =>
         WatchAsync(_session.SubmitAsync(command, cancellationToken));
 
     /// <inheritdoc cref="MonitorSession.Each"/>
     public IEnumerable<MonitorService.MonitorServiceClient> Each => _session.Each;
 
-    /// <summary>When the certificate ends by which we ask.</summary>
+    /// <summary>When our own certificate expires.</summary>
     public long CertificateEndsUnixMs => _identity.EndsUnixMs;
 
     public Task<StatusReply> StatusAsync(CancellationToken cancellationToken) =>
         CallAsync((m, options) => m.StatusAsync(new StatusRequest(), options), cancellationToken);
 
-    /// <summary>Who leads, by a monitor that knows it: one that is cut off from the others would say that nobody does.</summary>
+    /// <summary>
+    /// Finds out who leads, and prefers a monitor that knows a leader. One that is cut off from the others would say that nobody does.
+    /// </summary>
     public async Task<MonStatReply> MonStatAsync(CancellationToken cancellationToken)
     {
         MonStatReply first = await CallAsync((m, options) => m.MonStatAsync(new MonStatRequest(), options), cancellationToken);

@@ -9,7 +9,7 @@ using Grpc.Net.Client;
 
 namespace Cairn.Cli.Cluster;
 
-/// <summary>Speaks to single OSDs: what is not the monitors' to know.</summary>
+/// <summary>Connections to individual OSDs, for what the monitors don't know.</summary>
 internal sealed class OsdAdmins(CairnConfig config) : IDisposable
 {
     private readonly EntityIdentity _identity = EntityIdentity.Load(config.TlsDirectory, config.Entity);

@@ -7,26 +7,27 @@ using Grpc.Core;
 namespace Cairn.Cli.Cluster;
 
 /// <summary>
-/// A command that waits for the monitors says soon whom it waits for, and waits on: who starts the missing ones in time need not repeat it.
+/// When a command has to wait for the monitors, this soon says which are missing, and keeps waiting. A user who starts them in time need
+/// not repeat the command.
 /// </summary>
 internal sealed class QuorumNotice(CairnConfig config, TextWriter error)
 {
     private const int RoundsMax = 10;
 
-    // With the time for an answer it is said within three seconds.
+    // Together with the time for an answer, the notice appears within three seconds.
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan AnswerPatience = TimeSpan.FromSeconds(1);
 
     private string? _missing;
 
-    /// <summary>Who is there; for monitors that have no leader to tell of them all.</summary>
+    /// <summary>Asks each monitor directly, for when there is no leader to report on all of them.</summary>
     public async Task<QuorumPresence> AskAsync(CancellationToken cancellationToken)
     {
         using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, config.Entity);
         return await QuorumInquiry.AskAsync(config.MonitorHosts, identity, AnswerPatience, cancellationToken);
     }
 
-    /// <summary>Awaits what the monitors have been asked for.</summary>
+    /// <summary>Awaits the monitors' answer, and prints the notice if it takes long.</summary>
     public async Task<T> WatchAsync<T>(Task<T> answer)
     {
         using CancellationTokenSource answered = new();
@@ -34,7 +35,7 @@ internal sealed class QuorumNotice(CairnConfig config, TextWriter error)
         try
         {
             T result = await answer;
-            _missing = null; // Should it happen again, it is said again.
+            _missing = null; // If it happens again, the notice is printed again.
             return result;
         }
         catch (MonitorException e) when (e.Status == StatusCode.Unavailable && _missing is not null)
@@ -52,7 +53,10 @@ internal sealed class QuorumNotice(CairnConfig config, TextWriter error)
         }
     }
 
-    /// <summary>A program that is still starting on a busy machine misses its own time limit. That says nothing of the monitors.</summary>
+    /// <summary>
+    /// Asks again if this process was busy. While it starts on a loaded machine it can miss its own time limit, which says nothing about
+    /// the monitors.
+    /// </summary>
     private async Task<QuorumPresence> AskUntilSureAsync(CancellationToken answered)
     {
         for (int round = 1; ; round++)

@@ -134,7 +134,7 @@ internal static class ConfigCommands
     }
 }
 
-/// <param name="Next">What a restart would bring into force; empty: the same.</param>
+/// <param name="Next">The value after a restart, or empty if it is the same.</param>
 internal sealed record OptionInForceView(string Name, string Value, string Origin, string Next);
 
 internal sealed record ConfigView(string Who, string Name, string Value);

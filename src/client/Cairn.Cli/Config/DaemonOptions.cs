@@ -9,7 +9,7 @@ using Grpc.Net.Client;
 
 namespace Cairn.Cli.Config;
 
-/// <summary>Asks a daemon itself by which options it goes.</summary>
+/// <summary>Asks a daemon which options it is using.</summary>
 internal static class DaemonOptions
 {
     public static async Task<ShowConfigReply> AskAsync(Invocation cli, string daemon, bool all, CancellationToken cancellationToken)

@@ -6,7 +6,7 @@ using Command = System.CommandLine.Command;
 
 namespace Cairn.Cli.Crashes;
 
-/// <summary>`cairn crash`: daemons that crashed, why, and that somebody has seen to it.</summary>
+/// <summary>`cairn crash`: lists daemons' crashes, shows their reports, and archives them.</summary>
 internal static class CrashCommands
 {
     public static Command Create() => new("crash", "Daemons that crashed.") { List(), Info(), Archive() };

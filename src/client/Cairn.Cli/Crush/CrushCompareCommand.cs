@@ -94,5 +94,5 @@ internal static class CrushCompareCommand
 }
 
 /// <param name="MovedBytes">Null: nobody said how much data there is.</param>
-/// <param name="Seconds">Null: nor how much is moved in a second.</param>
+/// <param name="Seconds">Null if the amount of data or the transfer rate was not given.</param>
 internal sealed record CrushCompareView(CrushMovement Movement, long? MovedBytes, double? Seconds);

@@ -4,7 +4,7 @@ using Cairn.Crush;
 
 namespace Cairn.Cli.Crush;
 
-/// <summary>Reads maps, texts or compiled ones; what is wrong with one is a sentence that names file, line and column.</summary>
+/// <summary>Reads CRUSH maps, as text or compiled. An error becomes a sentence that names the file, line and column.</summary>
 internal static class CrushFiles
 {
     public static CrushMap Read(string file)

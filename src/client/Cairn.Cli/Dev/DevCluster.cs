@@ -70,7 +70,7 @@ internal sealed record DevCluster
         return Directory.Exists(path) ? Directory.ResolveLinkTarget(path, returnFinalTarget: true)?.FullName ?? path : path;
     }
 
-    /// <summary>The cluster as it is now, for one command that adds to it: two at once would choose the same name.</summary>
+    /// <summary>Locks and reloads the cluster for a command that adds a daemon. Two at once would choose the same name.</summary>
     public (DevCluster Cluster, IDisposable Turn) TakeTurn()
     {
         FileStream turn;

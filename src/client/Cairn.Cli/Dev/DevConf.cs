@@ -38,7 +38,7 @@ internal static class DevConf
         File.WriteAllText(cluster.ConfPath, conf.ToString());
     }
 
-    /// <summary>Names a monitor that is added later; programs that start from now on may ask it first.</summary>
+    /// <summary>Adds a monitor to the configuration. Programs that start from now on may ask it first.</summary>
     public static (string Address, string RaftAddress) AddMonitor(DevCluster cluster, DevDaemon monitor)
     {
         if (CairnConfig.Load(cluster.ConfPath, "client.admin").InitialMembers.FirstOrDefault(m => m.Name == monitor.Id) is { } lost)
@@ -53,7 +53,7 @@ internal static class DevConf
         return (address, raft);
     }
 
-    /// <summary>Appended when an OSD is added later.</summary>
-    // Each OSD plays a host of its own: the default rule wants copies on different hosts.
+    /// <summary>The configuration section of an OSD. It is appended when the OSD is added later.</summary>
+    // Each OSD pretends to be on its own host, because the default rule wants copies on different hosts.
     public static string OsdSection(DevDaemon osd) => $"\n[{osd.Name}]\ncrush_location = root=default host=host{osd.Id}\n";
 }

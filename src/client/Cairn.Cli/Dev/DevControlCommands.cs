@@ -4,7 +4,7 @@ using Cairn.Messaging.Hosting;
 
 namespace Cairn.Cli.Dev;
 
-/// <summary>Does to single daemons of a dev cluster what fate does to those of a real one.</summary>
+/// <summary>Does to single daemons of a dev cluster what failures do to those of a real one.</summary>
 internal static class DevControlCommands
 {
     private static readonly Argument<string[]> Names = new("name")
@@ -55,7 +55,7 @@ internal static class DevControlCommands
         await DevStopper.KillAsync(daemons, cancellationToken);
         foreach (string folder in daemons.Select(cluster.DataOf).Where(Directory.Exists))
         {
-            RunningMark.Clear(folder); // It was wanted: health need not tell.
+            RunningMark.Clear(folder); // This was deliberate, so it is not reported as a crash.
         }
     });
 

@@ -2,7 +2,9 @@ using System.Text.Json.Serialization;
 
 namespace Cairn.Cli.Dev;
 
-/// <summary>One daemon of a dev cluster. Pid and start time together name a process: a pid alone may since have gone to another.</summary>
+/// <summary>
+/// One daemon of a dev cluster. The pid and the start time together identify its process, because a pid alone may have been reused.
+/// </summary>
 internal sealed record DevDaemon
 {
     public required string Name { get; init; }

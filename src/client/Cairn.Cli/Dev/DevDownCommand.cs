@@ -14,7 +14,7 @@ internal static class DevDownCommand
         return new Command("down", "Stops the dev cluster.") { DevCommands.Folder, purge, keep }.Runs(async (cli, cancellationToken) =>
         {
             DevCluster cluster = DevCommands.Find(cli);
-            // An OSD that stops has the monitors show it down.
+            // OSDs stop first, because they need the monitors to mark them down.
             IReadOnlyList<DevDaemon> killed =
             [
                 .. await DevStopper.StopAsync([.. cluster.Osds], cancellationToken),

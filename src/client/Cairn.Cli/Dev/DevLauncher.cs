@@ -19,7 +19,7 @@ internal sealed class DevLauncher(TextWriter progress)
     private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan StartMax = TimeSpan.FromSeconds(60);
 
-    /// <summary>From nothing to all OSDs up.</summary>
+    /// <summary>Creates a cluster, and returns when all OSDs are up.</summary>
     public async Task<DevCluster> CreateAsync(
         DevCluster cluster, IReadOnlyList<KeyValuePair<string, string>> settings, CancellationToken cancellationToken)
     {
@@ -56,14 +56,15 @@ internal sealed class DevLauncher(TextWriter progress)
         await IssueAsync(config, monitors, osd, cancellationToken);
         await CreateOsdAsync(monitors, osd, uuid, cancellationToken);
         await DaemonPrograms.MkfsAsync(cluster, osd, ["--uuid", uuid.ToString()], cancellationToken);
-        // Not before there is an OSD: the next attempt would write the section again, and nobody reads a file that has an option twice.
+        // Write the section only once the OSD exists. Otherwise a retry would write it again, and a file with a duplicate option is
+        // rejected.
         await File.AppendAllTextAsync(cluster.ConfPath, DevConf.OsdSection(osd), cancellationToken);
         cluster = Start(cluster, [osd]);
         await WaitForOsdsAsync(cluster, [osd], Epoch.None, monitors, cancellationToken);
         return cluster;
     }
 
-    /// <summary>Adds one monitor to a running cluster, and returns when it counts.</summary>
+    /// <summary>Adds one monitor to a running cluster, and returns when it is in the quorum.</summary>
     public async Task<DevCluster> AddMonitorAsync(DevCluster cluster, CancellationToken cancellationToken)
     {
         DevDaemon monitor = new() { Name = $"mon.{(char)(cluster.Monitors.Max(static m => m.Id[0]) + 1)}" };
@@ -86,7 +87,8 @@ internal sealed class DevLauncher(TextWriter progress)
     }
 
     /// <summary>
-    /// Starts those that do not run, and waits until they serve. Others may be dead: somebody wants to see what the cluster does then.
+    /// Starts those of the given daemons that don't run, and waits until they serve. Others may stay dead, for a user who wants to see what
+    /// the cluster does then.
     /// </summary>
     public async Task<DevCluster> ResumeAsync(DevCluster cluster, IEnumerable<DevDaemon> daemons, CancellationToken cancellationToken)
     {
@@ -137,7 +139,7 @@ internal sealed class DevLauncher(TextWriter progress)
         return started;
     }
 
-    /// <summary>What a monitor left behind that had this name, and is no member any more: a new one must not begin with it.</summary>
+    /// <summary>Moves away the folder of a removed monitor with the same name. A new monitor must not start with it.</summary>
     private static void SetAside(string folder)
     {
         if (Directory.Exists(folder))
@@ -195,13 +197,13 @@ internal sealed class DevLauncher(TextWriter progress)
                 foreach (MonitorService.MonitorServiceClient monitor in monitors.Each)
                 {
                     ProbeReply? reply = await TryProbeAsync(monitor, deadline, cancellationToken);
-                    // Epoch 1 is the cluster's making: before it, commands are refused.
+                    // Epoch 1 creates the cluster. Before it, commands are refused.
                     if (reply is { HasLeader: true, Epoch: > 0 })
                     {
                         return true;
                     }
 
-                    // Not those of the cluster's folder: one that was promoted needs no other.
+                    // Count the members that the monitor knows, not those in the cluster's folder: a promoted monitor needs no others.
                     if (reply?.Monitors is { Members.Count: > 0 } known && alive * 2 <= known.Members.Count)
                     {
                         throw new CliException($"{alive} of {known.Members.Count} monitors run: they have no leader before most do");
@@ -241,7 +243,7 @@ internal sealed class DevLauncher(TextWriter progress)
         }
     }
 
-    /// <param name="before">The newest map when they were started: in it one that was killed just now may still be up.</param>
+    /// <param name="before">The newest map when they were started. An OSD that was just killed may still be up in it.</param>
     private async Task WaitForOsdsAsync(
         DevCluster cluster, IReadOnlyCollection<DevDaemon> started, Epoch before, Monitors monitors, CancellationToken cancellationToken)
     {
@@ -258,7 +260,7 @@ internal sealed class DevLauncher(TextWriter progress)
         progress.WriteLine($"{started.Count} OSDs are up");
     }
 
-    /// <param name="started">Those whose end would make it pointless to wait on.</param>
+    /// <param name="started">The wait fails if one of these daemons ends.</param>
     private static async Task WaitAsync(
         DevCluster cluster, IEnumerable<DevDaemon> started, string what,
         Func<DateTime, Task<bool>> isDone, CancellationToken cancellationToken)

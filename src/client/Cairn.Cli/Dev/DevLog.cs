@@ -1,9 +1,9 @@
 namespace Cairn.Cli.Dev;
 
-/// <summary>What a daemon said last.</summary>
+/// <summary>Reads the end of a daemon's log.</summary>
 internal static class DevLog
 {
-    /// <summary>A monitor that is none of the cluster's any more ends by itself.</summary>
+    /// <summary>A monitor that was removed from the cluster stops by itself.</summary>
     public static bool SaysItWasRemoved(DevCluster cluster, DevDaemon daemon) =>
         daemon.IsMonitor
         && File.Exists(cluster.LogOf(daemon))

@@ -16,7 +16,7 @@ internal static class DevPointer
         }
         catch (Exception e) when (e is FileNotFoundException or DirectoryNotFoundException or UnauthorizedAccessException)
         {
-            return null; // The last: the environment is still another user's.
+            return null; // Access is denied if the environment is still another user's.
         }
     }
 

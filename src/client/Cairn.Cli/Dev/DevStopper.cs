@@ -14,7 +14,7 @@ internal static class DevStopper
         foreach (DevDaemon daemon in daemons)
         {
             Signal.Send(daemon, Signal.Terminate);
-            // One that is frozen does not see SIGTERM before it goes on.
+            // A frozen daemon does not see SIGTERM until it continues.
             Signal.Send(daemon, Signal.Continue);
         }
 

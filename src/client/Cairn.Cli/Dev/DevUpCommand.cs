@@ -14,7 +14,7 @@ internal static class DevUpCommand
 
     public static Command Create()
     {
-        // Only an odd number of monitors tolerates more failures than one less.
+        // An even number of monitors tolerates no more failures than the odd number below it.
         Option<int> mons = Arguments.Number("--mons", "Monitors: 1, 3 or 5.", 3, n => n is 1 or 3 or 5, "1, 3 or 5");
         Option<int> osds = Arguments.Number(
             "--osds", "OSDs, each on a host of its own in CRUSH.", 4, n => n is >= 0 and <= OsdsMax, $"0 to {OsdsMax}");
@@ -56,7 +56,7 @@ internal static class DevUpCommand
         });
     }
 
-    /// <summary>A cluster in the folder that was meant that does not run now.</summary>
+    /// <summary>Finds an existing cluster in the chosen folder that is not fully running.</summary>
     private static DevCluster? FindStopped(Invocation cli)
     {
         DevCluster? old = cli.Get(DevCommands.Folder) is { } folder ? DevCluster.TryLoad(Path.GetFullPath(folder)) : DevPointer.Find();
@@ -106,7 +106,7 @@ internal static class DevUpCommand
         }
         catch (Exception)
         {
-            // What was started so far must not stay behind; the logs do, in a folder that the user chose.
+            // Kill the daemons that were started so far. The logs stay.
             if (DevCluster.TryLoad(cluster.Folder) is { } started)
             {
                 await DevStopper.KillAsync(started.Daemons, CancellationToken.None);

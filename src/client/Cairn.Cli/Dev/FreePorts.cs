@@ -13,7 +13,7 @@ internal static class FreePorts
     private const int End = 32000;
     private const int AttemptsMax = 2000;
 
-    /// <summary>By this process: the daemon that is to have one may start much later.</summary>
+    /// <summary>The ports that this process has handed out. Their daemons may bind them much later.</summary>
     private static readonly HashSet<int> s_given = [];
 
     public static int[] Find(int count)

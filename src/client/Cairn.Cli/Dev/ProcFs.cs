@@ -9,8 +9,8 @@ internal readonly record struct ProcFs(char State, ulong Threads, ulong StartTic
     private const double TicksPerSecond = 100;
 
     /// <summary>
-    /// Not when it is a zombie: then it is dead, and its parent did not ask yet. The state is that of the first thread: while others end,
-    /// maybe waiting for the disk, the process still has its files and their locks.
+    /// A zombie counts as dead. But the state is that of the first thread only: while others are still ending, maybe waiting for the disk,
+    /// the process keeps its files and their locks.
     /// </summary>
     public bool IsRunning => State is not ('Z' or 'X') || Threads > 1;
 

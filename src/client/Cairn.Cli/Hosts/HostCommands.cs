@@ -99,7 +99,9 @@ internal static class HostCommands
         });
     }
 
-    /// <summary>Whoever removes a host will switch it off. How many monitors there should be then is not for us to decide.</summary>
+    /// <summary>
+    /// A removed host will be switched off, so it must not have a monitor. How many monitors should remain is the operator's decision.
+    /// </summary>
     private static async Task RequireNoMonitorAsync(Invocation cli, string host, CancellationToken cancellationToken)
     {
         SafetyRequest request = new() { Buckets = { host } };

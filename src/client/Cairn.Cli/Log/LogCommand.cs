@@ -7,7 +7,7 @@ using Grpc.Core;
 
 namespace Cairn.Cli.Log;
 
-/// <summary>`cairn log`: who had what done, and what became of the cluster's health.</summary>
+/// <summary>`cairn log`: who ran which command, and how the cluster's health changed.</summary>
 internal static class LogCommand
 {
     private const string Commands = "command";
@@ -78,7 +78,7 @@ internal static class LogCommand
         }
     }
 
-    /// <summary>Shows what is wanted, and has the filter want only what comes after it.</summary>
+    /// <summary>Shows the matching records, and advances the filter past them.</summary>
     private static async Task ShowAsync(Invocation cli, RecordFilter filter, CancellationToken cancellationToken)
     {
         foreach (ClusterRecord record in await cli.Monitors.ListAsync((m, options) => m.ReadLog(filter, options), cancellationToken))

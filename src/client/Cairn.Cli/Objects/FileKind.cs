@@ -17,7 +17,7 @@ internal readonly partial record struct FileKind(uint Mode)
 
     public static FileKind RegularFile(UnixFileMode permissions) => new(Regular | (uint)permissions);
 
-    /// <summary>For data that was no file: takes away what an earlier version of the object says it was.</summary>
+    /// <summary>The xattrs for data that was not a file. They clear the mode that an earlier version of the object may have.</summary>
     public static IReadOnlyDictionary<string, byte[]> NoXattrs { get; } = new Dictionary<string, byte[]> { [Xattr] = [] };
 
     public static FileKind SymbolicLink => new(Link | 0x1FF);
@@ -31,21 +31,21 @@ internal readonly partial record struct FileKind(uint Mode)
 
     public bool IsDirectory => (Mode & KindMask) == Folder;
 
-    // Set-uid and its like are not restored: who may write the pool must not make programs of root.
+    // Set-uid and similar bits are not restored, or anybody who can write the pool could create programs that run as root.
     public UnixFileMode Permissions => (UnixFileMode)(Mode & 0x1FF);
 
     public Dictionary<string, byte[]> ToXattrs() =>
         new() { [Xattr] = Encoding.ASCII.GetBytes(Convert.ToString((int)Mode, 8)) };
 
-    /// <summary>Of a new file that nothing is known of: all may read and write it whom the process's mask lets.</summary>
+    /// <summary>The default permissions of a new file: read and write for everybody, less the umask.</summary>
     public static UnixFileMode UsualPermissions => UsualFolderPermissions & (UnixFileMode)0x1B6;
 
-    /// <summary>Of a new directory.</summary>
+    /// <summary>The default permissions of a new directory.</summary>
     public static UnixFileMode UsualFolderPermissions { get; } = (UnixFileMode)(0x1FF & ~Convert.ToInt32(
         File.ReadLines("/proc/self/status").First(static l => l.StartsWith("Umask:", StringComparison.Ordinal))["Umask:".Length..].Trim(),
         8));
 
-    /// <summary>Of what is at a path, or where a link there leads. Null if nothing is, or it can't be told.</summary>
+    /// <summary>The kind of file at a path, following links. Null if there is none, or it can't be determined.</summary>
     /// <remarks>.NET does not tell pipes, sockets and devices from files.</remarks>
     public static unsafe FileKind? At(string path)
     {
@@ -55,7 +55,7 @@ internal readonly partial record struct FileKind(uint Mode)
         return statx(WorkingDirectory, path, 0, TypeAndMode, status) == 0 ? new FileKind(*(ushort*)(status + 28)) : null;
     }
 
-    /// <summary>Null if the object came from elsewhere, and says nothing of it.</summary>
+    /// <summary>Reads the kind from an object's xattrs. Null if they don't record one, as when another program wrote the object.</summary>
     public static FileKind? FromXattrs(IReadOnlyDictionary<string, byte[]> xattrs)
     {
         if (!xattrs.TryGetValue(Xattr, out byte[]? text) || text.Length is 0 or > 8 || text.Any(b => b is < (byte)'0' or > (byte)'7'))

@@ -26,13 +26,13 @@ internal static class ListCommand
             {
                 string prefix = cli.Get(ObjectOptions.Prefix)!;
                 List<ObjectView> shown = [];
-                // As the other commands take them. A tab in a name is printed otherwise.
+                // Names are printed as the other commands accept them. A tab within a name is escaped.
                 string Named(ObjectView view) =>
                     (cli.Get(all) ? PrintableText.Of(view.Namespace) + "\t" : "") + PrintableText.Of(view.Name);
                 IAsyncEnumerable<ListedObject> found =
                     (cli.Get(all) ? pool.ListAllObjectsAsync(cancellationToken) : pool.ListObjectsAsync(cancellationToken))
                     .Where(o => o.Name.StartsWith(prefix, StringComparison.Ordinal));
-                // To look at an object is a round trip to its primary.
+                // Each stat is a round trip to the object's primary, so they are pipelined.
                 IAsyncEnumerable<ObjectView?> views = found.SelectPipelinedAsync(
                     StatsInFlight,
                     o => cli.Get(detail) ? StatAsync(pool.WithNamespace(o.Namespace), o, cancellationToken)

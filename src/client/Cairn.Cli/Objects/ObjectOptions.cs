@@ -28,7 +28,9 @@ internal static class ObjectOptions
         Description = "Spread files of more than 4 MiB over several objects, as is always done with those of more than 90 MiB.",
     };
 
-    /// <summary>The file of this name as `put` stores it: one object if one operation carries it, which any client reads whole.</summary>
+    /// <summary>
+    /// Returns the file as `put` stores it. If it fits into one operation, it is one plain object, which any client can read whole.
+    /// </summary>
     public static StripedObject ToStore(Invocation cli, PoolContext pool, string name) =>
         new(pool, name) { PlainBytesMax = cli.Get(Striped) ? StripedObject.ObjectSize : StripedObject.PlainBytesLimit };
 

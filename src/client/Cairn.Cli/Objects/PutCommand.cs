@@ -49,7 +49,7 @@ internal static class PutCommand
             throw new CliException($"{path} is a directory: -r stores whole trees");
         }
 
-        // Opened first: a file that is not there needs no cluster.
+        // Open the file first, so that a missing one is reported without contacting the cluster.
         await using FileStream file = TreeUpload.Open(path);
         // A pipe has neither a length nor permissions that mean anything.
         await (file.CanSeek

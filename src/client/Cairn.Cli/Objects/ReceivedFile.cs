@@ -2,12 +2,16 @@ using Cairn.Client;
 
 namespace Cairn.Cli.Objects;
 
-/// <summary>Fetches an object beside its place and moves it there when it is whole: nobody meets half a file.</summary>
+/// <summary>
+/// Downloads an object to a temporary file beside its destination, and renames it when complete. So nobody sees half a file.
+/// </summary>
 internal static class ReceivedFile
 {
     private const UnixFileMode OwnerOnly = UnixFileMode.UserRead | UnixFileMode.UserWrite;
 
-    /// <summary>To where a person wants it: a pipe or device that is there, such as /dev/null, is written to and stays.</summary>
+    /// <summary>
+    /// Downloads to a path that the user gave. An existing pipe or device, such as /dev/null, is written to and not replaced.
+    /// </summary>
     public static async Task FetchAsync(StripedObject source, string path, IProgress<long> progress, CancellationToken cancellationToken)
     {
         if (FileKind.At(path) is { IsPlain: false } && (new FileInfo(path).LinkTarget is null || IsOfSystem(path)))
@@ -23,16 +27,19 @@ internal static class ReceivedFile
         }
     }
 
-    /// <summary>Links there are what a shell gives for a pipe. Others may come from an object, and lead to any device.</summary>
+    /// <summary>
+    /// Only links in /dev and /proc are followed, which is what a shell passes for a pipe. Others may come from an object, and lead to any
+    /// device.
+    /// </summary>
     private static bool IsOfSystem(string path) =>
         Path.GetFullPath(path) is var full && (
             full.StartsWith("/dev/", StringComparison.Ordinal) || full.StartsWith("/proc/", StringComparison.Ordinal));
 
-    /// <returns>What the object is, if it is no file: then there is none yet.</returns>
+    /// <returns>The link or directory that the caller still has to create, or null if the object was a plain file.</returns>
     public static async Task<SpecialFile?> ReceiveAsync(
         StripedObject source, string path, IProgress<long> progress, CancellationToken cancellationToken)
     {
-        // Not the file's name with more at its end: that may be as long as names can be.
+        // The temporary name is not derived from the file's name, which may already have the maximum length.
         string part = Path.Combine(Path.GetDirectoryName(path)!, $".{Path.GetRandomFileName()}.part");
         try
         {
@@ -44,7 +51,7 @@ internal static class ReceivedFile
                 return new SpecialFile(path, kind.Value, target);
             }
 
-            // Where nothing else is known, those who could not read what was there can't read what takes its place.
+            // If the object has no mode, keep that of the replaced file, so that nobody gains read access.
             File.SetUnixFileMode(part, kind?.Permissions ?? FileKind.At(path)?.Permissions ?? FileKind.UsualPermissions);
             File.Move(part, path, overwrite: true);
             return null;
@@ -64,7 +71,7 @@ internal static class ReceivedFile
             Mode = FileMode.CreateNew,
             Access = FileAccess.Write,
             BufferSize = 0,
-            UnixCreateMode = OwnerOnly, // Nobody is to read in it what he may not read in the whole file.
+            UnixCreateMode = OwnerOnly, // The partial file must not be more readable than the final one.
         });
         StripedInfo info = await source.DownloadToAsync(file, progress, cancellationToken);
         return FileKind.FromXattrs(info.Xattrs);

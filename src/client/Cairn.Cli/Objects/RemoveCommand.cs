@@ -49,7 +49,8 @@ internal static class RemoveCommand
                             }
                             catch (ObjectNotFoundException e)
                             {
-                                // As with `rm`, it is no reason to leave the others. In a tree somebody else removed it meanwhile.
+                                // As with `rm`, a missing object does not stop the others. In a tree, somebody else has removed it
+                                // meanwhile.
                                 missing.Enqueue(e.Message);
                             }
                         });

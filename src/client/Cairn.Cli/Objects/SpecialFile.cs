@@ -1,7 +1,7 @@
 namespace Cairn.Cli.Objects;
 
-/// <summary>What was fetched and is no file: a symbolic link or a directory, yet to be made.</summary>
-/// <param name="Target">Of a link.</param>
+/// <summary>A downloaded symbolic link or directory that has not been created yet.</summary>
+/// <param name="Target">The target, if it is a link.</param>
 internal sealed record SpecialFile(string Path, FileKind Kind, string Target)
 {
     public void Make()

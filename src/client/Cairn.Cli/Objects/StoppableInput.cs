@@ -1,10 +1,10 @@
 namespace Cairn.Cli.Objects;
 
 /// <summary>
-/// A pipe or terminal whose reader can be stopped while nothing comes: a read of the system's waits for ever. What such a read gets
-/// afterwards is lost.
+/// Makes reads from a pipe or terminal cancellable, where the system's read would block for ever. Data that a cancelled read receives later
+/// is lost.
 /// </summary>
-/// <param name="input">Stays the caller's.</param>
+/// <param name="input">The caller still owns this stream.</param>
 internal sealed class StoppableInput(Stream input) : Stream
 {
     public override bool CanRead => true;

@@ -1,6 +1,6 @@
 namespace Cairn.Cli.Objects;
 
-/// <summary>How far a transfer is. Counted by many at once, read by the progress bar.</summary>
+/// <summary>The progress of a transfer. Many tasks add to it at once, and the progress bar reads it.</summary>
 internal sealed class TransferCount : IProgress<long>
 {
     private long _bytes;

@@ -71,7 +71,7 @@ internal static class TransferProgress
 
         public void SetEncoding(Encoding encoding)
         {
-            // The terminal has that of the locale.
+            // The terminal already uses the locale's encoding.
         }
     }
 }

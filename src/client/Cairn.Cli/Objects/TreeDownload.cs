@@ -5,8 +5,8 @@ using Cairn.Client;
 namespace Cairn.Cli.Objects;
 
 /// <summary>
-/// Fetches objects as a tree of files. Names come from whoever may write the pool, so none may lead out of the tree: not by "..", and not
-/// through a symbolic link, which is why links are made last and no directory on the way may be one.
+/// Downloads objects as a tree of files. Anybody who can write the pool chooses the names, so none may lead out of the tree, by ".." or
+/// through a symbolic link. That is why links are created last, and no directory on the way may be a link.
 /// </summary>
 internal sealed class TreeDownload(PoolContext pool, string root, string prefix, int inFlight)
 {
@@ -33,7 +33,7 @@ internal sealed class TreeDownload(PoolContext pool, string root, string prefix,
                 }
                 catch (CliException e)
                 {
-                    _refused.Add(e); // One bad name is no reason to do without all others.
+                    _refused.Add(e); // One bad name should not stop the others.
                 }
             });
         _folders.Open(_specials.Select(static s => s.Path).ToHashSet());

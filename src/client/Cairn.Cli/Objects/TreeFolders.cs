@@ -6,11 +6,14 @@ namespace Cairn.Cli.Objects;
 /// <summary>The directories of a tree that is being fetched: made when first needed, by many at once, and never a symbolic link.</summary>
 internal sealed class TreeFolders(string root)
 {
-    /// <summary>The owner's alone; by the last, which does nothing then, one is known that an earlier run left so.</summary>
+    /// <summary>
+    /// The mode of a directory that is still being filled: only the owner has access. The sticky bit has no effect then, and marks
+    /// directories that an interrupted run left behind.
+    /// </summary>
     private const UnixFileMode Unfinished = UnixFileMode.UserRead | UnixFileMode.UserWrite
         | UnixFileMode.UserExecute | UnixFileMode.StickyBit;
 
-    /// <summary>With whether they are new.</summary>
+    /// <summary>The prepared directories, and whether each is new.</summary>
     private readonly ConcurrentDictionary<string, bool> _prepared = new();
 
     /// <exception cref="CliException">A directory on the way is a symbolic link.</exception>
@@ -28,12 +31,14 @@ internal sealed class TreeFolders(string root)
             throw new CliException($"{folder} is a symbolic link: nothing is written through it");
         }
 
-        // Only now: who finds it here goes on to write in it.
+        // Register it only after the check, because other tasks write into it as soon as they find it here.
         _prepared.AddOrUpdate(folder, isNew, (_, wasNew) => wasNew || isNew);
     }
 
-    /// <summary>Lets others into the new ones, as usual. Until all is there, nobody knows into which they may not.</summary>
-    /// <param name="others">Those that have permissions of their own.</param>
+    /// <summary>
+    /// Gives the new directories their usual permissions. This comes last, because only then is it known which ones are restricted.
+    /// </summary>
+    /// <param name="others">The directories that have their own permissions.</param>
     public void Open(IReadOnlySet<string> others)
     {
         foreach ((string folder, bool isNew) in _prepared)

@@ -9,7 +9,7 @@ namespace Cairn.Cli.Objects;
 /// Stores a directory tree: files, links as links, and empty directories. Many small files are in flight at once; of large ones only two,
 /// since each is in memory whole, or has many pieces in flight.
 /// </summary>
-/// <param name="toStore">Gets an object's name.</param>
+/// <param name="toStore">Returns the object to store for a name.</param>
 internal sealed class TreeUpload(Func<string, StripedObject> toStore, string root, string prefix, int inFlight) : IDisposable
 {
     private const int LargeInFlight = 2;
@@ -43,13 +43,13 @@ internal sealed class TreeUpload(Func<string, StripedObject> toStore, string roo
                 }
                 catch (Exception e) when (e is FileNotFoundException or DirectoryNotFoundException)
                 {
-                    // Gone since it was listed, as files of programs at work are.
+                    // It was deleted after it was listed, as the files of running programs may be.
                 }
             });
 
     public void Dispose() => _large.Dispose();
 
-    /// <summary>Everything but usual directories that hold something: those come back with what they hold.</summary>
+    /// <summary>Lists everything except non-empty directories with the usual mode. Those are recreated along with their contents.</summary>
     private IEnumerable<FileSystemInfo> Entries()
     {
         // Links are not followed: they could lead out of the tree, or in circles. Without a predicate of its own an enumeration does follow
@@ -75,7 +75,7 @@ internal sealed class TreeUpload(Func<string, StripedObject> toStore, string roo
         }
     }
 
-    // Who opens a pipe waits for somebody to write to it.
+    // Refuses pipes, sockets and devices. Opening a pipe would block until somebody writes to it.
     private static FileSystemInfo RequireStorable(FileSystemInfo entry) =>
         entry is DirectoryInfo || entry.LinkTarget is not null || FileKind.At(entry.FullName) is not { IsPlain: false }
             ? entry

@@ -47,7 +47,7 @@ internal static class OsdBlocklistCommands
     private static Command List() => new Command("ls", "Lists who is fenced off, and until when.").Runs(async (cli, ct) =>
     {
         OsdMap map = await cli.Monitors.MapAsync(ct);
-        // Bans end by the monitors' own time. An older one tells none, and goes by Unix time.
+        // Bans expire by the monitors' own clock. An older monitor reports none, and uses Unix time.
         long clockMs = (await cli.Monitors.MonStatAsync(ct)).ClockMs;
         DateTimeOffset zero = clockMs == 0 ? DateTimeOffset.UnixEpoch : DateTimeOffset.UtcNow - TimeSpan.FromMilliseconds(clockMs);
         IReadOnlyDictionary<string, string> all = map.Blocklist.ToDictionary(

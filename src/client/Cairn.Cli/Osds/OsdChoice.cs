@@ -5,7 +5,7 @@ using Cairn.Maps;
 
 namespace Cairn.Cli.Osds;
 
-/// <summary>OSDs by number, or all that are below a bucket of the CRUSH map: an operator thinks of hosts.</summary>
+/// <summary>Selects OSDs by number, or all that are below a CRUSH bucket, because operators think in hosts.</summary>
 internal static class OsdChoice
 {
     public static Argument<string[]> Argument() => new("osd")

@@ -11,8 +11,8 @@ using Change = Cairn.Maps.Commands.Command;
 namespace Cairn.Cli.Osds;
 
 /// <summary>
-/// `cairn osd drain`: the first step of taking OSDs, or a host, away for good. Their CRUSH weight goes, and with it their data, once:
-/// an OSD that was only marked out still counts in its host's weight, so that data would move again when it is removed.
+/// `cairn osd drain`: the first step in removing OSDs, or a host, for good. It sets their CRUSH weight to zero, so that their data moves
+/// only once. An OSD that was only marked out still counts in its host's weight, and data would move again when it is removed.
 /// </summary>
 internal static class OsdDrainCommand
 {

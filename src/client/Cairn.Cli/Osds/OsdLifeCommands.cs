@@ -6,7 +6,7 @@ using Commands = Cairn.Maps.Commands;
 
 namespace Cairn.Cli.Osds;
 
-/// <summary>From the first to the last entry of an OSD in the map.</summary>
+/// <summary>The commands that create, destroy and remove an OSD in the map.</summary>
 internal static class OsdLifeCommands
 {
     public static Command New()
@@ -53,7 +53,7 @@ internal static class OsdLifeCommands
                 await cli.ApplyAsync(new Commands.Command { OsdRemove = change }, ct);
             }
 
-            // Where nothing is left, nothing will come.
+            // A bucket that was named is empty now, so it is removed too.
             foreach (string bucket in cli.Get(osds).Where(static name => !Arguments.TryParseOsd(name, out _)))
             {
                 await cli.ApplyAsync(new Commands.Command { CrushRemove = new Commands.CrushRemove { Item = bucket } }, ct);

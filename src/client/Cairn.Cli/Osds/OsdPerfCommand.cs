@@ -18,8 +18,10 @@ internal static class OsdPerfCommand
 
 internal sealed record OsdPerfView(IReadOnlyList<OsdPerfView.Pace> Osds)
 {
-    /// <param name="CommitLatencyMs">Median of the last seconds; 0: the disk had nothing to do. Likewise the reads'.</param>
-    /// <param name="LastingCommitLatencyMs">What three quarters of the last minutes reach; 0: not known yet.</param>
+    /// <param name="CommitLatencyMs">
+    /// The median of the last seconds, or 0 if the disk was idle. The read latency is measured the same way.
+    /// </param>
+    /// <param name="LastingCommitLatencyMs">The 25th percentile of the last minutes, or 0 if it is not known yet.</param>
     internal sealed record Pace(
         int Id,
         string DeviceClass,

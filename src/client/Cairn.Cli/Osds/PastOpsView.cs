@@ -6,7 +6,7 @@ namespace Cairn.Cli.Osds;
 /// <summary>What `cairn osd ops --past` shows: operations that took long, slowest first.</summary>
 internal sealed record PastOpsView(ulong ThresholdMs, IReadOnlyList<PastOpsView.PastOp> Ops)
 {
-    /// <param name="QueuedMs">Of <paramref name="TookMs"/>, the time until its PG took it.</param>
+    /// <param name="QueuedMs">The part of <paramref name="TookMs"/> that passed before its PG took it.</param>
     internal sealed record PastOp(
         long ArrivedUnixMs, ulong TookMs, ulong QueuedMs, string Request, string Client, string Pgid, string Object, string Steps,
         string Outcome);

@@ -13,7 +13,7 @@ namespace Cairn.Cli.Osds;
 /// Takes OSDs out of service for good: moves their data away, waits until nothing needs them, stops them and gives them up. It keeps no
 /// state of its own, and each step may be done twice. So it can be interrupted at any time, and goes on when it is run again.
 /// </summary>
-/// <param name="patience">How long each wait may take; zero: without end.</param>
+/// <param name="patience">How long each wait may take. Zero means no limit.</param>
 internal sealed class Retirement(Invocation cli, TimeSpan patience, CancellationToken cancellationToken)
 {
     private static readonly TimeSpan PollMin = TimeSpan.FromMilliseconds(200);
@@ -21,7 +21,7 @@ internal sealed class Retirement(Invocation cli, TimeSpan patience, Cancellation
     private static readonly TimeSpan TellEvery = TimeSpan.FromSeconds(30);
 
     /// <summary>Gives up the disk of an OSD, and keeps its number and place for the next disk.</summary>
-    /// <param name="now">Its data is not copied first.</param>
+    /// <param name="now">Give the disk up without copying its data first.</param>
     public async Task ReplaceAsync(OsdId osd, bool now)
     {
         OsdMap map = await cli.Monitors.MapAsync(cancellationToken);
@@ -65,7 +65,7 @@ internal sealed class Retirement(Invocation cli, TimeSpan patience, Cancellation
             : osds.Where(id => map.Crush.Tree.WeightOf(id) > 0)
                 .Select(static id => new Command { CrushReweight = new CrushReweight { Item = $"osd.{id}", Weight = 0, Force = true } });
         await Task.WhenAll(drains.Select(ApplyAsync));
-        await ApplyAsync(new Command { OsdOut = new OsdOut { Osds = { osds } } }); // An upmap may hold a PG on an OSD without weight.
+        await ApplyAsync(new Command { OsdOut = new OsdOut { Osds = { osds } } }); // An upmap can keep a PG on an OSD of weight zero.
         await UntilAsync(() => AskAsync(SafetyQuestion.Destroy, osds));
         await StopAsync(osds);
         foreach (int id in osds)
@@ -126,7 +126,7 @@ internal sealed class Retirement(Invocation cli, TimeSpan patience, Cancellation
             return up.Length == 0 ? null : $"{string.Join(", ", up)} to stop";
         });
 
-        // An OSD is down before it has closed its store, and answers until then. Only afterwards can its disk be wiped or pulled.
+        // An OSD is marked down before it has closed its store, and answers until then. Only afterwards can its disk be wiped or pulled.
         foreach ((OsdId osd, OsdAdmin.OsdAdminClient admin) in told)
         {
             await UntilAsync(async () => await AnswersAsync(admin) ? $"{osd} to close its store" : null);

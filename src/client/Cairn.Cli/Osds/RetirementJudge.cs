@@ -6,7 +6,10 @@ namespace Cairn.Cli.Osds;
 /// <summary>Decides whether the cluster can do without some OSDs.</summary>
 internal static class RetirementJudge
 {
-    /// <summary>Says why PGs could never have all their copies without these OSDs. Others that are down may come back, and count.</summary>
+    /// <summary>
+    /// Says why PGs could never have all their copies without these OSDs. Other OSDs count even if they are down, because they may come
+    /// back.
+    /// </summary>
     /// <returns>Null: they can.</returns>
     public static string? WhyNoPlace(OsdMap map, IReadOnlyList<int> leaving)
     {
@@ -19,8 +22,8 @@ internal static class RetirementJudge
     }
 
     /// <summary>
-    /// Says why the disk of an OSD can't be given up as it is. It can when every PG serves, and has as many whole copies on other OSDs as
-    /// its pool's min_size. That is asked of all PGs, since one that has moved away from the OSD may still need what it holds.
+    /// Says why an OSD's disk can't be given up as it is. It can be when every PG is serving, and has at least min_size complete copies on
+    /// other OSDs. All PGs are checked, because one that has moved away from the OSD may still need its data.
     /// </summary>
     /// <returns>Null: it can.</returns>
     public static string? WhyNeeded(OsdMap map, OsdId osd, IEnumerable<PgStat> stats)

@@ -5,7 +5,7 @@ using Cairn.Messaging.Wire;
 namespace Cairn.Cli.Pgs;
 
 /// <summary>The bad copies of a PG that its primary can name.</summary>
-/// <param name="Errors">Bad copies known, those of objects that are not named among them.</param>
+/// <param name="Errors">How many bad copies are known, including those of objects that are not listed.</param>
 internal sealed record InconsistentView(string Pgid, uint Errors, IReadOnlyList<InconsistentObjectView> Objects)
 {
     public static InconsistentView Of(PgId pg, ListInconsistentReply reply) => new(
@@ -46,7 +46,7 @@ internal sealed record InconsistentView(string Pgid, uint Errors, IReadOnlyList<
     }
 }
 
-/// <param name="GoodOsd">Has the copy that the others are held to; null: no copy is good, so none can be repaired.</param>
+/// <param name="GoodOsd">The OSD with the authoritative copy. Null if no copy is good, so that none can be repaired.</param>
 internal sealed record InconsistentObjectView(
     string Namespace, string Name, string Version, int? GoodOsd, IReadOnlyList<BadCopyView> Copies);
 

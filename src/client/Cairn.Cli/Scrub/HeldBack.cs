@@ -3,12 +3,12 @@ using Cairn.Maps.Stats;
 
 namespace Cairn.Cli.Scrub;
 
-/// <summary>Says why scrubs do not begin: a PG waits with them until it is clean, which may take as long as an OSD is down.</summary>
+/// <summary>Explains why scrubs don't start. A PG postpones them until it is clean, which may take as long as an OSD is down.</summary>
 internal sealed class HeldBack(TextWriter notes)
 {
     private readonly HashSet<PgId> _told = [];
 
-    /// <summary>Says it once of each PG.</summary>
+    /// <summary>Prints the reason, once for each PG.</summary>
     /// <param name="waiting">PGs that were told to scrub, and have not.</param>
     /// <param name="mapAsync">Asked only if there is something to say.</param>
     public async Task TellAsync(IEnumerable<PgStat> waiting, Func<Task<OsdMap>> mapAsync)

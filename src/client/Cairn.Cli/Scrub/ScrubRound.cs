@@ -24,11 +24,13 @@ internal sealed class ScrubRound(Invocation cli, bool deep, bool repair, IReadOn
 
     public ulong Errors { get; private set; }
 
-    /// <summary>What those that wait reported last.</summary>
+    /// <summary>The last reports of the PGs that are still waiting.</summary>
     public IEnumerable<PgStat> WaitingStats => _stats.Where(s => Waiting.Contains(new PgId(s.Pool, s.Seed)));
 
-    /// <summary>Gives the order to those that do not have it: an OSD keeps it while it runs, whatever becomes of the PG.</summary>
-    /// <param name="lookAgain">After this time it is looked whether the OSD that was told still leads the PG.</param>
+    /// <summary>
+    /// Orders a scrub of the PGs that don't have the order. An OSD keeps it as long as it runs, whatever happens to the PG.
+    /// </summary>
+    /// <param name="lookAgain">After this time, check whether the OSD that got the order still leads the PG.</param>
     public async Task OrderAsync(OsdAdmins admins, TimeSpan lookAgain, CancellationToken cancellationToken)
     {
         PgId[] due =
@@ -101,6 +103,6 @@ internal sealed class ScrubRound(Invocation cli, bool deep, bool repair, IReadOn
         }
     }
 
-    /// <param name="UpFrom">Of the primary that was told: started anew it knows nothing of it.</param>
+    /// <param name="UpFrom">When the primary that got the order came up. After a restart it has forgotten the order.</param>
     private readonly record struct Order(long OrderedUnixMs, OsdId Primary, Epoch UpFrom, long LookedAt);
 }

@@ -74,7 +74,9 @@ internal static class Arguments
                 : Refuse<int>(result, $"{name} is {rule}, not '{result.Tokens[0].Value}'."),
     };
 
-    /// <summary>"0.5". A comma is refused: .NET takes it for one between thousands, and 1,5 for fifteen.</summary>
+    /// <summary>
+    /// A decimal number such as "0.5". A comma is refused, because .NET takes it for a thousands separator, and would read 1,5 as fifteen.
+    /// </summary>
     public static Argument<double> Decimal(string name, string description) => new(name)
     {
         Description = description,

@@ -167,7 +167,7 @@ internal static class CephWords
         ["rbd import-diff"] = "'cairn volume import FILE POOL/NAME' also takes what has changed",
     };
 
-    /// <returns>Our own words for a command line of Ceph's; null if it is none.</returns>
+    /// <returns>The Cairn equivalent of a Ceph command line, or null if it has none.</returns>
     public static string[]? Translate(string[] args)
     {
         (string[] globals, string[] words) = Divide(args);
@@ -181,7 +181,7 @@ internal static class CephWords
         return [.. globals, .. ours.Split(' ').Select(word => word[0] == '$' ? given[word[1] - '1'] : word), .. words[parts.Length..]];
     }
 
-    /// <returns>What to type instead of a command line of Ceph's that has no translation; null if it is no such one.</returns>
+    /// <returns>Advice for a Ceph command line that has no translation, or null for any other command line.</returns>
     public static string? Advise(string[] args) => Find(Divide(args).Words) is { } pattern ? Other.GetValueOrDefault(pattern) : null;
 
     /// <summary>Takes the options of all commands off the front. "daemon" is "tell" on the daemon's own host.</summary>
@@ -197,7 +197,7 @@ internal static class CephWords
         return (args[..at], args[at..] is ["daemon", .. var rest] ? ["tell", .. rest] : args[at..]);
     }
 
-    /// <summary>Of two patterns that are equally long, the one with fewer blanks to fill counts.</summary>
+    /// <summary>If two patterns are equally long, the one with fewer wildcards wins.</summary>
     private static string? Find(string[] words) => Same.Keys.Concat(Other.Keys)
         .Where(pattern => pattern.Split(' ') is var parts && parts.Length <= words.Length
             && parts.Zip(words).All(static pair => pair.First == "_" ? !pair.Second.StartsWith('-') : pair.First == pair.Second))

@@ -4,7 +4,7 @@ namespace Cairn.Cli.Shell;
 
 internal static class CommandExtensions
 {
-    /// <summary>What the command does. Whatever it throws ends it with one sentence on standard error.</summary>
+    /// <summary>Sets what the command does. Any exception ends it with one sentence on standard error.</summary>
     public static Command Runs(this Command command, Func<Invocation, CancellationToken, Task> body) =>
         command.Runs(async (cli, cancellationToken) =>
         {

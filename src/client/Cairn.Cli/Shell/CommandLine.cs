@@ -18,7 +18,7 @@ internal static class CommandLine
         ParseResult parsed = Root().Parse(args, new ParserConfiguration { ResponseFileTokenReplacer = null });
         if (parsed.Action is ParseErrorAction && Suggestions.OfUnknown(parsed, args) is var (message, group))
         {
-            // What else is wrong follows from it: the rest was read as another command.
+            // All other errors follow from this one, because the rest was parsed as another command.
             await error.WriteLineAsync($"cairn: {message}");
             await error.WriteLineAsync($"Try '{group} --help'.");
             return ExitCode.Usage;
@@ -47,7 +47,7 @@ internal static class CommandLine
         }
         catch (IOException e) when (StandardOutput.HasNoReader(e))
         {
-            return ExitCode.Unread; // Of help, which no command of ours writes.
+            return ExitCode.Unread; // This happens with help text, which is written outside our commands.
         }
     }
 

@@ -21,7 +21,7 @@ internal static class CompleteCommand
         return complete;
     }
 
-    /// <summary>Commands and values; options only for who began one.</summary>
+    /// <summary>Lists commands and values. Options are listed only once the user has begun to type one.</summary>
     internal static IEnumerable<string> Of(RootCommand root, string line)
     {
         int start = line.LastIndexOf(' ') + 1;

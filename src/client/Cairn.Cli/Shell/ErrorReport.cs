@@ -6,7 +6,7 @@ using Grpc.Core;
 
 namespace Cairn.Cli.Shell;
 
-/// <summary>Says what went wrong, for people. $CAIRN_DEBUG adds where in the program.</summary>
+/// <summary>Prints an error for people. With $CAIRN_DEBUG it adds the stack trace.</summary>
 internal static class ErrorReport
 {
     public static int Write(Exception exception, TextWriter error, CancellationToken interrupted)
@@ -42,7 +42,7 @@ internal static class ErrorReport
         _ => $"unexpected {cause.GetType().Name}: {cause.Message}",
     };
 
-    // Calls to monitors go on to the next one, and speak for themselves in the end: these are of single OSDs.
+    // These errors come from individual OSDs. Calls to monitors move on to the next one, and end with a message of their own.
     private static string OfRpc(RpcException rpc) => rpc.StatusCode switch
     {
         StatusCode.Unavailable => $"the OSD can't serve this now: {rpc.Status.Detail}",

@@ -8,9 +8,9 @@ internal static class ExitCode
     /// <summary>The command line itself is wrong; nothing was tried.</summary>
     public const int Usage = 2;
 
-    /// <summary>As a shell reports a program that SIGINT ended.</summary>
+    /// <summary>The code that a shell reports for a program ended by SIGINT.</summary>
     public const int Interrupted = 130;
 
-    /// <summary>As one that SIGPIPE ended: nobody reads its output any more.</summary>
+    /// <summary>The code for a program ended by SIGPIPE: nobody reads its output any more.</summary>
     public const int Unread = 141;
 }

@@ -10,7 +10,7 @@ namespace Cairn.Cli.Shell;
 /// <summary>One run of one command: its arguments, the cluster it is about, and where results go.</summary>
 internal sealed class Invocation(ParseResult parsed) : IAsyncDisposable
 {
-    // Names of objects may hold any character: they are to be read, and do not end up in web pages.
+    // Object names may contain any character. They are not escaped, because people read them and they don't end up in web pages.
     private static readonly CliJson Json = new(
         new JsonSerializerOptions(CliJson.Default.Options) { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping });
 

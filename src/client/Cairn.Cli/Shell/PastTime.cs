@@ -12,8 +12,8 @@ internal static class PastTime
 
     private static readonly string[] s_times = ["H:mm", "H:mm:ss"];
 
-    /// <param name="now">With the offset of the place where the time is meant.</param>
-    /// <returns>Null: it is none, or says no time of the day. It may be one that is yet to come.</returns>
+    /// <param name="now">The current time, with the offset of the intended time zone.</param>
+    /// <returns>Null if the text is not a time, or has no time of day. The result may be in the future.</returns>
     public static DateTimeOffset? Parse(string text, DateTimeOffset now)
     {
         string[] words = text.ToLowerInvariant().Split(' ', StringSplitOptions.RemoveEmptyEntries);

@@ -1,6 +1,6 @@
 namespace Cairn.Cli.Shell;
 
-/// <summary>Many questions on their way at once, answers in the order of the questions.</summary>
+/// <summary>Runs many requests at once, and yields the answers in the order of the requests.</summary>
 internal static class Pipelining
 {
     /// <param name="inFlightMax">Bounds what is under way, and with it memory.</param>

@@ -5,7 +5,7 @@ namespace Cairn.Cli.Shell;
 /// <summary>Numbers with units, as people type them.</summary>
 internal static class Quantity
 {
-    /// <summary>Null if it is none, negative, or longer than any.</summary>
+    /// <summary>Null if the text is not a duration, or is negative or too long.</summary>
     public static TimeSpan? ParseDuration(string text)
     {
         double? ms = Split(text, out string unit) * unit switch
@@ -20,7 +20,9 @@ internal static class Quantity
         return ms < TimeSpan.MaxValue.TotalMilliseconds ? TimeSpan.FromMilliseconds(ms.Value) : null;
     }
 
-    /// <summary>Units of 1024: K, KB and KiB are one. Null if it is none, or not a whole number of bytes.</summary>
+    /// <summary>
+    /// Units are powers of 1024, so K, KB and KiB are the same. Null if the text is not a size, or not a whole number of bytes.
+    /// </summary>
     public static long? ParseBytes(string text)
     {
         if (Split(text, out string unit) is not { } number)

@@ -4,14 +4,14 @@ using Cairn.Messaging.Hosting;
 namespace Cairn.Cli.Shell;
 
 /// <summary>
-/// Where results go. .NET's own stream takes a reader that is gone for one that takes everything: a command that never ends by itself would
-/// go on for ever, and one that lists a pool to its end.
+/// Standard output that reports a broken pipe. .NET's own stream ignores a reader that is gone, so an endless command would run for ever,
+/// and a listing of a pool to its end.
 /// </summary>
 internal sealed partial class StandardOutput : Stream
 {
     private const int Descriptor = 1;
     private const int Interrupted = 4;
-    private const int Busy = 11; // EAGAIN: whoever started us has made the pipe one that does not wait.
+    private const int Busy = 11; // EAGAIN: our parent has made the pipe non-blocking.
     private const int BrokenPipe = 32;
     private const short Writable = 4; // POLLOUT
 
@@ -31,7 +31,7 @@ internal sealed partial class StandardOutput : Stream
 
     public static bool HasNoReader(Exception e) => e is IOException { HResult: BrokenPipe };
 
-    /// <summary>For text, each line of which leaves at once.</summary>
+    /// <summary>Opens a text writer that flushes each line at once.</summary>
     public static TextWriter OpenText() => new PrintableWriter(new StreamWriter(new StandardOutput()) { AutoFlush = true });
 
     public override unsafe void Write(ReadOnlySpan<byte> buffer)

@@ -2,7 +2,7 @@ using System.CommandLine;
 
 namespace Cairn.Cli.Shell;
 
-/// <summary>What somebody may have meant who typed a command that there is not.</summary>
+/// <summary>Suggests what a user may have meant by an unknown command.</summary>
 internal static class Suggestions
 {
     /// <returns>A sentence, and the group in which the command was looked for; null if all commands are known.</returns>
@@ -41,7 +41,7 @@ internal static class Suggestions
 
     private static IEnumerable<string> Meant(Command root, Command group, List<string> path, string unknown)
     {
-        int most = unknown.Length < 4 ? 1 : 2; // Two letters that changed places are two.
+        int most = unknown.Length < 4 ? 1 : 2; // Two swapped letters count as two edits.
         string[] near = [.. group.Subcommands.Select(static c => c.Name).Where(n => Distance(n, unknown) <= most)];
         return near.Length > 0
             ? near.OrderBy(n => Distance(n, unknown)).Take(2).Select(n => string.Join(' ', [.. path, n]))
@@ -51,7 +51,7 @@ internal static class Suggestions
     private static IEnumerable<string> All(Command group, string path) =>
         group.Subcommands.SelectMany(c => All(c, $"{path} {c.Name}".TrimStart()).Prepend($"{path} {c.Name}".TrimStart()));
 
-    /// <summary>Letters to add, drop or exchange to make one word of the other.</summary>
+    /// <summary>The edit distance: how many letters to add, drop or replace to turn one word into the other.</summary>
     internal static int Distance(string from, string to)
     {
         int[] row = [.. Enumerable.Range(0, to.Length + 1)];

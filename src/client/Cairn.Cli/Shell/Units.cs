@@ -43,7 +43,7 @@ internal static class Units
             unit++;
         }
 
-        // Three digits that mean something, as Ceph: 1.23, 12.3 -> 12, 123.
+        // Values below 10 get one decimal, as in 1.2, 12 and 123. The base unit gets none.
         string digits = unit == 0
             || value >= 10 ? value.ToString("0", CultureInfo.InvariantCulture) : value.ToString("0.0", CultureInfo.InvariantCulture);
         return units[unit].Length == 0 ? digits : digits + separator + units[unit];

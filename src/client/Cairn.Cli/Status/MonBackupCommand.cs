@@ -32,7 +32,7 @@ internal static class MonBackupCommand
         });
     }
 
-    /// <summary>A backup that was cut off must not take the place of the last one.</summary>
+    /// <summary>Writes through a temporary file, so that an interrupted backup can't replace the last one.</summary>
     private static async Task WriteAsync(string path, ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken)
     {
         string part = Path.Combine(Path.GetDirectoryName(path)!, $".{Path.GetRandomFileName()}.part");

@@ -8,7 +8,7 @@ internal sealed record MonView(string Leader, ulong Term, IReadOnlyList<MonView.
     /// <param name="Answers">Whether it is there; null: not asked, since a leader tells of them all.</param>
     internal sealed record Monitor(string Name, string Address, string RaftAddress, bool InQuorum, bool Joining, bool? Answers = null);
 
-    /// <summary>Without a leader nobody knows of all monitors: with what each says for itself.</summary>
+    /// <summary>Adds what each monitor says about itself. Without a leader, none of them knows the state of all.</summary>
     public MonView With(QuorumPresence presence) => this with
     {
         Monitors = [.. Monitors.Select(m => m with

@@ -28,7 +28,7 @@ internal sealed class BundleFile : IDisposable
     /// <summary>How many files it has.</summary>
     public int Files { get; private set; }
 
-    /// <summary>What could not be had, each with the reason.</summary>
+    /// <summary>What could not be collected, each with the reason.</summary>
     public IReadOnlyCollection<string> Missing => _missing;
 
     public void Add(string name, string text)
@@ -41,7 +41,7 @@ internal sealed class BundleFile : IDisposable
         }
     }
 
-    /// <summary>Notes what could not be had. A bundle is made when things are broken, so that is no reason to stop.</summary>
+    /// <summary>Notes what could not be collected. That is no reason to stop, because bundles are made when things are broken.</summary>
     public void Miss(string name, string why)
     {
         lock (_lock)

@@ -19,7 +19,10 @@ internal static class SupportBundleCommand
 {
     private const int OsdsAtOnce = 32;
 
-    /// <summary>Each becomes a file of its name. They are asked at once: without a quorum each takes its time to fail.</summary>
+    /// <summary>
+    /// The commands whose output goes into the bundle, each into a file of its name. They run in parallel, because without a quorum each is
+    /// slow to fail.
+    /// </summary>
     private static readonly string[] Questions =
     [
         "status", "health detail", "versions", "mon stat", "df", "top --once", "osd tree", "osd dump", "osd df", "osd perf",
@@ -141,7 +144,7 @@ internal static class SupportBundleCommand
     }
 }
 
-/// <param name="Missing">What could not be had, each with the reason.</param>
+/// <param name="Missing">What could not be collected, each with the reason.</param>
 internal sealed record BundleView(string Path, int Files, IReadOnlyList<string> Missing)
 {
     public void Write(TextWriter output)

@@ -13,7 +13,7 @@ internal static class HostDaemon
     private const string ControlSocket = "/run/cairn/nbd/control";
     private const string Unit = "cairn-nbd.service";
 
-    /// <summary>Asks it.</summary>
+    /// <summary>Sends a request to the daemon.</summary>
     /// <param name="startsIt">If it does not run, systemd is told to start it.</param>
     public static Task<T> AskAsync<T>(
         Func<HostVolumes.HostVolumesClient, AsyncUnaryCall<T>> ask, bool startsIt, CancellationToken cancellationToken) =>

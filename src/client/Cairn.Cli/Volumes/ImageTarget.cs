@@ -5,7 +5,7 @@ using Microsoft.Win32.SafeHandles;
 namespace Cairn.Cli.Volumes;
 
 /// <summary>
-/// Where a volume is written to from its first byte to its last: a file, a disk, or standard output. Where the volume holds nothing are
+/// The destination of a volume's export, written from first byte to last: a file, a disk, or standard output. Holes in the volume read as
 /// zeroes afterwards, whatever was there before.
 /// </summary>
 internal sealed partial class ImageTarget : IAsyncDisposable
@@ -45,7 +45,7 @@ internal sealed partial class ImageTarget : IAsyncDisposable
     /// <param name="data">Null: zeroes.</param>
     public async Task WriteAsync(byte[]? data, int length, CancellationToken cancellationToken)
     {
-        // A new file has zeroes where nothing is written; a disk has to be told, and may know a faster way than to be written.
+        // A new file has zeroes wherever nothing is written. A disk has to be zeroed, and may have a faster way than writing.
         if (data is null && _output.CanSeek
             && (_disk is null || fallocate(_disk.SafeFileHandle, ZeroRange | KeepSize, _output.Position, length) == 0))
         {
@@ -56,7 +56,7 @@ internal sealed partial class ImageTarget : IAsyncDisposable
         await _output.WriteAsync((data ?? new byte[length]).AsMemory(0, length), cancellationToken);
     }
 
-    /// <summary>Returns when all of it is there for good.</summary>
+    /// <summary>Returns when everything is durable.</summary>
     public void Complete()
     {
         if (_output is FileStream file)

@@ -15,7 +15,7 @@ internal static class VolumeArguments
             ?? Refuse<VolumePath>(result, $"'{result.Tokens[0].Value}' is no volume: expected POOL/NAME."),
     };
 
-    /// <summary>"100G", "1.5TiB", and, of a change, "+50G" and "-50G".</summary>
+    /// <summary>A size such as "100G" or "1.5TiB". For a change, "+50G" and "-50G" are accepted too.</summary>
     public static Argument<VolumeSize> Size(bool isChange) => new("size")
     {
         Description = isChange ? "The new size (200G, 1.5TiB), or what to add (+50G)." : "Its size: 100G, 1.5TiB, 4096.",

@@ -66,7 +66,7 @@ internal static class VolumeCommands
                 }
                 catch (CairnException e) when (e.Status == CairnStatus.PermissionDenied && cli.Get(pool) is null)
                 {
-                    // A pool that is none of his business.
+                    // The user has no access to this pool.
                 }
             }
 
@@ -125,7 +125,7 @@ internal static class VolumeCommands
         return written;
     }
 
-    /// <summary>Awaits what is read from a pool; in an outage not for ever, for then the user wants to know what is the matter.</summary>
+    /// <summary>Awaits a read from a pool. In an outage the wait is limited, because the user then wants to know what is wrong.</summary>
     /// <param name="state">See <see cref="VolumeView.StateOf"/>.</param>
     private static async Task<T> WithinOutageAsync<T>(string pool, string state, Task<T> reading, CancellationToken cancellationToken)
     {

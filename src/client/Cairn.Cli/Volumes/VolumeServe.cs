@@ -5,7 +5,7 @@ using Cairn.Cli.Shell;
 
 namespace Cairn.Cli.Volumes;
 
-/// <summary>`cairn volume serve`: becomes `cairn-nbd`, on the cluster that was meant.</summary>
+/// <summary>`cairn volume serve`: replaces this process with `cairn-nbd`, for the selected cluster.</summary>
 internal static partial class VolumeServe
 {
     public static Command Create()

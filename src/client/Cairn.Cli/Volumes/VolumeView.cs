@@ -7,7 +7,7 @@ using Cairn.Volumes;
 namespace Cairn.Cli.Volumes;
 
 /// <summary>A volume as commands show it.</summary>
-/// <param name="Written">Bytes that are stored, without copies; null: nobody has looked.</param>
+/// <param name="Written">The bytes stored, not counting extra copies. Null if they were not counted.</param>
 /// <param name="Writer">Who writes it.</param>
 /// <param name="State">"ok", or what its users wait for.</param>
 internal sealed record VolumeView(
@@ -16,10 +16,10 @@ internal sealed record VolumeView(
 {
     public const string Fine = "ok";
 
-    /// <summary>What a clone began as, and still needs: "vms/base@golden".</summary>
+    /// <summary>The snapshot that a clone was made from and still needs, such as "vms/base@golden".</summary>
     public string? Parent { get; init; }
 
-    /// <summary>By which rules snapshots are made and kept.</summary>
+    /// <summary>The rules by which snapshots are taken and kept.</summary>
     public IReadOnlyList<string>? Keep { get; init; }
 
     public IReadOnlyList<SnapshotView>? Snapshots { get; init; }

@@ -4,8 +4,8 @@ using Cairn.Maps.Stats;
 namespace Cairn.Cli.Waiting;
 
 /// <summary>
-/// Whether all data has all its copies in the right places. The states that PGs report are a moment old: after a change of the map a PG may
-/// still say active+clean of the OSDs it had. So each report must be about the set that the newest map gives.
+/// Decides whether all data has all its copies in the right places. PGs' reports lag a little, so after a map change a PG may still say
+/// active+clean about its old OSDs. Each report must therefore match the OSDs in the newest map.
 /// </summary>
 internal static class Cleanness
 {

@@ -82,7 +82,7 @@ internal static class WaitCommand
             return string.Join("; ", status.Health.Checks.Where(c => !c.Muted).Select(c => c.Summary));
         }
 
-        // A new leading monitor raises no alarm over them for a while.
+        // A new leading monitor does not warn about unknown PGs for a while.
         long unheard = status.PgStates.Where(static s => s.State.Split('+').Contains("unknown")).Sum(static s => s.Pgs);
         return unheard == 0 ? null : $"{unheard} PGs have not told yet how they are";
     }

@@ -3,8 +3,8 @@ using Cairn.Messaging.Wire;
 namespace Cairn.Cli.Watch;
 
 /// <summary>
-/// What was shown of the events. A stream from another monitor begins with past ones, so it overlaps with what was shown before; within one
-/// stream nothing comes twice. Where it overlaps epochs tell: times say little, since each monitor that leads has a clock of its own.
+/// Remembers which events were shown. A stream from another monitor begins with past events, so it overlaps with the previous stream. The
+/// overlap is found by epoch, because each leading monitor has its own clock. Within one stream nothing is repeated.
 /// </summary>
 internal sealed class ShownEvents
 {
@@ -18,7 +18,7 @@ internal sealed class ShownEvents
     /// <returns>False: it was shown before.</returns>
     public bool Add(ClusterEvent at)
     {
-        // Who leads, and how the cluster is, belongs to no epoch: all there is then is the time.
+        // Events about the leader and about health have no epoch, so they are compared by time.
         int order = at.Epoch > 0 ? at.Epoch.CompareTo(_overlapEnds.Epoch) : at.UnixMs.CompareTo(_overlapEnds.UnixMs);
         if (order < 0 || (order == 0 && _newest.Contains(at)))
         {

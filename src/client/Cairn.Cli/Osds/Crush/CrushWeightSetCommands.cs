@@ -9,7 +9,7 @@ using Change = Cairn.Maps.Commands.Command;
 
 namespace Cairn.Cli.Osds.Crush;
 
-/// <summary>`cairn osd crush weight-set`: weights that placement uses in the hierarchy's stead. The words are Ceph's.</summary>
+/// <summary>`cairn osd crush weight-set`: weights that placement uses instead of the hierarchy's. The command names are Ceph's.</summary>
 internal static class CrushWeightSetCommands
 {
     private static readonly Argument<string> Pool = Word("pool", "Whose weight set.");

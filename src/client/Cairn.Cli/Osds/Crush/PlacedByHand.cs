@@ -9,8 +9,8 @@ using Change = Cairn.Maps.Commands.Command;
 namespace Cairn.Cli.Osds.Crush;
 
 /// <summary>
-/// Edits after which OSDs are in other buckets. Each OSD puts itself at its <c>crush_location</c> when it starts: who moved it hears that
-/// its data will move back, and how to keep it.
+/// Handles edits that move OSDs to other buckets. Each OSD puts itself at its <c>crush_location</c> when it starts. So the user is told
+/// that its data will move back, and how to prevent that.
 /// </summary>
 internal static class PlacedByHand
 {
@@ -54,7 +54,7 @@ internal static class PlacedByHand
     }
 
     /// <summary>
-    /// What the monitors keep takes the place of the OSD's file, which nobody sees here. An empty location lets it stay where it is.
+    /// A central option overrides the OSD's own file, which is not visible here. With an empty location the OSD stays where it is.
     /// </summary>
     private static bool Stays(GetConfigReply central, OsdId osd, CrushLocation bucket)
     {

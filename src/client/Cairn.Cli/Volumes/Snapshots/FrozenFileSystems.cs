@@ -6,13 +6,12 @@ using Grpc.Core;
 namespace Cairn.Cli.Volumes.Snapshots;
 
 /// <summary>
-/// Has this host's file systems pause for a snapshot. <c>cairn-nbd</c> does it, and has them go on if this command is killed; this command
-/// does so if
-/// that is.
+/// Freezes this host's file systems for a snapshot. <c>cairn-nbd</c> does the freezing, and thaws them if this command is killed. If
+/// <c>cairn-nbd</c> is killed, this command thaws them.
 /// </summary>
 internal static class FrozenFileSystems
 {
-    /// <exception cref="CliException">They can't pause, or did not pause long enough.</exception>
+    /// <exception cref="CliException">They can't be frozen, or did not stay frozen long enough.</exception>
     public static Task WhileAsync(IReadOnlyCollection<VolumePath> volumes, Func<Task> snapshot, CancellationToken cancellationToken) =>
         HostDaemon.TalkAsync(
             async daemon =>
@@ -43,7 +42,7 @@ internal static class FrozenFileSystems
         }
         catch (RpcException e) when (e.StatusCode is StatusCode.Unavailable or StatusCode.Internal or StatusCode.Unknown)
         {
-            held = mountPoints.All(FileSystemPause.End); // It is gone, and may not have come to it.
+            held = mountPoints.All(FileSystemPause.End); // cairn-nbd is gone, and may not have thawed them.
         }
 
         if (!held)

@@ -7,7 +7,7 @@ namespace Cairn.Cli.Volumes.Snapshots;
 
 /// <summary>A snapshot as commands show it.</summary>
 /// <param name="Name">Empty: it is called by its number.</param>
-/// <param name="Held">Bytes that only it shows, in each copy; null: nobody has looked.</param>
+/// <param name="Held">The bytes that only this snapshot holds, in each copy. Null if they were not counted.</param>
 /// <param name="Scheduled">The schedule will remove it.</param>
 internal sealed record SnapshotView(
     string Volume, string Name, long Number, long CreatedUnixMs, long Size, long? Held, bool Scheduled, int Clones)
@@ -48,7 +48,7 @@ internal sealed record SnapshotView(
         DateTimeOffset.FromUnixTimeMilliseconds(unixMs).ToLocalTime().ToString("yyyy-MM-dd HH:mm:ss", CultureInfo.InvariantCulture);
 }
 
-/// <summary>By which rules snapshots of a volume are made and kept.</summary>
+/// <summary>The rules by which a volume's snapshots are taken and kept.</summary>
 internal sealed record ScheduleView(string Volume, IReadOnlyList<string> Rules)
 {
     public static ScheduleView Of(VolumePath volume, IEnumerable<SnapshotRule> rules) =>

@@ -8,15 +8,15 @@ using Cairn.Volumes.Directory;
 namespace Cairn.Cli.Volumes.Transfer;
 
 /// <summary>
-/// Sends what changed in a volume between two snapshots, and makes another volume of it what the first one was: see <see cref="RbdDiff"/>.
+/// Exports the changes of a volume between two snapshots, and applies them to another volume: see <see cref="RbdDiff"/>.
 /// </summary>
 internal static class ChangeTransfer
 {
     private const int PiecesInFlight = 16;
 
     /// <param name="volume">Opened at the later snapshot, or as it is now.</param>
-    /// <param name="since">The earlier one; null: all that the volume holds.</param>
-    /// <param name="to">The later one; null: as it is now.</param>
+    /// <param name="since">The earlier snapshot. With null, all of the volume's data is exported.</param>
+    /// <param name="to">The later snapshot, or null for the volume as it is now.</param>
     /// <param name="file">'-' is standard output.</param>
     public static async Task ExportAsync(
         Volume volume, VolumeSnapshot? since, VolumeSnapshot? to, string file, TransferCount count, CancellationToken cancellationToken)
@@ -36,8 +36,8 @@ internal static class ChangeTransfer
         count.FileDone();
     }
 
-    /// <summary>Applies changes to the volume that they are of, or, if they begin at nothing, to a new one.</summary>
-    /// <param name="input">Behind <see cref="RbdDiff.Magic"/>.</param>
+    /// <summary>Applies changes to the volume that they are based on. If they have no base snapshot, the volume may be new.</summary>
+    /// <param name="input">The stream, positioned after <see cref="RbdDiff.Magic"/>.</param>
     public static async Task ImportAsync(
         VolumePool volumes, string name, Stream input, TransferCount count, CancellationToken cancellationToken)
     {
@@ -66,16 +66,16 @@ internal static class ChangeTransfer
         count.FileDone();
     }
 
-    /// <summary>Snapshots have names of their own here and there, and numbers only here.</summary>
+    /// <summary>A snapshot's number only means something in this cluster, so an unnamed one is given a name.</summary>
     private static string? NameOf(VolumeSnapshot? snapshot) =>
         snapshot is null ? null : snapshot.Name.Length > 0 ? snapshot.Name : $"snapshot-{snapshot.Id}";
 
-    /// <summary>Sees to it that the volume is what the changes begin at, and has room for them.</summary>
+    /// <summary>Makes sure that the volume matches the base of the changes, and is large enough for them.</summary>
     private static async Task PrepareAsync(VolumePool volumes, string name, DiffHeader header, CancellationToken cancellationToken)
     {
         if (header.To is { } toBeMade)
         {
-            VolumeNames.CheckSnapshot(toBeMade); // Before anything is written.
+            VolumeNames.CheckSnapshot(toBeMade); // Check this before anything is written.
         }
 
         VolumeInfo? there = null;
@@ -121,7 +121,7 @@ internal static class ChangeTransfer
         }
     }
 
-    /// <summary>Compares what may have changed: after a restore it is the same again, though it was written.</summary>
+    /// <summary>Compares the data that may have changed. After a restore it is the same again, although it was written.</summary>
     private static async Task<bool> IsUnchangedAsync(
         VolumePool volumes, string name, VolumeSnapshot? since, CancellationToken cancellationToken)
     {
@@ -178,7 +178,7 @@ internal static class ChangeTransfer
 
     private static async Task<long> WriteAsync(Volume volume, DiffRecord record, CancellationToken cancellationToken)
     {
-        // What lies behind the end goes anyway, when the volume gets the size that it is to have.
+        // Data past the end is skipped: the final resize would cut it off anyway.
         long length = Math.Min(record.Length, volume.Size - record.Offset);
         if (length > 0)
         {

@@ -3,10 +3,10 @@ using System.Text;
 
 namespace Cairn.Cli.Volumes.Transfer;
 
-/// <summary>What a stream of changes is about.</summary>
+/// <summary>The header of a stream of changes.</summary>
 /// <param name="From">The snapshot that they begin at; null: nothing.</param>
 /// <param name="To">The snapshot that they lead to; null: it has no name.</param>
-/// <param name="Size">The volume's, afterwards.</param>
+/// <param name="Size">The volume's size after the changes.</param>
 internal sealed record DiffHeader(string? From, string? To, long Size);
 
 /// <summary>A part of a volume that changed. Without data it is zeroes.</summary>

@@ -14,7 +14,7 @@ internal sealed class RbdDiffReader(Stream input)
     private long _position = RbdDiff.Magic.Length;
     private byte _next;
 
-    /// <summary>To be called first.</summary>
+    /// <summary>Reads the header. Call this first.</summary>
     /// <exception cref="CliException">It is damaged; the message says where.</exception>
     public async Task<DiffHeader> ReadHeaderAsync(CancellationToken cancellationToken)
     {

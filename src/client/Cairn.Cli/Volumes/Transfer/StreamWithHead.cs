@@ -1,6 +1,6 @@
 namespace Cairn.Cli.Volumes.Transfer;
 
-/// <summary>A stream whose first bytes were looked at, to see what it is, and are read again: pipes can't go back.</summary>
+/// <summary>A stream whose first bytes were read ahead to detect its format. It replays them, because a pipe can't seek back.</summary>
 internal sealed class StreamWithHead : Stream
 {
     private readonly Stream _inner;
@@ -25,7 +25,7 @@ internal sealed class StreamWithHead : Stream
         set => throw new NotSupportedException();
     }
 
-    /// <param name="inner">Given.</param>
+    /// <param name="inner">The underlying stream, which the result owns.</param>
     public static async Task<StreamWithHead> OpenAsync(Stream inner, int headBytes, CancellationToken cancellationToken)
     {
         byte[] head = new byte[headBytes];
@@ -33,7 +33,7 @@ internal sealed class StreamWithHead : Stream
         return new StreamWithHead(inner, head.AsMemory(0, read));
     }
 
-    /// <summary>Goes on behind these bytes, if it begins with them.</summary>
+    /// <summary>Skips these bytes if the stream begins with them.</summary>
     public bool TrySkip(ReadOnlySpan<byte> beginning)
     {
         bool isSo = _head.Span.StartsWith(beginning);
