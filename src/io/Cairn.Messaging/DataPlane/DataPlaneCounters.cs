@@ -50,8 +50,8 @@ public static class DataPlaneCounters
 
 /// <param name="Rounds">Times that an event loop waited.</param>
 /// <param name="Wakes">Times that another thread had to wake one.</param>
-/// <param name="Receives">System calls, as <paramref name="Sends"/>.</param>
+/// <param name="Receives">System calls that receive. <paramref name="Sends"/> counts those that send.</param>
 /// <param name="PayloadBytes">Sent and received.</param>
-/// <param name="CopiedBytes">Of them, those that passed a buffer of the data plane's own.</param>
+/// <param name="CopiedBytes">The payload bytes that were copied through one of the data plane's own buffers.</param>
 public readonly record struct DataPlaneCounts(
     long Rounds, long Wakes, long Receives, long Sends, long FramesReceived, long FramesSent, long PayloadBytes, long CopiedBytes);

@@ -23,8 +23,8 @@ public sealed record DataPlaneOptions
     public TimeSpan UserTimeout { get; init; } = TimeSpan.FromSeconds(10);
 
     /// <summary>
-    /// So long a peer may take nothing of what is sent. An OSD without room for a client's requests reads none, and the client can't tell
-    /// that from silence: it has more patience, since the map says which OSDs are gone.
+    /// How long a peer may accept nothing of what is sent. An OSD without room stops reading a client's requests, which the client can't
+    /// tell from silence. So a client waits longer, and relies on the map to say which OSDs are gone.
     /// </summary>
     internal TimeSpan SendTimeout => Identity.Name.Type == EntityType.Client ? 6 * UserTimeout : UserTimeout;
 
@@ -32,18 +32,18 @@ public sealed record DataPlaneOptions
 
     public int ConnectionsMax { get; init; } = 16384;
 
-    /// <summary>By it both ends count how old a connection is.</summary>
+    /// <summary>The clock by which both ends measure a connection's age.</summary>
     public TimeProvider Time { get; init; } = TimeProvider.System;
 
     /// <summary>
-    /// Why a peer with a good certificate is refused all the same; null: it is not. Asked at each handshake, by both ends.
+    /// Returns why a peer with a valid certificate is refused, or null if it is not. Both ends call this at each handshake.
     /// </summary>
     public Func<Credential, string?> Objection { get; init; } = static _ => null;
 
-    /// <summary>Bytes queued for sending above which an accepted client's requests are no longer read.</summary>
+    /// <summary>When more than this many bytes are queued for an accepted client, its requests are no longer read.</summary>
     public long SendQueueBytesMax { get; init; } = 64L << 20;
 
-    /// <summary>Bytes queued for sending above which a daemon gives a connection up: its peer takes nothing.</summary>
+    /// <summary>When more than this many bytes are queued, a daemon closes the connection, because its peer is not reading.</summary>
     public long SendQueueBytesHardMax { get; init; } = 1L << 30;
 
     /// <summary>Whether there is anything that a client may ask for. Asked before room is taken for a large request.</summary>

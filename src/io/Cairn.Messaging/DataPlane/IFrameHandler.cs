@@ -6,8 +6,8 @@ namespace Cairn.Messaging.DataPlane;
 public interface IFrameHandler
 {
     /// <param name="payload">
-    /// Given: the handler (or whom it passes the buffer to) disposes it once nothing in <paramref name="frame"/> that points into it is
-    /// used.
+    /// The handler owns this buffer. It, or whoever it passes the buffer to, disposes it once nothing in <paramref name="frame"/> that
+    /// points into it is used.
     /// </param>
     void OnFrame(DataConnection connection, Frame frame, PooledBuffer payload);
 

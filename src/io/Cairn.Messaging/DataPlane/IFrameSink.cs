@@ -15,7 +15,7 @@ public interface IFrameSink
     /// <summary>What the peer's certificate says.</summary>
     Credential Credential { get; }
 
-    /// <summary>Nobody is there any more.</summary>
+    /// <summary>Whether the peer is gone.</summary>
     bool IsClosed { get; }
 
     /// <summary>Data that is sent may be unread (<see cref="Objects.IUnreadBytes"/>), and will not be read.</summary>

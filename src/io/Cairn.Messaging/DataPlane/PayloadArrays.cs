@@ -1,15 +1,17 @@
 namespace Cairn.Messaging.DataPlane;
 
 /// <summary>
-/// The arrays that this process's large payloads are received in, for others who fill such and send them: pinned, used from a page's
-/// boundary on, within <see cref="PooledBuffer.PooledBytesMax"/>.
+/// Gives others access to the arrays that large payloads are received in, to fill and send. They are pinned, used from a page boundary on,
+/// and count towards <see cref="PooledBuffer.PooledBytesMax"/>.
 /// </summary>
 public static class PayloadArrays
 {
-    /// <summary>Smaller ones are not among them.</summary>
+    /// <summary>The smallest size that these arrays are used for.</summary>
     public const int BytesMin = 16 << 10;
 
-    /// <returns>An array with at least that many bytes and a page more from a page's boundary on, and where that is.</returns>
+    /// <returns>
+    /// The array, and the offset of a page boundary in it. From there it has at least the requested bytes and a page more.
+    /// </returns>
     public static (byte[] Array, int Start) Rent(int length)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(length, BytesMin);
@@ -18,6 +20,6 @@ public static class PayloadArrays
 
     public static void Return(byte[] array) => BufferPool.Shared.Return(array);
 
-    /// <summary>It will not come back.</summary>
+    /// <summary>Tells the pool that an array will not be returned.</summary>
     public static void Forget(byte[] array) => BufferPool.Shared.Forget(array);
 }

@@ -4,8 +4,8 @@ using Cairn.Objects;
 namespace Cairn.Messaging.DataPlane;
 
 /// <summary>
-/// Received bytes in a recycled array. Counted: it comes with one reference, each <see cref="Retain"/> adds one, each
-/// <see cref="Dispose"/> gives one back; with the last one the array is used for other bytes.
+/// Received bytes in a pooled array, with a reference count. It starts with one reference. Each <see cref="Retain"/> adds one, and each
+/// <see cref="Dispose"/> drops one. After the last, the array is reused.
 /// </summary>
 /// <remarks>From 16 KiB on the bytes begin at a page boundary, so that a store can write them with O_DIRECT.</remarks>
 public sealed class PooledBuffer : IDisposable
@@ -16,7 +16,7 @@ public sealed class PooledBuffer : IDisposable
     private SummedMemory? _summed;
     private long _part;
 
-    /// <summary>Of the part: what has yet to come.</summary>
+    /// <summary>How many bytes of its share of the budget have not arrived yet.</summary>
     private int _awaited;
     private int _references = 1;
 
@@ -33,7 +33,7 @@ public sealed class PooledBuffer : IDisposable
     /// <summary>No bytes; retaining and disposing it does nothing.</summary>
     public static PooledBuffer Empty { get; } = new([], 0, 0, null);
 
-    /// <summary>Bytes of this process's large buffers, in use and idle, above which idle ones are not kept.</summary>
+    /// <summary>When this process's large buffers, used and idle, take more than this, idle ones are not kept.</summary>
     public static long PooledBytesMax
     {
         get => BufferPool.Shared.BytesMax;
@@ -66,10 +66,10 @@ public sealed class PooledBuffer : IDisposable
         return copy;
     }
 
-    /// <summary>From now on its memory knows these sums of its blocks.</summary>
+    /// <summary>Attaches the checksums of its blocks to its memory.</summary>
     internal void KnowSums(uint[] sums) => _summed = new SummedMemory(_array, _start, Length, sums);
 
-    /// <summary>So many more of its bytes have come: from now on they take room that others could have.</summary>
+    /// <summary>Notes that more of its bytes have arrived. From now on they take room that others could have.</summary>
     internal void Arrived(int bytes)
     {
         if (_share is not null && bytes > 0)
@@ -80,7 +80,7 @@ public sealed class PooledBuffer : IDisposable
     }
 
     /// <summary>
-    /// Of a request: its part of the budget has room for so large an answer from now on, and no longer for the one reckoned with before.
+    /// Reserves room for an answer of this size in a request's share of the budget, in place of the previous estimate.
     /// </summary>
     public void ReckonWithAnswer(long bytes)
     {
@@ -105,7 +105,7 @@ public sealed class PooledBuffer : IDisposable
     }
 
     /// <summary>
-    /// Nobody can tell when the bytes are of no use any more: the array is left to the garbage collector, and counts no longer.
+    /// Leaves the array to the garbage collector, and stops counting it. This is for when nobody can tell how long the bytes are needed.
     /// </summary>
     public void Abandon()
     {

@@ -5,10 +5,10 @@ namespace Cairn.Messaging.DataPlane;
 /// through TCP, does the sender. Each <see cref="PooledBuffer"/> gives its part back when its last owner disposes it.
 /// </summary>
 /// <remarks>
-/// Half of it is anybody's. Beyond that a client has room for no more than twice what is free: one that never takes its answers gets two
-/// thirds, two get two fifths each, and there is always some for others. The rule is that of Choudhury and Hahne, "Dynamic Queue Length
-/// Thresholds for Shared-Memory Packet Switches", 1998. A client is an entity, over however many connections. What it has only announced
-/// counts against itself, not against others: only bytes that came keep anybody out.
+/// Any client may use the first half. Beyond that, a client may hold at most twice what is free. One that never reads its answers gets two
+/// thirds, two get two fifths each, and there is always some left for others. The rule is from Choudhury and Hahne, "Dynamic Queue Length
+/// Thresholds for Shared-Memory Packet Switches", 1998. A client is an entity, over any number of connections. Bytes that it has only
+/// announced count against itself, but not against others.
 /// </remarks>
 public sealed class ReceiveBudget(long bytesMax, int countMax)
 {
@@ -17,7 +17,7 @@ public sealed class ReceiveBudget(long bytesMax, int countMax)
     private readonly Dictionary<EntityName, ReceiveShare> _shares = [];
     private long _bytes;
 
-    /// <summary>Of the bytes, those that keep others out.</summary>
+    /// <summary>The part of the bytes that counts against other clients.</summary>
     private long _counted;
     private int _count;
 
@@ -26,7 +26,7 @@ public sealed class ReceiveBudget(long bytesMax, int countMax)
 
     public int Count => Volatile.Read(ref _count);
 
-    /// <summary>More than half is taken: who holds some for long must give way.</summary>
+    /// <summary>Whether more than half is taken, so that requests which hold room for long must give way.</summary>
     public bool IsHalfUsed => Volatile.Read(ref _counted) > bytesMax / 2 || Count > countMax / 2;
 
     /// <summary>Somebody waits for room.</summary>
@@ -68,10 +68,10 @@ public sealed class ReceiveBudget(long bytesMax, int countMax)
         }
     }
 
-    /// <summary>For one more client.</summary>
+    /// <summary>Creates a share for one more client.</summary>
     public ReceiveShare NewShare() => new(this);
 
-    /// <summary>The client's, for all of its connections. There are no more than certificates.</summary>
+    /// <summary>Returns the share of a client, common to all its connections. There can't be more shares than certificates.</summary>
     public ReceiveShare ShareOf(EntityName client)
     {
         lock (_lock)
@@ -102,7 +102,7 @@ public sealed class ReceiveBudget(long bytesMax, int countMax)
     }
 
     /// <summary>
-    /// Takes the part of one request; completes when there is room. Of those for whom there is, who came first is served first.
+    /// Takes the share of one request, and completes when there is room. Among the requests that fit, the oldest is served first.
     /// </summary>
     internal ValueTask AcquireAsync(ReceiveShare share, int bytes, int awaited, CancellationToken cancellationToken)
     {
@@ -118,8 +118,8 @@ public sealed class ReceiveBudget(long bytesMax, int countMax)
         }
     }
 
-    /// <summary>The request, or its answer, is larger than was taken for it (or smaller).</summary>
-    /// <param name="awaited">By how much that has grown which has yet to come.</param>
+    /// <summary>Adjusts a share when the request, or its answer, is larger or smaller than what was reserved.</summary>
+    /// <param name="awaited">The change in the bytes that have not arrived yet.</param>
     internal void Correct(ReceiveShare share, long bytes, long awaited)
     {
         lock (_lock)
@@ -200,7 +200,7 @@ public sealed class ReceiveBudget(long bytesMax, int countMax)
         _counted += Counted(share) - before;
     }
 
-    // However large the one request is that a client may always have, or its answer: a third is left to others.
+    // A client may always have one request, however large it or its answer is. Even so, a third of the budget is left to others.
     private long Counted(ReceiveShare share) => Math.Min(share.Bytes - share.Awaited, bytesMax / 3 * 2);
 
     private sealed record Waiter(ReceiveShare Share, int Bytes, int Awaited)
@@ -214,10 +214,10 @@ public sealed class ReceiveBudget(long bytesMax, int countMax)
 /// <summary>What one client has of a <see cref="ReceiveBudget"/>.</summary>
 public sealed class ReceiveShare
 {
-    /// <summary>So much a client's receive buffers may grow together for speed: that is full size for 64 connections.</summary>
+    /// <summary>How much a client's receive buffers may grow in total, for speed. That is full size for 64 connections.</summary>
     private const long FastBuffersMax = 16 << 20;
 
-    /// <summary>And so much for headers that don't fit. The largest one takes a buffer of 32 MiB.</summary>
+    /// <summary>The limit when headers don't fit otherwise. The largest header takes a buffer of 32 MiB.</summary>
     private const long BuffersMax = FastBuffersMax + (40 << 20);
 
     private readonly ReceiveBudget _budget;
@@ -228,7 +228,7 @@ public sealed class ReceiveShare
     /// <summary>Under the budget's lock, like the count.</summary>
     internal long Bytes { get; set; }
 
-    /// <summary>Those that were announced and have yet to come.</summary>
+    /// <summary>The bytes that were announced but have not arrived yet.</summary>
     internal long Awaited { get; set; }
 
     internal int Count { get; set; }

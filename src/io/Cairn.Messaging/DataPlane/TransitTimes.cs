@@ -1,11 +1,11 @@
 namespace Cairn.Messaging.DataPlane;
 
 /// <summary>
-/// Tells how long what arrives by a connection was under way. Both ends know how old the connection is, each by its own clock.
+/// Estimates how long a frame was in transit on a connection. Both ends know the connection's age, each by its own clock.
 /// </summary>
 internal sealed class TransitTimes
 {
-    /// <summary>Clocks that are set right slowly run by up to half a thousandth too fast or slow.</summary>
+    /// <summary>A clock that is being slewed runs up to half a thousandth too fast or slow.</summary>
     private const int DriftDivisor = 1000;
 
     /// <summary>By how much the connection was older for the receiver when something last came without delay.</summary>
@@ -13,8 +13,8 @@ internal sealed class TransitTimes
     private long _sinceMs;
 
     /// <param name="leftMs">How old the connection was for the sender.</param>
-    /// <param name="cameMs">And for the receiver.</param>
-    /// <returns>Never too much. What the clocks may have come to differ by since the last arrival without delay is missed.</returns>
+    /// <param name="cameMs">How old it was for the receiver.</param>
+    /// <returns>A lower bound. It leaves out as much as the clocks may have drifted apart since the last arrival without delay.</returns>
     public long UnderWayMs(long leftMs, long cameMs)
     {
         long aheadMs = cameMs - leftMs;

@@ -13,8 +13,8 @@ public readonly struct FirstSending
     public static FirstSending Now => new(Stopwatch.GetTimestamp(), DateTime.UtcNow);
 
     /// <summary>
-    /// At least 1. One clock stands still while the machine sleeps, the other may be set back: an OSD that is told too short a time might
-    /// carry the request out again.
+    /// The request's age, at least 1. Two clocks are used, because one stops while the machine sleeps and the other may be set back. An OSD
+    /// that is told too low an age might carry the request out again.
     /// </summary>
     public uint AgeMs =>
         (uint)Math.Clamp(Math.Max(

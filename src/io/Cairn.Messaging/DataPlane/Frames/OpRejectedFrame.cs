@@ -5,14 +5,14 @@ using Cairn.Objects;
 namespace Cairn.Messaging.DataPlane.Frames;
 
 /// <summary>
-/// The OSD dropped a request. Without <paramref name="backoff"/> since it was not the PG's primary throughout since the request's epoch:
-/// resend by a map of at least <paramref name="epoch"/>.
+/// The OSD dropped a request. If there is no <paramref name="backoff"/>, the OSD has not been the PG's primary ever since the request's
+/// epoch. The client then resends it by a map of at least <paramref name="epoch"/>.
 /// </summary>
 /// <param name="opEpoch">The map epoch of the request that was dropped, which tells its attempts apart.</param>
 /// <param name="backoff">
-/// Not 0: the PG can't serve now, and the OSD has no room for requests that wait. An order to back off, and its number.
+/// If not 0, the number of an order to back off: the PG can't serve now, and the OSD has no room for waiting requests.
 /// </param>
-/// <param name="isOfObject">It is the request's object alone that can't be served.</param>
+/// <param name="isOfObject">Only the request's object can't be served.</param>
 public sealed class OpRejectedFrame(RequestId id, Epoch opEpoch, Epoch epoch, uint backoff = 0, bool isOfObject = false) : Frame
 {
     public RequestId Id { get; } = id;

@@ -8,13 +8,15 @@ public sealed class OsdOpFrame(OsdOp op) : Frame
 {
     public OsdOp Op { get; } = op;
 
-    /// <summary>Of one that is sent again: its <see cref="OsdOp.AgeMs"/> is told when it leaves, not when it queues.</summary>
+    /// <summary>
+    /// When a resent request was first sent. Its <see cref="OsdOp.AgeMs"/> is computed when it leaves, not when it is queued.
+    /// </summary>
     public FirstSending? FirstSent { get; init; }
 
-    /// <summary>How old the connection was for its sender when it left. 0: an older program's.</summary>
+    /// <summary>The connection's age, by the sender's clock, when the frame left. Older programs send 0.</summary>
     public long ConnectedMs { get; init; }
 
-    /// <summary>That by which it leaves.</summary>
+    /// <summary>The connection that the frame is sent on.</summary>
     internal DataConnection? Connection { get; set; }
 
     public override int PayloadLength

@@ -5,7 +5,7 @@ using Cairn.Objects;
 namespace Cairn.Messaging.DataPlane.Frames;
 
 /// <summary>
-/// Of a client's request that was too large, or whose client may do nothing: its payload was not taken, and it is to be refused.
+/// Stands for a client's request that was too large, or whose client has no rights. Its payload was discarded, and it must be refused.
 /// </summary>
 /// <param name="mapEpoch">The map that the client has.</param>
 /// <param name="payloadLength">What it carried, in bytes.</param>

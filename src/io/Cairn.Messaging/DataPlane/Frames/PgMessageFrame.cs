@@ -22,7 +22,7 @@ public sealed class PgMessageFrame(
 
     public IReadOnlyList<ReadOnlyMemory<byte>> Data { get; } = data;
 
-    /// <summary>What of the message older programs don't know. They pass it over.</summary>
+    /// <summary>The parts of the message that older programs don't know, and skip.</summary>
     public ReadOnlyMemory<byte> Details { get; init; }
 
     /// <summary>The primary's span, if the message is a write that is traced.</summary>

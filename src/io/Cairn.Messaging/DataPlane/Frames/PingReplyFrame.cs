@@ -5,7 +5,7 @@ using Cairn.Messaging.Wire;
 namespace Cairn.Messaging.DataPlane.Frames;
 
 /// <summary>The answer to a heartbeat.</summary>
-/// <param name="stamp">Of the ping.</param>
+/// <param name="stamp">The ping's stamp.</param>
 /// <param name="replyStamp">The replier's monotonic clock, nanoseconds.</param>
 /// <param name="reach">What came of dialling back.</param>
 public sealed class PingReplyFrame(OsdId from, Epoch epoch, ulong stamp, ulong replyStamp, Reach reach = Reach.NotTried) : Frame

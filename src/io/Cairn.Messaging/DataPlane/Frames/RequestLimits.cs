@@ -5,8 +5,8 @@ using Cairn.Objects.Operations;
 namespace Cairn.Messaging.DataPlane.Frames;
 
 /// <summary>
-/// What no OSD takes of a request, whatever its options say. It would close the connection at some of it, and the request would be sent
-/// again for ever; the rest is sent for nothing.
+/// The limits that every OSD applies to a request, whatever its options say. Exceeding some would make the OSD close the connection, and
+/// the request would be resent for ever. Exceeding the others would only waste a send.
 /// </summary>
 public static class RequestLimits
 {

@@ -1,6 +1,6 @@
 namespace Cairn.Messaging.DataPlane.Handshake;
 
-/// <summary>The first 8 bytes of each end: who does not send these does not speak the protocol.</summary>
+/// <summary>The first 8 bytes that each end sends. A peer that sends others does not speak the protocol.</summary>
 internal static class Banner
 {
     public const int Bytes = 8;

@@ -1,6 +1,9 @@
 namespace Cairn.Messaging.DataPlane.Handshake;
 
-/// <summary>What is signed in mode crc: the role, so that no signature serves for the other end's, and everything both have said.</summary>
+/// <summary>
+/// The text that is signed in mode crc. It has everything that both ends have said, and the role, so that one end's signature can't serve
+/// for the other.
+/// </summary>
 internal static class HandshakeText
 {
     public static ReadOnlySpan<byte> Acceptor => "cairn acceptor 1\0"u8;

@@ -15,7 +15,7 @@ namespace Cairn.Messaging.DataPlane.Handshake;
 /// Makes an authenticated connection out of a connected socket: banner, TLS in mode secure, then Hello, HelloReply and AuthProof.
 /// In mode crc both sign what both have said, nonces included, so that a recorded handshake is worth nothing.
 /// </summary>
-/// <param name="plain">The channel on the socket; given.</param>
+/// <param name="plain">The channel on the socket. The handshaker takes ownership of it.</param>
 internal sealed class Handshaker(Socket socket, IByteChannel plain, HostPort remote, DataPlaneOptions options)
 {
     /// <summary>It fits the receive buffer that a connection begins with, so strangers can't make that grow.</summary>
@@ -23,7 +23,7 @@ internal sealed class Handshaker(Socket socket, IByteChannel plain, HostPort rem
 
     private const int NonceBytes = 32;
 
-    /// <summary>Of a text that anybody may send, in a line of the log.</summary>
+    /// <summary>The limit for text from an unauthenticated peer in a log line.</summary>
     private const int TextCharsMax = 64;
     private const int RefusalCharsMax = 500;
 
@@ -83,7 +83,7 @@ internal sealed class Handshaker(Socket socket, IByteChannel plain, HostPort rem
         }
 
         LimitReader();
-        // As it was sent: another encoder may write the same message in other bytes, and signs those.
+        // Keep the bytes as they were sent. Another encoder may write the same message differently, and signs its own bytes.
         ByteString sent = (await ReceiveAsync(FrameHeader.MessageOneofCase.Hello, cancellationToken).ConfigureAwait(false)).Hello;
         Hello theirs = ParseHello(sent);
         try
@@ -97,7 +97,7 @@ internal sealed class Handshaker(Socket socket, IByteChannel plain, HostPort rem
             CheckHello(theirs);
             if (Credential.TryRead(CertificateOf(theirs), out Credential claimed))
             {
-                RequireNoObjection(claimed); // Who it is, it proves last, and then takes itself for connected.
+                RequireNoObjection(claimed); // Refuse now: the initiator proves its identity last, and then considers itself connected.
             }
 
             ByteString mine = MakeHello("");

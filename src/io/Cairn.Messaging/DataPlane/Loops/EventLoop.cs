@@ -55,7 +55,7 @@ public sealed class EventLoop
     private int _polls;
 
     /// <param name="name">The name of its thread.</param>
-    /// <param name="device">What it attends to beside its sockets.</param>
+    /// <param name="device">A device that the loop serves in addition to its sockets.</param>
     public EventLoop(string name, ILoopDevice? device = null)
     {
         _name = name;

@@ -24,7 +24,7 @@ internal sealed class LoopChannel : IByteChannel, ITurnWork
     private readonly SendSide _sending;
     private EventLoop? _next;
 
-    /// <param name="socket">Given.</param>
+    /// <param name="socket">The socket, which the channel owns from now on.</param>
     public LoopChannel(Socket socket, EventLoop loop)
         : this(socket, loop, Readiness.Ready)
     {
@@ -54,7 +54,7 @@ internal sealed class LoopChannel : IByteChannel, ITurnWork
 
     private bool IsEstablished => !_receiving.Caller.RunsElsewhere;
 
-    /// <param name="socket">Given, also when this fails.</param>
+    /// <param name="socket">The socket. This method takes ownership of it, even if it fails.</param>
     /// <exception cref="SocketException">It can't be connected.</exception>
     public static async ValueTask<LoopChannel> ConnectAsync(
         Socket socket, EndPoint endPoint, EventLoop loop, CancellationToken cancellationToken)

@@ -52,7 +52,7 @@ internal sealed class LoopSocket(Socket socket, EventLoop loop, LoopChannel chan
 
     public void Leave() => Loop.Remove(_slot, Descriptor);
 
-    /// <summary>Of a Unix socket only: whether the loop is to hear that there is room for sending.</summary>
+    /// <summary>Sets whether the loop is told when there is room for sending. This is only for Unix sockets.</summary>
     public void WatchRoom(bool awaitsRoom) => Loop.Change(_slot, Descriptor, Events(awaitsRoom));
 
     /// <summary>Has the loop look at the channel in its next iteration.</summary>

@@ -8,7 +8,7 @@ using TraceParent = Cairn.Objects.Operations.TraceParent;
 
 namespace Cairn.Messaging.DataPlane.Wire;
 
-/// <summary>A frame's header and payload to the message it is.</summary>
+/// <summary>Decodes a frame's header and payload into a message.</summary>
 internal static class FrameDecoder
 {
     /// <exception cref="FrameFormatException">The header is malformed, or names data that the payload does not have.</exception>
@@ -36,8 +36,8 @@ internal static class FrameDecoder
         };
     }
 
-    /// <summary>Whose payload is not at hand.</summary>
-    /// <exception cref="FrameFormatException">It is no client's request: nothing else of a client has a payload.</exception>
+    /// <summary>Reads the id of a request whose payload is not available.</summary>
+    /// <exception cref="FrameFormatException">It is not a request. No other frame of a client has a payload.</exception>
     public static (RequestId Id, Epoch MapEpoch) ReadRequestId(ReadOnlySpan<byte> header)
     {
         ProtoReader reader = new(header);

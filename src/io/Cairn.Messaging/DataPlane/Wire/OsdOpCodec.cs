@@ -114,7 +114,7 @@ internal static class OsdOpCodec
         };
     }
 
-    /// <summary>Nothing but which request it is, and by which map it was sent.</summary>
+    /// <summary>Reads only the request's id and map epoch.</summary>
     public static (RequestId Id, Epoch MapEpoch) ReadId(ReadOnlySpan<byte> bytes)
     {
         ulong client = 0, sequence = 0;

@@ -26,7 +26,7 @@ internal sealed class ProtoWriter
 
     public void Clear() => Length = 0;
 
-    /// <summary>Long names and listings come seldom: what they needed is not kept for the next.</summary>
+    /// <summary>Drops a buffer that has grown large. Long names and listings are rare, so it is not worth keeping.</summary>
     public void GiveBackLarge()
     {
         if (_buffer.Length > KeptBytesMax)
