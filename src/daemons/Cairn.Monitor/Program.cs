@@ -5,5 +5,5 @@ using Cairn.Monitor.Hosting;
 
 PrintableWriter.Protect();
 SystemAuthorities.TrustNone();
-// Else it would be cut off before its own time to stop is over.
+// Without this timeout the monitor would be cut off before its own time to stop is over.
 return await MonitorCommandLine.Build().Parse(args).InvokeAsync(new InvocationConfiguration { ProcessTerminationTimeout = null });

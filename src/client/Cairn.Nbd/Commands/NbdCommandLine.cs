@@ -11,7 +11,7 @@ namespace Cairn.Nbd.Commands;
 /// <summary>The command line of <c>cairn-nbd</c>.</summary>
 internal static class NbdCommandLine
 {
-    /// <summary>The server needs less. Who stops it is not to wait for ever if it does not.</summary>
+    /// <summary>The server normally stops sooner. If it does not, whoever stops it should not wait for ever.</summary>
     private static readonly TimeSpan s_stopMax = TimeSpan.FromSeconds(18);
 
     private static readonly Argument<string[]> s_volumes = new("volumes")

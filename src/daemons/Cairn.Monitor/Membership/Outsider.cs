@@ -9,8 +9,8 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Monitor.Membership;
 
 /// <summary>
-/// What a monitor does that hears of no leader: it asks the others who the monitors are now. One that is to join fetches what they have
-/// applied, so that it is of use as soon as it counts. One that was removed says so, and ends.
+/// Handles a monitor that hears of no leader: it asks the others who the monitors are now. A joining monitor fetches their applied state,
+/// so that it is useful as soon as it is a member. A removed monitor says so, and ends.
 /// </summary>
 internal sealed class Outsider(
     RaftNode node,
@@ -21,7 +21,7 @@ internal sealed class Outsider(
     ILogger logger,
     Action<string> end)
 {
-    /// <summary>With fewer entries to catch up on it counts at once.</summary>
+    /// <summary>A joining monitor may be admitted when it is at most this many entries behind.</summary>
     public const ulong LagMax = 1000;
 
     private static readonly TimeSpan Round = TimeSpan.FromMilliseconds(500);

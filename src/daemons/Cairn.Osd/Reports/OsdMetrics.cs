@@ -4,7 +4,7 @@ using Cairn.Store;
 
 namespace Cairn.Osd.Reports;
 
-/// <summary>What an OSD counts, for Prometheus. What the monitors know of it as well, their leader tells.</summary>
+/// <summary>An OSD's metrics for Prometheus. Figures that the monitors also have are reported by their leader instead.</summary>
 internal sealed class OsdMetrics(string name)
 {
     private (string, string) Daemon { get; } = ("ceph_daemon", name);

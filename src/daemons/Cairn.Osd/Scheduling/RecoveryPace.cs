@@ -59,7 +59,7 @@ internal sealed class RecoveryPace
     private long _answeredUs = long.MinValue / 2;
     private long _askedUs = long.MinValue / 2;
 
-    /// <summary><c>osd_recovery_latency_target</c>. 0: it goes by how long writes take without recovery.</summary>
+    /// <summary><c>osd_recovery_latency_target</c>. With 0, the pace depends on how long writes take without recovery.</summary>
     public long TargetUs
     {
         get;

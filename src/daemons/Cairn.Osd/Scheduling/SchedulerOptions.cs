@@ -8,7 +8,7 @@ internal sealed record SchedulerOptions
     /// <summary>Bytes that cost as much as one small operation.</summary>
     public required double BytesPerIo { get; init; }
 
-    /// <summary>Store operations of one shard under way, above which others wait for their turn.</summary>
+    /// <summary>The most store operations that one shard has in flight. Further ones wait for their turn.</summary>
     public required int DepthMax { get; init; }
 
     /// <summary>Per OSD, in cost units a second.</summary>
@@ -22,10 +22,10 @@ internal sealed record SchedulerOptions
 
     public double CostOf(long bytes) => 1 + (bytes / BytesPerIo);
 
-    /// <summary>One shard's part.</summary>
+    /// <summary>Creates the scheduler of one shard, with its part of the shares.</summary>
     public WorkScheduler<T> NewScheduler<T>(int shards) => new(SharesOfOne(shards), ClientsBusyForUs);
 
-    /// <summary>What one of so many shards has of <see cref="Shares"/>.</summary>
+    /// <summary>One shard's part of <see cref="Shares"/>.</summary>
     public IReadOnlyDictionary<WorkClass, WorkShare> SharesOfOne(int shards) => Shares.ToDictionary(
         static s => s.Key,
         s => new WorkShare(s.Value.Reservation / shards, s.Value.Weight, s.Value.Limit / shards));

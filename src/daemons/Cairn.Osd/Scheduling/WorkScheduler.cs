@@ -33,7 +33,7 @@ internal sealed class WorkScheduler<T>
 
     public IEnumerable<T> WaitingOf(WorkClass of) => _classes[(int)of].Waiting.Select(static w => w.Work);
 
-    /// <summary>Shares it out otherwise from now on; what waits keeps its turn.</summary>
+    /// <summary>Changes the shares. Waiting work keeps its place.</summary>
     public void Share(IReadOnlyDictionary<WorkClass, WorkShare> shares)
     {
         foreach ((WorkClass of, WorkShare share) in shares)
@@ -216,7 +216,7 @@ internal sealed class WorkScheduler<T>
                 ReservationTag = value.Reservation > 0 && double.IsPositiveInfinity(ReservationTag) ? double.NegativeInfinity
                     : value.Reservation > 0 ? ReservationTag
                     : double.PositiveInfinity;
-                // A lower limit that was in force would else go on for as long as what it had put off.
+                // Otherwise a previous, lower limit would go on delaying the work that it had postponed.
                 LimitTag = double.NegativeInfinity;
             }
         }

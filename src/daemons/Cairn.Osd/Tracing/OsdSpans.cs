@@ -9,8 +9,8 @@ using Cairn.Pg.Messages;
 namespace Cairn.Osd.Tracing;
 
 /// <summary>
-/// The spans of one shard: of an operation at its primary, and below it one for each copy, until that is durable. PGs know nothing of
-/// them. While nothing is traced, each call here is a comparison or two.
+/// The spans of one shard. An operation has a span at its primary, and a child span for each copy until that is durable. PGs know nothing
+/// of them. While nothing is traced, each call here costs a comparison or two.
 /// </summary>
 internal sealed class OsdSpans(ShardServices services)
 {

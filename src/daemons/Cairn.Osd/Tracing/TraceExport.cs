@@ -34,7 +34,7 @@ internal sealed class TraceExport(OsdId whoami, Guid fsid, ILogger logger) : IDi
         (_endpoint, _provider) = (endpoint, endpoint is null ? null : Start(endpoint));
         if (old is not null)
         {
-            _ = Task.Run(old.Dispose); // It sends what it has, to a collector that may not answer.
+            _ = Task.Run(old.Dispose); // Disposing flushes the spans to a collector that may not answer.
         }
     }
 
@@ -61,7 +61,7 @@ internal sealed class TraceExport(OsdId whoami, Guid fsid, ILogger logger) : IDi
             .Build();
     }
 
-    /// <summary>The library's exporter fails in silence. This one logs when it begins to.</summary>
+    /// <summary>The library's exporter fails silently. This one logs when exports begin to fail.</summary>
     private sealed class TellingExporter : OtlpTraceExporter
     {
         private readonly string _collector;
