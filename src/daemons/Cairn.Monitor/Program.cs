@@ -12,5 +12,5 @@ if (args is ["--version"])
 }
 
 SystemAuthorities.TrustNone();
-// Else it would be cut off before its own time to stop is over.
+// Without this timeout the monitor would be cut off before its own time to stop is over.
 return await MonitorCommandLine.Build().Parse(args).InvokeAsync(new InvocationConfiguration { ProcessTerminationTimeout = null });
