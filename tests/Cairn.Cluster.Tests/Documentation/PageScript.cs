@@ -10,12 +10,16 @@ namespace Cairn.Cluster.Tests.Documentation;
 /// </summary>
 internal static partial class PageScript
 {
+    /// <param name="root">The repository.</param>
+    /// <param name="pages">Paths in it. One that goes on with " until HEADING" ends before that heading.</param>
     public static string Of(string root, params string[] pages)
     {
         StringBuilder script = new("set -eE -o pipefail\ntrap 'echo \"failed at $at: $BASH_COMMAND\" >&2' ERR\n");
-        foreach (string page in pages)
+        foreach (string[] parts in pages.Select(static p => p.Split(" until ")))
         {
+            string page = parts[0];
             string text = File.ReadAllText(Path.Combine(root, page));
+            text = parts is [_, string heading] ? text[..text.IndexOf($"\n## {heading}\n", StringComparison.Ordinal)] : text;
             foreach (Match block in Block().Matches(text))
             {
                 int line = text.AsSpan(0, block.Index).Count('\n') + 1;

@@ -10,6 +10,7 @@ public sealed class PageTests
     [Theory]
     [InlineData("README.md")]
     [InlineData("docs/operations.md", "docs/volumes.md")]
+    [InlineData("docs/operations.md until Look at a cluster", "docs/health.md", "docs/keys.md", "docs/linked.md")]
     public async Task The_commands_of_the_documents_work(params string[] pages)
     {
         Assert.SkipUnless(Environment.IsPrivilegedProcess, "a host of its own needs root");

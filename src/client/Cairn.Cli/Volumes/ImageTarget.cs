@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using Cairn.Cli.Objects;
 using Cairn.Cli.Shell;
 using Microsoft.Win32.SafeHandles;
 
@@ -61,7 +62,8 @@ internal sealed partial class ImageTarget : IAsyncDisposable
     {
         if (_output is FileStream file)
         {
-            if (_disk is null && file.CanSeek)
+            // A disk, a pipe or /dev/null has no length to set.
+            if (FileKind.At(file.Name) is { IsPlain: true })
             {
                 file.SetLength(_size);
             }

@@ -46,7 +46,7 @@ internal sealed class StoredVolume(byte[] bytes)
         {
             throw new VolumeException(
                 $"volume '{Record.Name}' is being restored, and can't be used before that is done. "
-                + $"If nobody does it any more, begin it again: ''cairn volume restore POOL/{Record.Name}@{Record.Restoring}'");
+                + $"If nobody does it any more, begin it again: 'cairn volume restore POOL/{Record.Name}@{Record.Restoring}'");
         }
 
         string[] unknown = [.. Record.Needs.Where(static n => n is not (NeedsParent or NeedsRestore))];

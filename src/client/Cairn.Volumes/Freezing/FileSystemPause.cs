@@ -12,9 +12,12 @@ internal static partial class FileSystemPause
 {
     private const uint Freeze = 0xC0045877;
     private const uint Thaw = 0xC0045878;
-    private const int ReadOnlyDirectory = 0x10000 | 0x80000; // O_DIRECTORY, O_CLOEXEC.
     private const int AlreadyFrozen = 16; // EBUSY
     private const int NotFrozen = 22; // EINVAL
+
+    /// <summary>O_CLOEXEC, and O_DIRECTORY, which differs by architecture.</summary>
+    private static readonly int ReadOnlyDirectory =
+        0x80000 | (RuntimeInformation.ProcessArchitecture == Architecture.Arm64 ? 0x4000 : 0x10000);
 
     /// <summary>Flushes the file system while writers still run, so that little is left for the freeze.</summary>
     /// <exception cref="IOException">The flush failed.</exception>

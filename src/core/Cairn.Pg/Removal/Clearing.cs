@@ -29,6 +29,14 @@ internal sealed class Clearing(PgContext pg, ObjectGates gates, Replication repl
     /// <summary>Older states looked at in one input, and removed at a time: an object may have a hundred thousand.</summary>
     private const int StatesMax = 1024;
 
+    /// <summary>Older states removed at a time. Clients wait behind that on every copy, so it has to be over soon.</summary>
+    private const int TrimmedAtATime = 64;
+
+    /// <summary>
+    /// Each removal begins by listing all states of its object. So of very many states it takes this part, up to <see cref="StatesMax"/>.
+    /// </summary>
+    private const int TrimmedPart = 16;
+
     private const long RetryMs = 1000;
 
     /// <summary>What can't be removed now may stay so for days, as long as it is unfound: looking for it again must cost next to nothing.
@@ -123,9 +131,10 @@ internal sealed class Clearing(PgContext pg, ObjectGates gates, Replication repl
         _hasLeftSome |= pg.Missing.Items.Any(m => areTrimmed || pg.Map.IsGoing(m.Object.Pool, m.Object.Namespace));
         int removed = 0;
         int states = 0;
+        int trimmed = 0;
         foreach ((ObjectId id, ObjectStat stat) in objects)
         {
-            if (removed == RemovedMax || states >= StatesMax)
+            if (removed == RemovedMax || states >= StatesMax || trimmed >= TrimmedAtATime)
             {
                 _isAtEnd = false;
                 break;
@@ -144,17 +153,19 @@ internal sealed class Clearing(PgContext pg, ObjectGates gates, Replication repl
             bool isFree = isGoing ? gates.IsIdle(id) : gates.CanChangeBetween(id);
             if (isFree && !pg.Missing.Contains(id) && progress.CanClear(id))
             {
+                int taken = Math.Min(unseen.Length, Math.Clamp(unseen.Length / TrimmedPart, TrimmedAtATime, StatesMax));
                 if (isGoing)
                 {
                     Remove(id, stat);
                 }
                 else
                 {
-                    Trim(id, stat, unseen.Length > StatesMax ? unseen[^StatesMax..] : unseen);
+                    Trim(id, stat, unseen[^taken..]);
                 }
 
                 removed++;
-                if (unseen.Length > StatesMax)
+                trimmed += taken;
+                if (taken < unseen.Length)
                 {
                     (_lookedAtTo, _isAtEnd) = (before, false); // The rest of them is next.
                     break;

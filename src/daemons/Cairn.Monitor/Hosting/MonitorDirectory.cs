@@ -60,18 +60,9 @@ internal static class MonitorDirectory
     /// <returns>The path that the old folder was moved to.</returns>
     public static string BeginAnew(string path, Guid fsid, string name, DateTimeOffset now)
     {
-        path = Path.TrimEndingDirectorySeparator(Path.GetFullPath(path));
-        string made = $"{path}.made";
-        if (Directory.Exists(made))
-        {
-            Directory.Delete(made, recursive: true); // An earlier attempt was interrupted.
-        }
-
+        string made = FolderSwap.EmptyPlace(path, "made");
         Create(made, fsid, name, isFounder: false);
-        string old = $"{path}.{now.UtcDateTime:yyyyMMdd-HHmmss}";
-        Directory.Move(path, old);
-        Directory.Move(made, path);
-        return old;
+        return FolderSwap.Replace(path, made, now)!;
     }
 
     /// <summary>Records the folder's owner. Do this last, because a folder with an fsid counts as complete.</summary>

@@ -13,8 +13,6 @@ internal sealed record StoppedMonitor(MonitorState State, long Index, long Term)
     /// <summary>The state of a monitor that has lost everything.</summary>
     public static StoppedMonitor Nothing { get; } = new(MonitorState.Empty, 0, 0);
 
-    private const string OldPrefix = "old-";
-
     // No log has this many entries per epoch. So if a monitor comes back with an old folder, its log is not longer than the new one.
     private const long EntriesPerEpochMax = 1000;
 
@@ -24,10 +22,10 @@ internal sealed record StoppedMonitor(MonitorState State, long Index, long Term)
     /// </remarks>
     public static async Task<StoppedMonitor> ReadAsync(string directory, CancellationToken cancellationToken)
     {
-        string copy = EmptyPlace(directory, "read");
+        string copy = FolderSwap.EmptyPlace(directory, "read");
         try
         {
-            foreach (string file in Entries(directory).SelectMany(static e => File.Exists(e)
+            foreach (string file in FolderSwap.Entries(directory).SelectMany(static e => File.Exists(e)
                 ? [e]
                 : Directory.EnumerateFiles(e, "*", SearchOption.AllDirectories)))
             {
@@ -45,7 +43,7 @@ internal sealed record StoppedMonitor(MonitorState State, long Index, long Term)
         }
         finally
         {
-            Remove(copy);
+            FolderSwap.Remove(copy);
         }
     }
 
@@ -56,7 +54,7 @@ internal sealed record StoppedMonitor(MonitorState State, long Index, long Term)
     public async Task<string?> ReplaceAsync(
         string directory, MonitorState state, string name, DateTimeOffset now, CancellationToken cancellationToken)
     {
-        string made = EmptyPlace(directory, "made");
+        string made = FolderSwap.EmptyPlace(directory, "made");
         long index = Math.Max(Index + 1, state.Epoch.Value * EntriesPerEpochMax);
         long term = Math.Max(Term + 1, now.ToUnixTimeSeconds()); // No old monitor's term is this high: elections don't happen every second.
         await MonitorStateMachine.WriteSnapshotAsync(made, state, index, term, cancellationToken);
@@ -67,49 +65,6 @@ internal sealed record StoppedMonitor(MonitorState State, long Index, long Term)
         }
 
         MonitorDirectory.SetOwner(made, state.Map!.Fsid, name);
-        string[] there = [.. Entries(directory)];
-        string? old = State.Map is null ? null : Path.Combine(directory, $"{OldPrefix}{now.UtcDateTime:yyyyMMdd-HHmmss}");
-        string left = old ?? EmptyPlace(directory, "left");
-        Directory.CreateDirectory(left);
-        Move(there, left, isArriving: false);
-        Move(Entries(made), directory, isArriving: true);
-        Remove(made);
-        if (old is null)
-        {
-            Remove(left);
-        }
-
-        return old;
-    }
-
-    /// <summary>The fsid file leaves first and arrives last, so that a monitor can only start in a complete folder.</summary>
-    private static void Move(IEnumerable<string> entries, string to, bool isArriving)
-    {
-        foreach (string entry in entries.OrderBy(e => MonitorDirectory.IsOwnersMark(e) == isArriving).ToArray())
-        {
-            Directory.Move(entry, Path.Combine(to, Path.GetFileName(entry)));
-        }
-    }
-
-    /// <summary>What a monitor has in its folder, without what rescues left there.</summary>
-    private static IEnumerable<string> Entries(string directory) => !Directory.Exists(directory) ? [] :
-        Directory.GetFileSystemEntries(directory).Where(static e => Path.GetFileName(e) is var name
-            && name[0] != '.' && name is not (FolderLock.Name or MonitorDirectory.LostAndFound)
-            && !name.StartsWith(OldPrefix, StringComparison.Ordinal));
-
-    /// <summary>Returns an unused path on the same file system as the folder.</summary>
-    private static string EmptyPlace(string directory, string purpose)
-    {
-        string path = Path.Combine(directory, $".{purpose}");
-        Remove(path);
-        return path;
-    }
-
-    private static void Remove(string path)
-    {
-        if (Directory.Exists(path))
-        {
-            Directory.Delete(path, recursive: true);
-        }
+        return FolderSwap.Replace(directory, made, State.Map is null ? null : now);
     }
 }

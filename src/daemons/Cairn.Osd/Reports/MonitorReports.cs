@@ -64,8 +64,7 @@ internal sealed class MonitorReports(OsdId whoami, MonitorSession monitors, MapH
         {
             upThru = _upThru;
             _upThru = Epoch.None;
-            // There is one call for each epoch that requests are based on, since the monitors drop requests that are based on an outdated
-            // mapping.
+            // There is one call for each epoch that requests are based on, since a call names one epoch.
             temps =
             [
                 .. _pgTemps.GroupBy(static t => t.Value.Epoch).Select(

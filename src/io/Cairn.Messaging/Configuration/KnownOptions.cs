@@ -22,7 +22,8 @@ public static partial class KnownOptions
     /// <summary>Which cluster a daemon belongs to, how it is reached, and where its keys and its data are.</summary>
     private static readonly FrozenSet<string> Local =
     [
-        "fsid", "tls_dir", "ms_mode", "osd_data", "osd_store_block", "osd_store_separate_files", "osd_addr", "osd_admin_addr",
+        "fsid", "tls_dir", "ms_mode", "osd_data", "osd_store_block", "osd_store_db", "osd_store_separate_files",
+        "osd_addr", "osd_admin_addr",
     ];
 
     private static readonly FrozenDictionary<string, ConfigOption> ByName = Common().Concat(Monitor()).Concat(Osd()).Concat(Client())
