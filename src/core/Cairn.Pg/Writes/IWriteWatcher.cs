@@ -11,12 +11,12 @@ internal interface IWriteWatcher
     /// <summary>Every copy has it, and whoever asked was answered.</summary>
     void OnCommitted(ObjectId id);
 
-    /// <summary>After some were committed, or none: others may go on that wait for more than one.</summary>
+    /// <summary>Called after each round of commits, even an empty one, for work that waits on several writes.</summary>
     void OnAllCommitted();
 
-    /// <summary>Its interval ended first: nobody knows whether the next one will have it.</summary>
+    /// <summary>The interval ended before the write was committed. The next interval may or may not have it.</summary>
     void OnTakenBack(InFlightWrite write);
 
-    /// <summary>A copy has no room any more: who waits for an object to be copied there need not.</summary>
+    /// <summary>A replica has become full. Writes that wait for an object to be recovered there can now be refused at once.</summary>
     void OnReplicaFull();
 }

@@ -12,7 +12,7 @@ internal sealed class InFlightWrite(RepOp message, List<(OsdId Copy, RepOp Share
 {
     public LogEntry Entry { get; } = message.Entry;
 
-    /// <summary>By our monotonic clock.</summary>
+    /// <summary>When the write was submitted, on our monotonic clock.</summary>
     public long SubmittedAtMs { get; } = submittedAtMs;
 
     /// <summary>
@@ -20,13 +20,13 @@ internal sealed class InFlightWrite(RepOp message, List<(OsdId Copy, RepOp Share
     /// </summary>
     public List<(long ConnectionToken, OsdOpReply Reply)> Replies { get; } = new(1);
 
-    /// <summary>Kept in case the interval ends first.</summary>
+    /// <summary>The client operations, kept so that they can be requeued if the interval ends first.</summary>
     public List<WaitingOp> Ops { get; } = new(1);
 
-    /// <summary>Done when committed, for writes no client asked for.</summary>
+    /// <summary>Runs when the write is committed. Only internal writes use it.</summary>
     public Action? Then { get; set; }
 
-    /// <summary>What the copy was sent, to send it again.</summary>
+    /// <summary>The message that a copy was sent, for resending.</summary>
     public RepOp ShareOf(OsdId copy)
     {
         foreach ((OsdId other, RepOp share) in others ?? [])

@@ -11,7 +11,9 @@ namespace Cairn.Pg.Writes;
 /// <summary>A replica's side of writes: log and apply in the primary's order, acknowledge when durable.</summary>
 internal sealed class ReplicaWrites(PgContext pg)
 {
-    /// <summary>Times that the primary is told again of room: the link may break just then, and nothing else says it.</summary>
+    /// <summary>
+    /// How often a change of fullness is repeated to the primary. The link may break just then, and no other message may follow.
+    /// </summary>
     private const int RoomRepeats = 5;
 
     private Eversion _durable;
@@ -29,7 +31,7 @@ internal sealed class ReplicaWrites(PgContext pg)
         {
             if (message.Entry.Version <= _durable)
             {
-                Reply(); // Sent again since our reply was lost; if it is not durable yet, the reply will come.
+                Reply(); // The write was resent because our reply was lost. If it is not durable yet, the reply follows later.
             }
 
             return;
@@ -74,7 +76,7 @@ internal sealed class ReplicaWrites(PgContext pg)
         Reply();
     }
 
-    /// <summary>The primary is to know at once, from copies that have nothing to acknowledge too.</summary>
+    /// <summary>Tells the primary at once that the store's fullness has changed, even if there is no write to acknowledge.</summary>
     public void OnRoom()
     {
         _roomRepeats = RoomRepeats;
@@ -92,7 +94,9 @@ internal sealed class ReplicaWrites(PgContext pg)
         }
     }
 
-    /// <summary>What is missing here is written when it is recovered: the change comes with it. An admin may give up on it.</summary>
+    /// <summary>
+    /// Updates the missing set for a write. A change to a missing object arrives later with its recovery, unless an admin gives up on it.
+    /// </summary>
     private void FollowMissing(LogEntry entry, RepOp message, StoreTransaction transaction)
     {
         if (!entry.ChangesObject)
@@ -102,7 +106,7 @@ internal sealed class ReplicaWrites(PgContext pg)
 
         if (message.Have is not null && pg.Missing.TryGet(entry.Object, out MissingItem known))
         {
-            message = message with { Have = known.Have }; // It may have been sent more by now than the primary has heard of.
+            message = message with { Have = known.Have }; // Recovery may have got further than the primary knows.
         }
 
         if (message.Have is { } have)

@@ -11,13 +11,13 @@ using Cairn.Pg.Storage;
 namespace Cairn.Pg.Writes;
 
 /// <summary>
-/// The primary's writes on their way: sent to every replica, submitted here, and committed, in order, once everyone has them on stable
-/// media.
+/// Replicates the primary's writes. Each is sent to every replica and submitted locally. Writes are committed in order, once every copy has
+/// them on stable media.
 /// </summary>
 /// <remarks>Every copy makes writes durable in order, so a copy's progress is one version: the newest it has.</remarks>
 internal sealed class Replication(PgContext pg, ObjectGates gates, IWriteWatcher watcher)
 {
-    /// <summary>A log that was long is shortened in steps: no write waits for all of it.</summary>
+    /// <summary>A long log is trimmed in steps, so that no single write waits for all of it.</summary>
     private const int TrimBatchesMax = 10;
 
     /// <summary>
@@ -32,18 +32,18 @@ internal sealed class Replication(PgContext pg, ObjectGates gates, IWriteWatcher
     private Eversion _awaited;
     private long _resendAtMs;
 
-    /// <summary>Every copy has everything up to here.</summary>
+    /// <summary>Every copy durably has every write up to this version.</summary>
     public Eversion Committed { get; private set; }
 
     /// <summary>See <see cref="AwaitCommitted"/>.</summary>
     public bool AreAwaitedCommitted => _inFlight.Count == 0 || Committed >= _awaited;
 
-    /// <summary>The input of the newest write: the catalog shows it from the next one on.</summary>
+    /// <summary>The input that submitted the newest write. The catalog shows the write from the next input on.</summary>
     public ulong SubmittedIn { get; private set; }
 
     public int InFlightCount => _inFlight.Count;
 
-    /// <summary>A replica said that its store has no room.</summary>
+    /// <summary>Whether some replica has reported that its store is full.</summary>
     public bool IsReplicaFull => _full.Count > 0;
 
     public bool IsFull(OsdId replica) => _full.Contains(replica);
@@ -65,7 +65,7 @@ internal sealed class Replication(PgContext pg, ObjectGates gates, IWriteWatcher
 
     /// <summary>Logs a change, sends it to the replicas and submits it here.</summary>
     /// <param name="changes">The object's changes, without log and info.</param>
-    /// <param name="here">What changes in this copy alone, and must last exactly if the entry does.</param>
+    /// <param name="here">Changes for this copy only, which must be stored atomically with the entry.</param>
     public InFlightWrite Submit(LogEntry entry, StoreTransaction changes, long objectDelta, long byteDelta, StoreTransaction? here = null)
     {
         Invariant.Require(pg.IsActive, $"pg {pg.Id} is written when all its copies are active");
@@ -99,7 +99,7 @@ internal sealed class Replication(PgContext pg, ObjectGates gates, IWriteWatcher
         return write;
     }
 
-    /// <summary>A write that no client asked for.</summary>
+    /// <summary>Submits a write that no client asked for.</summary>
     public InFlightWrite SubmitInternal(
         LogEntry entry, StoreTransaction changes, long objectDelta, long byteDelta, StoreTransaction? here = null)
     {
@@ -112,7 +112,7 @@ internal sealed class Replication(PgContext pg, ObjectGates gates, IWriteWatcher
     /// </summary>
     public void AwaitCommitted(Eversion version) => _awaited = version;
 
-    /// <summary>What every write leaves in the PG's metadata, on the primary and on replicas.</summary>
+    /// <summary>Adds the PG metadata that goes with every write, on the primary and on replicas.</summary>
     public static void AddMeta(PgContext pg, StoreTransaction transaction, LogEntry entry, Eversion? forgotten)
     {
         PgStorage.AddWritten(transaction, entry, new FastInfo(pg.Log.Tail, pg.ObjectCount, pg.Bytes));
@@ -168,7 +168,7 @@ internal sealed class Replication(PgContext pg, ObjectGates gates, IWriteWatcher
         return null;
     }
 
-    /// <summary>A reply that is long overdue was lost, or the write was: send again from where the copy stands.</summary>
+    /// <summary>Resends the writes that a copy has not acknowledged in time, since either the write or the reply was lost.</summary>
     public void OnTick()
     {
         if (_inFlight.Count == 0 || pg.NowMs < _resendAtMs)
