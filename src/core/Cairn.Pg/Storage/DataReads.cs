@@ -10,7 +10,7 @@ internal sealed class DataReads(PgContext pg)
     private readonly Dictionary<ulong, Action<DataRead>> _waiting = [];
     private ulong _lastToken;
 
-    /// <summary>Answers that still come are of no interest any more.</summary>
+    /// <summary>Forgets the pending reads. Answers that still arrive are ignored.</summary>
     public void EndInterval() => _waiting.Clear();
 
     public void Read(ObjectId id, ulong offset, int length, ReadPurpose purpose, Action<DataRead> then)

@@ -18,12 +18,12 @@ internal sealed class DurabilityQueue(PgContext pg, Action<Eversion> onWritten)
 
     public int Count => _waiting.Count + _held.Count;
 
-    /// <summary>A split is not on stable media yet, nor what this PG begins with, if it splits off.</summary>
+    /// <summary>Whether transactions are held back because a split is not durable yet.</summary>
     public bool IsHeld => _holds > 0;
 
     public void EndInterval() => _interval++;
 
-    /// <summary>Submits nothing until as many <see cref="Release"/>s: a split must reach stable media first.</summary>
+    /// <summary>Holds transactions back until a matching <see cref="Release"/>, so that a split becomes durable first.</summary>
     public void Hold() => _holds++;
 
     public void Release()
@@ -35,17 +35,19 @@ internal sealed class DurabilityQueue(PgContext pg, Action<Eversion> onWritten)
         }
     }
 
-    /// <param name="then">Done when durable, unless the interval ended before.</param>
+    /// <param name="then">Runs when the transaction is durable, unless the interval has ended.</param>
     public void Persist(StoreTransaction transaction, Action? then) => Add(transaction, new Waiting(0, _interval, default, then));
 
-    /// <param name="then">Done when durable, whatever happened meanwhile.</param>
+    /// <param name="then">Runs when the transaction is durable, even if the interval has ended.</param>
     public void PersistFinally(StoreTransaction transaction, Action then) =>
         Add(transaction, new Waiting(0, ulong.MaxValue, default, then));
 
-    /// <summary>For the write path, which needs no more than the version.</summary>
+    /// <summary>Persists a write. The write path only needs to be told the version, so there is no callback.</summary>
     public void PersistWrite(StoreTransaction transaction, Eversion version) => Add(transaction, new Waiting(0, _interval, version, null));
 
-    /// <summary>Into a child's collection, held or not. Durable in no order with the rest.</summary>
+    /// <summary>
+    /// Persists to a child's collection, even during a hold. It becomes durable in no particular order with the other transactions.
+    /// </summary>
     public void PersistElsewhere(StoreTransaction transaction, PgId collection, Action then)
     {
         _elsewhere.Add(++_lastToken, then);
@@ -71,7 +73,7 @@ internal sealed class DurabilityQueue(PgContext pg, Action<Eversion> onWritten)
 
             if (next.Then is { } then)
             {
-                Report(ref written); // In order: a write made before is acknowledged before.
+                Report(ref written); // Keep the order: earlier writes are acknowledged first.
                 then();
             }
             else if (next.Version != default)

@@ -12,7 +12,7 @@ internal static class EntryDetails
     private const byte Xattrs = 2;
     private const byte Omap = 4;
 
-    /// <summary>Reserved: what the change did to the object's snapshots follows, which are one unit with it.</summary>
+    /// <summary>Reserved flag: the change's effect on the object's snapshots follows. Object and snapshots form one unit.</summary>
     private const byte Snapshots = 8;
 
     private const int RangesMax = 1 << 16;
@@ -40,7 +40,7 @@ internal static class EntryDetails
         Write(writer, changes.Data);
     }
 
-    /// <param name="ranges">In order, apart from each other.</param>
+    /// <param name="ranges">The ranges, sorted and disjoint.</param>
     public static void Write(ByteWriter writer, IReadOnlyList<DataRange> ranges)
     {
         writer.VarUInt((ulong)ranges.Count);
@@ -54,7 +54,7 @@ internal static class EntryDetails
         }
     }
 
-    /// <exception cref="MalformedDataException">They are not an encoder's, or a newer program's.</exception>
+    /// <exception cref="MalformedDataException">The bytes are invalid, or come from a newer release.</exception>
     public static ObjectChanges ReadChanges(ref ByteReader reader)
     {
         byte flags = reader.Byte();
@@ -76,7 +76,7 @@ internal static class EntryDetails
         return new ObjectChanges(ReadRanges(ref reader), (flags & Xattrs) != 0, (flags & Omap) != 0);
     }
 
-    /// <exception cref="MalformedDataException">They are not an encoder's.</exception>
+    /// <exception cref="MalformedDataException">The bytes are not a valid list of ranges.</exception>
     public static DataRange[] ReadRanges(ref ByteReader reader)
     {
         var data = new DataRange[reader.Count(RangesMax)];

@@ -10,18 +10,20 @@ internal static class MetaKeys
     /// <summary>All of the info: written at intervals and activations.</summary>
     public const string Info = "info";
 
-    /// <summary>The log's head, and what changes with every write, as of the last change of the log that was no write.</summary>
+    /// <summary>
+    /// The log's head and the fields that change with every write, as of the last change to the log that was not a write.
+    /// </summary>
     public const string FastInfo = "info.fast";
 
     public const string PastIntervals = "intervals";
 
-    /// <summary>Of a PG that split off another: which, and when.</summary>
+    /// <summary>For a PG that split off another: its parent, and the epoch of the split.</summary>
     public const string SplitOrigin = "split.origin";
 
-    /// <summary>What scrubs found; none if they never found anything.</summary>
+    /// <summary>The scrub findings. The key is absent if scrubs never found anything.</summary>
     public const string ScrubFindings = "scrub";
 
-    /// <summary>How old the requests are that the log has forgotten; none if it has all.</summary>
+    /// <summary>The age of the requests that the log has forgotten. The key is absent if it has forgotten none.</summary>
     public const string Forgotten = "forgotten";
 
     private const string MissingPrefix = "missing.";

@@ -10,7 +10,7 @@ internal static class OmapEntries
     /// <summary>Of the values of one batch. Those of the next may be larger: it is at most twice as long.</summary>
     private const long BatchBytes = 64 << 10;
 
-    /// <param name="after">Null: from the first.</param>
+    /// <param name="after">The key to start after; null to start at the first.</param>
     public static IEnumerable<KeyValuePair<string, byte[]>> Read(PgContext pg, ObjectId id, string? after)
     {
         for (int max = 1; ;)

@@ -10,7 +10,7 @@ namespace Cairn.Pg.Storage;
 /// <summary>The PG's nouns in bytes, alike in the store and on the wire.</summary>
 internal static class PgCodec
 {
-    /// <summary>Above any set of OSDs a PG has.</summary>
+    /// <summary>No PG has a set with this many OSDs.</summary>
     private const int OsdsMax = 1024;
 
     private const int IntervalsMax = 1 << 20;
@@ -193,7 +193,7 @@ internal static class PgCodec
         Write(writer, entry.Object);
     }
 
-    /// <summary>Without its <see cref="EntryDetails"/>.</summary>
+    /// <summary>Reads a log entry without its <see cref="EntryDetails"/>.</summary>
     public static LogEntry ReadLogEntry(ref ByteReader reader)
     {
         var kind = (LogEntryKind)reader.Byte();
@@ -226,7 +226,7 @@ internal static class PgCodec
         return dup with { Request = dup.Request with { Sender = ReadSender(ref reader) } };
     }
 
-    /// <summary>Behind a dup in the store, where older programs wrote nothing.</summary>
+    /// <summary>Writes the sender after a stored dup. Older releases wrote nothing there.</summary>
     public static void WriteSender(ByteWriter writer, RequestId request)
     {
         if (request.Sender != 0)

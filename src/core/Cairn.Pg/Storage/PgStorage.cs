@@ -26,7 +26,8 @@ internal static class PgStorage
     private static ArrayBufferWriter<byte>? _scratch;
 
     /// <param name="pgNum">
-    /// Of the pool in <paramref name="storedEpoch"/>: should its map be gone when this is read, it tells what has split off since.
+    /// The pool's pg_num in <paramref name="storedEpoch"/>. If that map is gone when the PG is loaded, this shows which children have split
+    /// off since.
     /// </param>
     public static void AddInfo(StoreTransaction transaction, PgInfo info, Epoch storedEpoch, uint pgNum, PastIntervals past)
     {
@@ -47,7 +48,7 @@ internal static class PgStorage
         transaction.Add(new SetMeta(MetaKeys.PastIntervals, buffer.WrittenSpan.ToArray()));
     }
 
-    /// <summary>An entry just made, the newest, and what the PG has come to with it.</summary>
+    /// <summary>Stores a new write's log entry together with the PG's tail and counts after it.</summary>
     public static void AddWritten(StoreTransaction transaction, LogEntry entry, in FastInfo info)
     {
         ArrayBufferWriter<byte> buffer = Scratch();
@@ -79,7 +80,7 @@ internal static class PgStorage
         transaction.Add(new SetLog(dup.Version, buffer.WrittenSpan.ToArray()));
     }
 
-    /// <summary>How old the requests are that the log has forgotten, and those that it will forget.</summary>
+    /// <summary>Stores the ages of the requests that the log has forgotten, and of those that it will forget.</summary>
     public static void AddForgotten(StoreTransaction transaction, PgLog log)
     {
         if (log.ForgottenUnixMs == 0)
@@ -90,7 +91,7 @@ internal static class PgStorage
 
         ArrayBufferWriter<byte> buffer = Scratch();
         var writer = new ByteWriter(buffer);
-        writer.VarInt(log.ForgottenUnixMs); // All that older programs know, and read.
+        writer.VarInt(log.ForgottenUnixMs); // Older releases read only this field.
         foreach (RequestAge age in log.Ages)
         {
             writer.VarUInt(age.UpTo);
@@ -119,7 +120,7 @@ internal static class PgStorage
     public static void AddWholeLog(StoreTransaction transaction, PgLog log, MissingSet missing)
     {
         transaction.Add(new ClearLog());
-        transaction.Add(new RemoveMetaRange(OldLogKeys.All.From, OldLogKeys.All.To)); // Of a split that an older program was cut off in.
+        transaction.Add(new RemoveMetaRange(OldLogKeys.All.From, OldLogKeys.All.To)); // Left by an older release's interrupted split.
         transaction.Add(new RemoveMetaRange(MetaKeys.AllMissing.From, MetaKeys.AllMissing.To));
         AddForgotten(transaction, log);
         foreach (DupEntry dup in log.ListDups())
@@ -138,7 +139,7 @@ internal static class PgStorage
         }
     }
 
-    /// <param name="log">As the merge left it.</param>
+    /// <param name="log">The log after the merge.</param>
     public static void AddMerge(StoreTransaction transaction, PgLog log, LogMergeOutcome outcome, MissingSet missing)
     {
         foreach (LogEntry entry in outcome.Divergent)
@@ -173,7 +174,7 @@ internal static class PgStorage
         ArrayBufferWriter<byte> buffer = Scratch();
         var writer = new ByteWriter(buffer);
         PgCodec.Write(writer, findings);
-        PgCodec.Write(writer, findings.ByOsd); // Older programs leave it unread.
+        PgCodec.Write(writer, findings.ByOsd); // Older releases ignore this part.
         transaction.Add(new SetMeta(MetaKeys.ScrubFindings, buffer.WrittenSpan.ToArray()));
     }
 
@@ -196,7 +197,7 @@ internal static class PgStorage
         return IsSplitCutOff(catalog, pg) ? null : ReadEpoch(bytes);
     }
 
-    /// <summary>The metadata of a child was stored, but the parent is still before the split.</summary>
+    /// <summary>Whether this is a child whose metadata was stored, but whose parent never completed the split.</summary>
     private static bool IsSplitCutOff(IObjectCatalog catalog, PgId pg)
     {
         if (catalog.GetMeta(pg, MetaKeys.SplitOrigin) is not { } origin)
@@ -217,7 +218,7 @@ internal static class PgStorage
         return PgCodec.ReadEpoch(ref reader);
     }
 
-    /// <param name="now">Not needed to look at it only.</param>
+    /// <param name="now">The current time. It can be left out when the PG is only inspected.</param>
     public static StoredPg Read(IObjectCatalog catalog, PgId pg, PgTime now = default)
     {
         byte[]? bytes = catalog.GetMeta(pg, MetaKeys.Info);
@@ -291,7 +292,9 @@ internal static class PgStorage
         return reader.Remaining == 0 ? findings : findings with { ByOsd = PgCodec.ReadBadCopies(ref reader) };
     }
 
-    /// <summary>What makes a log of metadata, as older programs wrote it, a log; null if there is none.</summary>
+    /// <summary>
+    /// Builds the transaction that converts a log that older releases stored as metadata keys. Returns null if there is no such log.
+    /// </summary>
     public static StoreTransaction? ConvertOldLog(IObjectCatalog catalog, PgId pg)
     {
         IReadOnlyList<KeyValuePair<string, byte[]>> old = catalog.ListMeta(pg, OldLogKeys.All.From, OldLogKeys.All.To);
@@ -318,7 +321,7 @@ internal static class PgStorage
             switch (reader.Byte())
             {
                 case DupTag when PgCodec.ReadStoredDup(ref reader) is var dup:
-                    if (!AgeInDup.Is(dup)) // An older program took it for a request.
+                    if (!AgeInDup.Is(dup)) // An older release stored such an age as if it were a request.
                     {
                         log.Add(dup);
                     }

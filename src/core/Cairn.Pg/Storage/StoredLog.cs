@@ -26,10 +26,10 @@ internal sealed class StoredLog(Eversion head, FastInfo info)
         }
     }
 
-    /// <summary>All were added.</summary>
+    /// <summary>Builds the segment. Call it after all entries have been added.</summary>
     public LogSegment ToSegment()
     {
-        // A trimmed entry stays in the store as it is: it is a dup until it is forgotten.
+        // A trimmed entry stays in the store unchanged, and serves as a dup until it is forgotten.
         int trimmed = _entries.FindIndex(e => e.Version > Info.Tail);
         trimmed = trimmed < 0 ? _entries.Count : trimmed;
         _dups.AddRange(_entries.Take(trimmed).Select(static e => new DupEntry(e.Version, e.Request, e.Status)));
