@@ -11,7 +11,7 @@ using Cairn.Pg.Scrub;
 
 namespace Cairn.Pg.Stats;
 
-/// <summary>Counts what the PG does, and publishes its stats: at once when its state changes, else with a tick.</summary>
+/// <summary>Counts what the PG does and publishes its stats: at once when its state changes, otherwise on a tick.</summary>
 internal sealed class StatsReporter(
     PgContext pg,
     ReadLease lease,
@@ -28,7 +28,7 @@ internal sealed class StatsReporter(
     private long _lastCleanUnixMs;
     private long _publishedAtMs;
 
-    /// <summary>A primary in peace is heard of at least this often: the monitor forgets stats with a leader change.</summary>
+    /// <summary>An idle primary publishes at least this often, because the monitors forget the stats when their leader changes.</summary>
     private const long PublishEveryMs = 5000;
 
     public void OnTick()
