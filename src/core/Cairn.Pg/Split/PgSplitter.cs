@@ -11,10 +11,10 @@ namespace Cairn.Pg;
 /// set and objects.
 /// </summary>
 /// <remarks>
-/// Two collections can't change in one transaction, so: first each child's metadata is stored in its own collection, then, in one
-/// transaction, the parent's objects move and its stored epoch passes the split. Until that one is durable nothing else of parent or
-/// children is submitted. After a crash in between the parent is still before the split, which tells that a child found beside it does
-/// not count; the split is done again.
+/// One transaction can't change two collections, so a split has two steps. First each child's metadata is stored in its own collection.
+/// Then one transaction moves the parent's objects and advances its stored epoch past the split. Neither parent nor children submit
+/// anything else until that is durable. After a crash in between, the parent's epoch is still before the split. The stored children are
+/// then ignored, and the split is done again.
 /// </remarks>
 internal static class PgSplitter
 {
