@@ -10,7 +10,7 @@ namespace Cairn.Pg.Scrub;
 /// <param name="Bad">The copies that differ, and in what. Sorted by OSD.</param>
 public sealed record InconsistentObject(ObjectId Object, OsdId? Good, Eversion Version, ImmutableSortedDictionary<OsdId, ScrubErrors> Bad)
 {
-    /// <summary>The copies are alike but for their data, which only a deep scrub looks at.</summary>
+    /// <summary>Whether the copies differ only in their data, which only a deep scrub reads.</summary>
     public bool IsInDataOnly => Bad.Values.All(static e => (e & ~(ScrubErrors.ReadError | ScrubErrors.DataMismatch)) == 0);
 
     public override string ToString() =>

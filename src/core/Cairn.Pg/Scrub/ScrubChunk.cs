@@ -24,7 +24,9 @@ internal sealed class ScrubChunk(ulong sequence, ObjectId? after, ObjectId? upTo
 
     public bool IsAsked { get; set; }
 
-    /// <summary>A write was let in. The log may not go back to it any more when the chunk has been read.</summary>
+    /// <summary>
+    /// Whether a write got into the chunk. The log can't be relied on for this: it may be trimmed before the chunk has been read.
+    /// </summary>
     public bool IsWritten { get; set; }
 
     public long AskedAtMs { get; set; }

@@ -14,7 +14,7 @@ public readonly record struct ScrubFindings(long ScrubUnixMs, int Errors, long D
 {
     private readonly ImmutableArray<BadCopies> _byOsd;
 
-    /// <summary>Who has them, ascending. Only who found them knows; for all others this is empty.</summary>
+    /// <summary>The bad copies per OSD, sorted. Only the primary that found them knows this; on other copies it is empty.</summary>
     public ImmutableArray<BadCopies> ByOsd
     {
         get => _byOsd.IsDefault ? [] : _byOsd;
@@ -25,10 +25,10 @@ public readonly record struct ScrubFindings(long ScrubUnixMs, int Errors, long D
 
     public int CountOf(BadCopies copies, PgHistory history) => CountOf(copies.Errors, copies.DeepErrors, history);
 
-    /// <summary>Whether the other says the same, but for who has them.</summary>
+    /// <summary>Whether the findings are equal, ignoring which OSDs have the bad copies.</summary>
     public bool IsAs(ScrubFindings other) => this with { ByOsd = default } == other with { ByOsd = default };
 
-    /// <summary>Some of the copies are there no more.</summary>
+    /// <summary>Returns the findings without the bad copies that no longer exist.</summary>
     public ScrubFindings Without(Func<BadCopies, bool> isGone)
     {
         ImmutableArray<BadCopies> gone = [.. ByOsd.Where(isGone)];

@@ -98,7 +98,7 @@ internal sealed class ScrubMapBuilder
                     ? entry
                     : entry with { DataDigest = Crc32C.Append(entry.DataDigest, data.Span) };
             }
-            else if (state.Snapshot == ObjectId.Head || _pg.Catalog.TryStat(_pg.Id, state, out _)) // Else it was trimmed meanwhile.
+            else if (state.Snapshot == ObjectId.Head || _pg.Catalog.TryStat(_pg.Id, state, out _)) // Otherwise it was trimmed.
             {
                 _entries[_reading] = entry with { ReadFailed = true };
                 _parts.Clear();
@@ -137,7 +137,7 @@ internal sealed class ScrubMapBuilder
         }
     }
 
-    /// <summary>Of the object's xattrs, and of all that its older states have beside data.</summary>
+    /// <summary>A digest of the object's xattrs, and of everything in its older states except their data.</summary>
     private uint StatesDigest(ObjectId head)
     {
         uint digest = 0;

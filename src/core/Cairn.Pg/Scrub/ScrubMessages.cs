@@ -16,7 +16,7 @@ public sealed record ScrubRequest(ulong Sequence, ObjectId? After, ObjectId? UpT
     public bool OfKept { get; init; }
 }
 
-/// <summary>What a copy holds of a chunk, in order.</summary>
+/// <summary>A copy's objects in a chunk, in order.</summary>
 public sealed record ScrubMap(ulong Sequence, IReadOnlyList<ScrubEntry> Entries) : PgMessage;
 
 /// <summary>The primary tells its replicas what scrubs found.</summary>

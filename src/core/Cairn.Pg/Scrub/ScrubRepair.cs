@@ -28,7 +28,7 @@ internal static class ScrubRepair
 
         if (isWritten)
         {
-            return true; // Removed since: there is nothing left to repair, and nobody has what was found any more.
+            return true; // The object was removed since, so there is nothing left to repair.
         }
 
         if (found.Good is null || found.Version == Eversion.Zero)

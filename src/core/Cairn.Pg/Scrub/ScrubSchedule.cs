@@ -12,7 +12,7 @@ internal static class ScrubSchedule
     private const ulong YearSeconds = 365 * 86_400;
     private const long SpreadParts = 1024;
 
-    /// <returns>Null: nothing is due.</returns>
+    /// <returns>True if a deep scrub is due, false if a shallow one is, and null if neither is.</returns>
     public static bool? IsDeepDue(PgId pg, PgHistory history, OsdMapFlags flags, Pool pool, ScrubTimes times, long nowUnixMs)
     {
         if (!times.Allow(nowUnixMs))
@@ -41,7 +41,7 @@ internal static class ScrubSchedule
     private static bool IsOver(long sinceUnixMs, long intervalMs, long nowUnixMs) =>
         nowUnixMs - sinceUnixMs > intervalMs || PgHistory.IsAhead(sinceUnixMs, nowUnixMs);
 
-    // By the PG's id, not by chance: the core has none.
+    // The offset comes from the PG's id, because the core has no source of randomness.
     private static long Spread(PgId pg, long intervalMs)
     {
         long part = ((pg.Seed * 0x9e3779b1L) + (pg.Pool * 31)) & (SpreadParts - 1);

@@ -16,7 +16,7 @@ public sealed record ScrubTimes
     /// <summary><c>osd_scrub_min_interval</c>, for pools that have none of their own.</summary>
     public long IntervalMs { get; init; } = DayMs;
 
-    /// <summary><c>osd_deep_scrub_interval</c>, likewise.</summary>
+    /// <summary><c>osd_deep_scrub_interval</c>, for pools that have none of their own.</summary>
     public long DeepIntervalMs { get; init; } = 7 * DayMs;
 
     /// <summary><c>osd_scrub_begin_hour</c> and <c>osd_scrub_end_hour</c>.</summary>
@@ -25,7 +25,7 @@ public sealed record ScrubTimes
     /// <summary><c>osd_scrub_begin_week_day</c> and <c>osd_scrub_end_week_day</c>.</summary>
     public (int Begin, int End) WeekDays { get; init; }
 
-    /// <summary>Whether a scrub that nobody has ordered may begin at this time.</summary>
+    /// <summary>Whether a scheduled scrub may start at this time.</summary>
     public bool Allow(long unixMs) => IsWithin(unixMs / HourMs % 24, Hours) && IsWithin(((unixMs / DayMs) + FirstWeekDay) % 7, WeekDays);
 
     private static bool IsWithin(long now, (int Begin, int End) span) =>

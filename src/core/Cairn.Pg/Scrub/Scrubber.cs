@@ -14,18 +14,18 @@ using Cairn.Pg.Writes;
 namespace Cairn.Pg.Scrub;
 
 /// <summary>
-/// Compares the copies of a clean PG, a chunk of objects at a time: metadata, and in a deep scrub every byte. A write to the present
-/// chunk has it compared again, in smaller pieces; only when that has happened a few times do writes wait. A new interval ends it; it
-/// is due again then. So many PGs of an OSD at a time as its book of scrubs has places.
+/// Compares the copies of a clean PG, one chunk of objects at a time. It compares metadata, and in a deep scrub every byte. A write to the
+/// current chunk preempts it, and it is compared again in smaller chunks. Writes only wait after several preemptions. A new interval
+/// cancels the scrub, which is then due again. The OSD's scrub reserver limits how many of its PGs scrub at once.
 /// </summary>
-/// <param name="findings">As they were stored.</param>
+/// <param name="findings">The stored findings of earlier scrubs.</param>
 /// <remarks>Source: Ceph documentation, "Scrub"; <c>osd_scrub_chunk_max</c> 25, <c>osd_scrub_max_preemptions</c> 5.</remarks>
 internal sealed class Scrubber(
     PgContext pg, ObjectGates gates, Replication replication, ObjectSources sources, ScrubFindings findings)
 {
     private const int ChunkObjectsMax = 25;
 
-    /// <summary>Times that writes may spoil a chunk. Each time the next is half as large.</summary>
+    /// <summary>How often writes may preempt a chunk. Each time the next chunk is half as large.</summary>
     private const int PreemptionsMax = 5;
 
     /// <summary>
@@ -34,24 +34,24 @@ internal sealed class Scrubber(
     /// </summary>
     private const ulong ChunkBytesMax = 16 << 20;
 
-    /// <summary>Reported by object; those beyond are only counted.</summary>
+    /// <summary>The most objects that are listed individually. Further ones are only counted.</summary>
     private const int ReportedMax = 1000;
 
     private readonly List<InconsistentObject> _found = [];
 
-    /// <summary>Those that are as they were found. The log may not go back to what was written meanwhile.</summary>
+    /// <summary>The inconsistent objects that have not been written since. The log may not reach back far enough to tell.</summary>
     private readonly HashSet<ObjectId> _unwritten = [];
 
-    /// <summary>Good copies of them are on their way. Until then they count: a new interval forgets that they are wanted.</summary>
+    /// <summary>The objects being repaired. They count as errors until that is done, because a new interval forgets the repair.</summary>
     private InconsistentObject[] _repairing = [];
 
-    /// <summary>Until it is done: a new interval may end it on the way.</summary>
+    /// <summary>The admin's command. It is kept until the scrub completes, because a new interval may interrupt it.</summary>
     private ScrubCommand? _ordered;
 
-    /// <summary>Of objects up to this one the present scrub has read what is kept of older states.</summary>
+    /// <summary>The current scrub has read the older states of all objects up to this one.</summary>
     private ObjectId? _keptReadTo;
 
-    /// <summary>Copies that lack some of it.</summary>
+    /// <summary>The copies with an older state that could not be read.</summary>
     private readonly HashSet<(OsdId Osd, ObjectId Object)> _badKept = [];
 
     private ScrubCommand? _running;
@@ -77,17 +77,19 @@ internal sealed class Scrubber(
     /// <summary>Bad copies that scrubs found and nobody repaired since.</summary>
     public int ErrorCount => findings.CountIn(pg.History);
 
-    /// <summary>Who has them, as far as that is known.</summary>
+    /// <summary>The bad copies per OSD, as far as known.</summary>
     public IEnumerable<KeyValuePair<OsdId, int>> ErrorsByOsd =>
         findings.ByOsd.Select(c => KeyValuePair.Create(c.Osd, findings.CountOf(c, pg.History))).Where(static c => c.Value > 0);
 
     /// <summary>The bad copies that <see cref="ErrorCount"/> counts, as far as this primary found them and they are not too many.</summary>
     public IReadOnlyList<InconsistentObject> Inconsistencies { get; private set; } = [];
 
-    /// <summary>What was found of the object is no longer so.</summary>
+    /// <summary>Called when the object is written, which makes the findings about it out of date.</summary>
     public void OnWrite(ObjectId id) => _unwritten.Remove(id);
 
-    /// <summary>Writes to the object wait while its part of the PG is compared, if others have kept that from being done.</summary>
+    /// <summary>
+    /// Whether a write to the object must wait. It must if it is in the current chunk and writes have preempted that too often.
+    /// </summary>
     public bool Blocks(ObjectId id)
     {
         if (_chunk is null or { IsOfKept: true } || !_chunk.Contains(id))
@@ -107,17 +109,17 @@ internal sealed class Scrubber(
 
     public void EndInterval()
     {
-        _chunk = null; // Its waiting writers start over with the interval.
+        _chunk = null; // The writes that wait for it start over in the new interval.
         _running = null;
         _answering = null;
         _found.Clear();
         _unwritten.Clear();
         _repairing = [];
-        Inconsistencies = pg.IsPrimary ? Inconsistencies : []; // What others find and repair, they do not tell.
+        Inconsistencies = pg.IsPrimary ? Inconsistencies : []; // A replica is not told which objects are repaired.
         ReleaseReservation();
     }
 
-    /// <summary>It is this PG's turn among those of the OSD; another's, if there is nothing to do any more.</summary>
+    /// <summary>Called when this PG gets a scrub slot. It releases the slot if there is nothing left to do.</summary>
     public void OnReserved()
     {
         if (_isReserving)
@@ -131,7 +133,7 @@ internal sealed class Scrubber(
         }
     }
 
-    /// <summary>Copies elsewhere are of no use now, and one on a new disk was made anew: what was bad of them is gone.</summary>
+    /// <summary>Forgets errors on copies that no longer count: strays, and copies that were rebuilt on a new disk.</summary>
     public void OnClean()
     {
         SettleRepairs();
@@ -172,7 +174,7 @@ internal sealed class Scrubber(
         GoOn();
     }
 
-    /// <summary>Writes were committed everywhere.</summary>
+    /// <summary>Called when writes have been committed on all copies.</summary>
     public void OnCommitted()
     {
         if (_chunk is { IsAsked: false })
@@ -195,7 +197,7 @@ internal sealed class Scrubber(
                 Collect(chunk, from, map.Entries);
                 break;
             default:
-                break; // Of a chunk that is over.
+                break; // The message is stale or a repeat.
         }
     }
 
@@ -218,7 +220,7 @@ internal sealed class Scrubber(
 
         if (_ordered is null && pg.History.LastScrubUnixMs == 0)
         {
-            // A new PG has nothing to compare: its time counts from its beginning.
+            // A new PG has nothing to compare, so its scrub intervals start now.
             pg.History = pg.History with { LastScrubUnixMs = pg.Now.UnixMs, LastDeepScrubUnixMs = pg.Now.UnixMs };
             return;
         }
@@ -247,7 +249,10 @@ internal sealed class Scrubber(
         StartChunk(after: null);
     }
 
-    /// <summary>Another primary found bad copies: whose they are must be known, and the disk may be another by now.</summary>
+    /// <summary>
+    /// Whether a scrub is needed to find out which OSDs hold the bad copies that another primary found. Their disks may have been replaced
+    /// since.
+    /// </summary>
     private bool MustFindWho() => ErrorCount > ErrorsByOsd.Sum(static c => c.Value) && IsDeepDue(new PgHistory()) == true;
 
     private bool? IsDeepDue(PgHistory history) =>
@@ -298,14 +303,14 @@ internal sealed class Scrubber(
 
     private void GoOn()
     {
-        // What was begun before the chunk was closed must be on every copy, and in every catalog.
+        // Writes that began before the chunk was chosen must be on every copy, and in every catalog.
         bool isSettled = replication.InFlightCount == 0 || (_chunk is not null && replication.Committed >= _chunk.Head);
         if (_chunk is not { IsAsked: false } chunk || !isSettled)
         {
             return;
         }
 
-        // The catalog doesn't show a write of this input yet. And with no other copy to wait for, one input would go through all of the PG.
+        // The catalog doesn't show a write of this input yet. Also, with no replica to wait for, a single input would scrub the whole PG.
         if (replication.SubmittedIn == pg.InputSerial || _askedIn == pg.InputSerial)
         {
             pg.WakeAt(pg.NowMs);
@@ -359,7 +364,8 @@ internal sealed class Scrubber(
             return;
         }
 
-        // If a write got in, what was collected is of two states. Also one that was reading when the chunk was closed.
+        // If a write got in, the collected maps may show different states. That includes a write that was still reading when the chunk was
+        // chosen.
         bool wasWritten = chunk.IsWritten || pg.Log.EntriesAfter(chunk.Head).Exists(e => e.ChangesObject && chunk.Contains(e.Object));
         if (!wasWritten)
         {
@@ -378,7 +384,7 @@ internal sealed class Scrubber(
         }
         else
         {
-            Finish(); // Before those who wait go on: what is to be repaired must not change first.
+            Finish(); // Finish before the waiting writes resume, so that they can't change what needs repair.
         }
 
         foreach (ObjectId id in chunk.Awaited)
@@ -394,7 +400,7 @@ internal sealed class Scrubber(
             if (pg.Missing.Contains(item.Object)
                 || pg.Replicas.Any(o => pg.Peers[o].Missing is { } missing && missing.Contains(item.Object)))
             {
-                continue; // Known, and on its way.
+                continue; // The object is known to be missing, and will be recovered.
             }
 
             Count(item, 1);
@@ -441,11 +447,11 @@ internal sealed class Scrubber(
         pg.Reconsider();
         if (pg.IsClean)
         {
-            SettleRepairs(); // Nothing had to be copied.
+            SettleRepairs(); // No object had to be copied.
         }
     }
 
-    /// <summary>Every copy has all, also of what was repaired.</summary>
+    /// <summary>Removes the repaired objects from the findings, now that every copy is complete.</summary>
     private void SettleRepairs()
     {
         if (_repairing.Length == 0)
@@ -473,7 +479,7 @@ internal sealed class Scrubber(
 
     private ScrubFindings Findings(bool isDeep, long nowUnixMs)
     {
-        // What only a deep scrub sees stands until the next.
+        // Errors that only a deep scrub can see are kept until the next deep scrub.
         Dictionary<OsdId, int> deepBefore = isDeep ? [] : findings.ByOsd.ToDictionary(static c => c.Osd, static c => c.DeepErrors);
         BadCopies Of(OsdId osd)
         {
