@@ -51,7 +51,7 @@ internal sealed class PrimaryReservations(PgContext pg, Action onGranted, Action
 
     public void EndInterval()
     {
-        // The receivers see the interval end themselves.
+        // No release is sent, because the receivers see the end of the interval themselves.
         if (IsWanted)
         {
             Forget();
@@ -68,7 +68,9 @@ internal sealed class PrimaryReservations(PgContext pg, Action onGranted, Action
         }
     }
 
-    /// <summary>Taken back, here or there: all is given back, and asked for again by whoever still needs it.</summary>
+    /// <summary>
+    /// Called when a local or remote slot is revoked. All slots are released, and the owner asks again if it still needs them.
+    /// </summary>
     public void OnLost()
     {
         if (IsWanted)
@@ -87,7 +89,7 @@ internal sealed class PrimaryReservations(PgContext pg, Action onGranted, Action
         }
         else if (!_held.Contains(from))
         {
-            pg.Send(from, new ReserveRelease { Pg = pg.Id, Epoch = pg.Map.Epoch }); // It was released, and that was lost.
+            pg.Send(from, new ReserveRelease { Pg = pg.Id, Epoch = pg.Map.Epoch }); // Our earlier release was lost.
         }
     }
 

@@ -65,7 +65,7 @@ internal sealed class ReplicaReservation(PgContext pg)
         }
     }
 
-    /// <summary>What was begun while there was room ends when there is none.</summary>
+    /// <summary>Gives up the reservation if the store has become too full.</summary>
     public void OnRoom()
     {
         if (_isRequested && IsTooFull)
@@ -75,7 +75,7 @@ internal sealed class ReplicaReservation(PgContext pg)
         }
     }
 
-    /// <summary>Says again that the place is held: if the primary released it, and that was lost, it does so again.</summary>
+    /// <summary>Repeats the grant. If the primary's release was lost, this makes it send another.</summary>
     public void OnTick()
     {
         if (_isHeld && pg.NowMs - _grantedAtMs >= pg.Options.ResendMs)

@@ -12,6 +12,6 @@ public enum ReservationSide
     /// <summary><c>osd_max_scrubs</c>: PGs of this OSD's that are scrubbed at a time.</summary>
     Scrub = 2,
 
-    /// <summary>PGs that remove the objects of namespaces that go, at a time.</summary>
+    /// <summary>Limits how many PGs at a time remove the objects of deleted namespaces.</summary>
     Removal = 3,
 }

@@ -13,14 +13,14 @@ public sealed class Reserver(int slotsMax)
     private readonly List<Entry> _waiting = [];
     private ulong _arrivals;
 
-    /// <summary>Grants at a time.</summary>
+    /// <summary>How many grants may be held at a time.</summary>
     public int SlotsMax { get; private set; } = slotsMax;
 
     public int GrantedCount => _granted.Count;
 
     public int WaitingCount => _waiting.Count;
 
-    /// <returns>What changed, in order: tell each PG.</returns>
+    /// <returns>The grants and revocations, in order. The caller must tell each PG.</returns>
     public IReadOnlyList<ReservationChange> Request(PgId pg, int priority)
     {
         Forget(pg);
@@ -35,7 +35,7 @@ public sealed class Reserver(int slotsMax)
         return Settle();
     }
 
-    /// <summary>Changes how many may be granted. Fewer take effect as grants are released.</summary>
+    /// <summary>Changes the number of slots. A lower number takes effect as grants are released.</summary>
     public IReadOnlyList<ReservationChange> Resize(int slotsMax)
     {
         SlotsMax = slotsMax;
@@ -74,11 +74,13 @@ public sealed class Reserver(int slotsMax)
         return changes;
     }
 
-    /// <summary>Two ordinary degrees of urgency must not take turns in throwing each other out.</summary>
+    /// <summary>
+    /// Preemption needs this much difference in priority, so that two ordinary priorities don't keep evicting each other.
+    /// </summary>
     private const int PreemptionGap = 50;
 
     private sealed record Entry(PgId Pg, int Priority, ulong Arrival);
 }
 
-/// <param name="Granted">False: the grant was taken back.</param>
+/// <param name="Granted">False if the grant was revoked.</param>
 public readonly record struct ReservationChange(PgId Pg, bool Granted);
