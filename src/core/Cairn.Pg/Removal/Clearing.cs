@@ -14,19 +14,19 @@ namespace Cairn.Pg.Removal;
 /// time, as ordinary writes, with pauses that leave the disks to others. One walk through the PG serves all of them. A new interval, or
 /// another primary, begins it anew; what is gone stays gone.
 /// </summary>
-/// <remarks>Source of the idea: Ceph's snapshot trimming, whose PGs take turns too (<c>osd_max_trimming_pgs</c>).</remarks>
+/// <remarks>The idea is from Ceph's snapshot trimming, where PGs also take turns (<c>osd_max_trimming_pgs</c>).</remarks>
 internal sealed class Clearing(PgContext pg, ObjectGates gates, Replication replication, RecoveryProgress progress)
 {
-    /// <summary>Objects looked at in one input: other PGs must have their turn.</summary>
+    /// <summary>The most objects examined in one input, so that other PGs get their turn.</summary>
     private const int LookedAtMax = 256;
 
-    /// <summary>Objects removed at a time.</summary>
+    /// <summary>The most objects removed in one batch.</summary>
     private const int RemovedMax = 16;
 
-    /// <summary>A pause is so many times as long as the work before it.</summary>
+    /// <summary>The pause after a batch is this many times as long as the batch took.</summary>
     private const int PauseFactor = 3;
 
-    /// <summary>Older states looked at in one input, and removed at a time: an object may have a hundred thousand.</summary>
+    /// <summary>Bounds the older states that one input examines and removes. An object may have a hundred thousand.</summary>
     private const int StatesMax = 1024;
 
     private const long RetryMs = 1000;
@@ -35,13 +35,13 @@ internal sealed class Clearing(PgContext pg, ObjectGates gates, Replication repl
     /// </summary>
     private const int RetryFactor = 20;
 
-    /// <summary>The newest removal that the present walk is about; none: there is no walk.</summary>
+    /// <summary>The epoch of the newest removal that the current scan covers; none if no scan is running.</summary>
     private Epoch _walksFor;
 
     private ObjectId? _lookedAtTo;
     private bool _isAtEnd;
 
-    /// <summary>Some could not be removed now: they are being recovered, or read.</summary>
+    /// <summary>Whether the scan skipped objects because they were being recovered or read.</summary>
     private bool _hasLeftSome;
 
     private Eversion _awaited;
@@ -51,7 +51,7 @@ internal sealed class Clearing(PgContext pg, ObjectGates gates, Replication repl
     private bool _isReserving;
     private bool _isReserved;
 
-    /// <summary>What was to go since an epoch up to this one is gone from the PG, on every copy.</summary>
+    /// <summary>Everything that maps up to this epoch marked for removal is gone from every copy of the PG.</summary>
     public Epoch DoneThrough { get; private set; }
 
     private bool IsSettled => replication.InFlightCount == 0 || replication.Committed >= _awaited;
@@ -73,7 +73,7 @@ internal sealed class Clearing(PgContext pg, ObjectGates gates, Replication repl
         }
     }
 
-    /// <summary>A new map, the time, or the end of a pause.</summary>
+    /// <summary>Continues the work. It is called on a new map, on a tick, and at the end of a pause.</summary>
     public void GoOn()
     {
         Epoch newest = pg.Map.NewestClearingIn(pg.Id.Pool);
@@ -109,7 +109,7 @@ internal sealed class Clearing(PgContext pg, ObjectGates gates, Replication repl
         _begunAtMs = pg.NowMs;
         if (RemoveSome() == 0)
         {
-            _awaited = _isAtEnd ? pg.Log.Head : _awaited; // What others removed must last, too.
+            _awaited = _isAtEnd ? pg.Log.Head : _awaited; // Removals by other writers must be committed too.
             pg.WakeAt(pg.NowMs);
         }
     }
@@ -118,7 +118,7 @@ internal sealed class Clearing(PgContext pg, ObjectGates gates, Replication repl
     {
         IReadOnlyList<(ObjectId Id, ObjectStat Stat)> objects = pg.Catalog.ListObjects(pg.Id, _lookedAtTo, LookedAtMax);
         _isAtEnd = objects.Count < LookedAtMax;
-        // The catalog does not list what is missing here, and at the end of the walk it may be back.
+        // The catalog does not list missing objects, and they may have been recovered by the end of the scan.
         bool areTrimmed = pg.Map.SnapshotTrims.ContainsKey(pg.Id.Pool);
         _hasLeftSome |= pg.Missing.Items.Any(m => areTrimmed || pg.Map.IsGoing(m.Object.Pool, m.Object.Namespace));
         int removed = 0;
@@ -140,7 +140,7 @@ internal sealed class Clearing(PgContext pg, ObjectGates gates, Replication repl
                 continue;
             }
 
-            // What is trimmed nobody sees, so it can be in the middle of others' work: some objects are never idle.
+            // No client can see the trimmed states, so trimming need not wait for an idle object. Some objects are never idle.
             bool isFree = isGoing ? gates.IsIdle(id) : gates.CanChangeBetween(id);
             if (isFree && !pg.Missing.Contains(id) && progress.CanClear(id))
             {
@@ -156,7 +156,7 @@ internal sealed class Clearing(PgContext pg, ObjectGates gates, Replication repl
                 removed++;
                 if (unseen.Length > StatesMax)
                 {
-                    (_lookedAtTo, _isAtEnd) = (before, false); // The rest of them is next.
+                    (_lookedAtTo, _isAtEnd) = (before, false); // The next batch continues with this object.
                     break;
                 }
             }
@@ -170,7 +170,7 @@ internal sealed class Clearing(PgContext pg, ObjectGates gates, Replication repl
     }
 
     /// <summary>Older states of an object that no live snapshot shows.</summary>
-    /// <param name="looked">Grows by the states looked at.</param>
+    /// <param name="looked">Is increased by the number of states examined.</param>
     private ObjectId[] FindUnseen(ObjectId id, ref int looked)
     {
         SnapshotSet live = pg.Map.SnapshotsOf(id.Pool, id.Namespace);
@@ -203,7 +203,7 @@ internal sealed class Clearing(PgContext pg, ObjectGates gates, Replication repl
         var changes = new StoreTransaction();
         for (int i = unseen.Length - 1; i >= 0; i--)
         {
-            changes.Add(new RemoveObject(unseen[i])); // The oldest first: each leaves what newer ones show to the next.
+            changes.Add(new RemoveObject(unseen[i])); // Oldest first: each passes the data that newer states share on to the next.
         }
 
         Submit(entry, changes.Add(new SetVersion(id, entry.Version, stat.ModifiedUnixMs)), 0, 0);
@@ -227,7 +227,7 @@ internal sealed class Clearing(PgContext pg, ObjectGates gates, Replication repl
 
     private void Finish()
     {
-        Release(); // What is left may be unfound, and wait for an admin: other PGs are not to wait with it.
+        Release(); // The remaining objects may be unfound and wait for an admin. That must not hold up other PGs.
         if (!_hasLeftSome)
         {
             DoneThrough = _walksFor;
