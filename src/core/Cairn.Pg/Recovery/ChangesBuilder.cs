@@ -10,15 +10,15 @@ namespace Cairn.Pg.Recovery;
 /// </summary>
 internal static class ChangesBuilder
 {
-    /// <summary>Each is a write of its own in the receiver's store.</summary>
+    /// <summary>Each part is a separate write in the receiver's store.</summary>
     public const int PartsMax = 2048;
 
-    /// <summary>Parts that lie nearer to each other are read at one go: a read costs more than some bytes too many.</summary>
+    /// <summary>Parts that are closer than this are read together, because an extra read costs more than some extra bytes.</summary>
     private const ulong GapMax = 128 << 10;
 
-    /// <summary>Reads what changed since a version while the object is written on.</summary>
+    /// <summary>Reads what changed since a version, without blocking writes to the object.</summary>
     /// <param name="then">Gets the data, or null if it can't be read.</param>
-    /// <returns>False: what changed is not known, or too much.</returns>
+    /// <returns>False if the changes are unknown or too large.</returns>
     public static bool TryReadAhead(PgContext pg, ObjectId id, Eversion since, Action<ReadAhead?> then)
     {
         bool isThere = pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat);
@@ -32,10 +32,10 @@ internal static class ChangesBuilder
         return true;
     }
 
-    /// <param name="since">Zero: the receiver has none.</param>
-    /// <param name="ahead">What was read before: only what changed since then is read now, and laid over it by the receiver.</param>
+    /// <param name="since">The version that the receiver has; zero if it has none.</param>
+    /// <param name="ahead">The data that was read ahead. Only later changes are read now, and the receiver applies them on top.</param>
     /// <param name="then">Gets the push, or null and why the data can't be read.</param>
-    /// <returns>False: what changed is not known, or too much.</returns>
+    /// <returns>False if the changes are unknown or too large.</returns>
     public static bool TryBuild(PgContext pg, ObjectId id, ObjectStat stat, Eversion since, ReadAhead? ahead, Action<Push?, string> then)
     {
         ObjectChanges changes = since == Eversion.Zero || StatesBuilder.HasKeptSince(pg, id, stat, since)
@@ -68,10 +68,10 @@ internal static class ChangesBuilder
     }
 
     /// <param name="readTo">
-    /// Where the object ended when what changed before that version was read. If it has grown since, all behind is other than what the
-    /// receiver may have there, also where nothing was written.
+    /// The object's size when the earlier changes were read. If it has grown since, everything past that point may differ from the
+    /// receiver's data, even where nothing was written.
     /// </param>
-    /// <returns>Where the object has data that changed since a version; null if that is not known, or too much.</returns>
+    /// <returns>The ranges that changed since a version, or null if they are unknown or too large.</returns>
     private static DataRange[]? FindParts(PgContext pg, ObjectId id, ObjectStat stat, Eversion since, ulong readTo)
     {
         ObjectChanges changes = pg.Log.ChangesBetween(id, since, stat.Version);
@@ -84,7 +84,7 @@ internal static class ChangesBuilder
         return changes.IsAll || isTooMuch ? null : parts;
     }
 
-    /// <param name="isKept">The data is of use for longer than it is lent.</param>
+    /// <param name="isKept">Whether the data is needed for longer than the read buffer is borrowed.</param>
     /// <param name="id">Any state of an object.</param>
     public static void Read(PgContext pg, ObjectId id, DataRange[] parts, bool isKept, Action<IReadOnlyList<DataPart>?, string> then)
     {
@@ -98,7 +98,7 @@ internal static class ChangesBuilder
 
         string? error = null;
         int left = reads.Count;
-        bool isCopied = isKept || left > 1; // What the first read brings would else be lent until the last one is there.
+        bool isCopied = isKept || left > 1; // Otherwise the first read's buffer would be held until the last read ends.
         foreach ((DataRange span, int first, int end) in reads)
         {
             ReadPurpose purpose = isCopied ? ReadPurpose.RecoveryParts : ReadPurpose.Recovery;

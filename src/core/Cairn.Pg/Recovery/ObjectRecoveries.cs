@@ -10,7 +10,9 @@ namespace Cairn.Pg.Recovery;
 /// <summary>Objects being recovered: pulled to the primary, pushed to replicas, piece by piece; and a source's answers to pulls.</summary>
 internal sealed class ObjectRecoveries(PgContext pg, ObjectGates gates, PushReceiver receiver)
 {
-    /// <summary>Times that a piece is sent before all are sent anew: its answer may only be late, however large the object is.</summary>
+    /// <summary>
+    /// How often a piece is resent before the transfer starts over. Its answer may only be late, and the object may be large.
+    /// </summary>
     private const int RepeatsMax = 2;
 
     private readonly SortedDictionary<ObjectId, ObjectRecovery> _active = [];
@@ -20,7 +22,7 @@ internal sealed class ObjectRecoveries(PgContext pg, ObjectGates gates, PushRece
     /// </summary>
     private readonly HashSet<(ObjectId Object, TransferCursor From)> _answering = [];
 
-    /// <summary>Objects of which an older state turned out unreadable: they are sent as if there were few.</summary>
+    /// <summary>Objects with an older state that could not be read. Their older states are no longer sent ahead of the rest.</summary>
     private readonly HashSet<ObjectId> _unreadable = [];
 
     public int Count => _active.Count;
@@ -42,11 +44,11 @@ internal sealed class ObjectRecoveries(PgContext pg, ObjectGates gates, PushRece
     public bool Holds(ObjectId id) =>
         _active.Count > 0 && _active.TryGetValue(id, out ObjectRecovery? recovery) && (recovery.Source is not null || recovery.IsHolding);
 
-    /// <summary>Whether older states of the object are being sent, of which none may go meanwhile.</summary>
+    /// <summary>Whether older states of the object are being sent. None of them may be trimmed meanwhile.</summary>
     public bool IsSendingPast(ObjectId id) => _active.TryGetValue(id, out ObjectRecovery? recovery) && recovery.PastTo is not null;
 
-    /// <param name="isUrgent">A client waits for it.</param>
-    /// <param name="then">Done when the object is here, or (false) the source says that it lacks it.</param>
+    /// <param name="isUrgent">Whether a client is waiting for the object.</param>
+    /// <param name="then">Called with true when the object is here, or with false if the source does not have it.</param>
     public void StartPull(MissingItem item, OsdId source, bool isUrgent, Action<bool> then)
     {
         ObjectId id = item.Object;
@@ -63,7 +65,7 @@ internal sealed class ObjectRecoveries(PgContext pg, ObjectGates gates, PushRece
         SendPull(pull);
     }
 
-    /// <summary>A client waits for an object that is on its way: its source is to know.</summary>
+    /// <summary>Raises the priority of a running pull because a client is waiting, and tells the source.</summary>
     public void Hurry(ObjectId id)
     {
         if (_active.TryGetValue(id, out ObjectRecovery? pull) && pull.Source is not null)
@@ -76,7 +78,7 @@ internal sealed class ObjectRecoveries(PgContext pg, ObjectGates gates, PushRece
         }
     }
 
-    /// <summary>The object is not wanted any more as it was.</summary>
+    /// <summary>Cancels a pull because that version of the object is no longer wanted.</summary>
     public void CancelPull(ObjectId id)
     {
         if (_active.TryGetValue(id, out ObjectRecovery? pull) && pull.Source is not null)
@@ -85,7 +87,7 @@ internal sealed class ObjectRecoveries(PgContext pg, ObjectGates gates, PushRece
         }
     }
 
-    /// <summary>Ends pulls from copies that are gone: one outside of the acting set can go without a new interval.</summary>
+    /// <summary>Cancels pulls from OSDs that are gone. An OSD outside the acting set can go down without starting a new interval.</summary>
     /// <returns>Whether there were any.</returns>
     public bool CancelPullsFromGone()
     {
@@ -101,15 +103,17 @@ internal sealed class ObjectRecoveries(PgContext pg, ObjectGates gates, PushRece
     /// What changed since the version that the targets have is read while the object is written on. Only then do writes wait, until what
     /// they changed meanwhile is read as well, and all is there.
     /// </summary>
-    /// <param name="since">The version that all targets have; zero: they need the whole object, and writes wait for all of it.</param>
-    /// <param name="then">Done when all targets have the object, or (false) it can't be read here.</param>
+    /// <param name="since">
+    /// The version that all targets have. If zero, they need the whole object, and writes wait for the whole transfer.
+    /// </param>
+    /// <param name="then">Called with true when all targets have the object, or with false if it can't be read here.</param>
     public void StartPush(ObjectId id, Eversion since, SortedSet<OsdId> targets, Action<bool> then)
     {
         var push = new ObjectRecovery(id, Eversion.Zero) { Since = since, Targets = targets, Then = then, SentAtMs = long.MaxValue };
         _active.Add(id, push);
         void OnRead(ReadAhead? ahead)
         {
-            push.Ahead = ahead; // None if it can't be read. It is tried again when that is sure to be the copy's fault.
+            push.Ahead = ahead; // Null if the read failed. It is retried later, when a failure can only mean a bad copy.
             Hold(push);
         }
 
@@ -123,9 +127,11 @@ internal sealed class ObjectRecoveries(PgContext pg, ObjectGates gates, PushRece
     /// Sends what the object once was, if copies lack so much of it that nobody should wait for that. The object is written on: each copy
     /// must be one that only logs that.
     /// </summary>
-    /// <param name="since">The version that all targets have; zero: none.</param>
-    /// <param name="then">Gets the version that the targets have then; zero: none that can be trusted.</param>
-    /// <returns>False: there is little of it, and <see cref="StartPush"/> is to send it with the rest.</returns>
+    /// <param name="since">The version that all targets have; zero if they have none.</param>
+    /// <param name="then">Gets the version that the targets have afterwards; zero if they have none that can be trusted.</param>
+    /// <returns>
+    /// False if the older states are not sent ahead, usually because there are few. <see cref="StartPush"/> then sends them with the rest.
+    /// </returns>
     public bool TryStartPast(ObjectId id, Eversion since, SortedSet<OsdId> targets, Action<Eversion> then)
     {
         if (_unreadable.Contains(id) || targets.Any(o => pg.Peers[o].Knows < PgProtocol.Past)
@@ -153,7 +159,7 @@ internal sealed class ObjectRecoveries(PgContext pg, ObjectGates gates, PushRece
         return true;
     }
 
-    /// <summary>All writes to the object are committed.</summary>
+    /// <summary>Called when all writes to the object are committed.</summary>
     public void OnQuiet(ObjectId id)
     {
         if (_active.TryGetValue(id, out ObjectRecovery? push) && push.IsWaitingForQuiet)
@@ -185,7 +191,7 @@ internal sealed class ObjectRecoveries(PgContext pg, ObjectGates gates, PushRece
         }
 
         bool isLast = push.Next is null;
-        pull.Since = push.Since; // All, if its source can't tell what has changed.
+        pull.Since = push.Since; // Zero if the source can't tell what changed, and sends everything.
         RecoveredBytes += push.DataBytes;
         if (!receiver.TryApply(push, () => OnPulled(pull, isLast)))
         {
@@ -199,7 +205,7 @@ internal sealed class ObjectRecoveries(PgContext pg, ObjectGates gates, PushRece
         }
         else
         {
-            pull.SentAtMs = long.MaxValue; // All is here; only the disk is awaited.
+            pull.SentAtMs = long.MaxValue; // All pieces have arrived, and only the disk write remains.
         }
     }
 
@@ -258,7 +264,7 @@ internal sealed class ObjectRecoveries(PgContext pg, ObjectGates gates, PushRece
                 continue;
             }
 
-            // Something was lost, or is late.
+            // A message was lost, or is late.
             if (recovery.Source is not null)
             {
                 recovery.Since = ++recovery.Repeats > RepeatsMax ? Eversion.Zero : recovery.Since;
@@ -268,7 +274,7 @@ internal sealed class ObjectRecoveries(PgContext pg, ObjectGates gates, PushRece
             {
                 if (++recovery.Repeats > RepeatsMax)
                 {
-                    // The targets may not remember the pieces before, nor have the older version.
+                    // The targets may have forgotten the earlier pieces, or may not have the older version.
                     StartPiece(recovery, TransferCursor.Start);
                     recovery.Since = Eversion.Zero;
                     recovery.Ahead = null;
@@ -279,7 +285,7 @@ internal sealed class ObjectRecoveries(PgContext pg, ObjectGates gates, PushRece
         }
     }
 
-    /// <summary>Keeps writes from the object, and sends it when nothing of it can be undone any more.</summary>
+    /// <summary>Blocks new writes to the object, and sends it once all earlier writes are committed.</summary>
     private void Hold(ObjectRecovery push)
     {
         push.IsHolding = true;
@@ -295,7 +301,7 @@ internal sealed class ObjectRecoveries(PgContext pg, ObjectGates gates, PushRece
         }
         else
         {
-            _active.Remove(push.Object); // It was removed meanwhile, also there.
+            _active.Remove(push.Object); // The object was removed meanwhile, on the targets too.
             push.Then(true);
         }
     }
@@ -326,7 +332,7 @@ internal sealed class ObjectRecoveries(PgContext pg, ObjectGates gates, PushRece
 
     private void SendPiece(ObjectRecovery push)
     {
-        push.SentAtMs = long.MaxValue; // The disk is awaited, however busy: to read again beside that would take longer still.
+        push.SentAtMs = long.MaxValue; // Don't time out while waiting for the disk: a second read would only slow it down more.
         TransferCursor from = push.From;
         if (push.PastTo is { } newest)
         {
@@ -351,7 +357,7 @@ internal sealed class ObjectRecoveries(PgContext pg, ObjectGates gates, PushRece
             }
 
             push.SentAtMs = pg.NowMs;
-            push.Since = piece.Since; // All, if what has changed can't be told.
+            push.Since = piece.Since; // Zero if the changes are unknown, and everything is sent.
             push.Next = piece.Next;
             RecoveredBytes += piece.DataBytes;
             foreach (OsdId osd in push.Targets.Where(o => !push.Finished.Contains(o)))

@@ -12,26 +12,26 @@ internal sealed class ObjectRecovery(ObjectId id, Eversion version)
     /// <summary>That is copied. What a push brings is decided when it is sent.</summary>
     public Eversion Version { get; set; } = version;
 
-    /// <summary>The version that the receivers have: what changed since is enough. Zero: they need all.</summary>
+    /// <summary>The version that the receivers have, so that only later changes are sent. If zero, they need everything.</summary>
     public Eversion Since { get; set; }
 
-    /// <summary>Only older states are sent, up to this one; null: the object as it is.</summary>
+    /// <summary>If set, only the older states up to this one are sent. If null, the current object is sent.</summary>
     public ulong? PastTo { get; init; }
 
-    /// <summary>Writes to the object wait: of what is pushed, the last is read, or on its way.</summary>
+    /// <summary>Whether writes to the object are blocked, because the final part of the push is being read or sent.</summary>
     public bool IsHolding { get; set; }
 
     public bool IsWaitingForQuiet => IsHolding && Version == Eversion.Zero;
 
-    /// <summary>What was read before writes had to wait, and the version that the object had then.</summary>
+    /// <summary>The data that was read before writes were blocked, with the object's version at that time.</summary>
     public ReadAhead? Ahead { get; set; }
 
-    /// <summary>Who it is pulled from; null for a push.</summary>
+    /// <summary>The OSD that the object is pulled from; null for a push.</summary>
     public OsdId? Source { get; init; }
 
     public SortedSet<OsdId> Targets { get; init; } = [];
 
-    /// <summary>Targets that confirmed the last piece: when others must be sent all again, these are left alone.</summary>
+    /// <summary>The targets that have confirmed the last piece. They are skipped if the transfer starts over for the others.</summary>
     public SortedSet<OsdId> Finished { get; } = [];
 
     /// <summary>Targets that have not yet confirmed the present piece.</summary>
@@ -45,16 +45,16 @@ internal sealed class ObjectRecovery(ObjectId id, Eversion version)
 
     public long SentAtMs { get; set; }
 
-    /// <summary>Times that the present piece was sent again.</summary>
+    /// <summary>How often the current piece has been resent.</summary>
     public int Repeats { get; set; }
 
-    /// <summary>A client waits for it.</summary>
+    /// <summary>Whether a client is waiting for the object.</summary>
     public bool IsUrgent { get; set; }
 
-    /// <summary>Done when it has ended; false: the source lacks the object, or the copy here turned out unreadable.</summary>
+    /// <summary>Called when the transfer ends. It gets false if the source lacks the object, or if the local copy is unreadable.</summary>
     public required Action<bool> Then { get; init; }
 }
 
-/// <param name="Version">Of the object when reading began. What was written since may be in the data or not.</param>
-/// <param name="Size">Of the object then.</param>
+/// <param name="Version">The object's version when reading began. The data may or may not include later writes.</param>
+/// <param name="Size">The object's size at that time.</param>
 internal sealed record ReadAhead(Eversion Version, ulong Size, IReadOnlyList<DataPart> Data);

@@ -12,9 +12,9 @@ internal static class PushBuilder
     /// <summary>As many as batches that double have at some time.</summary>
     private const int OmapEntriesMax = 511;
 
-    /// <summary>Reads what the piece needs and makes it.</summary>
-    /// <param name="since">A version that the receiver has: then what changed since will do. Zero: none.</param>
-    /// <param name="ahead">What of that was read before.</param>
+    /// <summary>Reads the data for one piece and builds the push.</summary>
+    /// <param name="since">The version that the receiver has, so that later changes are enough; zero if it has none.</param>
+    /// <param name="ahead">The part of those changes that was read ahead.</param>
     /// <param name="then">Gets the piece, or null and why it can't be made.</param>
     public static void Build(
         PgContext pg, ObjectId id, Eversion version, Eversion since, ReadAhead? ahead, TransferCursor from, Action<Push?, string> then)
@@ -79,7 +79,7 @@ internal static class PushBuilder
     /// <summary>
     /// As many entries as a store takes in one transaction with the xattrs. Without xattrs at least one, lest it never ends.
     /// </summary>
-    /// <returns>Whether those are all.</returns>
+    /// <returns>Whether all entries were taken.</returns>
     public static bool TakeFitting(
         IEnumerable<KeyValuePair<string, byte[]>> omap, IReadOnlyList<KeyValuePair<string, byte[]>> xattrs,
         List<KeyValuePair<string, byte[]>> taken)

@@ -17,7 +17,7 @@ internal sealed class PushReceiver(PgContext pg)
 
     public void EndInterval() => _partial.Clear();
 
-    /// <summary>A replica gets a piece from the primary.</summary>
+    /// <summary>Handles a piece that the primary has sent to this replica.</summary>
     public void OnPush(OsdId from, Push push)
     {
         if (pg.State is not ReplicaActive || from != pg.Interval.Primary)
@@ -33,17 +33,17 @@ internal sealed class PushReceiver(PgContext pg)
 
         if (IsApplied(push))
         {
-            // Sent again: answered once what it brought is durable.
+            // The piece was resent. Answer once its data is durable.
             pg.Durability.Persist(new StoreTransaction(), () => pg.Send(from, reply));
         }
     }
 
-    /// <returns>False if it is not the piece that follows.</returns>
+    /// <returns>False if this is not the expected piece.</returns>
     public bool TryApply(Push push, Action whenDurable)
     {
         if (push.Newest > pg.Log.Head)
         {
-            return false; // A write before it was lost, and comes again. One that never does must not be noted as needed.
+            return false; // An earlier write was lost and will be resent. If it never is, its version must not be recorded as needed.
         }
 
         var transaction = new StoreTransaction();
@@ -65,7 +65,7 @@ internal sealed class PushReceiver(PgContext pg)
         else if (push.Next is not null)
         {
             Distrust(push, transaction);
-            transaction.Add(new SetVersion(push.Object, Eversion.Zero, 0)); // From now on it is neither the one version nor the other.
+            transaction.Add(new SetVersion(push.Object, Eversion.Zero, 0)); // From now on it is a mix of two versions.
         }
 
         AddData(push, transaction);
@@ -99,7 +99,7 @@ internal sealed class PushReceiver(PgContext pg)
 
     private static void AddData(Push push, StoreTransaction transaction)
     {
-        bool isOver = push.Since != Eversion.Zero || push.State is not null; // Something older lies there.
+        bool isOver = push.Since != Eversion.Zero || push.State is not null; // The push overwrites an older version.
         if (isOver && push.Xattrs is not null)
         {
             transaction.Add(new ClearXattrs(push.Object));
@@ -117,7 +117,7 @@ internal sealed class PushReceiver(PgContext pg)
 
         if (isOver)
         {
-            transaction.Add(new TruncateData(push.Object, push.Size)); // Last: some parts may be of before it was cut off.
+            transaction.Add(new TruncateData(push.Object, push.Size)); // This goes last: some parts may predate a truncation.
         }
 
         foreach (var (name, value) in push.Xattrs ?? [])
@@ -131,7 +131,7 @@ internal sealed class PushReceiver(PgContext pg)
         }
     }
 
-    /// <summary>With its last piece a state is whole: an older one is kept, and the next goes on from it.</summary>
+    /// <summary>Completes a state if this is its last piece. An older state is cloned, and the next state builds on it.</summary>
     private void EndState(Push push, PushedState state, StoreTransaction transaction)
     {
         if (push.Next is { } next && next.State == state.Snapshot)
@@ -144,7 +144,7 @@ internal sealed class PushReceiver(PgContext pg)
         {
             transaction.Add(new SetVersion(push.Object, state.Version, push.ModifiedUnixMs));
             transaction.Add(new CloneObject(push.Object, push.Object.At(state.Snapshot)));
-            transaction.Add(new SetVersion(push.Object, Eversion.Zero, 0)); // Until the last piece is there, the object itself has none.
+            transaction.Add(new SetVersion(push.Object, Eversion.Zero, 0)); // The head has no version until the last piece arrives.
             return;
         }
 
@@ -167,7 +167,7 @@ internal sealed class PushReceiver(PgContext pg)
     {
         if (push.Next is not null)
         {
-            Distrust(push, transaction); // It may be whole (the answer to the last piece was lost), or rotten.
+            Distrust(push, transaction); // The local copy may be whole (if the reply to the last piece was lost) or corrupt.
         }
 
         transaction.Add(new RemoveObject(push.Object)).Add(new TouchObject(push.Object));
@@ -185,7 +185,7 @@ internal sealed class PushReceiver(PgContext pg)
         pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat) && stat.Version == version
         && (pg.Missing.TryGet(id, out MissingItem item) ? item.Have == version && item.Need >= wanted : !pg.LastBackfill.Covers(id));
 
-    /// <summary>What is here now goes: it can't be gone back to any more.</summary>
+    /// <summary>Records that the local version is being overwritten, so that nothing can fall back on it.</summary>
     private void Distrust(Push push, StoreTransaction transaction) => Miss(push, Eversion.Zero, transaction);
 
     private void Miss(Push push, Eversion have, StoreTransaction transaction)

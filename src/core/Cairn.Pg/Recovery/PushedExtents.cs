@@ -10,7 +10,7 @@ namespace Cairn.Pg.Recovery;
 /// </summary>
 internal static class PushedExtents
 {
-    /// <summary>Where a state of an object has data in these parts.</summary>
+    /// <summary>The ranges within these parts where a state has data rather than holes.</summary>
     public static IReadOnlyList<DataRange> Find(PgContext pg, ObjectId state, IReadOnlyList<DataPart> parts)
     {
         IEnumerable<StoredRange> all = parts.SelectMany(
@@ -18,7 +18,7 @@ internal static class PushedExtents
         return [.. StoredRange.Join(all).Select(static r => new DataRange(r.Offset, r.End))];
     }
 
-    /// <param name="isOver">Something older lies there.</param>
+    /// <param name="isOver">Whether the push overwrites an older version.</param>
     public static void Add(StoreTransaction transaction, Push push, DataPart part, bool isOver)
     {
         IReadOnlyList<DataRange> extents = push.Extents;
@@ -33,7 +33,8 @@ internal static class PushedExtents
 
         AddBeside(at, end);
 
-        // What is not zero is data, whoever sent it: it may have been read before it was zeroed, which the push says behind it.
+        // Outside the extents, non-zero bytes are still written. They may have been read before the range was zeroed, and in that case a
+        // later part of the push zeroes them.
         void AddBeside(ulong from, ulong to)
         {
             ReadOnlyMemory<byte> bytes = Slice(from, to);
@@ -50,7 +51,7 @@ internal static class PushedExtents
         ReadOnlyMemory<byte> Slice(ulong from, ulong to) => part.Bytes[(int)(from - part.Offset)..(int)(to - part.Offset)];
     }
 
-    /// <summary>The index of the first range that ends behind an offset.</summary>
+    /// <summary>The index of the first range that ends after an offset.</summary>
     private static int FirstBehind(IReadOnlyList<DataRange> ranges, ulong offset)
     {
         int low = 0, high = ranges.Count;

@@ -22,7 +22,7 @@ internal sealed class RecoveryOrder(
 
     public void EndInterval() => _urgent.Clear();
 
-    /// <summary>A client waits for the object.</summary>
+    /// <summary>Recovers the object ahead of all others, because a client is waiting for it.</summary>
     public void Need(ObjectId id)
     {
         bool isNew = _urgent.Add(id);
@@ -36,7 +36,7 @@ internal sealed class RecoveryOrder(
         }
     }
 
-    /// <summary>Nothing uncommitted is at the object any more: a copy can be made.</summary>
+    /// <summary>Called when the object has no uncommitted writes left, so that it can be copied.</summary>
     public void OnQuiet(ObjectId id)
     {
         if (_urgent.Contains(id))
@@ -45,8 +45,8 @@ internal sealed class RecoveryOrder(
         }
     }
 
-    /// <summary>The copy here is unreadable: if another can replace it, it counts as missing from now on.</summary>
-    /// <returns>Whether one can, as far as is known.</returns>
+    /// <summary>Marks the unreadable local copy as missing, if another copy can replace it.</summary>
+    /// <returns>Whether another copy may have the object.</returns>
     public bool TryReplaceOwnCopy(ObjectId id)
     {
         if (!pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat) || !sources.MayBeElsewhere(id, stat.Version))
@@ -83,7 +83,7 @@ internal sealed class RecoveryOrder(
         }
     }
 
-    /// <summary>Begins as many as may be under way at a time.</summary>
+    /// <summary>Starts as many recoveries as may run at once.</summary>
     public void RecoverMore()
     {
         foreach (ObjectId id in Candidates().Take(2 * pg.Options.RecoveryMaxActive).ToArray())
@@ -120,7 +120,7 @@ internal sealed class RecoveryOrder(
         }
     }
 
-    /// <returns>Whether the object is now on its way.</returns>
+    /// <returns>Whether the object is now being recovered.</returns>
     private bool TryRecover(ObjectId id)
     {
         if (recoveries.IsActive(id))
@@ -139,7 +139,7 @@ internal sealed class RecoveryOrder(
             return true;
         }
 
-        // To remove it, a client may need it whole on full copies too.
+        // Urgent objects also go to full copies: a client may need the object to be whole in order to remove it.
         var targets = new SortedSet<OsdId>(
             pg.Replicas.Where(o => pg.Peers[o].Missing!.Contains(id) && (_urgent.Contains(id) || !replication.IsFull(o))));
         if (targets.Count == 0 || !pg.Catalog.TryStat(pg.Id, id, out _))
@@ -147,12 +147,12 @@ internal sealed class RecoveryOrder(
             return false;
         }
 
-        // What changed since a version serves those who have that one. Who has another comes next.
+        // A delta only serves the targets that have its base version. Targets with another version are served afterwards.
         Eversion since = VersionAt(targets.Min, id);
         targets.RemoveWhere(o => VersionAt(o, id) != since);
         if (recoveries.TryStartPast(id, since, targets, has => OnPastPushed(id, targets, has)))
         {
-            ReviseHave(id, targets, Eversion.Zero); // Until all of it is there.
+            ReviseHave(id, targets, Eversion.Zero); // They have no usable version until the transfer ends.
         }
         else
         {
@@ -162,7 +162,7 @@ internal sealed class RecoveryOrder(
         return true;
     }
 
-    /// <summary>What a copy has of an object that it lacks the newest version of; zero if all must be sent.</summary>
+    /// <summary>The version that a copy has of a missing object, or zero if the whole object must be sent.</summary>
     private Eversion VersionAt(OsdId osd, ObjectId id)
     {
         Peer copy = pg.Peers[osd];
@@ -189,7 +189,7 @@ internal sealed class RecoveryOrder(
         pg.Reconsider();
     }
 
-    /// <summary>The targets have an older version now, and need the rest.</summary>
+    /// <summary>Called when the targets have got the older states, and still need the rest.</summary>
     private void OnPastPushed(ObjectId id, SortedSet<OsdId> targets, Eversion has)
     {
         ReviseHave(id, targets, has);

@@ -12,7 +12,7 @@ namespace Cairn.Pg.Recovery;
 /// </summary>
 internal static class StatesBuilder
 {
-    /// <summary>Writes to the object wait while so many states are sent, and what follows them.</summary>
+    /// <summary>Up to this many older states are sent together with the current one, while writes to the object wait.</summary>
     private const int StatesHeldFor = 2;
 
     /// <summary>
@@ -22,9 +22,9 @@ internal static class StatesBuilder
     public static bool HasKeptSince(PgContext pg, ObjectId id, in ObjectStat head, Eversion since) =>
         head.Older != 0 && pg.Catalog.TryStat(pg.Id, id.At(head.Older), out ObjectStat newest) && newest.Version >= since;
 
-    /// <param name="name">As which state the receiver is to have it.</param>
-    /// <param name="isLast">All older ones were sent, and all of this.</param>
-    /// <returns>Null: there is nothing to say.</returns>
+    /// <param name="name">The snapshot id under which the receiver stores the state.</param>
+    /// <param name="isLast">Whether this is the last piece of the whole transfer.</param>
+    /// <returns>Null if the push needs no snapshot fields.</returns>
     public static PushedState? StateOf(PgContext pg, (ObjectId Id, ObjectStat Stat) state, ulong name, bool isLast) =>
         state.Stat.HasPast || !isLast ? new PushedState(
             name,
@@ -38,8 +38,8 @@ internal static class StatesBuilder
     /// The newest state that is kept, if a copy lacks so many that writes can't wait until it has them all. What was kept does not change,
     /// so it can be sent while the object is written on; then the copy has a version of it from which little is left.
     /// </summary>
-    /// <param name="since">A version that the copy has; zero: none.</param>
-    /// <returns>Null: there are few, or none.</returns>
+    /// <param name="since">The version that the copy has; zero if it has none.</param>
+    /// <returns>Null if the copy lacks few states or none.</returns>
     public static (ObjectId Id, ObjectStat Stat)? FindLongPast(PgContext pg, ObjectId id, Eversion since)
     {
         (ObjectId Id, ObjectStat Stat)[] kept = [.. ObjectStates.List(pg.Catalog, pg.Id, id).Skip(1).Take(StatesHeldFor + 1)];
@@ -47,16 +47,16 @@ internal static class StatesBuilder
         return isLong ? kept[0] : null;
     }
 
-    /// <summary>Whether the log tells what changed since a version. If not, all states are sent anew: see <see cref="Build"/>.</summary>
+    /// <summary>Whether the log knows what changed since a version. If not, all states are sent again: see <see cref="Build"/>.</summary>
     private static bool CanGoOnFrom(PgContext pg, ObjectId id, Eversion since)
     {
         Eversion next = ObjectStates.List(pg.Catalog, pg.Id, id).TakeWhile(s => s.Stat.Version >= since).LastOrDefault().Stat.Version;
         return next != Eversion.Zero && !pg.Log.ChangesBetween(id, since, next).IsAll;
     }
 
-    /// <param name="since">A version that the receiver has; zero: none.</param>
+    /// <param name="since">The version that the receiver has; zero if it has none.</param>
     /// <param name="newest">
-    /// The state that the receiver is to have as the present one in the end: it is sent as such, though here it may be an older one.
+    /// The state that the receiver ends up with as its current one. It is sent as the head, even if it is an older state here.
     /// </param>
     public static void Build(
         PgContext pg, ObjectId id, Eversion since, TransferCursor from, Action<Push?, string> then, ulong newest = ObjectId.Head)
@@ -77,7 +77,7 @@ internal static class StatesBuilder
             return;
         }
 
-        // What the receiver has may also be a write that was undone, and be newer than all.
+        // The receiver's version may also come from a write that was undone, and then be newer than all states.
         if (from.State == 0 && since != Eversion.Zero && (at < 0 || pg.Log.ChangesBetween(id, since, states[at].Stat.Version).IsAll))
         {
             (since, at) = (Eversion.Zero, 0);
@@ -115,11 +115,13 @@ internal static class StatesBuilder
         ulong NameOf(int index) => index == states.Length - 1 ? ObjectId.Head : states[index].Id.Snapshot;
     }
 
-    /// <summary>A state and those older than it, newest first; none if it is not there.</summary>
+    /// <summary>Lists a state and all older ones, newest first. The list is empty if the state does not exist.</summary>
     private static IEnumerable<(ObjectId Id, ObjectStat Stat)> ListFrom(PgContext pg, ObjectId state) =>
         ObjectStates.List(pg.Catalog, pg.Id, state.Family).SkipWhile(s => !s.Id.Equals(state));
 
-    /// <summary>What the receiver must be sent of a state: it has the one before by then, or the version that it began with.</summary>
+    /// <summary>
+    /// The parts of a state that must be sent. By then the receiver has the previous state, or the version that it started with.
+    /// </summary>
     private static ObjectChanges ChangesOf(
         PgContext pg, ObjectId id, (ObjectId Id, ObjectStat Stat) state, (ObjectId Id, ObjectStat Stat)? older, Eversion since)
     {
@@ -137,8 +139,8 @@ internal static class StatesBuilder
         return new ObjectChanges([.. differences.Select(static r => new DataRange(r.Offset, r.End))], hasXattrs: true, hasOmap: true);
     }
 
-    /// <summary>As much as one piece takes, from an offset on.</summary>
-    /// <returns>And where the next one begins; the state's size: there is none.</returns>
+    /// <summary>Takes as many changed ranges as fit in one piece, starting at an offset.</summary>
+    /// <returns>The ranges, and the offset where the next piece begins. That is the state's size if there is no next piece.</returns>
     private static (DataRange[] Parts, ulong End) Take(PgContext pg, ObjectChanges changes, ulong size, ulong from)
     {
         List<DataRange> parts = [];
