@@ -14,13 +14,14 @@ internal sealed record ActingChoice(
     OsdId Authority, ImmutableArray<OsdId> Acting, ImmutableSortedSet<OsdId> Backfill, (Epoch Epoch, Epoch Interval) Started)
 {
     /// <remarks>
-    /// Source: Ceph, <c>find_best_info</c>. A copy of the last activation bounds what may have been acknowledged; nobody behind that is
-    /// eligible, nor a copy that was never filled. Then: the later activation, the newer last_update, the longer log, this OSD.
-    /// Unlike Ceph, one that lacks objects comes after those that don't: of a write to such an object it has the log entry alone. Were
-    /// that the only trace of the write, nobody would have what the log says, and nobody was told that it was done.
+    /// Source: Ceph, <c>find_best_info</c>. The copies of the last activation bound what may have been acknowledged. A copy behind that
+    /// bound is not eligible, and neither is one whose backfill is incomplete. Among the rest we prefer the later activation, then the
+    /// newer last_update, then the longer log, then this OSD. Unlike in Ceph, a copy with missing objects ranks below whole copies of the
+    /// same activation. For a write to a missing object it has only the log entry. If that were the only trace of the write, no copy would
+    /// have the data that the log describes, and no client was told that the write was done.
     /// </remarks>
-    /// <param name="isWholeFirst">False: as older programs choose.</param>
-    /// <returns>Null if no copy can be it.</returns>
+    /// <param name="isWholeFirst">False to choose as older releases do.</param>
+    /// <returns>Null if no copy is eligible.</returns>
     public static OsdId? FindAuthority(IReadOnlyList<(OsdId Osd, PgInfo Info)> copies, OsdId whoami, bool isWholeFirst = true)
     {
         Epoch lastStarted = LastStarted(copies).Epoch;
@@ -43,9 +44,12 @@ internal sealed record ActingChoice(
                 .First().Osd;
     }
 
-    /// <param name="behindMax">A copy that lacks more changes does not lead yet: clients would wait for each object that it lacks.</param>
+    /// <param name="behindMax">
+    /// A copy that lacks more changes than this does not become primary yet, because clients would wait for each missing object.
+    /// </param>
     /// <remarks>
-    /// Source: Ceph, <c>calc_replicated_acting</c>: the up primary if it can, else the authority; then up, then who acts now, then strays.
+    /// Source: Ceph, <c>calc_replicated_acting</c>. The primary is the up primary if it can serve, otherwise the authority. The other
+    /// members come from the up set, then the current acting set, then strays.
     /// </remarks>
     public static ActingChoice Make(
         OsdId authority, IReadOnlyList<(OsdId Osd, PgInfo Info)> copies, Interval interval, int size, int behindMax = int.MaxValue)
@@ -58,7 +62,8 @@ internal sealed record ActingChoice(
             : authority;
         var acting = new List<OsdId> { primary };
         var backfill = ImmutableSortedSet.CreateBuilder<OsdId>();
-        // The emptiest last: where a stray leads, there is one place too few, and an empty copy loses least by being filled from outside.
+        // Empty copies come last. If a stray is the primary, the up set has one member too many, and an empty copy loses least by being
+        // backfilled outside the acting set.
         foreach (OsdId osd in interval.Up.Where(o => o.IsReal && o != primary)
             .OrderBy(o => infos.TryGetValue(o, out PgInfo? i) && !i.IsEmpty ? 0 : 1))
         {
@@ -90,11 +95,11 @@ internal sealed record ActingChoice(
     public bool IsServedBy(Interval interval) =>
         interval.Primary == Acting[0] && Acting.Order().SequenceEqual(interval.Acting.Where(static o => o.IsReal).Order());
 
-    /// <summary>What to ask the monitor for: nothing in particular if the up set serves as it is.</summary>
+    /// <summary>The pg_temp to ask the monitor for. It is empty if the up set can serve as it is.</summary>
     public ImmutableArray<OsdId> PgTempFor(Interval interval) =>
         interval.UpPrimary == Acting[0] && Acting.Order().SequenceEqual(interval.Up.Where(static o => o.IsReal).Order()) ? [] : Acting;
 
-    /// <summary>Its log reaches the authority's, so that the entries between bring it up to date.</summary>
+    /// <summary>Whether the copy's log overlaps the authority's, so that it can catch up by the log.</summary>
     private static bool CanContinue(PgInfo info, PgInfo best) => !info.IsIncomplete && info.CanGoOnFrom(best.LogTail);
 
     private static long ChangesLackedBy(PgInfo info, PgInfo best) =>

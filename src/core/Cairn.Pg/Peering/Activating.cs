@@ -21,7 +21,8 @@ internal sealed class Activating(PgCore pg, PriorSet prior, ActingChoice choice)
     {
         _started = Pg.Map.Epoch;
 
-        // Below min_size nobody is served. Were that an activation, this copy would win over one that returns with writes it missed.
+        // Below min_size no client is served, so this does not count as an activation. If it did, this copy would win over one that returns
+        // with writes that this copy missed.
         var (epoch, interval) = Pg.HasMinSize ? (_started, Pg.Interval.Since) : choice.Started;
         Pg.MarkStarted(epoch, interval);
         Pg.Save(new StoreTransaction(), () =>
@@ -46,7 +47,7 @@ internal sealed class Activating(PgCore pg, PriorSet prior, ActingChoice choice)
 
     public override void OnNotify(OsdId from, PgNotify message)
     {
-        // Too late to choose another authority, and no need: all who may have newer writes were heard.
+        // It is too late to choose another authority, and there is no need: every OSD that may have newer writes has answered.
         if (!Pg.Replicas.Contains(from))
         {
             Pg.Hear(from, message);
@@ -55,7 +56,7 @@ internal sealed class Activating(PgCore pg, PriorSet prior, ActingChoice choice)
 
     protected override bool HasForgotten(OsdId osd) => Pg.Replicas.Contains(osd) && !Pg.Peers.Contains(osd);
 
-    /// <summary>Replicas may have changed by what they were ordered: they are asked anew, and must activate anew.</summary>
+    /// <summary>The activation may already have changed the replicas, so they must be queried and activated again.</summary>
     protected override void StartOver()
     {
         foreach (OsdId osd in Pg.Replicas)

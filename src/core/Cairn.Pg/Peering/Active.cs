@@ -28,7 +28,7 @@ internal sealed class Active(PgCore pg) : PeeringState(pg)
     {
         if (Pg.Interval.IsMember(from))
         {
-            return; // Said before it went active.
+            return; // The member sent this before it went active.
         }
 
         Pg.Hear(from, message);

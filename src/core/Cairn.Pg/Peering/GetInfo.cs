@@ -20,7 +20,7 @@ internal sealed class GetInfo(PgCore pg) : PrimaryPeering(pg, pg.BuildPriorSet()
 
         if (!Pg.HasUpThru)
         {
-            Pg.RequestUpThru(); // Asked for at once: by the time it is needed it mostly is there.
+            Pg.RequestUpThru(); // Ask early, so that it has usually arrived by the time it is needed.
         }
 
         Ask();
@@ -31,7 +31,7 @@ internal sealed class GetInfo(PgCore pg) : PrimaryPeering(pg, pg.BuildPriorSet()
     {
         Pg.Hear(from, message);
 
-        // A later activation than we knew makes older intervals irrelevant; a longer past may add some.
+        // The message may reveal a later activation, which makes older intervals irrelevant, or a longer past, which adds intervals.
         PriorSet prior = Pg.BuildPriorSet();
         if (prior.IsBlocked)
         {
@@ -58,7 +58,7 @@ internal sealed class GetInfo(PgCore pg) : PrimaryPeering(pg, pg.BuildPriorSet()
 
     protected override void OnMapWithoutChange() => Ask();
 
-    // Those not heard yet are simply still asked.
+    // An OSD that was forgotten is simply queried again, like any that has not answered.
     protected override bool HasForgotten(OsdId osd) => false;
 
     private IEnumerable<OsdId> Unheard() => Prior.Probe.Where(o => o != Pg.Whoami && !Pg.Peers.Contains(o));

@@ -14,7 +14,7 @@ internal sealed class GetLog(PgCore pg, PriorSet prior) : PrimaryPeering(pg, pri
 
     public override void Enter()
     {
-        Pg.Peers.ForgetComparisons(); // What they lacked of the log that was authoritative before peering started over.
+        Pg.Peers.ForgetComparisons(); // They were made against the log that was authoritative before peering restarted.
         _choice = Pg.ChooseActing();
         if (_choice is null)
         {
@@ -43,7 +43,7 @@ internal sealed class GetLog(PgCore pg, PriorSet prior) : PrimaryPeering(pg, pri
 
         if (message.Log.Head < Pg.Peers[from].Info.LastUpdate)
         {
-            // Its copy is gone since it told of it: choose anew without.
+            // The authority has lost its copy since it sent its info. Choose again without it.
             Pg.Peers.Forget(from);
             Pg.Become(new GetInfo(Pg));
             return;
@@ -51,7 +51,7 @@ internal sealed class GetLog(PgCore pg, PriorSet prior) : PrimaryPeering(pg, pri
 
         if (!_asksForAll && !Pg.IsCommonPoint(message.Log.Tail))
         {
-            _asksForAll = true; // What it sent does not reach back to where the two logs part.
+            _asksForAll = true; // The segment does not reach back to where the two logs diverge.
             Ask();
             return;
         }
@@ -71,13 +71,13 @@ internal sealed class GetLog(PgCore pg, PriorSet prior) : PrimaryPeering(pg, pri
     {
         if (!Pg.Peers.Contains(_choice!.Authority))
         {
-            StartOver(); // It went down, and is outside of the sets, or the interval would have ended.
+            StartOver(); // The authority went down. It must be a stray, or the interval would have ended.
         }
     }
 
     protected override void AskUnanswered()
     {
-        // Back to where the furthest behind of those who go on by the log stands, so that our log can bring it up to date.
+        // Ask for the log back to the copy that is furthest behind but can still catch up, so that our log can bring it up to date.
         PgInfo best = Pg.Peers[_choice!.Authority].Info;
         Eversion since = _asksForAll ? Pg.Log.Tail : Pg.Log.Head;
         foreach (OsdId osd in _choice.Acting.Concat(_choice.Backfill))

@@ -16,7 +16,7 @@ internal sealed class GetMissing(PgCore pg, PriorSet prior, ActingChoice choice)
             Peer peer = Pg.PeerOrEmpty(osd);
             if (peer.State != PeerState.Heard)
             {
-                continue; // The authority told with its log.
+                continue; // The authority already sent its missing set with its log.
             }
 
             if (!Pg.CanContinueByLog(peer))
@@ -42,7 +42,7 @@ internal sealed class GetMissing(PgCore pg, PriorSet prior, ActingChoice choice)
 
         if (!message.Info.CanGoOnFrom(Pg.Log.Tail))
         {
-            // Its copy is gone since it told of it: choose anew without.
+            // The peer has lost its copy since it sent its info. Choose again without it.
             Pg.Peers.Forget(from);
             Pg.Become(new GetInfo(Pg));
             return;

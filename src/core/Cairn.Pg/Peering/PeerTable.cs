@@ -30,7 +30,7 @@ internal sealed class PeerTable
 
     public bool Contains(OsdId osd) => TryGet(osd, out _);
 
-    /// <summary>Notes what a copy told of itself.</summary>
+    /// <summary>Records the info that a copy sent.</summary>
     public void Hear(OsdId osd, PgInfo info, Epoch epoch) =>
         _peers = [.. _peers.Where(p => p.Osd != osd).Append(new Peer(osd, info, epoch)).OrderBy(static p => p.Osd)];
 
@@ -44,7 +44,7 @@ internal sealed class PeerTable
         }
     }
 
-    /// <summary>Forgets those that went down or restarted since they spoke: what they told may have been lost with them.</summary>
+    /// <summary>Forgets the peers that went down or restarted since they reported, because they may have lost what they reported.</summary>
     public void ForgetGone(OsdMap map) =>
         _peers = [.. _peers.Where(p => map.Osd(p.Osd) is { Up: true } state && state.UpFrom <= p.HeardIn)];
 

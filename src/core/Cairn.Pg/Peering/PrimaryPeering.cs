@@ -30,13 +30,13 @@ internal abstract class PrimaryPeering(PgCore pg, PriorSet prior) : PeeringState
     {
         if (Pg.Peers.Contains(from))
         {
-            return; // Said again; nothing can have changed since.
+            return; // This is a repeat, and nothing can have changed since.
         }
 
         Pg.Hear(from, message);
         if (!message.Info.IsEmpty)
         {
-            StartOver(); // Another copy turned up: it may be the better authority.
+            StartOver(); // Another copy has turned up, and it may be a better authority.
         }
     }
 
@@ -48,10 +48,10 @@ internal abstract class PrimaryPeering(PgCore pg, PriorSet prior) : PeeringState
         }
     }
 
-    /// <summary>Within the interval.</summary>
+    /// <summary>Restarts peering within the same interval.</summary>
     protected virtual void StartOver() => Pg.Become(new GetInfo(Pg));
 
-    /// <summary>Sends what this state waits to be answered; again after a while, since it may be lost.</summary>
+    /// <summary>Sends the requests that this state is waiting on. They are resent after a while, since they may be lost.</summary>
     protected void Ask()
     {
         _resendAtMs = Pg.NowMs + Pg.Options.ResendMs;

@@ -25,7 +25,7 @@ internal sealed class ReplicaActive(PgCore pg, Epoch started) : Stray(pg)
         Pg.Replica.OnTick();
     }
 
-    /// <summary>The order to activate again: the acknowledgement may have been lost.</summary>
+    /// <summary>Handles a repeated activation. The primary resends it if our acknowledgement was lost.</summary>
     public override void OnActivate(OsdId from, PgActivate message)
     {
         if (from != Pg.Interval.Primary)
@@ -35,7 +35,7 @@ internal sealed class ReplicaActive(PgCore pg, Epoch started) : Stray(pg)
 
         if (message.Started != started)
         {
-            // The primary restarted peering within the interval: nothing was written since, its log is still ours.
+            // The primary restarted peering within the interval. Nothing was written since, so its log is still the same as ours.
             base.OnActivate(from, message);
         }
         else if (_isDurable)
@@ -62,7 +62,7 @@ internal sealed class ReplicaActive(PgCore pg, Epoch started) : Stray(pg)
     {
         if (Pg.Room == StoreRoom.Full)
         {
-            Pg.Replica.OnRoom(); // Before it is sent any write.
+            Pg.Replica.OnRoom(); // The primary must know before it sends any write.
         }
 
         Pg.Send(Pg.Interval.Primary, new PgActivateAck(started) { Pg = Pg.Id, Epoch = Pg.Map.Epoch });

@@ -11,7 +11,7 @@ namespace Cairn.Pg.Peering;
 /// </summary>
 internal class Stray(PgCore pg) : PeeringState(pg)
 {
-    // Far apart: it matters only if a message was lost, or the primary wasn't clean yet.
+    // Notifies are repeated rarely. A repeat only matters if a message was lost, or if the PG was not clean yet.
     private const int NotifyEveryResends = 5;
 
     private long _notifyAtMs;
