@@ -17,7 +17,7 @@ internal static class Comparisons
             Comparison.GreaterOrEqual => order >= 0,
             Comparison.Less => order < 0,
             Comparison.LessOrEqual => order <= 0,
-            _ => false, // Refused by OpValidation.
+            _ => false, // OpValidation refuses other values.
         };
     }
 

@@ -27,7 +27,7 @@ internal sealed class DataOverlay
 
     public void Zero(ulong offset, ulong length) => _changes.Add(new(offset, length, default));
 
-    /// <summary>What is past the new end reads as zeroes should the object grow again.</summary>
+    /// <summary>Truncates the data. If the object grows again, the bytes past the new end read as zeroes.</summary>
     public void Truncate(ulong size)
     {
         _storedEnd = Math.Min(_storedEnd, size);

@@ -10,11 +10,13 @@ public static class ObjectLister
 {
     private const int Batch = 256;
 
-    /// <summary>Of a namespace with few objects a PG may have to look at all it has: other PGs must have their turn meanwhile.</summary>
+    /// <summary>
+    /// This bounds one call. Listing a sparse namespace may scan the whole PG, and other PGs must get their turn meanwhile.
+    /// </summary>
     internal const int LookedAtMax = 2048;
 
-    /// <param name="missing">Objects the primary knows of but does not hold yet, in order: they exist all the same.</param>
-    /// <param name="isGone">Whether an object the store still holds is removed by what the log says.</param>
+    /// <param name="missing">The objects that are missing on the primary, in order. They exist, so they are listed too.</param>
+    /// <param name="isGone">Whether the log says that an object is removed although the store still holds it.</param>
     /// <param name="step">A <see cref="ListObjectsOp"/> or <see cref="ListChangedOp"/>.</param>
     public static StepResult List(
         IObjectCatalog catalog,
@@ -40,7 +42,7 @@ public static class ObjectLister
         {
             if (lookedAt++ >= LookedAtMax && id.Hash != lastHash)
             {
-                // Not by its name, which may be none of the client's business.
+                // The cursor holds only the hash, because the client may not be allowed to see this object's name.
                 return new StepResult(OpStatus.Ok) { Objects = found, More = true, ListedTo = ObjectId.Before(id.Pool, id.Hash) };
             }
 
@@ -61,7 +63,7 @@ public static class ObjectLister
         return new StepResult(OpStatus.Ok) { Objects = found };
     }
 
-    /// <param name="isMissing">Whether the primary knows of an object that it does not hold yet: it exists all the same.</param>
+    /// <param name="isMissing">Whether an object is missing on the primary. Such an object still exists.</param>
     public static StepResult Find(IObjectCatalog catalog, PgId pg, FindObjectsOp op, Func<ObjectId, bool> isMissing)
     {
         byte[] found = new byte[(op.Sought.Count + 7) / 8];

@@ -24,7 +24,7 @@ public sealed class OpExecutor
 
     /// <param name="catalog">Must reflect every transaction of the PG made before.</param>
     /// <param name="isSame">
-    /// Whether no client changed an object between two of its versions, the older first; null: another version is another object.
+    /// Whether no client changed an object between two versions, given older first. If null, every new version counts as a change.
     /// </param>
     public OpExecutor(IObjectCatalog catalog, PgId pg, Func<OpLimits> limits, Func<ObjectId, Eversion, Eversion, bool>? isSame = null)
     {
@@ -36,8 +36,10 @@ public sealed class OpExecutor
     /// <param name="version">The version the object gets if the operation changes it.</param>
     /// <param name="nowUnixMs">Becomes its modification time.</param>
     /// <param name="transaction">Gets the mutations, and the object's new version, if the operation succeeds and changes something.</param>
-    /// <param name="fetched">The data an execution before this one asked for.</param>
-    /// <param name="newestSnapshot">The newest live one of the object's namespace: what it shows is kept. 0: there is none.</param>
+    /// <param name="fetched">The data that a previous execution asked for.</param>
+    /// <param name="newestSnapshot">
+    /// The newest live snapshot of the object's namespace, or 0 if there is none. The state that it shows is preserved.
+    /// </param>
     public OpOutcome Execute(
         ObjectId id,
         IReadOnlyList<ObjectOp> steps,
@@ -66,7 +68,7 @@ public sealed class OpExecutor
 
             if (_run.Undecided)
             {
-                break; // A compare before this step may yet be what fails.
+                break; // An earlier compare is still waiting for data, and may fail first.
             }
 
             return Failed(fault.At(steps, i));

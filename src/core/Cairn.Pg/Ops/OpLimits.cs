@@ -24,7 +24,7 @@ public sealed record OpLimits
     /// </summary>
     public int AttributeBytesMax { get; init; } = ObjectLimits.AttributeBytesMax;
 
-    /// <summary><c>osd_max_omap_entries_per_request</c>: more are given in further requests.</summary>
+    /// <summary><c>osd_max_omap_entries_per_request</c>: the client gets further entries with further requests.</summary>
     public int OmapEntriesMax { get; init; } = 1024;
 
     /// <summary>
@@ -42,9 +42,9 @@ public sealed record OpLimits
     /// <summary>UTF-8 bytes of an omap key. Ceph has no limit; ours keeps a key well under a page of the store's index.</summary>
     public int OmapKeyBytesMax { get; init; } = 4096;
 
-    /// <summary>Objects one listing returns at most; the cursor goes on behind them.</summary>
+    /// <summary>The most objects that one listing returns. The cursor continues after them.</summary>
     public int ListEntriesMax { get; init; } = 1024;
 
-    /// <summary>Steps of one operation. No client needs near as many: a bound on what one request may cost.</summary>
+    /// <summary>The most steps in one operation. No client needs nearly this many; it bounds the cost of a request.</summary>
     public int StepsMax { get; init; } = ObjectLimits.StepsMax;
 }

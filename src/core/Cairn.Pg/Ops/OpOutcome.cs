@@ -14,7 +14,7 @@ public sealed class OpOutcome
     /// <summary>For a status other than Ok: which step failed, and why.</summary>
     public string Message { get; init; } = "";
 
-    /// <summary>One a step; empty when the operation failed.</summary>
+    /// <summary>One result per step; empty if the operation failed.</summary>
     public IReadOnlyList<StepResult> Results { get; init; } = [];
 
     /// <summary>
@@ -24,7 +24,7 @@ public sealed class OpOutcome
 
     public bool NeedsData => Needs.Count > 0;
 
-    /// <summary>Of which state of the object; null: the present one.</summary>
+    /// <summary>The state of the object to read the data from; null for the current one.</summary>
     public ObjectId? NeedsOf { get; init; }
 
     /// <summary>
@@ -32,7 +32,9 @@ public sealed class OpOutcome
     /// </summary>
     public bool Mutated { get; init; }
 
-    /// <summary>The version that the store had before; zero if it had nothing of the object, not even for snapshots.</summary>
+    /// <summary>
+    /// The stored version before the operation. It is zero if the store had nothing of the object, not even for snapshots.
+    /// </summary>
     public Eversion Prior { get; init; }
 
     /// <summary>The object was removed, and no older state of it is kept.</summary>
@@ -44,6 +46,6 @@ public sealed class OpOutcome
     /// <summary>The object after the operation; null if it is not there.</summary>
     public ObjectStat? After { get; init; }
 
-    /// <summary>The version to answer with: of the write, or of what was read.</summary>
+    /// <summary>The version for the reply: the one that was written, or the one that was read.</summary>
     public Eversion Version => (After ?? Before)?.Version ?? Eversion.Zero;
 }

@@ -21,7 +21,7 @@ internal sealed class OpRun(WorkingObject target, Func<OpLimits> limits, Func<Ob
 
     public long NowUnixMs { get; private set; }
 
-    /// <summary>The status before any step of a write changes it is the stored one; after, that of this operation.</summary>
+    /// <summary>The object's stat: the stored one until a step changes the object, and this operation's after that.</summary>
     public ObjectStat Stat => target.Mutations.Count == 0 && target.Before is { } before
         ? before
         : new(target.Size, Version, NowUnixMs);
@@ -31,7 +31,7 @@ internal sealed class OpRun(WorkingObject target, Func<OpLimits> limits, Func<Ob
     /// <inheritdoc cref="OpOutcome.NeedsOf"/>
     public ObjectId? NeedsOf { get; private set; }
 
-    /// <summary>A compare waits for data, so whether the steps behind it count is not known yet.</summary>
+    /// <summary>Whether a compare is waiting for data, so that it is not known yet whether the later steps count.</summary>
     public bool Undecided { get; set; }
 
     public void Start(ObjectId id, Eversion version, long nowUnixMs, FetchedData? fetched, ulong newestSnapshot = 0)
@@ -39,7 +39,7 @@ internal sealed class OpRun(WorkingObject target, Func<OpLimits> limits, Func<Ob
         target.Load(id, newestSnapshot);
         Version = version;
         NowUnixMs = nowUnixMs;
-        // A change since makes the bytes those of another state: ask again.
+        // If the object has changed since the fetch, the bytes belong to another state and must be fetched again.
         _fetched = fetched is not null && (fetched.IsHeld || fetched.Base == target.Before) ? fetched : null;
         _taken = 0;
         _answerBytes = 0;
@@ -54,7 +54,7 @@ internal sealed class OpRun(WorkingObject target, Func<OpLimits> limits, Func<Ob
         target.Mutations.Count == 0 && target.Before is { } before && isSame?.Invoke(target.Id.Family, older, before.Version) == true;
 
     /// <summary>Counts what a step returns.</summary>
-    /// <returns>Null if it fits the answer, with what the steps before it return.</returns>
+    /// <returns>Null if this step's results and all earlier ones fit in one reply.</returns>
     public OpFault? Answer(long bytes, long names = 0)
     {
         _answerBytes += bytes;
@@ -67,7 +67,7 @@ internal sealed class OpRun(WorkingObject target, Func<OpLimits> limits, Func<Ob
     }
 
     /// <summary>The data of an older state.</summary>
-    /// <returns>Null if the store must be read first: the needs are noted.</returns>
+    /// <returns>Null if the store must be read first. The ranges to read are recorded.</returns>
     public IReadOnlyList<ReadOnlyMemory<byte>>? ReadState(ObjectId state, IEnumerable<StoredRange> ranges)
     {
         if (_fetched is not null)
@@ -81,7 +81,7 @@ internal sealed class OpRun(WorkingObject target, Func<OpLimits> limits, Func<Ob
     }
 
     /// <summary>The data of a range with this operation's changes, clipped to the object's size.</summary>
-    /// <returns>False if the store must be read first: the need is noted.</returns>
+    /// <returns>False if the store must be read first. The range to read is recorded.</returns>
     public bool TryRead(ulong offset, ulong length, out ReadOnlyMemory<byte> bytes)
     {
         bytes = default;

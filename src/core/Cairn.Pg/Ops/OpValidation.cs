@@ -24,14 +24,15 @@ public static class OpValidation
 
         if (op.Id.Client == 0)
         {
-            return Invalid("the request has no client's number"); // Logs have entries without one, which mean something else.
+            return Invalid("the request has no client's number"); // In the log, client 0 has a special meaning.
         }
 
         return op.Object is null ? CheckPgSteps(op) : CheckObject(op, op.Object, limits) ?? CheckSteps(op, limits);
     }
 
     /// <remarks>
-    /// One step: what a client may list is judged by that, and a page of each of a thousand would hold up the other PGs, and fit no answer.
+    /// Only one step is allowed. Permissions are checked against that step, and a thousand pages would hold up the other PGs and not fit in
+    /// a reply.
     /// </remarks>
     private static OpFault? CheckPgSteps(OsdOp op)
     {
@@ -69,7 +70,7 @@ public static class OpValidation
             return Invalid("the object's name or namespace has half a surrogate pair, so no UTF-8 form");
         }
 
-        // What got a longer name before the limit was lowered can still be read and removed.
+        // An object that got a longer name before the limit was lowered can still be read and removed.
         int nameMax = op.Steps.Any(static s => s.IsWrite && !s.Traits.HasFlag(StepTraits.FreesSpace))
             ? limits.NameBytesMax
             : ObjectLimits.NameBytesMax;

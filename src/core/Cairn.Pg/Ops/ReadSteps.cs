@@ -58,7 +58,7 @@ internal static class ReadSteps
         ulong length = Math.Min(step.Length == 0 ? ulong.MaxValue : step.Length, run.Object.Size - Math.Min(run.Object.Size, step.Offset));
         if (run.Answer((long)length) is { } fault)
         {
-            return fault; // Before the disk is read.
+            return fault; // Refuse before reading the disk.
         }
 
         if (run.TryRead(step.Offset, length, out ReadOnlyMemory<byte> bytes))
@@ -174,7 +174,7 @@ internal static class ReadSteps
         int same = bytes.Span.CommonPrefixLength(given);
         if (same == bytes.Length)
         {
-            int nonZero = given[same..].IndexOfAnyExcept((byte)0); // Past the end counts as zeroes.
+            int nonZero = given[same..].IndexOfAnyExcept((byte)0); // Bytes past the end count as zeroes.
             same = nonZero < 0 ? given.Length : same + nonZero;
         }
 

@@ -13,10 +13,10 @@ internal static class StepValidation
         : step.OmapKeys is { Count: > 0 } keys ? OmapKeys(keys, limits)
         : Extent(step.Extent.Offset, step.Extent.Length, limits);
 
-    /// <summary>What the step adds to the transaction beside bulk data, at most.</summary>
+    /// <summary>An upper bound on what the step adds to the transaction, apart from bulk data.</summary>
     public static long AttributeBytes(ObjectOp step)
     {
-        // Only xattrs and omap entries have names: then the payload is their values.
+        // Only xattrs and omap entries have names. For them the payload is their values.
         IReadOnlyList<string> names = step.IsWrite ? step.Names : [];
         return names.Count == 0 ? ObjectLimits.AttributeOverhead : names.Sum(static n => AttributeBytes(n, 0)) + step.PayloadBytes;
     }

@@ -16,7 +16,7 @@ internal static class StripedGuard
 
     /// <returns>Null if the step may be done.</returns>
     public static OpFault? Check(ObjectOp step, IReadOnlyList<ObjectOp> steps, WorkingObject target) =>
-        // The size first: it costs nothing, and small objects are never asked for xattrs.
+        // Check the size first: it costs nothing, and saves the xattr lookup for small objects.
         target.Before is { Size: >= StripedFiles.PieceBytes } && step.Traits.HasFlag(StepTraits.TakesData)
         && target.Xattr(StripedFiles.LayoutXattr) is not null && !Knows(steps)
             ? s_fault

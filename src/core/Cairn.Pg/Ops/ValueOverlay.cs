@@ -29,7 +29,7 @@ internal sealed class ValueOverlay
 
     public void Remove(string key) => Changes[key] = null;
 
-    /// <returns>Whether the overlay decides; else the store's value counts.</returns>
+    /// <returns>Whether the overlay has the answer. If not, the store's value counts.</returns>
     public bool TryGet(string key, out ReadOnlyMemory<byte>? value)
     {
         value = null;
@@ -37,11 +37,11 @@ internal sealed class ValueOverlay
     }
 
     /// <summary>Entries after <paramref name="after"/>, at most <paramref name="max"/>: the store's with the changes over them.</summary>
-    /// <param name="stored">Reads the store: after a key, at most so many.</param>
+    /// <param name="stored">Reads up to a number of entries after a key from the store.</param>
     public List<KeyValuePair<string, ReadOnlyMemory<byte>>> Range(
         string? after, int max, Func<string?, int, IReadOnlyList<KeyValuePair<string, byte[]>>> stored)
     {
-        // Each removed entry may hide one stored entry: that many more make up for it.
+        // Each removed entry may hide one stored entry, so read that many more.
         int hidden = _changes?.Count ?? 0;
         var merged = new SortedDictionary<string, ReadOnlyMemory<byte>?>(Utf8Order.Instance);
         if (!Cleared)

@@ -16,13 +16,13 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
 
     public ObjectId Id { get; private set; } = null!;
 
-    /// <summary>What the store has: of an object that was removed maybe a mark that older states of it are kept.</summary>
+    /// <summary>The stat in the store. For a removed object this may be a whiteout, which marks that older states are kept.</summary>
     public ObjectStat? Stored { get; private set; }
 
-    /// <summary>Null: for clients there is no such object.</summary>
+    /// <summary>The object before the operation as clients see it; null if it does not exist.</summary>
     public ObjectStat? Before { get; private set; }
 
-    /// <summary>A snapshot was made since the object was changed last: it has to be kept as it is before it changes.</summary>
+    /// <summary>Whether a snapshot was made since the last change, so that the object must be cloned before it changes.</summary>
     public bool MustKeep => Before is { } before && _newestSnapshot > before.Since;
 
     /// <summary>Older states are kept, so that something of the object stays when it is removed.</summary>
@@ -36,12 +36,12 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
 
     public IReadOnlyList<StoreOp> Mutations => _mutations;
 
-    /// <summary>Some xattr was set: there may be more of them than before.</summary>
+    /// <summary>Whether an xattr was set, so that the xattrs' total size may have grown.</summary>
     public bool HasSetXattrs { get; private set; }
 
     public long XattrBytes => Xattrs().Sum(static x => StepValidation.AttributeBytes(x.Key, x.Value.Length));
 
-    /// <param name="newestSnapshot">Of the object's namespace; 0: there is none.</param>
+    /// <param name="newestSnapshot">The newest snapshot of the object's namespace, or 0 if there is none.</param>
     public void Load(ObjectId id, ulong newestSnapshot)
     {
         Id = id;
@@ -96,7 +96,7 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
         _xattrs.Clear();
         _omap.Clear();
 
-        // What was done to it before does not matter any more.
+        // The earlier mutations no longer matter.
         _mutations.Clear();
         if (HasKept)
         {
@@ -179,7 +179,7 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
         }
     }
 
-    /// <summary>The state that shows a snapshot; null: there was no such object then.</summary>
+    /// <summary>The state that a snapshot shows, or null if the object did not exist then.</summary>
     public (ObjectId Id, ObjectStat Stat)? FindState(ulong snapshot) => ObjectStates.Find(catalog, pg, Id.Family, snapshot);
 
     /// <summary>Where the object may differ from what it was at a snapshot.</summary>
@@ -194,7 +194,7 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
     public IReadOnlyList<StoredRange> ListStored(ObjectId state, StoredRange within) =>
         StoredRange.Join(catalog.ListData(pg, state, within.Offset, within.Length));
 
-    /// <summary>As it was stored before this operation.</summary>
+    /// <summary>The ranges that held data before this operation.</summary>
     public IReadOnlyList<StoredRange> ListData(ulong offset, ulong length) => catalog.ListData(pg, Id, offset, length);
 
     /// <returns>Null if there is no such xattr.</returns>
@@ -211,6 +211,6 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
     public IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> OmapRange(string? after, int max) =>
         _omap.Range(after, max, (from, count) => catalog.GetOmapRange(pg, Id, from, count));
 
-    // Spelled out: null by itself converts to an empty memory, by way of an array.
+    // The type is spelled out because a plain null would convert, as an array, to an empty memory.
     private static ReadOnlyMemory<byte>? Memory(byte[]? bytes) => bytes is null ? default(ReadOnlyMemory<byte>?) : bytes;
 }

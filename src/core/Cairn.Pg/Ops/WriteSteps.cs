@@ -97,7 +97,7 @@ internal static class WriteSteps
 
     private static void Truncate(TruncateOp step, OpRun run)
     {
-        // As in Ceph, what is not there is not made by truncating it.
+        // As in Ceph, truncating does not create an object.
         if (run.Object.Exists && run.Object.Size != step.Size)
         {
             run.Object.Truncate(step.Size);
@@ -138,7 +138,7 @@ internal static class WriteSteps
 
         if (then.Id.Equals(run.Object.Id))
         {
-            return null; // It has not changed since.
+            return null; // The object has not changed since the snapshot.
         }
 
         ulong now = run.Object.Size;
@@ -166,12 +166,12 @@ internal static class WriteSteps
         run.Object.Truncate(then.Stat.Size);
         foreach (StoredRange range in changed)
         {
-            run.Object.Zero(range.Offset, range.Length); // What was a hole is one again.
+            run.Object.Zero(range.Offset, range.Length); // This restores the holes.
         }
 
         for (int i = 0; i < stored.Length; i++)
         {
-            run.Object.Write(stored[i].Offset, data[i].ToArray()); // What was read is lent for a moment only.
+            run.Object.Write(stored[i].Offset, data[i].ToArray()); // Copy it: the read buffer is only borrowed.
         }
 
         run.Object.ClearXattrs();
