@@ -26,10 +26,10 @@ internal sealed class MissingSet
 
     public bool IsEmpty => _items.Count == 0;
 
-    /// <summary>By object.</summary>
+    /// <summary>The missing items, sorted by object.</summary>
     public IReadOnlyCollection<MissingItem> Items => _items.Values;
 
-    /// <summary>In the order of the log.</summary>
+    /// <summary>The missing objects, in log order.</summary>
     public IEnumerable<ObjectId> InLogOrder => _byNeed.Values;
 
     public Eversion OldestNeed => _byNeed.Count == 0 ? Eversion.Max : _byNeed.First().Key;
@@ -56,7 +56,7 @@ internal sealed class MissingSet
         return true;
     }
 
-    /// <summary>The object changed elsewhere: this copy now needs that version.</summary>
+    /// <summary>Records that the object changed elsewhere, so that this copy now needs the entry's version.</summary>
     public void Follow(LogEntry entry) =>
         Set(new MissingItem(
             entry.Object, entry.Version, _items.TryGetValue(entry.Object, out MissingItem item) ? item.Have : entry.PriorVersion));

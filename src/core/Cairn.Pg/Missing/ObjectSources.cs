@@ -16,7 +16,7 @@ namespace Cairn.Pg;
 /// <remarks>Source: Ceph, <c>MissingLoc</c>.</remarks>
 internal sealed class ObjectSources(PgContext pg, ObjectGates gates)
 {
-    /// <summary>Objects of which nobody heard has the newest version.</summary>
+    /// <summary>The missing objects whose newest version no known copy has.</summary>
     public IEnumerable<MissingItem> Unfound => pg.Missing.Items.Where(m => Find(m.Object, m.Need) is null);
 
     /// <summary>
@@ -25,7 +25,7 @@ internal sealed class ObjectSources(PgContext pg, ObjectGates gates)
     public OsdId? Find(ObjectId id, Eversion need) =>
         ReplicatedCopies.FindSource(pg, id, need) ?? pg.Peers.All.FirstOrDefault(p => MayHave(p, id, need))?.Osd;
 
-    /// <summary>Asks copies outside the acting set what they have, when nobody in it has all that is needed.</summary>
+    /// <summary>Asks the copies outside the acting set what they have, if some objects are unfound.</summary>
     public void Discover()
     {
         if (pg.Missing.IsEmpty || !Unfound.Any())
@@ -39,7 +39,7 @@ internal sealed class ObjectSources(PgContext pg, ObjectGates gates)
         }
     }
 
-    /// <returns>Whether the answer told what the copy lacks.</returns>
+    /// <returns>Whether the reply gave us the copy's missing set.</returns>
     public bool TryLearn(OsdId from, PgLogReply message)
     {
         if (!pg.Peers.TryGet(from, out Peer? peer) || peer.Missing is not null || !pg.CanContinueByLog(peer)
@@ -52,7 +52,7 @@ internal sealed class ObjectSources(PgContext pg, ObjectGates gates)
         return true;
     }
 
-    /// <summary>The copy was thought to have the object, and has not.</summary>
+    /// <summary>Records that a copy does not have an object that we thought it had.</summary>
     public void NoteLacks(OsdId osd, ObjectId id, Eversion version)
     {
         if (!pg.Peers.TryGet(osd, out Peer? peer))
@@ -70,11 +70,13 @@ internal sealed class ObjectSources(PgContext pg, ObjectGates gates)
         }
     }
 
-    /// <summary>Whether another copy has the object, as far as is known: those outside the acting set may have to be asked first.</summary>
+    /// <summary>
+    /// Whether another copy may have the object. That includes copies outside the acting set that have not been asked yet.
+    /// </summary>
     public bool MayBeElsewhere(ObjectId id, Eversion version) =>
         ReplicatedCopies.FindSource(pg, id, version) is not null || pg.Peers.All.Any(IsUnasked);
 
-    /// <summary>From now on the copy here counts as missing, whatever is there.</summary>
+    /// <summary>Marks the local copy as missing, whatever the store holds.</summary>
     public void Miss(ObjectId id, Eversion need)
     {
         pg.Missing.Set(new MissingItem(id, need, Eversion.Zero));
