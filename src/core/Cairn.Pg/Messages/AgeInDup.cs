@@ -11,7 +11,7 @@ internal static class AgeInDup
 {
     private const int AgeBits = 22;
 
-    /// <summary>With it the age reaches three days, and is short by less than this.</summary>
+    /// <summary>With this unit the age can reach three days, and is rounded down by less than one unit.</summary>
     private const int UnitMs = 64;
 
     public static DupEntry From(RequestAge age) =>

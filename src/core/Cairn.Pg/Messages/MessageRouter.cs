@@ -36,7 +36,7 @@ internal sealed class MessageRouter(PgCore pg)
         }
     }
 
-    /// <summary>Not sent before the sender died, or restarted.</summary>
+    /// <summary>Whether the sender is still up and has not restarted since it sent the message.</summary>
     private bool IsOfThisLife(OsdId from, PgMessage message) => pg.Map.Osd(from) is { Up: true } state && state.UpFrom <= message.Epoch;
 
     private void Route(OsdId from, PgMessage message)
@@ -78,7 +78,7 @@ internal sealed class MessageRouter(PgCore pg)
                 pg.State.OnRemove(from, remove);
                 break;
             case PgNotify or PgLogReply or PgActivateAck:
-                break; // For a primary, which this is not any more.
+                break; // These are for the primary, and this copy no longer is.
             default:
                 RouteRecovery(from, message);
                 break;

@@ -20,7 +20,9 @@ public abstract record PgMessage
     /// </summary>
     public uint Knows { get; init; }
 
-    /// <summary>Whether an OSD without the PG must create it to understand: see <see cref="PlacementGroup.CreateFor"/>.</summary>
+    /// <summary>
+    /// Whether an OSD that lacks the PG must create it to handle the message: see <see cref="PlacementGroup.CreateFor"/>.
+    /// </summary>
     public virtual bool CreatesPg => false;
 }
 
@@ -33,10 +35,10 @@ public enum QueryKind : byte
     Log = 2,
 }
 
-/// <summary>The primary asks, while peering.</summary>
+/// <summary>The primary's question to another copy during peering.</summary>
 public sealed record PgQuery(QueryKind Kind, Eversion Since) : PgMessage;
 
-/// <param name="RemainingMs">From the sending on, the longest that the lease can last.</param>
+/// <param name="RemainingMs">The longest that the lease can still last, counted from when the message was sent.</param>
 public readonly record struct LeaseBound(OsdId Holder, long RemainingMs);
 
 /// <summary>A copy introduces itself to the primary.</summary>
@@ -49,13 +51,14 @@ public sealed record PgNotify(PgInfo Info, PastIntervals PastIntervals, IReadOnl
 /// <summary>A copy's log and missing set, for the primary.</summary>
 public sealed record PgLogReply(PgInfo Info, LogSegment Log, IReadOnlyList<MissingItem> Missing) : PgMessage;
 
-/// <summary>The primary orders a copy to adopt the authoritative log and go active.</summary>
-/// <param name="Info">The primary's.</param>
-/// <param name="Log">What the copy lacks; its <see cref="LogSegment.Tail"/> is where the two logs last agree.</param>
-/// <param name="StartsBackfill">The copy's log does not reach: it forgets its own log and starts to be filled from nothing.</param>
+/// <summary>The primary tells a copy to adopt the authoritative log and go active.</summary>
+/// <param name="Info">The primary's info.</param>
+/// <param name="Log">The entries that the copy lacks. The segment's <see cref="LogSegment.Tail"/> is where the two logs last agree.</param>
+/// <param name="StartsBackfill">The copy can't catch up by the log. It discards its own log and is backfilled from the start.</param>
 /// <param name="Leases">As in <see cref="PgNotify"/>.</param>
 /// <param name="Started">
-/// Names the order. The <see cref="PgInfo.LastEpochStarted"/> of <paramref name="Info"/> too, unless fewer than min_size act.
+/// Identifies this activation. It equals the <see cref="PgInfo.LastEpochStarted"/> of <paramref name="Info"/>, unless the acting set is
+/// smaller than min_size.
 /// </param>
 public sealed record PgActivate(
     PgInfo Info, PastIntervals PastIntervals, LogSegment Log, bool StartsBackfill, IReadOnlyList<LeaseBound> Leases,
@@ -64,22 +67,22 @@ public sealed record PgActivate(
     public override bool CreatesPg => true;
 }
 
-/// <summary>The copy is on stable media as ordered.</summary>
-/// <param name="Started">As in the <see cref="PgActivate"/> it obeyed.</param>
+/// <summary>The copy has durably stored the activation.</summary>
+/// <param name="Started">The value from the <see cref="PgActivate"/> that this acknowledges.</param>
 public sealed record PgActivateAck(Epoch Started) : PgMessage;
 
-/// <summary>The primary shares what all have reached: an activation, or clean.</summary>
+/// <summary>The primary announces that the whole PG has been activated, or has become clean.</summary>
 public sealed record PgHistoryUpdate(PgHistory History) : PgMessage;
 
-/// <summary>The PG is clean elsewhere: a stray copy deletes itself.</summary>
+/// <summary>Tells a stray copy to delete itself, because the PG is clean without it.</summary>
 public sealed record PgRemove : PgMessage;
 
 /// <summary>A write for a replica.</summary>
-/// <param name="Previous">The log's head before: a gap shows a lost message.</param>
+/// <param name="Previous">The log's head before this write. A gap reveals a lost message.</param>
 /// <param name="Transaction">
 /// Changes to the object, its version included, without log and info. Empty if <paramref name="LogOnly"/>.
 /// </param>
-/// <param name="LogOnly">The object lies beyond what this copy was filled with, or is missing here: log it, don't apply it.</param>
+/// <param name="LogOnly">Log the write but don't apply it: backfill has not reached the object, or it is missing on this copy.</param>
 /// <param name="TrimTo">The log may be trimmed up to and including this version.</param>
 public sealed record RepOp(LogEntry Entry, Eversion Previous, StoreTransaction Transaction, bool LogOnly, Eversion TrimTo,
     long ObjectCount, long Bytes) : PgMessage
@@ -91,12 +94,12 @@ public sealed record RepOp(LogEntry Entry, Eversion Previous, StoreTransaction T
     public Eversion? Have { get; init; }
 }
 
-/// <param name="Committed">Every write up to and including this one is on stable media here.</param>
-/// <param name="IsStoreFull">There is no room for more: the primary is to refuse writes.</param>
+/// <param name="Committed">Every write up to and including this one is durable on the sender.</param>
+/// <param name="IsStoreFull">The sender's store is full, so the primary must refuse writes.</param>
 public sealed record RepOpReply(Eversion Committed, bool IsStoreFull = false) : PgMessage;
 
 /// <summary>The primary asks for a read lease.</summary>
-/// <param name="SentAtMs">The primary's monotonic clock, to be returned.</param>
+/// <param name="SentAtMs">The time on the primary's monotonic clock. The replica echoes it.</param>
 public sealed record LeaseRequest(long SentAtMs) : PgMessage;
 
 public sealed record LeaseAck(long SentAtMs) : PgMessage;

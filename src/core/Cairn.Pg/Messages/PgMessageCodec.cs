@@ -74,9 +74,9 @@ public static class PgMessageCodec
         }
     }
 
-    /// <param name="payload">The data behind the header, contiguous. The message's data are slices of it.</param>
-    /// <param name="details">Nothing if an older program sent it.</param>
-    /// <exception cref="MalformedDataException">Header or payload is not an encoder's, whole and exact.</exception>
+    /// <param name="payload">The contiguous data after the header. The message's data are slices of it.</param>
+    /// <param name="details">Empty if an older release sent the message.</param>
+    /// <exception cref="MalformedDataException">The header or payload is cut short, too long, or otherwise invalid.</exception>
     public static PgMessage Decode(ReadOnlySpan<byte> header, ReadOnlyMemory<byte> payload, ReadOnlySpan<byte> details = default)
     {
         var reader = new ByteReader(header);
@@ -94,7 +94,7 @@ public static class PgMessageCodec
         PgMessage message = PgMessageDecoder.Decode((PgMessageTag)tag, pg, epoch, ref reader, header, payload, detailsReader);
         if (message is not RepOp)
         {
-            reader.RequireEnd(); // A RepOp's transaction has checked the rest.
+            reader.RequireEnd(); // For a RepOp, decoding the transaction has checked this.
         }
 
         return message is PgNotify or PgActivateAck ? message with { Knows = knows } : message;

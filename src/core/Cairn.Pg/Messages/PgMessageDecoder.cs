@@ -284,7 +284,7 @@ internal static class PgMessageDecoder
             ForgottenUnixMs = forgotten,
             Ages = ages.Any(a => a.UpTo == head.Version)
                 ? ages
-                : [], // Else an older program passed on what it was told once, and has forgotten more since.
+                : [], // Otherwise an older release passed on stale ages, and has forgotten more requests since.
         };
     }
 

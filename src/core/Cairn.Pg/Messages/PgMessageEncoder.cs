@@ -54,13 +54,13 @@ internal static class PgMessageEncoder
                 PgCodec.Write(writer, op.TrimTo);
                 writer.VarInt(op.ObjectCount);
                 writer.VarInt(op.Bytes);
-                StoreTransactionCodec.Encode(op.Transaction, header, payload); // Last: it fills the rest of the header.
+                StoreTransactionCodec.Encode(op.Transaction, header, payload); // It goes last, and fills the rest of the header.
                 break;
             case RepOpReply reply:
                 PgCodec.Write(writer, reply.Committed);
                 if (reply.IsStoreFull)
                 {
-                    writer.Byte(1); // Older programs expect nothing here.
+                    writer.Byte(1); // Older releases expect nothing here.
                 }
 
                 break;
@@ -97,7 +97,7 @@ internal static class PgMessageEncoder
                 WriteLeases(writer, activate.Leases);
                 if (activate.Started != activate.Info.LastEpochStarted)
                 {
-                    writer.VarUInt(activate.Started.Value); // Older programs know of no such order, but of all others.
+                    writer.VarUInt(activate.Started.Value); // Written only if it differs, so older releases can read all other activations.
                 }
 
                 break;
@@ -205,7 +205,7 @@ internal static class PgMessageEncoder
                 writer.Byte(request.Backfill ? (byte)1 : (byte)0);
                 break;
             default:
-                break; // The rest has no fields.
+                break; // The other messages have no fields.
         }
     }
 
@@ -248,7 +248,7 @@ internal static class PgMessageEncoder
         }
 
         WriteChanges(writer, push);
-        writer.VarUInt(unchecked(state.Snapshot + 1)); // The present one is one byte.
+        writer.VarUInt(unchecked(state.Snapshot + 1)); // The head takes one byte this way.
         PgCodec.Write(writer, state.Version);
         writer.VarUInt(state.Since);
         writer.Byte(state.IsGone ? (byte)1 : (byte)0);
@@ -346,7 +346,7 @@ internal static class PgMessageEncoder
         writer.VarUInt((ulong)(log.Dups.Count + log.Ages.Count) + (hasForgotten ? 1u : 0));
         if (hasForgotten)
         {
-            // To older programs a request of nobody's.
+            // Older releases see this as a request without a client.
             PgCodec.Write(writer, new DupEntry(Eversion.Zero, new RequestId(0, (ulong)log.ForgottenUnixMs)));
         }
 

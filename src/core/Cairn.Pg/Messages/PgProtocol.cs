@@ -12,10 +12,10 @@ public static class PgProtocol
     /// </summary>
     public const uint Changes = 1;
 
-    /// <summary>Objects have older states. The monitors see to it that nobody knows less who serves a PG with snapshots.</summary>
+    /// <summary>Objects can have older states. The monitors make sure that no OSD below this level serves a PG with snapshots.</summary>
     public const uint States = 2;
 
-    /// <summary>A copy may be sent what an object was before it gets what it is (<see cref="Push.Newest"/>).</summary>
+    /// <summary>A copy can be sent an object's older states ahead of its current one (<see cref="Push.Newest"/>).</summary>
     public const uint Past = 3;
 
     public const uint Newest = Past;

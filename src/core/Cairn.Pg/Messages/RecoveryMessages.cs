@@ -12,34 +12,34 @@ public sealed record TransferCursor(ulong DataOffset, bool DataDone, string? Oma
 }
 
 /// <summary>
-/// What belongs to an object's snapshots. Its states come one after the other, the oldest first, each as what differs from the one before:
-/// so the receiver, who keeps each before the next comes, shares as much among them as the sender.
+/// The snapshot fields of a push. An object's states are sent oldest first, each as a delta against the previous one. The receiver clones
+/// each state before the next arrives, so its states share as much data as the sender's.
 /// </summary>
-/// <param name="Snapshot">Of which state the piece is; <see cref="ObjectId.Head"/>: the present one.</param>
-/// <param name="Version">Of that state.</param>
+/// <param name="Snapshot">The state that this piece belongs to; <see cref="ObjectId.Head"/> for the current one.</param>
+/// <param name="Version">The version of that state.</param>
 /// <param name="Since">See <see cref="ObjectStat.Since"/>.</param>
 /// <param name="IsGone">See <see cref="ObjectStat.IsGone"/>.</param>
-/// <param name="Kept">All older states that the object has. With the last piece only: what else the receiver has goes.</param>
+/// <param name="Kept">All older states of the object, sent with the last piece only. The receiver removes any others that it has.</param>
 public sealed record PushedState(ulong Snapshot, Eversion Version, ulong Since, bool IsGone, IReadOnlyList<ulong> Kept);
 
-/// <summary>The primary asks a copy for the next piece of an object that it lacks itself.</summary>
-/// <param name="IsAwaited">A client waits for it: the piece is read at once, whatever else the copy has to recover.</param>
+/// <summary>The primary asks a copy for the next piece of an object that is missing on the primary.</summary>
+/// <param name="IsAwaited">A client is waiting for the object, so the source reads the piece ahead of its other recovery work.</param>
 public sealed record Pull(ObjectId Object, Eversion Version, TransferCursor From, bool IsAwaited) : PgMessage
 {
-    /// <summary>Not zero: the primary has this version, so that what changed since is enough.</summary>
+    /// <summary>If not zero, the primary has this version and only needs the changes since.</summary>
     public Eversion Since { get; init; }
 }
 
 /// <summary>The copy does not have that version, or can't read it.</summary>
 public sealed record PullRefused(ObjectId Object, Eversion Version, string Reason) : PgMessage;
 
-/// <summary>A piece of an object: to a replica that lacks it, or the answer to a <see cref="Pull"/>.</summary>
+/// <summary>A piece of an object. It is sent to a replica that lacks the object, or as the answer to a <see cref="Pull"/>.</summary>
 /// <param name="From">Where this piece starts; the first one replaces whatever the receiver has.</param>
 /// <param name="Next">Where the next one starts; null: this is the last, and the object is whole.</param>
-/// <param name="ModifiedUnixMs">As the next, of the state that is transferred.</param>
-/// <param name="Size">Of the whole object.</param>
-/// <param name="Xattrs">With the first piece: all of them. Null: unchanged.</param>
-/// <param name="Omap">Null: unchanged.</param>
+/// <param name="ModifiedUnixMs">The modification time of the state that is being sent.</param>
+/// <param name="Size">The size of the whole state that is being sent.</param>
+/// <param name="Xattrs">All xattrs, sent with the first piece. Null if they are unchanged.</param>
+/// <param name="Omap">Null if the omap is unchanged.</param>
 public sealed record Push(
     ObjectId Object,
     Eversion Version,
@@ -56,7 +56,7 @@ public sealed record Push(
     /// </summary>
     public Eversion Since { get; init; }
 
-    /// <summary>Null: the object has nothing to do with snapshots.</summary>
+    /// <summary>Null if snapshots do not affect the object.</summary>
     public PushedState? State { get; init; }
 
     /// <summary>
@@ -79,7 +79,7 @@ public readonly record struct DataPart(ulong Offset, ReadOnlyMemory<byte> Bytes)
 /// <summary>The piece that started at <paramref name="From"/> is on stable media.</summary>
 public sealed record PushReply(ObjectId Object, Eversion Version, TransferCursor From) : PgMessage;
 
-/// <summary>The primary asks a backfill target what it holds after an object.</summary>
+/// <summary>The primary asks a backfill target to list its objects after a given one.</summary>
 public sealed record BackfillScan(ObjectId? After, int Max) : PgMessage;
 
 /// <param name="AtEnd">Nothing follows the last of <paramref name="Objects"/>.</param>
@@ -87,23 +87,23 @@ public sealed record BackfillDigest(ObjectId? After, IReadOnlyList<ObjectVersion
 
 public readonly record struct ObjectVersion(ObjectId Object, Eversion Version);
 
-/// <summary>The target holds objects that exist no more.</summary>
+/// <summary>Tells the target to remove objects that no longer exist.</summary>
 public sealed record BackfillRemove(IReadOnlyList<ObjectId> Objects, ulong Sequence) : PgMessage;
 
 public sealed record BackfillRemoveReply(ulong Sequence) : PgMessage;
 
-/// <summary>The target is filled up to here, and may remember it.</summary>
+/// <summary>Tells the target that it is backfilled up to here, so that it can store the position.</summary>
 public sealed record BackfillProgress(BackfillCursor LastBackfill, long ObjectCount, long Bytes) : PgMessage;
 
 public sealed record BackfillProgressReply(BackfillCursor LastBackfill) : PgMessage;
 
-/// <summary>The primary asks a receiving OSD for a place among its recoveries.</summary>
+/// <summary>The primary asks a receiving OSD for a recovery slot.</summary>
 public sealed record ReserveRequest(int Priority, bool Backfill) : PgMessage;
 
 public sealed record ReserveGrant : PgMessage;
 
-/// <summary>Too full for a backfill.</summary>
+/// <summary>The receiving OSD is too full to grant a slot.</summary>
 public sealed record ReserveReject : PgMessage;
 
-/// <summary>From the primary: no longer needed. From the receiver: taken back.</summary>
+/// <summary>From the primary, this releases the slot. From the receiver, it revokes the slot.</summary>
 public sealed record ReserveRelease : PgMessage;
