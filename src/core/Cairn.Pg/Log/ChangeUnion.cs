@@ -24,7 +24,7 @@ internal sealed class ChangeUnion
         HasOmap |= changes.HasOmap;
     }
 
-    /// <param name="rangesMax">More become one that covers them all.</param>
+    /// <param name="rangesMax">If there are more ranges than this, they are merged into one that covers them all.</param>
     public ObjectChanges ToChanges(int rangesMax = int.MaxValue)
     {
         _data.Sort(static (a, b) => a.From.CompareTo(b.From));

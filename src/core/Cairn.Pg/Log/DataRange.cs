@@ -13,7 +13,7 @@ public readonly record struct DataRange(ulong From, ulong To)
 
     public static DataRange Of(ulong offset, ulong length) => new(offset, length > NoEnd - offset ? NoEnd : offset + length);
 
-    /// <summary>From the first byte of either to the last of either.</summary>
+    /// <summary>The smallest range that contains both.</summary>
     public DataRange Cover(DataRange other) =>
         Length == 0 ? other : other.Length == 0 ? this : new DataRange(Math.Min(From, other.From), Math.Max(To, other.To));
 

@@ -17,15 +17,15 @@ internal sealed class LogBlock : IBufferWriter<byte>
     private int _restCapacity;
     private SlotArray _slots;
 
-    /// <summary>Bytes written.</summary>
+    /// <summary>The number of bytes written.</summary>
     public int RestLength { get; set; }
 
     public ref LogSlot this[int index] => ref _slots[index];
 
     public ReadOnlySpan<byte> RestFrom(int at) => _rest.AsSpan(at, RestLength - at);
 
-    /// <summary>Lets go of the bytes: its entries were trimmed.</summary>
-    /// <returns>The array, for another block.</returns>
+    /// <summary>Releases the byte array, once the block's entries have been trimmed.</summary>
+    /// <returns>The array, which another block can reuse.</returns>
     public byte[] TakeRest()
     {
         byte[] rest = _rest ?? [];

@@ -23,21 +23,23 @@ public enum LogEntryKind : byte
     Noop = 5,
 }
 
-/// <summary>One change to one object, in the order of the PG.</summary>
-/// <param name="Object">With its snapshots: see <see cref="ObjectId.Family"/>.</param>
+/// <summary>One change to one object. The log puts all changes of a PG in one order.</summary>
+/// <param name="Object">The object together with its snapshots: see <see cref="ObjectId.Family"/>.</param>
 /// <param name="PriorVersion">The object's version before; zero if it did not exist.</param>
-/// <param name="Request">Who asked, to recognise a resend; default for changes no client asked for.</param>
-/// <param name="Status">How the request ended: other than Ok only for <see cref="LogEntryKind.Noop"/>.</param>
+/// <param name="Request">
+/// Identifies the request, so that a resend is recognised. It is default for changes that no client asked for.
+/// </param>
+/// <param name="Status">The request's outcome. It is always Ok unless the kind is <see cref="LogEntryKind.Noop"/>.</param>
 public sealed record LogEntry(
     LogEntryKind Kind, ObjectId Object, Eversion Version, Eversion PriorVersion, RequestId Request, long ModifiedUnixMs,
     OpStatus Status = OpStatus.Ok)
 {
-    /// <summary>What of the object is other than before; all, if an older program made the entry.</summary>
+    /// <summary>The parts of the object that changed. An entry from an older release counts as changing everything.</summary>
     public ObjectChanges Changes { get; init; } = ObjectChanges.All;
 
     public bool IsDelete => Kind is LogEntryKind.Delete or LogEntryKind.LostDelete;
 
-    /// <summary>Whether the object is other after it than before.</summary>
+    /// <summary>Whether the entry changed the object.</summary>
     public bool ChangesObject => Kind != LogEntryKind.Noop;
 
     public override string ToString() => $"{Version} ({PriorVersion}) {Kind} {Object}";

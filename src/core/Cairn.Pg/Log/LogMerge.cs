@@ -15,7 +15,7 @@ namespace Cairn.Pg;
 /// </remarks>
 internal static class LogMerge
 {
-    /// <param name="filledTo">Objects beyond it were never here, so nothing of them can be missing.</param>
+    /// <param name="filledTo">The copy's backfill position. Objects beyond it were never here, so they can't be missing.</param>
     public static LogMergeOutcome Merge(PgLog log, MissingSet missing, BackfillCursor filledTo, LogSegment authority)
     {
         Invariant.Require(authority.Tail <= log.Head && log.Tail <= authority.Head, "the logs overlap");
@@ -70,7 +70,7 @@ internal static class LogMerge
         return authority.Tail;
     }
 
-    /// <summary>An entry that this copy did not have: a change it must still make.</summary>
+    /// <summary>Accounts for an entry that this copy did not have, and whose change it must still make.</summary>
     private static void Follow(LogEntry entry, MissingSet missing, LogMergeOutcome outcome)
     {
         outcome.Cases |= entry.IsDelete ? LogMergeCases.FollowedDelete : LogMergeCases.FollowedChange;

@@ -12,21 +12,21 @@ internal enum LogMergeCases
     /// <summary>Requests older than both logs that were not known here.</summary>
     Dups = 1 << 1,
 
-    /// <summary>An object changed elsewhere: missing here from now on.</summary>
+    /// <summary>An object was changed elsewhere, and is now missing here.</summary>
     FollowedChange = 1 << 2,
 
     FollowedDelete = 1 << 3,
 
-    /// <summary>A change of an object that the copy is not filled up to.</summary>
+    /// <summary>A change to an object that backfill has not reached yet.</summary>
     BeyondBackfill = 1 << 4,
 
-    /// <summary>An object that exists only by a divergent change goes.</summary>
+    /// <summary>An object that a divergent change created is removed.</summary>
     UndoneCreation = 1 << 5,
 
-    /// <summary>A divergent change was made on the newest agreed version: the object is missing in that.</summary>
+    /// <summary>A divergent change was made to the last agreed version. The object is now missing at that version.</summary>
     UndoneChange = 1 << 6,
 
-    /// <summary>The divergent version had not got here yet, the agreed one is here.</summary>
+    /// <summary>The divergent version had not arrived here yet, and the agreed version is still here.</summary>
     UndoneMissing = 1 << 7,
 
     /// <summary>Neither the divergent version nor the agreed one is here.</summary>

@@ -19,7 +19,7 @@ internal sealed class LogMergeOutcome
 
     public List<LogEntry> Added { get; } = [];
 
-    /// <summary>Objects whose copy here must go: deleted, or made of a divergent change.</summary>
+    /// <summary>Objects whose local copy must be removed, because they were deleted or contain a divergent change.</summary>
     public SortedSet<ObjectId> Removed { get; } = [];
 
     /// <summary>Objects whose entry in the missing set may have changed.</summary>

@@ -10,10 +10,10 @@ namespace Cairn.Pg;
 public sealed record LogSegment(Eversion Tail, Eversion Head, IReadOnlyList<LogEntry> Entries, IReadOnlyList<DupEntry> Dups)
 {
     /// <summary>No request of later than this was forgotten, by the sender's wall clock; 0: none at all.</summary>
-    /// <remarks>For programs that know no <see cref="Ages"/>.</remarks>
+    /// <remarks>This is for older releases, which don't know <see cref="Ages"/>.</remarks>
     public long ForgottenUnixMs { get; init; }
 
-    /// <summary>None: an older program sent it, or it has no requests.</summary>
+    /// <summary>The ages of the requests. It is empty if an older release sent the log, or if the log has no requests.</summary>
     public IReadOnlyList<RequestAge> Ages { get; init; } = [];
 }
 

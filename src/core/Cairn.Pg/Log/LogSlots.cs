@@ -12,10 +12,10 @@ namespace Cairn.Pg;
 /// they are structs, in blocks that are used again and again; the collector sees a few dozen arrays a PG.
 /// </summary>
 /// <remarks>
-/// Found by request with a table of buckets, each with the place of its newest slot; a slot has the distance to the next older one. The
-/// table is made when somebody asks for the first time: replicas are not asked. What was forgotten at the front ends a chain by itself,
-/// since places only grow. A place that wrapped around after 2^32 requests may lead into another bucket's chain, where the request is not
-/// found either.
+/// Lookup by request uses a hash table. Each bucket holds the position of its newest slot, and each slot holds the distance to the next
+/// older one. The table is built on the first lookup, so replicas don't pay for it. Positions only grow, so a chain ends by itself at slots
+/// that were dropped from the front. A position that wrapped around after 2^32 requests may lead into another bucket's chain, but the
+/// request is not found there either.
 /// </remarks>
 internal sealed class LogSlots
 {
@@ -32,18 +32,18 @@ internal sealed class LogSlots
     /// <summary>The block that the last slot was added to.</summary>
     private LogBlock? _last;
 
-    /// <summary>Slots forgotten so far: the place of the first.</summary>
+    /// <summary>The number of slots dropped so far, which is also the position of the first slot.</summary>
     private uint _forgotten;
 
-    /// <summary>Slots of the first block before the first.</summary>
+    /// <summary>The index of the first slot within the first block.</summary>
     private int _start;
 
-    /// <summary>What entries have beside their slots, in bytes.</summary>
+    /// <summary>The bytes that entries use outside their slots.</summary>
     private long _restBytes;
 
     public int Count { get; private set; }
 
-    /// <summary>Memory that it takes, about.</summary>
+    /// <summary>The approximate memory use.</summary>
     public long Bytes => ((long)Count * LogSlot.Bytes) + _restBytes;
 
     public ref readonly LogSlot this[int index] => ref SlotAt(index);
@@ -71,7 +71,7 @@ internal sealed class LogSlots
 
         int at = block.RestLength;
         var writer = new ByteWriter(block);
-        PgCodec.Write(writer, entry.Object); // First: it is looked for.
+        PgCodec.Write(writer, entry.Object); // The id comes first, so that searches can match a prefix.
         PgCodec.Write(writer, entry.PriorVersion);
         writer.VarInt(entry.ModifiedUnixMs);
         EntryDetails.Write(writer, entry.Changes);
@@ -122,7 +122,7 @@ internal sealed class LogSlots
         return false;
     }
 
-    /// <summary>Maybe nobody asks for requests any more. Who does has it made anew.</summary>
+    /// <summary>Frees the hash table, since there may be no more lookups. The next lookup rebuilds it.</summary>
     public void DropIndex() => _newest = null;
 
     public void RemoveFirst()
@@ -142,7 +142,7 @@ internal sealed class LogSlots
         }
     }
 
-    /// <summary>Takes off the newest slot, an entry's.</summary>
+    /// <summary>Removes the newest slot, which must be a log entry's.</summary>
     public void RemoveLast()
     {
         LogSlot slot = SlotAt(Count - 1);
@@ -158,7 +158,7 @@ internal sealed class LogSlots
         Count--;
     }
 
-    /// <summary>The entry of this slot was trimmed, as were those before it.</summary>
+    /// <summary>Called when this slot's entry is trimmed. All earlier entries have been trimmed already.</summary>
     public void OnTrimmed(int index)
     {
         if ((_start + index) % LogBlock.Slots == LogBlock.Slots - 1)
@@ -240,7 +240,7 @@ internal sealed class LogSlots
 
     private ReadOnlySpan<byte> RestOf(int index) => _blocks[(_start + index) / LogBlock.Slots].RestFrom(SlotAt(index).At);
 
-    // Sequence numbers of one client differ in their low bits, those of clients everywhere.
+    // One client's sequence numbers differ in their low bits, and client ids differ in all bits.
     private static int BucketOf(RequestId request, uint[] table) =>
         (int)(((request.Client ^ request.Sequence) * 0x9E3779B97F4A7C15) >> 32) & (table.Length - 1);
 }

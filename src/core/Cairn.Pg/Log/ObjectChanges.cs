@@ -11,15 +11,15 @@ namespace Cairn.Pg;
 /// <param name="hasOmap">Some omap entry changed.</param>
 public sealed class ObjectChanges(IReadOnlyList<DataRange> data, bool hasXattrs, bool hasOmap) : IEquatable<ObjectChanges>
 {
-    /// <summary>An entry of the log names so many at most: it is kept by the hundred thousand.</summary>
+    /// <summary>A log entry names at most this many ranges, because an OSD keeps hundreds of thousands of entries.</summary>
     internal const int LoggedRangesMax = 8;
 
-    /// <summary>Nothing of the older version can be kept, or nobody knows what can.</summary>
+    /// <summary>Everything changed, or it is not known what did.</summary>
     public static ObjectChanges All { get; } = new([DataRange.Everything], true, true);
 
     public bool IsAll => ReferenceEquals(this, All);
 
-    /// <summary>The object is as it was: only older states of it are no longer kept.</summary>
+    /// <summary>Whether the object itself is unchanged, and only older states of it were trimmed.</summary>
     public bool IsNothing => !IsAll && data.Count == 0 && !hasXattrs && !hasOmap;
 
     public IReadOnlyList<DataRange> Data => data;
@@ -28,12 +28,12 @@ public sealed class ObjectChanges(IReadOnlyList<DataRange> data, bool hasXattrs,
 
     public bool HasOmap => hasOmap;
 
-    /// <summary>What a transaction changes of the one object that it is about.</summary>
+    /// <summary>Works out what a transaction changes. The transaction must be about a single object.</summary>
     public static ObjectChanges Of(StoreTransaction changes)
     {
         if (changes.Ops is [WriteData only, SetVersion])
         {
-            return new ObjectChanges([DataRange.Of(only.Offset, (ulong)only.Data.Length)], false, false); // Nearly every write.
+            return new ObjectChanges([DataRange.Of(only.Offset, (ulong)only.Data.Length)], false, false); // The common case.
         }
 
         var union = new ChangeUnion();
@@ -57,9 +57,9 @@ public sealed class ObjectChanges(IReadOnlyList<DataRange> data, bool hasXattrs,
                     union.HasOmap = true;
                     break;
                 case TouchObject or SetVersion or SetShown or CloneObject:
-                    break; // That an older state is kept changes nothing of the present one.
+                    break; // Keeping an older state does not change the current one.
                 default:
-                    return All; // It is removed, and made anew by the same transaction.
+                    return All; // The transaction removes the object and creates it again.
             }
         }
 

@@ -12,8 +12,8 @@ namespace Cairn.Pg;
 /// request is recognised by it, for a while even after its entry was trimmed.
 /// </summary>
 /// <remarks>
-/// Versions may have gaps: after a split each child keeps its own objects' entries only. Entries are made when they are asked for: a write
-/// leaves none behind in memory.
+/// Versions may have gaps, because after a split each child keeps only its own objects' entries. Entry objects are created on demand, so a
+/// write leaves none on the heap.
 /// </remarks>
 internal sealed class PgLog
 {
@@ -22,20 +22,20 @@ internal sealed class PgLog
 
     private RequestTimes _times = new();
 
-    /// <summary>Everything after this version is here.</summary>
+    /// <summary>The log has every entry after this version.</summary>
     public Eversion Tail { get; private set; }
 
     public Eversion Head { get; private set; }
 
     public int Count => _slots.Count - DupCount;
 
-    /// <summary>Memory that it takes, about.</summary>
+    /// <summary>The approximate memory use.</summary>
     public long Bytes => _slots.Bytes;
 
-    /// <summary>Requests remembered whose entries were trimmed.</summary>
+    /// <summary>The number of requests that are still remembered although their entries were trimmed.</summary>
     public int DupCount { get; private set; }
 
-    /// <summary>Told with each input of the PG, since what enters the log was carried out by then.</summary>
+    /// <summary>The current time, set with each input of the PG. Whatever enters the log was carried out by this time.</summary>
     public PgTime Now
     {
         get => _times.Now;
@@ -45,7 +45,7 @@ internal sealed class PgLog
     /// <inheritdoc cref="LogSegment.ForgottenUnixMs"/>
     public long ForgottenUnixMs => _times.ForgottenUnixMs;
 
-    /// <summary>How long ago its requests were carried out, and those that it has forgotten.</summary>
+    /// <summary>How long ago the log's requests were carried out, including those that it has forgotten.</summary>
     public IReadOnlyList<RequestAge> Ages => _times.List();
 
     public LogEntry this[int index] => _slots.ReadEntry(DupCount + index);
@@ -66,10 +66,10 @@ internal sealed class PgLog
         LearnTimes(segment);
     }
 
-    /// <summary>A request that was first sent so long ago is found here if it was ever carried out.</summary>
+    /// <summary>Whether a request that was first sent this long ago must still be in the log if it was ever carried out.</summary>
     public bool RemembersAllSince(long ageMs) => _times.AreAllRememberedSince(ageMs);
 
-    /// <summary>How old another copy says its requests are, which this log has been made equal to.</summary>
+    /// <summary>Takes over the request ages from another copy's log, after this log was made equal to it.</summary>
     public void LearnTimes(LogSegment authority) => _times.Learn(authority);
 
 
@@ -82,7 +82,7 @@ internal sealed class PgLog
         Head = entry.Version;
     }
 
-    /// <summary>Moves the head on without an entry: a split left the entries up to it to another PG.</summary>
+    /// <summary>Advances the head without adding an entry. That is needed when a split gave the newest entries to another PG.</summary>
     public void SetHead(Eversion head)
     {
         Invariant.Require(Count == 0 || head >= VersionAt(Count - 1), "the head is not before the last entry");
@@ -92,7 +92,7 @@ internal sealed class PgLog
 
     public Eversion VersionAt(int index) => _slots[DupCount + index].Version;
 
-    /// <summary>Oldest first.</summary>
+    /// <summary>Lists the dups, oldest first.</summary>
     public List<DupEntry> ListDups()
     {
         var dups = new List<DupEntry>(DupCount);
@@ -104,7 +104,7 @@ internal sealed class PgLog
         return dups;
     }
 
-    /// <summary>What became of a request, if it is remembered.</summary>
+    /// <summary>Looks up the outcome of a request, if the log still remembers it.</summary>
     public bool TryFindRequest(RequestId request, out DupEntry done) => _slots.TryFind(request, out done);
 
     /// <summary>The last index whose version is at most the given one; -1 if all are newer.</summary>
@@ -150,7 +150,9 @@ internal sealed class PgLog
         return false;
     }
 
-    /// <summary>What of an object changed from one version to another: all, if the log does not know each change between them.</summary>
+    /// <summary>
+    /// The parts of an object that changed between two versions. It is everything if the log does not have each change in between.
+    /// </summary>
     public ObjectChanges ChangesBetween(ObjectId id, Eversion older, Eversion newer)
     {
         var union = new ChangeUnion();
@@ -203,10 +205,12 @@ internal sealed class PgLog
         return at == older;
     }
 
-    /// <summary>The entries behind a version, oldest first.</summary>
+    /// <summary>The entries after a version, oldest first.</summary>
     public List<LogEntry> EntriesAfter(Eversion version) => EntriesFrom(IndexAtOrBefore(version) + 1);
 
-    /// <summary>What a peer at <paramref name="since"/> lacks. The segment's tail is our newest version that is not after it.</summary>
+    /// <summary>
+    /// The segment that a peer at <paramref name="since"/> lacks. Its tail is our newest version that is not after that one.
+    /// </summary>
     public LogSegment After(Eversion since)
     {
         int index = IndexAtOrBefore(since);
@@ -217,8 +221,8 @@ internal sealed class PgLog
         };
     }
 
-    /// <summary>Takes off what came after a version.</summary>
-    /// <returns>The entries taken off, oldest first.</returns>
+    /// <summary>Removes the entries after a version.</summary>
+    /// <returns>The removed entries, oldest first.</returns>
     public List<LogEntry> RewindTo(Eversion version)
     {
         List<LogEntry> rewound = EntriesAfter(version);
@@ -250,7 +254,7 @@ internal sealed class PgLog
     /// <returns>The dups this log did not know.</returns>
     public List<DupEntry> MergeDups(IReadOnlyList<DupEntry> dups)
     {
-        // Those without a request: no client asked for them.
+        // Skip dups without a request id: no client can resend those.
         List<DupEntry> added = dups.Where(d => d.Request != default && !_slots.TryFind(d.Request, out _)).ToList();
         _slots.DropIndex();
         if (added.Count > 0)
@@ -261,8 +265,8 @@ internal sealed class PgLog
         return added;
     }
 
-    /// <summary>Entries up to and including a version become dups.</summary>
-    /// <param name="dupsTracked">Requests remembered in all.</param>
+    /// <summary>Turns the entries up to and including a version into dups.</summary>
+    /// <param name="dupsTracked">How many requests to remember, counting both entries and dups.</param>
     /// <returns>The newest version forgotten altogether, or null.</returns>
     public Eversion? TrimTo(Eversion version, int dupsTracked)
     {
@@ -293,7 +297,7 @@ internal sealed class PgLog
         return forgotten;
     }
 
-    /// <summary>Takes out what belongs to PGs that split off. Dups stay on both sides: they name no object.</summary>
+    /// <summary>Moves a child's entries into a new log. Both logs keep all dups, because a dup does not name its object.</summary>
     public PgLog SplitOut(Func<ObjectId, bool> isChilds)
     {
         var child = new PgLog { Tail = Tail, Head = Head, _times = _times.Copy() };

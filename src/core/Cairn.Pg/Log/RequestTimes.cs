@@ -13,31 +13,33 @@ namespace Cairn.Pg;
 /// </remarks>
 internal sealed class RequestTimes
 {
-    /// <summary>Writes of so long share a mark.</summary>
+    /// <summary>Writes within this period share one mark.</summary>
     private const long StepMs = 100;
 
-    /// <summary>Marks may be so far apart, as a part of their age.</summary>
+    /// <summary>The gap between two marks may be their age divided by this.</summary>
     private const int SpreadDivisor = 8;
 
-    /// <summary>Before they are thinned out. About 100 are left of a log that covers a day.</summary>
+    /// <summary>Marks are thinned out at this count. About 100 remain for a log that covers a day.</summary>
     private const int MarksMax = 160;
 
-    /// <summary>Clocks of hosts with programs that only told the wall clock's time are believed to differ by less.</summary>
+    /// <summary>Older releases only send wall clock times. We assume that their hosts' clocks differ by less than this.</summary>
     private const long OlderSkewMaxMs = 10_000;
 
     private const long NeverMs = long.MinValue / 2;
 
-    /// <summary>"All up to this version had been carried out by then", both ascending.</summary>
+    /// <summary>Each mark says that all requests up to a version had been carried out by a time. Both fields ascend.</summary>
     private readonly List<(ulong UpTo, long AtMs)> _marks = [];
     private long? _forgottenAtMs;
     private long _newestBeganMs = NeverMs;
 
     public PgTime Now { get; set; }
 
-    /// <summary>What programs of before this type go by; 0: nothing was forgotten.</summary>
+    /// <summary>
+    /// When the newest forgotten request was carried out, in wall clock time for older releases; 0 if nothing was forgotten.
+    /// </summary>
     public long ForgottenUnixMs => _forgottenAtMs is { } atMs ? Math.Max(1, Now.UnixMs - (Now.MonotonicMs - atMs)) : 0;
 
-    /// <summary>Nothing was forgotten that can have been sent for the first time so long ago, or later.</summary>
+    /// <summary>Whether no forgotten request can have been first sent this long ago or more recently.</summary>
     public bool AreAllRememberedSince(long ageMs) =>
         _forgottenAtMs is not { } atMs || ageMs + (ageMs / PgTime.DriftDivisor) < Now.MonotonicMs - atMs;
 
@@ -60,7 +62,7 @@ internal sealed class RequestTimes
         _marks.Add((version, nowMs));
     }
 
-    /// <summary>The log forgot the requests up to this version.</summary>
+    /// <summary>Records that the log has forgotten the requests up to this version.</summary>
     public void Forget(ulong version)
     {
         int covers = _marks.FindIndex(m => m.UpTo >= version);
@@ -68,7 +70,7 @@ internal sealed class RequestTimes
         _marks.RemoveRange(0, covers < 0 ? _marks.Count : covers);
     }
 
-    /// <summary>What came after this version was undone: others will have those numbers.</summary>
+    /// <summary>Drops the marks after this version. Those changes were undone, and their numbers will be reused.</summary>
     public void RewindTo(ulong version)
     {
         int after = _marks.FindIndex(m => m.UpTo > version);
@@ -92,7 +94,7 @@ internal sealed class RequestTimes
         return ages;
     }
 
-    /// <summary>Another copy's log, or what the store has of this one, is taken over: so old its requests are.</summary>
+    /// <summary>Takes over the request ages of another copy's log, or of this copy's stored log.</summary>
     public void Learn(LogSegment log)
     {
         foreach (RequestAge age in log.Ages.Count > 0 ? log.Ages : AgesByWallClock(log))
@@ -108,7 +110,7 @@ internal sealed class RequestTimes
             }
         }
 
-        // Whoever knows the earlier time of a later version knows it of all before.
+        // If a later version is known to be done by an earlier time, that time also holds for all versions before it.
         _marks.Sort(static (a, b) => a.UpTo != b.UpTo ? a.UpTo.CompareTo(b.UpTo) : b.AtMs.CompareTo(a.AtMs));
         long earliest = long.MaxValue;
         for (int i = _marks.Count - 1; i >= 0; i--)
@@ -135,7 +137,7 @@ internal sealed class RequestTimes
 
     private void NoteForgotten(long atMs) => _forgottenAtMs = Math.Max(_forgottenAtMs ?? long.MinValue, atMs);
 
-    /// <summary>Leaves out marks whose requests the next one can speak for without making them much younger.</summary>
+    /// <summary>Drops each mark that the next one can replace without making its requests look much younger.</summary>
     private void ThinOut()
     {
         int kept = _marks.Count - 1;
