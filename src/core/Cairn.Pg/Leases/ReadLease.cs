@@ -12,18 +12,19 @@ namespace Cairn.Pg.Leases;
 /// its own monotonic clock from an instant that errs to the safe side: the holder from sending the request, the others from its receipt.
 /// Unlike Ceph's, a lease is renewed only while reads come, so an idle PG costs nothing and the lease can be short.
 /// </remarks>
-/// <param name="areReadsWaiting">Whether clients wait for the lease.</param>
-/// <param name="onReadable">They need wait no longer.</param>
+/// <param name="areReadsWaiting">Tells whether clients are waiting for the lease.</param>
+/// <param name="onReadable">Called when the lease is held and waiting reads can proceed.</param>
 internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action onReadable)
 {
-    private readonly SortedDictionary<OsdId, long> _acknowledged = []; // By replica: our clock when we sent what it acknowledged last.
-    private readonly SortedDictionary<OsdId, long> _bounds = []; // By holder: our clock when its lease has surely ended.
-    private long _lastBoundMs; // Of all bounds, dismissed or not: past it none needs to be looked at.
+    // For each replica, when we sent the last request that it acknowledged, on our clock.
+    private readonly SortedDictionary<OsdId, long> _acknowledged = [];
+    private readonly SortedDictionary<OsdId, long> _bounds = []; // For each holder, when its lease has surely expired, on our clock.
+    private long _lastBoundMs; // The latest of all bounds, dismissed or not. After it, none needs checking.
     private long _readableUntilMs;
     private long _requestedAtMs = long.MinValue;
     private bool _isRequested;
 
-    /// <summary>Reads wait for an answer that is overdue.</summary>
+    /// <summary>Whether reads are waiting for an overdue acknowledgement.</summary>
     public bool IsLaggy { get; private set; }
 
     /// <summary>Leases of past primaries have run out: clients may be served.</summary>
@@ -35,7 +36,7 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
 
     private bool IsAlone => pg.Interval.ActingCount == 1;
 
-    /// <summary>After a restart: what this OSD had promised to past primaries is forgotten, so the worst is assumed.</summary>
+    /// <summary>A restart loses the record of leases granted to past primaries, so this assumes that each has just got one.</summary>
     public void AssumeWorst()
     {
         foreach (PastInterval interval in pg.Past.Intervals)
@@ -73,7 +74,7 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
         }
     }
 
-    /// <summary>What a new primary must be told.</summary>
+    /// <summary>The leases that may still be running. A new primary must wait them out.</summary>
     public IReadOnlyList<LeaseBound> Bounds()
     {
         var bounds = new List<LeaseBound>();
@@ -88,7 +89,7 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
         return bounds;
     }
 
-    /// <summary>While clients may not be served: sees that the PG wakes when they may.</summary>
+    /// <summary>Schedules a tick for when the past primaries' leases have expired, if they have not yet.</summary>
     public void WaitOut()
     {
         if (!MayServe)
@@ -97,7 +98,7 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
         }
     }
 
-    /// <summary>Reads come: see that the lease lasts.</summary>
+    /// <summary>Called for each read. Renews the lease once half of it has run out.</summary>
     public void Want()
     {
         if (!_isRequested && !IsAlone && pg.NowMs >= _readableUntilMs - (DurationMs / 2))
@@ -173,7 +174,7 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
         }
         else if (!_isRequested && areReadsWaiting())
         {
-            Request(); // The answers came too late to be of use, but they come.
+            Request(); // The replicas answered, but too late for the lease to be of use.
         }
     }
 
@@ -199,7 +200,7 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
         }
     }
 
-    /// <summary>A holder that spoke in this interval has stopped serving the one before.</summary>
+    /// <summary>A holder that has reported in this interval has stopped serving the previous one, so its lease no longer counts.</summary>
     private IEnumerable<KeyValuePair<OsdId, long>> UndismissedBounds() =>
         _bounds.Where(b => !(pg.IsPrimary && pg.Peers.Contains(b.Key)));
 }
