@@ -35,7 +35,7 @@ internal sealed class IntervalTracker
 
     public Epoch SamePrimarySince { get; private set; }
 
-    /// <summary>Takes up again what a stored history says of the present interval.</summary>
+    /// <summary>Restores the start of the current interval from a stored history.</summary>
     public void Restore(PgHistory history)
     {
         Current = Current with { Since = history.SameIntervalSince };
@@ -62,7 +62,7 @@ internal sealed class IntervalTracker
         Interval interval = Current;
         Map = next;
         Pool = pool;
-        bool wasServed = next.Epoch == last.Epoch.Next; // Else the maps between did not have the pool.
+        bool wasServed = next.Epoch == last.Epoch.Next; // Otherwise the maps in between did not have the pool.
         if (wasServed && interval.HasSameMembers(mapping) && !AnyRestarted(interval, last, next)
             && pool.Size == lastPool.Size && pool.MinSize == lastPool.MinSize
             && !PgSplit.Touches(_pg, lastPool.PgNum, pool.PgNum))
@@ -77,7 +77,7 @@ internal sealed class IntervalTracker
             MaybeWentRw(interval, last, lastPool, lastEpochClean));
     }
 
-    /// <summary>A member that came up again, unnoticed while it was down, has lost what it had not stored.</summary>
+    /// <summary>A member that restarted has lost whatever it had not stored, even if no map showed it as down.</summary>
     private static bool AnyRestarted(Interval interval, OsdMap last, OsdMap next)
     {
         foreach (OsdId osd in interval.Acting)
@@ -99,7 +99,9 @@ internal sealed class IntervalTracker
         return false;
     }
 
-    /// <remarks>An interval whose primary never got up_thru in it can't have gone active, so nobody needs to be asked about it.</remarks>
+    /// <remarks>
+    /// An interval can't have gone active unless its primary got up_thru in it. Peering need not ask about such an interval.
+    /// </remarks>
     private static bool MaybeWentRw(Interval interval, OsdMap last, Pool pool, Epoch lastEpochClean)
     {
         if (last.Osd(interval.Primary) is not { } primary || interval.ActingCount < pool.MinSize)

@@ -26,7 +26,7 @@ internal static class MapGap
             oldest with { Epoch = last, Pools = oldest.Pools.SetItem(pool.Id, pool) });
     }
 
-    /// <summary>It only has to last until the copy is fed the oldest map: then it removes itself.</summary>
+    /// <summary>A stand-in for a removed pool. It is only needed until the copy is fed the oldest map and removes itself.</summary>
     private static Pool Removed(StoredPg stored) => new()
     {
         Id = stored.Info.Pg.Pool,

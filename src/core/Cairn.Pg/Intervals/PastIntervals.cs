@@ -15,7 +15,7 @@ public sealed record PastIntervals(ImmutableArray<PastInterval> Intervals)
 
     public Epoch First => IsEmpty ? Epoch.None : Intervals[0].First;
 
-    /// <summary>A part of it is <see cref="PastInterval.IsUnknown"/>.</summary>
+    /// <summary>Whether some interval <see cref="PastInterval.IsUnknown"/>.</summary>
     private bool HasGap => Intervals.Any(static i => i.IsUnknown);
 
     public PastIntervals Add(PastInterval interval) => new(Intervals.Add(interval));
@@ -37,7 +37,7 @@ public sealed record PastIntervals(ImmutableArray<PastInterval> Intervals)
     }
 
     /// <summary>Rebuilds, from maps, the past of a PG that this OSD has no copy of.</summary>
-    /// <param name="maps">Every epoch in order, from that of the pool's creation, or the oldest there still is, to the present.</param>
+    /// <param name="maps">Every map in order, from the pool's creation (or the oldest map left) to the present.</param>
     /// <returns>The past intervals, and the history that goes with them; give both to <see cref="PlacementGroup.Create"/>.</returns>
     public static (PastIntervals Past, PgHistory History) Build(PgId pg, IEnumerable<OsdMap> maps, PgMapper mapper)
     {

@@ -13,14 +13,14 @@ namespace Cairn.Pg;
 /// </remarks>
 internal sealed record PriorSet(ImmutableSortedSet<OsdId> Probe, ImmutableSortedSet<OsdId> BlockedBy)
 {
-    /// <summary>So many members at least had an object whole when it was written: see <c>ReplicatedCopies.CanChange</c>.</summary>
+    /// <summary>At least this many members had the whole object whenever it was written: see <c>ReplicatedCopies.CanChange</c>.</summary>
     private const int WholeMin = 2;
 
     public bool IsBlocked => !BlockedBy.IsEmpty;
 
     public bool IsSameAs(PriorSet other) => Probe.SetEquals(other.Probe) && BlockedBy.SetEquals(other.BlockedBy);
 
-    /// <param name="lacking">Those heard that lack objects of their log.</param>
+    /// <param name="lacking">The OSDs that have answered and have missing objects.</param>
     public static PriorSet Build(
         OsdMap map, Interval interval, PastIntervals past, Epoch lastEpochStarted, IReadOnlySet<OsdId>? lacking = null)
     {
@@ -32,7 +32,7 @@ internal sealed record PriorSet(ImmutableSortedSet<OsdId> Probe, ImmutableSorted
             PastInterval old = past.Intervals[i];
             if (old.Last < lastEpochStarted)
             {
-                break; // What was written then is in the copies activated since.
+                break; // The copies activated since then have all writes of that interval.
             }
 
             if (old.IsUnknown)
@@ -48,7 +48,7 @@ internal sealed record PriorSet(ImmutableSortedSet<OsdId> Probe, ImmutableSorted
         return new PriorSet(probe.ToImmutable(), blockedBy.ToImmutable());
     }
 
-    /// <summary>Each OSD of that time may have been the last to take a write.</summary>
+    /// <summary>In an unknown interval, any OSD that existed at the time may have taken the last write.</summary>
     private static void AddEveryone(
         OsdMap map, PastInterval unknown, ImmutableSortedSet<OsdId>.Builder probe, ImmutableSortedSet<OsdId>.Builder blockedBy)
     {
@@ -65,7 +65,7 @@ internal sealed record PriorSet(ImmutableSortedSet<OsdId> Probe, ImmutableSorted
             }
             else if (osd.LostAt <= osd.UpFrom)
             {
-                blockedBy.Add(new OsdId(i)); // Not declared lost since it was last up.
+                blockedBy.Add(new OsdId(i)); // It has not been declared lost since it was last up.
             }
         }
     }
@@ -94,7 +94,7 @@ internal sealed record PriorSet(ImmutableSortedSet<OsdId> Probe, ImmutableSorted
             }
             else if (state.LostAt > old.First)
             {
-                isEnough = true; // An admin declared that nothing will be heard.
+                isEnough = true; // An admin has declared the OSD lost.
             }
             else
             {
@@ -102,7 +102,7 @@ internal sealed record PriorSet(ImmutableSortedSet<OsdId> Probe, ImmutableSorted
             }
         }
 
-        // Of so many one has each object that was written, though each of them may lack others.
+        // Among this many members, at least one has each written object, even though each of them may lack others.
         isEnough |= lackingCount > 0 && lackingCount > old.Acting.Count(static o => o.IsReal) - WholeMin;
         if (!isEnough)
         {
