@@ -20,7 +20,7 @@ public readonly record struct BackfillCursor : IComparable<BackfillCursor>
 
     public static BackfillCursor At(ObjectId last) => new(1, last);
 
-    /// <summary>Null for nothing and for complete.</summary>
+    /// <summary>The last object covered; null if the cursor is at the start or complete.</summary>
     public ObjectId? Last { get; }
 
     public bool IsComplete => _kind == 2;

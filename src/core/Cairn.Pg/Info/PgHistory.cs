@@ -14,10 +14,10 @@ public sealed record PgHistory
 
     public Epoch EpochCreated { get; init; }
 
-    /// <summary>Start of the newest activation known to have been completed by all its acting set.</summary>
+    /// <summary>The epoch of the newest activation that the whole acting set is known to have completed.</summary>
     public Epoch LastEpochStarted { get; init; }
 
-    /// <summary>First epoch of the interval of that activation.</summary>
+    /// <summary>The first epoch of that activation's interval.</summary>
     public Epoch LastIntervalStarted { get; init; }
 
     public Epoch LastEpochClean { get; init; }
@@ -26,7 +26,7 @@ public sealed record PgHistory
 
     public Epoch LastEpochSplit { get; init; }
 
-    /// <summary>Until the PG is clean in a later epoch, its counts are not right for another reason than a split.</summary>
+    /// <summary>The object and byte counts are wrong, for a reason other than a split, until the PG is clean in a later epoch.</summary>
     public Epoch LastEpochMiscounted { get; init; }
 
     /// <summary>
@@ -36,7 +36,7 @@ public sealed record PgHistory
     public bool MustRecount =>
         LastEpochSplit > LastEpochClean || (LastEpochMiscounted > Epoch.None && LastEpochMiscounted >= LastEpochClean);
 
-    /// <summary>The present interval: known from maps, not merged.</summary>
+    /// <summary>The start of the current interval. It is derived from the maps, and not merged.</summary>
     public Epoch SameIntervalSince { get; init; }
 
     public Epoch SameUpSince { get; init; }
@@ -62,8 +62,8 @@ public sealed record PgHistory
         LastDeepScrubUnixMs = Later(LastDeepScrubUnixMs, other.LastDeepScrubUnixMs, nowUnixMs),
     };
 
-    // Which of two is later nobody knows if one is wrong: then it is long ago, and the PG is due. What that scrub found would be forgotten
-    // with its date.
+    // If either time is in the future, the later one can't be determined. The result is then "long ago", which makes a scrub due: the last
+    // scrub's findings would otherwise be lost with its date.
     private static long Later(long own, long other, long nowUnixMs) =>
         IsAhead(own, nowUnixMs) || IsAhead(other, nowUnixMs) ? LongAgoMs : Math.Max(own, other);
 

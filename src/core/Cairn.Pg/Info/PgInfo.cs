@@ -12,13 +12,13 @@ public sealed record PgInfo
     /// <summary>Version of the newest log entry.</summary>
     public Eversion LastUpdate { get; init; }
 
-    /// <summary>Every object is at least as new as the log says up to here.</summary>
+    /// <summary>The copy has applied every change up to this version.</summary>
     public Eversion LastComplete { get; init; }
 
-    /// <summary>The log holds what came after this version.</summary>
+    /// <summary>The log holds the entries after this version.</summary>
     public Eversion LogTail { get; init; }
 
-    /// <summary>The activation whose state this copy has committed to.</summary>
+    /// <summary>The epoch of the last activation that this copy has stored.</summary>
     public Epoch LastEpochStarted { get; init; }
 
     public Epoch LastIntervalStarted { get; init; }
@@ -31,15 +31,15 @@ public sealed record PgInfo
 
     public long Bytes { get; init; }
 
-    /// <summary>The OSD has no such PG, or one that was never written or activated.</summary>
+    /// <summary>Whether the OSD has no copy of the PG, or one that was never written or activated.</summary>
     public bool IsEmpty => LastUpdate == Eversion.Zero && LastEpochStarted == Epoch.None;
 
     public bool IsIncomplete => !LastBackfill.IsComplete;
 
-    /// <summary>It lacks no object of its log.</summary>
+    /// <summary>Whether the copy has no missing objects.</summary>
     public bool IsWhole => LastComplete == LastUpdate;
 
-    /// <summary>A log that holds what came after this version brings the copy up to date.</summary>
+    /// <summary>Whether a log with this tail reaches back far enough to bring the copy up to date.</summary>
     public bool CanGoOnFrom(Eversion logTail) => LastUpdate >= logTail;
 
     public override string ToString() =>

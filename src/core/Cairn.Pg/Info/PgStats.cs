@@ -11,12 +11,12 @@ public sealed record PgStats
 
     public required OsdId ReportedBy { get; init; }
 
-    /// <summary>The epoch at which it was made; newer ones replace older ones, then by sequence.</summary>
+    /// <summary>The epoch of this report. Reports are ordered by epoch, then by sequence number, and the newest wins.</summary>
     public Epoch ReportedEpoch { get; init; }
 
     public ulong ReportedSequence { get; init; }
 
-    /// <summary>As Ceph prints it: <c>active+clean</c>, <c>active+undersized+degraded</c>, <c>peering</c>, ...</summary>
+    /// <summary>The state as Ceph prints it: <c>active+clean</c>, <c>active+undersized+degraded</c>, <c>peering</c>, ...</summary>
     public required string State { get; init; }
 
     public ImmutableArray<OsdId> Up { get; init; } = [];
@@ -35,7 +35,7 @@ public sealed record PgStats
 
     public long Bytes { get; init; }
 
-    /// <summary>Copies that are not where and as many as they should be.</summary>
+    /// <summary>The number of object copies that are missing or out of date.</summary>
     public long Degraded { get; init; }
 
     /// <summary>Copies that exist, but on an OSD that should not hold them.</summary>
@@ -48,7 +48,7 @@ public sealed record PgStats
 
     public Epoch Created { get; init; }
 
-    /// <summary>From here on the PG needs the maps, should all its copies stop now.</summary>
+    /// <summary>The oldest epoch whose map the PG would need if all its copies stopped now.</summary>
     public Epoch LastEpochClean { get; init; }
 
     public long LastActiveUnixMs { get; init; }
@@ -62,7 +62,7 @@ public sealed record PgStats
     /// <summary>Bad copies that scrubs found and nobody repaired since.</summary>
     public int ScrubErrors { get; init; }
 
-    /// <summary>Who has them, as far as that is known. Ascending.</summary>
+    /// <summary>The bad copies per OSD, as far as known, sorted by OSD.</summary>
     public ImmutableArray<KeyValuePair<OsdId, int>> ScrubErrorsByOsd { get; init; } = [];
 
     /// <summary>Members of the acting set that have every object. Sorted.</summary>
