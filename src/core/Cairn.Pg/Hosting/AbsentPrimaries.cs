@@ -15,12 +15,12 @@ internal sealed class AbsentPrimaries
 
     private readonly SortedDictionary<PgId, Absence> _all = [];
 
-    /// <summary>Those whose maps have come.</summary>
+    /// <summary>The PGs whose map history has arrived.</summary>
     public IEnumerable<(PgId Pg, IReadOnlyList<OsdMap> Maps)> Told =>
         _all.Where(static a => a.Value.Maps is not null).Select(static a => (a.Key, a.Value.Maps!));
 
-    /// <param name="absent">All that there are now.</param>
-    /// <returns>What to fetch for those that are new.</returns>
+    /// <param name="absent">All PGs that are absent now.</param>
+    /// <returns>The history to fetch for each newly absent PG.</returns>
     public IReadOnlyList<FetchHistory> Update(OsdMap map, IReadOnlyList<PgId> absent)
     {
         foreach (PgId gone in _all.Keys.Except(absent).ToList())
@@ -31,17 +31,17 @@ internal sealed class AbsentPrimaries
         return [.. absent.Where(pg => _all.TryAdd(pg, new Absence())).Select(pg => new FetchHistory(pg, map.Pools[pg.Pool].CreatedIn))];
     }
 
-    /// <param name="maps">None: they are no longer kept.</param>
+    /// <param name="maps">Empty if the maps are no longer kept.</param>
     public void OnHistory(PgId pg, IReadOnlyList<OsdMap> maps, long nowMs)
     {
         if (_all.TryGetValue(pg, out Absence? absence))
         {
             absence.Maps = maps.Count > 0 ? maps : null;
-            absence.UntoldSinceMs = nowMs; // A pool that old has been active: some OSD with a copy will tell of it.
+            absence.UntoldSinceMs = nowMs; // A pool that old has been active, so some OSD with a copy will report it.
         }
     }
 
-    /// <returns>What to fetch for those of which nobody told: who had them is down, or gone for good.</returns>
+    /// <returns>The history to fetch for PGs that no OSD has reported. The OSDs that had them are down or gone for good.</returns>
     public IReadOnlyList<FetchHistory> OnTick(long nowMs)
     {
         List<FetchHistory> fetches = [];
@@ -61,10 +61,10 @@ internal sealed class AbsentPrimaries
 
     private sealed class Absence
     {
-        /// <summary>From the pool's creation, or from the oldest that there is.</summary>
+        /// <summary>The maps since the pool was created, or since the oldest one still kept.</summary>
         public IReadOnlyList<OsdMap>? Maps { get; set; }
 
-        /// <summary>Null while maps are fetched.</summary>
+        /// <summary>When the wait for another OSD's report began; null while maps are being fetched.</summary>
         public long? UntoldSinceMs { get; set; }
     }
 }

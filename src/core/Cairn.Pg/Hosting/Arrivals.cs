@@ -11,11 +11,12 @@ public interface IArrival
 }
 
 /// <summary>
-/// What came and can't be given to its PG yet, in its order: it is of a map that this OSD does not have, or its PG is only being made.
+/// Holds messages and operations, in order, that can't be delivered yet: they need a map that this OSD lacks, or their PG is still being
+/// created.
 /// </summary>
 internal sealed class Arrivals
 {
-    // Peers send again each second what is not acknowledged. Without a limit, an OSD that gets no maps would run out of memory.
+    // Peers resend unacknowledged messages every second. Without this cap an OSD that gets no maps would run out of memory.
     private const int SentAgainMax = 4096;
     private const long SentAgainBytesMax = 64 << 20;
 
@@ -25,7 +26,7 @@ internal sealed class Arrivals
 
     public IReadOnlyList<IArrival> Waiting => _waiting;
 
-    /// <returns>False: too much waits already. It is as lost on its way.</returns>
+    /// <returns>False if too much is waiting already. The arrival is then dropped, as if the network had lost it.</returns>
     public bool TryKeep(IArrival arrival)
     {
         if (arrival.IsSentAgain)

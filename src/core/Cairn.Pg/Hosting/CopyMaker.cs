@@ -11,18 +11,18 @@ internal delegate PlacementGroup NewCopy(PgTime now, EffectList effects);
 /// <param name="findMap">A map that the OSD keeps; null if it does not.</param>
 internal sealed class CopyMaker(PgEnvironment environment, Func<Epoch, OsdMap?> findMap)
 {
-    /// <param name="map">Of the epoch that the store has it at, or the oldest since.</param>
+    /// <param name="map">The map of the epoch that the PG was stored at, or else the oldest later one.</param>
     public NewCopy Stored(PgId pg, OsdMap map) => (now, effects) => PlacementGroup.Load(pg, map, environment, now, effects);
 
-    /// <param name="map">The one that created the pool.</param>
+    /// <param name="map">The map that created the pool.</param>
     public NewCopy OfNewPool(PgId pg, OsdMap map)
     {
         var history = new PgHistory { EpochCreated = map.Epoch };
         return (now, effects) => PlacementGroup.Create(pg, map, history, PastIntervals.None, environment, now, effects);
     }
 
-    /// <summary>What another copy told of the PG makes a copy here: at the map that it told it at.</summary>
-    /// <returns>Null: the message makes none.</returns>
+    /// <summary>Creates a copy from another copy's message, at the epoch of that message.</summary>
+    /// <returns>Null if the message does not create a copy.</returns>
     public NewCopy? For(PgMessage message, OsdMap newest)
     {
         PgId pg = message.Pg;
@@ -38,9 +38,9 @@ internal sealed class CopyMaker(PgEnvironment environment, Func<Epoch, OsdMap?> 
             : (now, effects) => PlacementGroup.CreateFor(message, map, environment, now, effects);
     }
 
-    /// <summary>Nobody told of the PG: its past is read from the maps.</summary>
-    /// <param name="fetched">From the pool's creation, or the oldest map that there is, to one that is kept here.</param>
-    /// <returns>Null: the maps between those fetched and the newest are gone by now.</returns>
+    /// <summary>Creates a copy of a PG that no OSD has reported. Its past intervals are rebuilt from the maps.</summary>
+    /// <param name="fetched">The maps from the pool's creation (or the oldest map left) up to one that this OSD keeps.</param>
+    /// <returns>Null if the maps between the fetched ones and the newest are no longer kept.</returns>
     public NewCopy? FromMaps(PgId pg, IReadOnlyList<OsdMap> fetched, OsdMap newest)
     {
         List<OsdMap> maps = [.. fetched.TakeWhile(m => m.Epoch <= newest.Epoch)];

@@ -11,15 +11,15 @@ public class HostedPg(PlacementGroup group)
     /// <summary>There may be something that it has to be told before anything else: a map, or how much room the store has.</summary>
     public bool IsBehind { get; internal set; }
 
-    /// <summary>The newest epoch that it was fed.</summary>
+    /// <summary>The newest epoch that the PG was fed.</summary>
     internal Epoch FedTo { get; set; } = group.Map.Epoch;
 
-    /// <summary>The newest epoch that it was told to act on.</summary>
+    /// <summary>The newest epoch that the PG was told to act on.</summary>
     internal Epoch ActedOn { get; set; }
 
-    /// <summary>What it was last told of the store's room.</summary>
+    /// <summary>The store's fullness, as the PG was last told.</summary>
     internal StoreRoom Room { get; set; }
 
-    /// <summary>Its copy was removed.</summary>
+    /// <summary>Whether the local copy was removed.</summary>
     internal bool IsGone { get; set; }
 }

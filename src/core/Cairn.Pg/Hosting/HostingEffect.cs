@@ -15,13 +15,15 @@ public sealed record WantMap(Epoch Epoch) : HostingEffect;
 /// <summary>
 /// Fetch the maps from an epoch on, for a PG that this OSD leads and has no copy of. The answer is <see cref="PgRoster{T}.OnHistory"/>.
 /// </summary>
-/// <param name="From"><see cref="Epoch.None"/>: from the oldest that there is.</param>
+/// <param name="From">The first epoch to fetch. <see cref="Epoch.None"/> means the oldest that exists.</param>
 public sealed record FetchHistory(PgId Pg, Epoch From) : HostingEffect;
 
-/// <summary>The answer to a message for a PG that is not here.</summary>
+/// <summary>Send this answer on behalf of a PG that is not here.</summary>
 public sealed record AnswerForAbsent(OsdId To, PgMessage Message) : HostingEffect;
 
-/// <summary>A PG split off that another shard hosts: <see cref="PgRoster{T}.Adopt"/> there, in order with what follows.</summary>
+/// <summary>
+/// A child from a split belongs to another shard. Call <see cref="PgRoster{T}.Adopt"/> there, in order with the effects that follow.
+/// </summary>
 public sealed record HandOver(PlacementGroup Child) : HostingEffect;
 
 /// <summary>Other shards are behind: call <see cref="PgRoster{T}.LookAgain"/> in a moment.</summary>

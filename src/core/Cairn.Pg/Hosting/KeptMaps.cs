@@ -15,7 +15,7 @@ public sealed class KeptMaps(int max)
 
     public OsdMap? Newest { get; private set; }
 
-    /// <summary>What the OSD starts with: all that its PGs have missed, however many.</summary>
+    /// <summary>Adds the maps that the OSD starts with: all that its PGs have missed, even beyond the limit.</summary>
     public void Start(IReadOnlyList<OsdMap> maps)
     {
         foreach (OsdMap map in maps)
@@ -24,7 +24,7 @@ public sealed class KeptMaps(int max)
         }
     }
 
-    /// <param name="areFed">Every PG of the OSD has been fed all maps before this one: else some PG may need the oldest.</param>
+    /// <param name="areFed">Whether every PG of the OSD has been fed all earlier maps. If not, a PG may still need the oldest one.</param>
     public void Add(OsdMap map, bool areFed)
     {
         Append(map);
@@ -35,7 +35,7 @@ public sealed class KeptMaps(int max)
         }
     }
 
-    /// <returns>Null: it is not kept, or not there yet.</returns>
+    /// <returns>Null if the map is no longer kept or has not arrived yet.</returns>
     public OsdMap? Find(Epoch epoch) => _maps.GetValueOrDefault(epoch);
 
     /// <summary>The maps from one epoch to another, both included; null if some of them are not kept.</summary>

@@ -16,7 +16,7 @@ internal sealed class PgFeed<THost>(OsdId whoami, Func<Epoch, OsdMap?> findMap)
 
     private readonly Queue<THost> _behind = new();
 
-    /// <summary>Null until the first one.</summary>
+    /// <summary>The newest map; null until the first one arrives.</summary>
     public OsdMap? Map { get; set; }
 
     public StoreRoom Room { get; set; }
@@ -30,7 +30,7 @@ internal sealed class PgFeed<THost>(OsdId whoami, Func<Epoch, OsdMap?> findMap)
     /// </summary>
     public bool MayAct => Map!.Osd(whoami) is not { Up: true } self || self.UpFrom > BornAt;
 
-    /// <summary>There may be something to tell it.</summary>
+    /// <summary>Queues a PG that may be behind.</summary>
     public void Add(THost pg)
     {
         if (!pg.IsBehind)
@@ -40,7 +40,7 @@ internal sealed class PgFeed<THost>(OsdId whoami, Func<Epoch, OsdMap?> findMap)
         }
     }
 
-    /// <returns>The PG that was told something; null: all are where the map is.</returns>
+    /// <returns>The PG that was given an input, or null if all PGs are up to date.</returns>
     public THost? Step(PgTime now, EffectList effects)
     {
         while (Map is not null && _behind.TryPeek(out THost? pg))
@@ -57,7 +57,7 @@ internal sealed class PgFeed<THost>(OsdId whoami, Func<Epoch, OsdMap?> findMap)
         return null;
     }
 
-    /// <returns>False: it is where the map is.</returns>
+    /// <returns>False if the PG is up to date.</returns>
     public bool StepFor(THost pg, PgTime now, EffectList effects)
     {
         if (Map is null || NextFor(pg, Map) is not { } input)

@@ -11,22 +11,22 @@ namespace Cairn.Pg.Hosting;
 /// <summary>What becomes of something that came for a PG.</summary>
 public enum Reception
 {
-    /// <summary>The PG is here, and at its map.</summary>
+    /// <summary>The PG is here, and the caller can deliver the arrival.</summary>
     Here,
 
-    /// <summary>It is kept, and comes back with <see cref="ArriveAgain"/>.</summary>
+    /// <summary>The arrival is queued, and comes back with <see cref="ArriveAgain"/>.</summary>
     Waits,
 
-    /// <summary>The PG is not here: it is done with.</summary>
+    /// <summary>The arrival will not be delivered: the PG is not here, or the arrival was refused or dropped.</summary>
     NotHere,
 }
 
 /// <summary>
-/// The PGs of one shard: who makes a copy, at which map, and what is answered for a PG that is not here. After each input its shell calls
-/// <see cref="Step"/> and <see cref="TryTake"/> until it <see cref="IsAtRest"/>.
+/// Keeps the PGs of one shard. It decides when a copy is created and at which map, and answers for PGs that are not here. After each input
+/// the shell calls <see cref="Step"/> and <see cref="TryTake"/> until <see cref="IsAtRest"/> is true.
 /// </summary>
-/// <param name="findMap">A map that the OSD keeps; null if it does not.</param>
-/// <param name="host">Makes the shell's part of a PG that is new here.</param>
+/// <param name="findMap">Returns the map of an epoch, or null if the OSD does not keep it.</param>
+/// <param name="host">Creates the shell's wrapper for a new PG.</param>
 public sealed class PgRoster<THost>(
     PgEnvironment environment, PgShards shards, int shard, Func<Epoch, OsdMap?> findMap, Func<PlacementGroup, THost> host)
     where THost : HostedPg
@@ -51,25 +51,25 @@ public sealed class PgRoster<THost>(
 
     public IReadOnlyCollection<THost> All => _pgs.Values;
 
-    /// <summary>What waits for a newer map, or until its PG is made.</summary>
+    /// <summary>The arrivals that wait for a newer map, or for their PG to be created.</summary>
     public IReadOnlyList<IArrival> Waiting => _arrivals.Waiting;
 
-    /// <summary>There is nothing to do until the next input.</summary>
+    /// <summary>Whether there is nothing to do until the next input.</summary>
     public bool IsAtRest { get; private set; } = true;
 
     public THost? Find(PgId pg) => _pgs.GetValueOrDefault(pg);
 
-    /// <summary>At the OSD's start: a PG that its store holds, at the map that <see cref="StoredPgs.From"/> tells.</summary>
+    /// <summary>Loads a stored PG when the OSD starts, at the map that <see cref="StoredPgs.From"/> chose.</summary>
     public void Load(PgId pg, OsdMap map) => Make(pg, _copies.Stored(pg, map));
 
-    /// <summary>The first map of a process: the newest that there is at its start.</summary>
+    /// <summary>Sets the process's first map, which is the newest at the time it starts.</summary>
     public void Start(MapView view)
     {
         _feed.BornAt = view.Map.Epoch;
         Advance(view);
     }
 
-    /// <summary>A newer map. Those between are found by themselves.</summary>
+    /// <summary>Moves to a newer map. The roster looks up the maps in between itself.</summary>
     public void Advance(MapView view)
     {
         Invariant.Require(_map is null || view.Map.Epoch > _map.Epoch, "maps come in order");
@@ -78,7 +78,7 @@ public sealed class PgRoster<THost>(
         ListAll();
     }
 
-    /// <summary>How much room the store has.</summary>
+    /// <summary>Sets the store's fullness, which is passed on to every PG.</summary>
     public void SetRoom(StoreRoom room)
     {
         if (_feed.Room != room)
@@ -88,14 +88,14 @@ public sealed class PgRoster<THost>(
         }
     }
 
-    /// <summary>A PG of this shard that split off on another.</summary>
+    /// <summary>Takes in a PG that belongs to this shard but split off a parent on another shard.</summary>
     public void Adopt(PlacementGroup child)
     {
         _taken++;
         Add(child);
     }
 
-    /// <summary>PGs split off one that is here.</summary>
+    /// <summary>Hosts the children of a local PG that split, or hands them over to their shards.</summary>
     public void OnSplit(PgsSplit split)
     {
         foreach (PlacementGroup child in split.Children)
@@ -112,23 +112,23 @@ public sealed class PgRoster<THost>(
         }
     }
 
-    /// <summary>The copy is gone from the disk.</summary>
+    /// <summary>Forgets a copy that has been removed from the disk.</summary>
     public void OnRemoved(THost gone)
     {
         gone.IsGone = true;
         _pgs.Remove(gone.Group.Id);
-        _mayLackPgs = true; // We may lead it by now, and have to begin anew.
+        _mayLackPgs = true; // This OSD may be its primary by now, and then needs a new copy.
         IsAtRest = false;
     }
 
-    /// <param name="maps">From the epoch that was asked for to the newest; none if the first is no longer kept.</param>
+    /// <param name="maps">The maps from the requested epoch to the newest; empty if the first is no longer kept.</param>
     public void OnHistory(PgId pg, IReadOnlyList<OsdMap> maps, long nowMs)
     {
         _absent.OnHistory(pg, maps, nowMs);
         IsAtRest = false;
     }
 
-    /// <summary>Once a second.</summary>
+    /// <summary>The shell calls this once a second.</summary>
     public void OnTick(long nowMs)
     {
         foreach (FetchHistory fetch in _absent.OnTick(nowMs))
@@ -148,10 +148,10 @@ public sealed class PgRoster<THost>(
         IsAtRest = false;
     }
 
-    /// <summary>Takes back what waits, to answer or forget it.</summary>
+    /// <summary>Removes waiting arrivals, so that the shell can answer or drop them.</summary>
     public IReadOnlyList<IArrival> GiveUp(Predicate<IArrival> which) => _arrivals.Take(which);
 
-    /// <summary>A message of another copy.</summary>
+    /// <summary>Routes a message from another copy.</summary>
     public Reception Receive(OsdId from, PgMessage message, IArrival arrival, out THost? found)
     {
         found = null;
@@ -160,26 +160,26 @@ public sealed class PgRoster<THost>(
             : ReceiveForAbsent(from, message, arrival);
     }
 
-    /// <summary>A client's operation.</summary>
-    /// <param name="refusal">The client may not: to be answered.</param>
+    /// <summary>Routes a client's operation.</summary>
+    /// <param name="refusal">The reply to send if the client is not allowed to do this.</param>
     public Reception Receive(OsdOp op, ClientRights by, IArrival arrival, out THost? found, out OsdOpReply? refusal)
     {
         (found, refusal) = (null, null);
         if (_map is null || op.NeededEpoch > _map.Epoch)
         {
-            // The client knows a newer map: by that it may be allowed, or refused, what it is not by ours. Or it knows of a snapshot.
+            // The client knows a newer map. That map may change what the client is allowed to do, or may have a new snapshot.
             return WaitForMap(op.NeededEpoch, arrival);
         }
 
         refusal = ClientGate.Refusal(_map, by, op);
         return refusal is not null ? Reception.NotHere
             : _pgs.TryGetValue(op.Pg, out found) ? Reception.Here
-            : environment.Mapper(_map, op.Pg).ActingPrimary == environment.Whoami ? Keep(arrival) // Our copy is only being made.
+            : environment.Mapper(_map, op.Pg).ActingPrimary == environment.Whoami ? Keep(arrival) // Our copy is still being created.
             : Reception.NotHere;
     }
 
-    /// <summary>Does the next thing for a PG. Its effects are to be carried out before anything else.</summary>
-    /// <returns>Whose effects they are; null: no PG needs anything.</returns>
+    /// <summary>Does the next piece of work for one PG. The shell must carry out the effects before anything else.</summary>
+    /// <returns>The PG that the effects belong to, or null if no PG needs anything.</returns>
     public THost? Step(PgTime now, EffectList effects)
     {
         while (_toMake.TryDequeue(out (PgId Pg, NewCopy Make) next))
@@ -204,14 +204,16 @@ public sealed class PgRoster<THost>(
         return null;
     }
 
-    /// <summary>As <see cref="Step"/>, for one PG that <see cref="HostedPg.IsBehind"/>: before it is given anything else.</summary>
-    /// <returns>False: it is where the map is.</returns>
+    /// <summary>
+    /// Like <see cref="Step"/>, for one PG that <see cref="HostedPg.IsBehind"/>. Call it before giving that PG any other input.
+    /// </summary>
+    /// <returns>False if the PG is up to date.</returns>
     public bool StepFor(THost pg, PgTime now, EffectList effects) => _feed.StepFor(pg, now, effects);
 
-    /// <summary>What the roster itself wants done. To be asked when <see cref="Step"/> has nothing for a PG.</summary>
+    /// <summary>Takes the roster's next own effect. Call it when <see cref="Step"/> has nothing for any PG.</summary>
     public bool TryTake([System.Diagnostics.CodeAnalysis.NotNullWhen(true)] out HostingEffect? effect) => _effects.TryDequeue(out effect);
 
-    /// <summary>All PGs here are where the map is: what is missing can be told now.</summary>
+    /// <summary>Runs once all local PGs are up to date, because only then is it clear which PGs are absent.</summary>
     private void GoOn()
     {
         if (_isMapNew)
@@ -276,7 +278,7 @@ public sealed class PgRoster<THost>(
         {
             if (!AreOthersHere())
             {
-                return; // One of them may be splitting this very PG off.
+                return; // Another shard may be splitting this very PG off.
             }
 
             _absent.Forget(pg);
@@ -286,7 +288,7 @@ public sealed class PgRoster<THost>(
             }
             else
             {
-                _mayLackPgs = true; // They are fetched once more.
+                _mayLackPgs = true; // The maps will be fetched again.
             }
         }
     }
@@ -295,7 +297,7 @@ public sealed class PgRoster<THost>(
     {
         if (!AreOthersHere())
         {
-            // Another shard may be splitting this very PG off: to say that it is not here would be a lie that loses data.
+            // Another shard may be splitting this very PG off. Answering that it is not here would be wrong, and could lose data.
             return Keep(arrival);
         }
 

@@ -29,7 +29,7 @@ public sealed class PgShards(int count)
             }
         }
 
-        // What was taken is read before what was given: if the sums are equal, there was a moment between when nothing was on its way.
+        // Read Taken before Given. If the sums are then equal, there was a moment between the reads when no child was in transit.
         int taken = 0, given = 0;
         foreach (Progress shard in _shards)
         {
@@ -44,11 +44,11 @@ public sealed class PgShards(int count)
         return taken == given;
     }
 
-    /// <summary>A child leaves for another shard. Said before it is sent.</summary>
+    /// <summary>Counts a child that leaves for another shard. Call it before sending the child.</summary>
     internal void Give(int shard) => _shards[shard].Given++;
 
-    /// <summary>All PGs of the shard have been fed this epoch.</summary>
-    /// <param name="taken">Children from other shards that are among them since the last time.</param>
+    /// <summary>Records that all PGs of the shard have been fed this epoch.</summary>
+    /// <param name="taken">How many children the shard has adopted from other shards since its last report.</param>
     internal void Report(int shard, Epoch fedTo, int taken)
     {
         _shards[shard].Taken += taken;

@@ -32,11 +32,11 @@ public sealed class StoredPgs
     }
 
     /// <summary>The oldest map that the OSD has to fetch.</summary>
-    /// <param name="newest">The newest there is.</param>
+    /// <param name="newest">The newest epoch that exists.</param>
     public Epoch FirstNeeded(Epoch newest) => _epochs.Values.DefaultIfEmpty(newest).Min();
 
     /// <summary>The epoch of the map to load each PG at.</summary>
-    /// <param name="oldest">The oldest map at hand. A PG that was stored before it goes on from there, and knows that it has a gap.</param>
+    /// <param name="oldest">The oldest available map. A PG that was stored earlier continues from there, and records the gap.</param>
     public IEnumerable<(PgId Pg, Epoch At)> From(Epoch oldest) => _epochs.Select(p => (p.Key, p.Value < oldest ? oldest : p.Value));
 
     /// <summary>The epoch that a PG was stored at.</summary>
