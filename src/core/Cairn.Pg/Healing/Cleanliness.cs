@@ -13,14 +13,15 @@ namespace Cairn.Pg.Healing;
 /// Whether the PG is clean: as many OSDs as it wants copies have all of it. Only then the past is forgotten, and strays are told to go.
 /// </summary>
 /// <remarks>
-/// Source: Ceph, <c>try_mark_clean</c>. Where the up set is too small, an OSD that is out makes up the number: active+clean+remapped.
+/// Source: Ceph, <c>try_mark_clean</c>. If the up set is too small, an OSD that is out makes up the number, and the PG is
+/// active+clean+remapped.
 /// </remarks>
 internal sealed class Cleanliness(PgContext pg, ReadLease lease, Replication replication, BackfillTasks backfills, Scrubber scrub)
 {
-    /// <returns>Whether it is clean from now on.</returns>
+    /// <returns>Whether the PG has just become clean.</returns>
     public bool TryMarkClean()
     {
-        // A lease of the past is forgotten with the past, so not before it ended.
+        // Becoming clean forgets the past intervals, and their leases with them. So those leases must have expired first.
         if (pg.IsClean || !IsWhole() || !lease.MayServe)
         {
             return false;
@@ -56,7 +57,7 @@ internal sealed class Cleanliness(PgContext pg, ReadLease lease, Replication rep
         return true;
     }
 
-    /// <summary>A copy outside the sets is of no use any more.</summary>
+    /// <summary>Tells a copy outside the up and acting sets to delete itself.</summary>
     public void RemoveStray(OsdId osd)
     {
         if (!pg.Interval.IsMember(osd))

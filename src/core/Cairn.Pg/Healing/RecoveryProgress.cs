@@ -13,9 +13,9 @@ using Cairn.Pg.Writes;
 namespace Cairn.Pg.Healing;
 
 /// <summary>
-/// Brings an active PG to clean: recovery by the log first (<see cref="RecoveryOrder"/>), then backfill (<see
-/// cref="BackfillTasks"/>), then the up set serves (<see cref="ReturnToUpSet"/>), then strays go (<see
-/// cref="Cleanliness"/>). What moves data waits for its reservations.
+/// Takes an active PG to clean. Log-based recovery comes first (<see cref="RecoveryOrder"/>), then backfill (<see cref="BackfillTasks"/>).
+/// Then the up set takes over (<see cref="ReturnToUpSet"/>), and strays are removed (<see cref="Cleanliness"/>). Work that moves data waits
+/// for its reservations.
 /// </summary>
 /// <remarks>Source: Ceph documentation, "Recovery" and "Backfill".</remarks>
 internal sealed class RecoveryProgress
@@ -58,10 +58,10 @@ internal sealed class RecoveryProgress
 
     public bool IsReserved => _reservations.IsGranted;
 
-    /// <summary>False while it is held up: nothing new is begun.</summary>
+    /// <summary>Whether backfill may start on more objects. It is false while backfill is held up.</summary>
     public bool MayBackfill => Work == RecoveryWork.Backfill && IsReserved;
 
-    /// <summary>A target has no room; tried again later.</summary>
+    /// <summary>Whether a target is too full. The work is retried later.</summary>
     public bool IsTooFull { get; private set; }
 
     public bool IsForced { get; set; }
@@ -127,7 +127,7 @@ internal sealed class RecoveryProgress
 
     public void OnRoom() => Evaluate();
 
-    /// <summary>A copy outside the sets turned up: of use for what is unfound; of none once clean.</summary>
+    /// <summary>Called when a stray copy reports in. It may hold unfound objects, but once the PG is clean it is removed.</summary>
     public void OnStray(OsdId osd)
     {
         if (_pg.IsClean)
@@ -149,16 +149,18 @@ internal sealed class RecoveryProgress
         }
     }
 
-    /// <summary>Whether the object can change now: it is not on its way somewhere, and enough copies have it.</summary>
+    /// <summary>Whether the object may be written now: it is not being copied or scrubbed, and enough copies have it.</summary>
     public bool CanWrite(ObjectId id)
     {
         return !_recoveries.Holds(id) && ReplicatedCopies.CanChange(_pg, id) && !_backfills.AreBusyWith(id) && !_scrub.Blocks(id);
     }
 
-    /// <summary>Whether the object, or an older state of it, can be removed with nobody asking: nobody is to copy it just then.</summary>
+    /// <summary>
+    /// Whether background removal may delete the object or one of its older states. It may not while they are being copied.
+    /// </summary>
     public bool CanClear(ObjectId id) => CanWrite(id) && !_recoveries.IsSendingPast(id);
 
-    /// <summary>Chooses what to do next, and does as much of it as may be under way at a time.</summary>
+    /// <summary>Chooses the next kind of work, and starts as much of it as may run at once.</summary>
     public void Evaluate()
     {
         if (!_pg.IsActive)
@@ -177,7 +179,7 @@ internal sealed class RecoveryProgress
 
         switch (Work)
         {
-            // What is under way may be stuck.
+            // If a copy is full, running recoveries may be stuck, so don't wait for them.
             case RecoveryWork.Recovery when !IsTooFull && !_order.HasCandidates && (_recoveries.Count == 0 || IsAnyFull):
                 Postpone();
                 break;
@@ -221,7 +223,7 @@ internal sealed class RecoveryProgress
             if (!_order.HasCandidates && _recoveries.Count == 0)
             {
                 IsWaitingForFound = _sources.Unfound.Any();
-                return IsWaitingForFound || paused ? RecoveryWork.None : RecoveryWork.Recovery; // The latter: for copies that have no room.
+                return IsWaitingForFound || paused ? RecoveryWork.None : RecoveryWork.Recovery; // Recovery: for copies that are full.
             }
 
             return paused ? RecoveryWork.None : RecoveryWork.Recovery;

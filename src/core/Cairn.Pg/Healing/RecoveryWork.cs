@@ -11,6 +11,6 @@ internal enum RecoveryWork
     /// <summary>By scan: copies that are not filled.</summary>
     Backfill,
 
-    /// <summary>All copies are filled; the monitor is asked to let the up set serve.</summary>
+    /// <summary>Backfill is complete, and the primary is asking the monitor to let the up set serve.</summary>
     WaitPgTemp,
 }
