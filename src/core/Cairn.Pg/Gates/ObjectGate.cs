@@ -12,36 +12,38 @@ internal sealed class ObjectGate
     private readonly Queue<(DataRange Range, Eversion Prior)> _writes = [];
     private readonly List<DataRange> _readers = [];
 
-    /// <summary>Not committed yet.</summary>
+    /// <summary>The number of writes that are not committed yet.</summary>
     public int WritesInFlight => _writes.Count;
 
-    /// <summary>Reads under way, that need the data to stay as it is.</summary>
+    /// <summary>The number of running reads. Their data must not change until they finish.</summary>
     public int Readers => _readers.Count;
 
-    /// <summary>A write is reading what it must compare with. All others wait.</summary>
+    /// <summary>The write that is reading data it depends on, if any. All other operations wait for it.</summary>
     public WaitingOp? Exclusive { get; set; }
 
-    /// <summary>In the order they came.</summary>
+    /// <summary>The waiting operations, in order of arrival.</summary>
     public List<WaitingOp> Waiting { get; } = [];
 
-    /// <summary>Those who wait are being looked at: whoever frees the object meanwhile has them looked at again.</summary>
+    /// <summary>
+    /// Whether the waiting operations are being tried. If the object is freed meanwhile, they are tried again afterwards.
+    /// </summary>
     public bool IsDraining { get; set; }
 
     public bool MustDrainAgain { get; set; }
 
-    /// <summary>Grows when the copy here turns out bad: what readers get of it from then on may be half replaced.</summary>
+    /// <summary>Counts how often the local copy turned out bad. A read that spans such a change may have seen half-replaced data.</summary>
     public uint CopiesLost { get; set; }
 
-    /// <summary>The input in which the object was last written: the catalog shows it from the next one on.</summary>
+    /// <summary>The input that last wrote the object. The catalog shows the write from the next input on.</summary>
     public ulong WrittenIn { get; set; }
 
     public bool IsIdle => _writes.Count == 0 && _readers.Count == 0 && Exclusive is null && Waiting.Count == 0 && !IsDraining;
 
     /// <summary>The newest version that can't be undone any more.</summary>
-    /// <param name="newest">The object's version, with all that is in flight.</param>
+    /// <param name="newest">The object's version, including all writes in flight.</param>
     public Eversion CommittedVersion(Eversion newest) => _writes.TryPeek(out var oldest) ? oldest.Prior : newest;
 
-    /// <summary>Whether somebody waits who came before, and has to do with the same data.</summary>
+    /// <summary>Whether an earlier waiting operation conflicts with this one.</summary>
     public bool IsAwaited(WaitingOp by)
     {
         foreach (WaitingOp op in Waiting)
@@ -84,7 +86,7 @@ internal sealed class ObjectGate
     /// <param name="prior">The object's version before the write.</param>
     public void BeginWrite(DataRange range, Eversion prior) => _writes.Enqueue((range, prior));
 
-    /// <summary>The oldest write is committed: they are in their order.</summary>
+    /// <summary>Removes the oldest write, since writes commit in order.</summary>
     public void EndWrite() => _writes.Dequeue();
 
     public void BeginRead(DataRange range) => _readers.Add(range);

@@ -19,20 +19,20 @@ internal sealed class ObjectGates(PgContext pg, Func<WaitingOp, ObjectId, Object
 
     public int WaitingCount => _gates.Values.Sum(static g => g.Waiting.Count);
 
-    /// <summary>Nothing uncommitted: a copy made now is of a state that lasts.</summary>
+    /// <summary>Whether the object has no uncommitted write, so that a copy made now can't be of a state that is later undone.</summary>
     public bool IsQuiet(ObjectId id) =>
         !_gates.TryGetValue(id, out ObjectGate? gate) || (gate.WritesInFlight == 0 && gate.Exclusive is null);
 
     public bool IsIdle(ObjectId id) => !_gates.ContainsKey(id);
 
-    /// <summary>No write is reading what it depends on.</summary>
+    /// <summary>Whether the object may change now: no write is in the middle of reading data that it depends on.</summary>
     public bool CanChangeBetween(ObjectId id) => !_gates.TryGetValue(id, out ObjectGate? gate) || gate.Exclusive is null;
 
-    /// <summary>The first among some objects to which a write is under way, that not all copies have yet; null: there is none.</summary>
+    /// <summary>The first matching object that has an uncommitted write, or null if there is none.</summary>
     public ObjectId? FirstWritten(Func<ObjectId, bool> isAmong) =>
         _gates.Where(g => g.Value.WritesInFlight > 0 && isAmong(g.Key)).Select(static g => g.Key).Min();
 
-    /// <summary>Runs an operation if nobody is before it, else it gets in line.</summary>
+    /// <summary>Runs an operation at once if nothing is ahead of it; otherwise queues it.</summary>
     public void Enter(WaitingOp op, ObjectId id)
     {
         ObjectGate gate = GateOf(id);
@@ -54,11 +54,11 @@ internal sealed class ObjectGates(PgContext pg, Func<WaitingOp, ObjectId, Object
         }
     }
 
-    /// <summary>A write no client waits for is on its way.</summary>
+    /// <summary>Records an internal write, which no client is waiting for.</summary>
     public void NoteWrite(LogEntry entry) => NoteWrite(GateOf(entry.Object), DataRange.Everything, entry.PriorVersion);
 
-    /// <param name="range">What it may have changed of the data.</param>
-    /// <param name="prior">The object's version before it.</param>
+    /// <param name="range">The range of data that the write may have changed.</param>
+    /// <param name="prior">The object's version before the write.</param>
     public void NoteWrite(ObjectGate gate, DataRange range, Eversion prior)
     {
         gate.BeginWrite(range, prior);
@@ -74,7 +74,7 @@ internal sealed class ObjectGates(PgContext pg, Func<WaitingOp, ObjectId, Object
         }
     }
 
-    /// <summary>The copy here counts as missing from now on.</summary>
+    /// <summary>Called when the local copy of the object is marked missing.</summary>
     public void OnCopyLost(ObjectId id)
     {
         if (_gates.TryGetValue(id, out ObjectGate? gate))
@@ -83,7 +83,7 @@ internal sealed class ObjectGates(PgContext pg, Func<WaitingOp, ObjectId, Object
         }
     }
 
-    /// <summary>Takes out those who wait for their turn and are answered by <paramref name="tryRefuse"/>.</summary>
+    /// <summary>Removes the waiting operations that <paramref name="tryRefuse"/> answers.</summary>
     public void Refuse(Func<WaitingOp, bool> tryRefuse)
     {
         foreach ((ObjectId id, ObjectGate gate) in _gates.Where(static g => g.Value.Waiting.Count > 0).ToList())
@@ -93,7 +93,7 @@ internal sealed class ObjectGates(PgContext pg, Func<WaitingOp, ObjectId, Object
         }
     }
 
-    /// <summary>What kept operations from the object is over.</summary>
+    /// <summary>Retries the object's waiting operations, because something that blocked them has ended.</summary>
     public void OnFree(ObjectId id)
     {
         if (_gates.TryGetValue(id, out ObjectGate? gate))
@@ -102,7 +102,9 @@ internal sealed class ObjectGates(PgContext pg, Func<WaitingOp, ObjectId, Object
         }
     }
 
-    /// <summary>Whether the catalog doesn't show the object's newest write yet; then those at the gate go on with the next input.</summary>
+    /// <summary>
+    /// Whether the catalog doesn't show the object's newest write yet. If so, the waiting operations are retried on the next tick.
+    /// </summary>
     public bool MustWaitForCatalog(ObjectId id, ObjectGate gate)
     {
         if (gate.WrittenIn != pg.InputSerial)
@@ -122,16 +124,16 @@ internal sealed class ObjectGates(PgContext pg, Func<WaitingOp, ObjectId, Object
         Array.ForEach(ids, OnFree);
     }
 
-    /// <summary>An operation that must start over keeps its place.</summary>
+    /// <summary>Requeues an operation that must start over at the front, so that it keeps its place.</summary>
     public static void PutFirst(WaitingOp op, ObjectGate gate) => gate.Waiting.Insert(0, op);
 
-    /// <summary>Runs all that can go on.</summary>
+    /// <summary>Runs every waiting operation that can proceed.</summary>
     public void Drain(ObjectId id, ObjectGate gate)
     {
         gate.MustDrainAgain = true;
         if (gate.IsDraining)
         {
-            return; // What runs has freed the object for those behind it, or for itself.
+            return; // Called from within a running operation: the outer call will try again.
         }
 
         gate.IsDraining = true;
@@ -147,7 +149,7 @@ internal sealed class ObjectGates(PgContext pg, Func<WaitingOp, ObjectId, Object
 
     private void RunWaiting(ObjectId id, ObjectGate gate)
     {
-        DataRange written = default, read = default; // By those who go on waiting: nobody may overtake them there.
+        DataRange written = default, read = default; // The ranges of operations that keep waiting. Later ones must not overtake them there.
         for (int i = 0; i < gate.Waiting.Count && written != DataRange.Everything && (i == 0 || gate.WrittenIn != pg.InputSerial);)
         {
             WaitingOp op = gate.Waiting[i];

@@ -20,9 +20,12 @@ internal static class OpRange
         return range;
     }
 
-    /// <summary>A write past the end changes what is read behind the end so far; one that makes the object, all.</summary>
-    /// <param name="range">As its steps tell.</param>
-    /// <param name="before">The object that is written; null: there is none.</param>
+    /// <summary>
+    /// Widens a write's range. A write past the end affects all reads beyond the old end. A write that creates the object affects all
+    /// reads.
+    /// </summary>
+    /// <param name="range">The range that the write's steps name.</param>
+    /// <param name="before">The object before the write, or null if it does not exist.</param>
     public static DataRange WithGrowth(DataRange range, ObjectStat? before) =>
         before is not { } stat ? DataRange.Everything
         : range.To > stat.Size ? new DataRange(Math.Min(range.From, stat.Size), DataRange.NoEnd)

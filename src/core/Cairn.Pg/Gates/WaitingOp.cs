@@ -11,7 +11,7 @@ internal sealed class WaitingOp(OsdOp op, long connectionToken, ClientRights by)
 
     public OsdOp Op { get; } = op;
 
-    /// <summary>As the log knows it.</summary>
+    /// <summary>The request id as the log records it, with the sender.</summary>
     public RequestId Id { get; } = op.Id with { Sender = by.Mark };
 
     public ClientRights By { get; } = by;
@@ -29,12 +29,15 @@ internal sealed class WaitingOp(OsdOp op, long connectionToken, ClientRights by)
     /// </summary>
     public bool NeedsQuiet { get; set; }
 
-    /// <summary>When it was first sent, by our monotonic clock, if it may have been applied since though the log does not say so.</summary>
+    /// <summary>
+    /// Set if the request may already have been applied although the log does not show it: the time it was first sent, on our monotonic
+    /// clock.
+    /// </summary>
     public long? InDoubtSinceMs { get; set; }
 
-    /// <summary>Of a listing: the newest change when it came.</summary>
+    /// <summary>For a listing, the head of the log when it arrived.</summary>
     public Eversion? Follows { get; set; }
 
-    /// <summary>What the log said of it when it came, or the interval began: it is done.</summary>
+    /// <summary>The log's record of the request, if it was found to be done on arrival or at the start of the interval.</summary>
     public DupEntry? Done { get; set; }
 }
