@@ -90,7 +90,7 @@ internal static class ReplicatedCopies
     /// Goes back on changes of an object that this copy made, and the authoritative log does not have: what is here can't be changed
     /// back, so it goes, and the version before is missing until it is recovered.
     /// </summary>
-    /// <param name="first">The oldest of those changes.</param>
+    /// <param name="first">The oldest of the divergent changes.</param>
     public static void Undo(ObjectId id, LogEntry first, MissingSet missing, LogMergeOutcome outcome)
     {
         if (outcome.Touched.Contains(id))
@@ -129,8 +129,8 @@ internal static class ReplicatedCopies
         }
     }
 
-    /// <summary>What is wrong with an object, by a scrub of all copies: each must be as the others are.</summary>
-    /// <returns>Null: nothing.</returns>
+    /// <summary>Compares the scrub results of all copies of an object, which must be identical.</summary>
+    /// <returns>The inconsistency, or null if there is none.</returns>
     public static InconsistentObject? Compare(
         ObjectId id, OsdId primary, SortedDictionary<OsdId, ScrubEntry> copies, IEnumerable<OsdId> all)
     {
@@ -155,7 +155,7 @@ internal static class ReplicatedCopies
         return bad.Count == 0 ? null : new InconsistentObject(id, source, good?.Version ?? Eversion.Zero, bad.ToImmutable());
     }
 
-    /// <summary>What most readable copies agree on; of as many, the newest; of those, the primary's.</summary>
+    /// <summary>Picks the entry that most readable copies agree on. Ties go to the newest version, then to the primary.</summary>
     private static ScrubEntry? FindGood(OsdId primary, SortedDictionary<OsdId, ScrubEntry> copies)
     {
         var readable = copies.Where(static c => !c.Value.ReadFailed).ToList();
