@@ -11,7 +11,7 @@ namespace Cairn.Pg.Clients;
 /// </summary>
 public static class ClientGate
 {
-    /// <returns>Null: it may.</returns>
+    /// <returns>The refusal, or null if the operation is allowed.</returns>
     public static OsdOpReply? Refusal(OsdMap map, ClientRights by, OsdOp op)
     {
         if (by.IsBanned(map, op.Id.Client))
@@ -40,7 +40,7 @@ public static class ClientGate
             return null;
         }
 
-        // The wire lets an object be of another pool than its PG: no capability for a pool is one for that.
+        // A request can name an object in a different pool than its PG. No capability for a single pool allows that.
         bool isAllowed = op.Object is { } target
             ? target.Pool == op.Pg.Pool && caps.Allows(needed, pool.Name, target.Namespace, target.Name)
             : AllowsOnPg(caps, needed, pool.Name, op.Steps.Count > 0 ? op.Steps[0].Namespaces : []);

@@ -14,8 +14,8 @@ using Cairn.Pg.Writes;
 namespace Cairn.Pg.Clients;
 
 /// <summary>
-/// Lets client operations in: those that come while the PG does not serve wait here; then each takes its turn at
-/// its object (<see cref="ObjectGates"/>) and is executed (<see cref="ClientReads"/>, <see cref="ClientWrites"/>).
+/// Admits client operations. They wait here while the PG is not serving. Then each one queues at its object (<see cref="ObjectGates"/>) and
+/// is executed (<see cref="ClientReads"/>, <see cref="ClientWrites"/>).
 /// </summary>
 internal sealed class ClientOps
 {
@@ -32,7 +32,7 @@ internal sealed class ClientOps
     private readonly List<WaitingOp> _takenBack = [];
     private List<WaitingOp> _waitingForService = [];
 
-    /// <summary>The map by whose bans, capabilities and writers those who wait were last judged.</summary>
+    /// <summary>The map whose blocklist, capabilities and namespace writers the waiting operations were last checked against.</summary>
     private OsdMap? _judgedBy;
 
     public ClientOps(
@@ -73,7 +73,9 @@ internal sealed class ClientOps
         OnServing();
     }
 
-    /// <summary>All that was under way or waiting starts over in the next interval, if this OSD is still the primary then.</summary>
+    /// <summary>
+    /// Requeues all running and waiting operations. They start over in the next interval, if this OSD is still the primary.
+    /// </summary>
     public void EndInterval()
     {
         _waitingForService =
@@ -84,7 +86,7 @@ internal sealed class ClientOps
             .. _gates.All.SelectMany(static g => g.Value.Waiting),
             .. _reads.TakeListings(),
             .. _pauses.Held,
-            .. _waitingForService, // Came last: while the cluster is paused, say, what had begun is under way still.
+            .. _waitingForService, // These came last: during a cluster pause, say, earlier operations are still running.
         ];
         _takenBack.Clear();
         _reads.ForgetLeaseWaits();
@@ -92,7 +94,7 @@ internal sealed class ClientOps
         _pauses.Clear();
     }
 
-    /// <summary>A write whose interval ended before it was committed. It may be in the log of the next one, or not.</summary>
+    /// <summary>Requeues a write whose interval ended before it was committed. The next interval's log may or may not contain it.</summary>
     public void TakeBack(InFlightWrite write)
     {
         foreach (WaitingOp op in write.Ops)
@@ -109,7 +111,7 @@ internal sealed class ClientOps
         ops.ForEach(Admit);
     }
 
-    /// <summary>The pool is gone, and the PG with it.</summary>
+    /// <summary>Fails all operations because the pool was removed.</summary>
     public void RefuseAll()
     {
         _replication.EndInterval();
@@ -122,7 +124,7 @@ internal sealed class ClientOps
         _waitingForService.Clear();
     }
 
-    /// <summary>Serving may have begun: go on with those who waited for it.</summary>
+    /// <summary>Starts the operations that were waiting for the PG, if it can serve now.</summary>
     public void OnServing()
     {
         if (_waitingForService.Count > 0 && CanServe)
@@ -133,7 +135,7 @@ internal sealed class ClientOps
         }
     }
 
-    /// <summary>Gives back what waits for the PG to serve, but for clients that obey no order to back off.</summary>
+    /// <summary>Returns the operations that wait for the PG to their clients, except to clients that don't support backoff.</summary>
     public void GiveWay()
     {
         if (!CanServe)
@@ -158,14 +160,14 @@ internal sealed class ClientOps
         _reads.OnCommitted();
     }
 
-    /// <summary>A copy has no room any more: who waits for an object to be copied there need not.</summary>
+    /// <summary>Called when a copy is full. Writes that wait for an object to be recovered there can now be refused at once.</summary>
     public void OnFull()
     {
         ObjectId[] awaited = [.. _gates.All.Where(static g => g.Value.Waiting.Count > 0).Select(static g => g.Key)];
         Array.ForEach(awaited, _gates.OnFree);
     }
 
-    /// <summary>Each operation inside, and what it waits for.</summary>
+    /// <summary>Lists each operation in the PG and what it is waiting for.</summary>
     public IEnumerable<(RequestId Id, string WaitsFor)> Describe()
     {
         foreach (WaitingOp op in _waitingForService)
@@ -246,7 +248,9 @@ internal sealed class ClientOps
         }
     }
 
-    /// <remarks>An op chosen by a map with another primary is the client's to resend: it may have been done there already.</remarks>
+    /// <remarks>
+    /// If the client's map had a different primary, the client must resend the operation: that primary may have executed it already.
+    /// </remarks>
     private bool IsOurs(OsdOp op) =>
         _pg.IsPrimary && op.MapEpoch >= _pg.Tracker.SamePrimarySince && op.MapEpoch >= _pg.History.LastEpochSplit
         && (op.Object is null || ObjectHash.StableMod(op.Object.Hash, _pg.Pool.PgNum, ObjectHash.MaskFor(_pg.Pool.PgNum)) == _pg.Id.Seed);
@@ -261,11 +265,11 @@ internal sealed class ClientOps
         {
             if (op.InDoubtSinceMs is { } sinceMs)
             {
-                // Now: while it waits for its object, the log may forget it.
+                // Look the request up now: the log may forget it while it waits for its object.
                 op.Done = _pg.Log.TryFindRequest(op.Id, out DupEntry done) ? done : null;
                 if (op.Done is null && _pg.Log.RemembersAllSince(_pg.NowMs - sinceMs))
                 {
-                    op.InDoubtSinceMs = null; // It has not been applied, and from here on the log has whatever becomes of it.
+                    op.InDoubtSinceMs = null; // It was not applied, and from now on the log records its outcome.
                 }
             }
 
@@ -288,12 +292,12 @@ internal sealed class ClientOps
         }
     }
 
-    /// <summary>Whether somebody reads what the operation would change.</summary>
+    /// <summary>Whether a running read overlaps the data that the operation would change.</summary>
     private bool IsRead(WaitingOp op, ObjectId id, ObjectGate gate) =>
         gate.Readers > 0 && gate.IsRead(OpRange.WithGrowth(op.Range, _pg.Catalog.TryStat(_pg.Id, id, out ObjectStat stat) ? stat : null));
 
-    /// <summary>Begins an operation whose turn it is at its object.</summary>
-    /// <returns>False if it must go on waiting.</returns>
+    /// <summary>Starts an operation that has reached its turn at its object.</summary>
+    /// <returns>False if it must keep waiting.</returns>
     public bool TryRun(WaitingOp op, ObjectId id, ObjectGate gate)
     {
         bool mustWait = gate.Exclusive is not null || (op.NeedsQuiet && gate.WritesInFlight > 0)
@@ -307,7 +311,7 @@ internal sealed class ClientOps
         {
             if (op.IsWrite && _writes.RefusalWhenFull(op.Op) is not null)
             {
-                // Refused: for that nothing has to be whole, nor be copied to where no room is.
+                // The write will be refused, so there is no need to recover the object first, least of all to a full OSD.
                 return _writes.TryWrite(op, id, gate, null);
             }
 

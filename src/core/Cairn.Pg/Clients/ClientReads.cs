@@ -24,12 +24,12 @@ internal sealed class ClientReads(
     private readonly List<WaitingOp> _listingsWaiting = [];
     private readonly List<WaitingOp> _reading = [];
 
-    /// <summary>Stays empty: reads change nothing.</summary>
+    /// <summary>A transaction that stays empty, because reads change nothing.</summary>
     private readonly StoreTransaction _nothing = new();
 
     public bool AreAnyWaiting => _waitingForLease.Count + _listingsWaiting.Count > 0;
 
-    /// <summary>Those whose data is being read.</summary>
+    /// <summary>The operations that are waiting for data from the disk.</summary>
     public IReadOnlyList<WaitingOp> UnderWay => _reading;
 
     public bool IsWaitingForLease(ObjectId id) => _waitingForLease.Contains(id);
@@ -53,7 +53,7 @@ internal sealed class ClientReads(
             return true;
         }
 
-        // The state that shows the snapshot; of one that was made since the last change that is the present one.
+        // Find the state that the snapshot shows. If the object has not changed since the snapshot, that is the current state.
         ObjectId asked = op.Op.Object!;
         ObjectId target = asked.Snapshot == ObjectId.Head ? id : ObjectStates.Find(pg.Catalog, pg.Id, id, asked.Snapshot)?.Id ?? asked;
         OpOutcome outcome = executor.Execute(target, op.Op.Steps, Eversion.Zero, 0, _nothing, fetched);
@@ -137,11 +137,11 @@ internal sealed class ClientReads(
         _reading.Remove(op);
         if (copy != gate.CopiesLost)
         {
-            ObjectGates.PutFirst(op, gate); // To read the good copy that replaces what was here.
+            ObjectGates.PutFirst(op, gate); // Retry with the good copy that replaces the local one.
         }
         else if (error is not null && RefusalOfSnapshots(op.Op) is { } gone)
         {
-            replies.Send(op, OpStatus.NoSuchSnapshot, Eversion.Zero, [], gone); // It was removed meanwhile, and what it showed with it.
+            replies.Send(op, OpStatus.NoSuchSnapshot, Eversion.Zero, [], gone); // The snapshot and its data were removed.
         }
         else if (error is not null && gate.WritesInFlight > 0)
         {
@@ -160,7 +160,7 @@ internal sealed class ClientReads(
         gates.Drain(id, gate);
     }
 
-    /// <returns>Why what it names can't be told any more, or null: there are those snapshots.</returns>
+    /// <returns>The reason to refuse the operation if it names a snapshot that no longer exists; otherwise null.</returns>
     private string? RefusalOfSnapshots(OsdOp op)
     {
         ulong at = op.Object?.Snapshot ?? ObjectId.Head;

@@ -11,7 +11,8 @@ using Cairn.Pg.Writes;
 namespace Cairn.Pg.Clients;
 
 /// <summary>
-/// Executes an operation that changes its object: known already, refused, or made into a log entry and a transaction for every copy.
+/// Executes an operation that changes its object. The operation is recognised as a resend, is refused, or becomes a log entry and a
+/// transaction for every copy.
 /// </summary>
 internal sealed class ClientWrites(
     PgContext pg,
@@ -127,7 +128,7 @@ internal sealed class ClientWrites(
         gates.Drain(id, gate);
     }
 
-    /// <returns>Null: it is not refused for want of space.</returns>
+    /// <returns>The status to refuse the write with, or null if lack of space does not prevent it.</returns>
     public OpStatus? RefusalWhenFull(OsdOp op)
     {
         bool poolFull = pg.Pool.Flags.HasFlag(PoolFlags.Full);

@@ -31,8 +31,8 @@ internal sealed class ObjectReads(PgContext pg, RecoveryOrder recovery)
         }
     }
 
-    /// <summary>The copy here is bad: it counts as missing, and is recovered from a good one.</summary>
-    /// <returns>Whether there is a good one; then the operation waits for it.</returns>
+    /// <summary>Marks the unreadable local copy as missing, so that it is recovered from a good one.</summary>
+    /// <returns>Whether a good copy may exist. If so, the operation waits for it.</returns>
     public bool TryReplace(ObjectId id, string error)
     {
         pg.Tell(PgEventLevel.Error, $"can't read {id}: {error}");

@@ -32,7 +32,7 @@ internal sealed class OpCounts
         WriteBytes += bytes;
     }
 
-    /// <summary>Whether they have grown since they were asked last.</summary>
+    /// <summary>Whether the counters have grown since the last call.</summary>
     public bool HaveGrown()
     {
         bool haveGrown = _haveGrown;

@@ -16,11 +16,13 @@ internal sealed class OpReplies(PgContext pg, Replication replication)
             SnapshotEpoch = SnapshotEpochFor(op.Op),
         }));
 
-    /// <summary>What the client has to know of snapshots after this answer. Nothing, but for the moments after one was made.</summary>
+    /// <summary>
+    /// The epoch that the client needs in order to know the newest snapshot. It is only set just after a snapshot was made.
+    /// </summary>
     public Epoch SnapshotEpochFor(OsdOp op) => pg.Map.SnapshotsMadeIn > op.MapEpoch ? pg.Map.SnapshotsMadeIn : Epoch.None;
 
-    /// <summary>Answers an operation that the map forbids its client by now.</summary>
-    /// <returns>False: it may go on.</returns>
+    /// <summary>Refuses an operation if the current map forbids it.</summary>
+    /// <returns>False if the operation may continue.</returns>
     public bool TryRefuse(WaitingOp op)
     {
         if (ClientGate.Refusal(pg.Map, op.By, op.Op) is not { } refusal)
@@ -32,14 +34,19 @@ internal sealed class OpReplies(PgContext pg, Replication replication)
         return true;
     }
 
-    /// <summary>This OSD does not serve it: the client must look at a newer map and choose again.</summary>
+    /// <summary>Drops an operation that this OSD does not serve. The client must get a newer map and choose the primary again.</summary>
     public void Drop(WaitingOp op) => pg.Effects.Add(new DropClientOp(op.ConnectionToken, op.Op.Id, pg.Map.Epoch));
 
-    /// <summary>To come again when the PG serves.</summary>
+    /// <summary>Tells the client to back off, and to resend the operation when the PG serves again.</summary>
     public void GiveBack(WaitingOp op) => pg.Effects.Add(new DropClientOp(op.ConnectionToken, op.Op.Id, pg.Map.Epoch, IsToBackOff: true));
 
-    /// <summary>A resend of what the log says is done, or on its way: answered with that write, never applied twice.</summary>
-    /// <remarks>The log does not keep what the steps returned, and the object has changed since: who asked for it must be told.</remarks>
+    /// <summary>
+    /// Answers a resend of a request that is already in the log. It gets the original write's outcome and is never applied twice.
+    /// </summary>
+    /// <remarks>
+    /// The log does not keep the steps' results, and the object has changed since. A client that asked for results is told that they are
+    /// lost.
+    /// </remarks>
     public void Again(WaitingOp op, DupEntry done)
     {
         InFlightWrite? write = replication.Find(done.Version);

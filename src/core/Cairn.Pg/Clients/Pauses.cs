@@ -15,10 +15,10 @@ internal sealed class Pauses(PgContext pg, ObjectGates gates, OpReplies replies)
 {
     private const int PerEntityMax = 64;
 
-    /// <summary>From the oldest on.</summary>
+    /// <summary>The pauses in force, oldest first.</summary>
     private readonly List<Pause> _standing = [];
 
-    /// <summary>In the order in which they came, each with the number of the newest pause then.</summary>
+    /// <summary>The held operations in order of arrival, each with the number of the newest pause at that time.</summary>
     private List<(WaitingOp Op, ulong Newest)> _held = [];
 
     private ulong _newest;
@@ -46,7 +46,7 @@ internal sealed class Pauses(PgContext pg, ObjectGates gates, OpReplies replies)
             return;
         }
 
-        // No other primary has this epoch, and neither has this OSD after a restart.
+        // The name is unique: no other primary uses this epoch, and neither does this OSD after a restart.
         var name = new Eversion(pg.Map.Epoch, ++_newest);
         _standing.Add(new Pause(name, op.Id, op.By.Entity, [.. step.Paused], pg.NowMs + PauseOp.LongestMs));
         replies.Send(op, OpStatus.Ok, name, [StepResult.Done], "");
@@ -64,7 +64,7 @@ internal sealed class Pauses(PgContext pg, ObjectGates gates, OpReplies replies)
         Release();
     }
 
-    /// <returns>False: no pause is in the operation's way.</returns>
+    /// <returns>False if no pause applies to the operation.</returns>
     public bool TryHold(WaitingOp op)
     {
         if (_standing.Count == 0 || !IsPaused(op, _newest))
