@@ -13,8 +13,9 @@ namespace Cairn.Pg.Backfill;
 /// is gone. Up to the object it has looked at, the target gets writes; beyond, only their log entries.
 /// </summary>
 /// <remarks>
-/// Source: Ceph documentation, "Backfill". The list of objects here is read anew at each step, so a write can't slip between scan and copy;
-/// the target's own list can't change beyond the cursor. How far all before is done is remembered there (<c>last_backfill</c>).
+/// Source: Ceph documentation, "Backfill". The local objects are listed again at each step, so no write can slip in between the scan and
+/// the copy. The target's own list can't change beyond the cursor. The target stores the position up to which everything is done
+/// (<c>last_backfill</c>).
 /// </remarks>
 internal sealed class BackfillTask
 {
@@ -45,7 +46,7 @@ internal sealed class BackfillTask
     private ObjectId? _waitsFor;
     private bool _isSendingPast;
 
-    /// <summary>Goes on where the target remembers to be: what was looked at beyond is looked at again.</summary>
+    /// <summary>Resumes at the target's stored position. Objects that were scanned beyond it are scanned again.</summary>
     public BackfillTask(
         PgContext pg, ObjectGates gates, Replication replication, ObjectRecoveries recoveries, RecoveryOrder order, BackfillTasks all,
         Peer target)
@@ -60,7 +61,7 @@ internal sealed class BackfillTask
 
     public bool IsFinished { get; private set; }
 
-    /// <summary>Objects copied or found alike.</summary>
+    /// <summary>The number of objects that were copied or found to be identical.</summary>
     public long ObjectsDone { get; private set; }
 
     public void Step()
@@ -72,7 +73,7 @@ internal sealed class BackfillTask
 
         if (_target.BackfillStarted.IsComplete)
         {
-            Settle(); // What it could not be sent on the way may have been recovered since.
+            Settle(); // An object that could not be sent during the scan may have been recovered since.
             return;
         }
 
@@ -161,7 +162,7 @@ internal sealed class BackfillTask
     public bool IsBusyWith(ObjectId id) =>
         (_outstanding.Count > 0 && _outstanding.Contains(id)) || (_waitsFor is not null && _waitsFor.Equals(id));
 
-    /// <summary>Nothing new is begun for a while: nobody is to wait for it.</summary>
+    /// <summary>Unblocks the object that is next in line: backfill starts nothing for a while, so writes should not wait for it.</summary>
     public void Pause()
     {
         if (_waitsFor is { } id)
@@ -250,7 +251,7 @@ internal sealed class BackfillTask
     {
         if (_recoveries.IsSendingPast(ours.Object))
         {
-            return false; // To another copy. That may take long, and no write is to wait for it.
+            return false; // They are being sent to another copy. That may take long, and writes must not wait for it.
         }
 
         if (!_gates.IsQuiet(ours.Object) || _recoveries.IsActive(ours.Object) || _pg.Missing.Contains(ours.Object))
@@ -285,7 +286,7 @@ internal sealed class BackfillTask
             }
             else
             {
-                // Recovered from another copy first, then sent to the target like any object it misses.
+                // The primary first recovers the object from another copy, then pushes it to the target like any missing object.
                 _target.Missing!.Set(new MissingItem(ours.Object, ours.Version, Eversion.Zero));
                 Finish(ours.Object);
                 _order.LoseOwnCopy(ours.Object);
@@ -294,7 +295,9 @@ internal sealed class BackfillTask
         return true;
     }
 
-    /// <summary>The target is not said to have the object yet: all that is written meanwhile it only logs.</summary>
+    /// <summary>
+    /// Sends the object's older states. The cursor has not passed the object yet, so the target only logs writes to it meanwhile.
+    /// </summary>
     private bool TrySendPast(ObjectId id, Eversion since)
     {
         _isSendingPast = true;
@@ -307,17 +310,19 @@ internal sealed class BackfillTask
         return false;
     }
 
-    /// <summary>As if it had told of that version: the object may have been removed here until it is its turn again.</summary>
+    /// <summary>
+    /// Records the version as if the target's scan had listed it, because the object may be removed here before its turn comes again.
+    /// </summary>
     private void OnPastSent(ObjectId id, Eversion has)
     {
         _isSendingPast = false;
         _digest = [new ObjectVersion(id, has), .. _digest.Skip(_digestIndex).Where(o => !o.Object.Equals(id))];
         _digestIndex = 0;
-        _order.OnQuiet(id); // The copy here may have turned out bad, and clients wait for it.
-        _all.Step(); // Another copy may be next to get it.
+        _order.OnQuiet(id); // The local copy may have turned out bad, with clients waiting for it.
+        _all.Step(); // Another target may be waiting for the same object.
     }
 
-    /// <returns>False if it must wait: who removes it here may yet be found not to have.</returns>
+    /// <returns>False if it must wait: the write that removes the object here is not committed, and may still be undone.</returns>
     private bool TryRemoveThere(ObjectId id)
     {
         if (!_gates.IsQuiet(id))
@@ -362,7 +367,7 @@ internal sealed class BackfillTask
 
     private void Settle()
     {
-        // What the target is to have and has not, it would not know to miss after this interval.
+        // The cursor must not pass an object that the target still lacks: after this interval the target would not know that it is missing.
         while (_looked.TryPeek(out ObjectId? next) && !_outstanding.Contains(next) && !_target.Missing!.Contains(next))
         {
             _done = BackfillCursor.At(_looked.Dequeue());

@@ -19,7 +19,7 @@ internal sealed class BackfillTasks(
 
     public long ObjectsDone => _tasks.Sum(static t => t.ObjectsDone);
 
-    /// <summary>Some copy is not filled.</summary>
+    /// <summary>Whether some backfill target is still incomplete.</summary>
     public bool AreNeeded => Unfilled.Any();
 
     public IEnumerable<OsdId> Unfilled => pg.BackfillTargets.Where(o => pg.Peers[o].Info.IsIncomplete);
@@ -60,7 +60,7 @@ internal sealed class BackfillTasks(
         return false;
     }
 
-    /// <summary>Nothing uncommitted is at the object any more: whoever waits to copy it goes on.</summary>
+    /// <summary>Called when the object has no uncommitted writes left. Work that was waiting to copy it continues.</summary>
     public void OnQuiet(ObjectId id)
     {
         recoveries.OnQuiet(id);
