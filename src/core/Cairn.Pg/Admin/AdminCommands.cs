@@ -26,7 +26,7 @@ internal sealed class AdminCommands(
 {
     public void OnCommand(AdminCommand command)
     {
-        bool canWait = command is ScrubCommand && pg.IsPrimary; // Until the PG is clean.
+        bool canWait = command is ScrubCommand && pg.IsPrimary; // A scrub waits until the PG is clean.
         if (!pg.IsActive && !canWait)
         {
             pg.Tell(PgEventLevel.Warning, $"can't do {command.GetType().Name}: this OSD is not its active primary");
@@ -111,7 +111,8 @@ internal sealed class AdminCommands(
     }
 
     /// <returns>
-    /// What is to be stored of it, with the change that takes its place: without that the object would be neither here nor missing.
+    /// The update of the missing set. It must be stored with the change that replaces the object: otherwise a crash could leave the object
+    /// neither present nor missing.
     /// </returns>
     private StoreTransaction Forget(ObjectId id)
     {
@@ -124,7 +125,7 @@ internal sealed class AdminCommands(
 
     private void Submit(LogEntry entry, StoreTransaction changes, long objectDelta, StoreTransaction here)
     {
-        replication.SubmitInternal(entry, changes, objectDelta, byteDelta: 0, here); // Nobody knows: counted anew when clean.
+        replication.SubmitInternal(entry, changes, objectDelta, byteDelta: 0, here); // The size is unknown: it is recounted when clean.
         gates.OnFree(entry.Object);
     }
 }
