@@ -11,17 +11,17 @@ using Cairn.Pg.Storage;
 namespace Cairn.Pg;
 
 /// <summary>
-/// What each part of a PG may see: its identity, its place in the map, its log and info, the time, and the way out (effects). Changed in
-/// place. A part that needs another part gets that by its constructor.
+/// The state that all parts of a PG share: its identity, its place in the map, its log and info, the time, and the effect list. It is
+/// changed in place. A part that needs another part gets it through its constructor.
 /// </summary>
 internal abstract class PgContext
 {
     private const int RecountBatch = 1024;
 
-    /// <summary>Monitors keep at least 500 epochs.</summary>
+    /// <summary>This is well below the 500 epochs that monitors keep at least.</summary>
     private const uint SaveEveryEpochs = 64;
 
-    /// <summary>A PG is told the time at least once a second.</summary>
+    /// <summary>A PG gets an input at least once a second, so a longer gap means that the process was stalled.</summary>
     private const long StillMinMs = 1_500;
 
     private static readonly PgTime NoTime = new(0, 0);
@@ -87,7 +87,7 @@ internal abstract class PgContext
 
     public Epoch LastIntervalStarted { get; private set; }
 
-    /// <summary>Objects of the PG, those missing here included.</summary>
+    /// <summary>The number of objects in the PG, including those missing here.</summary>
     public long ObjectCount { get; set; }
 
     public long Bytes { get; set; }
@@ -98,7 +98,7 @@ internal abstract class PgContext
 
     public PeerTable Peers { get; } = new();
 
-    /// <summary>Everyone but this OSD who gets writes: the acting set, then those being filled.</summary>
+    /// <summary>The other OSDs that get writes: the acting set, then the backfill targets.</summary>
     public ImmutableArray<OsdId> Replicas { get; protected set; } = [];
 
     public ImmutableSortedSet<OsdId> BackfillTargets => _backfillTargets;
@@ -107,7 +107,7 @@ internal abstract class PgContext
 
     public DataReads Reads { get; }
 
-    /// <summary>What this OSD's store has room for.</summary>
+    /// <summary>How full this OSD's store is.</summary>
     public StoreRoom Room { get; protected set; }
 
     public PgTime Now { get; private set; } = NoTime;
@@ -117,7 +117,7 @@ internal abstract class PgContext
     /// <summary>See <see cref="StatsChanged"/>.</summary>
     public bool AreStatsNew { get; set; }
 
-    /// <summary>Grows with each input: tells what the catalog can't show yet.</summary>
+    /// <summary>Counts the inputs. It identifies the writes of the current input, which the catalog can't show yet.</summary>
     public ulong InputSerial { get; private set; }
 
     public EffectList Effects { get; private set; } = null!;
@@ -126,12 +126,12 @@ internal abstract class PgContext
 
     public bool HasMinSize => Interval.ActingCount >= Pool.MinSize;
 
-    /// <summary>As many OSDs as the pool wants copies have all of the PG, and nothing of its past matters any more.</summary>
+    /// <summary>Whether the PG has as many complete copies as the pool's size, so that its past intervals no longer matter.</summary>
     public bool IsClean { get; set; }
 
     public bool HasUpThru => Map.Osd(Whoami) is { } self && self.UpThru >= Interval.Since;
 
-    /// <summary>How long a request may have waited for this process to go on, when it was halted a moment ago.</summary>
+    /// <summary>If the process was stalled a moment ago, how long a request may have waited because of that; otherwise 0.</summary>
     public long StoodStillMs => NowMs <= _stillUntilMs ? _stillMs : 0;
 
     public void BeginInput(PgTime now, EffectList effects)
@@ -147,13 +147,13 @@ internal abstract class PgContext
         InputSerial++;
     }
 
-    /// <summary>What the PG tells of itself is no longer so: it is published when this input is done.</summary>
+    /// <summary>Marks the stats as changed. They are published at the end of this input.</summary>
     public void StatsChanged() => AreStatsNew = true;
 
-    /// <summary>Something changed by which recovery chooses what to do next.</summary>
+    /// <summary>Makes recovery choose its next work again, because something it depends on has changed.</summary>
     public abstract void Reconsider();
 
-    /// <summary>Tells the replicas what has become of the PG.</summary>
+    /// <summary>Stores the PG's history and sends it to the replicas.</summary>
     public abstract void ShareHistory();
 
     public void Send(OsdId to, PgMessage message) => Effects.Add(new Send(to, message));
@@ -181,7 +181,7 @@ internal abstract class PgContext
     };
 
     /// <summary>Stores the info with a transaction's other changes.</summary>
-    /// <param name="then">Done when durable, if the interval still goes on.</param>
+    /// <param name="then">Runs when the transaction is durable, unless the interval has ended.</param>
     public void Save(StoreTransaction transaction, Action? then = null)
     {
         StoredEpoch = Map.Epoch;
@@ -189,7 +189,7 @@ internal abstract class PgContext
         Durability.Persist(transaction, then);
     }
 
-    /// <param name="then">Done when durable, even if the interval ended.</param>
+    /// <param name="then">Runs when the transaction is durable, even if the interval has ended.</param>
     public void SaveFinally(StoreTransaction transaction, Action then)
     {
         StoredEpoch = Map.Epoch;
@@ -221,7 +221,7 @@ internal abstract class PgContext
         return PriorSet.Build(Map, Interval, Past, History.LastEpochStarted, lacking);
     }
 
-    /// <summary>Null: no copy heard can be the authority.</summary>
+    /// <summary>Chooses the authority and the acting set. Returns null if no known copy can be the authority.</summary>
     public ActingChoice? ChooseActing()
     {
         List<(OsdId, PgInfo)> copies = [(Whoami, BuildInfo()), .. Peers.All.Select(static p => (p.Osd, p.Info))];
@@ -230,7 +230,7 @@ internal abstract class PgContext
             .. copies.Select(c => WasGivenUp(c.Item1, c.Item2) ? (c.Item1, c.Item2 with { LastBackfill = BackfillCursor.Nothing }) : c),
         ];
 
-        // An older program that is to lead chooses as those did. If we chose otherwise, it would give the place back at once, for ever.
+        // If an older release is to be primary, choose by its rules. Otherwise it would hand the role straight back, over and over.
         bool ChoosesAsWe(OsdId osd) => osd == Whoami || Peers[osd].Knows >= PgProtocol.Changes;
         OsdId? found = ActingChoice.FindAuthority(copies, Whoami);
         found = found is { } whole && !ChoosesAsWe(whole) ? ActingChoice.FindAuthority(copies, Whoami, isWholeFirst: false) : found;
@@ -267,7 +267,7 @@ internal abstract class PgContext
         return Peers[osd];
     }
 
-    /// <summary>Our log reaches back to where the copy stands.</summary>
+    /// <summary>Whether the copy can catch up by our log, without a backfill.</summary>
     public bool CanContinueByLog(Peer peer) => peer.Info.CanGoOnFrom(Log.Tail) && !WasGivenUp(peer.Osd, peer.Info);
 
     /// <summary>
@@ -288,7 +288,7 @@ internal abstract class PgContext
             Pg = Id, Epoch = Map.Epoch,
         });
 
-    /// <summary>Whether every log that has this version is ours up to there.</summary>
+    /// <summary>Whether every log that has this version agrees with ours up to it.</summary>
     public bool IsCommonPoint(Eversion version) => version <= Log.Tail || Log.Contains(version);
 
     /// <summary>Works out what a copy will lack once it has adopted our log.</summary>
@@ -311,7 +311,7 @@ internal abstract class PgContext
         }
     }
 
-    /// <summary>After a merge the copy has, or misses, the same objects as the one whose log it adopted.</summary>
+    /// <summary>Takes over the authority's counts. After a merge this copy has the same objects, counting those that are missing.</summary>
     public void AdoptCounts(PgInfo authority)
     {
         if (LastBackfill.IsComplete)
@@ -322,7 +322,7 @@ internal abstract class PgContext
         }
     }
 
-    /// <summary>That the PG was clean since, but with another copy's counts, does not make these right.</summary>
+    /// <summary>Keeps wrong counts marked for a recount. The PG may have been clean since, but with another copy's counts.</summary>
     protected void DistrustCounts(bool areWrong)
     {
         if (areWrong && !History.MustRecount)
@@ -355,7 +355,7 @@ internal abstract class PgContext
         while (batch.Count == RecountBatch);
     }
 
-    /// <summary>After a split: what stays here.</summary>
+    /// <summary>Sets what stays with this PG after a split.</summary>
     public void Keep(MissingSet missing, long objectCount, long bytes)
     {
         Missing = missing;
@@ -363,10 +363,10 @@ internal abstract class PgContext
         Bytes = bytes;
     }
 
-    /// <summary>Writes up to this version are on stable media here.</summary>
+    /// <summary>Called when the writes up to this version are durable on this OSD.</summary>
     protected abstract void OnWritten(Eversion version);
 
-    /// <summary>The interval is over: whoever was heard or ordered in it has to be so again.</summary>
+    /// <summary>Forgets all peers at the end of an interval. They must report and be activated again.</summary>
     protected void ForgetPeers()
     {
         Peers.Clear();

@@ -22,7 +22,7 @@ using Cairn.Pg.Writes;
 
 namespace Cairn.Pg;
 
-/// <summary>The parts of one PG, and what moves them together: a new interval, a new state.</summary>
+/// <summary>Holds the parts of one PG, and takes them through interval and state changes together.</summary>
 internal sealed class PgCore : PgContext, IWriteWatcher
 {
     private PeeringState _state;
@@ -119,7 +119,7 @@ internal sealed class PgCore : PgContext, IWriteWatcher
     /// What this copy logged in intervals before must be on stable media before it tells anybody: others would take it over as something
     /// they miss, and if this copy then lost it, it would be unfound for ever.
     /// </summary>
-    /// <param name="then">Done when peering has begun.</param>
+    /// <param name="then">Runs once peering has begun.</param>
     public void StartInterval(Action then)
     {
         bool isAllDurable = Durability is { Count: 0, IsHeld: false };
@@ -162,7 +162,7 @@ internal sealed class PgCore : PgContext, IWriteWatcher
         Lease.Inherit(message.Leases);
     }
 
-    /// <summary>What the primary shares while active.</summary>
+    /// <summary>Merges the history that the active primary has sent.</summary>
     public void TakeHistory(PgHistory history)
     {
         bool mustRecount = History.MustRecount;
@@ -182,7 +182,9 @@ internal sealed class PgCore : PgContext, IWriteWatcher
         Save(new StoreTransaction());
     }
 
-    /// <summary>All members have it durably: from now on, the past before this activation is of no interest to peering.</summary>
+    /// <summary>
+    /// Records that all members have durably activated. From now on peering can ignore the intervals before this activation.
+    /// </summary>
     public void ShareActivation(Epoch started)
     {
         History = History with { LastEpochStarted = started, LastIntervalStarted = Interval.Since };
@@ -209,7 +211,7 @@ internal sealed class PgCore : PgContext, IWriteWatcher
             IsRemoved = true;
             _state = new Reset(this);
             Tell(PgEventLevel.Info, $"removes itself: {why}");
-            Durability.EndInterval(); // What was to follow earlier transactions would be stored after the removal.
+            Durability.EndInterval(); // Otherwise callbacks of earlier transactions would write after the removal.
             Progress.EndInterval();
             RemoteReservation.EndInterval();
             Scrub.EndInterval();

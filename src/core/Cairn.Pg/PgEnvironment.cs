@@ -11,9 +11,11 @@ public delegate PgMapping PgMapper(OsdMap map, PgId pg);
 /// <param name="Catalog">Reflects every transaction of a <see cref="Effects.Persist"/> that the shell has carried out.</param>
 public sealed record PgEnvironment(OsdId Whoami, IObjectCatalog Catalog, PgMapper Mapper, PgOptions Options)
 {
-    /// <summary>An operator may change them at any time, but not while a PG is at work.</summary>
+    /// <summary>
+    /// The options. An operator may change them at any time, but the shell must not replace them while a PG handles an input.
+    /// </summary>
     public PgOptions Options { get; set; } = Options;
 
-    /// <summary>How many PGs the OSD has now, more or less: they share the memory for their logs.</summary>
+    /// <summary>Returns roughly how many PGs the OSD has. They share the memory budget for logs.</summary>
     public Func<int> PgCount { get; init; } = static () => 1;
 }

@@ -24,10 +24,10 @@ public sealed record PgOptions
     /// </summary>
     public long LogBytesMax { get; init; } = 128L << 20;
 
-    /// <summary><c>osd_pg_log_trim_min</c>: trimmed in batches, so that one range removal serves many writes.</summary>
+    /// <summary><c>osd_pg_log_trim_min</c>: the log is trimmed in batches, so that one range removal serves many writes.</summary>
     public int LogTrimBatch { get; init; } = 100;
 
-    /// <summary><c>osd_pg_log_dups_tracked</c>: request ids remembered, those of the log included.</summary>
+    /// <summary><c>osd_pg_log_dups_tracked</c>: how many request ids are remembered, including those in the log.</summary>
     public int DupsTracked { get; init; } = 3000;
 
     /// <summary>
@@ -55,18 +55,20 @@ public sealed record PgOptions
     /// <summary><c>osd_backfill_scan_max</c>: objects in one digest of a backfill target.</summary>
     public int BackfillScanMax { get; init; } = 512;
 
-    /// <summary>Objects filled between two notes of <c>last_backfill</c> on the target: what a restart of it at most repeats.</summary>
+    /// <summary>
+    /// How many objects are backfilled before the target stores <c>last_backfill</c> again. This bounds the work that a restart repeats.
+    /// </summary>
     public int BackfillNoteEvery { get; init; } = 128;
 
     /// <summary><c>osd_backfill_retry_interval</c> after a target refused (too full), ms.</summary>
     public long BackfillRetryMs { get; init; } = 10_000;
 
-    /// <summary>Client operations that may wait inside one PG; the shell's budgets keep it from getting there.</summary>
+    /// <summary>The most client operations that may wait in one PG. The shell's budgets normally keep the number lower.</summary>
     public int WaitingOpsMax { get; init; } = 100_000;
 
-    /// <summary>When scrubs begin by themselves.</summary>
+    /// <summary>When scheduled scrubs start.</summary>
     public ScrubTimes ScrubTimes { get; init; } = new();
 
-    /// <summary>What clients may ask for.</summary>
+    /// <summary>The limits on client operations.</summary>
     public OpLimits Limits { get; init; } = OpLimits.Default;
 }

@@ -12,8 +12,8 @@ using Cairn.Pg.Storage;
 namespace Cairn.Pg;
 
 /// <summary>
-/// One copy of one PG: its whole mind. A deterministic machine: an input, the time and what the catalog shows give the new state and
-/// effects. It does nothing itself. One caller at a time; inputs in the order they happened.
+/// One copy of one PG, as a deterministic state machine. An input, the time and the catalog's contents decide the new state and the
+/// effects. It does no I/O itself. Only one thread may call it at a time, with inputs in the order they happened.
 /// </summary>
 public sealed class PlacementGroup
 {
@@ -23,7 +23,7 @@ public sealed class PlacementGroup
     private bool _intervalStarted;
     private OsdMap? _mapWithoutPool;
 
-    /// <summary>It changed while the PG took no part in anything.</summary>
+    /// <summary>A change of the store's fullness that arrived while the PG was ignoring inputs.</summary>
     private StoreRoomChanged? _missedRoom;
 
     private PlacementGroup(PgCore core)
@@ -34,34 +34,36 @@ public sealed class PlacementGroup
 
     public PgId Id => _core.Id;
 
-    /// <summary>The newest map it was told.</summary>
+    /// <summary>The newest map that the PG was given.</summary>
     public OsdMap Map => _mapWithoutPool ?? _core.Map;
 
     public bool IsPrimary => _core.IsPrimary;
 
-    /// <summary>It is the primary, and done with peering.</summary>
+    /// <summary>Whether this copy is the primary and has finished peering.</summary>
     public bool IsActive => _core.IsActive;
 
-    /// <summary>The map neither has its pool nor states that it was removed. Its data stays, and it takes no part in anything.</summary>
+    /// <summary>
+    /// Whether the map neither has the PG's pool nor says that it was removed. The PG then keeps its data but does nothing.
+    /// </summary>
     public bool IsOrphan { get; private set; }
 
-    /// <summary>After a restart it needs every epoch from this one on: older maps may be trimmed.</summary>
+    /// <summary>After a restart the PG needs every map from this epoch on. Older maps may be trimmed.</summary>
     public Epoch StoredEpoch => _core.StoredEpoch;
 
     public Interval Interval => _core.Interval;
 
     public PgInfo Info => _core.BuildInfo();
 
-    /// <summary>For <c>pg query</c>: as published, or what a replica would say.</summary>
+    /// <summary>Builds the stats for <c>pg query</c>. This also works on a replica, which publishes none.</summary>
     public PgStats QueryStats() => _core.Stats.Build();
 
     /// <summary>Bad copies that scrubs of this primary found and nobody repaired since, for <c>pg list-inconsistent</c>.</summary>
     public IReadOnlyList<InconsistentObject> Inconsistencies => _core.Scrub.Inconsistencies;
 
-    /// <summary>Client operations inside, and what each waits for: for <c>cairn osd ops</c>.</summary>
+    /// <summary>Lists the client operations in the PG and what each is waiting for, for <c>cairn osd ops</c>.</summary>
     public IReadOnlyList<(Objects.RequestId Id, string WaitsFor)> DescribeWaiting() => [.. _core.Clients.Describe()];
 
-    /// <summary>It is the primary, and does not serve yet, or not for now.</summary>
+    /// <summary>Whether this copy is the primary but can't serve clients at the moment.</summary>
     public bool LetsClientsWait => _core.Clients.MustWait;
 
     /// <summary>
@@ -70,7 +72,7 @@ public sealed class PlacementGroup
     public bool IsUnfound(ObjectId? id) =>
         id is not null && _core.Missing.TryGet(id, out MissingItem item) && _core.Sources.Find(id, item.Need) is null;
 
-    /// <summary>Objects of which <see cref="IsUnfound"/> is true, for <c>pg query</c>; none before it serves.</summary>
+    /// <summary>The objects for which <see cref="IsUnfound"/> is true, for <c>pg query</c>. It is empty until the PG is active.</summary>
     public IEnumerable<ObjectId> Unfound => IsActive ? _core.Sources.Unfound.Select(static m => m.Object) : [];
 
     internal PgCore Core => _core;
@@ -101,7 +103,7 @@ public sealed class PlacementGroup
     /// A new copy to handle a message with <see cref="PgMessage.CreatesPg"/> (a stray's notify to a primary without the PG; a primary's
     /// order to activate). Not if the pool is gone or has fewer PGs in the current map.
     /// </summary>
-    /// <param name="map">Of the message's epoch. Feed later epochs, then <see cref="ActMap"/>, then the message.</param>
+    /// <param name="map">The map of the message's epoch. Feed later epochs, then <see cref="ActMap"/>, then the message.</param>
     public static PlacementGroup CreateFor(PgMessage message, OsdMap map, PgEnvironment environment, PgTime now, EffectList effects)
     {
         var (history, past) = message switch
@@ -113,7 +115,7 @@ public sealed class PlacementGroup
         return Create(message.Pg, map, history, past, environment, now, effects);
     }
 
-    /// <summary>What to answer to a message for a PG that this OSD has no copy of; null: nothing.</summary>
+    /// <summary>The reply to a message for a PG that this OSD has no copy of, or null if none is needed.</summary>
     public static PgMessage? AnswerForAbsent(PgMessage message, OsdMap map)
     {
         var nothing = new PgInfo { Pg = message.Pg };
@@ -136,9 +138,10 @@ public sealed class PlacementGroup
     /// </summary>
     public static Epoch? StoredEpochOf(IObjectCatalog catalog, PgId pg) => PgStorage.ReadStoredEpoch(catalog, pg);
 
-    /// <summary>The copy as the store has it. Carry out the effects, feed later epochs, then <see cref="ActMap"/>.</summary>
+    /// <summary>Loads a copy from the store. Carry out the effects, feed later epochs, then <see cref="ActMap"/>.</summary>
     /// <param name="map">
-    /// Of the epoch <see cref="StoredEpochOf"/> told; if that is no longer kept, the oldest that is, which is then fed as well.
+    /// The map of the epoch that <see cref="StoredEpochOf"/> returned. If that is no longer kept, pass the oldest map, and then feed that
+    /// one as well.
     /// </param>
     public static PlacementGroup Load(PgId pg, OsdMap map, PgEnvironment environment, PgTime now, EffectList effects)
     {
@@ -322,7 +325,7 @@ public sealed class PlacementGroup
         }
     }
 
-    // With those who waited for this map, or for peering to begin.
+    // Resumes whatever was waiting for this map, or for peering to begin.
     private void GoOn()
     {
         if (_missedRoom is { } missed)
