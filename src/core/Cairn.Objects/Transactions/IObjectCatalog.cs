@@ -14,10 +14,10 @@ public interface IObjectCatalog
 
     bool TryStat(PgId pg, ObjectId id, out ObjectStat stat);
 
-    /// <summary>Where the object has data, in order, within a range. All else of it reads as zeroes.</summary>
+    /// <summary>The ranges where the object has data, in order, within a given range. The rest reads as zeroes.</summary>
     IReadOnlyList<StoredRange> ListData(PgId pg, ObjectId id, ulong offset, ulong length);
 
-    /// <summary>Of an older state that is kept: where it may differ from the next newer one, in order.</summary>
+    /// <summary>The ranges where an older state may differ from the next newer one, in order.</summary>
     IReadOnlyList<StoredRange> ListChanges(PgId pg, ObjectId kept);
 
     /// <returns>The value, or null if the object or the xattr is not there.</returns>

@@ -19,9 +19,9 @@ public static class ObjectStates
         }
     }
 
-    /// <summary>Which state shows a snapshot.</summary>
+    /// <summary>Finds the state that a snapshot shows.</summary>
     /// <param name="head">The object.</param>
-    /// <returns>Null: there was no such object then.</returns>
+    /// <returns>Null if the object did not exist at that snapshot.</returns>
     public static (ObjectId Id, ObjectStat Stat)? Find(IObjectCatalog catalog, PgId pg, ObjectId head, ulong snapshot)
     {
         (ObjectId Id, ObjectStat Stat)? found = null;
@@ -38,8 +38,10 @@ public static class ObjectStates
         return found is { Stat: { IsGone: false } stat } && stat.Since < snapshot ? found : null;
     }
 
-    /// <summary>Where a state may differ from what the object was at an older snapshot, in order, as far as it reaches.</summary>
-    /// <param name="since">0: there was nothing then.</param>
+    /// <summary>
+    /// The ranges where a state may differ from the object at an older snapshot, in order and clipped to the state's size.
+    /// </summary>
+    /// <param name="since">The older snapshot; 0 means before the object existed.</param>
     public static IReadOnlyList<StoredRange> ListChanges(
         IObjectCatalog catalog, PgId pg, (ObjectId Id, ObjectStat Stat) state, ulong since)
     {
@@ -71,11 +73,11 @@ public static class ObjectStates
         return joined;
     }
 
-    /// <summary>Where a state may differ from the one before it, in order, as far as it reaches.</summary>
+    /// <summary>The ranges where a state may differ from the previous one, in order and clipped to its size.</summary>
     public static IReadOnlyList<StoredRange> ListDifferences(
         IObjectCatalog catalog, PgId pg, (ObjectId Id, ObjectStat Stat) older, ObjectStat newer)
     {
-        // Beyond where one of them ends nobody noted what changed.
+        // Changes past the end of the shorter state were not recorded.
         ulong both = Math.Min(older.Stat.Size, newer.Size);
         List<StoredRange> found = [];
         foreach (StoredRange range in catalog.ListChanges(pg, older.Id))

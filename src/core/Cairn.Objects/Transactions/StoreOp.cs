@@ -37,7 +37,7 @@ public sealed record RemoveObject(ObjectId Object) : ObjectStoreOp(Object);
 /// <summary>Makes <paramref name="Target"/> equal to <c>Object</c>, replacing it; the copy is lazy where the store can.</summary>
 public sealed record CloneObject(ObjectId Object, ObjectId Target) : ObjectStoreOp(Object);
 
-/// <summary>Says what <see cref="ObjectStat.Since"/> and <see cref="ObjectStat.IsGone"/> tell of the object's present state.</summary>
+/// <summary>Sets <see cref="ObjectStat.Since"/> and <see cref="ObjectStat.IsGone"/> of the object's current state.</summary>
 public sealed record SetShown(ObjectId Object, ulong Since, bool IsGone) : ObjectStoreOp(Object);
 
 /// <summary>Sets the version and modification time. Creates the object if it is not there.</summary>
@@ -63,7 +63,7 @@ public sealed record RemoveMeta(string Key) : StoreOp;
 /// <summary>Removes metadata keys from <paramref name="From"/> (included) to <paramref name="To"/> (not included).</summary>
 public sealed record RemoveMetaRange(string From, string To) : StoreOp;
 
-/// <summary>Sets one entry of the PG's log, which is in the order of versions. Most are set behind the last.</summary>
+/// <summary>Sets one entry of the PG's log, which is sorted by version. Most entries are appended at the end.</summary>
 public sealed record SetLog(Eversion Version, ReadOnlyMemory<byte> Value) : StoreOp;
 
 /// <summary>Removes one entry of the log; no effect if it is not there.</summary>

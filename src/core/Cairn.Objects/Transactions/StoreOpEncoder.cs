@@ -164,7 +164,8 @@ internal struct StoreOpEncoder
 
     private void Name(ObjectId id, ByteWriter writer)
     {
-        // From the back: most operations are on the object named last. Few objects a transaction, so a list beats a dictionary.
+        // Search from the back, since most operations are on the object named last. A transaction has few objects, so a list is faster than
+        // a dictionary.
         for (int i = _named.Count - 1; i >= 0 && i >= _named.Count - 8; i--)
         {
             if (_named[i].Equals(id))

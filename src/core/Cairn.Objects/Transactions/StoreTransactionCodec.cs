@@ -15,7 +15,7 @@ public static class StoreTransactionCodec
 {
     private const byte Version = 1;
 
-    /// <summary>Above any transaction the OSD makes; a bound for decoders.</summary>
+    /// <summary>A bound for decoders. No transaction of an OSD has this many operations.</summary>
     private const int OpsMax = 1 << 20;
 
     /// <summary>
@@ -39,7 +39,7 @@ public static class StoreTransactionCodec
 
     /// <summary>Reads what <see cref="Encode"/> wrote.</summary>
     /// <param name="payload">The data of all writes, contiguous. The transaction's writes are slices of it.</param>
-    /// <exception cref="MalformedDataException">Header or payload is not an encoder's, whole and exact.</exception>
+    /// <exception cref="MalformedDataException">The header or payload is cut short, too long, or otherwise invalid.</exception>
     public static StoreTransaction Decode(ReadOnlySpan<byte> header, ReadOnlyMemory<byte> payload)
     {
         ReadOnlyMemory<byte> rest = payload;
@@ -57,8 +57,10 @@ public static class StoreTransactionCodec
         return rest.IsEmpty ? transaction : throw new MalformedDataException($"{rest.Length} bytes of data belong to no write");
     }
 
-    /// <summary>As the other, for data that lies elsewhere: <paramref name="data"/> gives that of the next write, by its length.</summary>
-    /// <exception cref="MalformedDataException">The header is not an encoder's, whole and exact.</exception>
+    /// <summary>
+    /// Decodes a transaction whose data is stored elsewhere. <paramref name="data"/> returns the next write's data, given its length.
+    /// </summary>
+    /// <exception cref="MalformedDataException">The header is cut short, too long, or otherwise invalid.</exception>
     public static StoreTransaction Decode(ReadOnlySpan<byte> header, Func<int, ReadOnlyMemory<byte>> data)
     {
         var reader = new ByteReader(header);
