@@ -21,7 +21,7 @@ public static class AnswerSize
         return bytes;
     }
 
-    /// <summary>What an answer really has: data, values, and the names of what it lists.</summary>
+    /// <summary>The actual size of a reply: its data, values and listed names.</summary>
     public static long Of(OsdOpReply reply)
     {
         long bytes = 0;

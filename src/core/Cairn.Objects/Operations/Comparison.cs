@@ -13,7 +13,7 @@ public enum Comparison : byte
 
 internal static class ComparisonFaults
 {
-    /// <returns>Null if there is such a comparison.</returns>
+    /// <returns>Null if the comparison is valid.</returns>
     public static string? Fault(this Comparison comparison) =>
         comparison is >= Comparison.Equal and <= Comparison.LessOrEqual ? null : $"there is no comparison {(int)comparison}";
 }

@@ -59,13 +59,15 @@ public sealed record ReadOp(ulong Offset, ulong Length) : ObjectOp
 
     public override StepTraits Traits => StepTraits.Returns | StepTraits.TakesData;
 
-    /// <remarks>Who does not know an object's size asks for more than there is: no length says that so much will come.</remarks>
+    /// <remarks>
+    /// A client that does not know an object's size asks for too much, so a large length does not predict a large answer.
+    /// </remarks>
     public override long AnswerBytes => Length is 0 or > AnswerSize.UsualObject ? AnswerSize.UsualObject : (long)Length;
 
     public override string? Fault => Overflow(Offset, Length);
 }
 
-/// <summary>Goes on only if the data there equals; bytes past the end count as zero.</summary>
+/// <summary>Fails the operation unless the data at the offset equals the given data. Bytes past the end count as zero.</summary>
 public sealed record CompareExtentOp(ulong Offset, ReadOnlyMemory<byte> Data) : ObjectOp
 {
     public override string Kind => "compare-extent";
@@ -92,8 +94,8 @@ public sealed record MapDataOp(ulong Offset, ulong Length) : ObjectOp
 }
 
 /// <summary>
-/// Tells where the object's data may differ from what it was at a snapshot, as <see cref="MapDataOp"/> tells where it has any. Of one
-/// that did not exist then: everywhere.
+/// Returns the ranges that may have changed since a snapshot, in the same form as <see cref="MapDataOp"/>. If the object did not exist
+/// then, that is all of it.
 /// </summary>
 public sealed record MapChangesOp(ulong Since, ulong Offset, ulong Length) : ObjectOp
 {
@@ -106,7 +108,7 @@ public sealed record MapChangesOp(ulong Since, ulong Offset, ulong Length) : Obj
     public override string? Fault => Overflow(Offset, Length);
 }
 
-/// <summary>Makes the object what it was at a snapshot: data, size, xattrs and omap. One that did not exist then is removed.</summary>
+/// <summary>Rolls the object back to a snapshot: data, size, xattrs and omap. An object that did not exist then is removed.</summary>
 public sealed record RestoreOp(ulong Snapshot) : ObjectOp
 {
     public override string Kind => "restore";

@@ -17,31 +17,31 @@ public abstract record ObjectOp
     /// <summary>Whether the step may change the object.</summary>
     public bool IsWrite => (Traits & StepTraits.Writes) != 0;
 
-    /// <summary>What its client must be allowed to do.</summary>
+    /// <summary>The access that the client needs for this step.</summary>
     public virtual Access Needs => IsWrite ? Access.Write : Access.Read;
 
-    /// <summary>Data and values that it carries beside the header, bytes.</summary>
+    /// <summary>The bytes of data and values that the step carries outside the header.</summary>
     public virtual long PayloadBytes => 0;
 
-    /// <summary>How much it returns, bytes: a guess, at most that of an object of the usual size.</summary>
+    /// <summary>An estimate of how many bytes the step returns. It is at most the size of a typical object.</summary>
     public virtual long AnswerBytes => 0;
 
-    /// <summary>Where the data lies that it writes or compares: the object must be allowed to reach so far.</summary>
+    /// <summary>The range that the step writes or compares. It must lie within the maximum object size.</summary>
     public virtual (ulong Offset, ulong Length) Extent => default;
 
-    /// <summary>The xattr that it is about.</summary>
+    /// <summary>The xattr that the step names, if any.</summary>
     public virtual string? Xattr => null;
 
-    /// <summary>The omap entries that it is about.</summary>
+    /// <summary>The omap keys that the step names.</summary>
     public virtual IReadOnlyList<string> OmapKeys => [];
 
-    /// <summary>The namespaces that a step on a PG is about; none: all of them.</summary>
+    /// <summary>The namespaces that a step on a PG covers. An empty list means all of them.</summary>
     public virtual IReadOnlyList<string> Namespaces => [];
 
-    /// <summary>All names and keys that it carries.</summary>
+    /// <summary>All names and keys that the step carries.</summary>
     public virtual IReadOnlyList<string> Names => Xattr is { } name ? [name] : OmapKeys;
 
-    /// <summary>What is wrong with it whatever the object and the limits are. The wire has no form for such a step.</summary>
+    /// <summary>What is wrong with the step regardless of object and limits, or null. A step with a fault can't be encoded.</summary>
     public virtual string? Fault => null;
 
     /// <returns>Null if the range ends within 64 bits.</returns>

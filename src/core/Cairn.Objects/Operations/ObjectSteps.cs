@@ -16,7 +16,7 @@ public sealed record RemoveOp : ObjectOp
     public override StepTraits Traits => StepTraits.Writes | StepTraits.TakesData | StepTraits.FreesSpace;
 }
 
-/// <summary>Size, modification time and version; <see cref="OpStatus.NotFound"/> if there is no object.</summary>
+/// <summary>Returns size, modification time and version, or <see cref="OpStatus.NotFound"/> if there is no object.</summary>
 public sealed record StatOp : ObjectOp
 {
     public override string Kind => "stat";
@@ -41,7 +41,7 @@ public sealed record AssertVersionOp(Eversion Version) : ObjectOp
 /// <summary>Lists objects of the PG that the operation names, after a cursor. The operation then has no object.</summary>
 public sealed record ListObjectsOp(ObjectId? After, int Max, string? Namespace) : ObjectOp
 {
-    /// <summary>Those that there were then. With a namespace only: snapshots are of one.</summary>
+    /// <summary>The snapshot to list the objects of. It needs a namespace, because a snapshot belongs to one.</summary>
     public ulong Snapshot { get; init; } = ObjectId.Head;
 
     public override string Kind => "list-objects";
@@ -60,11 +60,11 @@ public sealed record ListObjectsOp(ObjectId? After, int Max, string? Namespace) 
 }
 
 /// <summary>
-/// Lists objects that may differ between two instants of a namespace, also those that exist at one of them only. As
-/// <see cref="ListObjectsOp"/> otherwise.
+/// Lists the objects that may differ between two snapshots of a namespace, including those that exist in only one. In all else it works
+/// like <see cref="ListObjectsOp"/>.
 /// </summary>
-/// <param name="Since">The earlier snapshot; 0: before there was anything.</param>
-/// <param name="Snapshot">The later one; <see cref="ObjectId.Head"/>: now.</param>
+/// <param name="Since">The earlier snapshot; 0 means before any object existed.</param>
+/// <param name="Snapshot">The later snapshot; <see cref="ObjectId.Head"/> means now.</param>
 public sealed record ListChangedOp(ObjectId? After, int Max, string Namespace, ulong Since, ulong Snapshot) : ObjectOp
 {
     public override string Kind => "list-changed";
@@ -83,15 +83,15 @@ public sealed record ListChangedOp(ObjectId? After, int Max, string Namespace, u
 }
 
 /// <summary>
-/// Tells which of these objects of a namespace the PG has: a bit for each, the first in the lowest bit of the first byte. What it costs
-/// goes by how many are sought, not by what the PG holds. Whoever has taken a namespace over asks every PG, if need be for none.
+/// Returns which of these objects the PG has, as one bit each, starting with the lowest bit of the first byte. The cost depends on the
+/// number of names, not on the size of the PG. A client that takes over a namespace sends this to every PG, even with no names.
 /// </summary>
 public sealed record FindObjectsOp(string Namespace, IReadOnlyList<string> Sought) : ObjectOp
 {
-    /// <summary>Sought at a time: other PGs must have their turn.</summary>
+    /// <summary>The most names in one step, so that other PGs get their turn.</summary>
     public const int SoughtMax = 2048;
 
-    /// <summary>As it was then.</summary>
+    /// <summary>The snapshot to look in.</summary>
     public ulong Snapshot { get; init; } = ObjectId.Head;
 
     public override string Kind => "find-objects";

@@ -11,7 +11,7 @@ public enum OpStatus
     /// <summary>An exclusive create found the object there.</summary>
     Exists = 2,
 
-    /// <summary>A malformed request; the message says what.</summary>
+    /// <summary>The request is malformed. The message says how.</summary>
     InvalidArgument = 3,
 
     /// <summary>The object has no such xattr or omap key.</summary>
@@ -48,7 +48,7 @@ public enum OpStatus
 
     NotSupported = 15,
 
-    /// <summary>The client gave up waiting; the op may still be applied.</summary>
+    /// <summary>The client gave up waiting. The operation may still be applied.</summary>
     TimedOut = 16,
 
     /// <summary>
@@ -61,7 +61,9 @@ public enum OpStatus
     /// </summary>
     OutcomeUnknown = 18,
 
-    /// <summary>The object begins a striped file, and the operation treats it as a whole one. See <see cref="StripedFiles"/>.</summary>
+    /// <summary>
+    /// The object is the first piece of a striped file, but the operation treats it as the whole. See <see cref="StripedFiles"/>.
+    /// </summary>
     Striped = 19,
 
     /// <summary>
@@ -69,6 +71,6 @@ public enum OpStatus
     /// </summary>
     Fenced = 20,
 
-    /// <summary>The namespace has no such snapshot, or no longer.</summary>
+    /// <summary>The snapshot does not exist in the namespace, or was removed.</summary>
     NoSuchSnapshot = 21,
 }

@@ -21,11 +21,10 @@ public sealed record OsdOp(RequestId Id, PgId Pg, ObjectId? Object, Epoch MapEpo
     /// </summary>
     private const long UnnoticedMs = 100;
 
-    /// <summary>How long ago it was first sent; 0: just now, so that nobody can have carried it out before.</summary>
+    /// <summary>How long ago the request was first sent. 0 means just now, so that it can't have been carried out before.</summary>
     /// <remarks>
-    /// A PG that is told too short a time would take a request for one that it never had, when it has only forgotten it, and carry it out
-    /// again. So whatever holds a request up makes it older, see <see cref="HeldUp"/>. Not noticed is only how long a request over gRPC was
-    /// under way.
+    /// If the age were too low, a PG could mistake a request that it has forgotten for a new one, and carry it out twice. So every delay is
+    /// added to the age: see <see cref="HeldUp"/>. The only delay that is not counted is the transit time of a gRPC request.
     /// </remarks>
     public uint AgeMs { get; init; }
 
@@ -35,7 +34,7 @@ public sealed record OsdOp(RequestId Id, PgId Pg, ObjectId? Object, Epoch MapEpo
     /// </summary>
     public Epoch SnapshotEpoch { get; init; }
 
-    /// <summary>The map that the OSD must have to serve it.</summary>
+    /// <summary>The epoch that the OSD must have reached to serve the request.</summary>
     public Epoch NeededEpoch => SnapshotEpoch > MapEpoch ? SnapshotEpoch : MapEpoch;
 
     /// <summary>
@@ -53,7 +52,7 @@ public sealed record OsdOp(RequestId Id, PgId Pg, ObjectId? Object, Epoch MapEpo
 
     public bool IsWrite => Steps.Any(static s => s.IsWrite);
 
-    /// <summary>The request after it was under way, or waited outside of its PG, for so long.</summary>
+    /// <summary>Returns the request with its age increased by a delay in transit, or in a queue outside its PG.</summary>
     public OsdOp HeldUp(long forMs) => forMs <= 0 || (AgeMs == 0 && forMs < UnnoticedMs)
         ? this
         : this with { AgeMs = AgeMs + (uint)Math.Min(forMs, uint.MaxValue - AgeMs) };
@@ -74,18 +73,18 @@ public sealed record StepResult(OpStatus Status)
 
     public IReadOnlyList<ObjectId> Objects { get; init; } = [];
 
-    /// <summary>More entries follow what a range or list returned.</summary>
+    /// <summary>Whether more entries follow those that a range or listing returned.</summary>
     public bool More { get; init; }
 
-    /// <summary>Of a list with more: where to go on after. Null: after the last of <see cref="Objects"/>.</summary>
+    /// <summary>The cursor to continue a listing after. If null, continue after the last of <see cref="Objects"/>.</summary>
     public ObjectId? ListedTo { get; init; }
 }
 
 /// <summary>The answer to an <see cref="OsdOp"/>.</summary>
-/// <param name="Version">The object's version after a write, or that was read.</param>
-/// <param name="Message">For a status other than Ok: what is wrong with which step, for people.</param>
+/// <param name="Version">The object's version after a write, or the version that was read.</param>
+/// <param name="Message">If the status is not Ok, a text for people that says which step failed and why.</param>
 public sealed record OsdOpReply(RequestId Id, OpStatus Status, Eversion Version, IReadOnlyList<StepResult> Results, string Message = "")
 {
-    /// <summary>The epoch that made the newest snapshot, if that is newer than the map by which the client asked; else none.</summary>
+    /// <summary>The epoch that created the newest snapshot, if that is newer than the request's map; otherwise none.</summary>
     public Epoch SnapshotEpoch { get; init; }
 }

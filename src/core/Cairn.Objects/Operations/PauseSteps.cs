@@ -12,17 +12,17 @@ namespace Cairn.Objects.Operations;
 /// </remarks>
 public sealed record PauseOp(IReadOnlyList<string> Paused) : ObjectOp
 {
-    /// <summary>A pause ends by itself after this time, milliseconds: the client that asked for it may have died.</summary>
+    /// <summary>A pause expires after this many milliseconds, because the client that asked for it may have died.</summary>
     public const long LongestMs = 2000;
 
-    /// <summary>As many as one snapshot can be of.</summary>
+    /// <summary>The most namespaces that one snapshot can cover.</summary>
     public const int NamespacesMax = 1000;
 
     public override string Kind => "pause";
 
     public override StepTraits Traits => StepTraits.OfPg;
 
-    /// <summary>It changes nothing, but it makes others wait.</summary>
+    /// <summary>A pause changes nothing, but it needs write access because it makes other clients wait.</summary>
     public override Access Needs => Access.Write;
 
     public override IReadOnlyList<string> Namespaces => Paused;
@@ -36,10 +36,10 @@ public sealed record PauseOp(IReadOnlyList<string> Paused) : ObjectOp
 }
 
 /// <summary>
-/// Ends a pause. The answer is <see cref="OpStatus.NotFound"/> if it has ended before: then a snapshot made meanwhile may be torn.
+/// Ends a pause. The answer is <see cref="OpStatus.NotFound"/> if it had already ended, and then a snapshot made meanwhile may be torn.
 /// </summary>
-/// <param name="Paused">The namespaces of the <see cref="PauseOp"/>. The client's rights are judged by them.</param>
-/// <param name="Pause">The version that it was answered with.</param>
+/// <param name="Paused">The namespaces of the <see cref="PauseOp"/>. The client's rights are checked against them.</param>
+/// <param name="Pause">The version from the reply to the pause.</param>
 public sealed record ResumeOp(IReadOnlyList<string> Paused, Eversion Pause) : ObjectOp
 {
     public override string Kind => "resume";

@@ -16,15 +16,17 @@ public enum StepTraits
     /// </summary>
     Returns = 2,
 
-    /// <summary>It is about the object's data or size. On the first piece of a striped file it would take a part for the whole.</summary>
+    /// <summary>
+    /// The step uses the object's data or size. On the first piece of a striped file it would mistake a part for the whole.
+    /// </summary>
     TakesData = 4,
 
-    /// <summary>It needs no space, so a full cluster does it all the same.</summary>
+    /// <summary>The step needs no space, so a full cluster still allows it.</summary>
     FreesSpace = 8,
 
-    /// <summary>It takes next to no space, and is needed to free some: a full cluster does it, too.</summary>
+    /// <summary>The step takes almost no space and is needed to free some, so a full cluster allows it too.</summary>
     MakesRoom = 32,
 
-    /// <summary>It is about a PG: its operation names no object, and has no other step.</summary>
+    /// <summary>The step applies to a PG. Its operation names no object and has no other step.</summary>
     OfPg = 16,
 }

@@ -40,9 +40,7 @@ public sealed record GetXattrsOp : ObjectOp
     public override long AnswerBytes => ObjectLimits.XattrValueBytesMax;
 }
 
-/// <summary>
-/// Goes on only if the xattr compares so with the value (its value, then the operator, then ours). An absent one is empty.
-/// </summary>
+/// <summary>Fails the operation unless "stored value, operator, given value" holds. An absent xattr counts as empty.</summary>
 public sealed record CompareXattrOp(string Name, Comparison Comparison, ReadOnlyMemory<byte> Value) : ObjectOp
 {
     public override string Kind => "compare-xattr";
