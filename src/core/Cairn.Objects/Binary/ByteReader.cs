@@ -28,7 +28,7 @@ public ref struct ByteReader(ReadOnlySpan<byte> data)
             value |= (ulong)(b & 0x7f) << shift;
             if (b < 0x80)
             {
-                // One encoding a number: no bits beyond 64, no needless last byte.
+                // Each number has only one valid encoding: no bits beyond 64, and no needless last byte.
                 return shift > 0 && b == 0 || shift == 63 && b > 1 ? throw new MalformedDataException("varint is not minimal") : value;
             }
         }
@@ -56,7 +56,7 @@ public ref struct ByteReader(ReadOnlySpan<byte> data)
         return value <= (ulong)max ? (int)value : throw new MalformedDataException($"count {value} is above {max}");
     }
 
-    /// <summary>A slice of the input, valid as long as it is.</summary>
+    /// <summary>Reads a slice of the input, which is valid for as long as the input is.</summary>
     public ReadOnlySpan<byte> Bytes()
     {
         ulong length = VarUInt();
