@@ -27,7 +27,7 @@ public sealed class ObjectId : IEquatable<ObjectId>, IComparable<ObjectId>
         Hash = hash;
     }
 
-    /// <summary>No object, but the place in the order before all objects of a hash.</summary>
+    /// <summary>A cursor that is not an object, and sorts before all objects with this hash.</summary>
     public static ObjectId Before(long pool, uint hash) => new(pool, "", "", 0, hash);
 
     public long Pool { get; }
@@ -47,7 +47,7 @@ public sealed class ObjectId : IEquatable<ObjectId>, IComparable<ObjectId>
     /// <summary>The same object at a snapshot, or its head.</summary>
     public ObjectId At(ulong snapshot) => Snapshot == snapshot ? this : new ObjectId(Pool, Namespace, Name, snapshot, Hash);
 
-    /// <summary>rjenkins of namespace and name: places the object.</summary>
+    /// <summary>The rjenkins hash of namespace and name, which decides the object's PG.</summary>
     public uint Hash { get; }
 
     public uint SortHash => SortHashOf(Hash);
@@ -58,7 +58,7 @@ public sealed class ObjectId : IEquatable<ObjectId>, IComparable<ObjectId>
 
     public override bool Equals(object? obj) => Equals(obj as ObjectId);
 
-    /// <summary>The placement hash: the same in every process, so that no order depends on a random seed.</summary>
+    /// <summary>Returns the placement hash. It is the same in every process, so no order depends on a random seed.</summary>
     public override int GetHashCode() => (int)Hash;
 
     public int CompareTo(ObjectId? other)
@@ -78,7 +78,7 @@ public sealed class ObjectId : IEquatable<ObjectId>, IComparable<ObjectId>
     public override string ToString() =>
         $"{Pool}:{(Namespace.Length == 0 ? "" : Namespace + "/")}{Name}{(Snapshot == Head ? "" : $"@{Snapshot:x}")}";
 
-    /// <summary>What objects of this hash sort by: its bits reversed.</summary>
+    /// <summary>The sort key for a hash, which is the hash with its bits reversed.</summary>
     public static uint SortHashOf(uint hash) => ReverseBits(hash);
 
     private static uint ReverseBits(uint v)

@@ -28,7 +28,7 @@ public static class ObjectLimits
     /// </summary>
     public const int AttributeBytesMax = 224 << 10;
 
-    /// <summary>More than the transaction's encoding adds to a name and a value.</summary>
+    /// <summary>An upper bound on what the transaction's encoding adds to a name and a value.</summary>
     public const int AttributeOverhead = 16;
 
     /// <summary>
@@ -37,12 +37,12 @@ public static class ObjectLimits
     /// </summary>
     public const int AnswerBytesMax = (128 + 16) << 20;
 
-    /// <summary>Steps of one operation. No client needs near as many: a bound on what one request may cost.</summary>
+    /// <summary>The most steps in one operation. No client needs nearly this many; it bounds the cost of a request.</summary>
     public const int StepsMax = 1024;
 
     /// <summary>Bytes of data, xattrs and omap values in one message.</summary>
     public const int MessageBytesMax = 192 << 20;
 
-    /// <summary>Bytes of all else in a message, mostly names and keys.</summary>
+    /// <summary>Bytes of everything else in a message, mostly names and keys.</summary>
     public const int MessageHeaderBytesMax = 16 << 20;
 }

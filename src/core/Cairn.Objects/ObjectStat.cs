@@ -14,12 +14,12 @@ public readonly record struct ObjectStat(ulong Size, Eversion Version, long Modi
     /// </summary>
     public ulong Since { get; init; }
 
-    /// <summary>The next older state that is kept, by its snapshot; 0: none is.</summary>
+    /// <summary>The snapshot id of the next older state that is kept; 0 if there is none.</summary>
     public ulong Older { get; init; }
 
-    /// <summary>The object was removed: this only marks that older states of it are kept.</summary>
+    /// <summary>Whether this is a whiteout: the object was removed, but older states of it are kept.</summary>
     public bool IsGone { get; init; }
 
-    /// <summary>There is more to it than its present state.</summary>
+    /// <summary>Whether snapshots affect the object, so that its current state alone does not describe it.</summary>
     public bool HasPast => Since != 0 || Older != 0 || IsGone;
 }

@@ -14,7 +14,7 @@ public readonly record struct StoredRange(ulong Offset, ulong Length)
 
     public ulong End => Offset + Length;
 
-    /// <summary>Both numbers of each, little-endian.</summary>
+    /// <summary>Encodes each range as its offset and length, little-endian.</summary>
     public static byte[] Encode(IReadOnlyList<StoredRange> ranges)
     {
         byte[] all = new byte[ranges.Count * EncodedBytes];
@@ -49,7 +49,7 @@ public readonly record struct StoredRange(ulong Offset, ulong Length)
         return joined.Count <= SmallGapsMax ? joined : Join(joined, BlockBytes);
     }
 
-    /// <param name="apart">Ranges with fewer bytes between them become one.</param>
+    /// <param name="apart">Ranges with fewer than this many bytes between them are merged.</param>
     private static List<StoredRange> Join(List<StoredRange> ranges, ulong apart)
     {
         List<StoredRange> joined = [];
@@ -68,7 +68,7 @@ public readonly record struct StoredRange(ulong Offset, ulong Length)
         return joined;
     }
 
-    /// <summary>Adds a range that lies behind all others, joined to the last if it follows it.</summary>
+    /// <summary>Appends a range that lies after all others, and merges it with the last one if they touch.</summary>
     public static void Append(List<StoredRange> ranges, ulong offset, ulong end)
     {
         if (ranges.Count > 0 && ranges[^1].End == offset)

@@ -19,9 +19,10 @@ public sealed class SummedMemory : MemoryManager<byte>
     private readonly IUnreadBytes? _unread;
 
     /// <param name="sums">
-    /// Of the whole blocks, from the first byte on. Filled by whoever fills the array, before others see the memory.
+    /// The checksums of the whole blocks, from the first byte on. The code that fills the array fills these too, before it shares the
+    /// memory.
     /// </param>
-    /// <param name="unread">Not null: the array has not got the bytes yet.</param>
+    /// <param name="unread">If not null, the bytes have not been read into the array yet.</param>
     public SummedMemory(byte[] array, int start, int length, uint[] sums, IUnreadBytes? unread = null)
     {
         Invariant.Require(sums.Length == length / Crc32CBlocks.BlockBytes, "one sum for each whole block");
@@ -33,7 +34,7 @@ public sealed class SummedMemory : MemoryManager<byte>
     }
 
     /// <inheritdoc/>
-    public override Memory<byte> Memory => CreateMemory(_length); // The base's would look at the bytes.
+    public override Memory<byte> Memory => CreateMemory(_length); // The base class would force the bytes to be read.
 
     /// <summary>
     /// The sums of the whole blocks that these bytes begin with; none if they are not known or the bytes do not begin with a block.
@@ -44,8 +45,8 @@ public sealed class SummedMemory : MemoryManager<byte>
             ? memory._sums.AsSpan(from / Crc32CBlocks.BlockBytes, length / Crc32CBlocks.BlockBytes)
             : default;
 
-    /// <summary>Of bytes that have not been read: where they are; else null.</summary>
-    /// <param name="isWhole">They are all that is there.</param>
+    /// <summary>Where the bytes are on disk if they have not been read yet; otherwise null.</summary>
+    /// <param name="isWhole">Whether the bytes are the whole buffer rather than a slice.</param>
     public static IUnreadBytes? UnreadOf(ReadOnlyMemory<byte> bytes, out bool isWhole)
     {
         bool isSummed = MemoryMarshal.TryGetMemoryManager(bytes, out SummedMemory? memory, out int _, out int length);
@@ -78,10 +79,10 @@ public sealed class SummedMemory : MemoryManager<byte>
 
     public override void Unpin()
     {
-        // The handle that Pin gave is the array's own.
+        // Pin returned the array's own handle, which unpins itself.
     }
 
-    /// <summary>Tells whose the bytes are. Who looks into the array asks <see cref="UnreadOf"/> first.</summary>
+    /// <summary>Exposes the underlying array. A caller that reads from it must check <see cref="UnreadOf"/> first.</summary>
     protected override bool TryGetArray(out ArraySegment<byte> segment)
     {
         segment = new ArraySegment<byte>(_array, _start, _length);
@@ -90,6 +91,6 @@ public sealed class SummedMemory : MemoryManager<byte>
 
     protected override void Dispose(bool disposing)
     {
-        // Who owns the array gives it back.
+        // The array's owner returns it.
     }
 }

@@ -11,8 +11,8 @@ public interface IUnreadBytes
     /// <summary>Where they are, one range behind the other, for as long as their buffer is not disposed.</summary>
     IReadOnlyList<FileRange> Ranges { get; }
 
-    /// <summary>Reads them into their array, and verifies them, if that has not been done. It may wait for a disk.</summary>
-    /// <exception cref="IOException">They can't be read, or are not those that were written.</exception>
+    /// <summary>Reads the bytes into their array and verifies them, unless that is done already. It may block on the disk.</summary>
+    /// <exception cref="IOException">The bytes can't be read, or differ from those that were written.</exception>
     void Read();
 }
 
