@@ -31,15 +31,15 @@ public sealed class ClusterStats
 
     public IoRates? RatesOf(long pool) => _poolRates.GetValueOrDefault(pool);
 
-    /// <summary>When the OSD reported last; null: never.</summary>
+    /// <summary>When the OSD last reported; null if it never has.</summary>
     public long? ReportedAtMs(OsdId osd) => _osds.GetValueOrDefault(osd)?.AtMs;
 
-    /// <summary>What the clients of each OSD do. The last word of one that is down or silent is no longer true, and is left out.</summary>
+    /// <summary>The client load on each OSD. An OSD that is down or silent is left out, since its last report is out of date.</summary>
     public IEnumerable<(OsdId Osd, IReadOnlyList<ClientLoad> Load)> Loads(OsdMap map, long nowMs) => _osds
         .Where(o => o.Value.Load.Count > 0 && map.IsUp(o.Key) && nowMs - o.Value.AtMs <= LoadLifetimeMs)
         .Select(static o => (o.Key, o.Value.Load));
 
-    /// <summary>Of the OSDs that are in, the one of which the largest share is used. The share is 0 if none has reported.</summary>
+    /// <summary>The fullest of the OSDs that are in, and the fraction of it in use. The fraction is 0 if no OSD has reported.</summary>
     public (OsdId Osd, double Used) Fullest(OsdMap map) => Osds
         .Where(s => s.CapacityBytes > 0 && map.Osd(new OsdId(s.Osd)) is { In: true })
         .Select(static s => (Osd: new OsdId(s.Osd), Used: 1 - ((double)s.AvailableBytes / s.CapacityBytes)))
@@ -55,7 +55,7 @@ public sealed class ClusterStats
         Rates = new IoRates();
     }
 
-    /// <summary>Takes a report in; one of an OSD's earlier incarnation is dropped.</summary>
+    /// <summary>Records a report. A report from an earlier incarnation of the OSD is dropped.</summary>
     public void Report(OsdMap map, OsdStat osd, IReadOnlyList<PgStat> pgs, long nowMs, IReadOnlyList<ClientLoad>? load = null)
     {
         OsdId id = new(osd.Osd);
@@ -92,9 +92,9 @@ public sealed class ClusterStats
     }
 
     /// <summary>Every PG of the map, in order.</summary>
-    /// <param name="places">Where they are.</param>
+    /// <param name="places">The mapping of all PGs.</param>
     /// <param name="nowMs">The time now.</param>
-    /// <param name="staleAfterMs">A primary silent for this long no longer vouches for its PGs.</param>
+    /// <param name="staleAfterMs">If a primary is silent for this long, its PGs are shown as stale.</param>
     public PgView[] Pgs(ClusterMapping places, long nowMs, long staleAfterMs)
     {
         OsdMap map = places.Map;
@@ -111,7 +111,7 @@ public sealed class ClusterStats
             (PoolReports reports, PoolMapping mappings) = (ReportsOf(pool), places[pool.Id]);
             for (uint seed = 0; seed < pool.PgNum; seed++)
             {
-                // Most PGs are as they were at the last look. To make hundreds of thousands of views anew keeps the collector busy.
+                // Most PGs have not changed since the last call. Reusing their views saves hundreds of thousands of allocations.
                 (PgStat? stat, PgView? view) = (reports.Stats[seed], reports.Views[seed]);
                 PgMapping mapping = view is not null && mappings.IsAt(seed, view.Mapping) ? view.Mapping : mappings[seed];
                 string state = stat is null ? "unknown" : StateOf(map, mapping, stat, vouches);
@@ -149,7 +149,7 @@ public sealed class ClusterStats
             && map.Osd(reporter)!.UpFrom.Value <= stat.ReportedEpoch;
         if (!sameInterval)
         {
-            // The map has moved on and the primary has not said yet what became of the PG: it must peer first.
+            // The interval has changed and the primary has not reported since, so the PG must be peering.
             return "peering";
         }
 
@@ -167,10 +167,11 @@ public sealed class ClusterStats
         PoolReports reports = ReportsOf(pool);
         PgStat? before = reports.Stats[pg.Seed];
         bool samePrimary = before?.ActingPrimary == pg.ActingPrimary;
-        // Mapping a PG takes too long for every report. But a former primary must not keep the next one out by newer and newer epochs.
+        // Mapping the PG for every report would take too long. But it is needed when the epoch changes, or a former primary could shut the
+        // next one out by reporting ever newer epochs.
         if ((!samePrimary || before!.ReportedEpoch != pg.ReportedEpoch) && map.MapPg(id).ActingPrimary.Value != pg.ActingPrimary)
         {
-            return; // Only who leads it speaks for a PG.
+            return; // Only the primary may report on a PG.
         }
 
         if (before is not null && (before.ReportedEpoch > pg.ReportedEpoch

@@ -17,7 +17,9 @@ public sealed class IoRates
 
     public RateMeter RecoveredBytes { get; } = new();
 
-    /// <summary>Adds what happened between two reports of one primary; counters that fell are those of a new primary.</summary>
+    /// <summary>
+    /// Adds the growth between two reports of one primary. A counter that fell belongs to a new primary, and adds nothing.
+    /// </summary>
     public void Add(PgStat? before, PgStat now, long nowMs)
     {
         ReadOps.Add(Grown(before?.ReadOps, now.ReadOps), nowMs);
@@ -28,6 +30,6 @@ public sealed class IoRates
         RecoveredBytes.Add(Grown(before?.RecoveredBytes, now.RecoveredBytes), nowMs);
     }
 
-    // The first report after a change of leader holds a whole history: it says nothing of the last seconds.
+    // The first report to a new leader has the totals of all time, which say nothing about the last seconds.
     private static ulong Grown(ulong? before, ulong now) => before is { } old && now >= old ? now - old : 0;
 }

@@ -12,7 +12,7 @@ internal sealed class PgStateNames
     public string Shared(string text) =>
         _known.GetAlternateLookup<ReadOnlySpan<char>>().TryGetValue(text, out string? shared, out _) ? shared : text;
 
-    /// <summary>The state of a PG whose primary no longer vouches for it.</summary>
+    /// <summary>The state to show for a PG whose primary is silent or gone.</summary>
     public string Stale(string text) =>
         _stale.TryGetValue(text, out string? stale) ? stale : _stale.Count < KnownMax ? _stale[text] = $"stale+{text}" : $"stale+{text}";
 
@@ -51,6 +51,6 @@ internal sealed class PgStateNames
         "backfill_toofull" => PgStates.BackfillTooFull,
         "recovery_toofull" => PgStates.RecoveryTooFull,
         "unknown" => PgStates.Unknown,
-        _ => PgStates.None, // Words that no check asks for: remapped, backfilling, scrubbing, ...
+        _ => PgStates.None, // No check needs the other words: remapped, backfilling, scrubbing, ...
     };
 }

@@ -39,7 +39,7 @@ internal sealed class PoolReports
         }
     }
 
-    /// <summary>The generated comparison knows all fields, also those that are added later. The counters are set aside for it.</summary>
+    /// <summary>The generated Equals covers all fields, including future ones. The counters are made equal while it runs.</summary>
     private bool DiffersOnlyInCounters(PgStat stat, PgStat kept)
     {
         CopyCounters(stat, _aside);
@@ -49,7 +49,7 @@ internal sealed class PoolReports
         return isSame;
     }
 
-    /// <summary>Copies what goes on changing in a PG at peace.</summary>
+    /// <summary>Copies the fields that keep changing in a healthy PG.</summary>
     private static void CopyCounters(PgStat from, PgStat to)
     {
         (to.ReportedEpoch, to.ReportedSequence, to.LastEpochClean) = (from.ReportedEpoch, from.ReportedSequence, from.LastEpochClean);

@@ -31,7 +31,7 @@ public sealed class RateMeter
         Total += count;
     }
 
-    /// <summary>Per second, over the whole seconds of the window.</summary>
+    /// <summary>The rate per second, over the complete seconds of the window.</summary>
     public double PerSecond(long nowMs)
     {
         long now = nowMs / 1000;

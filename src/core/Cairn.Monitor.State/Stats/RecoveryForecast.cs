@@ -15,15 +15,17 @@ namespace Cairn.Monitor.State.Stats;
 /// </remarks>
 public sealed class RecoveryForecast
 {
-    /// <summary>An object costs as much as this many more bytes, as the OSDs' scheduler reckons by default.</summary>
+    /// <summary>Each object costs as much as this many extra bytes. That is the default of the OSDs' scheduler.</summary>
     private const double ObjectCostBytes = 64 << 10;
 
-    /// <summary>OSDs report every five seconds: before two reports the rate is a guess.</summary>
+    /// <summary>OSDs report every five seconds, and until two reports are in, the rate is only a guess.</summary>
     private const long WarmUpMs = 10_000;
 
     private const long StandstillMs = 60_000;
 
-    /// <summary>The rate is that of the last third of the time so far, within these bounds. So a long recovery's is steady.</summary>
+    /// <summary>
+    /// The rate is averaged over the last third of the time so far, within these bounds. That keeps it steady in a long recovery.
+    /// </summary>
     private const double MemoryMinMs = 15_000;
     private const double MemoryMaxMs = 600_000;
 
@@ -40,12 +42,12 @@ public sealed class RecoveryForecast
     /// <summary>Forgets the PGs of a pool that is gone.</summary>
     public void Forget(long pool) => _backlogs.Keys.Where(pg => pg.Pool == pool).ToList().ForEach(pg => _backlogs.Remove(pg));
 
-    /// <summary>Takes in what a PG's primary has reported.</summary>
-    /// <param name="size">The copies that its pool wants.</param>
-    /// <param name="isActive">A PG that peers does not know its backlog, and tells none.</param>
+    /// <summary>Records a report from a PG's primary.</summary>
+    /// <param name="size">The pool's size.</param>
+    /// <param name="isActive">Whether the PG is active. A peering PG does not know its backlog, and reports none.</param>
     public void Note(PgId pg, PgStat stat, int size, bool isActive, long nowMs)
     {
-        // Copies for which there is no OSD yet, as while one is down but still in, are not being made.
+        // Copies that have no OSD yet, for example while one is down but still in, are not being recovered.
         double homeless = (double)Math.Max(0, size - stat.Up.Count) * stat.Objects;
         double copies = Math.Max(0, stat.ObjectsDegraded - homeless) + stat.ObjectsMisplaced;
         if (!isActive || (copies == 0 && !_backlogs.ContainsKey(pg)))
@@ -59,7 +61,7 @@ public sealed class RecoveryForecast
             (_done, _spanMs, _begunMs, _agedMs, _advancedMs) = (0, 0, nowMs, nowMs, nowMs);
         }
 
-        // With another up set the backlog may be gone without any work, because an OSD is back.
+        // If the up set has changed, the backlog may have shrunk without any work because an OSD came back.
         if (_backlogs.Remove(pg, out Backlog? before) && copies < before.Copies && before.Stat.Up.Equals(stat.Up))
         {
             Age(nowMs);
@@ -75,7 +77,7 @@ public sealed class RecoveryForecast
         }
     }
 
-    /// <returns>Null: there is nothing to do.</returns>
+    /// <returns>Null if there is nothing to recover.</returns>
     public RecoveryOutlook? Estimate(long nowMs)
     {
         if (_backlogs.Count == 0)
@@ -101,7 +103,7 @@ public sealed class RecoveryForecast
         return new RecoveryOutlook(bytes, (long)Math.Clamp(spans * _spanMs, 1, 1e15));
     }
 
-    /// <summary>Lets what was done, and the time that it took, count less. Once a second is enough: it walks over all OSDs.</summary>
+    /// <summary>Decays the work done and the time that it took. It runs at most once a second, because it visits all OSDs.</summary>
     private void Age(long nowMs)
     {
         long passedMs = nowMs - _agedMs;
@@ -118,7 +120,7 @@ public sealed class RecoveryForecast
         }
     }
 
-    /// <summary>An OSD sends and receives side by side, with a reservation for each.</summary>
+    /// <summary>An OSD sends and receives independently, with a reservation for each.</summary>
     private readonly record struct Role(int Osd, bool Receives);
 
     private sealed record Backlog(PgStat Stat, double Copies)
@@ -127,7 +129,7 @@ public sealed class RecoveryForecast
 
         public double CopyCost => ObjectBytes + ObjectCostBytes;
 
-        /// <summary>Books work on the primary, and in equal parts on the OSDs that lack objects.</summary>
+        /// <summary>Charges the work to the primary, and in equal parts to the OSDs that lack objects.</summary>
         public void ShareOut(double work, Dictionary<Role, double> roles)
         {
             CollectionsMarshal.GetValueRefOrAddDefault(roles, new Role(Stat.ActingPrimary, false), out _) += work;
