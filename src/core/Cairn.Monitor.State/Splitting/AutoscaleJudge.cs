@@ -15,9 +15,9 @@ namespace Cairn.Monitor.State.Splitting;
 /// </summary>
 public static class AutoscaleJudge
 {
-    /// <summary>A plan for every pool, also for those that are left alone. At most one of them is due.</summary>
+    /// <summary>Makes a plan for every pool, including those that are left alone. At most one plan is due.</summary>
     /// <param name="pgs">Every PG of the map.</param>
-    /// <param name="fullest">The OSD of which the largest share is used: see <see cref="ClusterStats.Fullest"/>.</param>
+    /// <param name="fullest">The OSD with the largest fraction in use: see <see cref="ClusterStats.Fullest"/>.</param>
     public static ImmutableArray<PoolPlan> Judge(
         OsdMap map, IReadOnlyList<PgView> pgs, (OsdId Osd, double Used) fullest, AutoscaleOptions options)
     {
@@ -64,7 +64,7 @@ public static class AutoscaleJudge
 
     private static string? Objection(OsdMap map, IReadOnlyList<PgView> pgs, (OsdId Osd, double Used) fullest)
     {
-        // What keeps the balancer from moving data holds here too. That it is switched off does not.
+        // Whatever stops the balancer from moving data stops the autoscaler too, except the balancer being switched off.
         return BalancerJudge.Objection(map, pgs, new BalancerOptions())
             ?? (pgs.FirstOrDefault(IsUnsettled) is { } pg ? $"pg {pg.Pg} is {pg.State}"
                 : map.Pools.Values.FirstOrDefault(IsSplitting) is { } pool ? $"the new PGs of pool '{pool.Name}' have yet to move"

@@ -15,6 +15,6 @@ public sealed record AutoscaleOptions
     /// <summary><c>target_max_misplaced_ratio</c>: the share of a pool's data that one step may move.</summary>
     public double MisplacedRatioMax { get; init; } = 0.05;
 
-    /// <summary>The autoscaler fills no OSD beyond this. The last fifth of the limit is left for the pools that people make.</summary>
+    /// <summary>The autoscaler puts no more PGs than this on an OSD. The last fifth of the limit is left for new pools.</summary>
     public double PgsPerOsdBearable => PgsPerOsdMax > 0 ? PgsPerOsdMax * 0.8 : 2.0 * PgsPerOsdTarget;
 }

@@ -11,7 +11,9 @@ namespace Cairn.Monitor.State.Splitting;
 /// </summary>
 internal sealed class PgBudget
 {
-    /// <summary>Recovery and scrub pay for each object. So a small one, or one with only omap keys, counts as this many bytes.</summary>
+    /// <summary>
+    /// Recovery and scrub have a cost per object. So a small object, or one with only omap keys, counts as this many bytes.
+    /// </summary>
     private const double ObjectBytesMin = 16 << 10;
 
     private readonly OsdMap _map;
@@ -81,7 +83,7 @@ internal sealed class PgBudget
 
     private static uint RoundDown(double pgs) => 1u << BitOperations.Log2((uint)Math.Clamp(Math.Round(pgs, 3), 1, PoolLimits.PgNumMax));
 
-    /// <summary>Each OSD is looked at by itself: a large disk among small ones has far more PGs than the average.</summary>
+    /// <summary>Each OSD is checked separately, because a large disk among small ones has far more PGs than the average.</summary>
     private string? Overload(Pool pool, uint goal, IReadOnlyDictionary<int, double> weights)
     {
         double copiesPerWeight = (double)(goal - pool.PgNum) * pool.Size / weights.Values.Sum();

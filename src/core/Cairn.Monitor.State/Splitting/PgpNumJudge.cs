@@ -12,8 +12,8 @@ namespace Cairn.Monitor.State.Splitting;
 /// <remarks>Source: Ceph, <c>pgp_num</c> follows <c>pg_num</c> since Nautilus.</remarks>
 public static class PgpNumJudge
 {
-    /// <param name="viewPgs">Costs something, and is needed only while pools split.</param>
-    /// <returns>Commands without ids.</returns>
+    /// <param name="viewPgs">Lists the PGs. That is expensive, so it is only called while a pool is splitting.</param>
+    /// <returns>The commands to propose. They have no ids yet.</returns>
     public static ImmutableArray<PoolSet> Judge(OsdMap map, Func<IReadOnlyList<PgView>> viewPgs)
     {
         const PgStates Settled = PgStates.Active | PgStates.Clean;
