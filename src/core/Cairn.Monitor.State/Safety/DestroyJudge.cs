@@ -12,7 +12,7 @@ public static class DestroyJudge
 {
     public static Verdict Judge(OsdMap map, IEnumerable<OsdId> osds, IEnumerable<PgView> pgs)
     {
-        // One that never served, or was given up before, has nothing.
+        // An OSD that never served, or was already destroyed, holds no data.
         OsdId[] holding = [.. osds.Where(o => map.Osd(o) is { Destroyed: false } state && state.UpFrom != Epoch.None)];
         if (holding.Length == 0)
         {

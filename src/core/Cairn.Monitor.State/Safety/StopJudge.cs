@@ -16,7 +16,7 @@ public static class StopJudge
         OsdId[] stopping = [.. osds.Where(map.IsUp)];
         if (stopping.Length == 0)
         {
-            return Verdict.Yes; // They serve nothing as it is.
+            return Verdict.Yes; // They are already down.
         }
 
         List<string> idle = [], ending = [];
@@ -39,7 +39,7 @@ public static class StopJudge
             : Verdict.Yes;
     }
 
-    /// <returns>Copies with every object that stay; null if none of the PG's stops.</returns>
+    /// <returns>The number of complete copies that remain, or null if no OSD of this PG stops.</returns>
     private static int? Left(PgView view, OsdId[] stopping) => view.Mapping.Acting.Any(stopping.Contains)
         ? view.WholeCopies.Count(o => !stopping.Contains(o))
         : null;
