@@ -13,7 +13,7 @@ public sealed record FoundMaps(string Where, ImmutableArray<OsdMap> Maps)
     public OsdMap Newest => Maps[^1];
 
     /// <summary>Whether the newest map descends from another, or is that one.</summary>
-    /// <returns>True also if nobody can tell, since the other is older than all that is known of these.</returns>
+    /// <returns>Also true if there is no way to tell, because the other map is older than all that is known of these.</returns>
     public bool Include(MapPoint map)
     {
         if (map.Epoch >= Oldest.Epoch)

@@ -12,7 +12,9 @@ namespace Cairn.Monitor.State.Rescue;
 /// </summary>
 public sealed class Succession
 {
-    /// <summary>So many changes of the members the lost monitors may have made: the new list is to be newer than theirs.</summary>
+    /// <summary>
+    /// An upper bound on the membership changes that the lost monitors may have made. The new list must be newer than theirs.
+    /// </summary>
     private const uint MemberChangesMax = 1000;
 
     /// <summary>
@@ -38,17 +40,19 @@ public sealed class Succession
         LeavesPast = leavesPast;
     }
 
-    /// <summary>Whether the OSDs went on by other monitors than the one that the rest of the state is of.</summary>
+    /// <summary>Whether the OSDs' maps come from a different history than the rest of the state.</summary>
     public bool LeavesPast { get; }
 
-    /// <summary>The map to go on from.</summary>
+    /// <summary>The map to continue from.</summary>
     public OsdMap Map => _maps?.Newest ?? _past.Map!;
 
-    /// <param name="past">A backup's, or a survivor's; <see cref="MonitorState.Empty"/>: nothing is left.</param>
-    /// <param name="newest">The newest that OSDs have; null: none was reached.</param>
+    /// <param name="past">The state from a backup or a surviving monitor; <see cref="MonitorState.Empty"/> if nothing is left.</param>
+    /// <param name="newest">The newest maps that any OSD has; null if no OSD was reached.</param>
     /// <param name="others">The newest map of each OSD that was reached.</param>
-    /// <returns>Null: nobody has a map.</returns>
-    /// <exception cref="ForeignMapException">The OSDs' maps are of different histories: only a person can say which is right.</exception>
+    /// <returns>Null if neither the state nor any OSD has a map.</returns>
+    /// <exception cref="ForeignMapException">
+    /// The OSDs' maps belong to different histories, and only a person can say which is right.
+    /// </exception>
     public static Succession? Find(MonitorState past, FoundMaps? newest, IEnumerable<(string Where, MapPoint Map)> others)
     {
         if (newest is null)
@@ -71,7 +75,7 @@ public sealed class Succession
             : new Succession(past, newest, leavesPast: past.Map is not null && !newest.Include(past.Map.Point));
     }
 
-    /// <summary>The state of a monitor that needs nobody's consent, in a new epoch that names it as the only one.</summary>
+    /// <summary>Builds the state for a single monitor, with a new epoch that names it as the only member.</summary>
     public MonitorState Make(MonitorEntry monitor)
     {
         OsdMap map = Map;
@@ -98,7 +102,9 @@ public sealed class Succession
         };
     }
 
-    /// <summary>Where there can't have been any, the map must not say so: OSDs that know none would no longer come up.</summary>
+    /// <summary>
+    /// If there can't have been any snapshots, the map must not claim so: OSDs without snapshot support could no longer come up.
+    /// </summary>
     private bool CanHaveSnapshots(OsdMap map) =>
         map.NewestSnapshot > 0 || (_past.Rules >= Rules.Snapshots && _past.RulesOfOsds >= Rules.Snapshots);
 
@@ -109,7 +115,7 @@ public sealed class Succession
     private static bool Knows(MonitorState past, MapPoint map) =>
         past.Digests.Find(map.Epoch) is var known && (known == 0 || known == map.Digest);
 
-    /// <summary>OSDs that are behind, and PGs that are not clean, need the maps before, too.</summary>
+    /// <summary>OSDs that are behind, and PGs that are not clean, need the earlier maps too.</summary>
     private MapHistory History()
     {
         if (_maps is not { } found)
@@ -130,7 +136,7 @@ public sealed class Succession
         return history;
     }
 
-    /// <summary>What was noted of an OSD holds only if nothing has happened to it since.</summary>
+    /// <summary>An OSD's old record is only valid if nothing has happened to the OSD since.</summary>
     private OsdRecord RecordOf(OsdId osd, OsdState state, long clock) =>
         !LeavesPast && state.Equals(_past.Map?.Osd(osd)) && _past.Osds.TryGetValue(osd, out OsdRecord? record)
             ? record
