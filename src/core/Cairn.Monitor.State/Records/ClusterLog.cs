@@ -16,7 +16,7 @@ public sealed record ClusterLog
 {
     public static ClusterLog Empty { get; } = new();
 
-    /// <summary>The number of the newest record that there ever was.</summary>
+    /// <summary>The number of the newest record ever added, even if it has been trimmed.</summary>
     public ulong Newest { get; private init; }
 
     private ImmutableSortedDictionary<string, LogTopic> Topics { get; init; } =
@@ -24,34 +24,34 @@ public sealed record ClusterLog
 
     private long Bytes { get; init; }
 
-    /// <summary>Of each health check that stands, its newest record.</summary>
+    /// <summary>The newest record of each health check that is currently raised.</summary>
     public IEnumerable<HealthRecord> Standing =>
         Topics.Values.Select(static t => t.Newest.Health).Where(static h => h is { Severity: not HealthSeverity.HealthOk });
 
     public IEnumerable<ClusterRecord> InOrder() => Topics.Values.SelectMany(static t => t.Records).OrderBy(static r => r.Number);
 
-    /// <summary>The records that a filter wants, oldest first.</summary>
+    /// <summary>The records that match a filter, oldest first.</summary>
     public IReadOnlyList<ClusterRecord> Find(RecordFilter filter)
     {
         IEnumerable<ClusterRecord> found = InOrder().Where(r => RecordSearch.IsWanted(r, filter));
         return [.. filter.Last == 0 ? found : found.TakeLast((int)Math.Min(filter.Last, int.MaxValue))];
     }
 
-    /// <summary>The newest records of a health check, oldest first; fewer, if there are no more.</summary>
+    /// <summary>Up to the given number of a health check's newest records, oldest first.</summary>
     internal IReadOnlyList<ClusterRecord> LastOf(string code, int count)
     {
         ImmutableList<ClusterRecord> all = Topics.GetValueOrDefault(code, LogTopic.Empty).Records;
         return all.GetRange(Math.Max(0, all.Count - count), Math.Min(all.Count, count));
     }
 
-    /// <param name="record">Gets its number here.</param>
+    /// <param name="record">The record to add. This method assigns its number.</param>
     internal ClusterLog With(ClusterRecord record)
     {
         record.Number = Newest + 1;
         return Add(record);
     }
 
-    /// <summary>Forgets what is too old, and what there is no room for.</summary>
+    /// <summary>Trims the records that are too old or exceed the size limit.</summary>
     internal ClusterLog Within(long bytesMax, long ageMaxMs, long clockMs)
     {
         ClusterLog log = this;

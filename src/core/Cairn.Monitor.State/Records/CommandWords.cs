@@ -15,7 +15,7 @@ public static class CommandWords
 {
     private const int NamedMax = 10;
 
-    /// <param name="map">To call pools by their names.</param>
+    /// <param name="map">Is used to show pools by name.</param>
     public static string Of(Command command, OsdMap? map) => RecordKeeper.Cut(Write(command, map));
 
     private static string Write(Command command, OsdMap? map) => command.ActionCase switch
@@ -71,7 +71,7 @@ public static class CommandWords
         _ => OfNamespaces(command, map) ?? CrushCommandWords.Of(command) ?? $"{command.ActionCase}",
     };
 
-    /// <returns>Null: it is about no namespace.</returns>
+    /// <returns>Null if the command is not about a namespace.</returns>
     private static string? OfNamespaces(Command command, OsdMap? map) => command.ActionCase switch
     {
         Action.NamespaceTake when command.NamespaceTake is var take =>
@@ -116,7 +116,7 @@ public static class CommandWords
     private static string For(ulong durationMs) =>
         durationMs == 0 ? "" : string.Create(CultureInfo.InvariantCulture, $" --for {durationMs / 1000.0}s");
 
-    /// <summary>" --force", if it was.</summary>
+    /// <summary>Returns " --force" if the command was forced.</summary>
     internal static string Force(bool isForced) => isForced ? " --force" : "";
 
     internal static string Text(double number) => number.ToString("0.#####", CultureInfo.InvariantCulture);

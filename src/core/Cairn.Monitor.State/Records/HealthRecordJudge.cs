@@ -10,15 +10,15 @@ namespace Cairn.Monitor.State.Records;
 /// </summary>
 public static class HealthRecordJudge
 {
-    /// <summary>A check that changed more often than so within an hour comes and goes, until it has been quiet for an hour.</summary>
+    /// <summary>A check that changes this often within an hour counts as flapping, until it has been quiet for an hour.</summary>
     private const int ChangesMax = 6;
 
     private const long PeriodMs = 3_600_000;
 
-    /// <summary>Meanwhile it is noted no more often than this, as it is then: a thousand such lines tell nobody more than ten.</summary>
+    /// <summary>A flapping check is logged at most this often. A thousand such lines say no more than ten.</summary>
     private const long PauseMs = 600_000;
 
-    /// <param name="nowMs">By the cluster's own time.</param>
+    /// <param name="nowMs">The time on the cluster's own clock.</param>
     public static ImmutableArray<HealthRecord> Judge(ClusterLog log, HealthReport report, long nowMs)
     {
         var noted = log.Standing.ToImmutableSortedDictionary(static h => h.Code, static h => h, StringComparer.Ordinal);
@@ -40,7 +40,7 @@ public static class HealthRecordJudge
         return changes.ToImmutable();
     }
 
-    /// <returns>Null: it is as noted, or a new leader has not heard enough to say that it is not.</returns>
+    /// <returns>Null if the log is up to date, or if a new leader has not heard enough to tell.</returns>
     private static HealthRecord? Compare(HealthRecord? noted, HealthCheck? check, bool isHearsay)
     {
         if (check is null)
@@ -53,7 +53,8 @@ public static class HealthRecordJudge
                 };
         }
 
-        // One that went away and came back between two looks is known by its time, once the leader has heard of all that it stands for.
+        // If a check cleared and came back between two polls, its start time shows that. The time is only trusted once the leader has heard
+        // all reports.
         return noted is not null && noted.Severity == check.Severity && (isHearsay || noted.SinceUnixMs >= check.SinceUnixMs)
             ? null
             : new HealthRecord { Code = check.Code, Severity = check.Severity, Summary = check.Summary, SinceUnixMs = check.SinceUnixMs };

@@ -13,7 +13,7 @@ internal sealed record LogTopic(ImmutableList<ClusterRecord> Records, long Bytes
 
     public ClusterRecord Newest => Records[^1];
 
-    /// <summary>A check that stands is known by its newest record, however old that is: it would else seem to come up anew.</summary>
+    /// <summary>A raised check keeps its newest record, however old. Otherwise it would seem to be raised again.</summary>
     public bool MayForget => Records.Count > 1 || Newest.Health is null or { Severity: HealthSeverity.HealthOk };
 
     public LogTopic With(ClusterRecord record) => new(Records.Add(record), Bytes + record.CalculateSize());

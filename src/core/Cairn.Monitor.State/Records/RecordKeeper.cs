@@ -13,7 +13,7 @@ internal static class RecordKeeper
 {
     private const int TextCharsMax = 500;
 
-    /// <summary>A command that was carried out, if the entry says who sent it.</summary>
+    /// <summary>Logs a command that succeeded, if the entry says who sent it.</summary>
     public static void NoteCommand(Draft draft, Change change, ChangeResult result)
     {
         if (draft.Rules < Rules.ClusterLog || change.Sender is not { } sender || result.Status != CommandStatus.Ok)
@@ -58,8 +58,8 @@ internal static class RecordKeeper
         draft.Log = draft.Log.With(record);
     }
 
-    /// <summary>So much of a text as a record holds.</summary>
-    // Not through the middle of a character: half of one has no bytes.
+    /// <summary>Cuts a text to the length that a record holds.</summary>
+    // It never splits a surrogate pair, since half of one has no UTF-8 form.
     internal static string Cut(string text) =>
         text.Length <= TextCharsMax ? text : text[..(char.IsHighSurrogate(text[TextCharsMax - 1]) ? TextCharsMax - 1 : TextCharsMax)];
 }
