@@ -14,7 +14,7 @@ namespace Cairn.Monitor.State.Quotas;
 /// </remarks>
 public static class QuotaJudge
 {
-    /// <param name="viewPgs">Costs something, and is needed only while pools have quotas.</param>
+    /// <param name="viewPgs">Lists the PGs. That is expensive, so it is only called if a pool has a quota or is flagged full.</param>
     public static ImmutableArray<PoolFull> Judge(OsdMap map, Func<IReadOnlyList<PgView>> viewPgs)
     {
         IReadOnlyList<PgView>? pgs = null;
@@ -30,7 +30,7 @@ public static class QuotaJudge
             pgs ??= viewPgs();
             PgView[] own = [.. pgs.Where(v => v.Pg.Pool == pool.Id)];
             bool full = PoolQuota.WhyFull(pool, PgSummary.Of(own)) is not null;
-            // A new leader has not heard of every PG: what it knows of is too little to say that there is room.
+            // A new leader has not heard from every PG, and partial sums can't show that there is room.
             if (full != flagged && (full || !PoolQuota.IsSet(pool) || own.All(static v => v.Stat is not null)))
             {
                 changes.Add(new PoolFull { Pool = pool.Id, Full = full });
