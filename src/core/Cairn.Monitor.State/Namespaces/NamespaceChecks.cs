@@ -10,12 +10,12 @@ internal static class NamespaceChecks
     // They travel with every full map, and each epoch goes through them.
     private const int NamespacesMax = 50_000;
 
-    // As osd_max_object_namespace_len.
+    // The same as osd_max_object_namespace_len.
     private const int NameCharsMax = 256;
 
     private const int OsdsNamedMax = 5;
 
-    /// <returns>Null: nothing speaks against it.</returns>
+    /// <returns>Null if there is no objection.</returns>
     public static ChangeResult? Objection(Draft draft, long pool, string name)
     {
         if (ObjectionToPrograms(draft, Rules.NamespaceWriters, "volumes", "let everybody write") is { } older)
@@ -29,16 +29,16 @@ internal static class NamespaceChecks
             : null);
     }
 
-    /// <returns>Null: nothing speaks against a snapshot of it.</returns>
+    /// <returns>Null if the namespace may have a snapshot made.</returns>
     public static ChangeResult? ObjectionToSnapshots(Draft draft, NamespaceId id) =>
         ObjectionToPrograms(draft, Rules.Snapshots, "snapshots", "keep nothing") ?? ObjectionToName(draft, id.Pool, id.Name, charsMin: 0)
         ?? (draft.Map.Namespaces.GetValueOrDefault(id) is { Removal: not null }
             ? ChangeResult.Refused($"{Describe(draft.Map, id)} is in the trash: restore it first")
             : null);
 
-    /// <param name="since">The rules that all programs must know.</param>
-    /// <param name="brought">What came with them.</param>
-    /// <param name="fault">What an OSD would do that does not.</param>
+    /// <param name="since">The version of the rules that all daemons must know.</param>
+    /// <param name="brought">The feature that this version added, for the message.</param>
+    /// <param name="fault">What an OSD without that version would do wrong, for the message.</param>
     public static ChangeResult? ObjectionToPrograms(Draft draft, uint since, string brought, string fault)
     {
         if (draft.Rules < since)
@@ -60,7 +60,7 @@ internal static class NamespaceChecks
             $"{names} run(s) an older program, which would {fault}: bring the upgrade to its end ('cairn versions')");
     }
 
-    /// <param name="charsMin">0: it may be the default namespace, which everybody writes, and which has no name.</param>
+    /// <param name="charsMin">Pass 0 to allow the default namespace, which has an empty name and which every client may write.</param>
     private static ChangeResult? ObjectionToName(Draft draft, long pool, string name, int charsMin) =>
         !draft.Map.Pools.ContainsKey(pool) ? ChangeResult.NotFound($"there is no pool {pool}")
         : name.Length < charsMin || name.Length > NameCharsMax
@@ -77,7 +77,7 @@ internal static class NamespaceChecks
             ? $"{osd} runs an older program, which knows no snapshots: install the newer one"
         : null;
 
-    /// <summary>If it is no longer as the caller saw it: what it is now.</summary>
+    /// <summary>Refuses a command if the namespace has changed since the caller saw it, and says what its state is now.</summary>
     public static ChangeResult? ObjectionToSeen(Draft draft, NamespaceId id, uint seen)
     {
         if (TakeOver.IsAsSeen(draft.Map, id, new Epoch(seen)))
@@ -94,7 +94,7 @@ internal static class NamespaceChecks
         return ChangeResult.Exists($"{Describe(draft.Map, id)} may have changed since epoch {seen}: {what}");
     }
 
-    /// <summary>"vms/volume:3f2a".</summary>
+    /// <summary>The namespace's name for messages, such as "vms/volume:3f2a".</summary>
     public static string Describe(OsdMap map, NamespaceId id) =>
         $"{(map.Pools.TryGetValue(id.Pool, out Pool? pool) ? pool.Name : $"pool {id.Pool}")}/{id.Name}";
 

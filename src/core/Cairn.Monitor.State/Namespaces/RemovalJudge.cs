@@ -17,7 +17,7 @@ public static class RemovalJudge
         foreach (long pool in map.Pools.Keys.Where(p => map.NewestRemovalIn(p) > Epoch.None))
         {
             pgs ??= viewPgs();
-            // What a PG has told once stays true: nobody may write there any more.
+            // Once a PG has reported this it stays true, because no client may write there any more.
             uint through = pgs.Where(v => v.Pg.Pool == pool).Min(static v => v.Stat?.NamespacesRemovedThrough ?? 0);
             bool IsGone(NamespaceState state) =>
                 state.Id.Pool == pool && state.Removal is { IsGoing: true } removal && removal.GoingSince.Value <= through;

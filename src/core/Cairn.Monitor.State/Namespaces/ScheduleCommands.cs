@@ -50,7 +50,7 @@ internal static class ScheduleCommands
         return ChangeResult.Ok($"snapshots of {label} are kept: {string.Join(' ', rules)}");
     }
 
-    /// <summary>Takes a snapshot out of the schedule's hands: somebody needs it.</summary>
+    /// <summary>Takes a snapshot away from its schedule, so that it stays until it is removed by hand.</summary>
     public static ChangeResult Adopt(Draft draft, SnapshotAdopt command)
     {
         if (command.Namespace is not { } name)
@@ -73,7 +73,7 @@ internal static class ScheduleCommands
         return ChangeResult.Ok($"snapshot {command.Snapshot} of {label} stays until it is removed by hand");
     }
 
-    /// <summary>Makes what is due, all at one instant, and removes what is spare then.</summary>
+    /// <summary>Creates the snapshots that are due, all at one instant, and then removes those that no rule keeps.</summary>
     public static ChangeResult KeepUp(Draft draft)
     {
         SnapshotSchedule[] due =

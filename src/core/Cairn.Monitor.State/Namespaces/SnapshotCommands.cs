@@ -17,7 +17,7 @@ internal static class SnapshotCommands
     public const int NamespacesMax = 1000;
     public const int RemovedMax = 10_000;
 
-    /// <summary>In all namespaces together. They travel with every full map, some four bytes each.</summary>
+    /// <summary>The limit for all namespaces together. Every full map carries them, at about four bytes each.</summary>
     private const int SnapshotsMax = 1_000_000;
 
     public static ChangeResult Create(Draft draft, SnapshotCreate command)
@@ -80,7 +80,7 @@ internal static class SnapshotCommands
         return ChangeResult.Ok($"{before.Count - after.Count} snapshots of {NamespaceChecks.Describe(draft.Map, id)} removed");
     }
 
-    /// <summary>The OSDs hold no more of a pool than live snapshots show.</summary>
+    /// <summary>Records that the OSDs have trimmed a pool, and hold only what its live snapshots show.</summary>
     public static ChangeResult Trimmed(Draft draft, SnapshotsTrimmed change)
     {
         if (draft.Map.SnapshotTrims.TryGetValue(change.Pool, out Epoch since) && since.Value <= change.Through)

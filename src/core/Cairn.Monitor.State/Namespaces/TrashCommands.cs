@@ -66,7 +66,7 @@ internal static class TrashCommands
         return ChangeResult.Ok($"{name} is out of the trash");
     }
 
-    /// <summary>From the epoch at hand on the OSDs remove those whose time is over.</summary>
+    /// <summary>Tells the OSDs, from the next epoch on, to remove the namespaces whose time in the trash is over.</summary>
     public static void Expire(Draft draft)
     {
         foreach (NamespaceState state in draft.Map.Namespaces.Values)
@@ -78,7 +78,7 @@ internal static class TrashCommands
         }
     }
 
-    /// <summary>All their objects are gone, in every PG.</summary>
+    /// <summary>Forgets the namespaces whose objects every PG has removed.</summary>
     public static ChangeResult Forget(Draft draft, NamespacesRemoved change)
     {
         NamespaceId[] gone =

@@ -18,10 +18,10 @@ public static class TrimJudge
 
         IReadOnlyList<PgView> pgs = viewPgs();
         var changes = ImmutableArray.CreateBuilder<SnapshotsTrimmed>();
-        // A map can lack a pool that was not removed: of that nobody tells anything.
+        // A map can lack a pool that was not removed. No PG reports on such a pool.
         foreach ((long pool, Epoch since) in map.SnapshotTrims.Where(t => map.Pools.ContainsKey(t.Key)))
         {
-            // What a PG has told once stays true: nothing is kept for a snapshot that is gone.
+            // Once a PG has reported this it stays true, because nothing is kept for a removed snapshot.
             uint through = pgs.Where(v => v.Pg.Pool == pool).Min(static v => v.Stat?.SnapshotsTrimmedThrough ?? 0);
             if (through >= since.Value)
             {

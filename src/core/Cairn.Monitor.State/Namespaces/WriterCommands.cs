@@ -11,7 +11,7 @@ namespace Cairn.Monitor.State.Namespaces;
 /// </summary>
 internal static class WriterCommands
 {
-    // Two, for a virtual machine that moves; more for file systems of a cluster.
+    // A migrating virtual machine needs two writers, and a cluster file system needs more.
     private const int WritersMax = 64;
     private const int TextCharsMax = 255;
 
@@ -65,7 +65,7 @@ internal static class WriterCommands
         NamespaceState now = writer is null
             ? state
             : state with { Writers = state.Writers.Remove(writer), Former = FormerPlace.AfterEnd(state, writer, command.IsForced) };
-        // Another process may be there by now, and writes: its place is among the writers, not here.
+        // Another process may be writing from that place by now. It is then listed among the writers, which this leaves alone.
         now = now with { Former = now.Former.RemoveAll(f => f.Name == command.LeftPlace) };
         if (writer is not null || now.Former.Length != state.Former.Length)
         {
