@@ -13,14 +13,15 @@ namespace Cairn.Monitor.State.Metrics;
 /// <remarks>Source: Ceph documentation, "Prometheus module", and what Ceph's alerts and boards ask for.</remarks>
 public static class ClusterMetrics
 {
-    /// <summary>OSDs report everything to a new leader within a report interval or two.</summary>
+    /// <summary>OSDs send a new leader all their stats within one or two report intervals.</summary>
     private const long HearsayMs = 10_000;
 
     /// <param name="input">What the health was judged from.</param>
     /// <param name="leader">Name of the leading monitor.</param>
-    /// <param name="nowMs">By the clock that the statistics go by.</param>
+    /// <param name="nowMs">The time on the clock that the statistics use.</param>
     /// <returns>
-    /// Null: this leader is new, and has not heard of all that is up. Sums of a part would show a cluster that has lost the rest.
+    /// Null if this leader is new and has not heard from everything that is up. Partial sums would look as if the cluster had lost the
+    /// rest.
     /// </returns>
     public static MetricPage? Of(HealthInput input, HealthReport health, string leader, long nowMs)
     {
@@ -29,7 +30,7 @@ public static class ClusterMetrics
             return null;
         }
 
-        // Whichever monitor leads: the curves go on with the next one.
+        // The instance is the cluster, not the monitor, so that graphs continue when the leader changes.
         MetricPage page = new(("instance", input.Map.Fsid.ToString()));
         AddHealth(page, health);
         MonitorMetrics.AddTo(page, input, leader);

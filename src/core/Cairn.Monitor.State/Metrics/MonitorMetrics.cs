@@ -11,7 +11,7 @@ internal static class MonitorMetrics
     {
         MetricFamily quorum = page.Gauge("ceph_mon_quorum_status", "Whether a monitor is in the quorum.");
         MetricFamily metadata = page.Gauge("ceph_mon_metadata", "Which monitors there are, and where.");
-        // Ceph has a daemon of its own for what the leading monitor does here. Boards and alerts ask whether there is one.
+        // In Ceph a separate manager daemon does this work, and dashboards and alerts check that one is running.
         MetricFamily manager = page.Gauge("ceph_mgr_status", "Which monitor leads, and tells how the cluster is: 1. The others: 0.");
         MetricFamily ends = page.Gauge("cairn_mon_certificate_expiry_timestamp_seconds", "When a monitor's certificate ends.");
         foreach (string name in input.Monitors)

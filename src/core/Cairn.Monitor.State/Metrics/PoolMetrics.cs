@@ -100,18 +100,18 @@ internal static class PoolMetrics
         }
     }
 
-    /// <param name="Room">Null: not known.</param>
-    /// <param name="Rates">Null: nobody has reported.</param>
+    /// <param name="Room">The space that is left, or null if it is unknown.</param>
+    /// <param name="Rates">Null if no PG has reported.</param>
     private sealed record PoolView((string, string) Id, Pool Pool, PgSummary Sum, ulong? Room, IoRates? Rates)
     {
         public double UsedBytes => (double)Sum.Bytes * Pool.Size;
 
-        /// <summary>How many PGs are in a state, by its words.</summary>
+        /// <summary>The numbers of PGs for each word of their states.</summary>
         public ILookup<string, uint> States { get; } = Sum.States
             .SelectMany(static s => s.Key.Split('+').Where(IsName).Select(word => (Word: word, Pgs: s.Value)))
             .ToLookup(static s => s.Word, static s => s.Pgs, StringComparer.Ordinal);
 
-        /// <summary>States are what OSDs say. One bad name, and Prometheus refuses the whole page.</summary>
+        /// <summary>State names come from OSDs, and one invalid name makes Prometheus refuse the whole page.</summary>
         private static bool IsName(string word) => word.Length > 0 && word.All(static c => char.IsAsciiLetterLower(c) || c == '_');
     }
 }
