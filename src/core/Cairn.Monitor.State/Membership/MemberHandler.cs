@@ -12,7 +12,7 @@ namespace Cairn.Monitor.State.Membership;
 /// </summary>
 internal static class MemberHandler
 {
-    /// <summary>More only make it slower: every entry goes to all.</summary>
+    /// <summary>More monitors only slow the quorum down, because every entry goes to all of them.</summary>
     private const int MonitorsMax = 15;
 
     public static ChangeResult Found(Draft draft, MonitorsFound found)
@@ -42,7 +42,7 @@ internal static class MemberHandler
         MonitorEntry? there = monitors.Member(add.Name);
         if (there == entry)
         {
-            draft.Map = draft.Map with { Monitors = monitors.WithoutJoiner(add.Name) }; // A move that is taken back.
+            draft.Map = draft.Map with { Monitors = monitors.WithoutJoiner(add.Name) }; // This cancels a pending move.
             return ChangeResult.Ok($"mon.{add.Name} is a monitor at {add.Address}");
         }
 

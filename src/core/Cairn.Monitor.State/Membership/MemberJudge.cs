@@ -23,7 +23,7 @@ public static class MemberJudge
                 + $"of the other {left} monitors {there} in reach ({Out(monitors, name, inQuorum)})";
     }
 
-    /// <summary>The one that joins is in reach itself.</summary>
+    /// <summary>The joining monitor itself counts as reachable.</summary>
     public static string? ObjectionToJoining(MonitorMap monitors, IReadOnlyCollection<string> inQuorum)
     {
         int all = monitors.Members.Length + 1;
