@@ -18,7 +18,7 @@ public sealed class FailureJudge
 
     private sealed record Heard(Epoch UpFrom, Epoch ReporterUpFrom, FailureKind Kind, long AtMs, string Network);
 
-    /// <summary>Takes a report in; one that is not about the OSDs as they are now is dropped.</summary>
+    /// <summary>Records a report. It is dropped unless both OSDs are still up in the incarnations that it names.</summary>
     public void Add(OsdMap map, FailureReport report, long nowMs)
     {
         if (map.Osd(report.Reporter) is not { Up: true } reporter || reporter.UpFrom != report.ReporterUpFrom
@@ -42,16 +42,16 @@ public sealed class FailureJudge
         heard[report.Reporter] = new Heard(report.UpFrom, report.ReporterUpFrom, report.Kind, nowMs, report.Network);
     }
 
-    /// <summary>Forgets everything: this monitor leads no more.</summary>
+    /// <summary>Forgets all reports when this monitor stops being the leader.</summary>
     public void Clear() => _reports.Clear();
 
-    /// <summary>One of those OSDs that gets no answer from this one.</summary>
+    /// <summary>Finds one of the given OSDs that has reported this OSD as failed.</summary>
     internal OsdId? FindReporter(OsdId osd, IReadOnlySet<OsdId> among) =>
         _reports.TryGetValue(osd, out SortedDictionary<OsdId, Heard>? heard)
             ? heard.Keys.Cast<OsdId?>().FirstOrDefault(r => among.Contains(r!.Value))
             : null;
 
-    /// <summary>Who is to be marked down now.</summary>
+    /// <summary>Returns the OSDs to mark down now.</summary>
     public ImmutableArray<OsdMarkDown> Judge(OsdMap map, LivenessOptions options, long nowMs)
     {
         Invariant.Require(nowMs >= _judgedAtMs, "failures are judged by a clock that never goes back");
@@ -85,7 +85,8 @@ public sealed class FailureJudge
     }
 
     /// <param name="condemned">
-    /// Their word counts no more: who reaches nobody reports everybody, and of two hosts that don't reach each other one stays.
+    /// The OSDs already chosen to be marked down. Their reports no longer count, because an isolated OSD reports everyone. So if two hosts
+    /// can't reach each other, one stays up.
     /// </param>
     private OsdMarkDown? Verdict(
         OsdMap map, LivenessOptions options, OsdId osd, SortedDictionary<OsdId, Heard> heard, HashSet<OsdId> condemned)
@@ -93,7 +94,7 @@ public sealed class FailureJudge
         uint upFrom = map.Osd(osd)!.UpFrom.Value;
         foreach ((OsdId reporter, Heard report) in heard)
         {
-            // One OSD's word is not enough: whoever had its key could have all others marked down, as often as he liked.
+            // The leader must have seen it too. If one OSD's report were enough, anyone with its key could mark all others down at will.
             if (report.Kind == FailureKind.ProcessSeenGone)
             {
                 return new OsdMarkDown
@@ -128,8 +129,8 @@ public sealed class FailureJudge
         };
     }
 
-    // A cluster of one or two hosts has no two witnesses: all that there can be are enough. Nor are those of a host that is gone as a
-    // whole. Counting ends at the number of reporters that is wanted.
+    // Counts the failure domains that could report the target, up to the required number. A cluster of one or two hosts can't have two
+    // witnesses, so all possible ones are enough. OSDs on the target's own host don't count if they are reported too.
     private int PossibleDomains(OsdMap map, LivenessOptions options, OsdId target)
     {
         SortedSet<int> domains = [];

@@ -12,6 +12,6 @@ public enum FailureKind
     /// <summary>The reporter says that connections are refused, and the leader's own was refused as well.</summary>
     ProcessSeenGone,
 
-    /// <summary>It answers again.</summary>
+    /// <summary>The peer answers again.</summary>
     StillAlive,
 }

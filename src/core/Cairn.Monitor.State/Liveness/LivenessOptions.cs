@@ -12,22 +12,27 @@ public sealed record LivenessOptions
     /// <summary><c>mon_osd_down_out_interval</c>; 0: never.</summary>
     public long DownOutIntervalMs { get; init; } = 300_000;
 
-    /// <summary><c>mon_osd_down_out_subtree_limit</c>: when all of one of these is down it is likely its switch, and comes back.</summary>
+    /// <summary>
+    /// <c>mon_osd_down_out_subtree_limit</c>: if a whole bucket of this type is down, the cause is probably its switch, and it will come
+    /// back.
+    /// </summary>
     public string DownOutSubtreeLimit { get; init; } = "rack";
 
-    /// <summary><c>mon_osd_min_in_ratio</c>: too few OSDs would drown in the data of the others.</summary>
+    /// <summary><c>mon_osd_min_in_ratio</c>: below it, the remaining OSDs would be overwhelmed by the others' data.</summary>
     public double InRatioMin { get; init; } = 0.75;
 
-    /// <summary><c>mon_osd_min_up_ratio</c>: when most seem down the reporters are likelier wrong.</summary>
+    /// <summary><c>mon_osd_min_up_ratio</c>: if most OSDs seem down, it is more likely that the reporters are wrong.</summary>
     public double UpRatioMin { get; init; } = 0.3;
 
     /// <summary>A report that is not repeated for this long no longer counts.</summary>
     public long ReportLifetimeMs { get; init; } = 20_000;
 
-    /// <summary><c>mon_osd_report_timeout</c>: an OSD whose statistics stay away for this long is down, whatever its peers say.</summary>
+    /// <summary><c>mon_osd_report_timeout</c>: an OSD that sends no statistics for this long is down, whatever its peers say.</summary>
     public long StatsTimeoutMs { get; init; } = 900_000;
 
-    /// <summary>The same if one other OSD gets no answer from it, or none is left that would notice: four report intervals.</summary>
+    /// <summary>
+    /// A shorter timeout of four report intervals. It applies if another OSD also gets no answer, or if no OSD is left that would notice.
+    /// </summary>
     public long SilentAfterMs { get; init; } = 20_000;
 
     /// <summary>
@@ -38,6 +43,6 @@ public sealed record LivenessOptions
 
     public long FlapPeriodMs { get; init; } = 600_000;
 
-    /// <summary>How long the boot is held back at first; doubled each time, up to 32-fold.</summary>
+    /// <summary>How long the boot is delayed the first time. The delay doubles each time, up to 32 times this.</summary>
     public long FlapHoldMs { get; init; } = 10_000;
 }

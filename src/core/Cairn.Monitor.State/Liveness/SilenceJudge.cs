@@ -12,7 +12,7 @@ namespace Cairn.Monitor.State.Liveness;
 /// <remarks>Source: Ceph, <c>mon_osd_report_timeout</c>; there several hosts that fall silent together stay up for 15 minutes.</remarks>
 public sealed class SilenceJudge
 {
-    // Silence counts from when this leader first saw the incarnation: reports before that went to another leader, or to none.
+    // Silence counts from when this leader first saw the OSD's incarnation. Earlier reports went to another leader, or to none.
     private readonly SortedDictionary<OsdId, (Epoch UpFrom, long SinceMs)> _seen = [];
 
     public void Clear() => _seen.Clear();
@@ -48,7 +48,7 @@ public sealed class SilenceJudge
         return verdicts.ToImmutable();
     }
 
-    /// <summary>For how long each OSD that is up has not reported.</summary>
+    /// <summary>How long each OSD that is up has gone without reporting.</summary>
     private SortedDictionary<OsdId, long> ListQuiet(OsdMap map, ClusterStats stats, long nowMs)
     {
         SortedDictionary<OsdId, long> quiet = [];

@@ -10,7 +10,7 @@ internal static class Subtrees
     public static int DomainOf(OsdMap map, OsdId osd, string type) =>
         map.Crush.FindType(type) is int number && map.Crush.Tree.AncestorOfType(osd.Value, number) is int bucket ? bucket : osd.Value;
 
-    /// <summary>Whether a bucket of the type, or of a larger one, holds the OSD and nothing that is up.</summary>
+    /// <summary>Names a bucket of this type or a larger one that holds the OSD and has no OSD up; null if there is none.</summary>
     /// <remarks>Source: Ceph, <c>OSDMap::containing_subtree_is_down</c>.</remarks>
     public static string? DownSubtreeOf(OsdMap map, OsdId osd, string type)
     {
