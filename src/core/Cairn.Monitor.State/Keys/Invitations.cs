@@ -79,7 +79,7 @@ internal static class Invitations
         };
     }
 
-    /// <summary>Forgets the tokens that have ended. They count no more from their end on, so no entry is made just for this.</summary>
+    /// <summary>Removes expired tokens. They are invalid from their expiry on anyway, so no log entry is made just for this.</summary>
     public static void Expire(Draft draft)
     {
         if (draft.Map.Keys.Invitations.Any(i => i.UntilMs <= draft.ClockMs))

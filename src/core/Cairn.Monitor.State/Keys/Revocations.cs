@@ -12,15 +12,15 @@ namespace Cairn.Monitor.State.Keys;
 /// <summary>Takes keys back: by command, and whenever an OSD, a monitor or a client is removed.</summary>
 internal static partial class Revocations
 {
-    /// <summary>Each entry travels with every full map. Removals go on beyond this number, since they must not fail.</summary>
+    /// <summary>Every full map carries these entries. Removals may exceed the limit, since they must not fail.</summary>
     private const int EntitiesMax = 30_000;
 
     public static ChangeResult Revoke(Draft draft, AuthRevoke command) =>
         ObjectionToName(command.Entity) ?? ObjectionToPrograms(draft) ?? ObjectionToVoiding(draft, command.Entity, command.Confirm)
         ?? ChangeResult.Ok($"all certificates of {command.Entity} are void") with { Generation = Void(draft, command.Entity) };
 
-    /// <summary>Voids the certificates of an entity that leaves the cluster.</summary>
-    /// <returns>What people should know about that, as the end of the command's message.</returns>
+    /// <summary>Revokes the certificates of an entity that leaves the cluster.</summary>
+    /// <returns>A note to append to the command's message; usually empty.</returns>
     public static string OfRemoved(Draft draft, string entity)
     {
         if (draft.Rules < Rules.Operations)
@@ -37,7 +37,7 @@ internal static partial class Revocations
         return "";
     }
 
-    /// <returns>The generation from which on the entity's certificates count.</returns>
+    /// <returns>The oldest generation of the entity's certificates that is still valid.</returns>
     public static uint Void(Draft draft, string entity)
     {
         uint oldest = draft.Map.GenerationFor(entity) + 1;
@@ -46,7 +46,7 @@ internal static partial class Revocations
             Keys = draft.Map.Keys with
             {
                 Generations = draft.Map.Keys.Generations.SetItem(entity, oldest),
-                // A token is as good as a key.
+                // A token can be turned into a key, so it is revoked too.
                 Invitations = draft.Map.Keys.Invitations.RemoveAll(i => i.Entity == entity),
             },
         };
@@ -75,7 +75,9 @@ internal static partial class Revocations
             ? ChangeResult.Invalid(older.Message)
             : null;
 
-    /// <summary>A daemon drops out with its certificate. Who only wanted a newer one for it must not stop the cluster that way.</summary>
+    /// <summary>
+    /// A daemon drops out when its certificate is revoked. An admin who only wanted to renew it must not stop the cluster by mistake.
+    /// </summary>
     public static ChangeResult? ObjectionToVoiding(Draft draft, string entity, bool isConfirmed)
     {
         if (draft.Map.Keys.Generations.Count >= EntitiesMax && !draft.Map.Keys.Generations.ContainsKey(entity))
@@ -91,7 +93,7 @@ internal static partial class Revocations
             : null;
     }
 
-    /// <summary>An OSD that would let void certificates in must not serve.</summary>
+    /// <summary>An OSD that would accept revoked certificates must not serve.</summary>
     public static string? ObjectionToBoot(Draft draft, OsdId osd, uint rules) => !draft.Map.Keys.IsEmpty && rules < Rules.Operations
         ? $"{osd} runs an older program, which does not know that keys were taken back: install the newer one"
         : null;
