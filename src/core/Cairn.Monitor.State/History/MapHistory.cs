@@ -12,10 +12,10 @@ public sealed record MapHistory
     /// <summary>Kept in any case.</summary>
     public const int EpochsMin = 500;
 
-    /// <summary>Never more than these, however long PGs stay unclean: about 200 bytes each.</summary>
+    /// <summary>The history is capped at this many epochs, however long PGs stay unclean. Each takes about 200 bytes.</summary>
     public const int EpochsMax = 20_000;
 
-    // The full map of a later epoch costs one application for each epoch trimmed: done in lumps.
+    // Trimming rebuilds the oldest full map by applying each trimmed incremental, so it is done in batches.
     private const int LumpEpochs = 100;
 
     public static MapHistory Empty { get; } = new();
@@ -67,7 +67,7 @@ public sealed record MapHistory
         return to > Oldest ? Cut(to) : this;
     }
 
-    /// <summary>Forgets the oldest when there are too many.</summary>
+    /// <summary>Trims the oldest epochs if there are too many.</summary>
     public MapHistory Bounded() => Deltas.Count > EpochsMax + LumpEpochs ? Cut(new Epoch(Newest.Value - EpochsMax)) : this;
 
     private MapHistory Cut(Epoch to) => new()

@@ -12,20 +12,20 @@ public sealed class PastDigests
     /// <summary>Blocks that have the digest of each epoch.</summary>
     private const int WholeBlocksMax = 256;
 
-    /// <summary>Blocks with the first digest alone.</summary>
+    /// <summary>The most blocks kept in all. Older blocks have only their first digest.</summary>
     private const int MilestonesMax = 1 << 14;
 
     private PastDigests(ImmutableSortedDictionary<uint, ImmutableArray<ulong>> blocks) => Blocks = blocks;
 
     public static PastDigests None { get; } = new(ImmutableSortedDictionary<uint, ImmutableArray<ulong>>.Empty);
 
-    /// <summary>By epoch / <see cref="OsdMap.MilestoneEvery"/>; 0 where a digest is not known.</summary>
+    /// <summary>The blocks, keyed by epoch / <see cref="OsdMap.MilestoneEvery"/>. An unknown digest is 0.</summary>
     internal ImmutableSortedDictionary<uint, ImmutableArray<ulong>> Blocks { get; }
 
     internal static PastDigests Restore(IEnumerable<KeyValuePair<uint, ImmutableArray<ulong>>> blocks) =>
         new(blocks.ToImmutableSortedDictionary());
 
-    /// <summary>With a map's digest, if it is newer than all that are known.</summary>
+    /// <summary>Adds a map's digest, if the map is newer than all known ones.</summary>
     public PastDigests With(OsdMap map)
     {
         (uint number, uint offset) = PlaceOf(map.Epoch);
@@ -39,7 +39,7 @@ public sealed class PastDigests
         return new PastDigests(Trim(Blocks.SetItem(number, block), number));
     }
 
-    /// <summary>The digest of an epoch's map; 0: not known, or not any more.</summary>
+    /// <summary>The digest of an epoch's map, or 0 if it is unknown or forgotten.</summary>
     public ulong Find(Epoch epoch)
     {
         (uint number, uint offset) = PlaceOf(epoch);

@@ -23,14 +23,14 @@ public sealed class PastWitnesses
     private readonly SortedDictionary<OsdId, (MapPoint Newest, long SinceMs)> _against = [];
     private readonly SortedDictionary<OsdId, (MapPoint Newest, long SinceMs)> _following = [];
 
-    /// <summary>Whether the OSD has told its map.</summary>
+    /// <summary>Whether the OSD has reported its newest map.</summary>
     public bool HasHeard(OsdId osd) => _against.ContainsKey(osd) || _following.ContainsKey(osd);
 
-    /// <summary>The newest map that these monitors made and an OSD has told. Null: none.</summary>
+    /// <summary>The newest map that an OSD has reported and that these monitors made; null if there is none.</summary>
     public MapPoint? Witnessed => _following.Count == 0 ? null : _following.Values.MaxBy(static f => f.Newest.Epoch).Newest;
 
-    /// <summary>Whether a map that an OSD has is none that these monitors made.</summary>
-    /// <param name="state">With everything that was committed when the OSD spoke.</param>
+    /// <summary>Whether an OSD's map is one that these monitors did not make.</summary>
+    /// <param name="state">The state, which must include everything that was committed when the OSD reported.</param>
     public static bool IsUnknown(MonitorState state, MapPoint newest) =>
         newest.Epoch > state.Epoch
         || (newest.Digest != 0 && state.Digests.Find(newest.Epoch) is not 0 and ulong known && known != newest.Digest);
@@ -39,8 +39,8 @@ public sealed class PastWitnesses
     /// Whether a monitor whose log differs from the leader's is the one that went on from an older copy: OSDs know a map of the leader that
     /// this monitor does not know, and none that the leader lacks. In doubt it is not, for it would give up what it has.
     /// </summary>
-    /// <param name="own">What this monitor knows.</param>
-    /// <param name="leadersPastLost">What OSDs know and the leader does not; empty: nothing.</param>
+    /// <param name="own">This monitor's state.</param>
+    /// <param name="leadersPastLost">What OSDs know and the leader does not; empty if there is nothing.</param>
     /// <param name="leadersWitnessed">See <see cref="Witnessed"/>.</param>
     public static bool IsAgainst(MonitorState own, string leadersPastLost, MapPoint? leadersWitnessed) =>
         leadersPastLost.Length == 0 && leadersWitnessed is { } witnessed && IsUnknown(own, witnessed);
@@ -60,11 +60,12 @@ public sealed class PastWitnesses
         }
     }
 
-    /// <returns>What the monitors have lost; null: nothing that anybody knows of.</returns>
-    /// <param name="subtreeType">What fails together: <c>mon_osd_reporter_subtree_level</c>.</param>
+    /// <returns>What the monitors have lost, or null if no loss is known.</returns>
+    /// <param name="subtreeType">The type of the failure domain: <c>mon_osd_reporter_subtree_level</c>.</param>
     public LostPast? Judge(OsdMap map, string subtreeType, long nowMs)
     {
-        // For good: its number may be gone from the map next, and one that the map does not have counts, as it may have been made since.
+        // Forget destroyed OSDs for good. Their ids may leave the map next, and an id that is not in the map counts as a witness, since it
+        // may have been created in the lost epochs.
         foreach (OsdId osd in _against.Keys.Where(o => map.Osd(o) is { Destroyed: true }).ToArray())
         {
             _against.Remove(osd);
@@ -91,14 +92,15 @@ public sealed class PastWitnesses
 }
 
 /// <summary>Maps that the monitors made and no longer know.</summary>
-/// <param name="Newest">Of the monitors.</param>
-/// <param name="Witnesses">OSDs with other maps, and the newest of each.</param>
+/// <param name="Newest">The monitors' newest map.</param>
+/// <param name="Witnesses">The OSDs that have unknown maps, each with its newest.</param>
 /// <param name="IsBelieved">
-/// No change may be made, which could only be a wrong one. False: the OSDs of one failure domain stand alone against all others.
+/// If true, all changes are refused, since they would build on the wrong history. It is false if the OSDs of one failure domain contradict
+/// all others.
 /// </param>
 public sealed record LostPast(MapPoint Newest, ImmutableArray<(OsdId Osd, MapPoint Newest)> Witnesses, bool IsBelieved)
 {
-    /// <summary>"osd.0, osd.3 know e15".</summary>
+    /// <summary>A phrase for messages, such as "osd.0, osd.3 know e15".</summary>
     public string WhoKnowsWhat =>
         string.Join(", ", Witnesses.Select(static w => w.Osd))
         + $" {(Witnesses.Length == 1 ? "knows" : "know")} {Witnesses.Max(static w => w.Newest.Epoch)}";
@@ -110,7 +112,7 @@ public sealed record LostPast(MapPoint Newest, ImmutableArray<(OsdId Osd, MapPoi
     public bool IsGivenUpBy(Change change) => change.Command switch
     {
         { OsdDestroy: { Confirm: true } destroy } => IsWitness(destroy.Osd),
-        { OsdDown: { Osds.Count: > 0 } down } => down.Osds.All(IsWitness), // Nobody else marks it down meanwhile.
+        { OsdDown: { Osds.Count: > 0 } down } => down.Osds.All(IsWitness), // Nothing else marks it down in the meantime.
         _ => false,
     };
 
