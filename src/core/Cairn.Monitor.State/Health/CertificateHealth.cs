@@ -38,7 +38,7 @@ internal static class CertificateHealth
             static _ => "'cairn auth renew-ca' where the CA's key is; copy ca.crt into tls of every host, restart the daemons one by one");
     }
 
-    /// <summary>The certificate of whoever asks.</summary>
+    /// <summary>Checks the certificate of the client that asks for the health report.</summary>
     public static void CheckCaller(HealthInput input, HealthChecks checks)
     {
         if (input.Caller is { } caller)
@@ -49,7 +49,7 @@ internal static class CertificateHealth
         }
     }
 
-    // An older program tells none: 0.
+    // Older releases report no expiry time, which arrives as 0.
     private static void Add(
         HealthChecks checks,
         long nowUnixMs,

@@ -21,8 +21,8 @@ internal static class ClockHealth
                 .Select(static m => new Clock($"mon.{m.Key}", "", m.Value)),
         ];
 
-        // OSDs of one host have one clock. The report that came through fastest knows best how far it is off:
-        // that with the largest certain difference.
+        // The OSDs of one host share a clock. The report that arrived fastest measures its offset best, and that is the one with the
+        // largest certain difference.
         all.AddRange(input.Stats.Osds
             .Where(s => input.Map.IsUp(new OsdId(s.Osd)))
             .GroupBy(s => HostOf(input.Map, s.Osd))

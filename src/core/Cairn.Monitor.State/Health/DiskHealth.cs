@@ -10,13 +10,13 @@ namespace Cairn.Monitor.State.Health;
 /// </summary>
 internal static class DiskHealth
 {
-    /// <summary>More than backfill, or more of the load than others have, costs.</summary>
+    /// <summary>Backfill or an uneven load does not slow a disk down this much.</summary>
     private const int TimesSlower = 8;
 
-    /// <summary>What is quicker hurts nobody, however fast the others are.</summary>
+    /// <summary>Latencies below this hurt nobody, however fast the other disks are.</summary>
     private const ulong CommitUsMin = 20_000;
 
-    /// <summary>A restarted OSD reads from its disk what others have in memory, and a large object takes a while.</summary>
+    /// <summary>This is higher: a restarted OSD reads from disk what others have cached, and a large object takes a while.</summary>
     private const ulong ReadUsMin = 200_000;
 
     public static void Check(HealthInput input, HealthChecks checks)
@@ -49,10 +49,10 @@ internal static class DiskHealth
             n => $"{n} OSD(s) with a disk many times slower than its like: {string.Join(", ", names)}");
     }
 
-    /// <param name="all">The latencies of its class in ascending order, its own among them.</param>
+    /// <param name="all">The latencies of the OSD's device class in ascending order, including its own.</param>
     private static string? Slowness(ulong own, ulong[] all, string what, ulong min)
     {
-        // One that is many times slower stands behind the median of the others, so leaving it out only shortens the list.
+        // A much slower disk sorts after the median of the others, so leaving it out just shortens the list by one.
         return own >= min && all.Length > 1 && all[(all.Length - 2) / 2] is var median && own >= TimesSlower * median
             ? string.Create(CultureInfo.InvariantCulture, $"a {what} takes {own / 1000.0:0.#} ms, {median / 1000.0:0.#} ms")
             : null;

@@ -21,7 +21,7 @@ internal static class FailedDaemonHealth
             n => $"{n} failed daemon(s): {string.Join(", ", failed)}");
     }
 
-    /// <summary>"journalctl -u cairn-osd@3".</summary>
+    /// <summary>The command that shows a daemon's log, such as "journalctl -u cairn-osd@3".</summary>
     public static string Journal(string daemon) => $"journalctl -u {Unit(daemon)}";
 
     private static string Describe(string name, LastWord word)

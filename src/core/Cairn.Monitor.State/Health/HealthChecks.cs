@@ -11,7 +11,7 @@ internal sealed class HealthChecks
 
     public IReadOnlyList<HealthCheck> All => _all;
 
-    /// <summary>Adds a check if there is anything to tell.</summary>
+    /// <summary>Adds a check if it has any detail lines.</summary>
     public void AddIfAny(string code, HealthSeverity severity, IReadOnlyList<string> detail, Func<int, string> summary)
     {
         if (detail.Count > 0)
@@ -20,7 +20,7 @@ internal sealed class HealthChecks
         }
     }
 
-    /// <param name="sinceUnixMs">When it began, where that can be told from what it is about; 0: when it is first seen.</param>
+    /// <param name="sinceUnixMs">When the problem began, if the check can tell. If 0, it counts from when it is first seen.</param>
     public void Add(string code, HealthSeverity severity, string summary, ulong count, IReadOnlyList<string> detail, long sinceUnixMs = 0)
     {
         HealthCheck check = new() { Code = code, Severity = severity, Summary = summary, Count = count, SinceUnixMs = sinceUnixMs };

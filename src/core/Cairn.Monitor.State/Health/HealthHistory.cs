@@ -10,14 +10,14 @@ namespace Cairn.Monitor.State.Health;
 /// </summary>
 public sealed class HealthHistory
 {
-    /// <summary>Of the checks that stood in the newest report, noted or not: one that ended and comes back begins anew.</summary>
+    /// <summary>When each check of the newest report began, noted or not. A check that ends and comes back gets a new time.</summary>
     private ImmutableDictionary<string, long> _since = ImmutableDictionary<string, long>.Empty;
 
     private ImmutableSortedDictionary<string, HealthCheck> _raised =
         ImmutableSortedDictionary.Create<string, HealthCheck>(StringComparer.Ordinal);
 
-    /// <summary>Fills in since when each check is raised; one that was in no report before is from now on.</summary>
-    /// <param name="log">What a new leader goes by, which has not heard of everything.</param>
+    /// <summary>Fills in when each check was raised. A check that was in no earlier report counts from now.</summary>
+    /// <param name="log">The source of the times for a new leader, which has not heard all reports yet.</param>
     public void Stamp(HealthReport report, long nowUnixMs, ClusterLog log)
     {
         if (report.IsHearsay)
@@ -34,8 +34,10 @@ public sealed class HealthHistory
         Follow(report);
     }
 
-    /// <summary>Notes the newest report, which has its times. What a new leader does not see yet may still be so.</summary>
-    /// <returns>What is other than before, in the order of the codes.</returns>
+    /// <summary>
+    /// Records the newest report, which must have its times. A check that a new leader does not see yet is assumed to still hold.
+    /// </summary>
+    /// <returns>The changes since the previous report, sorted by code.</returns>
     public ImmutableArray<HealthChange> Note(HealthReport report)
     {
         Follow(report);
@@ -70,5 +72,5 @@ public sealed class HealthHistory
         .SetItems(report.Checks.Select(static c => KeyValuePair.Create(c.Code, c.SinceUnixMs)));
 }
 
-/// <summary>A check that begins (nothing before), ends (nothing now), or says something else.</summary>
+/// <summary>A check that begins (Before is null), ends (Now is null), or changes its summary or severity.</summary>
 public sealed record HealthChange(HealthCheck? Before, HealthCheck? Now);

@@ -10,9 +10,11 @@ namespace Cairn.Monitor.State.Health;
 /// <param name="Map">The newest map.</param>
 /// <param name="Pgs">Every PG of the map.</param>
 /// <param name="Monitors">Names of all monitors.</param>
-/// <param name="MonitorsInQuorum">Names of those the leader reaches, itself among them.</param>
-/// <param name="PoolSizeDefault"><c>osd_pool_default_size</c>: with fewer OSDs a default pool can't be whole.</param>
-/// <param name="LeaderForMs">How long this monitor has led: at first it has not heard of every PG, which says nothing of the PGs.</param>
+/// <param name="MonitorsInQuorum">The names of the monitors that the leader can reach, including itself.</param>
+/// <param name="PoolSizeDefault"><c>osd_pool_default_size</c>: with fewer OSDs a default pool can't have all its copies.</param>
+/// <param name="LeaderForMs">
+/// How long this monitor has been the leader. A new leader has not heard from every PG yet, which is no sign of trouble.
+/// </param>
 public sealed record HealthInput(
     MonitorState State,
     OsdMap Map,
@@ -32,24 +34,24 @@ public sealed record HealthInput(
     /// <summary><c>mon_max_pg_per_osd</c>; 0: there is no limit.</summary>
     public uint PgsPerOsdMax { get; init; }
 
-    /// <summary>By the leader's wall clock: certificates go by such, and people.</summary>
+    /// <summary>The time on the leader's wall clock, for certificates and for people.</summary>
     public long NowUnixMs { get; init; }
 
-    /// <summary>What monitors told of themselves, by name.</summary>
+    /// <summary>What each monitor reported about itself, by name.</summary>
     public IReadOnlyDictionary<string, MonitorStat> MonitorStats { get; init; } = ImmutableSortedDictionary<string, MonitorStat>.Empty;
 
-    /// <summary>Why daemons ended, by daemon: "osd.3".</summary>
+    /// <summary>Why each daemon exited, by daemon name such as "osd.3".</summary>
     public IReadOnlyDictionary<string, LastWord> LastWords { get; init; } = ImmutableSortedDictionary<string, LastWord>.Empty;
 
-    /// <summary>Who asks, and when its certificate ends; null: nobody does, or it doesn't say.</summary>
+    /// <summary>The client that asks, and when its certificate expires. Null if there is no caller or it is not known.</summary>
     public (string Name, long EndsUnixMs)? Caller { get; init; }
 
-    /// <summary>Why monitors that are to join do not count yet, by name.</summary>
+    /// <summary>Why each joining monitor is not a member yet, by name.</summary>
     public IReadOnlyDictionary<string, string> WhyNotJoined { get; init; } = ImmutableSortedDictionary<string, string>.Empty;
 
-    /// <summary>Versions that daemons run side by side, with their names, if that has been so for long.</summary>
+    /// <summary>The different versions that daemons run, with the daemons' names, if they have been mixed for a long time.</summary>
     public IReadOnlyList<string> Versions { get; init; } = [];
 
-    /// <summary>What OSDs know of the past, and the monitors do not; null: nothing.</summary>
+    /// <summary>The maps that OSDs know and the monitors have lost; null if there are none.</summary>
     public LostPast? LostPast { get; init; }
 }

@@ -21,7 +21,7 @@ internal static class LateScrubHealth
         {
             if (view.Stat is not { LastDeepScrubUnixMs: > 0 } stat || !input.Map.Pools.TryGetValue(view.Pg.Pool, out Pool? pool))
             {
-                continue; // It is new, or has not reported.
+                continue; // The PG is new, or has not reported.
             }
 
             long deepAgeMs = input.NowUnixMs - stat.LastDeepScrubUnixMs;

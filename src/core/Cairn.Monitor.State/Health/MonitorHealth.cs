@@ -10,7 +10,7 @@ internal static class MonitorHealth
     private const ulong LowTimesMin = 16;
     private const ulong CritTimesMin = 2;
 
-    /// <summary>A small disk that is mostly empty is no trouble. Ceph's <c>mon_data_avail_warn</c>.</summary>
+    /// <summary>A small disk that is mostly empty needs no warning. This is Ceph's <c>mon_data_avail_warn</c>.</summary>
     private const double LowRatio = 0.3;
 
     public static void Check(HealthInput input, HealthChecks checks)

@@ -15,7 +15,7 @@ public sealed class MuteJudge
 
     public void Clear() => _counts.Clear();
 
-    /// <returns>The checks whose mute is over.</returns>
+    /// <returns>The checks whose mute should end.</returns>
     public ImmutableArray<string> Judge(MonitorState state, HealthReport report)
     {
         foreach (string gone in _counts.Keys.Where(code => !state.Mutes.ContainsKey(code)).ToArray())

@@ -15,7 +15,7 @@ internal static class NetworkHealth
         Check(input, checks, "OSD_SLOW_PING_TIME_BACK", onClusterNetwork: true);
     }
 
-    /// <summary>Of a host with a single OSD nobody can tell that it is the host, and OSD_DOWN says it all.</summary>
+    /// <summary>With a single OSD there is no telling whether the host or the OSD failed, and OSD_DOWN already covers it.</summary>
     private static IEnumerable<string> HostsDown(OsdMap map)
     {
         int? type = map.Crush.FindType("host");

@@ -34,11 +34,11 @@ internal static class OsdHealth
         }
     }
 
-    /// <summary>The share of its space that an OSD can't write to any more.</summary>
+    /// <summary>The fraction of an OSD's capacity that is no longer available.</summary>
     public static double UsedShare(OsdStat stat) =>
         (double)(stat.CapacityBytes - Math.Min(stat.AvailableBytes, stat.CapacityBytes)) / stat.CapacityBytes;
 
-    // As in Ceph, an OSD that is out has been given up on: its absence is no news.
+    // As in Ceph, an OSD that is out is not reported: the cluster has already given up on it.
     private static void CheckDown(OsdMap map, HealthChecks checks)
     {
         List<string> down = [];

@@ -56,7 +56,7 @@ internal static class PoolHealth
         ];
     }
 
-    /// <summary>By the same count as new pools are refused: so this follows from --force, or from OSDs that were removed.</summary>
+    /// <summary>The same limit refuses new pools, so this check only fires after --force, or after OSDs were removed.</summary>
     private static void CheckPgCount(HealthInput input, HealthChecks checks)
     {
         long osds = input.Map.Osds.Count(static o => o is { Destroyed: false });
