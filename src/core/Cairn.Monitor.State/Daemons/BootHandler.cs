@@ -35,7 +35,7 @@ internal static class BootHandler
 
         if (draft.Start.Osd(osd) is { Up: true })
         {
-            // A process that was never seen down: PGs must see its end, so the new one comes up in an epoch of its own.
+            // The old process was never marked down. PGs must see it end, so the new one comes up in a later epoch.
             if (state.Up)
             {
                 DownHandler.MarkDown(draft, osd, state, DownCause.ProcessGone, "it booted again");
@@ -51,7 +51,7 @@ internal static class BootHandler
 
         if (draft.Map.Keys.ObjectionTo(osd.ToString(), boot.Generation) is { } revocation)
         {
-            return ChangeResult.Refused(revocation); // It was taken back while the boot waited to be proposed.
+            return ChangeResult.Refused(revocation); // The key was revoked while the boot waited to be proposed.
         }
 
         if (draft.Map.Flags.HasFlag(OsdMapFlags.NoUp))
@@ -101,7 +101,7 @@ internal static class BootHandler
         Place(draft, osd, boot);
     }
 
-    // A location that cannot be must not keep the data away: the OSD comes up where it is, and the event says what is wrong.
+    // An invalid location must not make the data unavailable. The OSD comes up where it is, and an event says what is wrong.
     private static void Place(Draft draft, OsdId osd, OsdBooted boot)
     {
         if (boot.Location.Count == 0)
@@ -126,7 +126,7 @@ internal static class BootHandler
                 draft.Map = draft.Map with { Crush = editor.ToMap() };
             }
 
-            // Somebody may have put it there by hand: without a word its data would move back, and nobody knew why.
+            // An admin may have moved the OSD by hand. Without this event its data would move back and nobody would know why.
             if (before.Length > 0 && draft.Map.Crush.Tree.LocationOf(osd.Value)[0] is var now && now != before[0])
             {
                 Say(draft, osd, HealthSeverity.HealthOk, $"{osd} moved from {before[0]} to {now}, as its crush_location says");

@@ -32,8 +32,8 @@ internal static class DownHandler
     /// Each time an OSD stops answering within the period beyond the allowed number doubles the time that its next boot has to wait.
     /// </summary>
     /// <remarks>
-    /// A flapping OSD costs every PG it holds a peering each time. Crashes and stops don't count: a process that restarts
-    /// says itself that it was gone. Source of the idea: Ceph, <c>osd_max_markdown_count</c> and its laggy estimates.
+    /// Each flap makes every PG on the OSD peer again. Crashes and stops don't count, since a process that restarts reports that itself.
+    /// The idea is from Ceph's <c>osd_max_markdown_count</c> and its laggy estimates.
     /// </remarks>
     private static OsdRecord Damp(Draft draft, OsdRecord record)
     {

@@ -24,7 +24,7 @@ internal static class PgTempHandler
         return ChangeResult.Ok();
     }
 
-    // Only who speaks for the PG in this very map may change who serves it: a late request of an earlier primary is dropped.
+    // Only the PG's primary in the current map may change its acting set. A late request from an earlier primary is dropped.
     private static void Set(Draft draft, OsdId osd, PgId pg, ImmutableArray<OsdId> acting)
     {
         OsdMap map = draft.Map;
@@ -50,7 +50,7 @@ internal static class PgTempHandler
         }
     }
 
-    /// <summary>Asked for again before the map with it came: no reason for another epoch.</summary>
+    /// <summary>A request that is repeated before its map has arrived should not cause another epoch.</summary>
     private static bool IsSet(OsdMap map, PgId pg, ImmutableArray<OsdId> acting) =>
         map.PgTemp.TryGetValue(pg, out ImmutableArray<OsdId> present) && present.SequenceEqual(acting);
 }
