@@ -17,10 +17,10 @@ public sealed record CrashBook
 
     public static CrashBook Empty { get; } = new();
 
-    /// <summary>Oldest first.</summary>
+    /// <summary>The reports, oldest first.</summary>
     public ImmutableList<CrashReport> Reports { get; private init; } = [];
 
-    /// <summary>The report without what is too long to be kept.</summary>
+    /// <summary>Returns a copy of the report that is cut down to the size limits.</summary>
     public static CrashReport Bound(CrashReport report)
     {
         CrashReport bound = report.Clone();
@@ -39,7 +39,7 @@ public sealed record CrashBook
     {
         if (Reports.Exists(r => r.Id == report.Id))
         {
-            return this; // Its daemon did not hear that we have it.
+            return this; // The daemon missed our acknowledgement and sent it again.
         }
 
         ImmutableList<CrashReport> reports = Reports.Add(report);
