@@ -11,7 +11,7 @@ namespace Cairn.Monitor.State.Commands;
 /// </summary>
 internal static partial class AuthHandler
 {
-    // They travel with every full map.
+    // There is a limit because every full map carries the list.
     private const int ClientsMax = 10_000;
     private const int CapsCharsMax = 1024;
 

@@ -43,7 +43,7 @@ internal static partial class ClusterHandler
 
     public static ChangeResult AddToBlocklist(Draft draft, BlocklistAdd command)
     {
-        // OSDs look for the very words: others would stop nobody, which who fences a client off must not find out later.
+        // OSDs match the name exactly, so any other form would block nobody. Someone who fences a client must learn that now.
         if (draft.Rules >= Rules.SoundPlaces ? !Bannable().IsMatch(command.Who) : command.Who.Length is 0 or > 200)
         {
             return ChangeResult.Invalid($"'{command.Who}' is no client: expected client.NAME, or client.NAME:NUMBER for one process of it");

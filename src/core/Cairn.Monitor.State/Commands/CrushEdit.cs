@@ -17,7 +17,7 @@ internal static class CrushEdit
         return Store(draft, editor.ToMap(), force, done);
     }
 
-    /// <summary>Refuses a map on which a pool finds fewer places than it wants and has now.</summary>
+    /// <summary>Stores a CRUSH map. It is refused if a pool could then place fewer copies than it wants, and fewer than now.</summary>
     public static ChangeResult Store(Draft draft, CrushMap crush, bool force, string done)
     {
         if (draft.Rules >= Rules.CheckedEdits)

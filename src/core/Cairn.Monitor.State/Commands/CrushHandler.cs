@@ -95,7 +95,7 @@ internal static class CrushHandler
     {
         if (draft.Map.Crush.Tree.FindBucket(command.Bucket) is null)
         {
-            // Sent again after the answer was lost, or said twice by a script: nothing is left to do.
+            // If the new name exists, the command was resent after a lost reply or repeated by a script, and nothing is left to do.
             return draft.Map.Crush.Tree.FindBucket(command.NewName) is null
                 ? ChangeResult.NotFound($"there is no bucket '{command.Bucket}'")
                 : ChangeResult.Ok($"bucket is already called '{command.NewName}'");
@@ -115,8 +115,8 @@ internal static class CrushHandler
         ?? CrushEdit.Apply(draft, command.Force, $"'{command.Source}' and '{command.Target}' swapped", editor => editor.SwapBuckets(
             command.Source, command.Target));
 
-    // As in Ceph, the lowest bucket named that exists decides where it goes. If that one is elsewhere, so is the item, and its data would
-    // follow.
+    // As in Ceph, the lowest named bucket that exists decides where the item goes. If that bucket is not where the command says, the item
+    // and its data would end up in the wrong place, so the move is refused.
     private static void RequirePlace(CrushTree tree, string item, CrushLocation[] location)
     {
         int id = tree.FindItem(item)!.Value;
@@ -138,7 +138,7 @@ internal static class CrushHandler
 
     public static bool IsWeight(double weight) => weight is >= 0 and <= WeightMax;
 
-    /// <summary>As people type it.</summary>
+    /// <summary>Formats a weight as people type it.</summary>
     public static string Text(double weight) => weight.ToString("0.#####", CultureInfo.InvariantCulture);
 
     public static ChangeResult BadWeight() => ChangeResult.Invalid($"a CRUSH weight is between 0 and {WeightMax}");

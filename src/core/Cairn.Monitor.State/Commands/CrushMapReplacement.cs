@@ -13,7 +13,7 @@ internal static class CrushMapReplacement
     private const uint OldWeightMax = CrushText.PacificDeviceWeightMax << 16;
     private const int TextCharsMax = 16 << 20;
 
-    /// <summary>Of one rule; those in use have three to ten.</summary>
+    /// <summary>The most steps in one rule. Real rules have three to ten.</summary>
     private const int StepsMax = 100;
 
     public static ChangeResult Set(Draft draft, CrushSetMap command)
@@ -81,7 +81,7 @@ internal static class CrushMapReplacement
             return $"CRUSH rule '{longest.Name}' has {longest.Steps.Length} steps, at most {StepsMax} are allowed";
         }
 
-        // With all devices out nothing is found, after all the tries that there are.
+        // With all devices out, CRUSH uses up all its tries and finds nothing. That is the worst case.
         int[] places = new int[PlacesTried];
         long spent = 0;
         foreach (CrushRule rule in crush.Rules.Values)

@@ -34,7 +34,7 @@ internal static class CrushWeightSetHandler
             $"{command.Item} reweighted to {string.Join(' ', command.Weights.Select(CrushHandler.Text))} in {set.Name}",
             editor => editor.ReweightInSet(set.Id, command.Item, [.. command.Weights.Select(FixedPoint.From)]));
 
-    /// <returns>Null: there is no such pool.</returns>
+    /// <returns>Null if there is no such pool.</returns>
     private static WeightSet? Find(Draft draft, string poolName)
     {
         Pool? pool = draft.Map.FindPool(poolName);

@@ -51,7 +51,7 @@ internal static class OsdHolds
             return ChangeResult.NotFound($"osd.{unknown} does not exist");
         }
 
-        // Two people who ask at the same time may both hear yes, each for a host that the other one counts on.
+        // Two admins who ask at the same time may both be told yes, each for a host that the other is counting on.
         return command is { Maintenance: true, Release: false, Force: false }
             && draft.Osds.Any(o => o.Value.InMaintenance && !command.Counted.Contains(o.Key.Value) && !command.Osds.Contains(o.Key.Value))
             ? ChangeResult.Refused("another host went into maintenance just now: ask again")

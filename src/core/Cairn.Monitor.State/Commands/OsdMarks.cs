@@ -69,7 +69,7 @@ internal static class OsdMarks
         });
     }
 
-    // All or nothing: an unknown id among many changes none.
+    // Changes all of the OSDs or none: one unknown id fails the whole command.
     private static ChangeResult ForEach(
         Draft draft, IReadOnlyList<int> ids, string done, Action<OsdId, OsdState> change, Func<OsdState, string?>? objection = null)
     {

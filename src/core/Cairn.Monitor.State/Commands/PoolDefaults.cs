@@ -23,7 +23,7 @@ public sealed record PoolDefaults(int Size, int MinSize, uint PgNum, bool Autosc
         pool.Size = defaultSize ? Size : pool.Size;
         pool.Autoscale |= Autoscale && pool.PgNum == 0;
         pool.PgNum = pool.PgNum == 0 ? PgNum : pool.PgNum;
-        // The default of min_size belongs to the default size; another size gets the rule.
+        // The default min_size only fits the default size. For any other size it is left at 0, which means size - size / 2.
         pool.MinSize = pool.MinSize > 0 ? pool.MinSize : defaultSize ? MinSize : 0;
         return filled;
     }

@@ -21,7 +21,7 @@ internal static class PoolLimits
         : pgpNum < 1 || pgpNum > pgNum ? $"pgp_num {pgpNum} is not between 1 and pg_num, {pgNum}"
         : null;
 
-    /// <summary>Why the OSDs there are can't hold the pool, or null.</summary>
+    /// <summary>Why the existing OSDs can't hold the pool, or null if they can.</summary>
     public static string? CheckFit(Draft draft, string name, int size, uint pgNum, CrushRule rule, long replaced = -1)
     {
         OsdMap map = draft.Map;
@@ -42,12 +42,12 @@ internal static class PoolLimits
     /// <summary>
     /// How many copies the rule finds places for, as if every OSD that exists were in and up: failures pass, the hierarchy stays.
     /// </summary>
-    /// <param name="rules">Of the entry: later ones give up on a rule that takes too long.</param>
+    /// <param name="rules">The entry's rules. Newer versions give up on a CRUSH rule that takes too long.</param>
     /// <param name="weightSet">The pool's id, whose weight set counts if it has one.</param>
-    /// <param name="spent">How many items CRUSH has looked at for the answer.</param>
+    /// <param name="spent">How many items CRUSH examined to find the answer.</param>
     public static int CopiesPlaceable(OsdMap map, CrushRule rule, int wanted, uint rules, long weightSet, out long spent)
     {
-        // CRUSH gives up on single inputs where it is hard; so many of them don't fail together by chance.
+        // CRUSH may give up on a single input when placement is hard, but this many inputs don't all fail by chance.
         const int Inputs = 64;
         uint[] weights = new uint[map.Osds.Length];
         for (int i = 0; i < weights.Length; i++)

@@ -31,7 +31,7 @@ internal static class PoolVariables
             draft.SetPool(changed with { LastChange = draft.Next });
         }
 
-        // A slip of the pen must not pass for a setting.
+        // A typo must not look like a setting that took effect.
         string note = changed.Options.ContainsKey(command.Variable) && PoolOptions.Find(command.Variable, draft.Rules) is null
             ? ", which is kept, but means nothing to the cluster"
             : command.Variable == "pg_num" && PoolOptions.IsAutoscaled(pool) && !PoolOptions.IsAutoscaled(changed)
@@ -65,7 +65,7 @@ internal static class PoolVariables
             return (null, ChangeResult.Refused($"pool '{pool.Name}' has the flag nosizechange"));
         }
 
-        // Following Ceph: min_size keeps its distance unless it was lowered by hand.
+        // As in Ceph, min_size follows the size unless it was set by hand.
         int minSize = pool.MinSize == pool.Size - (pool.Size / 2) ? (int)(size - (size / 2)) : Math.Min(pool.MinSize, (int)size);
         if (PoolLimits.CheckCopies((int)size, minSize) is { } wrong)
         {
@@ -148,7 +148,7 @@ internal static class PoolVariables
             : (pool with { CrushRule = rule.Id }, null);
     }
 
-    /// <summary>One that any value will do for.</summary>
+    /// <summary>Sets an option that needs no check against the cluster.</summary>
     private static (Pool?, ChangeResult?) Option(Pool pool, PoolSet command, PoolOption option)
     {
         if (option.Unit == PoolUnit.Flag)
@@ -166,7 +166,7 @@ internal static class PoolVariables
             : Bad(command, option.Unit == PoolUnit.Seconds ? "a number of seconds" : "a number, 0 for no limit");
     }
 
-    /// <summary>What means nothing to this version is kept for those to whom it does.</summary>
+    /// <summary>Stores an option that this version does not know, for other software to use.</summary>
     private static (Pool?, ChangeResult?) Keep(Pool pool, PoolSet command) =>
         command.Variable.Length is 0 or > OptionCharsMax || command.Value.Length > OptionCharsMax
             ? (null, ChangeResult.Invalid($"an option's name and value have at most {OptionCharsMax} characters"))
