@@ -13,9 +13,9 @@ public static class BalancerJudge
         | PgStates.Degraded | PgStates.Undersized | PgStates.Stale
         | PgStates.Inconsistent | PgStates.RecoveryUnfound | PgStates.BackfillTooFull | PgStates.RecoveryTooFull | PgStates.Unknown;
 
-    /// <summary>What is to be done now; an empty plan if nothing is, or may be.</summary>
+    /// <summary>Plans the next moves. The plan is empty if none are needed or allowed.</summary>
     /// <param name="map">The newest map.</param>
-    /// <param name="pgs">Every PG of it, as the leader sees it.</param>
+    /// <param name="pgs">Every PG of the map, as the leader sees it.</param>
     public static BalancerPlan Judge(OsdMap map, IReadOnlyCollection<PgView> pgs, BalancerOptions options)
     {
         int moves = Objection(map, pgs, options) is null ? MovesMax(map, pgs, options.MisplacedRatioMax) : 0;
