@@ -12,7 +12,7 @@ public sealed record ChangeResult(CommandStatus Status, string Message)
     /// <summary>The number of one that was made; 0 otherwise.</summary>
     public ulong Snapshot { get; init; }
 
-    /// <summary>The generation that a new certificate needs, after keys were taken back or a token was used; 0 otherwise.</summary>
+    /// <summary>The generation that a new certificate needs, after keys were revoked or a token was used; 0 otherwise.</summary>
     public uint Generation { get; init; }
 
     /// <summary>The entity whose token was used; empty otherwise.</summary>
@@ -21,12 +21,12 @@ public sealed record ChangeResult(CommandStatus Status, string Message)
     /// <summary>The epoch that holds the change, or the current one if nothing had to change.</summary>
     public uint Epoch { get; init; }
 
-    /// <summary>Not now: propose it again, after <see cref="RetryAfterMs"/>.</summary>
+    /// <summary>Whether the change can't be made yet, and should be proposed again after <see cref="RetryAfterMs"/>.</summary>
     public bool Retry { get; init; }
 
     public long RetryAfterMs { get; init; }
 
-    /// <summary>The command was refused, and finding that out may have taken long. It is not worth finding out again.</summary>
+    /// <summary>Whether the command was refused after a check that may have taken long, and should not be repeated.</summary>
     public bool WasCostly { get; init; }
 
     public static ChangeResult Ok(string message = "") => new(CommandStatus.Ok, message);

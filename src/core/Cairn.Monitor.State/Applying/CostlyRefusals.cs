@@ -10,9 +10,9 @@ namespace Cairn.Monitor.State.Applying;
 public static class CostlyRefusals
 {
     /// <summary>Replaces such commands in an entry that the leader has tried out.</summary>
-    /// <param name="entry">It is changed.</param>
-    /// <param name="tried">What came of each of its changes.</param>
-    /// <returns>Whether there were any.</returns>
+    /// <param name="entry">The entry, which is changed in place.</param>
+    /// <param name="tried">The result of each of its changes in the trial run.</param>
+    /// <returns>Whether any command was replaced.</returns>
     public static bool TakeOut(LogEntry entry, IReadOnlyList<ChangeResult> tried)
     {
         bool hasAny = false;

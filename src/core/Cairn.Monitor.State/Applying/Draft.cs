@@ -29,10 +29,10 @@ internal sealed class Draft
 
     public MonitorState Before { get; }
 
-    /// <summary>The map as the entry found it.</summary>
+    /// <summary>The map before the entry.</summary>
     public OsdMap Start { get; }
 
-    /// <summary>The map as it will be, but for its epoch.</summary>
+    /// <summary>The map after the entry, except for its epoch.</summary>
     public OsdMap Map { get; set; }
 
     /// <summary>The epoch that changes will be part of.</summary>
@@ -46,10 +46,10 @@ internal sealed class Draft
 
     public Limits Limits { get; }
 
-    /// <summary>To change the hierarchy as the entry's rules say.</summary>
+    /// <summary>Creates an editor for the CRUSH map that follows the entry's rules.</summary>
     public CrushEditor EditCrush() => new(Map.Crush) { JoinsWeightSets = Rules >= Applying.Rules.CheckedEdits };
 
-    /// <summary>The version of <see cref="Applying.Rules"/> that the entry goes by.</summary>
+    /// <summary>The version of <see cref="Applying.Rules"/> that applies to the entry.</summary>
     public uint Rules { get; }
 
     public ImmutableSortedDictionary<OsdId, OsdRecord> Osds { get; set; }
@@ -62,7 +62,7 @@ internal sealed class Draft
 
     public CrashBook Crashes { get; set; }
 
-    /// <summary>History before this epoch may go; none: leave it.</summary>
+    /// <summary>The history before this epoch may be trimmed. If it is none, no trim was requested.</summary>
     public Epoch TrimBefore { get; set; }
 
     public List<StateEvent> Events { get; } = [];
@@ -84,13 +84,13 @@ internal sealed class Draft
 
     public void SetPool(Pool pool) => Map = Map with { Pools = Map.Pools.SetItem(pool.Id, pool) };
 
-    /// <summary>Forgets it if there is nothing more to say of it.</summary>
+    /// <summary>Stores a namespace's state, or removes it from the map if the state is empty.</summary>
     public void SetNamespace(NamespaceState state) => Map = Map with
     {
         Namespaces = state.IsEmpty ? Map.Namespaces.Remove(state.Id) : Map.Namespaces.SetItem(state.Id, state with { Generation = Next }),
     };
 
-    /// <summary>Why an OSD went up, down, in or out: for the event that the change becomes.</summary>
+    /// <summary>Records why an OSD went up, down, in or out. The reason appears in the change's event.</summary>
     public void Explain(OsdId osd, string reason) => _reasons[osd] = reason;
 
     public string ReasonFor(OsdId osd) => _reasons.TryGetValue(osd, out string? reason) && reason.Length > 0 ? $": {reason}" : "";

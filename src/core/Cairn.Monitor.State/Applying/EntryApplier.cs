@@ -16,7 +16,7 @@ using Google.Protobuf;
 
 namespace Cairn.Monitor.State.Applying;
 
-/// <summary>Takes the state over one log entry: each change edits the draft, and the draft becomes at most one epoch.</summary>
+/// <summary>Applies one log entry to the state. Each change edits the draft, and the draft becomes at most one new epoch.</summary>
 internal static class EntryApplier
 {
     public static AppliedEntry Apply(MonitorState state, LogEntry entry)
@@ -35,7 +35,7 @@ internal static class EntryApplier
     private static AppliedEntry ApplyBeforeGenesis(MonitorState state, LogEntry entry, uint rules)
     {
         var results = entry.Changes.Select(_ => ChangeResult.Refused("the cluster has no map yet")).ToArray();
-        // Commands may come before the first leader has made the cluster.
+        // Commands may arrive before the first leader has created the cluster.
         int genesis = Enumerable.Range(0, entry.Changes.Count).FirstOrDefault(i => entry.Changes[i].Genesis is not null, -1);
         if (genesis < 0)
         {
@@ -137,7 +137,9 @@ internal static class EntryApplier
         _ => ChangeResult.Invalid("the change is of a kind that this version does not know"),
     };
 
-    /// <returns>The answer to a command that has had one, or that has no id. Null: it is new, and its answer will be remembered.</returns>
+    /// <returns>
+    /// The earlier answer if the command is a repeat, or an error if it has no id. Null if it is new; its answer will then be remembered.
+    /// </returns>
     private static ChangeResult? AnswerOnce(
         ByteString commandId, CommandMemory memory, List<(Guid Id, int Index)> fresh, ChangeResult[] results, int index)
     {
@@ -179,7 +181,7 @@ internal static class EntryApplier
         }
         catch (CrushException refused)
         {
-            // An edit the hierarchy does not allow. Handlers store what they made last, so nothing has changed yet.
+            // The CRUSH map does not allow this edit. Handlers store their result last, so nothing has changed yet.
             Invariant.Require(ReferenceEquals(map, draft.Map), "a refused command changed the map");
             return ChangeResult.Refused(refused.Message);
         }

@@ -33,7 +33,7 @@ internal static class MapTidier
         };
         foreach ((PgId pg, ImmutableArray<OsdId> acting) in map.PgTemp)
         {
-            // With few of its OSDs up it serves nobody, but they may be all that the up set can be filled from.
+            // A pg_temp below min_size serves no clients, but its OSDs may be the only source for backfilling the up set.
             int needed = rules >= Rules.SoundPlaces ? 1 : Math.Max(1, map.Pools[pg.Pool].MinSize);
             if (acting.Count(map.IsUp) < needed || acting.SequenceEqual(map.MapPg(pg).Up))
             {

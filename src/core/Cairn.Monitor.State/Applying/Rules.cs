@@ -39,7 +39,7 @@ public static class Rules
     /// </summary>
     public const uint NamespaceWriters = 5;
 
-    /// <summary>The map has snapshots of namespaces. No OSD comes up any more whose program would not keep what they show.</summary>
+    /// <summary>The map has snapshots of namespaces. An OSD whose release would not preserve them can no longer come up.</summary>
     public const uint Snapshots = ProgramRules.Snapshots;
 
     /// <summary>
@@ -55,10 +55,10 @@ public static class Rules
     /// </summary>
     public const uint Operations = ProgramRules.Operations;
 
-    /// <summary>The newest that this program can apply.</summary>
+    /// <summary>The newest version that this release can apply.</summary>
     public const uint Newest = ProgramRules.Newest;
 
-    /// <summary>What a version brought, in a few words for people.</summary>
+    /// <summary>Describes in a few words what a version added, for messages to people.</summary>
     public static string Describe(uint version) => version switch
     {
         OneHistory => "a history that can't be taken for another, monitors that are changed by command, bans that no wall clock ends",
@@ -69,9 +69,9 @@ public static class Rules
         _ => $"what came with version {version}",
     };
 
-    /// <summary>Which version the next entry goes by: a monitor that does not know it could not go on.</summary>
-    /// <param name="reached">The newest that the log has: there is no way back from it.</param>
-    /// <param name="known">What each monitor understands; 0 of one that was not heard, or has not said.</param>
+    /// <summary>Chooses the version for the next entry. Every monitor must know it, or that monitor could not apply the entry.</summary>
+    /// <param name="reached">The newest version in the log. The cluster can't go back from it.</param>
+    /// <param name="known">The version that each monitor understands; 0 for one that has not been heard or has not said.</param>
     public static uint Agreed(uint reached, IEnumerable<uint> known) =>
         Math.Max(reached, known.Min(static k => k == 0 ? ProgramRules.Unannounced : k));
 
