@@ -11,7 +11,7 @@ public static class CentralOptions
     /// The options of <c>global</c>, of the entity's type and of itself: the least specific first, so that a later one takes the place of
     /// an earlier.
     /// </summary>
-    /// <param name="entity">"osd.3"; empty: all options of all sections.</param>
+    /// <param name="entity">A name such as "osd.3". If it is empty, the options of all sections are returned.</param>
     public static IEnumerable<KeyValuePair<ConfigKey, string>> For(ImmutableSortedDictionary<ConfigKey, string> options, string entity)
     {
         string type = entity.Split('.')[0];
@@ -20,10 +20,12 @@ public static class CentralOptions
             .OrderBy(o => o.Key.Section == "global" ? 0 : o.Key.Section == type ? 1 : 2);
     }
 
-    /// <summary>Names what <see cref="For"/> gives: who has it need not ask again while this stays.</summary>
+    /// <summary>
+    /// A digest of what <see cref="For"/> returns. A daemon need not fetch its options again while the digest stays the same.
+    /// </summary>
     public static ulong DigestFor(ImmutableSortedDictionary<ConfigKey, string> options, string entity)
     {
         string text = string.Join('\n', For(options, entity).Select(static o => $"{o.Key.Section}/{o.Key.Name}={o.Value}"));
-        return Math.Max(XxHash3.HashToUInt64(Encoding.UTF8.GetBytes(text)), 1); // 0 is that of an older program.
+        return Math.Max(XxHash3.HashToUInt64(Encoding.UTF8.GetBytes(text)), 1); // 0 is what an older release sends.
     }
 }

@@ -41,6 +41,6 @@ public sealed record CommandMemory
         return new CommandMemory { Results = results, Order = order };
     }
 
-    /// <summary>Oldest first.</summary>
+    /// <summary>Lists the remembered results, oldest first.</summary>
     public IEnumerable<KeyValuePair<Guid, CommandResult>> InOrder() => Order.Select(id => KeyValuePair.Create(id, Results[id]));
 }

@@ -29,7 +29,7 @@ public sealed record MonitorState
     /// <summary>What is known of OSDs beyond the map.</summary>
     public ImmutableSortedDictionary<OsdId, OsdRecord> Osds { get; init; } = ImmutableSortedDictionary<OsdId, OsdRecord>.Empty;
 
-    /// <summary>Answers given, so that a command sent again is not applied again.</summary>
+    /// <summary>The answers to recent commands, so that a resent command is not applied twice.</summary>
     public CommandMemory Commands { get; init; } = CommandMemory.Empty;
 
     public ImmutableSortedDictionary<ConfigKey, string> Config { get; init; } = ImmutableSortedDictionary<ConfigKey, string>.Empty;
@@ -37,13 +37,13 @@ public sealed record MonitorState
     public ImmutableSortedDictionary<string, HealthMute> Mutes { get; init; } =
         ImmutableSortedDictionary.Create<string, HealthMute>(StringComparer.Ordinal);
 
-    /// <summary>Who had what done, and since when health is as it is.</summary>
+    /// <summary>The cluster log: who ran which command, and when the health changed.</summary>
     public ClusterLog Log { get; init; } = ClusterLog.Empty;
 
     /// <summary>Daemons that crashed.</summary>
     public CrashBook Crashes { get; init; } = CrashBook.Empty;
 
-    /// <summary>By the wall clock of who wrote the newest entry: for people only.</summary>
+    /// <summary>The wall clock time of the leader that wrote the newest entry. It is only shown to people.</summary>
     public long StampUnixMs { get; init; }
 
     /// <summary>
@@ -59,7 +59,7 @@ public sealed record MonitorState
 
     public Epoch Epoch => Map?.Epoch ?? Epoch.None;
 
-    /// <summary>Applies a log entry; at most one new epoch comes of it.</summary>
+    /// <summary>Applies a log entry, which makes at most one new epoch.</summary>
     public AppliedEntry Apply(LogEntry entry) => EntryApplier.Apply(this, entry);
 
     /// <summary>

@@ -10,16 +10,18 @@ public sealed record OsdRecord
     /// <summary>When it was marked down; 0 while up.</summary>
     public long DownSinceUnixMs { get; init; }
 
-    /// <summary>When it was marked down for not answering, ascending, within the flap period. Stops and crashes don't count.</summary>
+    /// <summary>
+    /// The times within the flap period when the OSD was marked down for not answering, ascending. Stops and crashes don't count.
+    /// </summary>
     public ImmutableArray<long> FlapDownsUnixMs { get; init; } = [];
 
-    /// <summary>It may not boot before.</summary>
+    /// <summary>The OSD may not boot before this time.</summary>
     public long HoldUntilUnixMs { get; init; }
 
-    /// <summary>The in-weight to give back when it boots after it was marked out automatically.</summary>
+    /// <summary>The weight to restore when the OSD is marked in again.</summary>
     public uint WeightBeforeOut { get; init; }
 
-    /// <summary>Of the process that booted last.</summary>
+    /// <summary>Identifies the process that booted last.</summary>
     public ulong Incarnation { get; init; }
 
     /// <summary>
@@ -27,10 +29,12 @@ public sealed record OsdRecord
     /// </summary>
     public uint Rules { get; init; }
 
-    /// <summary>It has the flag noout for itself: it stays in, however long it is down.</summary>
+    /// <summary>Whether the OSD has its own noout flag, so that it stays in however long it is down.</summary>
     public bool NoOut { get; init; }
 
-    /// <summary>Its host is in maintenance: it stays in, and whoever asks whether others may stop is answered as if it were gone.</summary>
+    /// <summary>
+    /// Whether the OSD's host is in maintenance. The OSD stays in, but counts as gone when deciding whether others may stop.
+    /// </summary>
     public bool InMaintenance { get; init; }
 
     public bool Equals(OsdRecord? other) =>

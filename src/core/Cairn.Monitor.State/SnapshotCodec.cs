@@ -50,9 +50,9 @@ public static class SnapshotCodec
         return snapshot.ToByteArray();
     }
 
-    /// <exception cref="InvalidProtocolBufferException">The bytes are no snapshot.</exception>
+    /// <exception cref="InvalidProtocolBufferException">The bytes are not a snapshot.</exception>
     /// <exception cref="MapFormatException">A map in it is not valid.</exception>
-    /// <exception cref="NewerProgramException">A newer program made it.</exception>
+    /// <exception cref="NewerProgramException">A newer release wrote it.</exception>
     public static MonitorState Decode(ReadOnlySpan<byte> bytes)
     {
         MonitorSnapshot snapshot = MonitorSnapshot.Parser.ParseFrom(bytes);

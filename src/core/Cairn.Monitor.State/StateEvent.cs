@@ -24,10 +24,10 @@ public enum StateEventKind
     Namespace,
 }
 
-/// <summary>Something happened that an operator knows by name.</summary>
+/// <summary>An event that is worth showing to an operator.</summary>
 /// <param name="Osd">The OSD it is about, or <see cref="OsdId.Nobody"/>.</param>
 public sealed record StateEvent(StateEventKind Kind, HealthSeverity Severity, string Message, Epoch Epoch, OsdId Osd)
 {
-    /// <summary>By the stamp of the log entry.</summary>
+    /// <summary>The timestamp of the log entry.</summary>
     public long UnixMs { get; init; }
 }
