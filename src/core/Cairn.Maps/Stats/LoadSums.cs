@@ -10,7 +10,7 @@ public static class LoadSums
     public static double Cost(this ClientLoad load) => load.ReadOps + load.WriteOps + ((load.ReadBytes + load.WriteBytes) / BytesPerOp);
 
     /// <summary>Adds a multiple of another load's numbers to this one.</summary>
-    /// <returns>This one.</returns>
+    /// <returns>This load, which has been changed in place.</returns>
     public static ClientLoad Add(this ClientLoad sum, ClientLoad other, double factor = 1)
     {
         sum.ReadOps += other.ReadOps * factor;
@@ -22,7 +22,7 @@ public static class LoadSums
         return sum;
     }
 
-    /// <summary>The sum of loads, which names nobody.</summary>
+    /// <summary>The sum of several loads. It names no client.</summary>
     public static ClientLoad Sum(IEnumerable<ClientLoad> loads, long pool = 0) =>
         loads.Aggregate(new ClientLoad { Pool = pool }, static (sum, load) => sum.Add(load));
 
