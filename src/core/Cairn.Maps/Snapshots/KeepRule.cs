@@ -28,13 +28,13 @@ public readonly record struct KeepRule(uint EverySeconds, uint EveryMonths, uint
 
     private static readonly (char Unit, uint Seconds)[] s_units = [('w', Week), ('d', Day), ('h', Hour), ('m', Minute), ('s', 1)];
 
-    /// <summary>What is wrong with it; null: nothing.</summary>
+    /// <summary>What is wrong with the rule, or null if it is valid.</summary>
     public string? Fault => EverySeconds == 0 == (EveryMonths == 0) ? "a period is one of seconds, or of months"
         : EverySeconds is > 0 and < SecondsMin ? $"there is a snapshot every {SecondsMin} seconds at most"
         : Count is 0 or > CountMax ? $"1 to {CountMax} are kept, not {Count}"
         : null;
 
-    /// <returns>False: it is not as "hourly=24" or "15m=8".</returns>
+    /// <returns>False unless the text is a valid rule such as "hourly=24" or "15m=8".</returns>
     public static bool TryParse(string text, out KeepRule rule)
     {
         rule = default;

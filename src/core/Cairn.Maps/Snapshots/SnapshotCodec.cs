@@ -62,7 +62,7 @@ internal static class SnapshotCodec
     {
         var wire = new Wire.NamespaceSnapshots { Pool = id.Pool, Name = id.Name };
         ReadOnlySpan<ulong> ids = after.Ids;
-        int first = ids.BinarySearch(before.Newest); // Those that came are newer than all that were.
+        int first = ids.BinarySearch(before.Newest); // New snapshots have higher ids than all earlier ones.
         first = first >= 0 ? first + 1 : ~first;
         Add(wire, ids[first..], after.CreatedUnixS[first..]);
         ulong last = 0;
@@ -93,7 +93,7 @@ internal static class SnapshotCodec
         long unixS = 0;
         for (int i = 0; i < change.Ids.Count; i++)
         {
-            // Of equal length, or the message is none of ours: the index tells.
+            // If the two lists differ in length the message is invalid. A list that is too short throws here.
             created[kept.Count + i] = unixS += change.CreatedUnixS[i];
         }
 

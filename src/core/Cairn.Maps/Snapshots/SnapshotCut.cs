@@ -18,7 +18,7 @@ public static class SnapshotCut
             IReadOnlyList<NamespaceWriter> writers = map.Namespaces.GetValueOrDefault(id)?.Writers ?? [];
             if (writers.Count == 0 && !VolumeNamespace.IsOne(id.Name))
             {
-                return true; // Everybody may write it.
+                return true; // Any client may write the namespace.
             }
 
             processes.UnionWith(writers.Select(static w => (w.Entity, w.Incarnation)));
@@ -27,9 +27,11 @@ public static class SnapshotCut
         return processes.Count > 1;
     }
 
-    /// <summary>Whether a snapshot that was made without a pause needed none, though writers may have come since the decision.</summary>
+    /// <summary>
+    /// Whether a snapshot that was made without a pause really needed none. Writers may have been added since the decision.
+    /// </summary>
     /// <param name="map">A map that has the snapshot.</param>
-    /// <param name="decidedIn">The epoch of the map that <see cref="NeedsPause"/> was asked with.</param>
+    /// <param name="decidedIn">The epoch of the map that was passed to <see cref="NeedsPause"/>.</param>
     public static bool NeededNoPause(OsdMap map, IEnumerable<NamespaceId> namespaces, Epoch decidedIn) =>
         namespaces.All(id => TakeOver.IsAsSeen(map, id, decidedIn));
 }

@@ -11,31 +11,30 @@ namespace Cairn.Maps.Snapshots;
 /// </remarks>
 public sealed record SnapshotSchedule(NamespaceId Id, ImmutableArray<KeepRule> Rules)
 {
-    /// <summary>Numbers of those that it made and answers for, ascending. Some may have been removed by hand.</summary>
+    /// <summary>The ids of the snapshots that this schedule made and manages, ascending. Some may have been removed by hand.</summary>
     public ImmutableArray<ulong> Made { get; init; } = [];
 
-    /// <summary>When it made the last one, by the monitors' wall clock; 0: it has made none.</summary>
+    /// <summary>When the last snapshot was made, on the monitors' wall clock; 0 if none has been.</summary>
     public long LastUnixMs { get; init; }
 
     /// <summary>Whether a new period of any rule has begun since the last snapshot.</summary>
     public bool IsDue(long unixMs) => LastUnixMs == 0 || Rules.Any(rule =>
     {
-        // Clocks of two monitors differ a little: the one behind must not make another of the period before. If it is far behind, it was
-        // the
-        // other that was wrong.
+        // Monitors' clocks differ a little, and one that is behind must not make a second snapshot for the previous period. If it is far
+        // behind, assume that the earlier clock was wrong.
         long passed = rule.PeriodOf(unixMs) - rule.PeriodOf(LastUnixMs);
         return passed is > 0 or < -1;
     });
 
-    /// <summary>Those of <see cref="Made"/> that no rule wants any more.</summary>
-    /// <param name="live">The namespace's.</param>
+    /// <summary>The snapshots in <see cref="Made"/> that no rule keeps any more.</summary>
+    /// <param name="live">The namespace's live snapshots.</param>
     public ImmutableArray<ulong> FindSpare(SnapshotSet live)
     {
         Snapshot[] made = [.. live.All.Where(s => Made.BinarySearch(s.Id) >= 0)];
         HashSet<ulong> wanted = [];
         foreach (KeepRule rule in Rules)
         {
-            // Of each period the first: what is kept for a day at its beginning still is at its end.
+            // Keep the first snapshot of each period, so that the choice for a day does not change as the day goes on.
             Dictionary<long, ulong> kept = [];
             for (int i = made.Length - 1; i >= 0; i--)
             {

@@ -14,8 +14,8 @@ public sealed class SnapshotSet
     private readonly long[] _createdUnixS;
     private byte[]? _encoding;
 
-    /// <param name="ids">Ascending.</param>
-    /// <param name="createdUnixS">One each.</param>
+    /// <param name="ids">The ids, ascending.</param>
+    /// <param name="createdUnixS">The creation time of each snapshot.</param>
     internal SnapshotSet(ulong[] ids, long[] createdUnixS)
     {
         Invariant.Require(ids.Length == createdUnixS.Length, "every snapshot has its time");
@@ -29,7 +29,7 @@ public sealed class SnapshotSet
 
     public bool IsEmpty => _ids.Length == 0;
 
-    /// <summary>0: there is none.</summary>
+    /// <summary>The newest snapshot's id, or 0 if there is none.</summary>
     public ulong Newest => _ids.Length == 0 ? 0 : _ids[^1];
 
     public IEnumerable<Snapshot> All => _ids.Select((id, i) => new Snapshot(id, _createdUnixS[i] * MsPerS));
@@ -40,7 +40,7 @@ public sealed class SnapshotSet
 
     public bool Contains(ulong snapshot) => Array.BinarySearch(_ids, snapshot) >= 0;
 
-    /// <summary>Whether any is newer than <paramref name="since"/>, and not newer than <paramref name="upTo"/>.</summary>
+    /// <summary>Whether any snapshot is newer than <paramref name="since"/> and not newer than <paramref name="upTo"/>.</summary>
     public bool HasWithin(ulong since, ulong upTo)
     {
         int at = Array.BinarySearch(_ids, since);
@@ -48,7 +48,7 @@ public sealed class SnapshotSet
         return at < _ids.Length && _ids[at] <= upTo;
     }
 
-    /// <param name="snapshot">Newer than all others.</param>
+    /// <param name="snapshot">The snapshot to add, which must be newer than all others.</param>
     public SnapshotSet With(Snapshot snapshot)
     {
         Invariant.Require(snapshot.Id > Newest, "snapshots come in order");
@@ -63,6 +63,6 @@ public sealed class SnapshotSet
             : new SnapshotSet([.. kept.Select(i => _ids[i])], [.. kept.Select(i => _createdUnixS[i])]);
     }
 
-    /// <summary>As a part of the map's encoding. Kept: of thousands of sets an epoch changes few.</summary>
+    /// <summary>This set's part of the map's encoding. It is cached, since an epoch changes few of thousands of sets.</summary>
     internal byte[] EncodingFor(NamespaceId id) => _encoding ??= SnapshotCodec.Encode(id, this);
 }
