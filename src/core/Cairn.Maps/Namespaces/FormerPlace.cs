@@ -11,12 +11,14 @@ namespace Cairn.Maps.Namespaces;
 /// <param name="IsTaken">Others have written since, or were to: what those clients know is out of date.</param>
 public sealed record FormerPlace(string Name, bool Shares, bool IsTaken)
 {
-    /// <summary>It travels with every map. Of places that are older nobody knows any more that they had clients.</summary>
+    /// <summary>
+    /// The list is bounded because every map carries it. Older places are forgotten, along with the fact that they had clients.
+    /// </summary>
     private const int KeptMax = 32;
 
-    /// <param name="state">As it was.</param>
-    /// <param name="writer">Who takes it.</param>
-    /// <param name="others">Who writes on beside him.</param>
+    /// <param name="state">The namespace's state before the takeover.</param>
+    /// <param name="writer">The writer that takes the namespace.</param>
+    /// <param name="others">The writers that keep writing beside it.</param>
     public static ImmutableArray<FormerPlace> AfterTake(
         NamespaceState state, NamespaceWriter writer, ImmutableArray<NamespaceWriter> others) =>
         Keep(
@@ -24,8 +26,8 @@ public sealed record FormerPlace(string Name, bool Shares, bool IsTaken)
                 .Concat(state.Former.Select(f => f with { IsTaken = f.IsTaken || !f.Shares || !writer.Shares }))
                 .Where(f => f.Name != writer.Place && !others.Any(o => o.IsAt(f.Name))));
 
-    /// <param name="writer">Who no longer writes.</param>
-    /// <param name="isForced">He did not let go by himself.</param>
+    /// <param name="writer">The writer that stops writing.</param>
+    /// <param name="isForced">Whether the writer was evicted, rather than releasing the namespace itself.</param>
     public static ImmutableArray<FormerPlace> AfterEnd(NamespaceState state, NamespaceWriter writer, bool isForced) =>
         Keep(state.Former.Insert(0, new FormerPlace(writer.Place, writer.Shares, isForced)));
 

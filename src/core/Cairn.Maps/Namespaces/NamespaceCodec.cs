@@ -38,7 +38,7 @@ internal static class NamespaceCodec
         return wire;
     }
 
-    /// <summary>Of an incremental: it is no more.</summary>
+    /// <summary>The entry by which an incremental removes a namespace's state.</summary>
     public static Wire.NamespaceEntry Gone(NamespaceId id) => new() { Pool = id.Pool, Name = id.Name };
 
     public static ImmutableSortedDictionary<NamespaceId, NamespaceState> Apply(

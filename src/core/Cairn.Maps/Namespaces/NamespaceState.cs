@@ -16,24 +16,29 @@ public sealed record NamespaceState(NamespaceId Id)
     /// </summary>
     public Epoch Generation { get; init; }
 
-    /// <summary>Who may write, in the order in which they came. None: everybody with the capability, unless it is a volume's.</summary>
+    /// <summary>
+    /// The processes that may write, in order of arrival. If there are none, any client with the capability may write, unless the namespace
+    /// is a volume's.
+    /// </summary>
     public ImmutableArray<NamespaceWriter> Writers { get; init; } = [];
 
-    /// <summary>Where clients of former writers may come back, the newest first.</summary>
+    /// <summary>The places where clients of former writers may reconnect, newest first.</summary>
     public ImmutableArray<FormerPlace> Former { get; init; } = [];
 
-    /// <summary>Null: it is not in the trash.</summary>
+    /// <summary>Null unless the namespace is in the trash.</summary>
     public NamespaceRemoval? Removal { get; init; }
 
-    /// <summary>It says nothing, and need not be kept.</summary>
+    /// <summary>Whether the state holds no information, and need not be kept.</summary>
     public bool IsEmpty => Writers.IsEmpty && Former.IsEmpty && Removal is null;
 
-    /// <summary>As a part of the map's encoding. Kept: of thousands of them an epoch changes few.</summary>
+    /// <summary>This state's part of the map's encoding. It is cached, since an epoch changes few of thousands of namespaces.</summary>
     internal byte[] Encoding => _encoding is { } known && ReferenceEquals(known.State, this)
         ? known.Bytes
         : (_encoding = new EncodingOf(this, NamespaceCodec.Encode(this))).Bytes;
 
-    /// <summary>Others than who wrote from there have taken it since: clients who come back there know nothing of it.</summary>
+    /// <summary>
+    /// Whether another writer has taken the namespace since the one at this place. Clients that reconnect there don't know that.
+    /// </summary>
     public bool IsTakenFrom(string place) => Former.Any(f => f.IsTaken && f.Name == place);
 
     public NamespaceWriter? FindWriter(string entity, ulong incarnation)

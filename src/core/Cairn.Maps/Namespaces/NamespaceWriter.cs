@@ -15,7 +15,7 @@ public sealed record NamespaceWriter(string Entity, ulong Incarnation, string Ho
     /// </summary>
     public string Place { get; init; } = "";
 
-    /// <summary>Others may write beside it.</summary>
+    /// <summary>Whether other processes may write at the same time.</summary>
     public bool Shares { get; init; }
 
     public bool IsAt(string place) => place.Length > 0 && Place == place;

@@ -12,10 +12,10 @@ namespace Cairn.Maps.Namespaces;
 /// </remarks>
 public static class TakeOver
 {
-    /// <param name="seen">The epoch of the map by which the caller decided.</param>
-    /// <param name="share">Beside those who write now, not in their place.</param>
+    /// <param name="seen">The epoch of the map that the caller based its decision on.</param>
+    /// <param name="share">Whether to join the current writers rather than replace them.</param>
     /// <param name="place">See <see cref="NamespaceWriter.Place"/>.</param>
-    /// <param name="shares">Others may write beside it.</param>
+    /// <param name="shares">Whether other processes may write at the same time.</param>
     public static Command Ask(
         NamespaceId id,
         Epoch seen,
@@ -50,7 +50,7 @@ public static class TakeOver
     /// <summary>
     /// Who has to answer before the new writer may begin. Those that split off later have their parent's map, or a newer one.
     /// </summary>
-    /// <param name="map">Of the epoch in which it was taken, or a later one.</param>
+    /// <param name="map">The map of the epoch in which the namespace was taken, or a later one.</param>
     public static IEnumerable<PgId> PgsToAnswer(OsdMap map, long pool)
     {
         uint count = map.Pools.TryGetValue(pool, out Pool? found) ? found.PgNum : 0;
