@@ -11,10 +11,13 @@ public sealed record MonitorMap
     /// <summary>Grows with each change of <see cref="Members"/>; 0: <see cref="None"/>.</summary>
     public uint Version { get; init; }
 
-    /// <summary>By name. More than half of them decide.</summary>
+    /// <summary>The members, sorted by name. A majority of them decides.</summary>
     public ImmutableArray<MonitorEntry> Members { get; init; } = [];
 
-    /// <summary>By name. They don't count before they have caught up. One that is a member too moves to this address then.</summary>
+    /// <summary>
+    /// The monitors that are joining, sorted by name. They don't vote until they have caught up. One that is already a member then moves to
+    /// this address.
+    /// </summary>
     public ImmutableArray<MonitorEntry> Joining { get; init; } = [];
 
     public MonitorEntry? Member(string name) => Members.FirstOrDefault(m => m.Name == name);
@@ -48,7 +51,7 @@ public sealed record MonitorMap
         Joining = [.. wire.Joining.Select(FromWire)],
     };
 
-    /// <returns>Null: of <see cref="None"/>.</returns>
+    /// <returns>Null for <see cref="None"/>.</returns>
     public Wire.MonitorMap? ToWire()
     {
         if (Version == 0 && Members.IsEmpty)
