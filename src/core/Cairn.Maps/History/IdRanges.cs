@@ -12,7 +12,7 @@ public sealed class IdRanges
 
     public static IdRanges None { get; } = new([]);
 
-    /// <summary>Ascending, with room between them.</summary>
+    /// <summary>The ranges, ascending and with gaps between them.</summary>
     public ImmutableArray<(long First, long Last)> All { get; }
 
     public bool Contains(long id)

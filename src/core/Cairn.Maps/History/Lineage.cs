@@ -22,9 +22,7 @@ public static class Lineage
     }
 
     /// <inheritdoc cref="Require"/>
-    /// <returns>
-    /// False if something speaks against it. Monitors that were made anew know nothing older than the map that they began with.
-    /// </returns>
+    /// <returns>False if there is evidence against it. Rebuilt monitors know nothing older than the map that they started from.</returns>
     public static bool Descends(OsdMap mine, OsdMap offered, MapPoint? past)
     {
         if (offered.Epoch == mine.Epoch)
@@ -45,7 +43,7 @@ public static class Lineage
         return past is not { } known || Includes(known, mine);
     }
 
-    /// <summary>Whether a history that has this map in its past can have the other one there, too.</summary>
+    /// <summary>Whether a history that contains the known map can also contain ours.</summary>
     private static bool Includes(MapPoint known, OsdMap mine) =>
         known.Epoch == mine.Epoch ? known.Digest == mine.Digest
         : known.Epoch != mine.MilestoneEpoch || mine.Milestone == 0 || known.Digest == mine.Milestone;
