@@ -13,7 +13,7 @@ public static class CrushCodec
 
     public static ByteString Encode(CrushMap map) => Encoded.GetValue(map, static m => ToWire(m).ToByteString());
 
-    /// <exception cref="MapFormatException">The bytes are no CRUSH map, or one that does not hang together.</exception>
+    /// <exception cref="MapFormatException">The bytes are not a CRUSH map, or the map is inconsistent.</exception>
     public static CrushMap Decode(ByteString bytes)
     {
         CrushMap map = MapFormatException.Guard("CRUSH map", bytes, static b => FromWire(Wire.CrushMap.Parser.ParseFrom(b)));

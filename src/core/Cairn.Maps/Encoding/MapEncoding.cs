@@ -18,12 +18,12 @@ internal sealed class MapEncoding
     private readonly MapEncoding? _before;
     private readonly int _firstOfHistory;
 
-    /// <param name="before">Of any other map.</param>
+    /// <param name="before">The encoding of any other map. Pieces that are unchanged are reused from it.</param>
     public MapEncoding(OsdMap map, MapEncoding? before)
     {
         Map = map;
         _before = before;
-        // In the order of the fields' numbers, as one message would be.
+        // The pieces are in field number order, so the bytes are the same as for one message.
         Add(wire =>
         {
             wire.Fsid = ByteString.CopyFrom(map.Fsid.ToByteArray(bigEndian: true));
@@ -79,7 +79,7 @@ internal sealed class MapEncoding
 
     public byte[] ToArray() => Join(_pieces);
 
-    /// <summary>Without the fields that older programs don't know: they check it, too.</summary>
+    /// <summary>The CRC leaves out the fields that older releases don't know, because those releases check it too.</summary>
     public uint ComputeCrc()
     {
         uint crc = 0;
@@ -99,7 +99,7 @@ internal sealed class MapEncoding
             hash.Append(piece);
         }
 
-        return Math.Max(hash.GetCurrentHashAsUInt64(), 1); // 0 is no digest.
+        return Math.Max(hash.GetCurrentHashAsUInt64(), 1); // 0 means "no digest".
     }
 
     /// <summary>The digest of a map that was encoded by whoever sent it.</summary>
@@ -107,7 +107,7 @@ internal sealed class MapEncoding
 
     public bool IsSameAs(MapEncoding other)
     {
-        // Maps with room for as many OSDs have the same pieces; others differ in one of them.
+        // Maps with the same number of OSD slots are cut into the same pieces. Other maps differ in at least one piece.
         bool same = _pieces.Count == other._pieces.Count;
         for (int i = 0; same && i < _pieces.Count; i++)
         {

@@ -16,7 +16,7 @@ public sealed class MapFormatException : Exception
     {
     }
 
-    /// <summary>Runs a decoder; whatever is wrong with the bytes comes out as this exception.</summary>
+    /// <summary>Runs a decoder, and turns any error about the bytes into this exception.</summary>
     internal static TResult Guard<TInput, TResult>(string what, TInput input, Func<TInput, TResult> decode)
     {
         try
