@@ -10,12 +10,12 @@ namespace Cairn.Maps.Checksums;
 /// </summary>
 public static class Crc32CBlocks
 {
-    /// <summary>What one sum covers: the disk's block, and the store's.</summary>
+    /// <summary>The bytes that one checksum covers. It is the block size of the disk and of the store.</summary>
     public const int BlockBytes = 4096;
 
     private static readonly uint OverBlock = Crc32CPolynomial.PowerOfX(BlockBytes * 8);
 
-    // The multiplication by the instruction's own x^32 and the position lost to reflection are taken off beforehand.
+    // The exponent is 33 less: the CRC instruction multiplies by x^32, and bit reflection shifts by one more position.
     private static readonly ulong OverBlockFolded = Crc32CPolynomial.PowerOfX(BlockBytes * 8 - 33);
 
     /// <summary>The CRC of what <paramref name="crc"/> covers followed by whole blocks with these sums.</summary>

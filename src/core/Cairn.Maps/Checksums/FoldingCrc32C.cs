@@ -12,7 +12,7 @@ namespace Cairn.Maps.Checksums;
 /// </summary>
 internal static class FoldingCrc32C
 {
-    /// <summary>Below it, setting up costs more than it gains.</summary>
+    /// <summary>For less data, the setup costs more than it gains.</summary>
     public const int BytesMin = 256;
 
     public const int WideBytesMin = 512;
@@ -23,7 +23,7 @@ internal static class FoldingCrc32C
     private static readonly (ulong Low, ulong High) Over128 = Crc32CPolynomial.FoldOver(128);
 
     /// <summary>Takes in whole groups of 256 bytes, at least one, with 512-bit registers.</summary>
-    [MethodImpl(MethodImplOptions.AggressiveOptimization)] // Hot from the first call on; tiers find it late.
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)] // It is hot at once, and tiering would optimise it late.
     public static uint UpdateWide(uint state, ref ReadOnlySpan<byte> data)
     {
         ref byte at = ref MemoryMarshal.GetReference(data);
@@ -50,7 +50,7 @@ internal static class FoldingCrc32C
     }
 
     /// <summary>Takes in whole groups of 128 bytes, at least one, with 256-bit registers.</summary>
-    [MethodImpl(MethodImplOptions.AggressiveOptimization)] // Hot from the first call on; tiers find it late.
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)] // It is hot at once, and tiering would optimise it late.
     public static uint Update(uint state, ref ReadOnlySpan<byte> data)
     {
         ref byte at = ref MemoryMarshal.GetReference(data);

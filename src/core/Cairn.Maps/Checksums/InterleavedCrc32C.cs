@@ -16,13 +16,13 @@ internal static class InterleavedCrc32C
 
     public const int BytesMin = 3 * StretchBytes;
 
-    // The multiplication by the instruction's own x^32 and the position lost to reflection are taken off beforehand.
+    // The exponents are 33 less: the CRC instruction multiplies by x^32, and bit reflection shifts by one more position.
     private static readonly ulong OverOne = Crc32CPolynomial.PowerOfX(StretchBytes * 8 - 33);
     private static readonly ulong OverTwo = Crc32CPolynomial.PowerOfX(2 * StretchBytes * 8 - 33);
 
     public static bool IsSupported => Sse42.X64.IsSupported && Pclmulqdq.IsSupported;
 
-    [MethodImpl(MethodImplOptions.AggressiveOptimization)] // Hot from the first call on; tiers find it late.
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)] // It is hot at once, and tiering would optimise it late.
     public static uint Update(uint state, ref ReadOnlySpan<byte> data)
     {
         while (data.Length >= BytesMin)
