@@ -15,14 +15,14 @@ public sealed record BalancerPlan(
 
     public bool IsEmpty => Items.IsEmpty;
 
-    /// <summary>The map with the plan's entries; its epoch is the caller's to raise.</summary>
+    /// <summary>The map with the plan's entries. The caller must advance the epoch.</summary>
     public OsdMap ApplyTo(OsdMap map) => map with
     {
         PgUpmapItems = map.PgUpmapItems.RemoveRange(Items.Where(i => i.Value.IsEmpty).Select(i => i.Key)).SetItems(
             Items.Where(i => !i.Value.IsEmpty)),
     };
 
-    /// <summary>The command that makes the plan part of the map it was made for, and of no later one.</summary>
+    /// <summary>The command that applies the plan. It is only valid for the map that the plan was made for.</summary>
     public UpmapPlan ToCommand(OsdMap map)
     {
         UpmapPlan command = new() { Epoch = map.Epoch.Value };

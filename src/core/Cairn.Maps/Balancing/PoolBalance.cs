@@ -18,7 +18,7 @@ internal sealed class PoolBalance
     private readonly Dictionary<int, double> _deviation = [];
     private readonly SortedSet<(double Deviation, int Osd)> _order = [];
 
-    // OSDs no replica of which can be moved: as long as no member near them moves, there is no need to try again.
+    // OSDs from which no replica can be moved. There is no need to try them again until another move is made.
     private readonly HashSet<int> _stuck = [];
 
     public PoolBalance(OsdMap map, Pool pool, RuleShape shape)
@@ -43,7 +43,7 @@ internal sealed class PoolBalance
 
     public double MaxDeviation => _order.Count == 0 ? 0 : Math.Max(_order.Max.Deviation, -_order.Min.Deviation);
 
-    /// <summary>Makes the best move there is, if some OSD is further off than allowed and can be helped.</summary>
+    /// <summary>Makes the best available move, if some OSD deviates more than allowed and a move would help.</summary>
     public bool TryImprove(double maxDeviation)
     {
         foreach ((double deviation, int osd) in _order.Reverse())
@@ -70,7 +70,8 @@ internal sealed class PoolBalance
         new PgId(_pool.Id, seed),
         _items.TryGetValue(seed, out var items) ? items.Select(i => (new OsdId(i.From), new OsdId(i.To))).ToImmutableArray() : []));
 
-    // Pairs that do nothing (CRUSH no longer names their source, their target is there or out) are dropped: a later move could wake them.
+    // Drops pairs that have no effect: CRUSH no longer picks their source, or their target is out or already a member. A later move could
+    // otherwise reactivate them.
     private void LoadItems(PgId pg, ImmutableArray<(OsdId From, OsdId To)> items)
     {
         Span<int> raw = stackalloc int[_places];
@@ -133,7 +134,8 @@ internal sealed class PoolBalance
         }
     }
 
-    // One replica of an OSD to the emptiest OSD that may have it. If only others are too empty, to one of those.
+    // Moves one replica from an OSD to the emptiest OSD that may take it. If the source is not too full itself, only targets that are too
+    // empty qualify.
     private bool TryRelieve(int from, double deviation, double maxDeviation)
     {
         bool tooFull = deviation > maxDeviation;
@@ -171,7 +173,7 @@ internal sealed class PoolBalance
 
     private bool MayMove(uint seed, int from, int to)
     {
-        // A whole-PG upmap is an admin's word.
+        // An upmap for the whole PG was set by an admin, so leave it alone.
         if (!_map.IsUp(new OsdId(to)) || _map.PgUpmap.ContainsKey(new PgId(_pool.Id, seed)))
         {
             return false;

@@ -58,7 +58,7 @@ internal sealed class RuleShape
     public bool CanReplace(ReadOnlySpan<int> members, int from, int to) =>
         !members.Contains(to) && MayStandIn(members, members.IndexOf(from), from, to);
 
-    /// <summary>Whether the member at a place may be there in the stead of <paramref name="from"/>, which CRUSH chose.</summary>
+    /// <summary>Whether the member at a position may replace <paramref name="from"/>, which CRUSH chose.</summary>
     public bool MayStandIn(ReadOnlySpan<int> members, int at, int from) => MayStandIn(members, at, from, members[at]);
 
     private bool MayStandIn(ReadOnlySpan<int> members, int at, int from, int to)
@@ -90,7 +90,7 @@ internal sealed class RuleShape
 
     private sealed record Place(int[] Above, int Domain, double Weight);
 
-    /// <summary>What lies below one take: for each OSD the buckets of the types chosen on the way to it.</summary>
+    /// <summary>The subtree of one take step. For each OSD it has the buckets of the chosen types on the path to it.</summary>
     private sealed class Branch
     {
         public Branch(CrushMap crush, int root, List<int> types, OsdMap map) => Walk(crush, root, types, new int[types.Count], 0, map);

@@ -31,7 +31,7 @@ public static class UpmapAudit
         return broken;
     }
 
-    // OSDs go down and up far more often than anything changes that CRUSH looks at.
+    // A shortcut: OSDs go down and up far more often than CRUSH's inputs change.
     private static bool IsPlacedAlike(OsdMap before, OsdMap map) =>
         ReferenceEquals(before.Crush, map.Crush) && ReferenceEquals(before.Pools, map.Pools)
         && ReferenceEquals(before.PgUpmapItems, map.PgUpmapItems) && before.Weights.SequenceEqual(map.Weights);
@@ -40,7 +40,7 @@ public static class UpmapAudit
     {
         if (map.PgUpmap.ContainsKey(pg))
         {
-            return true; // A whole-PG upmap is an admin's word.
+            return true; // An upmap for the whole PG was set by an admin.
         }
 
         Span<int> set = stackalloc int[map.MaxPlaces(pool)];

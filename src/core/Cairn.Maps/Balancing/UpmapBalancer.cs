@@ -17,9 +17,9 @@ public static class UpmapBalancer
     public static IReadOnlyDictionary<int, double> WeightsOf(OsdMap map, Pool pool) =>
         map.Crush.Rules.TryGetValue(pool.CrushRule, out CrushRule? rule) ? new RuleShape(map.Crush, rule, map).Weights() : [];
 
-    /// <param name="map">PGs are counted where CRUSH and upmaps want them: an OSD that is down keeps its share.</param>
+    /// <param name="map">The map. PGs are counted where CRUSH and upmaps put them, so an OSD that is down keeps its share.</param>
     /// <param name="pools">The pools to balance, each by itself.</param>
-    /// <param name="maxMoves">At most this many replicas move: the throttle.</param>
+    /// <param name="maxMoves">The most replicas to move. This throttles the balancer.</param>
     /// <param name="maxDeviation">How far an OSD may be from its fair share, in PGs of a pool.</param>
     public static BalancerPlan Propose(OsdMap map, IEnumerable<long> pools, int maxMoves, double maxDeviation = 1)
     {
