@@ -18,7 +18,7 @@ public sealed record ClientCaps(string Mon, string Osd)
 
     private static ClientCaps All { get; } = new(Everything, Everything);
 
-    /// <summary>What holds for a client: an entity that the map does not name has nothing, except the administrator.</summary>
+    /// <summary>A client's capabilities. An entity that the map does not name has none, except for the administrator.</summary>
     public static ClientCaps Of(OsdMap map, string entity) =>
         map.Auth.TryGetValue(entity, out ClientCaps? caps) ? caps : entity == Administrator ? All : None;
 }

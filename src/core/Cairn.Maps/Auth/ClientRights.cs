@@ -12,26 +12,28 @@ namespace Cairn.Maps.Auth;
 /// <param name="generation">That of its certificate.</param>
 public sealed class ClientRights(string entity, uint generation = 0)
 {
-    // Swapped whole: any thread may ask.
+    // The cache is replaced as a whole, so any thread may read it.
     private volatile Known? _known;
 
     public string Entity { get; } = entity;
 
-    /// <summary>Tells its requests from those of others that have the same number. Never 0.</summary>
+    /// <summary>Distinguishes this entity's requests from those of others with the same client number. It is never 0.</summary>
     public uint Mark { get; } = Math.Max(1, Crc32C.Compute(Encoding.UTF8.GetBytes(entity)));
 
     private bool IsClient { get; } = entity.StartsWith("client.", StringComparison.Ordinal);
 
     public OsdCaps CapsIn(OsdMap map) => LookUp(map).Caps;
 
-    /// <summary>Says that its certificate was taken back, which leaves it no capabilities. Null: the certificate counts.</summary>
+    /// <summary>
+    /// A message if the entity's certificate was revoked, which leaves it no capabilities. Null if the certificate is valid.
+    /// </summary>
     public string? RevocationIn(OsdMap map) => LookUp(map).Revocation;
 
-    /// <param name="incarnation">The number that the client drew at its start: one process may be banned by itself.</param>
+    /// <param name="incarnation">The random number that the client chose at startup. It lets a single process be banned.</param>
     public bool IsBanned(OsdMap map, ulong incarnation) =>
         !map.Blocklist.IsEmpty && IsClient && (LookUp(map) is { IsBanned: true } || LookUp(map).BannedIncarnations.Contains(incarnation));
 
-    /// <summary>Whether there is nothing that it may do: then none of its requests is worth the room that it takes.</summary>
+    /// <summary>Whether the client may do nothing at all, so that its requests are not worth buffering.</summary>
     public bool MayNothing(OsdMap map) => IsClient && LookUp(map) is var known && (known.IsBanned || known.Caps.IsNothing);
 
     private Known LookUp(OsdMap map)

@@ -10,10 +10,10 @@ namespace Cairn.Maps.Auth;
 internal sealed record Grant(
     Access Access, string? Pool = null, string? Namespace = null, string ObjectPrefix = "", bool IsOfVolumes = false)
 {
-    /// <summary>The object that names a pool's volumes; others of theirs have a dot behind that.</summary>
+    /// <summary>The object that lists a pool's volumes. Related objects have this name, a dot and a suffix.</summary>
     private const string VolumeDirectory = "volumes";
 
-    /// <summary>It lets a host add OSDs to the cluster.</summary>
+    /// <summary>Whether the grant lets a host add OSDs to the cluster.</summary>
     public bool IsOfOsdHost { get; init; }
 
     public bool IsConfined => Pool is not null || Namespace is not null || ObjectPrefix.Length > 0;

@@ -12,7 +12,9 @@ internal static class GrantParser
 {
     private const string Confinements = "pool=NAME, namespace=NAME, object_prefix=TEXT";
 
-    /// <param name="confinable">Whether grants may name a pool, namespace or prefix: an OSD's may, a monitor's not.</param>
+    /// <param name="confinable">
+    /// Whether grants may name a pool, namespace or prefix. OSD capabilities may, and monitor capabilities may not.
+    /// </param>
     /// <param name="error">What is wrong, as the end of a sentence.</param>
     public static bool TryParse(string text, bool confinable, out ImmutableArray<Grant> grants, out string error)
     {

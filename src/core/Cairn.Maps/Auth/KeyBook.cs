@@ -13,26 +13,26 @@ namespace Cairn.Maps.Auth;
 /// </remarks>
 public sealed record KeyBook
 {
-    /// <summary>The book of a cluster in which every certificate of the CA counts.</summary>
+    /// <summary>The book of a cluster in which every certificate from the CA is valid.</summary>
     public static KeyBook Empty { get; } = new();
 
-    /// <summary>The oldest generation that counts, by entity. An entry stays for ever, since a name may be given again.</summary>
+    /// <summary>The oldest valid generation for each entity. An entry stays forever, since a name may be reused.</summary>
     public ImmutableSortedDictionary<string, uint> Generations { get; init; } =
         ImmutableSortedDictionary.Create<string, uint>(StringComparer.Ordinal);
 
-    /// <summary>The cluster's CAs. Null: the CA has never been changed.</summary>
+    /// <summary>The cluster's CAs; null if the CA has never been changed.</summary>
     public AuthorityList? Authorities { get; init; }
 
     /// <summary>The tokens that have not been used yet.</summary>
     public ImmutableArray<Invitation> Invitations { get; init; } = [];
 
-    /// <summary>Whether programs that don't know the book may go on as they always did.</summary>
+    /// <summary>Whether the book is empty, so that older releases, which don't know it, can still run.</summary>
     public bool IsEmpty => Generations.IsEmpty && Authorities is null && Invitations.IsEmpty;
 
-    /// <summary>Whether the entity's certificate of that generation was taken back.</summary>
+    /// <summary>Whether the entity's certificate of that generation was revoked.</summary>
     public bool IsVoid(string entity, uint generation) => generation < Generations.GetValueOrDefault(entity);
 
-    /// <summary>Says why a certificate is worth nothing, and what helps. Null: it counts.</summary>
+    /// <summary>A message that says why a certificate is invalid and what to do about it. Null if it is valid.</summary>
     public string? ObjectionTo(string entity, uint generation) => IsVoid(entity, generation)
         ? $"this certificate of {entity} was taken back: 'cairn auth issue {entity}' makes a new one"
         : null;

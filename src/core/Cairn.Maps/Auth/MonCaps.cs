@@ -24,7 +24,7 @@ public sealed record MonCaps(Access Access, ImmutableArray<string> VolumePools)
         return understood;
     }
 
-    /// <summary>Of a text that is not understood comes nothing.</summary>
+    /// <summary>Parses a capability. A text that is not understood grants nothing.</summary>
     public static MonCaps Parse(string text)
     {
         TryParse(text, out MonCaps caps, out _);

@@ -16,7 +16,7 @@ public sealed class OsdCaps
         _everywhere = grants.Where(static g => !g.IsConfined).Aggregate(Access.None, static (all, grant) => all | grant.Access);
     }
 
-    /// <summary>Of daemons.</summary>
+    /// <summary>Full access, as daemons have.</summary>
     public static OsdCaps All { get; } = new([new Grant(Access.All)]);
 
     public static bool TryParse(string text, out OsdCaps caps, out string error)
@@ -26,7 +26,7 @@ public sealed class OsdCaps
         return understood;
     }
 
-    /// <summary>Of a text that is not understood comes nothing.</summary>
+    /// <summary>Parses a capability. A text that is not understood grants nothing.</summary>
     public static OsdCaps Parse(string text)
     {
         TryParse(text, out OsdCaps caps, out _);
@@ -41,8 +41,8 @@ public sealed class OsdCaps
 
     public bool IsNothing => _grants.IsEmpty;
 
-    /// <param name="ns">Null: all namespaces at once, which a listing may ask for.</param>
-    /// <param name="name">Null: the operation is on no single object.</param>
+    /// <param name="ns">The namespace. Null means all namespaces, which a listing may ask for.</param>
+    /// <param name="name">The object's name; null if the operation is not on a single object.</param>
     public bool Allows(Access needed, string pool, string? ns, string? name)
     {
         Access allowed = _everywhere;
