@@ -15,11 +15,11 @@ public sealed class ClusterMapping
 
     public OsdMap Map { get; }
 
-    /// <summary>Of a pool that the map has.</summary>
+    /// <summary>The mapping of a pool, which must be in the map.</summary>
     public PoolMapping this[long pool] => _pools[pool];
 
     /// <param name="map">The map.</param>
-    /// <param name="before">Of another epoch, if there is one: only what may differ is computed.</param>
+    /// <param name="before">The mapping of another epoch, if there is one. Only what may have changed is then recomputed.</param>
     public static ClusterMapping Of(OsdMap map, ClusterMapping? before) => new(map, map.Pools.Keys.ToImmutableDictionary(
         static id => id, id => before?._pools.GetValueOrDefault(id)?.Update(map) ?? PoolMapping.Compute(map, id)));
 }

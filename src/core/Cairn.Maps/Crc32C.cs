@@ -33,7 +33,9 @@ public static class Crc32C
         return ~UpdateSerial(state, data);
     }
 
-    /// <summary>One instruction after the other, each waiting for the last: what all else is measured against.</summary>
+    /// <summary>
+    /// The plain serial version, in which each instruction waits for the previous one. It is the reference for the faster ones.
+    /// </summary>
     internal static uint UpdateSerial(uint state, ReadOnlySpan<byte> data)
     {
         ReadOnlySpan<ulong> words = MemoryMarshal.Cast<byte, ulong>(data);

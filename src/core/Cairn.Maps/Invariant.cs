@@ -37,5 +37,5 @@ public static class Invariant
         throw new InvariantException(what is null ? $"must hold: {expression}" : $"{what} (must hold: {expression})");
 }
 
-/// <summary>A bug showed itself. Never caught except to stop the daemon.</summary>
+/// <summary>Signals a bug. It is never caught except to stop the daemon.</summary>
 public sealed class InvariantException(string message) : Exception(message);

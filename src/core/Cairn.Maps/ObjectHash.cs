@@ -36,7 +36,7 @@ public static class ObjectHash
         return hash;
     }
 
-    /// <summary>As the other, of what is UTF-8 already.</summary>
+    /// <summary>The same hash, for a namespace and name that are already UTF-8.</summary>
     public static uint Compute(ReadOnlySpan<byte> nspace, ReadOnlySpan<byte> name)
     {
         if (nspace.IsEmpty)

@@ -12,10 +12,10 @@ public sealed record OsdState
 
     public bool Up { get; init; }
 
-    /// <summary>Whether its data may be needed. An OSD that never booted is created but not new any more once it booted.</summary>
+    /// <summary>Whether the OSD was created but has never booted, so that it can't hold data that is needed.</summary>
     public bool New { get; init; } = true;
 
-    /// <summary>Set when the monitor, not an admin, marked it out: then its boot marks it in again.</summary>
+    /// <summary>Whether the monitors, not an admin, marked the OSD out. If so, it is marked in again when it boots.</summary>
     public bool AutoOut { get; init; }
 
     public bool Destroyed { get; init; }
@@ -34,7 +34,7 @@ public sealed record OsdState
 
     public Epoch LostAt { get; init; }
 
-    /// <summary>When its present disk came in. What the id held before on another disk is gone: nobody may count on it.</summary>
+    /// <summary>The epoch in which the OSD's current disk was added. Data that the same id held on an earlier disk is gone.</summary>
     public Epoch CreatedIn { get; init; }
 
     /// <summary>

@@ -33,7 +33,7 @@ public sealed record Pool
     /// <summary>Copies (or shards) of each object.</summary>
     public required int Size { get; init; }
 
-    /// <summary>Fewer acting OSDs than this, and the PG takes no I/O.</summary>
+    /// <summary>With fewer acting OSDs than this, a PG serves no I/O.</summary>
     public required int MinSize { get; init; }
 
     public required uint PgNum { get; init; }

@@ -36,7 +36,7 @@ public sealed class PoolMapping
         }
     }
 
-    /// <summary>Of a later map, in which nothing has changed that decides where PGs are.</summary>
+    /// <summary>Reuses a mapping for a later map in which nothing that affects placement has changed.</summary>
     private PoolMapping(PoolMapping same, OsdMap map)
     {
         (Map, Pool, _places) = (map, same.Pool, same._places);
@@ -50,7 +50,7 @@ public sealed class PoolMapping
 
     public uint PgCount => Pool.PgNum;
 
-    /// <summary>How many PGs CRUSH was run for: all of them, or what <see cref="Update"/> had to.</summary>
+    /// <summary>How many PGs CRUSH was run for: all of them, or those that <see cref="Update"/> had to recompute.</summary>
     public int Recomputed { get; private init; }
 
     /// <summary>The mapping of a PG, by seed.</summary>
@@ -70,7 +70,7 @@ public sealed class PoolMapping
         }
     }
 
-    /// <summary>Whether a PG is served by its up set, and that is as in a mapping of an earlier epoch. Nothing is allocated.</summary>
+    /// <summary>Whether a PG is served by its up set, and has the same mapping as in an earlier epoch. It allocates nothing.</summary>
     public bool IsAt(uint seed, PgMapping earlier)
     {
         ReadOnlySpan<int> up = UpOf(seed);
@@ -91,10 +91,12 @@ public sealed class PoolMapping
     public OsdId UpPrimaryOf(uint seed) => new(_upPrimaries[seed]);
 
     /// <param name="map">The map.</param>
-    /// <param name="pool">Must exist in it.</param>
+    /// <param name="pool">The pool, which must exist in the map.</param>
     public static PoolMapping Compute(OsdMap map, long pool) => Compute(map, pool, mustBeUp: true);
 
-    /// <summary>CRUSH and upmaps only: where PGs belong, whoever is down just now. There are no primaries.</summary>
+    /// <summary>
+    /// Applies CRUSH and upmaps only, to find where PGs belong regardless of which OSDs are down. It computes no primaries.
+    /// </summary>
     internal static PoolMapping ComputeRaw(OsdMap map, long pool) => Compute(map, pool, mustBeUp: false);
 
     private static PoolMapping Compute(OsdMap map, long pool, bool mustBeUp)
@@ -112,7 +114,7 @@ public sealed class PoolMapping
         return new PoolMapping(map, found, crush, counts, mustBeUp) { Recomputed = inputs.Length };
     }
 
-    /// <summary>The mapping in a later map, doing again only what may have changed.</summary>
+    /// <summary>The mapping in a later map. Only what may have changed is recomputed.</summary>
     /// <param name="next">A map that still has the pool.</param>
     public PoolMapping Update(OsdMap next)
     {
@@ -121,7 +123,7 @@ public sealed class PoolMapping
             && ReferenceEquals(next.PgUpmap, Map.PgUpmap) && ReferenceEquals(next.PgUpmapItems, Map.PgUpmapItems);
         if (isSame)
         {
-            return new PoolMapping(this, next); // Most snapshots make an epoch of their own.
+            return new PoolMapping(this, next); // This is common: most snapshots make an epoch of their own.
         }
 
         bool samePlacement = ReferenceEquals(Map.Crush, next.Crush) && pool.PgNum == Pool.PgNum && pool.PgpNum == Pool.PgpNum

@@ -11,7 +11,7 @@ public static class PoolOptions
 {
     private const string AutoscaleName = "pg_autoscale_mode";
 
-    /// <summary>How often a PG's copies compare what they know of its objects.</summary>
+    /// <summary>How often a PG's copies compare their objects' metadata.</summary>
     public static readonly PoolOption ScrubInterval =
         new("scrub_min_interval", PoolUnit.Seconds, "Time between two scrubs of a PG; 0: osd_scrub_min_interval.")
         {
@@ -33,7 +33,7 @@ public static class PoolOptions
             Field = static (p, _) => IsAutoscaled(p) ? "on" : "off",
         };
 
-    /// <summary>In the order in which they are shown.</summary>
+    /// <summary>All options, in display order.</summary>
     public static readonly ImmutableArray<PoolOption> All =
     [
         new("size", PoolUnit.None, "Copies of each object.") { Field = static (p, _) => Text(p.Size) },
@@ -68,12 +68,12 @@ public static class PoolOptions
     ];
 
     /// <param name="rules">
-    /// Those of the log's entry that names it: older entries are from before there was such an option, and keep meaning what they meant.
+    /// The rules of the log entry that names the option. An entry from before the option existed must keep its old meaning.
     /// </param>
-    /// <returns>Null: there is none.</returns>
+    /// <returns>Null if there is no such option.</returns>
     public static PoolOption? Find(string name, uint rules = uint.MaxValue) => All.FirstOrDefault(o => o.Name == name && o.Since <= rules);
 
-    /// <summary>All that is set of a pool by name, with what is kept for others.</summary>
+    /// <summary>All of a pool's settings by name, including unknown ones that are kept for other software.</summary>
     public static IEnumerable<KeyValuePair<string, string>> Of(Pool pool, OsdMap map) =>
         All.Select(o => KeyValuePair.Create(o.Name, o.ValueOf(pool, map))).Concat(pool.Options.Where(static o => Find(o.Key) is null));
 
@@ -95,7 +95,7 @@ public static class PoolOptions
     private static string Text(IFormattable value) => value.ToString(null, CultureInfo.InvariantCulture);
 }
 
-/// <summary>What the value of a pool's option is.</summary>
+/// <summary>The kind of value that a pool option has.</summary>
 public enum PoolUnit
 {
     /// <summary>A number.</summary>
@@ -106,7 +106,7 @@ public enum PoolUnit
     Name,
 }
 
-/// <summary>Something that can be set of a pool.</summary>
+/// <summary>A setting of a pool.</summary>
 /// <param name="Help">One sentence for people.</param>
 public sealed record PoolOption(string Name, PoolUnit Unit, string Help)
 {
@@ -115,13 +115,13 @@ public sealed record PoolOption(string Name, PoolUnit Unit, string Help)
     /// </summary>
     public uint Since { get; init; }
 
-    /// <summary>Reads it, if the pool has a field for it.</summary>
+    /// <summary>Reads the value, if the pool has a field for it.</summary>
     public Func<Pool, OsdMap, string>? Field { get; init; }
 
-    /// <summary>Changes that field, if any number will do.</summary>
+    /// <summary>Sets that field. Only options that accept any number have this.</summary>
     public Func<Pool, ulong, Pool>? With { get; init; }
 
-    /// <summary>The value as it is set; 0 if it is not.</summary>
+    /// <summary>The current value, or 0 if it is not set.</summary>
     public string ValueOf(Pool pool, OsdMap map) => Field?.Invoke(pool, map) ?? NumberOf(pool).ToString(CultureInfo.InvariantCulture);
 
     /// <summary>
@@ -134,7 +134,7 @@ public sealed record PoolOption(string Name, PoolUnit Unit, string Help)
             ? value
             : 0;
 
-    /// <summary>The pool with another value.</summary>
+    /// <summary>Returns the pool with this option set to a new value.</summary>
     public Pool Set(Pool pool, ulong value) =>
         With?.Invoke(pool, value)
         ?? pool with

@@ -10,7 +10,7 @@ public static class ProgramRules
     /// <summary>Of programs that announce nothing.</summary>
     public const uint Unannounced = 3;
 
-    /// <summary>Pools have intervals of their own between scrubs: see <see cref="PoolOption.Since"/>.</summary>
+    /// <summary>Pools have their own scrub intervals: see <see cref="PoolOption.Since"/>.</summary>
     public const uint ScrubIntervals = 4;
 
     /// <summary>Namespaces have snapshots.</summary>
@@ -19,9 +19,9 @@ public static class ProgramRules
     /// <summary>The monitors keep the cluster's log.</summary>
     public const uint ClusterLog = 7;
 
-    /// <summary>The map says which certificates count, which OSDs are in maintenance, and which pools get PGs by themselves.</summary>
+    /// <summary>The map says which certificates are valid, which OSDs are in maintenance, and which pools are autoscaled.</summary>
     public const uint Operations = 8;
 
-    /// <summary>Of this program.</summary>
+    /// <summary>The version that this release understands.</summary>
     public const uint Newest = Operations;
 }

@@ -12,6 +12,6 @@ public static class StripesNamespace
     public static bool IsOf(string stripes, ReadOnlySpan<char> ns) =>
         stripes.EndsWith(Suffix, StringComparison.Ordinal) && stripes.AsSpan(0, stripes.Length - Suffix.Length).SequenceEqual(ns);
 
-    /// <summary>The namespace of the files, of one that has pieces of them; else the namespace itself.</summary>
+    /// <summary>For a stripes namespace, the namespace of its files. Any other namespace is returned as it is.</summary>
     public static string OwnerOf(string ns) => ns.EndsWith(Suffix, StringComparison.Ordinal) ? ns[..^Suffix.Length] : ns;
 }
