@@ -10,7 +10,7 @@ namespace Cairn.Store.Wal;
 /// <summary>A WAL batch while it is gathered: header and records in one buffer, data blocks in another, since both grow.</summary>
 internal sealed class BatchBuffer : IDisposable
 {
-    /// <summary>What one large transaction took goes with it.</summary>
+    /// <summary>A buffer that one large transaction grew beyond this is not kept.</summary>
     private const int RecordBytesKept = 4 << 20;
 
     private readonly List<uint> _blockSums = [];
@@ -18,19 +18,19 @@ internal sealed class BatchBuffer : IDisposable
     private AlignedBuffer _blocks = new(256 << 10);
     private int _blockBytes;
 
-    /// <summary>Records in it.</summary>
+    /// <summary>The number of records.</summary>
     public uint Count { get; private set; }
 
-    /// <summary>Of header and records.</summary>
+    /// <summary>The size of the header and the records.</summary>
     public int RecordBytes { get; private set; } = WalFormat.HeaderBytes;
 
-    /// <summary>Where the data blocks begin in the batch; 0: there are none.</summary>
+    /// <summary>Where the data blocks begin in the batch; 0 if there are none.</summary>
     public int BlocksFrom => _blockBytes == 0 ? 0 : AlignedBuffer.RoundUp(RecordBytes);
 
-    /// <summary>Of all that counts; what is written is rounded up to blocks.</summary>
+    /// <summary>The batch's length. The write is rounded up to whole blocks.</summary>
     public int Length => _blockBytes == 0 ? RecordBytes : BlocksFrom + _blockBytes;
 
-    /// <summary>For <see cref="WalWriter"/> to fill.</summary>
+    /// <summary>The header, which <see cref="WalWriter"/> fills in.</summary>
     public Span<byte> Header => _records.Span[..WalFormat.HeaderBytes];
 
     private BlockPiece Records => _records.Piece(AlignedBuffer.RoundUp(RecordBytes));
@@ -50,7 +50,7 @@ internal sealed class BatchBuffer : IDisposable
         }
     }
 
-    /// <summary>Room for the next record, whose blocks, if it has any, follow at once. Until the next call of this.</summary>
+    /// <summary>Reserves room for the next record. Its blocks, if any, must be added next. The span is valid until the next call.</summary>
     public Span<byte> AddRecord(int bytes)
     {
         Reserve(ref _records, RecordBytes, bytes + 10);
@@ -63,7 +63,7 @@ internal sealed class BatchBuffer : IDisposable
     }
 
     /// <summary>Copies data of the last record to blocks of its own.</summary>
-    /// <param name="sum">Its checksum, needed if it is just one block.</param>
+    /// <param name="sum">The data's checksum. It is only used if the data is exactly one block.</param>
     public void AddBlocks(ReadOnlySpan<byte> data, uint sum)
     {
         int bytes = AlignedBuffer.RoundUp(data.Length);
@@ -91,7 +91,7 @@ internal sealed class BatchBuffer : IDisposable
         return Crc32CBlocks.Append(Crc32C.Compute(_records.Span[start..end]), CollectionsMarshal.AsSpan(_blockSums));
     }
 
-    /// <summary>Zeroes between the end of the records and the next block's start.</summary>
+    /// <summary>Fills the gap between the end of the records and the next block with zeroes.</summary>
     public void Pad()
     {
         int padded = AlignedBuffer.RoundUp(RecordBytes);

@@ -13,8 +13,8 @@ internal sealed record WalFile(ulong Number, int? Slot)
     public string Name =>
         string.Create(CultureInfo.InvariantCulture, $"{WalFormat.Folder}/{Number:x12}{(Slot is null ? "" : ".")}{Slot:d6}");
 
-    /// <param name="name">Without the folder.</param>
-    /// <returns>Null: a spare, or none of ours.</returns>
+    /// <param name="name">The file's name, without the folder.</param>
+    /// <returns>Null for a spare, or for a file that is not the WAL's.</returns>
     public static WalFile? Parse(string name)
     {
         string[] parts = name.Split('.');

@@ -13,8 +13,8 @@ namespace Cairn.Store.Wal;
 /// Files of its own in use and spare above which none is kept for the next use. What a checkpoint sets free is as much as is written until
 /// the next: a file deleted is one more to be written twice.
 /// </param>
-/// <param name="segments">Those to take files from; null: none.</param>
-/// <param name="gate">The store's lock, which guards them. Not held by callers.</param>
+/// <param name="segments">The segments that the WAL may borrow as files; null if it may not.</param>
+/// <param name="gate">The store's lock, which guards the segments. Callers must not hold it.</param>
 internal sealed class WalFiles(IBlockStorage storage, int fileBytes, int filesKept, SegmentTable? segments, object gate)
 {
     private readonly Lock _lock = new();
@@ -28,10 +28,10 @@ internal sealed class WalFiles(IBlockStorage storage, int fileBytes, int filesKe
     /// <summary>The file being written; number 0 before the first.</summary>
     public WalFile Current { get; private set; } = new(0, null);
 
-    /// <summary>Segments that the WAL always has: the file being written and the next.</summary>
+    /// <summary>How many segments the WAL always holds: the current file and the next.</summary>
     public int SegmentsHeld => segments is null ? 0 : 2;
 
-    /// <summary>What a start would have to read.</summary>
+    /// <summary>How many bytes a restart would have to read.</summary>
     public long InUseBytes
     {
         get
@@ -43,7 +43,7 @@ internal sealed class WalFiles(IBlockStorage storage, int fileBytes, int filesKe
         }
     }
 
-    /// <summary>Takes over what a start found.</summary>
+    /// <summary>Takes over the files that recovery found.</summary>
     public void Recovered(IReadOnlyList<(WalFile File, ulong FirstSequence)> inUse, ulong lastNumber)
     {
         foreach ((WalFile, ulong) file in inUse)
@@ -80,7 +80,7 @@ internal sealed class WalFiles(IBlockStorage storage, int fileBytes, int filesKe
     public bool NextIsReady => Volatile.Read(ref _ready) == Current.Number + 1;
 
     /// <summary>Opens the next file, whose first batch will start with this sequence.</summary>
-    /// <param name="bytes">Of that batch. One that no ordinary file takes gets a file of its own size.</param>
+    /// <param name="bytes">The size of that batch. One that is too large for an ordinary file gets a file of its own size.</param>
     public IBlockFile OpenNext(ulong firstSequence, int bytes)
     {
         PrepareNext();
@@ -130,7 +130,7 @@ internal sealed class WalFiles(IBlockStorage storage, int fileBytes, int filesKe
         }
     }
 
-    /// <summary>The newest file whose transactions all those from <paramref name="sequence"/> on lie in or behind.</summary>
+    /// <summary>The newest file from which a replay finds all transactions from <paramref name="sequence"/> on.</summary>
     public (ulong File, ulong FirstSequence) StartFor(ulong sequence)
     {
         lock (_lock)
@@ -148,7 +148,7 @@ internal sealed class WalFiles(IBlockStorage storage, int fileBytes, int filesKe
         }
     }
 
-    /// <summary>None is needed, not even the current one, which nothing writes any more.</summary>
+    /// <summary>Recycles all files, including the current one. Nothing may write to the WAL any more.</summary>
     public void RecycleAll(ulong checkpoint)
     {
         Current = new WalFile(Current.Number + 1, null);
@@ -228,13 +228,13 @@ internal sealed class WalFiles(IBlockStorage storage, int fileBytes, int filesKe
         }
         catch (DiskFullException)
         {
-            // Others have filled the file system. Without a log nothing could even be removed.
+            // Other programs have filled the file system. Without a WAL, objects could not even be removed.
             return TakeSegment(isLast: true) is { } last ? (last, SegmentTable.NameOf(last))
                 : (null, Create(WalFormat.LastName, fileBytes));
         }
     }
 
-    /// <param name="isLast">Also one of those kept for cleaning.</param>
+    /// <param name="isLast">Whether a segment that is reserved for cleaning may be taken.</param>
     private int? TakeSegment(bool isLast)
     {
         Segment? segment;

@@ -17,12 +17,12 @@ internal static class WalFormat
 {
     public const string Folder = "wal";
     public const string SparePrefix = "spare.";
-    /// <summary>A file made where nothing else had space left for one, until it gets its number.</summary>
+    /// <summary>The name of a file that was made as a last resort on a full disk, until it gets its number.</summary>
     public const string LastName = Folder + "/last";
     public const uint BatchMagic = 0x3257414e; // "NAW2"
     public const int HeaderBytes = 48;
 
-    /// <summary>Of batches until format 3: their header ends with the salt, and all data is in the records.</summary>
+    /// <summary>The magic of batches up to format 3. Their header ends with the salt, and all data is in the records.</summary>
     public const uint OldBatchMagic = 0x4c41574e; // "NWAL"
     public const int OldHeaderBytes = 40;
 

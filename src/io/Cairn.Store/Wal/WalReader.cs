@@ -23,27 +23,27 @@ internal sealed class WalReader(IBlockStorage storage, ulong salt)
     /// <summary>The last batch read so far.</summary>
     public WalBatch LastBatch { get; private set; }
 
-    /// <summary>Where reading ended: file and byte. Null: there is no file.</summary>
+    /// <summary>The file and offset where reading ended; null if there is no file.</summary>
     public (WalFile File, long Position)? End { get; private set; }
 
-    /// <summary>Note damage in <see cref="Damage"/> and stop there, instead of throwing: for repair.</summary>
+    /// <summary>Whether to record damage in <see cref="Damage"/> and stop there, instead of throwing. Repair uses this.</summary>
     public bool TolerateDamage { get; init; }
 
     public string? Damage { get; private set; }
 
-    /// <summary>With damage: the highest sequence of the whole batches behind it.</summary>
+    /// <summary>If there is damage, the highest sequence number in the intact batches after it.</summary>
     public ulong LostUntil { get; private set; }
 
     /// <summary>Where the data in the records is copied to.</summary>
     public StagedBuffers Buffers { get; init; } = new(0);
 
     /// <param name="each">Called for each transaction, in order.</param>
-    /// <exception cref="StoreFailedException">Transactions are missing or damaged, with later ones behind them.</exception>
+    /// <exception cref="StoreFailedException">Transactions are missing or damaged, and later ones follow them.</exception>
     public void Read(ulong firstFile, ulong firstSequence, Action<WalRecord> each) =>
         ReadRaw(firstFile, firstSequence, entry => each(WalRecord.Decode(entry, Buffers)));
 
-    /// <param name="each">Called for each transaction, whose bytes are there during the call only.</param>
-    /// <exception cref="StoreFailedException">Transactions are missing or damaged, with later ones behind them.</exception>
+    /// <param name="each">Called for each transaction. Its bytes are only valid during the call.</param>
+    /// <exception cref="StoreFailedException">Transactions are missing or damaged, and later ones follow them.</exception>
     public void ReadRaw(ulong firstFile, ulong firstSequence, Action<WalEntry> each)
     {
         NextSequence = firstSequence;
@@ -85,7 +85,8 @@ internal sealed class WalReader(IBlockStorage storage, ulong salt)
             }
             else
             {
-                at += IBlockFile.BlockSize; // The end, unless the next transaction follows: then what is broken here was a seal.
+                // This is the end, unless the next transaction follows. In that case the broken block was a seal.
+                at += IBlockFile.BlockSize;
             }
         }
 
@@ -159,5 +160,5 @@ internal sealed class WalReader(IBlockStorage storage, ulong salt)
 }
 
 /// <summary>Where a batch is.</summary>
-/// <param name="FirstSequence">Of its first transaction; of the next there will be, if it is a seal.</param>
+/// <param name="FirstSequence">The sequence number of the batch's first transaction. For a seal, that of the next transaction.</param>
 internal readonly record struct WalBatch(WalFile File, long Position, ulong FirstSequence);

@@ -46,7 +46,7 @@ internal sealed record WalRecord(ulong Sequence, PgId Pg, StoreTransaction Trans
         }
     }
 
-    /// <exception cref="MalformedDataException">Not a record, though its batch's checksum is right.</exception>
+    /// <exception cref="MalformedDataException">The record is invalid, although its batch's checksum is right.</exception>
     public static WalRecord Decode(WalEntry entry, StagedBuffers buffers)
     {
         var reader = new ByteReader(entry.Record.Span);
@@ -86,7 +86,7 @@ internal sealed record WalRecord(ulong Sequence, PgId Pg, StoreTransaction Trans
             if (kind == Here)
             {
                 rest = rest[length..];
-                blob.SetPlace(null, 0); // Until version 3 what fills blocks was here, too.
+                blob.SetPlace(null, 0); // Up to version 3, data that fills blocks was in the record too.
             }
             else
             {
@@ -139,7 +139,7 @@ internal sealed record WalRecord(ulong Sequence, PgId Pg, StoreTransaction Trans
         return pieces;
     }
 
-    /// <summary>Stands for data that is in a segment: it has a length, and whoever reads it has a bug.</summary>
+    /// <summary>A placeholder for data that is in a segment. It has a length, but reading it is a bug.</summary>
     private sealed class AbsentData : MemoryManager<byte>
     {
         private static readonly AbsentData Instance = new();

@@ -10,10 +10,10 @@ internal sealed class WalWriter(ulong salt, int fileBytesMin, WalFiles files) : 
     private long _fileBytes;
     private int _position;
 
-    /// <summary>The largest record that an ordinary file is meant for. For all threads.</summary>
+    /// <summary>The largest record that an ordinary file is meant for. Any thread may read this.</summary>
     public int RecordBytesMax => fileBytesMin / 2;
 
-    /// <summary>Of the file being written. For all threads.</summary>
+    /// <summary>Whether the current file is more than half full. Any thread may read this.</summary>
     public bool IsHalfFull => Volatile.Read(ref _position) > Volatile.Read(ref _fileBytes) / 2;
 
     /// <summary>
@@ -21,7 +21,7 @@ internal sealed class WalWriter(ulong salt, int fileBytesMin, WalFiles files) : 
     /// </summary>
     public (int? Slot, int Position) BlocksAt { get; private set; }
 
-    /// <summary>Adds the batch to the group: it is durable after <see cref="Sync"/>, once that has ended.</summary>
+    /// <summary>Adds the batch to the group. It is durable once the group has ended and <see cref="Sync"/> has returned.</summary>
     /// <returns>Bytes written.</returns>
     public int Write(BatchBuffer batch, ulong firstSequence, WriteGroup group)
     {
@@ -40,7 +40,7 @@ internal sealed class WalWriter(ulong salt, int fileBytesMin, WalFiles files) : 
         return bytes;
     }
 
-    /// <summary>Where this batch would be written next. Null: not in the present file, or not by a ring.</summary>
+    /// <summary>Where this batch would be written next. Null if it does not fit in the current file, or a ring can't write it.</summary>
     public FilePlace? FindNext(BatchBuffer batch)
     {
         int bytes = AlignedBuffer.RoundUp(batch.Length);
