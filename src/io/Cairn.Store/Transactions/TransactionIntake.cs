@@ -51,8 +51,8 @@ internal sealed class TransactionIntake(EngineContext engine, CommitQueue commit
                 }
                 catch (Exception e) when (isTaken || e is not (ArgumentException or StoreFullException or InvariantException))
                 {
-                    // This is no refusal. The transaction may be applied in part, or the name of a segment may not be durable. So nobody
-                    // else may get the lock before the store has stopped.
+                    // This is not a refusal. The transaction may be partly applied, or a segment's name may not be durable. So the store
+                    // must stop before another thread gets the lock.
                     engine.Fail(e);
                     throw;
                 }
@@ -95,7 +95,7 @@ internal sealed class TransactionIntake(EngineContext engine, CommitQueue commit
             needsMaintenance();
             if (DiskRing.Current is { IsBusy: true } ring)
             {
-                // Reads on this thread's ring keep their segments from being freed until somebody hears that they have ended.
+                // Reads on this thread's ring pin their segments until their completions are handled.
                 Monitor.Wait(engine.Gate, millisecondsTimeout: 1);
                 ring.StandIn(waitMs: 0);
             }

@@ -11,17 +11,17 @@ namespace Cairn.Store.Transactions;
 /// <summary>What a transaction must keep to, checked before any of it is applied. Under the store's lock.</summary>
 internal static class TransactionRules
 {
-    /// <summary>Far above <c>osd_max_object_size</c>; keeps offsets from overflowing.</summary>
+    /// <summary>This is far above <c>osd_max_object_size</c>, and only keeps offsets from overflowing.</summary>
     private const ulong ObjectBytesMax = 1UL << 40;
 
-    /// <summary>An onode is one index record, its xattrs in it.</summary>
+    /// <summary>An onode and its xattrs must fit in one index record.</summary>
     private const int XattrBytesMax = IndexRecords.ValueBytesMax - (256 << 10);
 
     private const int EntryBytesMax = IndexRecords.ValueBytesMax - (64 << 10);
 
-    /// <exception cref="ArgumentException">It breaks a limit of the store.</exception>
+    /// <exception cref="ArgumentException">The transaction exceeds a limit of the store.</exception>
     /// <exception cref="InvariantException">
-    /// It works on a collection that is not there, or on an object of another pool: a bug of the caller.
+    /// The transaction uses a missing collection, or an object of another pool. That is a bug in the caller.
     /// </exception>
     public static void Check(PgId pg, StoreTransaction transaction, StoreCatalog catalog)
     {
