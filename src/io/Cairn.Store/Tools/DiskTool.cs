@@ -15,7 +15,7 @@ public static class DiskTool
         return ContentOf(file);
     });
 
-    /// <summary>Takes a device, or the store in a folder, away from everybody else, so that it can be judged and then wiped.</summary>
+    /// <summary>Locks a device, or the store in a folder, against all other users, so that it can be inspected and then wiped.</summary>
     /// <exception cref="StoreInUseException">It is mounted, or another process has it.</exception>
     /// <exception cref="StoreFormatException">It is a folder that holds no store.</exception>
     public static ClaimedDisk Claim(string path)
@@ -122,7 +122,7 @@ public sealed class ClaimedDisk : IDisposable
     /// <summary>What was on it when it was claimed.</summary>
     public DiskContent Content { get; }
 
-    /// <summary>Makes it empty, for good. The data between its ends is not overwritten, so this does not keep secrets.</summary>
+    /// <summary>Makes the disk empty for good. The data between its ends is not overwritten, so this is not a secure erase.</summary>
     public void Wipe() => _wipe();
 
     /// <inheritdoc/>

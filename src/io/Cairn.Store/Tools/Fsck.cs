@@ -11,7 +11,7 @@ using Cairn.Store.Wal;
 
 namespace Cairn.Store.Tools;
 
-/// <summary>Walks a whole store that no one has open: structure, every byte's checksum, space accounting, files nobody refers to.</summary>
+/// <summary>Checks a whole store that is not in use: its structure, every checksum, the space accounting, and unreferenced files.</summary>
 internal sealed class Fsck(EngineContext engine)
 {
     private readonly List<string> _errors = [];
@@ -39,7 +39,7 @@ internal sealed class Fsck(EngineContext engine)
         }
     }
 
-    /// <summary>Of an engine that nothing else uses meanwhile.</summary>
+    /// <summary>Checks a loaded engine, which nothing else may use meanwhile.</summary>
     public static FsckReport Run(EngineContext engine) => new Fsck(engine).Run();
 
     private FsckReport Run()

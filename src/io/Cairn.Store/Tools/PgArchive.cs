@@ -73,7 +73,9 @@ internal static class PgArchive
         return objects;
     }
 
-    /// <exception cref="MalformedDataException">The stream is no archive, or damaged or cut short; nothing of the PG is left.</exception>
+    /// <exception cref="MalformedDataException">
+    /// The stream is not an archive, or is damaged or cut short. The partly imported PG is removed.
+    /// </exception>
     public static async Task<PgId> ImportAsync(ObjectStore store, Stream input, CancellationToken cancellationToken)
     {
         byte[] first = new byte[32];
@@ -86,13 +88,13 @@ internal static class PgArchive
                 throw new ArgumentException($"the store has pg {pg} already; remove it first");
             }
 
-            // Of an import that was cut off.
+            // An interrupted import left this collection.
             await store.SubmitAsync(pg, new StoreTransaction().Add(new RemoveCollection()), cancellationToken);
         }
 
         try
         {
-            // What makes it a PG comes last: a copy without all of its objects would be taken for one that knows they were removed.
+            // The PG's metadata and log go last. Otherwise an incomplete copy would look like one whose other objects were removed.
             var last = new StoreTransaction();
             while (await ReadTransactionAsync(input, cancellationToken) is { } transaction)
             {
@@ -133,7 +135,7 @@ internal static class PgArchive
         return new PgId(reader.VarInt(), reader.VarUInt32());
     }
 
-    /// <summary>The oldest state that is kept, then what made each next one of it: so they share their data there as here.</summary>
+    /// <summary>Exports the oldest state, then each later one as a delta, so that the imported states share data as these do.</summary>
     private static async Task ExportObjectAsync(ObjectStore store, PgId pg, ObjectId id, Stream output, CancellationToken cancellationToken)
     {
         (ObjectId Id, ObjectStat Stat)? before = null;
@@ -164,7 +166,7 @@ internal static class PgArchive
 
         foreach (StoredRange range in ranges)
         {
-            transaction.Add(new ZeroData(id, range.Offset, range.Length)); // What is a hole here is one there.
+            transaction.Add(new ZeroData(id, range.Offset, range.Length)); // This preserves the holes.
         }
 
         foreach (StoredRange range in ranges.SelectMany(r => store.ListData(pg, state.Id, r.Offset, r.Length)))

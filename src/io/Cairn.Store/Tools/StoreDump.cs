@@ -52,7 +52,7 @@ internal static class StoreDump
         return true;
     }
 
-    /// <summary>How many objects a PG has, its metadata and its log: as they are, and in the words of whoever wrote them.</summary>
+    /// <summary>Writes a PG's object count, metadata and log, both raw and as the caller decodes them.</summary>
     public static bool Pg(IObjectCatalog catalog, PgId pg, Utf8JsonWriter json, Action<IObjectCatalog, PgId, Utf8JsonWriter> decode)
     {
         if (!catalog.CollectionExists(pg))

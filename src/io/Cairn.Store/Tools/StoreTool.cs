@@ -15,7 +15,7 @@ public static class StoreTool
 {
     private static readonly StoreOptions Options = new();
 
-    /// <summary>Checks everything, and changes nothing but for leftovers that every start deletes.</summary>
+    /// <summary>Checks everything. It changes nothing, except that it deletes the leftovers that every start deletes.</summary>
     public static FsckReport Fsck(string directory)
     {
         using IBlockStorage storage = StorageLocation.Open(directory);
@@ -27,7 +27,7 @@ public static class StoreTool
         Dump(directory, output, (engine, json) => StoreDump.Object(engine, pg, id, json));
 
     /// <summary>A PG and its metadata.</summary>
-    /// <param name="decode">Adds what the metadata means: the store does not know.</param>
+    /// <param name="decode">Adds the decoded metadata, which the store itself can't interpret.</param>
     /// <returns>False if the store has no such PG.</returns>
     public static async Task<bool> DumpPgAsync(
         string directory, PgId pg, Stream output, Action<IObjectCatalog, PgId, Utf8JsonWriter> decode, CancellationToken cancellationToken)
@@ -56,8 +56,8 @@ public static class StoreTool
         return store.ListCollections();
     }
 
-    /// <summary>What a daemon keeps in the store beside its PGs.</summary>
-    /// <param name="read">Finds it: the store does not know.</param>
+    /// <summary>Reads what a daemon keeps in the store besides its PGs.</summary>
+    /// <param name="read">Finds the data, whose format the store does not know.</param>
     public static async Task<T> ReadAsync<T>(string directory, Func<IObjectCatalog, T> read, CancellationToken cancellationToken)
     {
         await using ObjectStore store = await ObjectStore.OpenAsync(directory, Options, cancellationToken);
@@ -93,7 +93,7 @@ public static class StoreTool
         return true;
     }
 
-    /// <summary>Measures durable writes of the store, beside what it holds.</summary>
+    /// <summary>Measures durable writes in the store, without touching its existing data.</summary>
     public static async Task<StoreBenchResult> BenchAsync(
         string directory, int writeBytes, int writers, TimeSpan time, CancellationToken cancellationToken)
     {
@@ -108,7 +108,7 @@ public static class StoreTool
         return WalRepair.Find(storage);
     }
 
-    /// <summary>Cuts a damaged WAL off. What <see cref="FindWalDamage"/> said is lost.</summary>
+    /// <summary>Truncates a damaged WAL. The transactions that <see cref="FindWalDamage"/> reported are lost.</summary>
     public static WalDamage TruncateWal(string directory)
     {
         using IBlockStorage storage = StorageLocation.Open(directory);

@@ -32,12 +32,12 @@ internal static class WalRepair
                 + "rebuild this OSD from its peers");
         }
 
-        // What lies behind the damage is of lost transactions only, also in a file that was to become a segment. One before the
-        // checkpoint's first is one already.
+        // Everything after the damage belongs to lost transactions, even in a file that was to become a segment. Files before the
+        // checkpoint's first are segments already.
         ulong firstLost = reader.End is var (end, _) ? end.Number + 1 : manifest.WalFile;
         foreach (WalFile file in WalFormat.List(storage).Where(f => f.Number >= firstLost))
         {
-            // Its number and its place may be those of a new file soon, and a raw device is not zeroed.
+            // A new file may soon reuse its number and place, and a raw device is not zeroed.
             Clear(storage, file.Name, 0);
             storage.Delete(file.Name);
         }
