@@ -17,7 +17,7 @@ internal sealed class StagedBlob(StagedBuffers buffers, int capacity)
     private const long NoPlace = -1;
     private const long PlaceToCome = -2;
 
-    /// <summary>Slot and position, or one of the above. Set by the commit thread, without a lock.</summary>
+    /// <summary>The slot and position, or one of the constants above. The commit thread sets it without a lock.</summary>
     private long _place;
 
     /// <summary>
@@ -32,33 +32,37 @@ internal sealed class StagedBlob(StagedBuffers buffers, int capacity)
 
     public int Length { get; private set; }
 
-    /// <summary>With what belongs to it: the blob itself, its place in the table, an extent.</summary>
+    /// <summary>The memory use, including the overhead of the blob itself, its entry in the table, and an extent.</summary>
     public int MemoryBytes => _data.Length + 256;
 
     public ReadOnlySpan<byte> Data => _data.AsSpan(0, Length);
 
-    /// <summary>What it takes in whole blocks.</summary>
+    /// <summary>The length, rounded up to whole blocks.</summary>
     public int BlockBytes => AlignedBuffer.RoundUp(Length);
 
-    /// <summary>It wastes little in blocks of its own. So it has such in its WAL batch, and may stay there for good.</summary>
+    /// <summary>
+    /// Whether the data wastes little in blocks of its own. If so, it gets such blocks in its WAL batch, and may stay there for good.
+    /// </summary>
     public bool FillsBlocks => ExtentLayout.FillsBlocks(Length);
 
-    /// <summary>Extents that refer to it, in memory or in index records. Under the store's lock, like all below.</summary>
+    /// <summary>
+    /// How many extents refer to the data, in memory or in index records. The store's lock guards this and everything below.
+    /// </summary>
     public int Uses { get; set; }
 
-    /// <summary>Worth a place in the cache once it is moved.</summary>
+    /// <summary>Whether the data should be cached once it is moved.</summary>
     public bool IsRead { get; set; }
 
-    /// <summary>Of the object that was written.</summary>
+    /// <summary>The onode of the object that was written.</summary>
     public Onode? Onode { get; set; }
 
-    /// <summary>Staged next.</summary>
+    /// <summary>The write that was staged after this one.</summary>
     public StagedBlob? Newer { get; set; }
 
-    /// <summary>How many chunks refer to it, or did: one, but for writes across a boundary and for clones.</summary>
+    /// <summary>How many chunks have referred to the data. It is one, except for writes across a chunk boundary and for clones.</summary>
     public int ChunkCount { get; private set; }
 
-    /// <summary>For its pool: what it is until it comes back.</summary>
+    /// <summary>Called by the pool to set the blob up for a new write.</summary>
     public void Fill(StagedId id, ReadOnlySpan<byte> data)
     {
         Id = id;
@@ -90,18 +94,18 @@ internal sealed class StagedBlob(StagedBuffers buffers, int capacity)
         }
     }
 
-    /// <summary>It is durable, in blocks of its own of a WAL file.</summary>
-    /// <param name="slot">The segment that the file is; null: it is none, and the data has to be moved to one.</param>
+    /// <summary>Records that the data is durable in blocks of its own in a WAL file.</summary>
+    /// <param name="slot">The file's segment. Null if the file is not a segment, so that the data has to be moved to one.</param>
     public void SetPlace(int? slot, int position) => Volatile.Write(ref _place, slot is { } s ? (long)s << 32 | (uint)position : NoPlace);
 
-    /// <summary>Its commit is under way, and may give it a place.</summary>
+    /// <summary>Whether the write is still being committed, which may give it a place in a segment.</summary>
     public bool AwaitsPlace => Volatile.Read(ref _place) == PlaceToCome;
 
-    /// <returns>Null: not in a segment, or not yet.</returns>
+    /// <returns>Null if the data is not in a segment, or not yet.</returns>
     public (int Slot, int Position)? Place => Volatile.Read(ref _place) is var place and >= 0 ? ((int)(place >> 32), (int)place) : null;
 
-    /// <summary>All of the data as an extent, where it has its place.</summary>
-    /// <param name="offset">In the chunk, of the first byte. Before its start if the write began in the one before.</param>
+    /// <summary>An extent for all of the data at its place in the segment.</summary>
+    /// <param name="offset">The first byte's offset in the chunk. It is negative if the write began in the previous chunk.</param>
     public Extent Stored(int offset)
     {
         (int slot, int position) = Place!.Value;

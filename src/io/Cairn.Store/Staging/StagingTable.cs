@@ -12,7 +12,7 @@ internal sealed class StagingTable
     /// <summary>The newest write that stays until the destager has moved it.</summary>
     private StagedBlob? _left;
 
-    /// <summary>Of data.</summary>
+    /// <summary>The total bytes of staged data.</summary>
     public long Bytes { get; private set; }
 
     /// <summary>How much memory they take. The limits are about this, since writes of a few bytes take far more than their data.</summary>
