@@ -111,7 +111,7 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     }
 
     /// <summary>Reserves a range for an append.</summary>
-    /// <returns>The range. Null: no slot is free for this stream.</returns>
+    /// <returns>The range, or null if no slot is free for this stream.</returns>
     /// <exception cref="DiskFullException">The file system has no space for a new segment. The table has fewer slots now.</exception>
     public (Segment Segment, int Position)? TryAllocate(AppendStream stream, int bytes)
     {
@@ -259,7 +259,7 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     /// Takes a slot out of the table whose file should be made now. The caller makes it with <see cref="PrepareFile"/>, without the lock,
     /// and returns the slot with <see cref="GiveBack"/>.
     /// </summary>
-    /// <returns>The slot. Null: there is no need.</returns>
+    /// <returns>The slot, or null if none needs preparing.</returns>
     public Segment? TakeForPreparing()
     {
         FollowFileSystem();
@@ -278,7 +278,7 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     public IBlockFile PrepareFile(Segment segment)
     {
         IBlockFile file = storage.Open(NameOf(segment.Slot), create: true);
-        segment.WasWritten = file.Length >= segmentBytes; // Before this process began.
+        segment.WasWritten = file.Length >= segmentBytes; // An earlier process made it.
         file.Allocate(0, segmentBytes);
         file.Sync();
         storage.SyncDirectory(Folder);
@@ -287,7 +287,7 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
 
     /// <summary>Returns a slot that was taken out to make its file.</summary>
     /// <param name="segment">The slot.</param>
-    /// <param name="file">The file. Null: there was no space for it, and the store does with the slots that it has.</param>
+    /// <param name="file">The file. Null if there was no space for it, and the store makes do with the slots that it has.</param>
     public void GiveBack(Segment segment, IBlockFile? file)
     {
         if (file is null)
@@ -304,7 +304,7 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     /// <param name="isLast">
     /// The WAL can't get a file in any other way. So it gets any slot that has one, even if that was reserved for others.
     /// </param>
-    /// <returns>The slot. Null: none can be spared.</returns>
+    /// <returns>The slot, or null if none can be spared.</returns>
     public Segment? TryTakeForWal(bool isLast = false)
     {
         FollowFileSystem();
@@ -323,7 +323,7 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     /// twice as many as are in use, or an eighth of all. The caller writes it with <see cref="PrepareForWal"/>, without the lock, and
     /// returns the slot.
     /// </summary>
-    /// <returns>The slot. Null: there is no need.</returns>
+    /// <returns>The slot, or null if enough are ready.</returns>
     public Segment? TakeForWritingAhead()
     {
         FollowFileSystem();
@@ -345,7 +345,7 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
         if (segment.File is null)
         {
             IBlockFile file = storage.Open(NameOf(segment.Slot), create: true);
-            segment.WasWritten = file.Length >= segmentBytes; // Before this process began.
+            segment.WasWritten = file.Length >= segmentBytes; // An earlier process made it.
             if (!segment.WasWritten)
             {
                 // Bulk data may be the first to use this file. The sync that makes such data durable does not cover the file's name and
