@@ -12,25 +12,25 @@ public abstract class DiskRing
     [ThreadStatic]
     private static DiskRing? t_current;
 
-    /// <summary>The calling thread's ring. Whoever sets it has to keep that ring going for as long as stores are open.</summary>
+    /// <summary>The calling thread's ring. A thread that sets it must keep polling that ring for as long as stores are open.</summary>
     public static DiskRing? Current
     {
         get => t_current;
         set => t_current = value;
     }
 
-    /// <summary>How many more reads it takes now.</summary>
+    /// <summary>How many more reads the ring can take now.</summary>
     internal abstract int RoomForReads { get; }
 
     internal abstract bool IsBusy { get; }
 
-    /// <summary>Begins to fill a buffer by way of the kernel's page cache.</summary>
+    /// <summary>Begins to fill a buffer through the kernel's page cache.</summary>
     internal abstract void Read(FilePlace from, BlockPiece buffer, IRingWaiter waiter);
 
     /// <summary>Begins to write one or two pieces. They are on stable media when the waiter is told. Earlier writes need not be.</summary>
     internal abstract void WriteDurably(FilePlace to, ReadOnlySpan<BlockPiece> pieces, IRingWaiter waiter);
 
-    /// <summary>Does for a moment what the ring's own thread would do, because that thread may be waiting for the store.</summary>
-    /// <param name="waitMs">How long to wait for something to end.</param>
+    /// <summary>Polls the ring once on behalf of its own thread, which may be waiting for the store.</summary>
+    /// <param name="waitMs">How long to wait for a completion.</param>
     internal abstract void StandIn(int waitMs);
 }

@@ -20,14 +20,14 @@ public sealed unsafe class KernelRing : DiskRing, IDisposable
 
     private readonly IoUring _queues;
 
-    /// <summary>Only <see cref="StandIn"/> ever contends for it. Waiters are told without it.</summary>
+    /// <summary>Only <see cref="StandIn"/> ever contends for this lock. Waiters are called without it.</summary>
     private readonly Lock _lock = new();
 
-    /// <summary>What is under way, by its tag. The file is held open, so that no other file gets its number meanwhile.</summary>
+    /// <summary>The operations in flight, by tag. Each holds its file open, so that the descriptor is not reused meanwhile.</summary>
     private readonly (IRingWaiter Waiter, SafeFileHandle File)[] _underWay = new (IRingWaiter, SafeFileHandle)[Entries];
     private readonly Stack<int> _freeTags = new(Enumerable.Range(0, Entries));
 
-    /// <summary>The pieces of writes, by their tags, at an address that stays.</summary>
+    /// <summary>The pieces of writes, by tag, at a fixed address.</summary>
     private readonly BlockPiece* _pieces;
 
     /// <exception cref="IOException">The kernel has no io_uring, one that is too old, or does not allow it.</exception>
@@ -44,7 +44,7 @@ public sealed unsafe class KernelRing : DiskRing, IDisposable
 
     internal override bool IsBusy => _freeTags.Count < Entries;
 
-    /// <summary>Gives the kernel all that was begun, in one system call.</summary>
+    /// <summary>Submits all prepared operations to the kernel in one system call.</summary>
     public void Submit()
     {
         if (_queues.HasPrepared)
@@ -56,7 +56,7 @@ public sealed unsafe class KernelRing : DiskRing, IDisposable
         }
     }
 
-    /// <summary>Tells the waiters of all that has ended. This takes no system call.</summary>
+    /// <summary>Calls the waiters of all completed operations. This needs no system call.</summary>
     public void Complete()
     {
         while (_queues.HasCompletions && TryTake(out IRingWaiter? waiter, out int result))
@@ -65,7 +65,7 @@ public sealed unsafe class KernelRing : DiskRing, IDisposable
         }
     }
 
-    /// <summary>Nothing may be under way any more.</summary>
+    /// <summary>Frees the ring. No operation may be in flight.</summary>
     public void Dispose()
     {
         _queues.Dispose();
