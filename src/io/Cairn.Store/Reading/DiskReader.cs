@@ -16,23 +16,23 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
     private const int RunBytesMax = 1 << 20;
     private const int DirectRunBytesMax = 4 << 20;
 
-    /// <summary>Of reads that went to the disk.</summary>
+    /// <summary>The latency of reads that went to the disk.</summary>
     public LatencyMeter Latency { get; } = new();
 
     public void Read(IReadOnlyList<StoredRead> pieces, Span<byte> result, string name) =>
         Read(pieces, result, result.Length, new ReadManner(name));
 
-    /// <summary>Reads the pieces into <paramref name="result"/>; if that is empty, for the cache only.</summary>
-    /// <param name="result">Longer than what is asked for, maybe: what lies behind may be overwritten.</param>
+    /// <summary>Reads the pieces into <paramref name="result"/>. If that is empty, they are only read into the cache.</summary>
+    /// <param name="result">The buffer. It may be longer than the bytes asked for, and the excess may be overwritten.</param>
     /// <param name="count">Bytes asked for.</param>
     /// <returns>
-    /// Whether all of it is in the kernel's page cache now. If not, and the manner is <see cref="PageCacheUse.Only"/>, the result is to be
-    /// thrown away.
+    /// Whether all of the data is in the kernel's page cache now. If not, and the manner is <see cref="PageCacheUse.Only"/>, the result
+    /// must be discarded.
     /// </returns>
     /// <exception cref="ObjectCorruptException">A unit does not match its checksum, or could not be read.</exception>
     public unsafe bool Read(IReadOnlyList<StoredRead> pieces, Span<byte> result, int count, in ReadManner how)
     {
-        // An array that the collector may move does not always lie at a block's boundary still when the disk is to fill it.
+        // Pin the array. Otherwise the garbage collector could move it off its block boundary before the disk fills it.
         fixed (byte* pinned = result)
         {
             return ReadPinned(pieces, new Span<byte>(pinned, result.Length), count, how);
@@ -40,7 +40,7 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
     }
 
     /// <param name="scratch">Room for a block.</param>
-    /// <returns>Where the pieces are, if all of it seems to be in the kernel's page cache; else null.</returns>
+    /// <returns>Where the pieces are, if all of them seem to be in the kernel's page cache; otherwise null.</returns>
     public static List<FileRange>? Locate(IReadOnlyList<StoredRead> pieces, Span<byte> scratch)
     {
         scratch = scratch[..IBlockFile.BlockSize];
@@ -60,9 +60,9 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
         return last.File.ReadIfCached(last.Extent.Position + last.Extent.Length - scratch.Length, scratch) > 0 ? ranges : null;
     }
 
-    /// <summary>Verifies a piece that somebody else has read, and copies it into the result.</summary>
-    /// <param name="read">From the piece's first stored byte on.</param>
-    /// <returns>False: it does not match its checksums.</returns>
+    /// <summary>Verifies a piece that the caller has read, and copies it into the result.</summary>
+    /// <param name="read">The bytes read, starting at the piece's first stored byte.</param>
+    /// <returns>False if the piece does not match its checksums.</returns>
     public static bool TryTake(StoredRead piece, ReadOnlySpan<byte> read, Span<byte> result, in ReadManner how)
     {
         try
@@ -158,8 +158,8 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
     }
 
     /// <returns>
-    /// The last of the pieces from the first on that lie in the result as they do on the disk, block by block; before the first if it does
-    /// not.
+    /// The last of the consecutive pieces that can be read straight into the result, because their blocks lie there as on the disk. It is
+    /// one less than the first if that piece can't.
     /// </returns>
     private static int LastOfDirect(IReadOnlyList<StoredRead> pieces, int first, Span<byte> result, int count)
     {
@@ -239,8 +239,8 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
         && (b.Extent.Position & -IBlockFile.BlockSize) <= End(a.Extent);
 }
 
-/// <param name="Of">Whose data it is, for errors.</param>
-/// <param name="Verified">Told of each whole unit that was read, if not null.</param>
+/// <param name="Of">The object that the data belongs to, for error messages.</param>
+/// <param name="Verified">If not null, it is called for each unit that was read and verified.</param>
 internal readonly record struct ReadManner(object Of, PageCacheUse PageCache = PageCacheUse.None, VerifiedUnit? Verified = null);
 
 internal delegate void VerifiedUnit(StoredRead piece, int position, ReadOnlySpan<byte> unit);

@@ -10,7 +10,7 @@ using Cairn.Store.Segments;
 
 namespace Cairn.Store.Reading;
 
-/// <summary>Answers reads: what is in memory is copied under the lock, the rest is read from the disk outside of it.</summary>
+/// <summary>Serves reads. Data in memory is copied under the store's lock, and the rest is read from the disk without the lock.</summary>
 internal sealed class ObjectReader
 {
     /// <summary>
@@ -19,11 +19,11 @@ internal sealed class ObjectReader
     /// </summary>
     private const int CachedReadBytesMax = 64 << 10;
 
-    /// <summary>So what is read often gets there soon, and who reads much once hardly pays for it.</summary>
+    /// <summary>This way data that is read often is cached soon, and a large one-time scan costs little.</summary>
     /// <remarks>Source: Qureshi et al., Adaptive Insertion Policies for High Performance Caching (2007), bimodal insertion.</remarks>
     private const int LargeReadsPerCached = 4;
 
-    /// <summary>Larger ones are their own readahead.</summary>
+    /// <summary>Larger reads get no readahead, since they are efficient by themselves.</summary>
     private const int SequentialReadBytesMax = 256 << 10;
 
     /// <summary>
@@ -40,7 +40,9 @@ internal sealed class ObjectReader
     private readonly int _windowMax;
     private readonly TaskCompletionSource _drained = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    /// <summary>Reads that use the store's memory, and that it has to wait for when it is closed: readahead, and reads on rings.</summary>
+    /// <summary>
+    /// How many background reads use the store's memory: readahead, and reads on rings. Closing the store waits for them.
+    /// </summary>
     private int _unawaited;
 
     /// <summary>How many small reads in a row were not seen to be in the page cache. It is a hint, so threads may race for it.</summary>
@@ -75,7 +77,7 @@ internal sealed class ObjectReader
         }
     }
 
-    /// <param name="isRepeated">It has waited for what was being read ahead.</param>
+    /// <param name="isRepeated">Whether this is the retry after waiting for a readahead.</param>
     private ValueTask<StoreBuffer?> Read(PgId pg, ObjectId id, ulong offset, int length, UseOfCache use, bool isRepeated)
     {
         StoreBuffer buffer;
@@ -133,7 +135,9 @@ internal sealed class ObjectReader
             : new ValueTask<StoreBuffer?>(FinishLater(buffer, room, count, fromDisk, use, onode));
     }
 
-    /// <summary>Takes a small read from the kernel's page cache, or else from the disk: by the caller's ring if it has one.</summary>
+    /// <summary>
+    /// Serves a small read from the kernel's page cache, or else from the disk. It uses the caller's ring if there is one.
+    /// </summary>
     private ValueTask<StoreBuffer?> FinishSmall(StoreBuffer buffer, Memory<byte> room, int count, List<StoredRead> stored, Onode onode)
     {
         DiskRing? ring = DiskRing.Current;
@@ -174,7 +178,7 @@ internal sealed class ObjectReader
         return done.Task;
     }
 
-    /// <returns>False: the store is being closed, and would not wait for it.</returns>
+    /// <returns>False if the store is being closed, and would not wait for the read.</returns>
     private bool TryBeginUnawaited()
     {
         using (_engine.Gate.Enter())
@@ -184,7 +188,7 @@ internal sealed class ObjectReader
         }
     }
 
-    /// <returns>A buffer, and its memory with what there is behind it.</returns>
+    /// <returns>A buffer, and its memory including the spare room after it.</returns>
     private (StoreBuffer Buffer, Memory<byte> Room) Rent(int count)
     {
         if (count < ReadBuffers.BytesMin)
@@ -205,7 +209,7 @@ internal sealed class ObjectReader
         return await Read(pg, id, offset, length, use, isRepeated: true);
     }
 
-    /// <returns>The sequence that the read belongs to; null if it is not the second of one at least.</returns>
+    /// <returns>The sequential stream that the read belongs to, or null if it does not continue an earlier read.</returns>
     private ReadStream? Follow(Onode onode, ulong offset, int count)
     {
         bool isSequential = offset == onode.ReadTo;
@@ -234,7 +238,7 @@ internal sealed class ObjectReader
         }
     }
 
-    /// <summary>What of a range is on the disk only.</summary>
+    /// <summary>The parts of a range that are only on the disk.</summary>
     private List<StoredRead>? Stored(Onode onode, ulong from, ulong to)
     {
         List<StoredRead>? found = null;
@@ -370,7 +374,9 @@ internal sealed class ObjectReader
         return null;
     }
 
-    /// <summary>Answers at once what the kernel has in memory: quicker than to call another thread.</summary>
+    /// <summary>
+    /// Finishes the read at once if the kernel's page cache has the data. That is faster than handing it to another thread.
+    /// </summary>
     private bool TryFinish(StoreBuffer buffer, Span<byte> room, int count, List<StoredRead> stored, Onode onode)
     {
         try
@@ -382,7 +388,7 @@ internal sealed class ObjectReader
         }
         catch (ObjectCorruptException)
         {
-            return false; // The disk itself may know better.
+            return false; // The copy on the disk may still be good.
         }
 
         TellSums(buffer, count, stored);
@@ -390,7 +396,7 @@ internal sealed class ObjectReader
         return true;
     }
 
-    /// <summary>Large data that the kernel has in memory may stay there: whoever sends it spares two copies, and to look at it.</summary>
+    /// <summary>Leaves large data in the kernel's page cache. The sender then saves two copies, and need not read the bytes.</summary>
     private bool TryLeave(StoreBuffer buffer, Memory<byte> room, int count, List<StoredRead> stored, Onode onode)
     {
         if (StoredRead.SumsOf(stored, count) is not { } sums || count % ExtentLayout.UnitBytes != 0
@@ -404,7 +410,7 @@ internal sealed class ObjectReader
         return true;
     }
 
-    // By itself: what it captures is an object, which reads from memory are spared.
+    // This is a separate method because its closure is an allocation, which reads from memory should not pay for.
     private Task<StoreBuffer?> FinishLater(
         StoreBuffer buffer, Memory<byte> room, int count, List<StoredRead> stored, UseOfCache use, Onode onode) =>
         Task.Run(() => Finish(buffer, room, count, stored, use, onode), CancellationToken.None);
@@ -453,7 +459,7 @@ internal sealed class ObjectReader
             }
             catch (ObjectCorruptException)
             {
-                // What the kernel remembers may be wrong where the disk is right.
+                // The page cache may be wrong where the disk is right.
                 onode.IsInPageCache = false;
                 stored.ForEach(static piece => piece.File.ForgetCached(piece.Extent.Position, piece.Extent.StoredLength));
             }
@@ -470,7 +476,7 @@ internal sealed class ObjectReader
         }
         catch (ObjectCorruptException)
         {
-            // Whoever comes to read it is told: it is not in the cache.
+            // The bad unit is not cached, so a later read of it gets the error.
         }
         finally
         {
@@ -490,7 +496,7 @@ internal sealed class ObjectReader
         }
     }
 
-    /// <summary>The segment is pinned: what was read is still what the key says.</summary>
+    /// <summary>The segment is pinned, so the data still matches the key.</summary>
     private void Cache(StoredRead piece, int position, ReadOnlySpan<byte> unit)
     {
         using (_engine.Gate.Enter())

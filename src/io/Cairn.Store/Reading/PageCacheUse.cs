@@ -12,6 +12,6 @@ internal enum PageCacheUse
     /// <summary>It takes what is there, and does not wait for the rest.</summary>
     Only,
 
-    /// <summary>All of it stays there, as long as nobody needs the memory.</summary>
+    /// <summary>All of the data stays in the page cache until the memory is needed.</summary>
     Fill,
 }

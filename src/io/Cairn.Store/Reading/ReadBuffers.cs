@@ -69,7 +69,7 @@ internal sealed class ReadBuffers(long bytesMax) : IReadArrays
         }
     }
 
-    // Others first: what is of no use any more must not keep out what is in use.
+    // Drops other sizes first, so that unused sizes don't crowd out those in use.
     private byte[]? DropIdle(int spared)
     {
         for (int log = _free.Length - 1; log >= 0; log--)

@@ -13,19 +13,19 @@ internal sealed class ReadStream(int windowMax)
     private ulong _from;
     private ulong _to;
 
-    /// <summary>Reading the window ahead, until it is in the cache.</summary>
+    /// <summary>The running readahead. It completes when the window is in the cache.</summary>
     public Task UnderWay { get; set; } = Task.CompletedTask;
 
-    /// <summary>Whether the range is on its way already: reading it once more would only be slower.</summary>
+    /// <summary>Whether the range is already being read ahead. Reading it again would only be slower.</summary>
     public bool IsUnderWay(ulong from, ulong to) => !UnderWay.IsCompleted && from < _to && to > _from;
 
-    /// <summary>The reader has come to <paramref name="readTo"/>.</summary>
+    /// <summary>Records that the reader has reached <paramref name="readTo"/>.</summary>
     /// <returns>What to read ahead now; empty if nothing.</returns>
     public (ulong From, ulong To) Advance(ulong readTo, ulong size)
     {
         ulong from = Math.Max(_to, readTo);
         ulong to = Math.Min(size, readTo + (ulong)_window);
-        // A reader beyond the window had all of it: the task has only to end.
+        // A reader that is past the window has got all of it, so the task is about to end.
         bool isAwaited = !UnderWay.IsCompleted && readTo < _to;
         if (isAwaited || from >= to || from - readTo > (ulong)_window / 2)
         {

@@ -17,7 +17,7 @@ internal sealed class RingRead
     private volatile bool _hasFailed;
 
     /// <param name="ended">
-    /// Told whether the result is complete and verified. If not, the caller reads again by the usual way, which finds out what is wrong.
+    /// Is told whether the result is complete and verified. If not, the caller reads again in the usual way, which finds out what is wrong.
     /// </param>
     public RingRead(AlignedBufferPool buffers, DiskReader disk, Memory<byte> result, in ReadManner how, Action<bool> ended) =>
         (_buffers, _disk, _result, _how, _ended) = (buffers, disk, result, how, ended);

@@ -28,7 +28,7 @@ internal sealed class StoreView(EngineContext engine)
 
     public bool TryStat(PgId pg, ObjectId id, out ObjectStat stat)
     {
-        // Each operation asks this: spelled out, since the others' way makes objects.
+        // Every operation calls this, so it is written out. The shared helper would allocate closures.
         using (engine.Gate.Enter())
         {
             engine.ThrowIfFailed();

@@ -11,7 +11,7 @@ internal sealed class UnitCache(long bytesMax) : IDisposable
     private const int UnitBytes = ExtentLayout.UnitBytes;
     private const int UnitsForgotten = 64;
 
-    /// <summary>Entries that a written unit looks through for one that it may replace.</summary>
+    /// <summary>How many entries a written unit examines to find one that it may replace.</summary>
     private const int LookedThrough = 8;
 
     private const int SlabUnits = CacheSlab.Bytes / UnitBytes;
@@ -19,7 +19,7 @@ internal sealed class UnitCache(long bytesMax) : IDisposable
     private readonly List<CacheSlab> _slabs = [];
     private readonly List<Entry> _entries = [];
 
-    /// <summary>Entries that have been forgotten.</summary>
+    /// <summary>The entries that are free for reuse.</summary>
     private readonly List<int> _free = [];
     private int _entriesMax = (int)(bytesMax / UnitBytes);
     private int _hand;
@@ -27,20 +27,22 @@ internal sealed class UnitCache(long bytesMax) : IDisposable
 
     public long Hits { get; private set; }
 
-    /// <summary>Units that had to go for others.</summary>
+    /// <summary>How many units were evicted.</summary>
     public long Evictions { get; private set; }
 
     /// <summary>Memory taken.</summary>
     public long Bytes => (long)_slabs.Count * CacheSlab.Bytes;
 
-    /// <summary>It grows as units are added; what is above it is dropped by <see cref="DropSlab"/>.</summary>
+    /// <summary>The cache grows up to this limit as units are added. Memory above it is freed by <see cref="DropSlab"/>.</summary>
     public long BytesMax
     {
         get => (long)_entriesMax * UnitBytes;
         set => _entriesMax = (int)(value / UnitBytes);
     }
 
-    /// <param name="keep">False for a sequential reader, who will not come back: the unit goes when the hand comes by.</param>
+    /// <param name="keep">
+    /// False for a sequential reader, which will not come back. The unit is then evicted when the clock hand reaches it.
+    /// </param>
     public bool TryGet(UnitKey key, bool keep, out ReadOnlySpan<byte> unit)
     {
         if (!_entryOf.TryGetValue(key, out int at))
@@ -84,7 +86,7 @@ internal sealed class UnitCache(long bytesMax) : IDisposable
         }
     }
 
-    /// <summary>Keeps an extent that was written, where there is room or an older one that nobody has asked for either.</summary>
+    /// <summary>Caches a written extent if there is room, or in place of an older written unit that was never read.</summary>
     public void Keep(in Extent extent, uint generation, ReadOnlySpan<byte> stored)
     {
         for (int at = 0; at < stored.Length; at += UnitBytes)
@@ -97,8 +99,8 @@ internal sealed class UnitCache(long bytesMax) : IDisposable
         }
     }
 
-    /// <summary>Gives one slab back to the machine, with the units in it, if the cache is above its bound.</summary>
-    /// <returns>Whether it still is.</returns>
+    /// <summary>If the cache is above its limit, returns one slab to the operating system and drops the units in it.</summary>
+    /// <returns>Whether the cache is still above its limit.</returns>
     public bool DropSlab()
     {
         if (!IsAboveBound)
@@ -150,7 +152,7 @@ internal sealed class UnitCache(long bytesMax) : IDisposable
         unit.CopyTo(Memory(at));
     }
 
-    /// <returns>Null: a unit more has to take another's place.</returns>
+    /// <returns>Null if the cache is full, so that a new unit has to replace another.</returns>
     private int? TryTakeFree()
     {
         if (_free.Count > 0)
@@ -209,13 +211,13 @@ internal sealed class UnitCache(long bytesMax) : IDisposable
 
     private Span<byte> Memory(int at) => _slabs[at / SlabUnits].Span.Slice(at % SlabUnits * UnitBytes, UnitBytes);
 
-    /// <param name="Touched">It was read since the hand came by.</param>
-    /// <param name="IsUnread">It was written, and nobody has asked for it.</param>
+    /// <param name="Touched">Whether the unit was read since the clock hand passed it.</param>
+    /// <param name="IsUnread">Whether the unit was cached by a write and has not been read.</param>
     private readonly record struct Entry(UnitKey Key, int Length, bool Touched, bool IsUnread)
     {
         public bool IsFree => Length == 0;
     }
 }
 
-/// <summary>One stored unit of one life of a segment.</summary>
+/// <summary>Identifies one stored unit in one generation of a segment.</summary>
 internal readonly record struct UnitKey(int Slot, uint Generation, int Position);

@@ -24,7 +24,7 @@ internal sealed class UnreadBytes(IReadOnlyList<FileRange> ranges, Action read, 
         }
     }
 
-    /// <summary>Where they are may be written over from now on.</summary>
+    /// <summary>Reads the bytes and releases their place on the disk, which may be overwritten from now on.</summary>
     public void ReadBeforeItGoes()
     {
         try
@@ -33,7 +33,7 @@ internal sealed class UnreadBytes(IReadOnlyList<FileRange> ranges, Action read, 
         }
         catch (IOException)
         {
-            // Whoever looks at them is told.
+            // Code that uses the bytes later gets the error then.
         }
 
         Dispose();

@@ -12,6 +12,6 @@ internal enum UseOfCache
     /// <summary>The same, but what the kernel has in memory need not be read: a socket takes it from there.</summary>
     RandomToSend,
 
-    /// <summary>So are large ones, which were read ahead; its reader will not come back for them.</summary>
+    /// <summary>Large pieces that were read ahead also come from the cache. The reader will not need them again.</summary>
     Sequential,
 }
