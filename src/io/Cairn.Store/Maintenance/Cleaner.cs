@@ -88,7 +88,7 @@ internal sealed class Cleaner(EngineContext engine) : IDisposable
     }
 
     /// <summary>Reads on until it has some chunks that had data in the chosen segments at the time of the checkpoint.</summary>
-    /// <returns>False: there are no more.</returns>
+    /// <returns>False if there are no more.</returns>
     private bool Gather(RunMerger runs, HashSet<int> victims)
     {
         _candidates.Clear();
@@ -110,7 +110,7 @@ internal sealed class Cleaner(EngineContext engine) : IDisposable
     }
 
     /// <summary>Moves the data that these chunks still have in the chosen segments.</summary>
-    /// <returns>False: there is no room for it.</returns>
+    /// <returns>False if there is no room for the data.</returns>
     private bool Clean(HashSet<int> victims)
     {
         var found = new List<FoundExtents>();

@@ -41,7 +41,7 @@ internal sealed class Destager(EngineContext engine) : IDisposable
     public long BytesWritten => _mover.BytesWritten;
 
     /// <summary>Moves everything staged by transactions up to <paramref name="sequence"/>, or until <paramref name="enough"/>.</summary>
-    /// <param name="isUrgent">Others wait until this is done. So it does not let those in first who want the store's lock.</param>
+    /// <param name="isUrgent">Whether others are waiting for this to finish. If so, it does not yield the store's lock to them.</param>
     /// <returns>False if no segment was free.</returns>
     public bool Run(ulong sequence, Func<bool> enough, bool isUrgent = true)
     {
@@ -176,7 +176,7 @@ internal sealed class Destager(EngineContext engine) : IDisposable
         return bytes;
     }
 
-    /// <returns>Null: there is nothing to do now. Data that is just being committed gets its place from the WAL.</returns>
+    /// <returns>Null if there is nothing to do now. Data that is being committed gets its place from the WAL.</returns>
     private StagedBlob? BlobOf(in Extent extent, StagedBlob due) =>
         extent.IsStaged && engine.Staging.Get(extent.Write) is var blob && (!blob.AwaitsPlace || ReferenceEquals(blob, due)) ? blob : null;
 

@@ -42,7 +42,7 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
 
     public bool HasRoom(int bytes) => _blocks + _packed + AlignedBuffer.RoundUp(bytes) <= _room;
 
-    /// <summary>Reserves room for a range, which the caller has to fill with its bytes. The caller holds the store's lock.</summary>
+    /// <summary>Reserves room for a range, which the caller has to fill with its bytes.</summary>
     /// <param name="sources">The extents that the range consists of, without gaps.</param>
     /// <param name="isRead">Whether the data should be in the cache afterwards.</param>
     public Span<byte> Add(ulong uid, uint chunk, ReadOnlySpan<Extent> sources, bool isRead = false)
@@ -64,7 +64,7 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
     }
 
     /// <summary>Writes the gathered data, and points the chunks to it.</summary>
-    /// <returns>False: no segment is free, and nothing was moved.</returns>
+    /// <returns>False if no segment is free, in which case nothing was moved.</returns>
     public bool Flush()
     {
         if (_ranges.Count == 0)

@@ -23,7 +23,7 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
     private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly List<TaskCompletionSource> _checkpointWaiters = [];
 
-    /// <summary>Those who wait for the present round. Only the loop uses this.</summary>
+    /// <summary>The callers that wait for the current round's checkpoint. Only the loop uses this.</summary>
     private readonly List<TaskCompletionSource> _underWay = [];
     private volatile bool _stopping;
     private bool _isWoken;
@@ -176,7 +176,8 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
             wait = !isIdle ? _engine.Options.IdleAfter : WriteAhead() ? _engine.Options.IdleAfter / 10 : 10 * _engine.Options.IdleAfter;
             lock (_engine.Gate)
             {
-                // Writes notice when other programs have made room on the file system. A full store gets none: it has to look by itself.
+                // Writes notice when other programs have made room on the file system. A full store gets no writes, so it has to check by
+                // itself.
                 _engine.Segments.FollowFileSystem();
             }
         }
@@ -243,7 +244,7 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         }
     }
 
-    /// <returns>False: other programs have filled the file system.</returns>
+    /// <returns>False if other programs have filled the file system.</returns>
     private bool TryPrepareWal()
     {
         try
@@ -272,8 +273,8 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
     {
         if (StagedIsMuch)
         {
-            // Only a part is moved at a time, which delays commits less than moving everything at once. Writers may add as much meanwhile
-            // as is moved, for ever. So a checkpoint that is due ends it.
+            // Only a part is moved at a time, which delays commits less than moving everything at once. Writers may keep adding as much as
+            // is moved, so a checkpoint that is due ends the run.
             _destager.Run(
                 ulong.MaxValue,
                 () => WalIsLong || !StagedIsAbove(_engine.StagedBytesMax * 3 / 8, _engine.Options.OnodesCached * 3 / 8),
@@ -299,7 +300,7 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
     private void PrepareSegment() => Prepare(_engine.Segments.TakeForPreparing, _engine.Segments.PrepareFile);
 
     /// <summary>Makes one more segment ready for the WAL.</summary>
-    /// <returns>False: there are enough, or the WAL uses none.</returns>
+    /// <returns>False if enough are ready, or if the WAL uses no segments.</returns>
     private bool WriteAhead() =>
         _engine.WalFiles.SegmentsHeld > 0 && Prepare(_engine.Segments.TakeForWritingAhead, _engine.Segments.PrepareForWal);
 
@@ -334,7 +335,7 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         return file is not null;
     }
 
-    /// <summary>Whether a checkpoint is enough to get free segments, because many are dead already. Then nothing has to be moved.</summary>
+    /// <summary>Runs the cleaner, unless so many segments are already dead that a checkpoint alone frees enough.</summary>
     private void Clean()
     {
         bool enough;

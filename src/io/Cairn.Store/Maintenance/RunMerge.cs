@@ -84,7 +84,7 @@ internal sealed class RunMerge(EngineContext engine, RunNumbers numbers) : IDisp
         _writer = null;
     }
 
-    /// <returns>The merged run. Null: it is not complete yet.</returns>
+    /// <returns>The merged run, or null if it is not complete yet.</returns>
     private IndexRun? WriteSome()
     {
         long entries = Math.Clamp(_inputs.Sum(static run => run.Entries) / StepsMin, 1, EntriesPerStep);
