@@ -68,7 +68,7 @@ internal static class DoubledFile
             }
             catch (IOException e)
             {
-                unreadable = e; // The other is as good.
+                unreadable = e; // The other copy will do.
             }
         }
 

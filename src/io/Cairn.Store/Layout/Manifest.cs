@@ -10,7 +10,7 @@ namespace Cairn.Store.Layout;
 /// <param name="Sequence">The last transaction whose effects the runs hold.</param>
 /// <param name="WalFile">The first WAL file that is still needed.</param>
 /// <param name="WalSequence">The sequence of the first transaction in that file.</param>
-/// <param name="Runs">Oldest first.</param>
+/// <param name="Runs">The runs, oldest first.</param>
 internal sealed record Manifest(
     ulong Checkpoint, ulong Sequence, ulong WalFile, ulong WalSequence, ulong NextRun, IReadOnlyList<IndexRun> Runs)
 {

@@ -20,7 +20,7 @@ internal sealed record Superblock(StoreIdentity Identity, ulong Salt, long Capac
 
     public const uint FormatOldest = 1;
 
-    /// <summary>That it was read in.</summary>
+    /// <summary>The format version that the superblock was read in.</summary>
     public uint Version { get; private init; } = FormatVersion;
 
     public void Write(IBlockStorage storage)
