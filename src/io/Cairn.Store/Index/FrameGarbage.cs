@@ -13,8 +13,8 @@ internal sealed class FrameGarbage(long bytesMax)
     private int _fullCollections;
     private long _bytes;
 
-    /// <param name="bytes">Left just now.</param>
-    /// <param name="fullCollections">So many there were: each found what was there before.</param>
+    /// <param name="bytes">The garbage that was just made.</param>
+    /// <param name="fullCollections">The number of full collections so far. Each has freed the garbage from before it.</param>
     /// <returns>Whether to collect.</returns>
     public bool Add(long bytes, int fullCollections)
     {

@@ -15,9 +15,9 @@ internal enum IndexKind : uint
     /// <summary>The extents of one chunk of an object. Owner: object; item: chunk.</summary>
     Chunk = 4,
 
-    /// <summary>One omap entry. Owner: object; item: entry.</summary>
+    /// <summary>One omap entry. Owner: entry. The record's value names the object.</summary>
     Omap = 5,
 
-    /// <summary>A stretch of a PG's log. Owner: block.</summary>
+    /// <summary>A block of a PG's log. Owner: block.</summary>
     Log = 6,
 }

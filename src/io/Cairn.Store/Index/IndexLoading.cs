@@ -27,14 +27,14 @@ internal sealed class IndexLoading(IndexStore index) : IDisposable
         }
     }
 
-    /// <summary>All were added: returns when the index has them.</summary>
+    /// <summary>Call this after the last record. It returns when the index has them all.</summary>
     public void End()
     {
         _putting.GetAwaiter().GetResult();
         Put(_filling);
     }
 
-    /// <summary>The index is left alone when this returns, also if not all were added.</summary>
+    /// <summary>Waits until the background thread no longer uses the index, even if loading was cut short.</summary>
     public void Dispose() => ((IAsyncResult)_putting).AsyncWaitHandle.WaitOne();
 
     private void Put(Records records)

@@ -17,7 +17,7 @@ internal sealed unsafe class IndexRecords : IDisposable
     private const int SpillFileBytes = 32 << 20;
     private const int BucketsMin = 1024;
 
-    /// <summary>A bucket has room for so many; one more goes to an overflow bucket, as large again.</summary>
+    /// <summary>A bucket holds this many records. Further ones go to an overflow bucket of the same size.</summary>
     private const int RecordsPerBucket = 7;
 
     /// <summary>
@@ -26,16 +26,16 @@ internal sealed unsafe class IndexRecords : IDisposable
     /// </summary>
     private const int RecordsPerChain = 20;
 
-    /// <summary>What a record takes at least, with its head.</summary>
+    /// <summary>The smallest size of a record, including its header.</summary>
     private const int RecordBytesMin = 100;
 
-    /// <summary>The part of the memory in which records are updated in place; from the rest they are copied to the end.</summary>
+    /// <summary>The fraction of the memory in which records are updated in place. Records in the rest are copied to the tail.</summary>
     private const double MutableFraction = 0.5;
 
-    /// <summary>Of the log on the disk, compacted in one go: others' records should not be pushed out of memory meanwhile.</summary>
+    /// <summary>How much of the on-disk log is compacted in one go. More would push other records out of memory.</summary>
     private const long CompactedAtOnce = 4L * PageBytes;
 
-    /// <summary>What FASTER reads the log into when it is compacted on the disk, anew each time.</summary>
+    /// <summary>The buffer that FASTER allocates each time it compacts the log on the disk.</summary>
     private const int FrameBytes = 2 * PageBytes;
 
     private const long FrameBytesLeftMax = 8 * FrameBytes;
@@ -46,7 +46,7 @@ internal sealed unsafe class IndexRecords : IDisposable
     /// </summary>
     private const int BytesPerBucket = 512;
 
-    /// <summary>Compacted under one hold of the engine's lock: about a thousand records.</summary>
+    /// <summary>How much is compacted per hold of the engine's lock: about a thousand records.</summary>
     private const int BytesPerHold = 128 << 10;
 
     /// <summary>
@@ -70,10 +70,10 @@ internal sealed unsafe class IndexRecords : IDisposable
     private long _buckets;
     private long _compactAt;
 
-    /// <summary>Compacting goes on to here; behind the beginning: it is not under way.</summary>
+    /// <summary>The address where the current compaction ends. No compaction is running if the log begins at or after it.</summary>
     private long _compactTo;
 
-    /// <summary>The log when compacting began.</summary>
+    /// <summary>The log's size when the compaction began.</summary>
     private long _bytesBefore;
 
     public IndexRecords(IBlockStorage storage, long memoryBytes, long recordsExpected)
@@ -97,8 +97,8 @@ internal sealed unsafe class IndexRecords : IDisposable
         _session = _faster.For(new IndexFunctions()).NewSession<IndexFunctions>();
         _compactAt = _memoryBytes / 8 * 7;
 
-        // What was changed before the log grew by so much is in memory still: it was at most the mutable part behind the end. Two pages are
-        // for what is written while a checkpoint is.
+        // A changed record is at most the mutable part away from the tail, so it stays in memory until the log has grown by this much. Two
+        // pages are left for writes during a checkpoint.
         GrowthBytesMax = Math.Max(PageBytes, (long)(_memoryBytes * (1 - MutableFraction)) - 2 * PageBytes);
     }
 
@@ -107,13 +107,13 @@ internal sealed unsafe class IndexRecords : IDisposable
     /// <summary>Bytes of records in memory and on disk, current or not.</summary>
     public long LogBytes => _faster.Log.TailAddress - _faster.Log.BeginAddress;
 
-    /// <summary>Where the next record goes: grows by its size with each record put, but for those updated in place.</summary>
+    /// <summary>The address of the next record. It grows with each put, except for updates in place.</summary>
     public long End => _faster.Log.TailAddress;
 
     /// <summary>Whether some records are on the disk only.</summary>
     public bool IsSpilled => _faster.Log.HeadAddress > _faster.Log.BeginAddress;
 
-    /// <summary>How far the log may grow until what changed before is no longer in memory.</summary>
+    /// <summary>How far the log may grow before earlier changes are no longer in memory.</summary>
     public long GrowthBytesMax { get; }
 
     public long SpilledBytes => _spill.Bytes;
@@ -128,8 +128,8 @@ internal sealed unsafe class IndexRecords : IDisposable
             return true;
         }
 
-        // FASTER does not find a record that compacting moved from the disk to the log's end while it was being read: what is there is
-        // found again.
+        // FASTER misses a record that compaction moves from the disk to the tail during the read. So read again if the log's beginning has
+        // moved.
         long begin;
         bool found;
         do
@@ -157,12 +157,12 @@ internal sealed unsafe class IndexRecords : IDisposable
             }
         }
 
-        _spill.ThrowIfFailed(); // Also if nothing was read now: compacting takes what it could not read for gone.
+        _spill.ThrowIfFailed(); // Check even if this call read nothing: compaction drops records that it can't read.
         value = status.Found ? output.Span : default;
         return status.Found;
     }
 
-    /// <param name="isNew">The caller knows that the key is not there; counts records.</param>
+    /// <param name="isNew">Whether the caller knows that the key is new. It is only used to count records.</param>
     public void Put(IndexKey key, ReadOnlySpan<byte> value, bool isNew)
     {
         _spill.ThrowIfFailed();
@@ -203,7 +203,7 @@ internal sealed unsafe class IndexRecords : IDisposable
         }
     }
 
-    /// <summary>The key must be there.</summary>
+    /// <summary>Deletes a record, which must exist.</summary>
     public void Delete(IndexKey key)
     {
         _spill.ThrowIfFailed();
@@ -241,9 +241,7 @@ internal sealed unsafe class IndexRecords : IDisposable
     /// lock, what is on disk without it, some of it at a time: FASTER allows other calls meanwhile.
     /// </summary>
     /// <param name="gate">The engine's lock.</param>
-    /// <param name="gone">
-    /// Spares FASTER looking for what became of a record: on the disk, at the price of a read, where that is not in memory.
-    /// </param>
+    /// <param name="gone">Tells whether a record was deleted. That saves FASTER a lookup, which may need a disk read.</param>
     public void Compact(object gate, IsGone gone)
     {
         if (_compactTo <= _faster.Log.BeginAddress)
@@ -291,7 +289,7 @@ internal sealed unsafe class IndexRecords : IDisposable
     }
 
     /// <param name="until">
-    /// Where a record or a page begins: if nothing before it is live, FASTER takes the log to begin there, and to hold a record there.
+    /// The start of a record or page. If nothing before it is live, FASTER begins the log there, and expects a record at that address.
     /// </param>
     private void CompactTo(long until, IsGone gone)
     {
@@ -302,7 +300,7 @@ internal sealed unsafe class IndexRecords : IDisposable
         }
         catch (OperationCanceledException)
         {
-            return; // Overtaken: what was copied is not copied again the next time.
+            return; // Another write got in first. Records already copied are not copied again next time.
         }
         finally
         {
@@ -317,13 +315,13 @@ internal sealed unsafe class IndexRecords : IDisposable
     {
         if (_frames.Add(FrameBytes, GC.CollectionCount(GC.MaxGeneration)))
         {
-            // Not compacting: frames do not move, and it is the shorter pause.
+            // Don't compact the heap: frames can't move anyway, and the pause is shorter.
             GC.Collect(GC.MaxGeneration, GCCollectionMode.Forced, blocking: true, compacting: false);
         }
     }
 
-    /// <summary>Forgets all records, for another store.</summary>
-    /// <returns>False if it spilled or grew: then it is not as good as new.</returns>
+    /// <summary>Removes all records, so that another store can reuse the index.</summary>
+    /// <returns>False if the index has spilled or grown, and so is not as good as new.</returns>
     public bool TryEmpty()
     {
         if (!_spill.IsUntouched || _buckets != _bucketsFirst)
@@ -331,14 +329,14 @@ internal sealed unsafe class IndexRecords : IDisposable
             return false;
         }
 
-        // What lies before the log's beginning is not there, and FASTER reuses the hash entries that refer to it.
+        // Records before the log's beginning count as gone, and FASTER reuses their hash entries.
         _faster.Log.ShiftBeginAddress(_faster.Log.TailAddress);
         _large.Clear();
         Count = 0;
         return true;
     }
 
-    /// <summary>Goes on as another store's index. Only when empty.</summary>
+    /// <summary>Reassigns the index to another store. It must be empty.</summary>
     public void MoveTo(IBlockStorage storage) => _spill.MoveTo(storage);
 
     public void Dispose()

@@ -42,7 +42,7 @@ internal sealed class IndexStore(IBlockStorage storage, long memoryBytes, long r
     /// </summary>
     public bool ChangesOutgrowMemory => _records.IsSpilled && _records.End - _endAtFreeze > _records.GrowthBytesMax;
 
-    /// <summary>Compacting, a part of the log at a time, is due or under way.</summary>
+    /// <summary>Whether a compaction is due or running. It handles one part of the log at a time.</summary>
     public bool NeedsCompaction => _records.NeedsCompaction;
 
     public bool TryGet(IndexKey key, out ReadOnlySpan<byte> value) => _records.TryGet(key, out value);
@@ -76,14 +76,14 @@ internal sealed class IndexStore(IBlockStorage storage, long memoryBytes, long r
 
     public void GrowIfCrowded() => _records.GrowIfCrowded();
 
-    /// <summary>Puts a record as it was at the instant of the checkpoint, written late. Before <see cref="SortFrozen"/>.</summary>
+    /// <summary>Puts a record with its value as of the checkpoint, after the freeze. Call it before <see cref="SortFrozen"/>.</summary>
     public void PutFrozen(IndexKey key, ReadOnlySpan<byte> value, bool isNew)
     {
         _frozen!.TryAdd(key, isNew);
         _records.Put(key, value, isNew);
     }
 
-    /// <summary>Fixes the instant of a checkpoint.</summary>
+    /// <summary>Freezes the set of changed keys at the start of a checkpoint.</summary>
     public void Freeze()
     {
         Invariant.Require(_frozen is null);
@@ -92,7 +92,9 @@ internal sealed class IndexStore(IBlockStorage storage, long memoryBytes, long r
         _written = 0;
     }
 
-    /// <summary>No more records come late. May run beside other calls, which only look at the frozen set.</summary>
+    /// <summary>
+    /// Sorts the frozen keys once no more can be added. It may run alongside other calls, since they only read the frozen set.
+    /// </summary>
     public void SortFrozen()
     {
         int count = _frozen!.Count;
@@ -124,7 +126,7 @@ internal sealed class IndexStore(IBlockStorage storage, long memoryBytes, long r
         return _written < _frozenCount;
     }
 
-    /// <summary>The frozen state is durable.</summary>
+    /// <summary>Ends the freeze, once the checkpoint is durable.</summary>
     public void Thaw()
     {
         Invariant.Require(_setAside.Count == 0 && _written == _frozenCount);

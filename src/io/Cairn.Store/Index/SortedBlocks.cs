@@ -35,7 +35,7 @@ internal sealed class SortedBlocks<TKey, TValue, TOrder>
     /// <summary>Adds the key or replaces its value.</summary>
     public void Set(TKey key, TValue value) => At(key, out _) = value;
 
-    /// <summary>The value of the key, which is added if it is not there. To be used before the map changes.</summary>
+    /// <summary>Returns a reference to the key's value, adding the key if needed. The reference is invalid once the map changes.</summary>
     public ref TValue At(TKey key, out bool isNew)
     {
         if (_blocks.Count == 0)
@@ -55,7 +55,8 @@ internal sealed class SortedBlocks<TKey, TValue, TOrder>
         at = ~at;
         if (block.Count == BlockEntriesMax)
         {
-            // A block full at its end, with nothing behind it, is being appended to in order: start the next instead of halving.
+            // An insert at the end of the full last block means that keys arrive in order, so start a new block instead of halving this
+            // one.
             int keep = index == _blocks.Count - 1 && at == BlockEntriesMax ? BlockEntriesMax : BlockEntriesMax / 2;
             Block right = block.SplitAt(keep);
             _blocks.Insert(index + 1, right);
@@ -88,7 +89,7 @@ internal sealed class SortedBlocks<TKey, TValue, TOrder>
         return false;
     }
 
-    /// <summary>Removes the first key at or behind <paramref name="from"/>, if it is before <paramref name="to"/>.</summary>
+    /// <summary>Removes the first key at or after <paramref name="from"/>, if it is before <paramref name="to"/>.</summary>
     public bool RemoveFirst(TKey from, TKey to, out TValue value)
     {
         if (TryFindFirst(from, out int index, out int at) && default(TOrder).Compare(_blocks[index].Key(at), to) < 0)
@@ -101,7 +102,7 @@ internal sealed class SortedBlocks<TKey, TValue, TOrder>
         return false;
     }
 
-    /// <summary>The first key at or behind <paramref name="key"/>.</summary>
+    /// <summary>The first key at or after <paramref name="key"/>.</summary>
     public bool TryFirst(TKey key, out TKey first)
     {
         bool found = TryFindFirst(key, out int index, out int at);
@@ -254,7 +255,7 @@ internal sealed class SortedBlocks<TKey, TValue, TOrder>
             return right;
         }
 
-        /// <summary>Moves the entries to the start of an array of this size, which may be that of the present one.</summary>
+        /// <summary>Moves the entries to the start of new arrays of this size, which may be the same as the current size.</summary>
         private void MoveTo(int capacity)
         {
             TKey[] keys = new TKey[capacity];

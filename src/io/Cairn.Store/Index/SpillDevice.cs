@@ -25,7 +25,7 @@ internal sealed unsafe class SpillDevice : StorageDeviceBase
     private IBlockStorage _storage;
     private Exception? _failure;
 
-    /// <summary>The segments before it are of no use any more, and gone.</summary>
+    /// <summary>The segments before this one are no longer needed, and have been deleted.</summary>
     private int _firstKept;
 
     public SpillDevice(IBlockStorage storage, int fileBytes, int pageBytes)
@@ -40,7 +40,7 @@ internal sealed unsafe class SpillDevice : StorageDeviceBase
 
     public bool IsUntouched => _files.IsEmpty && Volatile.Read(ref _failure) is null;
 
-    /// <summary>Spills there from now on. What another process left there is of no use.</summary>
+    /// <summary>Spills to this storage from now on, and deletes the spill files that an earlier process left there.</summary>
     [MemberNotNull(nameof(_storage))]
     public void MoveTo(IBlockStorage storage)
     {
@@ -107,8 +107,8 @@ internal sealed unsafe class SpillDevice : StorageDeviceBase
     private void Read(
         int segmentId, ulong sourceAddress, IntPtr destinationAddress, uint readLength, DeviceIOCompletionCallback callback, object context)
     {
-        // Behind another key's record in a chain FASTER asks for as much as that took: what is behind the page may not be written yet, or
-        // never.
+        // After another key's record in a chain, FASTER asks for as many bytes as that record took. Stop at the page's end: the next page
+        // may not be written.
         var data = new Span<byte>((void*)destinationAddress, (int)Math.Min(readLength, _pageBytes - sourceAddress % _pageBytes));
         try
         {
@@ -128,7 +128,7 @@ internal sealed unsafe class SpillDevice : StorageDeviceBase
         }
         catch (Exception e) when (e is IOException or ObjectDisposedException)
         {
-            // Removed since: what it held was moved before, and whoever wants it looks again.
+            // A segment that was deleted meanwhile is no failure. Its records were moved first, and the reader looks again.
             if (segmentId >= Volatile.Read(ref _firstKept))
             {
                 Fail(e);
