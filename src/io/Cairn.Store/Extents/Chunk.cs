@@ -15,12 +15,12 @@ internal sealed class Chunk(ulong uid, uint number)
 
     public uint Number { get; } = number;
 
-    /// <summary>Of no use any more when the chunk has changed.</summary>
+    /// <summary>The extents. The span is invalid once the chunk changes.</summary>
     public ReadOnlySpan<Extent> Extents => All;
 
     public bool IsEmpty => _count == 0;
 
-    /// <summary>Differs from its index record, or has none yet. A first chunk's record is its onode's.</summary>
+    /// <summary>Whether the chunk differs from its index record, or has none yet. A first chunk is part of its onode's record.</summary>
     public bool Dirty { get; set; }
 
     public bool IsInIndex { get; set; }
@@ -42,7 +42,7 @@ internal sealed class Chunk(ulong uid, uint number)
     /// <summary>Makes a range a hole.</summary>
     public void Clear(int from, int to, ExtentLedger ledger) => Replace(from, to, null, ledger);
 
-    /// <summary>For decoders: the extent lies behind all others and is counted already.</summary>
+    /// <summary>For decoders: appends an extent after all others, without counting it in the ledger.</summary>
     public void Append(in Extent extent) => Insert(_count, extent);
 
     /// <summary>The index of the first extent that ends after <paramref name="offset"/>.</summary>
@@ -88,7 +88,7 @@ internal sealed class Chunk(ulong uid, uint number)
             }
         }
 
-        // In before out: a part of a staged write that stays must not look like the end of it.
+        // Count in before counting out. Otherwise a staged write that is still partly used would briefly look unused.
         CountIn(head, ledger);
         CountIn(with, ledger);
         CountIn(tail, ledger);

@@ -61,7 +61,7 @@ internal static class ChunkCodec
         return chunk;
     }
 
-    /// <summary>Whether a chunk has data in one of the segments, without an object made.</summary>
+    /// <summary>Whether an encoded chunk has data in one of the segments. It allocates nothing.</summary>
     public static bool IsIn(ref ByteReader reader, HashSet<int> slots)
     {
         for (int count = reader.Count(ExtentLayout.ChunkBytes); count > 0; count--)

@@ -18,7 +18,7 @@ internal sealed class ChunkNumbers
         return at >= 0 && number - _ranges[at].From < _ranges[at].Count;
     }
 
-    /// <summary>The number must not be there.</summary>
+    /// <summary>Adds a number, which must not be in the set.</summary>
     public void Add(uint number)
     {
         int at = RangeFor(number);
@@ -43,10 +43,10 @@ internal sealed class ChunkNumbers
         }
     }
 
-    /// <summary>Adds a range that lies behind all others.</summary>
+    /// <summary>Adds a range that lies after all others.</summary>
     public void Append(uint from, uint count) => _ranges.Add((from, count));
 
-    /// <summary>The number must be there.</summary>
+    /// <summary>Removes a number, which must be in the set.</summary>
     public void Remove(uint number)
     {
         int at = RangeFor(number);
@@ -66,7 +66,7 @@ internal sealed class ChunkNumbers
 
     public IEnumerable<uint> All() => Between(0, uint.MaxValue);
 
-    /// <summary>Those within the bounds, both included. Do not change the set meanwhile.</summary>
+    /// <summary>Enumerates the numbers within the bounds, both included. The set must not change meanwhile.</summary>
     public IEnumerable<uint> Between(uint first, uint last)
     {
         for (int at = Math.Max(0, RangeFor(first)); at < _ranges.Count && _ranges[at].From <= last; at++)
@@ -79,7 +79,7 @@ internal sealed class ChunkNumbers
         }
     }
 
-    /// <summary>The last range that begins at or before the number; -1 if all begin behind it.</summary>
+    /// <summary>The last range that begins at or before the number; -1 if all begin after it.</summary>
     private int RangeFor(uint number)
     {
         int low = 0;

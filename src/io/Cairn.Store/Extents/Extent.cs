@@ -15,28 +15,30 @@ namespace Cairn.Store.Extents;
 /// </remarks>
 internal readonly struct Extent
 {
-    /// <summary>The slot, or the transaction that staged it.</summary>
+    /// <summary>The segment's slot if stored, or the transaction's sequence number if staged.</summary>
     private readonly ulong _home;
 
-    /// <summary>Bytes skipped, or the number of the write.</summary>
+    /// <summary>The bytes skipped if stored, or the number of the write if staged.</summary>
     private readonly int _skipOrWrite;
 
-    /// <summary>Of the only unit; if there are several, where they begin in the array.</summary>
+    /// <summary>The checksum if there is one unit; otherwise the index of the first checksum in the array.</summary>
     private readonly uint _sumOrFirst;
     private readonly uint[]? _sums;
 
     private const int HoleLength = -1;
 
-    /// <param name="position">Byte in the segment of the first unit.</param>
+    /// <param name="position">The offset of the first unit in the segment.</param>
     /// <param name="skip">Bytes of the first unit before the range.</param>
-    /// <param name="storedLength">Bytes from the first unit to the end of the last, which is short where the data written ended.</param>
-    /// <param name="sums">Of the units; kept if they are several.</param>
+    /// <param name="storedLength">
+    /// The bytes from the first unit to the end of the last. The last unit is short if the written data ended there.
+    /// </param>
+    /// <param name="sums">The units' checksums. The array is only kept if there are several.</param>
     public Extent(int offset, int length, int slot, int position, int skip, int storedLength, uint[] sums)
         : this(offset, length, (ulong)slot, position, skip, storedLength, sums.Length == 1 ? sums[0] : 0, sums.Length == 1 ? null : sums)
     {
     }
 
-    /// <summary>One that is stored in a single unit.</summary>
+    /// <summary>Creates an extent that is stored in a single unit.</summary>
     public Extent(int offset, int length, int slot, int position, int skip, int storedLength, uint sum)
         : this(offset, length, (ulong)slot, position, skip, storedLength, sum, null)
     {
@@ -54,17 +56,17 @@ internal readonly struct Extent
         _sums = sums;
     }
 
-    /// <summary>Counted from the start of the chunk.</summary>
+    /// <summary>The offset from the start of the chunk.</summary>
     public int Offset { get; }
 
     public int Length { get; }
 
     public int End => Offset + Length;
 
-    /// <summary>Stored: the byte in the segment of the first unit. Staged: where in the write's data the range begins.</summary>
+    /// <summary>If stored, the offset of the first unit in the segment. If staged, the offset of the range in the write's data.</summary>
     public int Position { get; }
 
-    /// <summary>Bytes from the first unit to the end of the last; none if it is staged.</summary>
+    /// <summary>The bytes from the first unit to the end of the last; 0 if the extent is staged.</summary>
     public int StoredLength { get; }
 
     public bool IsStaged => StoredLength == 0;
@@ -73,16 +75,16 @@ internal readonly struct Extent
 
     public bool IsHole => StoredLength == HoleLength;
 
-    /// <summary>Staged: the write that has the bytes.</summary>
+    /// <summary>For a staged extent, the write that has the bytes.</summary>
     public StagedId Write => new(_home, _skipOrWrite);
 
-    /// <summary>Stored: the segment.</summary>
+    /// <summary>For a stored extent, its segment.</summary>
     public int Slot => (int)_home;
 
-    /// <summary>Stored: bytes of the first unit before the range.</summary>
+    /// <summary>For a stored extent, the bytes of the first unit that precede the range.</summary>
     public int Skip => _skipOrWrite;
 
-    /// <summary>Stored: the units' checksums.</summary>
+    /// <summary>For a stored extent, the units' checksums.</summary>
     [UnscopedRef]
     public ReadOnlySpan<uint> Sums => _sums is null
         ? new ReadOnlySpan<uint>(in _sumOrFirst)
@@ -94,7 +96,7 @@ internal readonly struct Extent
 
     public static Extent Hole(int offset, int length) => new(offset, length, 0, 0, 0, HoleLength, 0, null);
 
-    /// <summary>One that is all of what is stored, with the checksums of the data.</summary>
+    /// <summary>Creates a stored extent that covers all of the data, and computes its checksums.</summary>
     public static Extent Of(int offset, ReadOnlySpan<byte> data, int slot, int position) => data.Length <= ExtentLayout.UnitBytes
         ? new Extent(offset, data.Length, slot, position, 0, data.Length, Crc32C.Compute(data))
         : new Extent(offset, data.Length, slot, position, 0, data.Length, ExtentLayout.SumsOf(data));
@@ -127,7 +129,7 @@ internal readonly struct Extent
             from, to - from, _home, Position + cut, skip, stored, _sums is null ? _sumOrFirst : _sumOrFirst + (uint)units, _sums);
     }
 
-    /// <summary>Whether it has the same bytes as the other one, or some of them, for the same range.</summary>
+    /// <summary>Whether this extent is a part of the other one, with the same bytes at the same offsets.</summary>
     public bool IsPartOf(in Extent other)
     {
         if (Offset < other.Offset || End > other.End || IsStaged != other.IsStaged || IsHole || other.IsHole || _home != other._home)

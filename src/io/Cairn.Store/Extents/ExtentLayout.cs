@@ -15,7 +15,7 @@ internal static class ExtentLayout
     /// </summary>
     public const int ChunkBytes = 128 << 10;
 
-    /// <summary>Data has blocks of its own if what it leaves unused of them is at most its length divided by this.</summary>
+    /// <summary>Data gets blocks of its own if the padding is at most its length divided by this.</summary>
     public const int UnusedFraction = 8;
 
     /// <summary>Whether data wastes little in blocks of its own.</summary>

@@ -30,7 +30,7 @@ internal sealed class ExtentLedger(SegmentTable segments, StagingTable staging, 
         }
     }
 
-    /// <param name="gone">The part of it that nothing reads any more.</param>
+    /// <param name="gone">The part of the extent that is no longer referenced.</param>
     public void Out(in Extent extent, in Extent gone)
     {
         if (extent.IsHole)
