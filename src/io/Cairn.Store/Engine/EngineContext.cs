@@ -42,7 +42,8 @@ internal sealed class EngineContext : IDisposable
         StagedBytesMax = Math.Min(options.StagedBytesMax, Math.Max(StagedBytesFloor, superblock.CapacityBytes / 32));
         long forWal = Math.Min(superblock.CapacityBytes / 8, (storage.FastBytes / 16) ?? long.MaxValue);
         WalBytesMax = Math.Min(options.WalBytesMax, Math.Max(forWal, 4L * superblock.WalFileBytes));
-        // Writers wait when the WAL has grown by twice its bound since a checkpoint began, and the part before is kept until that ends.
+        // Writers wait once the WAL has grown by twice its bound since a checkpoint began, and the earlier part is kept until the
+        // checkpoint ends.
         IndexBytesMax = (storage.FastBytes - (4 * (WalBytesMax + superblock.WalFileBytes))) / IndexRoomFactor;
         long forOthers = storage.FastBytes is null ? WalBytesMax + superblock.CapacityBytes / 32 : 0; // For WAL and index.
         Segments = new SegmentTable(storage, superblock.SegmentBytes, (int)Math.Max(
@@ -85,7 +86,7 @@ internal sealed class EngineContext : IDisposable
     /// <summary>When the WAL has grown by this much since the last checkpoint, the next one begins.</summary>
     public long WalBytesMax { get; }
 
-    /// <summary>How large the index's runs may become on a fast device. Null: there is no such device.</summary>
+    /// <summary>How large the index's runs may become on a fast device; null if there is no such device.</summary>
     public long? IndexBytesMax { get; }
 
     /// <summary>How much of <see cref="IndexBytesMax"/> is used: 1 is all of it. 0 without a fast device.</summary>

@@ -56,7 +56,7 @@ internal sealed class LastBatch
             }
             catch (IOException) when (attempt < ReadAttempts)
             {
-                // It may pass.
+                // The error may be transient.
             }
             catch (IOException)
             {

@@ -10,14 +10,16 @@ using Cairn.Store.Wal;
 
 namespace Cairn.Store.Engine;
 
-/// <summary>Opens a store: the index from the newest checkpoint's runs, then the transactions of the WAL behind it.</summary>
+/// <summary>
+/// Opens a store. It loads the index from the newest checkpoint's runs, then replays the later transactions from the WAL.
+/// </summary>
 internal static class StoreLoader
 {
     private const int GrowthCheckInterval = 1024;
 
     /// <param name="destage">
-    /// Move small writes to segments while the WAL is replayed, and raise the format's version: for a store that goes to work, not for one
-    /// only looked at.
+    /// Whether to move small writes to segments during replay, and to upgrade the format version. It is false for a store that is only
+    /// inspected.
     /// </param>
     public static EngineContext Load(IBlockStorage storage, StoreOptions options, bool destage = false)
     {
@@ -36,7 +38,7 @@ internal static class StoreLoader
             Replay(engine, superblock, manifest, destage);
             if (destage && superblock.Version < Superblock.FormatVersion)
             {
-                superblock.Write(storage); // Before anything that an older program would not understand.
+                superblock.Write(storage); // This must precede any write that an older release can't read.
             }
 
             return engine;
@@ -60,7 +62,7 @@ internal static class StoreLoader
         }
     }
 
-    /// <summary>What a crash left between writing files and naming them in the manifest, or after.</summary>
+    /// <summary>Deletes runs that a crash left behind: those not yet named in the manifest, or no longer.</summary>
     private static void DeleteLeftovers(IBlockStorage storage, Manifest manifest)
     {
         HashSet<string> named = [.. manifest.Runs.Select(static r => RunFormat.NameOf(r.Id))];
@@ -74,7 +76,7 @@ internal static class StoreLoader
         }
     }
 
-    /// <summary>Files of the WAL that the checkpoint does not need are segments, as far as they were to be, or nothing.</summary>
+    /// <summary>WAL files that the checkpoint does not need become segments if they have a slot, and are deleted otherwise.</summary>
     private static void SortWal(EngineContext engine)
     {
         foreach (WalFile file in WalFormat.List(engine.Storage))
@@ -96,7 +98,8 @@ internal static class StoreLoader
 
     private static void Replay(EngineContext engine, Superblock superblock, Manifest manifest, bool destage)
     {
-        // The index may refer to data staged before the checkpoint, so that comes first; then the index; then what is behind it.
+        // The index may refer to data that was staged before the checkpoint. So load that data first, then the index, then later
+        // transactions.
         var wal = new WalReader(engine.Storage, superblock.Salt);
         var last = new LastBatch();
         wal.ReadRaw(manifest.WalFile, manifest.WalSequence, entry =>
@@ -111,7 +114,7 @@ internal static class StoreLoader
             bulk.ForEach(extent => engine.Segments.KeepForReplay(extent.Slot));
             if (wal.LastBatch.FirstSequence > manifest.Sequence)
             {
-                last.Read(wal.LastBatch, bulk); // One that the checkpoint has a part of was synced before it.
+                last.Read(wal.LastBatch, bulk); // A batch that the checkpoint includes a part of was synced before it.
             }
         });
         if (wal.NextSequence <= manifest.Sequence)
@@ -145,7 +148,7 @@ internal static class StoreLoader
     /// Applies what is behind the checkpoint. The WAL is read once more rather than held in memory, and small writes are moved to segments
     /// on the way: a start needs no more memory than work does.
     /// </summary>
-    /// <param name="until">The sequence of the first that counts no more.</param>
+    /// <param name="until">The sequence number of the first transaction that is not replayed.</param>
     private static void ReplayBehind(
         EngineContext engine, Superblock superblock, (WalFile File, ulong FirstSequence) from, ulong until, bool destage)
     {
