@@ -12,7 +12,7 @@ internal sealed unsafe class AlignedBuffer(int capacity) : IDisposable
 
     public Span<byte> Span => new(_pointer, Capacity);
 
-    /// <summary>All of it, for who needs more than a span. Not beyond this buffer's life.</summary>
+    /// <summary>The whole buffer, for callers that need more than a span. It is only valid until the buffer is disposed.</summary>
     public Memory<byte> Memory => new Whole(this).Memory;
 
     public BlockPiece Piece(int length) => new(_pointer, length);

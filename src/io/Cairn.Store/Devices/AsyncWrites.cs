@@ -15,19 +15,19 @@ internal sealed unsafe partial class AsyncWrites : IDisposable
 
     private readonly nint _context;
 
-    /// <param name="max">Writes that may be under way.</param>
+    /// <param name="max">The most writes in flight at a time.</param>
     public AsyncWrites(int max)
     {
         nint context = 0;
-        // The kernel has so many for all; without, nothing is begun here.
+        // The kernel has a system-wide limit. Without a context, Run starts no writes.
         _context = syscall(SetUp, max, (nint)(&context), 0, 0, 0) == 0 ? context : 0;
     }
 
     /// <summary>Begins writes, and waits for all of them.</summary>
-    /// <param name="writes">Files, places and numbers of pieces.</param>
-    /// <param name="pieces">Of all writes, one behind the other.</param>
-    /// <param name="written">Filled for each that was begun: its bytes, or its error, negative.</param>
-    /// <returns>How many were begun, from the first on. The others were not.</returns>
+    /// <param name="writes">The file, offset and number of pieces of each write.</param>
+    /// <param name="pieces">The pieces of all writes, in order.</param>
+    /// <param name="written">Gets the result of each started write: its byte count, or a negative error number.</param>
+    /// <returns>How many writes were started, counting from the first. The rest were not.</returns>
     public int Run(ReadOnlySpan<(DirectoryFile File, long Offset, int Pieces)> writes, BlockPiece* pieces, Span<long> written)
     {
         if (_context == 0)
@@ -57,7 +57,8 @@ internal sealed unsafe partial class AsyncWrites : IDisposable
         Result* results = stackalloc Result[writes.Length];
         for (int ended = 0; ended < begun;)
         {
-            int some = (int)syscall(GetEvents, _context, begun - ended, begun - ended, (nint)results, 0); // Negative: a signal came.
+            // Negative if a signal interrupted the wait.
+            int some = (int)syscall(GetEvents, _context, begun - ended, begun - ended, (nint)results, 0);
             for (int i = 0; i < some; i++, ended++)
             {
                 written[(int)results[i].Index] = results[i].Value;

@@ -15,8 +15,8 @@ internal sealed class DeviceDirectory(IBlockFile device, DeviceLayout layout)
     private const int FilesMax = 1 << 24;
     private ulong _generation;
 
-    /// <summary>Reads the newer slot that is whole.</summary>
-    /// <exception cref="StoreFailedException">None is.</exception>
+    /// <summary>Reads the newer of the intact slots.</summary>
+    /// <exception cref="StoreFailedException">Neither slot is intact.</exception>
     public SortedDictionary<string, DeviceInode> Read()
     {
         SortedDictionary<string, DeviceInode>? newest = null;
@@ -46,8 +46,10 @@ internal sealed class DeviceDirectory(IBlockFile device, DeviceLayout layout)
         return newest ?? throw new StoreFailedException($"{device.Name}: both copies of the directory are damaged");
     }
 
-    /// <summary>Takes the space of both slots, on a sparse file: a write that finds none has destroyed the copy that was there.</summary>
-    /// <exception cref="DiskFullException">There is not as much.</exception>
+    /// <summary>
+    /// Reserves the space of both slots in a sparse file. A write that ran out of space would destroy the copy in its slot.
+    /// </summary>
+    /// <exception cref="DiskFullException">There is not enough space.</exception>
     public void Allocate() => device.Allocate(layout.SlotAt(0), 2L * layout.SlotBytes);
 
     /// <summary>
@@ -89,7 +91,7 @@ internal sealed class DeviceDirectory(IBlockFile device, DeviceLayout layout)
         _generation = generation;
     }
 
-    /// <summary>Slots are made for the most files there can be: what they hold is a small part, and the rest needs no memory.</summary>
+    /// <summary>Reads only the length first. Slots are sized for the most files possible, so most of a slot is unused.</summary>
     private int LengthOf(int slot)
     {
         using var front = new AlignedBuffer(IBlockFile.BlockSize);

@@ -122,7 +122,7 @@ internal sealed class DeviceFile(DeviceStorage storage, string name, DeviceInode
     {
     }
 
-    /// <summary>Where the device has all of it; null: not in one run.</summary>
+    /// <summary>The device offset for the write, or null if it does not lie in one run of units.</summary>
     private long? TryPlace(long offset, ReadOnlySpan<BlockPiece> pieces)
     {
         int length = (int)BlockPiece.LengthOf(pieces);

@@ -17,7 +17,7 @@ internal sealed class DeviceInode
 
     public int Units => _runs.Sum(static r => r.Count);
 
-    /// <summary>Length or units are not in a durable directory.</summary>
+    /// <summary>Whether the length or units have changed since the directory was last made durable.</summary>
     public bool HasChanged
     {
         get => _hasChanged;

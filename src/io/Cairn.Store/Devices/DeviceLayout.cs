@@ -15,7 +15,7 @@ internal sealed record DeviceLayout(int UnitBytes, int Units, int SlotBytes)
     private const long SlotsAt = 64 << 10;
     private const int StandardUnitBytes = 256 << 10;
 
-    /// <summary>A label may be read from any disk: numbers beyond these are not ours.</summary>
+    /// <summary>A label may be read from any disk, and a number above this is not one that we wrote.</summary>
     private const int SlotBytesMax = 256 << 20;
 
     public long SlotAt(int slot) => SlotsAt + ((long)slot * SlotBytes);
@@ -25,7 +25,7 @@ internal sealed record DeviceLayout(int UnitBytes, int Units, int SlotBytes)
     /// <exception cref="ArgumentException">The device is too small.</exception>
     public static DeviceLayout For(long deviceBytes)
     {
-        // A file of the least size takes a few dozen bytes of the directory for its 512 KiB of data: there is ample room.
+        // The smallest file takes a few dozen bytes of the directory for its 512 KiB of data, so this is ample.
         int slotBytes = (int)Math.Clamp(AlignedBuffer.RoundUp(deviceBytes >> 12), 128 << 10, SlotBytesMax);
         long units = (deviceBytes - SlotsAt - (2L * slotBytes)) / StandardUnitBytes;
         return units >= 32
@@ -33,9 +33,9 @@ internal sealed record DeviceLayout(int UnitBytes, int Units, int SlotBytes)
             : throw new ArgumentException($"a device of {deviceBytes} bytes is too small for a store");
     }
 
-    /// <returns>Null: the device has no label.</returns>
-    /// <exception cref="StoreFormatException">It is one of another version.</exception>
-    /// <exception cref="StoreFailedException">It is damaged, or the device is smaller than it was.</exception>
+    /// <returns>Null if the device has no label.</returns>
+    /// <exception cref="StoreFormatException">The label has another format version.</exception>
+    /// <exception cref="StoreFailedException">The label is damaged, or the device is smaller than it was.</exception>
     public static DeviceLayout? Read(IBlockFile device)
     {
         using var buffer = new AlignedBuffer(LabelBytes);

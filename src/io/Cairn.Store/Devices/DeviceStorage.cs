@@ -15,13 +15,13 @@ internal sealed class DeviceStorage : IBlockStorage
     private readonly FreeUnits _free;
     private readonly List<UnitRun> _released = [];
 
-    /// <summary>Units for what has to be written, when data or others on the file system below have taken the rest.</summary>
+    /// <summary>Units reserved for writes that must succeed, in case data or other users of the file system take the rest.</summary>
     private readonly FreeUnits _reserve = new(0);
     private readonly int _reserveUnits;
     private readonly Lock _lock = new();
 
-    /// <param name="device">Given.</param>
-    /// <exception cref="StoreFormatException">No store's device, or one of another version.</exception>
+    /// <param name="device">The device. This object takes ownership of it.</param>
+    /// <exception cref="StoreFormatException">The device holds no store, or one of another version.</exception>
     /// <exception cref="StoreFailedException">It is damaged.</exception>
     public DeviceStorage(IBlockFile device)
     {
@@ -30,7 +30,7 @@ internal sealed class DeviceStorage : IBlockStorage
             $"there is no store on {device.Name}: is it the right disk? Only a new OSD's is made, by cairn-osd mkfs");
         _directory = new DeviceDirectory(device, _layout);
         _files = _directory.Read();
-        device.Sync(); // A process that was killed may have left it unsynced, and the next one written takes the place of the one before.
+        device.Sync(); // A killed process may have left the directory unsynced, and the next write replaces the older copy.
         AllocateDirectory();
         _free = new FreeUnits(_layout.Units);
         foreach ((string name, DeviceInode inode) in _files)
@@ -56,14 +56,14 @@ internal sealed class DeviceStorage : IBlockStorage
     /// <summary>Bytes that files may take.</summary>
     public long CapacityBytes => (long)(_layout.Units - _reserveUnits) * _layout.UnitBytes;
 
-    /// <summary>Makes the device an empty one of ours. What was on it is lost.</summary>
+    /// <summary>Formats the device as an empty storage. Its old contents are lost.</summary>
     public static void Format(IBlockFile device)
     {
         DeviceLayout layout = DeviceLayout.For(device.Length);
         var directory = new DeviceDirectory(device, layout);
         directory.Allocate();
         directory.Write(new SortedDictionary<string, DeviceInode>(StringComparer.Ordinal));
-        layout.Write(device); // Last: without it there is no store.
+        layout.Write(device); // This goes last, because without a label there is no store.
     }
 
     public bool Exists(string name)
@@ -141,8 +141,10 @@ internal sealed class DeviceStorage : IBlockStorage
 
     public void Dispose() => Device.Dispose();
 
-    /// <summary>Gives a file units up to a length.</summary>
-    /// <param name="isAhead">Nothing is written yet: it may be refused, and gets nothing of the reserve.</param>
+    /// <summary>Allocates units to a file until it has this length.</summary>
+    /// <param name="isAhead">
+    /// Whether the space is only being preallocated. Such a request may be refused, and never uses the reserve.
+    /// </param>
     internal void Grow(DeviceInode inode, long length, string name, bool isAhead)
     {
         if (length <= inode.Length)
@@ -162,12 +164,12 @@ internal sealed class DeviceStorage : IBlockStorage
                 ];
             }
 
-            inode.Length = Math.Max(inode.Length, length); // Another may have grown it meanwhile.
+            inode.Length = Math.Max(inode.Length, length); // Another thread may have grown it meanwhile.
             inode.HasChanged = true;
         }
     }
 
-    /// <summary>Where a range of a file is, as far as it lies in one run.</summary>
+    /// <summary>The device offset of a range of a file, and how much of the range lies in that run.</summary>
     internal (long At, int Count) Place(DeviceInode inode, long offset, int length)
     {
         foreach (UnitRun run in inode.Runs)
@@ -192,7 +194,7 @@ internal sealed class DeviceStorage : IBlockStorage
         }
     }
 
-    /// <summary>Stores made by earlier versions have it sparse.</summary>
+    /// <summary>In stores made by earlier versions the directory's slots are sparse.</summary>
     private void AllocateDirectory()
     {
         try
@@ -201,7 +203,7 @@ internal sealed class DeviceStorage : IBlockStorage
         }
         catch (DiskFullException)
         {
-            // What is there can be read and removed all the same.
+            // The existing data can still be read and removed.
         }
     }
 
@@ -217,7 +219,7 @@ internal sealed class DeviceStorage : IBlockStorage
         }
     }
 
-    /// <summary>As far as there are free units that have their space, or get it.</summary>
+    /// <summary>Refills the reserve, as far as there are free units whose space can be allocated.</summary>
     private void FillReserve()
     {
         for (int units = Math.Min(_reserveUnits - _reserve.Count, _free.Count); units > 0; units /= 2)
@@ -229,7 +231,7 @@ internal sealed class DeviceStorage : IBlockStorage
             }
             catch (DiskFullException)
             {
-                // Fewer, then.
+                // Try again with fewer units.
             }
         }
     }
@@ -245,7 +247,7 @@ internal sealed class DeviceStorage : IBlockStorage
         }
         catch (DiskFullException) when (_released.Count > 0)
         {
-            // A sparse file on a full file system: what was deleted has its space still.
+            // The file system under a sparse file is full, but the units of deleted files still have their space.
         }
 
         WriteDirectory();

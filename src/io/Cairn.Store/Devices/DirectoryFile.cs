@@ -11,7 +11,7 @@ internal sealed class DirectoryFile(string path, SafeFileHandle handle) : IBlock
 
     public SafeFileHandle Handle => handle;
 
-    /// <summary>The same file, opened for reads by way of the page cache.</summary>
+    /// <summary>The same file, opened for reads through the page cache.</summary>
     public SafeFileHandle CachedHandle => _cached.Value;
 
     public long Length => RandomAccess.GetLength(handle);
@@ -20,8 +20,8 @@ internal sealed class DirectoryFile(string path, SafeFileHandle handle) : IBlock
 
     public void Read(long offset, Span<byte> buffer) => Read(handle, offset, buffer);
 
-    // What is written directly leaves the page cache before and after: the kernel sees to that, but for what it reads ahead of a device
-    // while that is written.
+    // The kernel drops a range from the page cache before and after a direct write. The exception is what it reads ahead on a device during
+    // the write.
     public void ReadCached(long offset, Span<byte> buffer) => Read(_cached.Value, offset, buffer);
 
     public int ReadIfCached(long offset, Span<byte> buffer) =>
@@ -65,7 +65,7 @@ internal sealed class DirectoryFile(string path, SafeFileHandle handle) : IBlock
             bool isWhole = some.Length > 1 && Posix.TryWrite(handle, offset, some, path);
             foreach (BlockPiece piece in some)
             {
-                // What the kernel cut short is written once more, piece by piece: the same bytes at the same place.
+                // After a short write, write the same bytes to the same place again, piece by piece.
                 if (!isWhole)
                 {
                     Write(offset, piece.Bytes);

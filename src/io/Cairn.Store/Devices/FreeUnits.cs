@@ -15,7 +15,7 @@ internal sealed class FreeUnits
 
     public int Count { get; private set; }
 
-    /// <summary>Takes units that a file has; false if another has one of them.</summary>
+    /// <summary>Marks a file's units as used. Returns false if one of them is already in use.</summary>
     public bool TryTake(UnitRun run)
     {
         int at = IndexOfRunAtOrBefore(run.Start);
@@ -32,7 +32,7 @@ internal sealed class FreeUnits
         return true;
     }
 
-    /// <summary>Takes some units: in one run if there is one, else in several. Null if there are not enough.</summary>
+    /// <summary>Allocates units, in one run if possible. Returns null if there are not enough.</summary>
     public List<UnitRun>? Allocate(int count)
     {
         var taken = new List<UnitRun>();

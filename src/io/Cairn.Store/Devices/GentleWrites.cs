@@ -18,7 +18,7 @@ internal static class GentleWrites
         file.Write(offset, data);
     }
 
-    /// <summary>Writes zeroes from the file's start on. Later writes there find the file system's metadata as they need it.</summary>
+    /// <summary>Writes zeroes from the start of the file, so that later writes need not change the file system's metadata.</summary>
     public static void WriteZeroes(this IBlockFile file, long length)
     {
         using var zeroes = new AlignedBuffer((int)Math.Min(length, PieceBytes));

@@ -18,44 +18,44 @@ internal interface IBlockFile : IDisposable
     /// </summary>
     bool NotesFirstWrites => true;
 
-    /// <summary>Space that it has, with what the file system below has left for it. A device has all of its own.</summary>
+    /// <summary>The file's allocated space plus the free space of its file system. A block device has no such limit.</summary>
     long SpaceMax => long.MaxValue;
 
     /// <summary>
     /// Reserves the space of a range, so that a write there cannot run out of it. The file is as long as its end at least. Where little is
     /// left, that is kept for what is written without asking.
     /// </summary>
-    /// <exception cref="DiskFullException">There is not as much.</exception>
+    /// <exception cref="DiskFullException">There is not enough space.</exception>
     void Allocate(long offset, long length);
 
     /// <summary>Fills the buffer.</summary>
-    /// <exception cref="EndOfStreamException">The file ends before.</exception>
+    /// <exception cref="EndOfStreamException">The file ends before the buffer is full.</exception>
     void Read(long offset, Span<byte> buffer);
 
-    /// <summary>Fills the buffer by way of the kernel's page cache, which keeps what was read until that memory is needed.</summary>
-    /// <exception cref="EndOfStreamException">The file ends before.</exception>
+    /// <summary>Fills the buffer through the kernel's page cache, which keeps the data until the memory is needed.</summary>
+    /// <exception cref="EndOfStreamException">The file ends before the buffer is full.</exception>
     void ReadCached(long offset, Span<byte> buffer) => Read(offset, buffer);
 
     /// <summary>Copies from the kernel's page cache without waiting for the disk.</summary>
-    /// <returns>Bytes copied, from the first on: up to the first block that is not there.</returns>
+    /// <returns>The number of bytes copied, up to the first block that is not cached.</returns>
     int ReadIfCached(long offset, Span<byte> buffer) => 0;
 
-    /// <summary>What the kernel's page cache has of a range is wrong: the next to read it gets it from the disk.</summary>
+    /// <summary>Drops a range from the kernel's page cache because it is wrong there. The next read goes to the disk.</summary>
     void ForgetCached(long offset, int length)
     {
     }
 
-    /// <summary>Says where a range is, for a socket to take it from.</summary>
-    /// <returns>False: nobody else can read this file.</returns>
+    /// <summary>Reports where a range is, so that a socket can send it straight from the file.</summary>
+    /// <returns>False if the file can't be read that way.</returns>
     bool TryLocate(long offset, int length, List<FileRange> ranges) => false;
 
-    /// <summary>Says where a range is, for a ring to read it, or to write it with nothing else to be synced.</summary>
-    /// <returns>Null: that takes more than one operation.</returns>
+    /// <summary>Reports where a range is, so that a ring can read it, or write it without anything else needing a sync.</summary>
+    /// <returns>Null if that would take more than one operation.</returns>
     FilePlace? Find(long offset, int length, bool isToWrite) => null;
 
     void Write(long offset, ReadOnlySpan<byte> data);
 
-    /// <summary>Writes the pieces one behind the other: in one go where the device can.</summary>
+    /// <summary>Writes the pieces consecutively, in a single operation if the device can.</summary>
     void Write(long offset, ReadOnlySpan<BlockPiece> pieces)
     {
         foreach (BlockPiece piece in pieces)
@@ -70,6 +70,6 @@ internal interface IBlockFile : IDisposable
     /// </summary>
     void Write(long offset, ReadOnlySpan<BlockPiece> pieces, WriteGroup group) => Write(offset, pieces);
 
-    /// <summary>What was written is on stable media when this returns. After it failed, nothing is known of what is on the disk.</summary>
+    /// <summary>Makes all written data durable. After a failure, the contents of the disk are unknown.</summary>
     void Sync();
 }

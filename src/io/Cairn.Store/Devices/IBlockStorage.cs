@@ -16,21 +16,21 @@ internal interface IBlockStorage : IDisposable
     /// </summary>
     bool SyncsAsOne => false;
 
-    /// <summary>Space that a file system below has for new files, others' files included. Without one: no end.</summary>
+    /// <summary>The free space of the underlying file system, which other programs share. Without a file system it is unlimited.</summary>
     long FreeBytes => long.MaxValue;
 
-    /// <summary>The space of the device that WAL and index have for themselves. Null: they share that of the segments.</summary>
+    /// <summary>The space of the separate device for WAL and index. Null if they share the segments' device.</summary>
     long? FastBytes => null;
 
     bool Exists(string name);
 
     /// <summary>Opens for reading and writing.</summary>
-    /// <exception cref="FileNotFoundException">It is not there and <paramref name="create"/> is false.</exception>
+    /// <exception cref="FileNotFoundException">The file does not exist and <paramref name="create"/> is false.</exception>
     IBlockFile Open(string name, bool create);
 
     void Delete(string name);
 
-    /// <summary>Atomic; replaces <paramref name="to"/>.</summary>
+    /// <summary>Renames a file atomically, replacing <paramref name="to"/>.</summary>
     void Rename(string from, string to);
 
     /// <summary>Names of the files in a directory, without the directory, sorted.</summary>

@@ -14,7 +14,7 @@ internal sealed record PairLabel(StoreIdentity Identity, bool IsFast, Guid Token
     private const ulong Magic = 0x31524941504e5243; // "CRNPAIR1"
     private const uint FormatVersion = 1;
 
-    /// <returns>Null: the device is no half of a store.</returns>
+    /// <returns>Null if the device is not half of a split store.</returns>
     public static PairLabel? Read(IBlockStorage device)
     {
         if (!device.Exists(Name))
@@ -34,7 +34,7 @@ internal sealed record PairLabel(StoreIdentity Identity, bool IsFast, Guid Token
         }
     }
 
-    /// <summary>It is durable when this returns. After a crash the device has either this label or the one before.</summary>
+    /// <summary>Writes the label durably. After a crash the device has either this label or the previous one.</summary>
     public void Write(IBlockStorage device)
     {
         var content = new ArrayBufferWriter<byte>();

@@ -10,7 +10,7 @@ internal static partial class Posix
     public const int Create = 0x40;
     public const int CloseOnExec = 0x80000;
 
-    /// <summary>Without <see cref="Create"/>, of a block device: refused while it is mounted or another has it so.</summary>
+    /// <summary>Without <see cref="Create"/>, this makes opening a block device fail while it is mounted or opened exclusively.</summary>
     public const int Exclusive = 0x80;
 
     public const int Interrupted = 4;
@@ -23,7 +23,7 @@ internal static partial class Posix
     /// <summary><c>O_DIRECT</c> and <c>O_DIRECTORY</c> are among the flags that differ by architecture.</summary>
     public static readonly int Direct = RuntimeInformation.ProcessArchitecture == Architecture.Arm64 ? 0x10000 : 0x4000;
 
-    /// <summary>What one write gathers at most; the kernel takes 1024 (<c>UIO_MAXIOV</c>).</summary>
+    /// <summary>The most pieces in one gathered write. The kernel allows 1024 (<c>UIO_MAXIOV</c>).</summary>
     public const int PiecesMax = 256;
 
     public const int HugePageBytes = 2 << 20;
@@ -44,11 +44,11 @@ internal static partial class Posix
         return descriptor < 0 ? null : new SafeFileHandle(descriptor, ownsHandle: true);
     }
 
-    /// <summary>The same file again, by whatever name it has now: for reading, through the page cache.</summary>
+    /// <summary>Opens the same file again for reading through the page cache, even if it was renamed.</summary>
     public static SafeFileHandle OpenCached(SafeFileHandle file, string name)
     {
         bool isHeld = false;
-        file.DangerousAddRef(ref isHeld); // Else the number might be another file's by now.
+        file.DangerousAddRef(ref isHeld); // Otherwise the descriptor could be reused for another file.
         try
         {
             return TryOpen($"/proc/self/fd/{file.DangerousGetHandle()}", 0, out int error) ?? throw Failure("open", name, error);
@@ -59,7 +59,7 @@ internal static partial class Posix
         }
     }
 
-    /// <returns>False if it wrote less than all of it.</returns>
+    /// <returns>False if the write was short.</returns>
     public static unsafe bool TryWrite(SafeFileHandle file, long offset, ReadOnlySpan<BlockPiece> pieces, string name)
     {
         fixed (BlockPiece* start = pieces)
@@ -71,13 +71,13 @@ internal static partial class Posix
     }
 
     /// <summary>Reads what the page cache has.</summary>
-    /// <returns>Bytes read, from the first on.</returns>
+    /// <returns>The number of bytes read from the start of the range.</returns>
     public static unsafe int ReadWithoutWaiting(SafeFileHandle file, long offset, Span<byte> buffer)
     {
         fixed (byte* start = buffer)
         {
             var piece = new BlockPiece(start, buffer.Length);
-            return (int)Math.Max(0, preadv2(file, &piece, 1, offset, NoWait)); // Any error would come again, from a read that waits.
+            return (int)Math.Max(0, preadv2(file, &piece, 1, offset, NoWait)); // A blocking read will report any error.
         }
     }
 
@@ -89,7 +89,7 @@ internal static partial class Posix
     {
         long start = offset & -HugePageBytes;
         long end = (offset + length + HugePageBytes - 1) & -HugePageBytes;
-        _ = posix_fadvise(file, start, end - start, AdviseDontNeed); // A wish.
+        _ = posix_fadvise(file, start, end - start, AdviseDontNeed); // This is only advice.
     }
 
     public static void DataSync(SafeFileHandle file, string name)
@@ -117,7 +117,7 @@ internal static partial class Posix
         {
             error = posix_fallocate(file, offset, length);
         }
-        while (error == Interrupted); // A completion of this thread's ring does that.
+        while (error == Interrupted); // A completion on this thread's ring can interrupt it.
 
         if (error != 0)
         {
@@ -144,7 +144,7 @@ internal static partial class Posix
         return length >= 0 ? length : throw Failure("lseek", name);
     }
 
-    /// <summary>Of a file that may have holes: what it takes of its file system.</summary>
+    /// <summary>The space that a possibly sparse file takes in its file system.</summary>
     public static unsafe long AllocatedBytes(SafeFileHandle file, string name)
     {
         const int EmptyPath = 0x1000;
@@ -155,19 +155,17 @@ internal static partial class Posix
         return statx(file, "", EmptyPath, Blocks, status) == 0 ? *(long*)(status + BlocksAt) * BlockBytes : throw Failure("statx", name);
     }
 
-    /// <returns>The block size that direct I/O to a block device keeps to; null if it is none.</returns>
+    /// <returns>The block size that direct I/O to a block device must respect; null if the file is not a block device.</returns>
     public static int? LogicalBlockSize(SafeFileHandle file) => ioctl(file, GetLogicalBlockSize, out int size) == 0 ? size : null;
 
     /// <summary>
     /// Zeroed memory of whole pages, of its own: what is unmapped is the kernel's again at once, which the allocator does not promise.
     /// </summary>
-    /// <exception cref="OutOfMemoryException">The kernel has none.</exception>
-    /// <param name="length">
-    /// A multiple of <see cref="HugePageBytes"/>: it is one huge page or more where the kernel has some to give.
-    /// </param>
+    /// <exception cref="OutOfMemoryException">The kernel has no memory left.</exception>
+    /// <param name="length">A multiple of <see cref="HugePageBytes"/>, so that the kernel can use huge pages if it has any.</param>
     public static unsafe byte* Map(int length)
     {
-        // The kernel aligns to small pages: what is too much at both ends goes back.
+        // The kernel only aligns to small pages, so map extra and unmap the excess at both ends.
         nint mapped = mmap(0, (nuint)length + HugePageBytes, ReadableWritable, PrivateAnonymous, -1, 0);
         if (mapped == -1)
         {
@@ -182,7 +180,7 @@ internal static partial class Posix
 
         byte* start = (byte*)mapped + before;
         Unmap(start + length, HugePageBytes - before);
-        _ = madvise((nint)start, (nuint)length, MadviseHugePage); // A wish.
+        _ = madvise((nint)start, (nuint)length, MadviseHugePage); // This is only advice.
         return start;
     }
 

@@ -14,16 +14,16 @@ internal sealed class RawDevice : IBlockFile
     private readonly DirectoryFile _file;
     private readonly bool _isPlainFile;
 
-    /// <exception cref="StoreInUseException">Another process has it, or it is mounted.</exception>
-    /// <exception cref="StoreFormatException">Its blocks are larger than ours.</exception>
+    /// <exception cref="StoreInUseException">Another process has the device open, or it is mounted.</exception>
+    /// <exception cref="StoreFormatException">The device's blocks are larger than the store's.</exception>
     public RawDevice(string path)
     {
         _handle = OpenHandle(path);
         _file = new DirectoryFile(path, _handle);
         try
         {
-            // A block device opened exclusively needs no lock besides, and udev's, taken when it looks at a device anew, would be in the
-            // way.
+            // A block device that is opened exclusively needs no lock. Taking one would also conflict with udev, which locks a device when
+            // it probes it.
             if (Posix.LogicalBlockSize(_handle) is { } block)
             {
                 RequireBlocks(path, block);
@@ -119,7 +119,7 @@ internal sealed class RawDevice : IBlockFile
         SafeFileHandle? handle = Posix.TryOpen(path, flags | Posix.Direct, out int error);
         if (handle is null && error == Posix.InvalidArgument)
         {
-            handle = Posix.TryOpen(path, flags, out error); // A plain file where the file system has no direct I/O.
+            handle = Posix.TryOpen(path, flags, out error); // A plain file on a file system without direct I/O.
         }
 
         return handle ?? throw (error == Posix.Busy

@@ -27,7 +27,7 @@ internal sealed class SplitStorage : IBlockStorage
     /// <summary>The bytes that segments may take. The rest is for the label, and for the next one while that is written.</summary>
     public long DataBytes => _data.CapacityBytes - (1 << 20);
 
-    /// <summary>Makes two empty devices the halves of one store. Both are given.</summary>
+    /// <summary>Makes two empty devices the halves of one store, and takes ownership of both.</summary>
     public static SplitStorage Pair(DeviceStorage data, DeviceStorage fast, StoreIdentity identity)
     {
         var token = Guid.NewGuid();
@@ -37,7 +37,7 @@ internal sealed class SplitStorage : IBlockStorage
         return new SplitStorage(data, fast, label);
     }
 
-    /// <summary>Joins the two halves of a store. Both are given, unless this throws.</summary>
+    /// <summary>Joins the two halves of a store. It takes ownership of both, unless it throws.</summary>
     /// <exception cref="StoreFormatException">They do not belong together. Nothing was changed.</exception>
     public static SplitStorage Join(DeviceStorage data, DeviceStorage fast)
     {

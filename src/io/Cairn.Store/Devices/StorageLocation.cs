@@ -11,7 +11,7 @@ internal static class StorageLocation
     public const string BlockName = "block";
     public const string FastName = "block.db";
 
-    /// <summary>The name of a file until there is a store in it.</summary>
+    /// <summary>The block file's name until mkfs has finished.</summary>
     private const string UnfinishedName = "block.new";
 
     private const long RoomBytesMin = 64 << 20;
@@ -19,14 +19,14 @@ internal static class StorageLocation
     /// <summary>The WAL of a large store needs a third of this.</summary>
     private const long FastBytesMin = 1L << 30;
 
-    /// <summary>All that a store may have in its data directory.</summary>
+    /// <summary>Every name that a store may have in its data directory.</summary>
     public static IReadOnlyList<string> Names { get; } =
     [
         BlockName, FastName, UnfinishedName, Superblock.Name, "superblock.new", "manifest", "manifest.new", "lock", "wal", "data", "index",
     ];
 
     /// <summary>Makes an empty place for a store.</summary>
-    /// <exception cref="StoreFormatException">There is a store, or the device has something else.</exception>
+    /// <exception cref="StoreFormatException">There is a store already, or the device holds something else.</exception>
     public static IBlockStorage Create(string directory, StoreIdentity identity, StoreOptions options)
     {
         Directory.CreateDirectory(directory);
@@ -37,7 +37,7 @@ internal static class StorageLocation
 
         if (new FileInfo(Path.Combine(directory, FastName)) is { LinkTarget: not null } left)
         {
-            left.Delete(); // Of a mkfs that was cut off.
+            left.Delete(); // An interrupted mkfs left it.
         }
 
         return options switch
@@ -48,7 +48,9 @@ internal static class StorageLocation
         };
     }
 
-    /// <summary>What <see cref="Create"/> made holds a store now: a mkfs cut off before can be run again.</summary>
+    /// <summary>
+    /// Marks the storage from <see cref="Create"/> as a finished store. A mkfs that is interrupted before this can be run again.
+    /// </summary>
     public static void Finish(string directory)
     {
         string unfinished = Path.Combine(directory, UnfinishedName);
@@ -211,7 +213,7 @@ internal static class StorageLocation
         }
     }
 
-    /// <summary>Every file system and partition table has something at the front.</summary>
+    /// <summary>Every file system and partition table has some data at the start of the device.</summary>
     private static void RequireEmpty(RawDevice device)
     {
         using var front = new AlignedBuffer((int)Math.Min(device.Length, 1 << 20) & -IBlockFile.BlockSize);

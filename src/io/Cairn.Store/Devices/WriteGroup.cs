@@ -16,7 +16,7 @@ internal sealed class WriteGroup : IDisposable
     private readonly AsyncWrites _async = new(WritesMax);
     private int _count;
 
-    /// <summary>Until <see cref="End"/> the memory must stay as it is, and the file open.</summary>
+    /// <summary>Adds a write. Its memory must not change, and the file must stay open, until <see cref="End"/>.</summary>
     public void Add(DirectoryFile file, long offset, ReadOnlySpan<BlockPiece> pieces)
     {
         if (_count == WritesMax || pieces.Length > Posix.PiecesMax)
@@ -29,7 +29,7 @@ internal sealed class WriteGroup : IDisposable
         _pieces.AddRange(pieces);
     }
 
-    /// <summary>All of it is written when this returns. If it throws, nothing is under way any more.</summary>
+    /// <summary>Returns when all writes are done. If it throws, no write is in flight any more.</summary>
     /// <exception cref="IOException">A write failed.</exception>
     public void End()
     {
@@ -43,7 +43,7 @@ internal sealed class WriteGroup : IDisposable
                 (DirectoryFile file, long offset, int count) = _writes[i];
                 if (i >= begun || !IsWhole(file, written[i], left[..count]))
                 {
-                    file.Write(offset, left[..count]); // Once more, if the kernel cut it short: the same bytes at the same place.
+                    file.Write(offset, left[..count]); // After a short write, write the same bytes to the same place again.
                 }
 
                 left = left[count..];
