@@ -31,8 +31,8 @@ internal sealed class BulkWriter : IAsyncDisposable
     /// <param name="muchBytes">
     /// From this size on, the data is written by the thread, and does not wait for <see cref="BeginLittle"/>.
     /// </param>
-    /// <param name="written">Told of transactions whose bulk data is written, and synced if it has to be.</param>
-    /// <param name="failed">Told why nothing is written any more.</param>
+    /// <param name="written">Called with the transactions whose bulk data is written, and synced if it has to be.</param>
+    /// <param name="failed">Called with the error that has stopped the writer.</param>
     public BulkWriter(bool syncs, int muchBytes, Action<List<PendingTransaction>> written, Action<Exception> failed)
     {
         _syncs = syncs;

@@ -30,7 +30,7 @@ internal sealed class CommitBatch : IDisposable
 
     /// <summary>Tells the submitters that their transactions are durable.</summary>
     /// <param name="told">See <see cref="WaiterBatch.Rent"/>.</param>
-    /// <returns>The last waiters, who are not told yet. Null: there are none.</returns>
+    /// <returns>The last waiters, which have not been told yet; null if there are none.</returns>
     public WaiterBatch? Tell(Func<WaiterBatch, WaiterBatch?> told, long round)
     {
         WaiterBatch? waiters = null;

@@ -70,7 +70,7 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
         new Thread(Run) { IsBackground = true, Name = "store-commit" }.Start();
     }
 
-    /// <summary>Who has the batch that is being written.</summary>
+    /// <summary>Who is writing the current batch.</summary>
     private enum Writer
     {
         Nobody,

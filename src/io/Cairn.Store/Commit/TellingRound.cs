@@ -18,20 +18,20 @@ internal sealed class TellingRound
     /// </summary>
     public static readonly TimeSpan Longest = TimeSpan.FromMilliseconds(1);
 
-    /// <summary>While many waiters are being told, the commit thread begins when this many transactions have gathered.</summary>
+    /// <summary>While many waiters are being told, the commit thread starts once this many transactions are queued.</summary>
     private const int WorthSync = 16;
 
     private int _untold;
 
-    /// <summary>Waiters of earlier rounds don't count any more.</summary>
+    /// <summary>The number of the current round. Waiters of earlier rounds no longer count.</summary>
     public long Number { get; private set; }
 
-    /// <summary>There are so few submitters that one thread does best to tell them and to write.</summary>
+    /// <summary>Whether there are so few submitters that one thread should both tell them and write the next batch.</summary>
     public bool AreFew { get; private set; }
 
     public bool IsOver => _untold == 0;
 
-    /// <summary>Whether a batch of so many transactions had better wait for those being told.</summary>
+    /// <summary>Whether a batch of this many transactions should wait for the submitters that are being told.</summary>
     public bool HoldsBack(int gathered) => _untold > 0 && (AreFew || gathered < WorthSync);
 
     /// <summary>Whether the transaction that was just added is the one that ends <see cref="HoldsBack"/>.</summary>

@@ -30,7 +30,7 @@ internal sealed class WaitingTransactions(int batchBytesMax, int bulkAwaitedMax)
         }
     }
 
-    /// <summary>Moves transactions into the next batch, as far as they can be in it by now.</summary>
+    /// <summary>Moves as many queued transactions into the next batch as are ready and fit.</summary>
     /// <returns>Whether the batch has any transaction.</returns>
     public bool TryFill()
     {
@@ -42,7 +42,7 @@ internal sealed class WaitingTransactions(int batchBytesMax, int bulkAwaitedMax)
         return Next.Count > 0;
     }
 
-    /// <summary>Gives the next batch away, in exchange for an empty one.</summary>
+    /// <summary>Returns the next batch, and replaces it with an empty one.</summary>
     public CommitBatch Exchange(CommitBatch empty)
     {
         CommitBatch full = Next;

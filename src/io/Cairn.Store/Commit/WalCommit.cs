@@ -39,7 +39,7 @@ internal sealed class WalCommit : IDisposable
     /// <summary>The batch that is being written.</summary>
     public CommitBatch Batch { get; set; } = new();
 
-    /// <summary>When the last batch became durable, if none is behind it: see <see cref="Seal"/>.</summary>
+    /// <summary>When the last batch became durable, if no batch has followed it: see <see cref="Seal"/>.</summary>
     public long? UnsealedSince { get; private set; }
 
     public LatencyMeter Latency { get; } = new();
@@ -98,7 +98,7 @@ internal sealed class WalCommit : IDisposable
         Batch.Buffer.WriteTo(ring, place, waiter);
     }
 
-    /// <summary>Returns when the batch is durable. Mostly it is already.</summary>
+    /// <summary>Returns when the batch is durable, which it usually is already.</summary>
     /// <exception cref="IOException">The disk has failed.</exception>
     public void EndOnRing(FilePlace place, int result)
     {
