@@ -21,10 +21,10 @@ internal sealed class Collection(ulong id, PgId pg)
     /// </summary>
     public PlaceList Kept { get; } = new();
 
-    /// <summary>Key to the number of its record.</summary>
+    /// <summary>Maps each metadata key to the number of its index record.</summary>
     public SortedBlocks<string, ulong, NameOrder> Meta { get; } = new();
 
-    /// <summary>In the order of their versions, which do not overlap.</summary>
+    /// <summary>The log's blocks, in version order. Their versions do not overlap.</summary>
     public List<LogBlock> Log { get; } = [];
 
     /// <summary>
@@ -35,18 +35,18 @@ internal sealed class Collection(ulong id, PgId pg)
 
     public PlaceList ListOf(ObjectId id) => id.Snapshot == ObjectId.Head ? Objects : Kept;
 
-    /// <summary>Takes in an object read from the checkpoint, where they come in no order.</summary>
-    /// <param name="isKept">It is an older state of one.</param>
+    /// <summary>Adds an object from the checkpoint, which lists objects in no particular order.</summary>
+    /// <param name="isKept">Whether it is an older state of an object.</param>
     public void Load(ObjectPlace place, bool isKept)
     {
         ref UnsortedPlaces? loading = ref (isKept ? ref _loadingKept : ref _loading);
         (loading ??= new UnsortedPlaces()).Add(place);
     }
 
-    /// <summary>Objects and older states. A copy: the lists may be changed meanwhile.</summary>
+    /// <summary>Lists all objects and older states. The result is a copy, so the caller may change the lists while using it.</summary>
     public List<ObjectPlace> ListAll() => [.. Objects.All(), .. Kept.All()];
 
-    /// <summary>All were read.</summary>
+    /// <summary>Sorts the objects, once the whole checkpoint has been read.</summary>
     public void EndLoad()
     {
         EndLoad(Objects, ref _loading);

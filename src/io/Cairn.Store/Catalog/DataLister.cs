@@ -43,7 +43,7 @@ internal static class DataLister
         return found;
     }
 
-    /// <summary>What an older state has of its own: there it may differ from the next newer one.</summary>
+    /// <summary>The ranges that an older state owns. Only there may it differ from the next newer state.</summary>
     public static IReadOnlyList<StoredRange> ListOwn(StoreCatalog catalog, Onode kept)
     {
         List<StoredRange> found = [];

@@ -16,7 +16,7 @@ internal sealed class KeptStates(StoreCatalog catalog)
     private List<(int From, int To)> _left = [];
     private readonly List<Extent> _found = [];
 
-    /// <summary>Keeps the object as it is, under the snapshot that the target names, in place of what is kept there.</summary>
+    /// <summary>Preserves the object's current state under the target's snapshot id, replacing any state with that id.</summary>
     public void Keep(Onode head, ObjectId target)
     {
         if (catalog.Find(head.Collection, target) is { } old)
@@ -49,7 +49,7 @@ internal sealed class KeptStates(StoreCatalog catalog)
         head.Older = target.Snapshot;
     }
 
-    /// <summary>Removes a state, or an object with all that is kept of it.</summary>
+    /// <summary>Removes one older state, or an object with all its older states.</summary>
     public void Remove(Onode onode)
     {
         if (onode.Newer != 0)
@@ -69,8 +69,10 @@ internal sealed class KeptStates(StoreCatalog catalog)
         catalog.Remove(onode);
     }
 
-    /// <summary>Call before a range of a chunk changes: the newest state that is kept takes over what it still shows.</summary>
-    /// <param name="isWritten">There will be data; else a hole, where what is one already stays as it is.</param>
+    /// <summary>Call this before a range of a chunk changes. The newest older state takes over the data that it still shares.</summary>
+    /// <param name="isWritten">
+    /// Whether the range will hold data. If not, it becomes a hole, and existing holes need not be recorded.
+    /// </param>
     public void Spare(Onode head, uint number, int from, int to, bool isWritten)
     {
         Onode older = catalog.Find(head.Collection, head.OlderId)!;
@@ -94,7 +96,7 @@ internal sealed class KeptStates(StoreCatalog catalog)
         }
     }
 
-    /// <summary>What a state shows in a chunk, wherever it is; not for changing.</summary>
+    /// <summary>Assembles a state's view of a chunk from all the states that own its data. The result must not be changed.</summary>
     public Chunk? Show(Onode state, uint number)
     {
         ulong start = (ulong)number * ExtentLayout.ChunkBytes;
@@ -103,7 +105,7 @@ internal sealed class KeptStates(StoreCatalog catalog)
         _gaps.Add((0, ExtentLayout.ChunkBytes));
         for (Onode from = state; ; from = Neighbour(from, from.Newer))
         {
-            // Where a state on the way ends there was nothing, whatever newer ones have.
+            // Past the end of any state on the way there was no data, whatever newer states have there.
             int end = (int)Math.Min(ExtentLayout.ChunkBytes, from.Size - Math.Min(from.Size, start));
             Take(catalog.FindChunk(from, number), end);
             if (_gaps.Count == 0 || from.Newer == 0)
@@ -123,7 +125,7 @@ internal sealed class KeptStates(StoreCatalog catalog)
         return shown;
     }
 
-    /// <summary>Fills the gaps, as far as the chunk can, and leaves those that the next may fill.</summary>
+    /// <summary>Fills the gaps from this chunk as far as possible, and leaves the rest for the next newer state.</summary>
     private void Take(Chunk? chunk, int end)
     {
         _left.Clear();
@@ -157,7 +159,7 @@ internal sealed class KeptStates(StoreCatalog catalog)
         (_gaps, _left) = (_left, _gaps);
     }
 
-    /// <summary>Takes an older state out of the line: the next older one takes over what it showed from there.</summary>
+    /// <summary>Removes an older state from the chain. The next older one takes over the data that they shared.</summary>
     private void Unlink(Onode kept)
     {
         Onode newer = Neighbour(kept, kept.Newer);
@@ -194,14 +196,14 @@ internal sealed class KeptStates(StoreCatalog catalog)
         }
     }
 
-    /// <summary>Gives a state an extent, where it has none of its own, and as far as it reaches.</summary>
+    /// <summary>Gives a state the parts of an extent that lie within its size and where it has no extent of its own.</summary>
     private void Fill(Onode kept, uint number, in Extent extent)
     {
         ulong start = (ulong)number * ExtentLayout.ChunkBytes;
         int end = (int)Math.Min((ulong)extent.End, kept.Size - Math.Min(kept.Size, start));
         for (int at = extent.Offset; at < end;)
         {
-            (int from, int to) = (end, end); // Of the next that it has.
+            (int from, int to) = (end, end); // The range of the state's next extent.
             if (catalog.FindChunk(kept, number) is { } chunk && chunk.FirstEndingAfter(at) is var next && next < chunk.Extents.Length)
             {
                 (from, to) = (Math.Min(end, chunk.Extents[next].Offset), chunk.Extents[next].End);

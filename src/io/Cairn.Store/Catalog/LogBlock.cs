@@ -11,12 +11,14 @@ namespace Cairn.Store.Catalog;
 /// <remarks>The record: the collection's number, then the entries in order, each its version (epoch, number), length and bytes.</remarks>
 internal sealed class LogBlock(ulong id, ulong collection) : IBufferWriter<byte>
 {
-    /// <summary>What an entry takes at most beside its bytes, and what its writer looks ahead.</summary>
+    /// <summary>The most that an entry needs besides its value, including the extra space that the writer asks for.</summary>
     public const int EntryOverhead = 30;
 
     private byte[]? _bytes;
 
-    /// <summary>Length of the array: its own is in another line of the processor's cache, which an append needs for nothing else.</summary>
+    /// <summary>
+    /// A copy of the array's length. The array's own is in another CPU cache line, which an append does not otherwise need.
+    /// </summary>
     private int _capacity;
 
     public ulong Id { get; } = id;
@@ -27,15 +29,15 @@ internal sealed class LogBlock(ulong id, ulong collection) : IBufferWriter<byte>
 
     public Eversion Last { get; private set; }
 
-    /// <summary>Of the record, here or in the index.</summary>
+    /// <summary>The record's length, whether it is in memory or only in the index.</summary>
     public int Length { get; private set; }
 
     public bool IsLoaded => _bytes is not null;
 
-    /// <summary>Whether the index has a record of it, as it is or as it was.</summary>
+    /// <summary>Whether the index has a record for this block, current or not.</summary>
     public bool IsInIndex { get; set; }
 
-    /// <summary>The list that it is in while it differs from that record.</summary>
+    /// <summary>The dirty list that the block is in while it differs from its index record.</summary>
     public List<LogBlock>? DirtyList { get; set; }
 
     public ReadOnlySpan<byte> Record => _bytes.AsSpan(0, Length);
@@ -47,7 +49,7 @@ internal sealed class LogBlock(ulong id, ulong collection) : IBufferWriter<byte>
         new ByteWriter(this).VarUInt(collection);
     }
 
-    /// <summary>Takes its record into this memory, to be changed.</summary>
+    /// <summary>Copies the block's record into this memory, so that it can be changed.</summary>
     public void Load(ReadOnlySpan<byte> record, byte[] memory)
     {
         Invariant.Require(record.Length == Length, "a log's record is as long as it was written");
@@ -55,8 +57,8 @@ internal sealed class LogBlock(ulong id, ulong collection) : IBufferWriter<byte>
         record.CopyTo(memory);
     }
 
-    /// <summary>Takes note of what is in its record, which stays in the index.</summary>
-    /// <exception cref="MalformedDataException">It is not one, or its entries are out of order.</exception>
+    /// <summary>Reads the count and version range from the block's record, without keeping the record in memory.</summary>
+    /// <exception cref="MalformedDataException">The record is invalid, or its entries are out of order.</exception>
     public void Sketch(ReadOnlySpan<byte> record)
     {
         Length = record.Length;
@@ -64,7 +66,7 @@ internal sealed class LogBlock(ulong id, ulong collection) : IBufferWriter<byte>
         Scan(record);
     }
 
-    /// <returns>Its memory, for others.</returns>
+    /// <returns>The block's memory, for reuse.</returns>
     public byte[] Unload()
     {
         byte[] memory = _bytes ?? [];
@@ -72,7 +74,7 @@ internal sealed class LogBlock(ulong id, ulong collection) : IBufferWriter<byte>
         return memory;
     }
 
-    /// <summary>Adds an entry behind the last.</summary>
+    /// <summary>Adds an entry at the end.</summary>
     public void Append(Eversion version, ReadOnlySpan<byte> value)
     {
         Write(version, value);
@@ -106,7 +108,7 @@ internal sealed class LogBlock(ulong id, ulong collection) : IBufferWriter<byte>
         Cut(Length - reader.Remaining, to);
     }
 
-    /// <summary>Moves the later half of its two or more entries behind what is in the other.</summary>
+    /// <summary>Moves the later half of the entries to the end of another block. There must be at least two entries.</summary>
     public void MoveHalfTo(LogBlock other)
     {
         var reader = new ByteReader(Record);
@@ -127,7 +129,7 @@ internal sealed class LogBlock(ulong id, ulong collection) : IBufferWriter<byte>
         Cut(at, Length);
     }
 
-    /// <param name="record">Its own, wherever that is.</param>
+    /// <param name="record">A block's record, from memory or from the index.</param>
     public static void List(ReadOnlySpan<byte> record, List<KeyValuePair<Eversion, byte[]>> entries)
     {
         var reader = new ByteReader(record);

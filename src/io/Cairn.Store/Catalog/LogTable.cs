@@ -11,11 +11,14 @@ namespace Cairn.Store.Catalog;
 /// lock.
 /// </summary>
 /// <remarks>
-/// A checkpoint is exact as of one transaction: what is dirty at its instant is frozen, and written before it changes again.
+/// A checkpoint is exact as of one transaction. Blocks that are dirty at that moment are frozen, and are written before they change again.
 /// </remarks>
 internal sealed class LogTable(IndexStore index, CatalogIds ids)
 {
-    /// <summary>Some 50 entries: an index record for each would cost fifty times as much, and larger blocks more memory a PG.</summary>
+    /// <summary>
+    /// A block holds about 50 entries. One index record per entry would cost fifty times as much, and larger blocks would take more memory
+    /// per PG.
+    /// </summary>
     public const int BlockBytes = 4096;
 
     private const int SparesMax = 256;
@@ -110,7 +113,7 @@ internal sealed class LogTable(IndexStore index, CatalogIds ids)
         return entries;
     }
 
-    /// <summary>Fixes the instant of a checkpoint.</summary>
+    /// <summary>Freezes the dirty blocks at the start of a checkpoint.</summary>
     public void Freeze()
     {
         Invariant.Require(_frozen.Count == 0);
@@ -133,8 +136,8 @@ internal sealed class LogTable(IndexStore index, CatalogIds ids)
         return _frozen.Count > 0;
     }
 
-    /// <summary>Takes in a block's record of the checkpoint.</summary>
-    /// <exception cref="MalformedDataException">It is not one.</exception>
+    /// <summary>Adds a block from its record in the checkpoint.</summary>
+    /// <exception cref="MalformedDataException">The record is invalid.</exception>
     public static void Load(Collection collection, ulong id, ReadOnlySpan<byte> record)
     {
         var block = new LogBlock(id, collection.Id);
@@ -142,7 +145,7 @@ internal sealed class LogTable(IndexStore index, CatalogIds ids)
         collection.Log.Add(block);
     }
 
-    /// <summary>All blocks were taken in, in the order of their numbers.</summary>
+    /// <summary>Sorts the blocks by version after loading, since they arrive in the order of their numbers.</summary>
     public static void EndLoad(Collection collection)
     {
         collection.Log.Sort(static (a, b) => a.First.CompareTo(b.First));
@@ -183,7 +186,7 @@ internal sealed class LogTable(IndexStore index, CatalogIds ids)
     /// <summary>The last block that starts at or before the version, or -1.</summary>
     private static int BlockFor(List<LogBlock> blocks, Eversion version)
     {
-        int at = blocks.Count - 1; // From behind: what is neither appended nor trimmed is mostly new.
+        int at = blocks.Count - 1; // Search from the end: most changes are to recent entries.
         while (at >= 0 && blocks[at].First > version)
         {
             at--;
@@ -227,7 +230,7 @@ internal sealed class LogTable(IndexStore index, CatalogIds ids)
         }
     }
 
-    /// <summary>Leaves the block to the index.</summary>
+    /// <summary>Writes the block to the index if it is dirty, and frees its memory.</summary>
     private void Unload(LogBlock block)
     {
         if (block.DirtyList is not null)

@@ -22,7 +22,7 @@ internal readonly record struct ObjectPlace(uint SortHash, ulong Uid) : ICompara
 
     public bool SameHash(ObjectId id) => SortHash == HashOf(id.SortHash, id.Snapshot);
 
-    /// <summary>Times an odd number: of four billion snapshots in a row no two have the same.</summary>
+    /// <summary>Multiplying by an odd number gives any four billion consecutive snapshots different hashes.</summary>
     public static uint HashOf(uint sortHash, ulong snapshot) =>
         snapshot == ObjectId.Head ? sortHash : sortHash ^ unchecked((uint)snapshot * 0x9E3779B1);
 }

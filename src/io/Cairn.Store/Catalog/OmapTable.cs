@@ -11,7 +11,7 @@ internal sealed class OmapTable(IndexStore index, CatalogIds ids)
     public byte[]? Get(ulong uid, string key) =>
         _namesOf.TryGetValue(uid, out SortedBlocks<string, ulong, NameOrder>? names) ? _entries.Get(names, key) : null;
 
-    /// <summary>Up to <paramref name="max"/> entries behind <paramref name="after"/>, in order.</summary>
+    /// <summary>Up to <paramref name="max"/> entries after <paramref name="after"/>, in order.</summary>
     public List<KeyValuePair<string, byte[]>> Range(ulong uid, string? after, int max)
     {
         var values = new List<KeyValuePair<string, byte[]>>();
@@ -67,7 +67,7 @@ internal sealed class OmapTable(IndexStore index, CatalogIds ids)
         }
     }
 
-    /// <summary>Takes in a name read from the checkpoint.</summary>
+    /// <summary>Adds a key that was read from the checkpoint.</summary>
     public void Load(ulong uid, string key, ulong entry) => NamesOf(uid).Set(key, entry);
 
     private SortedBlocks<string, ulong, NameOrder> NamesOf(ulong uid)

@@ -35,62 +35,66 @@ internal sealed class Onode(ulong uid, Collection collection, ObjectId id)
     /// <inheritdoc cref="ObjectStat.Older"/>
     public ulong Older { get; set; }
 
-    /// <summary>Of an older state: the next newer one, which has all that this has not. 0: what this has not is a hole.</summary>
+    /// <summary>
+    /// For an older state, the next newer one, which supplies the data that this one does not own. If 0, such ranges are holes.
+    /// </summary>
     public ulong Newer { get; set; }
 
-    /// <summary>That of <see cref="Older"/>.</summary>
+    /// <summary>The object id of the state <see cref="Older"/>.</summary>
     public ObjectId OlderId => _olderId is { } known && known.Snapshot == Older ? known : _olderId = Id.At(Older);
 
-    /// <summary>Data of the first chunk: small objects are one record.</summary>
+    /// <summary>The first chunk. It is part of the onode's record, so a small object needs only one record.</summary>
     public Chunk First
     {
         get => _first ??= new Chunk(Uid, 0);
         set => _first = value;
     }
 
-    /// <summary>Numbers, from 1, of the further chunks that have a record. Not for changing.</summary>
+    /// <summary>The numbers, from 1 on, of the further chunks that have a record. The caller must not change the set.</summary>
     public ChunkNumbers Further => _further ?? ChunkNumbers.None;
 
     /// <summary>Further chunks in memory, by number; null if there never were any.</summary>
     public Dictionary<uint, Chunk>? Loaded { get; private set; }
 
-    /// <summary>By name in <see cref="Utf8Order"/>.</summary>
+    /// <summary>The xattrs, sorted by name in <see cref="Utf8Order"/>.</summary>
     public IReadOnlyList<KeyValuePair<string, byte[]>> Xattrs => _xattrs ?? [];
 
-    /// <summary>As they are encoded.</summary>
+    /// <summary>The encoded size of the xattrs.</summary>
     public long XattrBytes { get; private set; }
 
-    /// <summary>Its own record differs from the index, or is not there yet.</summary>
+    /// <summary>Whether the onode's own record differs from the index, or is not in it yet.</summary>
     public bool RecordDirty { get; set; }
 
     public bool IsInIndex { get; set; }
 
-    /// <summary>The list it is in while its record, or a chunk's, differs from the index.</summary>
+    /// <summary>The dirty list that the onode is in while its record, or a chunk's, differs from the index.</summary>
     public DirtyOnodes? DirtyList { get; set; }
 
     public Onode? DirtyBefore { get; set; }
 
     public Onode? DirtyAfter { get; set; }
 
-    /// <summary>The cache's: as how many more onodes its xattrs count.</summary>
+    /// <summary>For the cache: how many extra onodes the xattrs count as.</summary>
     public int XattrWeight { get; set; }
 
-    /// <summary>The cache has it: whoever looks the object up gets this very onode.</summary>
+    /// <summary>Whether the onode is in the cache, so that a lookup of the object returns this instance.</summary>
     public bool IsCached { get; set; }
 
-    /// <summary>The cache's: another onode whose object's hash leads to the same chain.</summary>
+    /// <summary>For the cache: the next onode in the same hash chain.</summary>
     public Onode? NextInChain { get; set; }
 
-    /// <summary>Read since the cache's clock hand last came by.</summary>
+    /// <summary>Whether the onode was used since the cache's clock hand last passed it.</summary>
     public bool Touched { get; set; }
 
-    /// <summary>Where the last read ended: one that begins there makes a sequence.</summary>
+    /// <summary>Where the last read ended. A read that begins there counts as sequential.</summary>
     public ulong ReadTo { get; set; } = ulong.MaxValue;
 
-    /// <summary>Since reads were in sequence; null before.</summary>
+    /// <summary>The readahead state while reads are sequential; otherwise null.</summary>
     public ReadStream? Stream { get; set; }
 
-    /// <summary>Its data came from the kernel's page cache when it was last read, or stayed there. A hint, set without the lock.</summary>
+    /// <summary>
+    /// Whether the last read found the data in the kernel's page cache, or left it there. This is a hint, set without the lock.
+    /// </summary>
     public bool IsInPageCache { get; set; }
 
     public ObjectStat Stat => new(Size, Version, ModifiedUnixMs) { Since = Since, Older = Older, IsGone = IsGone };
@@ -101,10 +105,10 @@ internal sealed class Onode(ulong uid, Collection collection, ObjectId id)
 
     public void AddFurther(uint number) => (_further ??= new ChunkNumbers()).Add(number);
 
-    /// <summary>For decoders: chunks behind all others, none of them in memory.</summary>
+    /// <summary>For decoders: appends chunk numbers after all others, without loading the chunks.</summary>
     public void AppendFurther(uint from, uint count) => (_further ??= new ChunkNumbers()).Append(from, count);
 
-    /// <summary>The further chunk, which is in memory, has nothing left.</summary>
+    /// <summary>Removes a further chunk that is in memory and has become empty.</summary>
     public void RemoveFurther(uint number)
     {
         Loaded!.Remove(number);

@@ -18,12 +18,12 @@ internal sealed class OnodeCache(int weightMax, Action<Onode> beforeDrop)
     private readonly Dictionary<ulong, Onode> _byUid = [];
     private readonly Queue<Onode> _clock = [];
 
-    /// <summary>Chains of onodes by their object's hash, a power of two of them.</summary>
+    /// <summary>The hash chains of onodes, by object hash. Their number is a power of two.</summary>
     private readonly Onode?[] _chains = new Onode?[BitOperations.RoundUpToPowerOf2((uint)Math.Clamp(weightMax, 1, ChainsMax))];
 
     private int _xattrWeight;
 
-    /// <summary>Chunks in memory beside the first ones, of all cached onodes: each counts like an onode.</summary>
+    /// <summary>How many further chunks the cached onodes have in memory. Each counts as one onode.</summary>
     public int ChunksLoaded { get; set; }
 
     public bool TryGet(ulong uid, out Onode onode)
@@ -37,7 +37,7 @@ internal sealed class OnodeCache(int weightMax, Action<Onode> beforeDrop)
         return false;
     }
 
-    /// <returns>Null: it may still be in the index.</returns>
+    /// <returns>Null if the onode is not cached. It may still be in the index.</returns>
     public Onode? Find(Collection collection, ObjectId id)
     {
         Onode? onode = ChainOf(id);
@@ -68,7 +68,7 @@ internal sealed class OnodeCache(int weightMax, Action<Onode> beforeDrop)
     /// <summary>To be called when a cached onode's xattrs have changed.</summary>
     public void Weigh(Onode onode)
     {
-        // One alone does not leave the cache for its xattrs: it would be written to the index, and read from there, each time.
+        // Cap the weight, so that large xattrs alone don't evict an onode. It would be written to the index and read back on every use.
         int weight = onode.IsCached ? (int)Math.Min(onode.XattrBytes / XattrBytesPerWeight, weightMax / 16) : 0;
         _xattrWeight += weight - onode.XattrWeight;
         onode.XattrWeight = weight;
@@ -83,10 +83,10 @@ internal sealed class OnodeCache(int weightMax, Action<Onode> beforeDrop)
         Weigh(onode);
     }
 
-    /// <summary>Brings the cache down to its bound. Not while a transaction is being applied.</summary>
+    /// <summary>Evicts onodes until the cache is within its bound. Don't call it while a transaction is being applied.</summary>
     public void Trim()
     {
-        // The queue also holds removed onodes until the hand comes by: bounded by the same number.
+        // Removed onodes stay in the queue until the clock hand reaches them, so they count toward the bound too.
         for (int steps = 2 * _clock.Count; _clock.Count + ChunksLoaded + _xattrWeight > weightMax && steps > 0; steps--)
         {
             Onode onode = _clock.Dequeue();
@@ -108,7 +108,7 @@ internal sealed class OnodeCache(int weightMax, Action<Onode> beforeDrop)
         }
     }
 
-    // A PG's objects have the low bits of their hashes in common: all bits decide. Older states of an object are each in another chain.
+    // A PG's objects share the low bits of their hashes, so all bits are mixed in. Each older state of an object hashes separately.
     private ref Onode? ChainOf(ObjectId id) =>
         ref _chains[(ObjectPlace.HashOf(id.Hash, id.Snapshot) * 0x9E3779B9u) >> 8 & (uint)(_chains.Length - 1)];
 

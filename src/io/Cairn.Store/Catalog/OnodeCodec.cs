@@ -11,7 +11,7 @@ internal static class OnodeCodec
 {
     private const byte Version = 1;
 
-    /// <summary>With what belongs to snapshots. Of objects that have nothing to do with any the record is as it always was.</summary>
+    /// <summary>This version adds the snapshot fields. Objects that snapshots don't affect keep the old format.</summary>
     private const byte VersionWithStates = 2;
 
     private const byte Gone = 1;
@@ -19,10 +19,10 @@ internal static class OnodeCodec
     private const byte NewerFollows = 4;
     private const int XattrsMax = 1 << 20;
 
-    /// <summary>Of a length that fits a record.</summary>
+    /// <summary>The most bytes that an encoded length takes in a record.</summary>
     private const int LengthBytesMax = 4;
 
-    /// <summary>What an xattr adds to the record, at most: name and value come with their lengths.</summary>
+    /// <summary>The most that an xattr adds to the record: its name and value, each with its length.</summary>
     public static long XattrBytes(string name, int valueBytes) => Encoding.UTF8.GetByteCount(name) + valueBytes + (2 * LengthBytesMax);
 
     public static void Encode(Onode onode, ByteWriter writer)
@@ -33,7 +33,7 @@ internal static class OnodeCodec
         writer.VarInt(onode.Id.Pool);
         writer.Text(onode.Id.Namespace);
         writer.Text(onode.Id.Name);
-        writer.VarUInt(unchecked(onode.Id.Snapshot + 1)); // Head, the common one, is one byte.
+        writer.VarUInt(unchecked(onode.Id.Snapshot + 1)); // The head takes one byte this way.
         writer.VarUInt(onode.Size);
         writer.VarUInt(onode.Version.Epoch.Value);
         writer.VarUInt(onode.Version.Version);
@@ -54,7 +54,7 @@ internal static class OnodeCodec
         ChunkCodec.Encode(onode.First, writer);
     }
 
-    /// <param name="collection">By number; null if there is none.</param>
+    /// <param name="collection">Finds a collection by its number, or returns null.</param>
     public static Onode Decode(ulong uid, ReadOnlySpan<byte> value, Func<ulong, Collection?> collection)
     {
         var reader = new ByteReader(value);
@@ -89,7 +89,7 @@ internal static class OnodeCodec
         return onode;
     }
 
-    /// <summary>Decodes what a start needs of an onode: strings, attributes and the object itself are not made.</summary>
+    /// <summary>Decodes only what startup needs, without allocating strings, attributes or the onode itself.</summary>
     public static OnodeSketch DecodeSketch(ulong uid, ReadOnlySpan<byte> value)
     {
         var reader = new ByteReader(value);
@@ -108,7 +108,7 @@ internal static class OnodeCodec
         return ChunkCodec.IsIn(ref reader, slots);
     }
 
-    /// <summary>All before the first chunk's extents.</summary>
+    /// <summary>Reads everything before the first chunk's extents.</summary>
     private static (ulong Collection, long Pool, uint Hash, ulong Snapshot) DecodeHead(ref ByteReader reader)
     {
         byte version = ReadVersion(ref reader);
@@ -175,7 +175,7 @@ internal static class OnodeCodec
         onode.Newer = (flags & NewerIsHead) != 0 ? ObjectId.Head : (flags & NewerFollows) != 0 ? reader.VarUInt() : 0;
     }
 
-    /// <summary>As ranges: the chunks of an object written from its start are one.</summary>
+    /// <summary>The numbers are stored as ranges, so an object without gaps needs only one.</summary>
     private static void EncodeFurther(ChunkNumbers further, ByteWriter writer)
     {
         writer.VarUInt((ulong)further.Ranges.Count);
@@ -205,6 +205,6 @@ internal static class OnodeCodec
     }
 }
 
-/// <param name="Collection">Number of the collection it is in.</param>
-/// <param name="IsKept">It is an older state of an object.</param>
+/// <param name="Collection">The number of the object's collection.</param>
+/// <param name="IsKept">Whether this is an older state of an object.</param>
 internal readonly record struct OnodeSketch(ulong Collection, long Pool, ObjectPlace Place, bool IsKept, Chunk First);

@@ -32,7 +32,7 @@ internal sealed class OnodeWriteBack(IndexStore index)
         }
     }
 
-    /// <summary>Writes what differs, if anything does.</summary>
+    /// <summary>Writes the onode's dirty record and chunks, if there are any.</summary>
     public void Write(Onode onode)
     {
         if (onode.DirtyList is not { } list)
@@ -60,10 +60,10 @@ internal sealed class OnodeWriteBack(IndexStore index)
         list.Remove(onode);
     }
 
-    /// <summary>The object is removed: nothing of it needs to be written.</summary>
+    /// <summary>Takes a removed object off its dirty list, since nothing of it needs to be written.</summary>
     public static void Forget(Onode onode) => onode.DirtyList?.Remove(onode);
 
-    /// <summary>Fixes the instant of a checkpoint.</summary>
+    /// <summary>Freezes the dirty onodes at the start of a checkpoint.</summary>
     public void Freeze()
     {
         Cairn.Maps.Invariant.Require(_frozen.First is null);

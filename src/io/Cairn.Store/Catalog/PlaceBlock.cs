@@ -10,20 +10,20 @@ internal sealed class PlaceBlock
 {
     public const int CountMax = 256;
 
-    /// <summary>Room is made for so many more at a time.</summary>
+    /// <summary>The array grows by this many places at a time.</summary>
     private const int Growth = 24;
 
     /// <summary>Numbers are read eight bytes at a time.</summary>
     private const int Padding = sizeof(ulong);
 
-    /// <summary>The block, its array's head, and its place in the list.</summary>
+    /// <summary>The overhead of the block object, its array's header, and its slot in the list.</summary>
     private const int ObjectBytes = 80;
 
     private byte[] _packed = [];
     private int _hashBytes;
     private int _uidBytes;
 
-    /// <param name="places">In order.</param>
+    /// <param name="places">The places, sorted.</param>
     public PlaceBlock(ReadOnlySpan<ObjectPlace> places) => Pack(places, places.Length);
 
     public int Count { get; private set; }
@@ -33,7 +33,7 @@ internal sealed class PlaceBlock
     /// </summary>
     public ObjectPlace Start { get; private set; }
 
-    /// <summary>With the objects that it consists of.</summary>
+    /// <summary>The memory use, including object overhead.</summary>
     public int MemoryBytes => _packed.Length + ObjectBytes;
 
     private int EntryBytes => _hashBytes + _uidBytes;
@@ -49,7 +49,7 @@ internal sealed class PlaceBlock
         }
     }
 
-    /// <summary>The index of the first place at or behind this one.</summary>
+    /// <summary>The index of the first place at or after this one.</summary>
     public int FirstFrom(ObjectPlace from)
     {
         int low = 0;
@@ -70,7 +70,7 @@ internal sealed class PlaceBlock
         return low;
     }
 
-    /// <summary>Adds a place that is not there; the block has room.</summary>
+    /// <summary>Adds a place. It must not be there yet, and the block must have room.</summary>
     public void Add(ObjectPlace place)
     {
         int at = FirstFrom(place);
@@ -103,7 +103,7 @@ internal sealed class PlaceBlock
     }
 
     /// <summary>Keeps the first half, in no more memory than it needs.</summary>
-    /// <returns>The other half.</returns>
+    /// <returns>A new block with the other half.</returns>
     public PlaceBlock Split()
     {
         Span<ObjectPlace> places = stackalloc ObjectPlace[Count];

@@ -51,7 +51,7 @@ internal sealed class PlaceList
         Count--;
     }
 
-    /// <summary>The first place at or behind this one.</summary>
+    /// <summary>The first place at or after this one.</summary>
     public bool TryFirst(ObjectPlace from, out ObjectPlace first)
     {
         if (_blocks.Count > 0)
@@ -75,7 +75,7 @@ internal sealed class PlaceList
         return false;
     }
 
-    /// <summary>Places from this one on. Do not change the list meanwhile.</summary>
+    /// <summary>Enumerates the places from this one on. The list must not change meanwhile.</summary>
     public IEnumerable<ObjectPlace> From(ObjectPlace from)
     {
         for (int index = _blocks.Count > 0 ? BlockFor(from) : 0; index < _blocks.Count; index++)
@@ -91,7 +91,7 @@ internal sealed class PlaceList
     public IEnumerable<ObjectPlace> All() => From(ObjectPlace.First);
 
     /// <summary>Fills an empty list.</summary>
-    /// <param name="places">In order.</param>
+    /// <param name="places">The places, sorted.</param>
     public void Fill(ReadOnlySpan<ObjectPlace> places)
     {
         const int Filled = PlaceBlock.CountMax * 3 / 4;

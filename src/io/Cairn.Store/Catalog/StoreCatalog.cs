@@ -11,7 +11,8 @@ using Cairn.Store.Staging;
 namespace Cairn.Store.Catalog;
 
 /// <summary>
-/// Everything the store knows but the data: collections, onodes, extent maps, omap, metadata, over the index. Under the store's lock.
+/// All of the store's metadata, on top of the index: collections, onodes, extent maps, omap and PG metadata. The caller holds the store's
+/// lock.
 /// </summary>
 internal sealed class StoreCatalog
 {
@@ -26,7 +27,7 @@ internal sealed class StoreCatalog
     private readonly OnodeWriteBack _writeBack;
     private readonly OnodeCache _cache;
 
-    /// <summary>Most operations are on the object of the one before.</summary>
+    /// <summary>Most operations are on the same object as the previous one.</summary>
     private Onode? _lastFound;
 
     public StoreCatalog(IndexStore index, SegmentTable segments, StagingTable staging, UnitCache cache, int onodesCached)
@@ -42,7 +43,7 @@ internal sealed class StoreCatalog
         States = new KeptStates(this);
     }
 
-    /// <summary>In the order of their PGs.</summary>
+    /// <summary>The collections, sorted by PG.</summary>
     public IEnumerable<Collection> Collections => _byPg.Values.OrderBy(static c => c.Pg);
 
     public LogTable Log { get; }
@@ -83,7 +84,7 @@ internal sealed class StoreCatalog
         _index.Delete(new IndexKey(collection.Id, 0, IndexKind.Collection));
     }
 
-    /// <summary>Moves objects from one collection to another, in place of those of the same identity there.</summary>
+    /// <summary>Moves objects from one collection to another, replacing any with the same id there.</summary>
     public void Move(Collection from, Collection to, Func<ObjectId, bool> which)
     {
         if (to.Objects.Count > 0)
@@ -106,7 +107,9 @@ internal sealed class StoreCatalog
         }
     }
 
-    /// <summary>With all that is kept of them, before anything comes in their place: states of two objects must not mix.</summary>
+    /// <summary>
+    /// Removes the objects to be replaced, with all their older states, before anything moves. States of two objects must not mix.
+    /// </summary>
     private void RemoveSame(Collection from, Collection to, Func<ObjectId, bool> which)
     {
         foreach (ObjectPlace place in from.ListAll())
@@ -224,7 +227,9 @@ internal sealed class StoreCatalog
         return chunk;
     }
 
-    /// <summary>What the object has in a chunk: of an older state also what it shares with newer ones. Not for changing.</summary>
+    /// <summary>
+    /// The object's view of a chunk. For an older state that includes the data shared with newer ones. The result must not be changed.
+    /// </summary>
     public Chunk? ShowChunk(Onode onode, uint number) => onode.Newer == 0 ? FindChunk(onode, number) : States.Show(onode, number);
 
     /// <summary>Call before changing anything of the onode's own record.</summary>
@@ -234,7 +239,7 @@ internal sealed class StoreCatalog
         onode.RecordDirty = true;
     }
 
-    /// <summary>Call when an onode's xattrs have changed: the cache goes by their size, too.</summary>
+    /// <summary>Call this when an onode's xattrs have changed, because the cache counts their size too.</summary>
     public void AfterXattrs(Onode onode) => _cache.Weigh(onode);
 
     /// <summary>Puts an extent into a chunk, over what was there.</summary>
@@ -253,7 +258,7 @@ internal sealed class StoreCatalog
         chunk.Put(extent, _ledger);
     }
 
-    /// <summary>The same bytes as one of the chunk's extents has, from elsewhere.</summary>
+    /// <summary>Replaces one of the chunk's extents with one that has the same bytes in another place.</summary>
     public void Replace(Onode onode, Chunk chunk, int at, in Extent same)
     {
         BeforeChunkChange(onode, chunk);
@@ -280,7 +285,7 @@ internal sealed class StoreCatalog
         }
     }
 
-    /// <summary>Fixes the instant of a checkpoint.</summary>
+    /// <summary>Freezes all changes at the start of a checkpoint.</summary>
     public void Freeze()
     {
         _writeBack.Freeze();
@@ -288,7 +293,7 @@ internal sealed class StoreCatalog
         _index.Freeze();
     }
 
-    /// <summary>Writes up to <paramref name="max"/> onodes or stretches of logs as they were at that instant to the index.</summary>
+    /// <summary>Writes up to <paramref name="max"/> frozen onodes or log blocks to the index.</summary>
     /// <returns>False when there are no more.</returns>
     public bool WriteFrozen(int max) => _writeBack.WriteFrozen(max) || Log.WriteFrozen(max);
 
@@ -320,7 +325,9 @@ internal sealed class StoreCatalog
 
     public void RemoveMetaRange(Collection collection, string from, string to) => _meta.RemoveRange(collection.Meta, from, to);
 
-    /// <summary>Whether an index record is of a metadata entry that was removed: their names are in memory.</summary>
+    /// <summary>
+    /// Whether an index record belongs to a removed metadata entry. The names are in memory, so this needs no lookup in the index.
+    /// </summary>
     public bool IsGoneMeta(IndexKey key, ReadOnlySpan<byte> value)
     {
         if (key.Kind != IndexKind.Meta)
@@ -334,8 +341,11 @@ internal sealed class StoreCatalog
             || entry != key.Owner;
     }
 
-    /// <summary>Takes in one record of the checkpoint, in the order of <see cref="IndexKey"/>. The index gets it by itself.</summary>
-    /// <exception cref="StoreFailedException">It is not a record this program writes, or refers to none.</exception>
+    /// <summary>
+    /// Loads one record of the checkpoint. Records must come in the order of <see cref="IndexKey"/>. The caller adds them to the index
+    /// separately.
+    /// </summary>
+    /// <exception cref="StoreFailedException">The record is invalid, or refers to one that does not exist.</exception>
     public void Load(IndexKey key, ReadOnlySpan<byte> value)
     {
         try
@@ -349,7 +359,7 @@ internal sealed class StoreCatalog
         }
     }
 
-    /// <summary>All records of the checkpoint were taken in.</summary>
+    /// <summary>Called when all records of the checkpoint have been loaded.</summary>
     public void EndLoad()
     {
         foreach (Collection collection in _byPg.Values)

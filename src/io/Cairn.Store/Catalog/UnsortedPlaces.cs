@@ -28,7 +28,7 @@ internal sealed unsafe class UnsortedPlaces : IDisposable
         _places[_count++] = place;
     }
 
-    /// <returns>All of them, in order, until this is disposed.</returns>
+    /// <returns>All places, sorted. The span is valid until this object is disposed.</returns>
     public ReadOnlySpan<ObjectPlace> Sort()
     {
         var places = new Span<ObjectPlace>(_places, _count);
