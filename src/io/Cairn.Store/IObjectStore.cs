@@ -19,21 +19,23 @@ public interface IObjectStore : IObjectCatalog, IAsyncDisposable
     /// on stable media. Transactions of one PG become durable in the order submitted.
     /// </summary>
     /// <param name="transaction">
-    /// Data of writes of at least <see cref="LentBytesMin"/> is lent: leave it alone until the sink is told.
+    /// The store borrows the data of writes of at least <see cref="LentBytesMin"/> bytes. Don't change it until the sink is told.
     /// </param>
     /// <exception cref="StoreFullException">
     /// Free space is under the reserve and the transaction is not one that frees space. Nothing was changed.
     /// </exception>
     /// <exception cref="StoreFailedException">The disk failed before; the store refuses all further work.</exception>
     /// <param name="isRead">
-    /// Its objects are read here, as they are where their PG is led: small data stays in the cache, as far as that has room.
+    /// Whether clients read these objects from this store, as they do on a PG's primary. Small data then stays in the cache if there is
+    /// room.
     /// </param>
     /// <param name="more">
-    /// The caller has more to submit at once and then calls <see cref="Kick"/>: the disk is not set going for this one alone.
+    /// Whether the caller has more to submit at once, and will then call <see cref="Kick"/>. The store does not start a disk write for this
+    /// transaction alone.
     /// </param>
     void Submit(PgId pg, StoreTransaction transaction, ICommitSink sink, ulong token, bool isRead = false, bool more = false);
 
-    /// <summary>What was submitted with more to come is to become durable now.</summary>
+    /// <summary>Starts writing the transactions that were submitted with more to come.</summary>
     void Kick();
 
     /// <summary>
@@ -42,7 +44,7 @@ public interface IObjectStore : IObjectCatalog, IAsyncDisposable
     ValueTask SubmitAsync(PgId pg, StoreTransaction transaction, CancellationToken cancellationToken);
 
     /// <summary>Reads data with every block's checksum verified. Reads fewer bytes at the end of the object.</summary>
-    /// <returns>A buffer given to the caller, or null if the object is not there.</returns>
+    /// <returns>A buffer that the caller owns, or null if the object does not exist.</returns>
     /// <exception cref="ObjectCorruptException">A block does not match its checksum, or the disk could not read it.</exception>
     ValueTask<StoreBuffer?> ReadAsync(PgId pg, ObjectId id, ulong offset, int length, CancellationToken cancellationToken);
 
@@ -62,10 +64,10 @@ public interface IObjectStore : IObjectCatalog, IAsyncDisposable
     /// <summary>Number of the last transaction that is on the disk.</summary>
     ulong DurableSequence { get; }
 
-    /// <summary>Transactions wait to be on the disk.</summary>
+    /// <summary>Whether any transactions are not durable yet.</summary>
     bool HasPending { get; }
 
-    /// <summary>Whether the store's lock can't be had within half a second, which this may wait for.</summary>
+    /// <summary>Whether the store's lock can't be taken within half a second. The call may block for that long.</summary>
     bool IsLocked { get; }
 
     StoreUsage Usage { get; }
@@ -73,14 +75,14 @@ public interface IObjectStore : IObjectCatalog, IAsyncDisposable
     /// <summary>How long the disk takes to make a batch of transactions durable.</summary>
     LatencyMeter CommitLatency { get; }
 
-    /// <summary>How long the disk takes to read, but for what the kernel has in memory.</summary>
+    /// <summary>How long reads from the disk take. Reads from the kernel's page cache don't count.</summary>
     LatencyMeter ReadLatency { get; }
 
     /// <summary>Completes, with the reason, when the disk failed and the daemon must stop.</summary>
     Task<StoreFailedException> Failed { get; }
 }
 
-/// <summary>Told of durable transactions, from the store's commit thread: must return at once.</summary>
+/// <summary>Is told of durable transactions on the store's commit thread, so it must return at once.</summary>
 public interface ICommitSink
 {
     void Committed(PgId pg, ulong token);
@@ -90,7 +92,7 @@ public sealed record StoreIdentity(Guid Fsid, Guid OsdUuid, int OsdId);
 
 /// <param name="TotalBytes">Space the store may use.</param>
 /// <param name="UsedBytes">
-/// Live data, WAL and index. What is overwritten and not cleaned yet does not count: the cleaner gives it back when it is needed.
+/// Live data, WAL and index. Overwritten data that is not cleaned yet does not count, since the cleaner frees it when needed.
 /// </param>
 /// <param name="DataBytes">Object data as its readers count it: holes do not, clones do.</param>
 public readonly record struct StoreUsage(long TotalBytes, long UsedBytes, long DataBytes, long ObjectCount)
@@ -98,14 +100,16 @@ public readonly record struct StoreUsage(long TotalBytes, long UsedBytes, long D
     public double UsedRatio => TotalBytes == 0 ? 1 : (double)UsedBytes / TotalBytes;
 }
 
-/// <summary>Bytes in a pooled array. Given: whoever receives it disposes or abandons it, once.</summary>
+/// <summary>Bytes in a pooled array. The receiver owns the buffer, and must dispose or abandon it exactly once.</summary>
 public sealed class StoreBuffer(byte[] array, int start, int length, Action<byte[]> release, Action<byte[]>? forget = null) : IDisposable
 {
     private Action<byte[]>? _release = release;
     private SummedMemory? _summed;
     private UnreadBytes? _unread;
 
-    /// <summary>It knows the checksums of its blocks (<see cref="SummedMemory"/>) if all came from the disk as they were written.</summary>
+    /// <summary>
+    /// The bytes. They carry their blocks' checksums (<see cref="SummedMemory"/>) if all came from the disk as they were written.
+    /// </summary>
     public ReadOnlyMemory<byte> Memory => _summed?.Memory ?? array.AsMemory(start, length);
 
     internal void KnowSums(uint[] sums) => _summed = new SummedMemory(array, start, length, sums);
@@ -125,7 +129,7 @@ public sealed class StoreBuffer(byte[] array, int start, int length, Action<byte
         }
     }
 
-    /// <summary>Nobody can tell when the bytes are of no use any more: the array is left to the garbage collector.</summary>
+    /// <summary>Leaves the array to the garbage collector, for cases where it is not known when the bytes are no longer needed.</summary>
     public void Abandon()
     {
         if (Interlocked.Exchange(ref _release, null) is not null)
@@ -136,7 +140,7 @@ public sealed class StoreBuffer(byte[] array, int start, int length, Action<byte
     }
 }
 
-/// <summary>No room left; removing still works.</summary>
+/// <summary>The store has no room left. Removing objects still works.</summary>
 public sealed class StoreFullException(string message) : IOException(message);
 
 /// <summary>The disk failed a write or the files are damaged beyond what the WAL can heal. The daemon must stop.</summary>

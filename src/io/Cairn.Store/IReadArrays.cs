@@ -12,6 +12,6 @@ public interface IReadArrays
 
     void Return(byte[] array);
 
-    /// <summary>It will not come back.</summary>
+    /// <summary>Tells the pool that the array will not be returned.</summary>
     void Forget(byte[] array);
 }

@@ -15,7 +15,7 @@ public sealed class LatencyMeter
     private uint _noted;
     private uint _taken;
 
-    /// <param name="begun">When the disk was asked, by <see cref="Stopwatch"/>.</param>
+    /// <param name="begun">The <see cref="Stopwatch"/> timestamp when the disk operation began.</param>
     public void Note(long begun)
     {
         uint at = _noted;
@@ -23,7 +23,7 @@ public sealed class LatencyMeter
         Volatile.Write(ref _noted, at + 1);
     }
 
-    /// <summary>The median of those noted since the last call, in microseconds; 0: there were none.</summary>
+    /// <summary>The median of the times noted since the last call, in microseconds; 0 if there were none.</summary>
     public long TakeMedianUs()
     {
         uint noted = Volatile.Read(ref _noted);

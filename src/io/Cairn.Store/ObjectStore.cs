@@ -14,8 +14,8 @@ using Cairn.Store.Transactions;
 namespace Cairn.Store;
 
 /// <summary>
-/// One disk's objects, in a directory: a WAL for what was just written, segments for data, an index of it all in memory and on disk,
-/// checkpointed in the background. See the project's README for the shape and the format.
+/// One disk's objects. Recent writes are in a WAL and data is in segments. An index of it all lives in memory and on disk, and is
+/// checkpointed in the background. See the project's README for the design and the format.
 /// </summary>
 public sealed class ObjectStore : IObjectStore
 {
@@ -41,7 +41,9 @@ public sealed class ObjectStore : IObjectStore
 
     public Task<StoreFailedException> Failed => _engine.Failed;
 
-    /// <remarks>An OSD asks before each write, hence without the lock: data that is being moved may be counted twice, or not.</remarks>
+    /// <remarks>
+    /// The OSD reads this before each write, so it takes no lock. Data that is being moved may be counted twice or not at all.
+    /// </remarks>
     public StoreUsage Usage => new(
         _intake.SpaceLimit,
         _intake.UsedBytes,
@@ -85,7 +87,7 @@ public sealed class ObjectStore : IObjectStore
         }
     }
 
-    /// <summary>Units of 4 KiB that had to leave the data cache for others, since the store was opened.</summary>
+    /// <summary>How many 4 KiB units were evicted from the data cache since the store was opened.</summary>
     public long CacheEvictions
     {
         get
@@ -97,7 +99,7 @@ public sealed class ObjectStore : IObjectStore
         }
     }
 
-    /// <summary>Bounds the data cache anew. What is above is given back to the machine before this returns.</summary>
+    /// <summary>Sets a new limit for the data cache. Memory above it is returned to the operating system before this returns.</summary>
     public void BoundCache(long bytesMax)
     {
         lock (_engine.Gate)
@@ -123,7 +125,7 @@ public sealed class ObjectStore : IObjectStore
         using IBlockStorage storage = StorageLocation.Create(directory, identity, options);
         if (options.BlockDevice is not null && storage is DeviceStorage device)
         {
-            // What the index's scratch files, spare WAL files and runs being merged take is beside the capacity.
+            // The index's scratch files, spare WAL files and runs being merged need space outside the capacity.
             options = options with { CapacityBytes = device.CapacityBytes / 16 * 15 };
         }
         else if (options.BlockDevice is not null && storage is SplitStorage split)
@@ -135,8 +137,8 @@ public sealed class ObjectStore : IObjectStore
         StorageLocation.Finish(directory);
     }
 
-    /// <summary>Opens a store and recovers it: afterwards every transaction ever acknowledged is there, whole.</summary>
-    /// <exception cref="StoreFormatException">No store, or one of another version.</exception>
+    /// <summary>Opens a store and recovers it. Afterwards it has every transaction that was ever acknowledged, in full.</summary>
+    /// <exception cref="StoreFormatException">There is no store, or it has another format version.</exception>
     /// <exception cref="StoreInUseException">Another process has it open.</exception>
     /// <exception cref="StoreFailedException">It is damaged beyond what the WAL can heal.</exception>
     public static Task<ObjectStore> OpenAsync(string directory, StoreOptions options, CancellationToken cancellationToken) =>
@@ -271,7 +273,7 @@ public sealed class ObjectStore : IObjectStore
             storage.SyncDirectory(folder);
         }
 
-        // Last: a store without it is no store.
+        // The superblock goes last, because without it there is no store.
         new Superblock(identity, salt, capacity, segmentBytes, walFileBytes).Write(storage);
     }
 
@@ -296,10 +298,10 @@ public sealed class ObjectStore : IObjectStore
 
     internal StoreView View { get; }
 
-    /// <summary>Completes when a stop has come so far that only commits are left to finish.</summary>
+    /// <summary>Completes when a shutdown has only commits left to finish.</summary>
     internal Task MaintenanceEnded => _maintenance.Ended;
 
-    /// <summary>Closes without a checkpoint, as a kill would but for the threads.</summary>
+    /// <summary>Closes without a checkpoint. It is like a kill, except that the threads are stopped.</summary>
     internal async ValueTask CloseAsync()
     {
         _disposed = 1;

@@ -32,7 +32,9 @@ public sealed record StoreOptions
     /// <summary>Bytes of one WAL file; 0 chooses by capacity. Fixed at mkfs. A record fits in half of it.</summary>
     public int WalFileBytes { get; init; }
 
-    /// <summary>WAL written since the last checkpoint that starts the next: bounds the replay after a crash to about a second.</summary>
+    /// <summary>
+    /// A checkpoint starts when this much WAL was written since the last one. That bounds the replay after a crash to about a second.
+    /// </summary>
     public long WalBytesMax { get; init; } = 256L << 20;
 
     /// <summary>
@@ -47,7 +49,7 @@ public sealed record StoreOptions
     /// </summary>
     public TimeSpan WalSealAfter { get; init; } = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>Time without writes after which the store does what would disturb them.</summary>
+    /// <summary>After this long without writes, the store does background work that would slow writes down.</summary>
     public TimeSpan IdleAfter { get; init; } = TimeSpan.FromSeconds(1);
 
     /// <summary>
@@ -71,13 +73,13 @@ public sealed record StoreOptions
     /// <summary>Transactions submitted and not durable yet. Submit waits above it.</summary>
     public int InFlightTransactionsMax { get; init; } = 4096;
 
-    /// <summary>Memory for answers to large reads, in use and idle, above which none is kept for the next.</summary>
+    /// <summary>Memory for the buffers of large reads, in use and idle. Above this, idle buffers are not kept.</summary>
     public long ReadBytesMax { get; init; } = 32L << 20;
 
-    /// <summary>Whose arrays answer large reads; null: the store has its own, within <see cref="ReadBytesMax"/>.</summary>
+    /// <summary>The pool of arrays for large reads. If null, the store uses its own, within <see cref="ReadBytesMax"/>.</summary>
     public IReadArrays? ReadArrays { get; init; }
 
-    /// <summary>Data read or moved recently, kept in memory.</summary>
+    /// <summary>Memory for data that was recently read or moved.</summary>
     public long CacheBytesMax { get; init; } = 64L << 20;
 
     /// <summary>
@@ -85,13 +87,13 @@ public sealed record StoreOptions
     /// </summary>
     public int ReadaheadBytesMax { get; init; } = 1 << 20;
 
-    /// <summary>The index's records in memory; the rest is on disk.</summary>
+    /// <summary>Memory for the index's records. The rest are on disk.</summary>
     public long IndexMemoryBytes { get; init; } = 64L << 20;
 
     /// <summary>For a process that opens many stores with these options, one after the other; null otherwise.</summary>
     internal Index.IndexPool? IndexPool { get; init; }
 
-    /// <summary>Decoded onodes kept.</summary>
+    /// <summary>How many decoded onodes are cached.</summary>
     public int OnodesCached { get; init; } = 16 << 10;
 
     /// <summary>
