@@ -62,8 +62,8 @@ public sealed record PgHistory
         LastDeepScrubUnixMs = Later(LastDeepScrubUnixMs, other.LastDeepScrubUnixMs, nowUnixMs),
     };
 
-    // If either time is in the future, the later one can't be determined. The result is then "long ago", which makes a scrub due: the last
-    // scrub's findings would otherwise be lost with its date.
+    // If either time is in the future, the later one can't be determined. The result is then "long ago", which makes a scrub due. One is
+    // needed, because the last scrub's findings are forgotten along with its date.
     private static long Later(long own, long other, long nowUnixMs) =>
         IsAhead(own, nowUnixMs) || IsAhead(other, nowUnixMs) ? LongAgoMs : Math.Max(own, other);
 
