@@ -46,7 +46,7 @@ internal sealed class PgCore : PgContext, IWriteWatcher
         Progress = new RecoveryProgress(this, Lease, Replication, Sources, Recovery, Order, Backfills, Scrub);
         Clients = new ClientOps(this, Gates, Lease, Replication, Order, Progress);
         Clearing = new Clearing(this, Gates, Replication, Progress);
-        Admin = new AdminCommands(this, Gates, Replication, Sources, Recovery, Order, Progress, Scrub);
+        Admin = new AdminCommands(this, Gates, Replication, Sources, Recovery, Progress, Scrub);
         Stats = new StatsReporter(this, Lease, Sources, Recovery, Backfills, Progress, Scrub, Clearing, Clients);
     }
 

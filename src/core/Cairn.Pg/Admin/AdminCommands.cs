@@ -20,7 +20,6 @@ internal sealed class AdminCommands(
     Replication replication,
     ObjectSources sources,
     ObjectRecoveries recoveries,
-    RecoveryOrder order,
     RecoveryProgress progress,
     Scrubber scrub)
 {
@@ -38,10 +37,6 @@ internal sealed class AdminCommands(
             case ForceRecovery force:
                 progress.IsForced = force.Force;
                 pg.StatsChanged();
-                break;
-            case RecoverObject recover:
-                order.Need(recover.Object);
-                pg.Reconsider();
                 break;
             case MarkUnfoundLost lost:
                 GiveUpUnfound(lost.Delete);

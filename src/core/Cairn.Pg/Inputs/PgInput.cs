@@ -68,6 +68,3 @@ public sealed record MarkUnfoundLost(bool Delete) : AdminCommand;
 
 /// <summary>Recovers this PG before others.</summary>
 public sealed record ForceRecovery(bool Force) : AdminCommand;
-
-/// <summary>Recovers one object at once, although no client is waiting for it.</summary>
-public sealed record RecoverObject(ObjectId Object) : AdminCommand;

@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.Buffers.Binary;
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Binary;
@@ -8,16 +7,19 @@ using Cairn.Objects.Transactions;
 namespace Cairn.Store.Tools;
 
 /// <summary>
-/// One PG as a stream, to carry it to another OSD: store transactions that, applied in order, make it. Magic, then frames (CRC-32C u32 of
-/// the rest, header length u32, data length u32, header, data); a frame of two zero lengths ends it.
+/// One PG as a stream, to carry it to another OSD. It has 32 bytes that name the PG, and then <see cref="ArchiveFrames"/> with the store
+/// transactions that make the PG when they are applied in order.
 /// </summary>
 internal static class PgArchive
 {
     private const int DataBytesMax = 4 << 20;
     private const int KeysMax = 256;
-    private static ReadOnlySpan<byte> Magic => "CAIRNPG1"u8;
+    private static ReadOnlySpan<byte> Magic => "CAIRNPG2"u8;
 
-    public static async Task<long> ExportAsync(ObjectStore store, PgId pg, Stream output, CancellationToken cancellationToken)
+    /// <summary>Such an archive ends with zeroes alone, as one does that was not written to its end.</summary>
+    private static ReadOnlySpan<byte> FirstMagic => "CAIRNPG1"u8;
+
+    public static async Task<long> ExportAsync(ObjectStore store, PgId pg, Stream stream, CancellationToken cancellationToken)
     {
         if (!store.CollectionExists(pg))
         {
@@ -31,7 +33,8 @@ internal static class PgArchive
         writer.VarUInt(pg.Seed);
         first.GetSpan(32)[..(32 - first.WrittenCount)].Clear();
         first.Advance(32 - first.WrittenCount);
-        await output.WriteAsync(first.WrittenMemory, cancellationToken);
+        await stream.WriteAsync(first.WrittenMemory, cancellationToken);
+        var output = new ArchiveFrames(stream, first.WrittenSpan);
 
         var start = new StoreTransaction().Add(new CreateCollection());
         foreach ((string key, byte[] value) in store.ListMeta(pg, "", "\uffff"))
@@ -39,7 +42,7 @@ internal static class PgArchive
             start.Add(new SetMeta(key, value));
             if (start.Ops.Count >= KeysMax)
             {
-                await WriteAsync(start, output, cancellationToken);
+                await output.WriteAsync(start, cancellationToken);
                 start = new StoreTransaction();
             }
         }
@@ -49,12 +52,12 @@ internal static class PgArchive
             start.Add(new SetLog(version, value));
             if (start.Ops.Count >= KeysMax)
             {
-                await WriteAsync(start, output, cancellationToken);
+                await output.WriteAsync(start, cancellationToken);
                 start = new StoreTransaction();
             }
         }
 
-        await WriteAsync(start, output, cancellationToken);
+        await output.WriteAsync(start, cancellationToken);
         long objects = 0;
         ObjectId? after = null;
         while (store.ListObjects(pg, after, 64) is { Count: > 0 } page)
@@ -68,8 +71,7 @@ internal static class PgArchive
             after = page[^1].Id;
         }
 
-        await output.WriteAsync(new byte[12], cancellationToken);
-        await output.FlushAsync(cancellationToken);
+        await output.WriteEndAsync(cancellationToken);
         return objects;
     }
 
@@ -79,8 +81,9 @@ internal static class PgArchive
     public static async Task<PgId> ImportAsync(ObjectStore store, Stream input, CancellationToken cancellationToken)
     {
         byte[] first = new byte[32];
-        await ReadAsync(input, first, cancellationToken);
+        await ArchiveFrames.ReadExactlyAsync(input, first, cancellationToken);
         PgId pg = ReadPg(first);
+        var frames = new ArchiveFrames(input, first) { EndsWithZeroes = first.AsSpan().StartsWith(FirstMagic) };
         if (store.CollectionExists(pg))
         {
             if (store.ListMeta(pg, "", "\uffff").Count > 0)
@@ -96,11 +99,13 @@ internal static class PgArchive
         {
             // The PG's metadata and log go last. Otherwise an incomplete copy would look like one whose other objects were removed.
             var last = new StoreTransaction();
-            while (await ReadTransactionAsync(input, cancellationToken) is { } transaction)
+            await store.SubmitAsync(pg, new StoreTransaction().Add(new CreateCollection()), cancellationToken);
+            while (await frames.ReadAsync(cancellationToken) is { } transaction)
             {
                 var next = new StoreTransaction();
                 foreach (StoreOp op in transaction.Ops)
                 {
+                    RequireOf(pg, op);
                     (op is SetMeta or SetLog ? last : next).Add(op);
                 }
 
@@ -124,9 +129,26 @@ internal static class PgArchive
         }
     }
 
+    /// <summary>An archive may come from anywhere. It must not reach beyond its PG, nor ask what the store takes for a bug.</summary>
+    private static void RequireOf(PgId pg, StoreOp op)
+    {
+        bool isExported = op switch
+        {
+            CreateCollection or SetMeta or SetLog => true,
+            ObjectStoreOp { Object: var id } when id.Pool != pg.Pool || id.Snapshot != ObjectId.Head => false,
+            CloneObject clone => clone.Target.Snapshot is > 0 and < ObjectId.Head && clone.Target.Family.Equals(clone.Object),
+            TouchObject or ClearXattrs or ClearOmap or SetXattr or SetOmap or ZeroData or WriteData or TruncateData => true,
+            _ => op is SetVersion or SetShown,
+        };
+        if (!isExported)
+        {
+            throw new MalformedDataException($"exported PG is damaged: its {op.GetType().Name} is no part of pg {pg}");
+        }
+    }
+
     private static PgId ReadPg(ReadOnlySpan<byte> first)
     {
-        if (!first.StartsWith(Magic))
+        if (!first.StartsWith(Magic) && !first.StartsWith(FirstMagic))
         {
             throw new MalformedDataException("not an exported PG");
         }
@@ -136,7 +158,8 @@ internal static class PgArchive
     }
 
     /// <summary>Exports the oldest state, then each later one as a delta, so that the imported states share data as these do.</summary>
-    private static async Task ExportObjectAsync(ObjectStore store, PgId pg, ObjectId id, Stream output, CancellationToken cancellationToken)
+    private static async Task ExportObjectAsync(
+        ObjectStore store, PgId pg, ObjectId id, ArchiveFrames output, CancellationToken cancellationToken)
     {
         (ObjectId Id, ObjectStat Stat)? before = null;
         foreach ((ObjectId Id, ObjectStat Stat) state in ObjectStates.List(store, pg, id).Reverse())
@@ -155,7 +178,7 @@ internal static class PgArchive
         ObjectId id,
         (ObjectId Id, ObjectStat Stat) state,
         IReadOnlyList<StoredRange> ranges,
-        Stream output,
+        ArchiveFrames output,
         CancellationToken cancellationToken)
     {
         var transaction = new StoreTransaction().Add(new TouchObject(id)).Add(new ClearXattrs(id)).Add(new ClearOmap(id));
@@ -177,7 +200,7 @@ internal static class PgArchive
                 using StoreBuffer? data = await store.ReadAsync(pg, state.Id, at, length, cancellationToken);
                 transaction.Add(new WriteData(id, at, data!.Memory));
                 at += (ulong)data.Memory.Length;
-                await WriteAsync(transaction, output, cancellationToken);
+                await output.WriteAsync(transaction, cancellationToken);
                 transaction = new StoreTransaction();
             }
         }
@@ -191,7 +214,7 @@ internal static class PgArchive
             }
 
             after = page[^1].Key;
-            await WriteAsync(transaction, output, cancellationToken);
+            await output.WriteAsync(transaction, cancellationToken);
             transaction = new StoreTransaction();
         }
 
@@ -206,67 +229,6 @@ internal static class PgArchive
             transaction.Add(new CloneObject(id, state.Id));
         }
 
-        await WriteAsync(transaction, output, cancellationToken);
-    }
-
-    private static async Task WriteAsync(StoreTransaction transaction, Stream output, CancellationToken cancellationToken)
-    {
-        var header = new ArrayBufferWriter<byte>();
-        var payload = new List<ReadOnlyMemory<byte>>();
-        StoreTransactionCodec.Encode(transaction, header, payload);
-        byte[] lengths = new byte[12];
-        int dataLength = payload.Sum(static p => p.Length);
-        BinaryPrimitives.WriteInt32LittleEndian(lengths.AsSpan(4), header.WrittenCount);
-        BinaryPrimitives.WriteInt32LittleEndian(lengths.AsSpan(8), dataLength);
-        uint crc = Crc32C.Append(Crc32C.Compute(lengths.AsSpan(4)), header.WrittenSpan);
-        foreach (ReadOnlyMemory<byte> part in payload)
-        {
-            crc = Crc32C.Append(crc, part.Span);
-        }
-
-        BinaryPrimitives.WriteUInt32LittleEndian(lengths, crc);
-        await output.WriteAsync(lengths, cancellationToken);
-        await output.WriteAsync(header.WrittenMemory, cancellationToken);
-        foreach (ReadOnlyMemory<byte> part in payload)
-        {
-            await output.WriteAsync(part, cancellationToken);
-        }
-    }
-
-    private static async Task<StoreTransaction?> ReadTransactionAsync(Stream input, CancellationToken cancellationToken)
-    {
-        byte[] lengths = new byte[12];
-        await ReadAsync(input, lengths, cancellationToken);
-        int headerLength = BinaryPrimitives.ReadInt32LittleEndian(lengths.AsSpan(4));
-        int dataLength = BinaryPrimitives.ReadInt32LittleEndian(lengths.AsSpan(8));
-        if (headerLength == 0 && dataLength == 0)
-        {
-            return null;
-        }
-
-        const int LengthMax = 256 << 20;
-        if (headerLength is < 0 or > LengthMax || dataLength is < 0 or > LengthMax)
-        {
-            throw new MalformedDataException("exported PG is damaged: a frame's length is impossible");
-        }
-
-        byte[] frame = new byte[headerLength + dataLength];
-        await ReadAsync(input, frame, cancellationToken);
-        uint crc = Crc32C.Append(Crc32C.Compute(lengths.AsSpan(4)), frame);
-        return crc == BinaryPrimitives.ReadUInt32LittleEndian(lengths)
-            ? StoreTransactionCodec.Decode(frame.AsSpan(0, headerLength), frame.AsMemory(headerLength))
-            : throw new MalformedDataException("exported PG is damaged: checksum mismatch");
-    }
-
-    private static async Task ReadAsync(Stream input, byte[] buffer, CancellationToken cancellationToken)
-    {
-        try
-        {
-            await input.ReadExactlyAsync(buffer, cancellationToken);
-        }
-        catch (EndOfStreamException e)
-        {
-            throw new MalformedDataException("exported PG is cut short", e);
-        }
+        await output.WriteAsync(transaction, cancellationToken);
     }
 }
