@@ -56,7 +56,7 @@ public sealed class FenceTests
         Assert.Equal(OpStatus.PermissionDenied, _cluster.ReplyTo(waiting)?.Status);
         _cluster.Client = new ClientRights(Old, generation: 1);
         ulong renewed = Write("b", "new");
-        Assert.Equal("", ContentOnceWhole());
+        Assert.Equal("b=new", ContentOnceWhole());
         Assert.Equal(OpStatus.Ok, _cluster.ReplyTo(renewed)?.Status);
     }
 
