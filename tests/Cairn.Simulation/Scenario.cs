@@ -78,6 +78,7 @@ public sealed record Scenario
         return scenario with
         {
             Cluster = WithMapsThatGo(scenario.Cluster, random),
+            Faults = isDisaster ? scenario.Faults : [.. scenario.Faults, .. LostRightsFrom(new SeededRandom(seed ^ 0x2e70ced), limits)],
             Volumes = VolumesFrom(new SeededRandom(seed ^ 0x40115705), isDisaster),
             Snapshots = SnapshotsFrom(new SeededRandom(seed ^ 0x54a95407), isDisaster),
         };
@@ -97,6 +98,14 @@ public sealed record Scenario
             MonitorMapsMin = monitorsForget ? kept : cluster.MonitorMapsMin,
             MonitorMapsMax = monitorsForget && random.Chance(0.5) ? kept * 2 : cluster.MonitorMapsMax,
         };
+    }
+
+    /// <summary>They are drawn apart from the other faults, so that a history without them is what it would be anyway.</summary>
+    private static IEnumerable<IFault> LostRightsFrom(SeededRandom random, ScenarioLimits limits)
+    {
+        IFault[] faults =
+            [new RevokedKeys(random.Between(2_000_000, 5_000_000)), new WithdrawnCapabilities(random.Between(2_000_000, 5_000_000))];
+        return faults.Where(f => limits.Faults.Count == 0 ? random.Chance(0.08) : limits.Faults.Contains(f.GetType().Name));
     }
 
     private static VolumeHosts? VolumesFrom(SeededRandom random, bool isDisaster) => isDisaster || random.Chance(0.6)

@@ -115,6 +115,7 @@ public sealed class Simulation
 
         yield return _world.Peering;
         yield return _world.Fences;
+        yield return _world.Rights;
         yield return _world.TakeOvers;
         if (_scenario.Snapshots is { } snapshots)
         {

@@ -15,7 +15,7 @@ public sealed class FenceWatch : IChecker
     private readonly List<Violation> _found = [];
 
     /// <param name="map">The one that the PG's shard has.</param>
-    /// <param name="head">The log's, before the PG was given its input, as an active primary.</param>
+    /// <param name="head">The log's, before the PG was given its input, as the primary.</param>
     internal void OnHandled(World world, OsdMap map, PgCore pg, Eversion head)
     {
         if ((map.Blocklist.IsEmpty && map.Namespaces.IsEmpty) || !pg.IsPrimary || !pg.IsActive || pg.Log.Head == head)

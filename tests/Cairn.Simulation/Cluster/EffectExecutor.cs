@@ -51,8 +51,15 @@ public sealed class EffectExecutor(World world, SimOsd machine, OsdProcess proce
         }
     }
 
-    public void Answer(SimClient client, OsdOpReply reply) =>
+    public void Answer(SimClient client, OsdOpReply reply)
+    {
+        if (shard.Roster.Map is { } map)
+        {
+            world.Rights.OnAnswer(machine.Id, map, client, reply);
+        }
+
         world.Network.Send(machine.Address, client.Address, () => client.ReplyReceived(reply));
+    }
 
     public void DropClientOp(SimClient client, Cairn.Objects.RequestId id, Epoch epoch) =>
         world.Network.Send(machine.Address, client.Address, () => client.OpDropped(machine.Id, id, epoch));
@@ -79,6 +86,11 @@ public sealed class EffectExecutor(World world, SimOsd machine, OsdProcess proce
                 if (s.Reply.Status == OpStatus.Blocklisted)
                 {
                     world.Coverage.Count("path", "refused, since its client was banned while it waited");
+                }
+
+                if (s.Reply.Status == OpStatus.PermissionDenied)
+                {
+                    world.Coverage.Count("path", "refused, since its client lost the right while it waited");
                 }
 
                 Answer(world.Clients[(int)s.ConnectionToken], s.Reply);

@@ -37,6 +37,14 @@ public static class MonitorCommands
     /// <summary>For longer than a simulation lasts.</summary>
     public static Command Ban(string who) => New(c => c.BlocklistAdd = new BlocklistAdd { Who = who, DurationMs = 1_000_000_000 });
 
+    public static Command AddClient(string entity, string osd) =>
+        New(c => c.AuthAdd = new AuthAdd { Entity = entity, Caps = new Capabilities { Osd = osd } });
+
+    public static Command SetCapability(string entity, string osd) =>
+        New(c => c.AuthCaps = new AuthCaps { Entity = entity, Caps = new Capabilities { Osd = osd } });
+
+    public static Command Revoke(string entity) => New(c => c.AuthRevoke = new AuthRevoke { Entity = entity });
+
     public static Command CreatePool(string name, uint pgNum, int size, int minSize) => New(c => c.PoolCreate = new PoolCreate
     {
         Name = name,

@@ -13,6 +13,6 @@ public sealed class PgHost(PlacementGroup pg) : HostedPg(pg)
     /// <summary>Its peering state when last looked at.</summary>
     public string NotedState { get; set; } = "";
 
-    /// <summary>The log's head when last looked at; zero unless it was an active primary.</summary>
+    /// <summary>The log's head when last looked at; zero unless it was a primary that is active, or about to be.</summary>
     public Eversion NotedHead { get; set; }
 }

@@ -26,10 +26,12 @@ public sealed class SimClient : INetworkNode, IMapSubscriber
     private ulong _sequence;
     private Epoch _snapshotEpoch;
 
-    public SimClient(World world, int number)
+    public SimClient(World world, int number, string entity, uint generation)
     {
         _world = world;
         Number = number;
+        Generation = generation;
+        Rights = new ClientRights(entity, generation);
         Identity = world.Random.NextULong();
         _map = world.Monitor.Map;
         world.Network.Attach(Address, this);
@@ -41,11 +43,15 @@ public sealed class SimClient : INetworkNode, IMapSubscriber
     /// <summary>The number that it drew at its start.</summary>
     public ulong Identity { get; }
 
-    /// <summary>All are processes of one entity.</summary>
-    public ClientRights Rights { get; } = new(ClientCaps.Administrator);
+    public ClientRights Rights { get; }
+
+    public string Entity => Rights.Entity;
+
+    /// <summary>That of its certificate.</summary>
+    public uint Generation { get; }
 
     /// <summary>Names this process alone.</summary>
-    public string BanKey => string.Create(CultureInfo.InvariantCulture, $"{ClientCaps.Administrator}:{Identity}");
+    public string BanKey => string.Create(CultureInfo.InvariantCulture, $"{Entity}:{Identity}");
 
     /// <summary>Its ban was ordered.</summary>
     public bool IsBanned { get; set; }
@@ -64,6 +70,9 @@ public sealed class SimClient : INetworkNode, IMapSubscriber
     public int PendingCount => _pending.Count;
 
     public IEnumerable<Operation> PendingOperations => _pending.Values.Select(static p => p.Operation).OfType<Operation>();
+
+    /// <summary>Whether the request changes nothing, and has no answer yet.</summary>
+    public bool WaitsToRead(RequestId id) => _pending.TryGetValue(id.Sequence, out Pending? p) && !p.Steps.Any(static s => s.IsWrite);
 
     /// <summary>Dies with its operations unanswered: each may still take effect, once, or not.</summary>
     public void Kill()

@@ -223,10 +223,12 @@ public sealed class SimShard
         if (host.NotedHead != Eversion.Zero && Roster.Map is { } map)
         {
             _world.Fences.OnHandled(_world, map, pg, host.NotedHead);
+            _world.Rights.OnHandled(_world, map, pg, host.NotedHead);
         }
 
-        host.NotedHead = pg is { IsPrimary: true, IsActive: true } ? pg.Log.Head : Eversion.Zero;
+        // What has waited for the PG may be carried out by the very input that makes it active.
         string state = pg.State.GetType().Name;
+        host.NotedHead = pg.IsPrimary && (pg.IsActive || state == "Activating") ? pg.Log.Head : Eversion.Zero;
         if (state != host.NotedState)
         {
             _world.Coverage.Count("peering", state);

@@ -1,4 +1,5 @@
 using Cairn.Maps;
+using Cairn.Maps.Auth;
 using Cairn.Pg;
 using Cairn.Simulation.Chance;
 using Cairn.Simulation.Checkers;
@@ -55,6 +56,8 @@ public sealed class World
 
     public FenceWatch Fences { get; } = new();
 
+    public RightsWatch Rights { get; } = new();
+
     public TakeOverWatch TakeOvers { get; } = new();
 
     /// <summary>The newest report on each PG, as the monitor would have it.</summary>
@@ -62,9 +65,9 @@ public sealed class World
 
     public IEnumerable<Address> Subscribers => Osds.Select(static o => o.Address).Concat(_clients.Select(static c => c.Address));
 
-    public SimClient AddClient()
+    public SimClient AddClient(string entity = ClientCaps.Administrator, uint generation = 0)
     {
-        var client = new SimClient(this, _clients.Count);
+        var client = new SimClient(this, _clients.Count, entity, generation);
         _clients.Add(client);
         return client;
     }

@@ -91,6 +91,7 @@ public static class ExpectedPaths
         ("path", "restart with missing objects", true),
         ("path", "split", true),
         ("path", "volume taken over", true),
+        ("path", "lost the right while it waited", true),
         ("path", "Removal reservation granted", true),
         ("path", "snapshot made", true),
         ("path", "snapshot made in a pause", true),
@@ -109,6 +110,8 @@ public static class ExpectedPaths
 
         ("fault", "bit rot", true),
         ("fault", "disk lost", true),
+        ("fault", "key revoked", true),
+        ("fault", "capability withdrawn", true),
         ("fault", "unfound reverted", false),
         ("fault", "unfound deleted", false),
     ];
