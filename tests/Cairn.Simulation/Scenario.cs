@@ -21,6 +21,9 @@ public sealed record Scenario
     /// <summary>Writers of objects that snapshots are made of; null: there are none.</summary>
     public SnapshotWriters? Snapshots { get; init; }
 
+    /// <summary>Volumes that are cloned from each other; null: there are none.</summary>
+    public ClonedVolumes? Clones { get; init; }
+
     public required IReadOnlyList<IFault> Faults { get; init; }
 
     /// <summary>Simulated time with faults, microseconds.</summary>
@@ -81,6 +84,7 @@ public sealed record Scenario
             Faults = isDisaster ? scenario.Faults : [.. scenario.Faults, .. LostRightsFrom(new SeededRandom(seed ^ 0x2e70ced), limits)],
             Volumes = VolumesFrom(new SeededRandom(seed ^ 0x40115705), isDisaster),
             Snapshots = SnapshotsFrom(new SeededRandom(seed ^ 0x54a95407), isDisaster),
+            Clones = isDisaster ? null : ClonesFrom(new SeededRandom(seed ^ 0xc10e5), limits),
         };
     }
 
@@ -117,6 +121,12 @@ public sealed record Scenario
         ? null
         : new SnapshotWriters(
             writers: (int)random.Between(1, 3), objects: (int)random.Between(2, 8), meanGapUs: random.Between(300_000, 4_000_000));
+
+    private static ClonedVolumes? ClonesFrom(SeededRandom random, ScenarioLimits limits)
+    {
+        bool drawn = random.Chance(0.15);
+        return limits.Clones ?? drawn ? new ClonedVolumes(objects: (int)random.Between(4, 10)) : null;
+    }
 
     /// <summary>PGs that must refuse what they may have forgotten.</summary>
     private static Scenario WithShortMemory(Scenario scenario, SeededRandom random)

@@ -13,6 +13,9 @@ public sealed record ScenarioLimits
     /// <summary>All are disasters, or none is.</summary>
     public bool? Disaster { get; init; }
 
+    /// <summary>All but disasters have clones, or none has.</summary>
+    public bool? Clones { get; init; }
+
     /// <summary>Simulated seconds with faults.</summary>
     public int? Seconds { get; init; }
 
@@ -21,5 +24,6 @@ public sealed record ScenarioLimits
         Osds is { } osds ? FormattableString.Invariant($" --osds {osds}") : "",
         Faults.Count > 0 ? $" --faults {string.Join(',', Faults)}" : "",
         Disaster is { } disaster ? $" --disasters {(disaster ? "all" : "none")}" : "",
+        Clones is { } clones ? $" --clones {(clones ? "all" : "none")}" : "",
         Seconds is { } seconds ? FormattableString.Invariant($" --seconds {seconds}") : "");
 }

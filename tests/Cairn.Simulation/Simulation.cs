@@ -69,6 +69,7 @@ public sealed class Simulation
 
         _scenario.Volumes?.Start(_world, _random.Fork(), PoolId, faultsEnd + 2_000_000);
         _scenario.Snapshots?.Start(_world, _random.Fork(), PoolId, faultsEnd + 2_000_000);
+        _scenario.Clones?.Start(_world, _random.Fork(), PoolId, faultsEnd + 2_000_000);
         RunUntil(faultsEnd);
         _world.Trace("faults end");
         foreach (IFault fault in _scenario.Faults)
@@ -93,6 +94,7 @@ public sealed class Simulation
         _scenario.Workload.Finish(_world, PoolId);
         _scenario.Volumes?.Finish(_world, PoolId);
         _scenario.Snapshots?.Finish(_world, PoolId);
+        _scenario.Clones?.Finish(_world, PoolId);
         if (!RunUntilCalm(_world.Events.NowUs + _scenario.CleanWithinUs))
         {
             return;
@@ -122,6 +124,12 @@ public sealed class Simulation
             yield return snapshots;
         }
 
+        if (_scenario.Clones is { } clones)
+        {
+            yield return clones;
+        }
+
+        yield return new LeftoverChecker();
         yield return _replicas;
         yield return new ReplicaChecker();
         yield return new RotChecker();

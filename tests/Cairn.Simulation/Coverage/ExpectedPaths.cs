@@ -97,6 +97,11 @@ public static class ExpectedPaths
         ("path", "snapshot made in a pause", true),
         ("path", "snapshot read", true),
         ("path", "object restored", true),
+        ("path", "clone reads its parent", true),
+        ("path", "clone brings an object up", true),
+        ("path", "clone keeps what came first", true),
+        ("path", "clone hides an object of its parent", true),
+        ("path", "clone outlives its parent's snapshot", true),
 
         ("hosting", "ArriveAgain", true),
         ("hosting", "WantMap", true),

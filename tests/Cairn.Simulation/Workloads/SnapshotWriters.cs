@@ -64,31 +64,7 @@ public sealed class SnapshotWriters(int writers, int objects, long meanGapUs) : 
         }
     }
 
-    public IEnumerable<Violation> Check(World world)
-    {
-        OsdMap map = world.Monitor.Map;
-        foreach (SimOsd osd in world.Osds)
-        {
-            foreach (var (pg, collection) in osd.Disk.Store.Content.Where(c => map.Pools.ContainsKey(c.Key.Pool)))
-            {
-                foreach (var (id, state) in collection.Objects)
-                {
-                    bool isShown = id.Snapshot == ObjectId.Head
-                        ? !state.IsGone || state.Older != 0
-                        : map.SnapshotsOf(id.Pool, id.Namespace).HasWithin(state.Since, id.Snapshot);
-                    if (!isShown)
-                    {
-                        yield return new Violation("nothing lives on but what snapshots show", $"{osd.Id} pg {pg} still has {id}");
-                    }
-                }
-            }
-        }
-
-        foreach (Violation violation in _found)
-        {
-            yield return violation;
-        }
-    }
+    public IEnumerable<Violation> Check(World world) => _found;
 
     internal void Tell(string what, string how) => _found.Add(new Violation(what, how));
 
