@@ -233,6 +233,11 @@ public sealed class OsdProcess
             shard.Post(() => shard.Roster.Advance(view));
         }
 
+        if (_machine.DisksLost > 0 && IsActive && UpFrom == next.Epoch)
+        {
+            _world.Coverage.Count("path", "boot with a new disk");
+        }
+
         if (IsWronglyDown(before, next))
         {
             _world.Trace($"{_machine.Id}: is down in {next.Epoch}, but alive");
@@ -255,7 +260,9 @@ public sealed class OsdProcess
         string address = NetworkAddress;
         Guid uuid = _machine.DiskUuid;
         ulong incarnation = ((ulong)_machine.Life << 32) | (uint)_incarnation;
-        _world.Network.Send(_machine.Address, Address.Monitor, () => _world.Monitor.Boot(_machine.Id, uuid, address, incarnation));
+        uint generation = _machine.Generation;
+        _world.Network.Send(
+            _machine.Address, Address.Monitor, () => _world.Monitor.Boot(_machine.Id, uuid, address, incarnation, generation));
     }
 
     private void PlanTick()

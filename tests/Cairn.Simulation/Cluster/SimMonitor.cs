@@ -158,7 +158,7 @@ public sealed class SimMonitor : INetworkNode
         Propose(change);
     }
 
-    public void Boot(OsdId osd, Guid uuid, string address, ulong incarnation) => Propose(new Change
+    public void Boot(OsdId osd, Guid uuid, string address, ulong incarnation, uint generation) => Propose(new Change
     {
         OsdBooted = new OsdBooted
         {
@@ -174,6 +174,7 @@ public sealed class SimMonitor : INetworkNode
             },
             CrushWeight = 1,
             Incarnation = incarnation,
+            Generation = generation,
             Rules = Rules.Newest,
         },
     });

@@ -35,6 +35,9 @@ public sealed class SimOsd : INetworkNode, IMapSubscriber
 
     public Guid DiskUuid => MonitorCommands.DiskUuid(Id.Value, DisksLost);
 
+    /// <summary>That of its certificate.</summary>
+    public uint Generation { get; set; }
+
     /// <summary>Null while nothing runs.</summary>
     public OsdProcess? Process { get; private set; }
 

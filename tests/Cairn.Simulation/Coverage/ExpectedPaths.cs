@@ -89,6 +89,7 @@ public static class ExpectedPaths
         ("path", "restart of a half filled copy", false),
         ("path", "restart of an unfilled copy", false),
         ("path", "restart with missing objects", true),
+        ("path", "boot with a new disk", true),
         ("path", "split", true),
         ("path", "volume taken over", true),
         ("path", "lost the right while it waited", true),

@@ -107,6 +107,8 @@ public sealed class LostDisks(long meanGapUs, bool isDisaster) : RepeatedFault(m
         OsdState? state = world.Monitor.Map.Osd(osd.Id);
         if (state is { Destroyed: false } && state.Uuid == osd.DiskUuid)
         {
+            // The old certificate became void when the OSD was destroyed, so the new disk comes with a new one.
+            osd.Generation = world.Monitor.Map.GenerationFor(osd.Id.ToString());
             osd.Start();
             if (world.IsClean)
             {
