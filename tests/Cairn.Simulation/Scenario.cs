@@ -21,6 +21,9 @@ public sealed record Scenario
     /// <summary>Writers of objects that snapshots are made of; null: there are none.</summary>
     public SnapshotWriters? Snapshots { get; init; }
 
+    /// <summary>Volumes that are cloned from each other; null: there are none.</summary>
+    public ClonedVolumes? Clones { get; init; }
+
     public required IReadOnlyList<IFault> Faults { get; init; }
 
     /// <summary>Simulated time with faults, microseconds.</summary>
@@ -78,8 +81,10 @@ public sealed record Scenario
         return scenario with
         {
             Cluster = WithMapsThatGo(scenario.Cluster, random),
+            Faults = isDisaster ? scenario.Faults : [.. scenario.Faults, .. LostRightsFrom(new SeededRandom(seed ^ 0x2e70ced), limits)],
             Volumes = VolumesFrom(new SeededRandom(seed ^ 0x40115705), isDisaster),
             Snapshots = SnapshotsFrom(new SeededRandom(seed ^ 0x54a95407), isDisaster),
+            Clones = isDisaster ? null : ClonesFrom(new SeededRandom(seed ^ 0xc10e5), limits),
         };
     }
 
@@ -99,6 +104,14 @@ public sealed record Scenario
         };
     }
 
+    /// <summary>They are drawn apart from the other faults, so that a history without them is what it would be anyway.</summary>
+    private static IEnumerable<IFault> LostRightsFrom(SeededRandom random, ScenarioLimits limits)
+    {
+        IFault[] faults =
+            [new RevokedKeys(random.Between(2_000_000, 5_000_000)), new WithdrawnCapabilities(random.Between(2_000_000, 5_000_000))];
+        return faults.Where(f => limits.Faults.Count == 0 ? random.Chance(0.08) : limits.Faults.Contains(f.GetType().Name));
+    }
+
     private static VolumeHosts? VolumesFrom(SeededRandom random, bool isDisaster) => isDisaster || random.Chance(0.6)
         ? null
         : new VolumeHosts(
@@ -108,6 +121,12 @@ public sealed record Scenario
         ? null
         : new SnapshotWriters(
             writers: (int)random.Between(1, 3), objects: (int)random.Between(2, 8), meanGapUs: random.Between(300_000, 4_000_000));
+
+    private static ClonedVolumes? ClonesFrom(SeededRandom random, ScenarioLimits limits)
+    {
+        bool drawn = random.Chance(0.15);
+        return limits.Clones ?? drawn ? new ClonedVolumes(objects: (int)random.Between(4, 10)) : null;
+    }
 
     /// <summary>PGs that must refuse what they may have forgotten.</summary>
     private static Scenario WithShortMemory(Scenario scenario, SeededRandom random)
