@@ -135,7 +135,7 @@ public static class MapTrial
             {
                 CrushDevice device = map.Devices.Values.First();
                 editor.Reweight(device.Name, 0x28000);
-                editor.RemoveDeviceClass(device.Id);
+                editor.Classes.Remove(device.Id);
                 editor.ReweightAll();
             }
 

@@ -41,7 +41,7 @@ public sealed class CarriedIndexTests
             long before = GC.GetAllocatedBytesForCurrentThread();
             CrushEditor editor = new(map);
             editor.CreateOrMoveDevice(osd, 0x10000, Place(osd / 20, osd / 400));
-            editor.SetDeviceClass(osd, s_classes[osd % 2]);
+            editor.Classes.Set(osd, s_classes[osd % 2]);
             map = editor.ToMap();
             costs.Add(GC.GetAllocatedBytesForCurrentThread() - before);
         }
@@ -77,13 +77,13 @@ public sealed class CarriedIndexTests
             1 => e => e.Remove($"host{host}"),
             2 => e => e.Move($"host{host}", place[1..]),
             3 => e => e.Link($"host{host}", place[1..]),
-            4 => e => e.RemoveDeviceClass(osd),
+            4 => e => e.Classes.Remove(osd),
             5 => e => e.Rename($"host{host}", $"host{osd}"),
             6 => e => e.AddBucket($"host{osd}", "host"),
             7 => e => e.ReweightSubtree($"host{host}~hdd", weight),
             8 or 9 => e => e.Reweight($"osd.{osd}", weight),
             10 or 11 => e => e.SetDevice(osd, weight, place),
-            _ => (Action<CrushEditor>)(e => e.CreateOrMoveDevice(osd, weight, place)) + (e => e.SetDeviceClass(osd, deviceClass)),
+            _ => (Action<CrushEditor>)(e => e.CreateOrMoveDevice(osd, weight, place)) + (e => e.Classes.Set(osd, deviceClass)),
         };
     }
 }

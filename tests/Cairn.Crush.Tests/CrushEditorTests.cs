@@ -60,15 +60,15 @@ public sealed class CrushEditorTests
     {
         var editor = new CrushEditor(CrushMap.CreateDefault());
         editor.SetDevice(0, 0x10000, CrushLocation.ParseAll("root=default host=a"));
-        editor.SetDeviceClass(0, "ssd");
-        editor.CreateReplicatedRule("fast", "default", "host", "ssd");
+        editor.Classes.Set(0, "ssd");
+        editor.Rules.CreateReplicated("fast", "default", "host", "ssd");
         int shadow = editor.ToMap().Tree.FindItem("default~ssd")!.Value;
         editor.SetDevice(1, 0x10000, CrushLocation.ParseAll("root=default host=b"));
-        editor.SetDeviceClass(1, "ssd");
+        editor.Classes.Set(1, "ssd");
         CrushMap map = editor.ToMap();
         Assert.Equal(shadow, map.Tree.FindItem("default~ssd"));
         Assert.Equal(0x20000u, map.Buckets[shadow].Weight);
-        Assert.Throws<CrushException>(() => editor.SetDeviceClass(1, "hdd"));
+        Assert.Throws<CrushException>(() => editor.Classes.Set(1, "hdd"));
     }
 
     [Fact]
@@ -120,8 +120,8 @@ public sealed class CrushEditorTests
                 editor.Move($"h{place}", CrushLocation.ParseAll($"rack=r{osd % 2} root=default"));
                 break;
             case 5:
-                editor.RemoveDeviceClass(osd);
-                editor.SetDeviceClass(osd, place % 2 == 0 ? "ssd" : "hdd");
+                editor.Classes.Remove(osd);
+                editor.Classes.Set(osd, place % 2 == 0 ? "ssd" : "hdd");
                 break;
             case 6:
                 editor.SwapBuckets($"h{place}", $"h{osd % 4}");

@@ -129,7 +129,7 @@ public sealed class HostileMapTests
     {
         var editor = new CrushEditor(CrushMap.CreateDefault());
         editor.SetDevice(0, 0x10000, CrushLocation.ParseAll("root=default host=a"));
-        editor.SetDeviceClass(0, "ssd");
+        editor.Classes.Set(0, "ssd");
         editor.AddBucket("other", "root");
         CrushMap map = editor.ToMap();
         CrushBucket other = map.Tree.FindBucket("other")!;

@@ -9,7 +9,7 @@ public sealed class WeightSetTests
         for (int osd = 0; osd < 6; osd++)
         {
             _editor.SetDevice(osd, 0x10000, CrushLocation.ParseAll($"root=default host=h{osd / 2}"));
-            _editor.SetDeviceClass(osd, osd % 2 == 0 ? "ssd" : "hdd");
+            _editor.Classes.Set(osd, osd % 2 == 0 ? "ssd" : "hdd");
         }
     }
 
@@ -18,18 +18,18 @@ public sealed class WeightSetTests
     {
         CrushMap before = _editor.ToMap();
 
-        Assert.True(_editor.CreateWeightSet(ChooseArgs.DefaultSet, positions: 1));
+        Assert.True(_editor.WeightSets.Create(ChooseArgs.DefaultSet, positions: 1));
 
         Assert.Equal(Map(before), Map(_editor.ToMap()));
-        Assert.False(_editor.CreateWeightSet(ChooseArgs.DefaultSet, positions: 1));
+        Assert.False(_editor.WeightSets.Create(ChooseArgs.DefaultSet, positions: 1));
     }
 
     [Fact]
     public void A_weight_in_a_set_is_summed_up_there_and_in_the_trees_of_the_classes_and_the_hierarchy_keeps_its_own()
     {
-        _editor.CreateWeightSet(7, positions: 2);
+        _editor.WeightSets.Create(7, positions: 2);
 
-        _editor.ReweightInSet(7, "osd.2", [0x8000, 0]);
+        _editor.WeightSets.Reweight(7, "osd.2", [0x8000, 0]);
 
         CrushMap map = _editor.ToMap();
         Assert.Equal([0x8000u, 0x10000u], Weights(map, "h1", position: 0));
@@ -45,10 +45,10 @@ public sealed class WeightSetTests
     [Fact]
     public void A_bucket_that_came_after_the_set_gets_an_entry_when_something_in_it_is_reweighted()
     {
-        _editor.CreateWeightSet(ChooseArgs.DefaultSet, positions: 1);
+        _editor.WeightSets.Create(ChooseArgs.DefaultSet, positions: 1);
         _editor.SetDevice(6, 0x10000, CrushLocation.ParseAll("root=default host=h3"));
 
-        _editor.ReweightInSet(ChooseArgs.DefaultSet, "osd.6", [0x4000]);
+        _editor.WeightSets.Reweight(ChooseArgs.DefaultSet, "osd.6", [0x4000]);
 
         Assert.Equal(
             [0x4000u],
@@ -64,9 +64,9 @@ public sealed class WeightSetTests
     [Fact]
     public void A_bucket_that_came_after_the_set_has_its_weight_in_the_trees_of_the_classes()
     {
-        _editor.CreateWeightSet(7, positions: 1);
+        _editor.WeightSets.Create(7, positions: 1);
         _editor.SetDevice(6, 0x10000, CrushLocation.ParseAll("root=default host=h3"));
-        _editor.SetDeviceClass(6, "ssd");
+        _editor.Classes.Set(6, "ssd");
         _editor.Move("h0", CrushLocation.ParseAll("root=default rack=r0"));
 
         Assert.Equal([0x10000u, 0x10000u, 0x10000u, 0x10000u], Weights(_editor.ToMap(), "default~ssd", position: 0));
@@ -76,30 +76,30 @@ public sealed class WeightSetTests
     [Fact]
     public void As_many_weights_as_positions_are_wanted_and_a_set_and_an_item_that_exist()
     {
-        _editor.CreateWeightSet(7, positions: 2);
+        _editor.WeightSets.Create(7, positions: 2);
 
         Assert.Contains(
-            "2 positions", Assert.Throws<CrushException>(() => _editor.ReweightInSet(7, "osd.2", [1])).Message, StringComparison.Ordinal);
+            "2 positions", Assert.Throws<CrushException>(() => _editor.WeightSets.Reweight(7, "osd.2", [1])).Message, StringComparison.Ordinal);
         Assert.Contains(
-            "osd.9", Assert.Throws<CrushException>(() => _editor.ReweightInSet(7, "osd.9", [1, 1])).Message, StringComparison.Ordinal);
+            "osd.9", Assert.Throws<CrushException>(() => _editor.WeightSets.Reweight(7, "osd.9", [1, 1])).Message, StringComparison.Ordinal);
         Assert.Contains(
-            "create it", Assert.Throws<CrushException>(() => _editor.ReweightInSet(8, "osd.2", [1])).Message, StringComparison.Ordinal);
+            "create it", Assert.Throws<CrushException>(() => _editor.WeightSets.Reweight(8, "osd.2", [1])).Message, StringComparison.Ordinal);
         Assert.Contains("is in no bucket", Assert.Throws<CrushException>(
-            () => _editor.ReweightInSet(7, "default", [1, 1])).Message, StringComparison.Ordinal);
+            () => _editor.WeightSets.Reweight(7, "default", [1, 1])).Message, StringComparison.Ordinal);
     }
 
     [Fact]
     public void An_item_of_no_weight_in_the_set_is_not_chosen()
     {
-        _editor.CreateWeightSet(ChooseArgs.DefaultSet, positions: 1);
+        _editor.WeightSets.Create(ChooseArgs.DefaultSet, positions: 1);
 
-        _editor.ReweightInSet(ChooseArgs.DefaultSet, "h1", [0]);
+        _editor.WeightSets.Reweight(ChooseArgs.DefaultSet, "h1", [0]);
 
         Assert.DoesNotContain(2, Map(_editor.ToMap()));
         Assert.DoesNotContain(3, Map(_editor.ToMap()));
-        Assert.True(_editor.RemoveWeightSet(ChooseArgs.DefaultSet));
+        Assert.True(_editor.WeightSets.Remove(ChooseArgs.DefaultSet));
         Assert.Contains(2, Map(_editor.ToMap()));
-        Assert.False(_editor.RemoveWeightSet(ChooseArgs.DefaultSet));
+        Assert.False(_editor.WeightSets.Remove(ChooseArgs.DefaultSet));
     }
 
     private static IEnumerable<uint> Weights(CrushMap map, string bucket, int position) =>

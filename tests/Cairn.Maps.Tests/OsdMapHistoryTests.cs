@@ -198,7 +198,7 @@ public sealed class OsdMapHistoryTests
 
     private static void SetClass(CrushEditor editor, int osd, string deviceClass)
     {
-        editor.RemoveDeviceClass(osd);
-        editor.SetDeviceClass(osd, deviceClass);
+        editor.Classes.Remove(osd);
+        editor.Classes.Set(osd, deviceClass);
     }
 }

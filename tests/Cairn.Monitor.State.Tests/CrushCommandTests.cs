@@ -221,7 +221,7 @@ public sealed class CrushCommandTests
     {
         _world.CreatePool("data");
         CrushEditor editor = new(_world.Map.Crush);
-        editor.RemoveRule("replicated_rule");
+        editor.Rules.Remove("replicated_rule");
         ChangeResult result = Run(new Command { CrushSetMap = new CrushSetMap { Text = CrushText.Write(editor.ToMap()), Force = true } });
         Assert.Equal("the map has no rule 0, which pool 'data' uses", result.Message);
     }

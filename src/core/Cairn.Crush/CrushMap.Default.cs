@@ -19,7 +19,7 @@ public sealed partial record CrushMap
     {
         var editor = new CrushEditor(new CrushMap { Types = DefaultTypes });
         editor.AddBucket("default", "root");
-        editor.CreateReplicatedRule("replicated_rule", "default", failureDomain);
+        editor.Rules.CreateReplicated("replicated_rule", "default", failureDomain);
         return editor.ToMap();
     }
 }

@@ -78,7 +78,7 @@ public sealed partial record OsdMap
         Keys = delta.Keys is { } keys ? KeyBook.FromWire(keys) : Keys,
     };
 
-    private static ImmutableSortedDictionary<long, Epoch> ApplyTrims(
+    internal static ImmutableSortedDictionary<long, Epoch> ApplyTrims(
         ImmutableSortedDictionary<long, Epoch> old, IReadOnlyCollection<Wire.SnapshotTrim> changes) => changes.Count == 0
         ? old
         : old.RemoveRange(changes.Select(static t => t.Pool))

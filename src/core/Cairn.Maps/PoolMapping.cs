@@ -64,7 +64,7 @@ public sealed class PoolMapping
                 return Map.MapPg(pg);
             }
 
-            ImmutableArray<OsdId> up = OsdMap.ToSet(UpOf(seed));
+            ImmutableArray<OsdId> up = PgPlacement.ToSet(UpOf(seed));
             var primary = new OsdId(_upPrimaries[seed]);
             return new PgMapping(up, primary, up, primary);
         }
@@ -105,7 +105,7 @@ public sealed class PoolMapping
         var inputs = new uint[found.PgNum];
         for (uint seed = 0; seed < found.PgNum; seed++)
         {
-            inputs[seed] = OsdMap.CrushInput(found, new PgId(pool, seed));
+            inputs[seed] = PgPlacement.CrushInput(found, new PgId(pool, seed));
         }
 
         map.Crush.Mapper.MapMany(found.CrushRule, inputs, found.Size, crush, counts, map.Weights, pool);
@@ -142,7 +142,7 @@ public sealed class PoolMapping
         var inputs = new uint[affected.Count];
         for (int i = 0; i < inputs.Length; i++)
         {
-            inputs[i] = OsdMap.CrushInput(pool, new PgId(pool.Id, (uint)affected[i]));
+            inputs[i] = PgPlacement.CrushInput(pool, new PgId(pool.Id, (uint)affected[i]));
         }
 
         var results = new int[inputs.Length * pool.Size];

@@ -45,8 +45,8 @@ public static class BenchMaps
         buckets.Add(-1, new CrushBucket { Id = -1, Name = "default", Type = 11, Items = rackItems.ToImmutable() });
         var editor = new CrushEditor(
             new CrushMap { Types = CrushMap.DefaultTypes, Buckets = buckets.ToImmutable(), Devices = devices.ToImmutable() });
-        editor.CreateReplicatedRule("replicated", "default", "host");
-        editor.CreateErasureRule("erasure", "default", "host");
+        editor.Rules.CreateReplicated("replicated", "default", "host");
+        editor.Rules.CreateErasure("erasure", "default", "host");
         return editor.ToMap();
     }
 

@@ -17,13 +17,13 @@ public sealed partial class CrushEditor
             return false;
         }
 
-        if (Tree.WeightOf(osd) is uint had)
+        if (_draft.Tree.WeightOf(osd) is uint had)
         {
             weight = had;
             Unlink(osd);
         }
 
-        AddItem(osd, weight, name ?? Tree.NameOf(osd), location);
+        AddItem(osd, weight, name ?? _draft.Tree.NameOf(osd), location);
         return true;
     }
 
@@ -37,14 +37,14 @@ public sealed partial class CrushEditor
         }
 
         Unlink(osd);
-        AddItem(osd, weight, name ?? Tree.NameOf(osd), location);
+        AddItem(osd, weight, name ?? _draft.Tree.NameOf(osd), location);
     }
 
     /// <summary>Moves a bucket, with all below it, to another place. <c>osd crush move</c>.</summary>
     public void Move(string name, IReadOnlyList<CrushLocation> location)
     {
-        int id = RequireItem(name);
-        uint weight = Tree.WeightOf(id) ?? 0;
+        int id = _draft.RequireItem(name);
+        uint weight = _draft.Tree.WeightOf(id) ?? 0;
         if (IsAt(id, location))
         {
             return;
@@ -52,14 +52,14 @@ public sealed partial class CrushEditor
 
         Require(id, location, moving: true); // Before it is taken from where it is.
         Unlink(id);
-        AddItem(id, id < 0 ? _buckets[id].Weight : weight, name, location);
+        AddItem(id, id < 0 ? _draft.Buckets[id].Weight : weight, name, location);
     }
 
     /// <summary>Puts a bucket under a further parent, leaving it where it is as well. <c>osd crush link</c>.</summary>
     public void Link(string name, IReadOnlyList<CrushLocation> location)
     {
-        int id = RequireItem(name);
-        AddItem(id, Tree.WeightOf(id) ?? 0, name, location);
+        int id = _draft.RequireItem(name);
+        AddItem(id, _draft.Tree.WeightOf(id) ?? 0, name, location);
     }
 
     /// <summary>
@@ -69,16 +69,16 @@ public sealed partial class CrushEditor
     private void AddItem(int item, uint weight, string name, IReadOnlyList<CrushLocation> location)
     {
         Require(item, location);
-        if (item >= 0 && !_devices.ContainsKey(item))
+        if (item >= 0 && !_draft.Devices.ContainsKey(item))
         {
             RequireFreeName(name);
-            Put(new CrushDevice(item, name));
+            _draft.Put(new CrushDevice(item, name));
         }
 
         int at = item;
         foreach ((int type, string parentName) in ByLevel(location))
         {
-            int? parent = Tree.FindItem(parentName);
+            int? parent = _draft.Tree.FindItem(parentName);
             int id = parent ?? CreateBucket(parentName, type, BucketAlgorithm.Straw2);
             Append(id, at);
             at = id;
@@ -89,7 +89,7 @@ public sealed partial class CrushEditor
         }
 
         SetWeightUnder(location, item, weight);
-        RebuildShadows();
+        _draft.RebuildShadows();
     }
 
     /// <summary>Whether the lowest named level of the location holds the item.</summary>
@@ -97,7 +97,7 @@ public sealed partial class CrushEditor
     {
         foreach ((int type, string name) in ByLevel(location))
         {
-            return Tree.FindItem(name) is int id && id < 0 && _buckets[id].Type == type && _buckets[id].IndexOf(item) >= 0;
+            return _draft.Tree.FindItem(name) is int id && id < 0 && _draft.Buckets[id].Type == type && _draft.Buckets[id].IndexOf(item) >= 0;
         }
 
         return false;
@@ -107,7 +107,7 @@ public sealed partial class CrushEditor
     /// <exception cref="CrushException">The bucket is not empty, or a rule takes it.</exception>
     public void Remove(string name)
     {
-        int id = RequireItem(name);
+        int id = _draft.RequireItem(name);
         if (id < 0)
         {
             RequireRemovable(id, name);
@@ -115,7 +115,7 @@ public sealed partial class CrushEditor
 
         Unlink(id);
         Forget(id);
-        RebuildShadows();
+        _draft.RebuildShadows();
     }
 
     /// <summary>
@@ -123,45 +123,45 @@ public sealed partial class CrushEditor
     /// </summary>
     public void RemoveFrom(string name, string ancestor)
     {
-        int id = RequireItem(name);
-        int parent = RequireBucket(ancestor);
-        if (_buckets[parent].IndexOf(id) < 0)
+        int id = _draft.RequireItem(name);
+        int parent = _draft.RequireBucket(ancestor);
+        if (_draft.Buckets[parent].IndexOf(id) < 0)
         {
             throw new CrushException($"'{ancestor}' does not hold '{name}'");
         }
 
         Detach(parent, id);
-        if (id >= 0 && Tree.RealParentsOf(id).IsEmpty)
+        if (id >= 0 && _draft.Tree.RealParentsOf(id).IsEmpty)
         {
             Forget(id);
         }
 
-        RebuildShadows();
+        _draft.RebuildShadows();
     }
 
     /// <summary>Exchanges what two buckets hold, and their names; ids and places stay. <c>osd crush swap-bucket</c>.</summary>
     public void SwapBuckets(string source, string target)
     {
-        int a = RequireBucket(source);
-        int b = RequireBucket(target);
-        if (Tree.IsInSubtree(a, b) || Tree.IsInSubtree(b, a))
+        int a = _draft.RequireBucket(source);
+        int b = _draft.RequireBucket(target);
+        if (_draft.Tree.IsInSubtree(a, b) || _draft.Tree.IsInSubtree(b, a))
         {
             throw new CrushException($"'{source}' and '{target}' cannot be swapped: one is inside the other");
         }
 
-        ImmutableArray<CrushItem> ofA = _buckets[a].Items;
-        ImmutableArray<CrushItem> ofB = _buckets[b].Items;
+        ImmutableArray<CrushItem> ofA = _draft.Buckets[a].Items;
+        ImmutableArray<CrushItem> ofB = _draft.Buckets[b].Items;
         Clear(a);
         Clear(b);
         Fill(a, ofB);
         Fill(b, ofA);
-        Put(_buckets[a] with { Name = target });
-        Put(_buckets[b] with { Name = source });
-        RebuildShadows();
+        _draft.Put(_draft.Buckets[a] with { Name = target });
+        _draft.Put(_draft.Buckets[b] with { Name = source });
+        _draft.RebuildShadows();
 
         void Clear(int id)
         {
-            foreach (CrushItem item in _buckets[id].Items)
+            foreach (CrushItem item in _draft.Buckets[id].Items)
             {
                 Detach(id, item.Id);
             }
@@ -179,19 +179,19 @@ public sealed partial class CrushEditor
 
     private void RequireRemovable(int id, string name)
     {
-        if (Tree.IsShadow(id))
+        if (_draft.Tree.IsShadow(id))
         {
             throw new CrushException($"'{name}' is a shadow of a device class: it goes when the class does");
         }
 
-        if (!_buckets[id].Items.IsEmpty)
+        if (!_draft.Buckets[id].Items.IsEmpty)
         {
             throw new CrushException($"bucket '{name}' is not empty");
         }
 
-        foreach (CrushRule rule in _rules.Values)
+        foreach (CrushRule rule in _draft.Rules.Values)
         {
-            if (rule.Steps.Any(s => s.Op == CrushOp.Take && (s.Arg1 == id || _shadows.Any(p => p.Key.Bucket == id && p.Value == s.Arg1))))
+            if (rule.Steps.Any(s => s.Op == CrushOp.Take && (s.Arg1 == id || _draft.Shadows.Any(p => p.Key.Bucket == id && p.Value == s.Arg1))))
             {
                 throw new CrushException($"bucket '{name}' is in use by rule '{rule.Name}'");
             }
@@ -202,21 +202,19 @@ public sealed partial class CrushEditor
     {
         if (id >= 0)
         {
-            _devices = _devices.Remove(id);
+            _draft.Devices = _draft.Devices.Remove(id);
         }
         else
         {
-            _buckets = _buckets.Remove(id);
-            DropArgs(id);
+            _draft.Buckets = _draft.Buckets.Remove(id);
+            WeightSets.RemoveBucket(id);
         }
-
-        _current = null;
     }
 
     // Out of each real parent; shadows follow when they are rebuilt.
     private void Unlink(int id)
     {
-        foreach (int parent in Tree.RealParentsOf(id))
+        foreach (int parent in _draft.Tree.RealParentsOf(id))
         {
             Detach(parent, id);
         }
@@ -224,41 +222,41 @@ public sealed partial class CrushEditor
 
     private void Append(int parent, int item)
     {
-        CrushBucket bucket = _buckets[parent];
+        CrushBucket bucket = _draft.Buckets[parent];
         if (bucket.Algorithm == BucketAlgorithm.Uniform && !bucket.Items.IsEmpty)
         {
             // A uniform bucket has one weight for all; the newcomer takes it.
-            Put(bucket with { Items = bucket.Items.Add(new CrushItem(item, bucket.Items[0].Weight)) });
+            _draft.Put(bucket with { Items = bucket.Items.Add(new CrushItem(item, bucket.Items[0].Weight)) });
         }
         else
         {
-            Put(bucket with { Items = bucket.Items.Add(new CrushItem(item, 0)) });
+            _draft.Put(bucket with { Items = bucket.Items.Add(new CrushItem(item, 0)) });
         }
 
-        AppendToArgs(parent, item);
+        WeightSets.AddItem(parent, item);
     }
 
     private void Detach(int parent, int item)
     {
-        int index = _buckets[parent].IndexOf(item);
-        if (_buckets[parent].Algorithm != BucketAlgorithm.Uniform)
+        int index = _draft.Buckets[parent].IndexOf(item);
+        if (_draft.Buckets[parent].Algorithm != BucketAlgorithm.Uniform)
         {
             SetWeightIn(parent, item, 0);
         }
 
-        Put(_buckets[parent] with { Items = _buckets[parent].Items.RemoveAt(index) });
-        RemoveFromArgs(parent, index);
+        _draft.Put(_draft.Buckets[parent] with { Items = _draft.Buckets[parent].Items.RemoveAt(index) });
+        WeightSets.RemoveItem(parent, index);
         CarryUp(parent);
     }
 
     /// <summary>The levels of a location from the lowest type up, as Ceph walks them.</summary>
     private IEnumerable<(int Type, string Name)> ByLevel(IReadOnlyList<CrushLocation> location) =>
-        location.Select(l => (Type: RequireType(l.Type), l.Name)).Where(l => l.Type != 0).OrderBy(l => l.Type).ToList();
+        location.Select(l => (Type: _draft.RequireType(l.Type), l.Name)).Where(l => l.Type != 0).OrderBy(l => l.Type).ToList();
 
     private void Require(int item, IReadOnlyList<CrushLocation> location, bool moving = false)
     {
         bool any = false;
-        HashSet<string> below = [Tree.NameOf(item)];
+        HashSet<string> below = [_draft.Tree.NameOf(item)];
         foreach ((int type, string name) in ByLevel(location))
         {
             any = true;
@@ -268,7 +266,7 @@ public sealed partial class CrushEditor
                 throw new CrushException($"'{name}' cannot be put under '{name}': every bucket and device has a name of its own");
             }
 
-            if (Tree.FindItem(name) is not int id)
+            if (_draft.Tree.FindItem(name) is not int id)
             {
                 if (!IsValidName(name))
                 {
@@ -278,20 +276,20 @@ public sealed partial class CrushEditor
                 continue;
             }
 
-            if (id >= 0 || _buckets[id].Type != type)
+            if (id >= 0 || _draft.Buckets[id].Type != type)
             {
-                throw new CrushException($"'{name}' is of type '{Tree.TypeNameOf(id)}', not '{_types[type]}'");
+                throw new CrushException($"'{name}' is of type '{_draft.Tree.TypeNameOf(id)}', not '{_draft.Types[type]}'");
             }
 
-            if (Tree.IsInSubtree(item, id))
+            if (_draft.Tree.IsInSubtree(item, id))
             {
-                throw new CrushException($"'{Tree.NameOf(item)}' cannot be put under '{name}': '{name}' is in it");
+                throw new CrushException($"'{_draft.Tree.NameOf(item)}' cannot be put under '{name}': '{name}' is in it");
             }
 
             // A host that moves into a new rack below the root it is in leaves that root first.
-            if (!moving && _buckets[id].IndexOf(item) >= 0)
+            if (!moving && _draft.Buckets[id].IndexOf(item) >= 0)
             {
-                throw new CrushException($"'{Tree.NameOf(item)}' is already in '{name}'");
+                throw new CrushException($"'{_draft.Tree.NameOf(item)}' is already in '{name}'");
             }
 
             break;

@@ -6,50 +6,50 @@ public sealed partial class CrushEditor
 {
     /// <summary>Sets the weight (16.16) of an item wherever it is, and the sums above it. <c>osd crush reweight</c>.</summary>
     /// <exception cref="CrushException">No such item, or the sum would not fit 32 bits.</exception>
-    public void Reweight(string name, uint weight) => Reweight(RequireItem(name), weight);
+    public void Reweight(string name, uint weight) => Reweight(_draft.RequireItem(name), weight);
 
     private void Reweight(int item, uint weight)
     {
-        foreach (int parent in Tree.RealParentsOf(item))
+        foreach (int parent in _draft.Tree.RealParentsOf(item))
         {
             SetWeightIn(parent, item, weight);
         }
 
-        RebuildShadows();
+        _draft.RebuildShadows();
     }
 
     /// <summary>Gives every device below a bucket one weight. <c>osd crush reweight-subtree</c>.</summary>
     public void ReweightSubtree(string name, uint weight)
     {
-        int root = RequireBucket(name);
-        foreach (int device in Tree.DevicesUnder(root))
+        int root = _draft.RequireBucket(name);
+        foreach (int device in _draft.Tree.DevicesUnder(root))
         {
-            foreach (int parent in Tree.RealParentsOf(device))
+            foreach (int parent in _draft.Tree.RealParentsOf(device))
             {
-                if (Tree.IsInSubtree(root, parent))
+                if (_draft.Tree.IsInSubtree(root, parent))
                 {
                     SetWeightIn(parent, device, weight);
                 }
             }
         }
 
-        RebuildShadows();
+        _draft.RebuildShadows();
     }
 
     /// <summary>Makes every bucket's weight in its parent the sum of its items. <c>osd crush reweight-all</c>.</summary>
     public void ReweightAll()
     {
-        foreach (CrushBucket root in Tree.Roots.ToList())
+        foreach (CrushBucket root in _draft.Tree.Roots.ToList())
         {
             SumBelow(root.Id);
         }
 
-        RebuildShadows();
+        _draft.RebuildShadows();
     }
 
     private uint SumBelow(int id)
     {
-        foreach (CrushItem item in _buckets[id].Items)
+        foreach (CrushItem item in _draft.Buckets[id].Items)
         {
             if (item.Id < 0)
             {
@@ -57,7 +57,7 @@ public sealed partial class CrushEditor
             }
         }
 
-        return _buckets[id].Weight;
+        return _draft.Buckets[id].Weight;
     }
 
     // The item's weight in the lowest existing level of the location, which is where it was just put.
@@ -65,7 +65,7 @@ public sealed partial class CrushEditor
     {
         foreach ((_, string name) in ByLevel(location))
         {
-            if (Tree.FindItem(name) is int id && _buckets[id].IndexOf(item) >= 0)
+            if (_draft.Tree.FindItem(name) is int id && _draft.Buckets[id].IndexOf(item) >= 0)
             {
                 SetWeightIn(id, item, weight);
                 return;
@@ -81,7 +81,7 @@ public sealed partial class CrushEditor
 
     private void StoreWeight(int parent, int item, uint weight)
     {
-        CrushBucket bucket = _buckets[parent];
+        CrushBucket bucket = _draft.Buckets[parent];
         ulong sum = 0;
         var items = ImmutableArray.CreateBuilder<CrushItem>(bucket.Items.Length);
         foreach (CrushItem at in bucket.Items)
@@ -97,15 +97,15 @@ public sealed partial class CrushEditor
             throw new CrushException($"the weights in '{bucket.Name}' would add up to more than 65535.99998");
         }
 
-        Put(bucket with { Items = items.DrainToImmutable() });
-        SetWeightInArgs(parent, item, weight);
+        _draft.Put(bucket with { Items = items.DrainToImmutable() });
+        WeightSets.SetWeight(parent, item, weight);
     }
 
     private void CarryUp(int bucket)
     {
-        foreach (int parent in Tree.RealParentsOf(bucket))
+        foreach (int parent in _draft.Tree.RealParentsOf(bucket))
         {
-            StoreWeight(parent, bucket, _buckets[bucket].Weight);
+            StoreWeight(parent, bucket, _draft.Buckets[bucket].Weight);
             CarryUp(parent);
         }
     }

@@ -1,4 +1,3 @@
-using System.Collections.Immutable;
 using System.Text.RegularExpressions;
 
 namespace Cairn.Crush;
@@ -13,30 +12,21 @@ namespace Cairn.Crush;
 /// </remarks>
 public sealed partial class CrushEditor
 {
-    private ImmutableSortedDictionary<int, CrushDevice> _devices;
-    private ImmutableSortedDictionary<int, CrushBucket> _buckets;
-    private ImmutableSortedDictionary<int, CrushRule> _rules;
-    private ImmutableSortedDictionary<int, string> _classes;
-    private ImmutableSortedDictionary<ShadowKey, int> _shadows;
-    private ImmutableSortedDictionary<long, ChooseArgs> _chooseArgs;
-    private readonly ImmutableSortedDictionary<int, string> _types;
-    private CrushTunables _tunables;
-    private CrushMap? _current;
-    private CrushIndex? _index;
+    private readonly CrushDraft _draft;
 
     public CrushEditor(CrushMap map)
     {
-        _devices = map.Devices;
-        _buckets = map.Buckets;
-        _rules = map.Rules;
-        _classes = map.Classes;
-        _shadows = map.Shadows;
-        _chooseArgs = map.ChooseArgs;
-        _types = map.Types;
-        _tunables = map.Tunables;
-        _current = map;
-        _index = map.Tree.Index;
+        _draft = new CrushDraft(map);
+        Rules = new RuleEditor(_draft);
+        Classes = new DeviceClassEditor(_draft);
+        WeightSets = new WeightSetEditor(_draft);
     }
+
+    public RuleEditor Rules { get; }
+
+    public DeviceClassEditor Classes { get; }
+
+    public WeightSetEditor WeightSets { get; }
 
     /// <summary>
     /// Whether a new bucket gets its entry in every weight set, as in Ceph: without one the trees of device classes take its weight for 0.
@@ -46,36 +36,12 @@ public sealed partial class CrushEditor
 
     public CrushTunables Tunables
     {
-        get => _tunables;
-        set
-        {
-            _tunables = value;
-            _current = null;
-        }
+        get => _draft.Tunables;
+        set => _draft.Tunables = value;
     }
 
-    /// <summary>The map as changed so far.</summary>
-    public CrushMap ToMap() => _current ??= new CrushMap
-    {
-        Tunables = _tunables,
-        Devices = _devices,
-        Types = _types,
-        Buckets = _buckets,
-        Rules = _rules,
-        Classes = _classes,
-        Shadows = _shadows,
-        ChooseArgs = _chooseArgs,
-        KnownIndex = _index,
-    };
-
-    private CrushTree Tree
-    {
-        get
-        {
-            _index = ToMap().Tree.Index; // Edits go on from that of the newest tree, which may have been made anew.
-            return ToMap().Tree;
-        }
-    }
+    /// <summary>Returns the map with all changes so far.</summary>
+    public CrushMap ToMap() => _draft.ToMap();
 
     /// <summary>A name of a bucket, device, rule or class: letters, digits, <c>-</c>, <c>_</c> and <c>.</c>.</summary>
     public static bool IsValidName(string name) => NamePattern().IsMatch(name);
@@ -89,7 +55,7 @@ public sealed partial class CrushEditor
     public int AddBucket(string name, string type, BucketAlgorithm algorithm = BucketAlgorithm.Straw2)
     {
         RequireFreeName(name);
-        int typeId = RequireType(type);
+        int typeId = _draft.RequireType(type);
         if (typeId == 0)
         {
             throw new CrushException($"'{name}' cannot be of type '{type}': that is the type of devices");
@@ -101,10 +67,10 @@ public sealed partial class CrushEditor
     private int CreateBucket(string name, int type, BucketAlgorithm algorithm)
     {
         int id = FreeBucketId();
-        Put(new CrushBucket { Id = id, Name = name, Type = type, Algorithm = algorithm });
+        _draft.Put(new CrushBucket { Id = id, Name = name, Type = type, Algorithm = algorithm });
         if (JoinsWeightSets)
         {
-            JoinArgs(id);
+            WeightSets.AddBucket(id);
         }
 
         return id;
@@ -113,68 +79,33 @@ public sealed partial class CrushEditor
     /// <summary>Gives a bucket or device another name; its place and id stay.</summary>
     public void Rename(string from, string to)
     {
-        int id = RequireItem(from);
+        int id = _draft.RequireItem(from);
         RequireFreeName(to);
         if (id >= 0)
         {
-            Put(_devices[id] with { Name = to });
+            _draft.Put(_draft.Devices[id] with { Name = to });
             return;
         }
 
-        Put(_buckets[id] with { Name = to });
-        foreach ((ShadowKey key, int shadow) in _shadows)
+        _draft.Put(_draft.Buckets[id] with { Name = to });
+        foreach ((ShadowKey key, int shadow) in _draft.Shadows)
         {
             if (key.Bucket == id)
             {
-                Put(_buckets[shadow] with { Name = ShadowName(to, key.Class) });
+                _draft.Put(_draft.Buckets[shadow] with { Name = _draft.ShadowName(to, key.Class) });
             }
         }
     }
 
-    private string ShadowName(string name, int classId) => $"{name}~{_classes[classId]}";
-
     private int FreeBucketId()
     {
         int id = -1;
-        while (_buckets.ContainsKey(id))
+        while (_draft.Buckets.ContainsKey(id))
         {
             id--;
         }
 
         return id;
-    }
-
-    private void Put(CrushBucket bucket)
-    {
-        ImmutableSortedDictionary<int, CrushBucket> next = _buckets.SetItem(bucket.Id, bucket);
-        (_index, _buckets, _current) = (_index?.After(_buckets, next, bucket), next, null);
-    }
-
-    private void Put(CrushDevice device)
-    {
-        ImmutableSortedDictionary<int, CrushDevice> next = _devices.SetItem(device.Id, device);
-        (_index, _devices, _current) = (_index?.After(_devices, next, device), next, null);
-    }
-
-    private int RequireItem(string name) => Tree.FindItem(name) ?? throw new CrushException($"no device or bucket is called '{name}'");
-
-    private int RequireBucket(string name)
-    {
-        int id = RequireItem(name);
-        return id < 0 ? id : throw new CrushException($"'{name}' is a device, not a bucket");
-    }
-
-    private int RequireType(string type)
-    {
-        foreach ((int id, string name) in _types)
-        {
-            if (name == type)
-            {
-                return id;
-            }
-        }
-
-        throw new CrushException($"unknown type '{type}'; the map has {string.Join(", ", _types.Values)}");
     }
 
     private void RequireFreeName(string name)
@@ -184,7 +115,7 @@ public sealed partial class CrushEditor
             throw new CrushException($"'{name}' is not a valid name: use letters, digits, '-', '_' and '.'");
         }
 
-        if (Tree.FindItem(name) is not null)
+        if (_draft.Tree.FindItem(name) is not null)
         {
             throw new CrushException($"the name '{name}' is taken");
         }

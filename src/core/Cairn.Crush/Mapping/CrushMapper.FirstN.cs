@@ -13,7 +13,7 @@ public sealed partial class CrushMapper
     /// <param name="leaves">Receives the device below each item, if devices are asked for.</param>
     /// <returns>The number of places filled, counted from the first.</returns>
     private int ChooseFirstN(
-        scoped ref Run run, int start, in FirstNChoice choice, scoped Span<int> chosen, int place, scoped Span<int> leaves)
+        scoped ref RuleRun run, int start, in FirstNChoice choice, scoped Span<int> chosen, int place, scoped Span<int> leaves)
     {
         int room = choice.Room;
         for (int replica = run.Stable ? 0 : place; replica < choice.Wanted && room > 0 && run.WorkLeft >= 0; replica++)
@@ -29,7 +29,7 @@ public sealed partial class CrushMapper
     }
 
     private bool TryChooseOne(
-        scoped ref Run run,
+        scoped ref RuleRun run,
         int start,
         in FirstNChoice choice,
         int replica,
@@ -45,7 +45,7 @@ public sealed partial class CrushMapper
             int localFailures = 0;
             while (true)
             {
-                ref readonly CrushNode node = ref _nodes[at];
+                ref readonly CrushNode node = ref _buckets.Nodes[at];
                 if (!run.TrySpend(node.Size))
                 {
                     return false;
@@ -57,9 +57,9 @@ public sealed partial class CrushMapper
                 {
                     int r = replica + choice.ParentR + failures;
                     bool permute = run.FallbackTries > 0 && localFailures >= node.Size >> 1 && localFailures > run.FallbackTries;
-                    int index = permute ? Permute(node, run.X, r) : Choose(node, run.X, r, run.Args, place);
-                    int item = _items[index];
-                    int child = _children[index];
+                    int index = permute ? _buckets.Permute(node, run.X, r) : _buckets.Choose(node, run.X, r, run.Args, place);
+                    int item = _buckets.Items[index];
+                    int child = _buckets.Children[index];
                     if (item >= MaxDevices)
                     {
                         return false;
@@ -107,7 +107,7 @@ public sealed partial class CrushMapper
     }
 
     private bool TryDescend(
-        scoped ref Run run, in FirstNChoice choice, int item, int child, int r, int room, int place, scoped Span<int> leaves)
+        scoped ref RuleRun run, in FirstNChoice choice, int item, int child, int r, int room, int place, scoped Span<int> leaves)
     {
         if (child < 0)
         {
@@ -120,5 +120,5 @@ public sealed partial class CrushMapper
         return ChooseFirstN(ref run, child, leaf, leaves, place, default) > place;
     }
 
-    private int TypeOf(int node) => node >= 0 ? _nodes[node].Type : 0;
+    private int TypeOf(int node) => node >= 0 ? _buckets.Nodes[node].Type : 0;
 }

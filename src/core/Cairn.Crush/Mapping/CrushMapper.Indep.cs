@@ -3,7 +3,7 @@ namespace Cairn.Crush;
 public sealed partial class CrushMapper
 {
     // Not filled yet, as against CrushMap.NoItem: cannot be filled.
-    private const int Undecided = CrushMap.NoItem - 1;
+    internal const int Undecided = CrushMap.NoItem - 1;
 
     private readonly record struct IndepChoice(int Wanted, int Type, int Tries, int LeafTries, bool ToLeaf, int ParentR);
 
@@ -12,7 +12,7 @@ public sealed partial class CrushMapper
     /// nobody can fill is a hole.
     /// </summary>
     private void ChooseIndep(
-        scoped ref Run run, int start, in IndepChoice choice, scoped Span<int> chosen, int first, int end, scoped Span<int> leaves)
+        scoped ref RuleRun run, int start, in IndepChoice choice, scoped Span<int> chosen, int first, int end, scoped Span<int> leaves)
     {
         chosen[first..end].Fill(Undecided);
         if (!leaves.IsEmpty)
@@ -43,13 +43,13 @@ public sealed partial class CrushMapper
 
     /// <returns>Whether the place is settled: filled, or known to stay a hole.</returns>
     private bool TryDecide(
-        scoped ref Run run, int start, in IndepChoice choice, int round,
+        scoped ref RuleRun run, int start, in IndepChoice choice, int round,
         scoped Span<int> chosen, int first, int end, int place, scoped Span<int> leaves)
     {
         int at = start;
         while (true)
         {
-            ref readonly CrushNode node = ref _nodes[at];
+            ref readonly CrushNode node = ref _buckets.Nodes[at];
             if (!run.TrySpend(node.Size) || node.Size == 0)
             {
                 return false;
@@ -58,9 +58,9 @@ public sealed partial class CrushMapper
             // A permutation of n * k items would give each place the same few items each round, but for the extra step.
             int stride = node.Algorithm == BucketAlgorithm.Uniform && node.Size % choice.Wanted == 0 ? choice.Wanted + 1 : choice.Wanted;
             int r = place + choice.ParentR + (stride * round);
-            int index = Choose(node, run.X, r, run.Args, first);
-            int item = _items[index];
-            int child = _children[index];
+            int index = _buckets.Choose(node, run.X, r, run.Args, first);
+            int item = _buckets.Items[index];
+            int child = _buckets.Children[index];
             if (item >= MaxDevices)
             {
                 return Leave(place, chosen, leaves);

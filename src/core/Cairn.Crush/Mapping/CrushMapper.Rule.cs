@@ -2,7 +2,7 @@ namespace Cairn.Crush;
 
 public sealed partial class CrushMapper
 {
-    private int Execute(CrushRule rule, scoped ref Run run, scoped Span<int> result, scoped Span<int> scratch)
+    private int Execute(CrushRule rule, scoped ref RuleRun run, scoped Span<int> result, scoped Span<int> scratch)
     {
         int max = result.Length;
         Span<int> from = scratch[..max];
@@ -15,7 +15,7 @@ public sealed partial class CrushMapper
             switch (step.Op)
             {
                 case CrushOp.Take:
-                    if (FindNode(step.Arg1) >= 0 || (step.Arg1 >= 0 && step.Arg1 < MaxDevices))
+                    if (_buckets.FindNode(step.Arg1) >= 0 || (step.Arg1 >= 0 && step.Arg1 < MaxDevices))
                     {
                         from[0] = step.Arg1;
                         fromCount = 1;
@@ -45,7 +45,7 @@ public sealed partial class CrushMapper
                     fromCount = 0;
                     break;
                 default:
-                    Set(step, ref run);
+                    run.Set(step);
                     break;
             }
         }
@@ -54,7 +54,7 @@ public sealed partial class CrushMapper
     }
 
     private int ChooseFromEach(
-        CrushStep step, scoped ref Run run, scoped ReadOnlySpan<int> from, scoped Span<int> to, scoped Span<int> leaves)
+        CrushStep step, scoped ref RuleRun run, scoped ReadOnlySpan<int> from, scoped Span<int> to, scoped Span<int> leaves)
     {
         bool toLeaf = step.Op is CrushOp.ChooseLeafFirstN or CrushOp.ChooseLeafIndep;
         bool firstN = step.Op is CrushOp.ChooseFirstN or CrushOp.ChooseLeafFirstN;
@@ -62,7 +62,7 @@ public sealed partial class CrushMapper
         foreach (int source in from)
         {
             int wanted = step.Arg1 > 0 ? step.Arg1 : step.Arg1 + to.Length;
-            int node = FindNode(source);
+            int node = _buckets.FindNode(source);
             if (wanted <= 0 || node < 0)
             {
                 continue; // A count of -N asks for nothing here, or the place is a hole or a device.
@@ -89,30 +89,5 @@ public sealed partial class CrushMapper
         }
 
         return count;
-    }
-
-    private static void Set(CrushStep step, scoped ref Run run)
-    {
-        switch (step.Op)
-        {
-            case CrushOp.SetChooseTries when step.Arg1 > 0:
-                run.Tries = step.Arg1;
-                break;
-            case CrushOp.SetChooseLeafTries when step.Arg1 > 0:
-                run.LeafTries = step.Arg1;
-                break;
-            case CrushOp.SetChooseLocalTries when step.Arg1 >= 0:
-                run.LocalTries = step.Arg1;
-                break;
-            case CrushOp.SetChooseLocalFallbackTries when step.Arg1 >= 0:
-                run.FallbackTries = step.Arg1;
-                break;
-            case CrushOp.SetChooseLeafVaryR when step.Arg1 >= 0:
-                run.VaryR = step.Arg1;
-                break;
-            case CrushOp.SetChooseLeafStable when step.Arg1 >= 0:
-                run.Stable = step.Arg1 != 0;
-                break;
-        }
     }
 }

@@ -18,19 +18,7 @@ public sealed partial class CrushMapper
     /// </summary>
     public const int WorkMax = 1 << 24;
 
-    private readonly CrushNode[] _nodes;
-
-    /// <summary>The bucket id of each node, ascending.</summary>
-    private readonly int[] _nodeIds;
-    private readonly int[] _items;
-
-    /// <summary>Per item its node, or -1 for a device.</summary>
-    private readonly int[] _children;
-    private readonly uint[] _weights;
-
-    /// <summary>Per item of a list bucket the weight up to it; of a straw bucket its straw's length.</summary>
-    private readonly uint[] _extra;
-    private readonly uint[] _treeWeights;
+    private readonly FlatBuckets _buckets;
     private readonly CrushRule?[] _rules;
     private readonly CrushTunables _tunables;
     private readonly SortedList<long, ChooseArgsTable> _chooseArgs = [];
@@ -38,25 +26,9 @@ public sealed partial class CrushMapper
     public CrushMapper(CrushMap map)
     {
         _tunables = map.Tunables;
-        int itemCount = map.Buckets.Values.Sum(b => b.Items.Length);
-        _nodes = new CrushNode[map.Buckets.Count];
-        _nodeIds = [.. map.Buckets.Keys];
-        _items = new int[itemCount];
-        _weights = new uint[itemCount];
-        _children = new int[itemCount];
-        _extra = new uint[itemCount];
-        var trees = new List<uint>();
-        int index = 0;
-        int offset = 0;
-        foreach (CrushBucket bucket in map.Buckets.Values)
-        {
-            AddNode(bucket, index++, offset, trees);
-            offset += bucket.Items.Length;
-        }
-
-        _treeWeights = [.. trees];
+        _buckets = new FlatBuckets(map);
         MaxDevices = map.Devices.IsEmpty ? 0 : map.Devices.Keys.Max() + 1;
-        MaxDevices = Math.Max(MaxDevices, itemCount == 0 ? 0 : _items.Max() + 1);
+        MaxDevices = Math.Max(MaxDevices, _buckets.Items.Length == 0 ? 0 : _buckets.Items.Max() + 1);
         _rules = new CrushRule?[map.Rules.IsEmpty ? 0 : map.Rules.Keys.Max() + 1];
         foreach (CrushRule rule in map.Rules.Values)
         {
@@ -65,45 +37,15 @@ public sealed partial class CrushMapper
 
         foreach ((long id, ChooseArgs args) in map.ChooseArgs)
         {
-            _chooseArgs.Add(id, ChooseArgsTable.Build(args, _nodes, FindNode, _items, _weights));
+            _chooseArgs.Add(id, ChooseArgsTable.Build(args, _buckets.Nodes, _buckets.FindNode, _buckets.Items, _buckets.Weights));
         }
 
-        _batchTables = new BatchTables(_items, _weights);
-        _plans = [.. _rules.Select(PlanFor)];
+        _batchTables = new BatchTables(_buckets.Items, _buckets.Weights);
+        _plans = [.. _rules.Select(new BatchPlanner(_buckets, _tunables).PlanFor)];
     }
 
     /// <summary>The highest device id + 1.</summary>
     public int MaxDevices { get; }
-
-    private void AddNode(CrushBucket bucket, int index, int offset, List<uint> trees)
-    {
-        uint[] treeWeights = bucket.Algorithm == BucketAlgorithm.Tree ? TreeNodes.Weights(bucket.Items.AsSpan()) : [];
-        _nodes[index] = new CrushNode
-        {
-            Id = bucket.Id,
-            Offset = offset,
-            Size = bucket.Items.Length,
-            Type = bucket.Type,
-            Algorithm = bucket.Algorithm,
-            Hash = bucket.Hash,
-            TreeOffset = trees.Count,
-            TreeSize = treeWeights.Length,
-        };
-        trees.AddRange(treeWeights);
-        uint sum = 0;
-        for (int i = 0; i < bucket.Items.Length; i++)
-        {
-            (_items[offset + i], _weights[offset + i]) = (bucket.Items[i].Id, bucket.Items[i].Weight);
-            _children[offset + i] = FindNode(bucket.Items[i].Id);
-            sum += bucket.Items[i].Weight;
-            _extra[offset + i] = sum;
-        }
-
-        if (bucket.Algorithm == BucketAlgorithm.Straw)
-        {
-            StrawLengths.Compute(_tunables.StrawCalcVersion, _weights.AsSpan(offset, bucket.Items.Length)).CopyTo(_extra.AsSpan(offset));
-        }
-    }
 
     /// <summary>Maps one input by a rule.</summary>
     /// <param name="rule">The rule's id; one the map does not have gives no device.</param>
@@ -148,7 +90,7 @@ public sealed partial class CrushMapper
 
         const int OnStack = 32;
         Span<int> scratch = result.Length <= OnStack ? stackalloc int[3 * OnStack] : new int[3 * result.Length];
-        var run = new Run
+        var run = new RuleRun
         {
             X = x,
             Reweights = reweights,
@@ -175,46 +117,5 @@ public sealed partial class CrushMapper
 
         return _chooseArgs.TryGetValue(id, out ChooseArgsTable? args)
             || _chooseArgs.TryGetValue(ChooseArgs.DefaultSet, out args) ? args : null;
-    }
-
-    /// <summary>The node of a bucket, or -1 for a device or an id no bucket has.</summary>
-    private int FindNode(int item) => item >= 0 ? -1 : Math.Max(-1, Array.BinarySearch(_nodeIds, item));
-
-    /// <summary>What stays the same, or is set by the rule's steps, while one input is mapped.</summary>
-    private ref struct Run
-    {
-        public uint X;
-        public ReadOnlySpan<uint> Reweights;
-        public ChooseArgsTable? Args;
-        public int Tries;
-        public int LeafTries;
-        public int LocalTries;
-        public int FallbackTries;
-        public int VaryR;
-        public bool Stable;
-        public Span<long> TriesCounts;
-        public int WorkLeft;
-
-        /// <summary>Charges a look at a bucket's items; false when the work is spent.</summary>
-        public bool TrySpend(int items) => (WorkLeft -= items + 1) >= 0;
-
-        public readonly void CountTries(int failures)
-        {
-            if ((uint)failures < (uint)TriesCounts.Length)
-            {
-                TriesCounts[failures]++;
-            }
-        }
-
-        public readonly bool IsOut(int device)
-        {
-            if ((uint)device >= (uint)Reweights.Length)
-            {
-                return true;
-            }
-
-            uint weight = Reweights[device];
-            return weight < 0x10000 && (weight == 0 || (CrushHash.Hash(X, (uint)device) & 0xffff) >= weight);
-        }
     }
 }

@@ -42,7 +42,7 @@ public sealed record CrushLayer(string Type, BucketAlgorithm Algorithm, int Size
         };
         map.Validate();
         var editor = new CrushEditor(map);
-        editor.CreateReplicatedRule("replicated_rule", map.Buckets[below[0].Id].Name, layers[0].Type);
+        editor.Rules.CreateReplicated("replicated_rule", map.Buckets[below[0].Id].Name, layers[0].Type);
         return editor.ToMap();
     }
 

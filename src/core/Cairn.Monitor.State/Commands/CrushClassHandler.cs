@@ -13,7 +13,7 @@ internal static class CrushClassHandler
             {
                 foreach (int osd in command.Osds)
                 {
-                    editor.SetDeviceClass(osd, command.DeviceClass);
+                    editor.Classes.Set(osd, command.DeviceClass);
                 }
             });
 
@@ -22,12 +22,12 @@ internal static class CrushClassHandler
         {
             foreach (int osd in command.Osds)
             {
-                editor.RemoveDeviceClass(osd);
+                editor.Classes.Remove(osd);
             }
         });
 
     public static ChangeResult Rename(Draft draft, CrushRenameClass command) =>
-        CrushEdit.Apply(draft, force: false, $"class '{command.DeviceClass}' is now '{command.NewName}'", editor => editor.RenameClass(
+        CrushEdit.Apply(draft, force: false, $"class '{command.DeviceClass}' is now '{command.NewName}'", editor => editor.Classes.Rename(
             command.DeviceClass, command.NewName));
 
     private static ChangeResult? Objection(Draft draft, IReadOnlyList<int> osds)

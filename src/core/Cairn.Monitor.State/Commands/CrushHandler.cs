@@ -22,7 +22,7 @@ internal static class CrushHandler
             editor.SetDevice(command.Osd, FixedPoint.From(command.Weight), Read(command.Location));
             if (command.DeviceClass.Length > 0)
             {
-                editor.SetDeviceClass(command.Osd, command.DeviceClass);
+                editor.Classes.Set(command.Osd, command.DeviceClass);
             }
         });
 

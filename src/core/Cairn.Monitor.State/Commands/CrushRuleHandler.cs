@@ -19,8 +19,8 @@ internal static class CrushRuleHandler
             force: false,
             $"CRUSH rule '{command.Name}' created",
             editor => _ = command.Kind == PoolKind.Replicated
-                ? editor.CreateReplicatedRule(command.Name, command.Root, command.FailureDomain, deviceClass)
-                : editor.CreateErasureRule(command.Name, command.Root, command.FailureDomain, deviceClass));
+                ? editor.Rules.CreateReplicated(command.Name, command.Root, command.FailureDomain, deviceClass)
+                : editor.Rules.CreateErasure(command.Name, command.Root, command.FailureDomain, deviceClass));
     }
 
     public static ChangeResult Remove(Draft draft, CrushRuleRemove command)
@@ -32,10 +32,10 @@ internal static class CrushRuleHandler
 
         return draft.Map.Pools.Values.FirstOrDefault(p => p.CrushRule == rule.Id) is { } user
             ? ChangeResult.Refused($"CRUSH rule '{command.Name}' is used by pool '{user.Name}'")
-            : CrushEdit.Apply(draft, force: false, $"CRUSH rule '{command.Name}' removed", editor => editor.RemoveRule(command.Name));
+            : CrushEdit.Apply(draft, force: false, $"CRUSH rule '{command.Name}' removed", editor => editor.Rules.Remove(command.Name));
     }
 
     public static ChangeResult Rename(Draft draft, CrushRuleRename command) =>
-        CrushEdit.Apply(draft, force: false, $"CRUSH rule '{command.Name}' is now '{command.NewName}'", editor => editor.RenameRule(
+        CrushEdit.Apply(draft, force: false, $"CRUSH rule '{command.Name}' is now '{command.NewName}'", editor => editor.Rules.Rename(
             command.Name, command.NewName));
 }

@@ -16,12 +16,12 @@ internal static class CrushWeightSetHandler
             && set.Pool is null ? ChangeResult.Invalid("the compat weight set is not positional: it is of pools of any size")
         : set.Exists ? ChangeResult.Ok($"{set.Name} exists")
         : CrushEdit.Apply(
-            draft, force: false, $"{set.Name} created", editor => editor.CreateWeightSet(set.Id, command.Positional ? set.Pool!.Size : 1));
+            draft, force: false, $"{set.Name} created", editor => editor.WeightSets.Create(set.Id, command.Positional ? set.Pool!.Size : 1));
 
     public static ChangeResult Remove(Draft draft, CrushWeightSetRemove command) =>
         Find(draft, command.Pool) is not { } set ? NoPool(command.Pool)
         : !set.Exists ? ChangeResult.Ok($"{set.Name} does not exist")
-        : CrushEdit.Apply(draft, command.Force, $"{set.Name} removed", editor => editor.RemoveWeightSet(set.Id));
+        : CrushEdit.Apply(draft, command.Force, $"{set.Name} removed", editor => editor.WeightSets.Remove(set.Id));
 
     public static ChangeResult Reweight(Draft draft, CrushWeightSetReweight command) =>
         Find(draft, command.Pool) is not { } set ? NoPool(command.Pool)
@@ -32,7 +32,7 @@ internal static class CrushWeightSetHandler
             draft,
             command.Force,
             $"{command.Item} reweighted to {string.Join(' ', command.Weights.Select(CrushHandler.Text))} in {set.Name}",
-            editor => editor.ReweightInSet(set.Id, command.Item, [.. command.Weights.Select(FixedPoint.From)]));
+            editor => editor.WeightSets.Reweight(set.Id, command.Item, [.. command.Weights.Select(FixedPoint.From)]));
 
     /// <returns>Null: there is no such pool.</returns>
     private static WeightSet? Find(Draft draft, string poolName)

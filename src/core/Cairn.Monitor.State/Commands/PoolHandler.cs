@@ -32,7 +32,7 @@ internal static class PoolHandler
         }
 
         CrushEditor editor = draft.EditCrush();
-        if (editor.RemoveWeightSet(pool.Id))
+        if (editor.WeightSets.Remove(pool.Id))
         {
             draft.Map = draft.Map with { Crush = editor.ToMap() };
         }

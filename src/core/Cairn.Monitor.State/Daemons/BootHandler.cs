@@ -117,7 +117,7 @@ internal static class BootHandler
                 osd.Value, FixedPoint.From(boot.CrushWeight), [.. boot.Location.Select(l => new CrushLocation(l.Type, l.Name))]);
             if (boot.DeviceClass.Length > 0 && draft.Map.Crush.Devices.GetValueOrDefault(osd.Value)?.Class is null)
             {
-                editor.SetDeviceClass(osd.Value, boot.DeviceClass);
+                editor.Classes.Set(osd.Value, boot.DeviceClass);
                 moved = true;
             }
 

@@ -1,12 +1,55 @@
 namespace Cairn.Crush;
 
-public sealed partial class CrushMapper
+/// <summary>Holds the buckets of a map in flat arrays, and picks an item from a bucket by the bucket's algorithm.</summary>
+/// <remarks>It is a struct so that the mapper reaches the arrays without following another reference.</remarks>
+internal readonly struct FlatBuckets
 {
+    /// <summary>Holds the bucket id of each node, in ascending order.</summary>
+    private readonly int[] _nodeIds;
+
+    /// <summary>An item of a list bucket has the sum of the weights up to it here. One of a straw bucket has its straw's length.</summary>
+    private readonly uint[] _extra;
+    private readonly uint[] _treeWeights;
+
+    public FlatBuckets(CrushMap map)
+    {
+        int itemCount = map.Buckets.Values.Sum(b => b.Items.Length);
+        Nodes = new CrushNode[map.Buckets.Count];
+        _nodeIds = [.. map.Buckets.Keys];
+        Items = new int[itemCount];
+        Weights = new uint[itemCount];
+        Children = new int[itemCount];
+        _extra = new uint[itemCount];
+        _treeWeights = [];
+        var trees = new List<uint>();
+        int index = 0;
+        int offset = 0;
+        foreach (CrushBucket bucket in map.Buckets.Values)
+        {
+            AddNode(bucket, index++, offset, trees, map.Tunables);
+            offset += bucket.Items.Length;
+        }
+
+        _treeWeights = [.. trees];
+    }
+
+    public CrushNode[] Nodes { get; }
+
+    public int[] Items { get; }
+
+    /// <summary>Holds the node of each item, or -1 if the item is a device.</summary>
+    public int[] Children { get; }
+
+    public uint[] Weights { get; }
+
+    /// <summary>Returns the node of a bucket. It returns -1 for a device, and for an id that no bucket has.</summary>
+    public int FindNode(int item) => item >= 0 ? -1 : Math.Max(-1, Array.BinarySearch(_nodeIds, item));
+
     /// <summary>Which item a bucket picks for input x, attempt r: its index in the flat arrays.</summary>
-    private int Choose(in CrushNode node, uint x, int r, ChooseArgsTable? args, int position) => node.Algorithm switch
+    public int Choose(in CrushNode node, uint x, int r, ChooseArgsTable? args, int position) => node.Algorithm switch
     {
         _ when node.Hash != 0 => ChooseUnhashed(node, r, args, position),
-        BucketAlgorithm.Straw2 when args is null => ChooseStraw2(node, x, r, _items, _weights),
+        BucketAlgorithm.Straw2 when args is null => ChooseStraw2(node, x, r, Items, Weights),
         BucketAlgorithm.Straw2 => ChooseStraw2(node, x, r, args.Ids, args.WeightsAt(position)),
         BucketAlgorithm.Straw => ChooseStraw(node, x, r),
         BucketAlgorithm.List => ChooseList(node, x, r),
@@ -15,7 +58,7 @@ public sealed partial class CrushMapper
         _ => node.Offset,
     };
 
-    private int ChooseStraw2(in CrushNode node, uint x, int r, int[] hashIds, uint[] hashWeights)
+    public int ChooseStraw2(in CrushNode node, uint x, int r, int[] hashIds, uint[] hashWeights)
     {
         ReadOnlySpan<int> ids = hashIds.AsSpan(node.Offset, node.Size);
         ReadOnlySpan<uint> weights = hashWeights.AsSpan(node.Offset, node.Size);
@@ -43,7 +86,7 @@ public sealed partial class CrushMapper
 
     private int ChooseStraw(in CrushNode node, uint x, int r)
     {
-        ReadOnlySpan<int> ids = _items.AsSpan(node.Offset, node.Size);
+        ReadOnlySpan<int> ids = Items.AsSpan(node.Offset, node.Size);
         ReadOnlySpan<uint> straws = _extra.AsSpan(node.Offset, node.Size);
         int best = 0;
         ulong longest = 0;
@@ -64,8 +107,8 @@ public sealed partial class CrushMapper
     {
         for (int i = node.Offset + node.Size - 1; i >= node.Offset; i--)
         {
-            ulong draw = CrushHash.Hash(x, (uint)_items[i], (uint)r, (uint)node.Id) & 0xffff;
-            if ((draw * _extra[i]) >> 16 < _weights[i])
+            ulong draw = CrushHash.Hash(x, (uint)Items[i], (uint)r, (uint)node.Id) & 0xffff;
+            if ((draw * _extra[i]) >> 16 < Weights[i])
             {
                 return i;
             }
@@ -94,7 +137,7 @@ public sealed partial class CrushMapper
     /// The permutation is the Fisher-Yates shuffle whose step p exchanges item p with one at or after it. Rather than shuffle an array,
     /// follow the wanted place back through the steps to where its item began: no memory, and nothing to keep between calls.
     /// </remarks>
-    private int Permute(in CrushNode node, uint x, int r)
+    public int Permute(in CrushNode node, uint x, int r)
     {
         int size = node.Size;
         int wanted = (int)((uint)r % (uint)size);
@@ -120,7 +163,7 @@ public sealed partial class CrushMapper
         {
             case BucketAlgorithm.Straw2:
                 // Equal draws: the heaviest item wins, the first of equals.
-                ReadOnlySpan<uint> weights = (args?.WeightsAt(position) ?? _weights).AsSpan(node.Offset, node.Size);
+                ReadOnlySpan<uint> weights = (args?.WeightsAt(position) ?? Weights).AsSpan(node.Offset, node.Size);
                 int best = 0;
                 long highest = long.MinValue;
                 for (int i = 0; i < weights.Length; i++)
@@ -133,7 +176,7 @@ public sealed partial class CrushMapper
 
                 return node.Offset + best;
             case BucketAlgorithm.List:
-                int last = _weights.AsSpan(node.Offset, node.Size).LastIndexOfAnyExcept(0u);
+                int last = Weights.AsSpan(node.Offset, node.Size).LastIndexOfAnyExcept(0u);
                 return node.Offset + Math.Max(0, last);
             case BucketAlgorithm.Tree:
                 ReadOnlySpan<uint> tree = _treeWeights.AsSpan(node.TreeOffset, node.TreeSize);
@@ -148,6 +191,36 @@ public sealed partial class CrushMapper
                 return node.Offset + (int)((uint)r % (uint)node.Size);
             default:
                 return node.Offset;
+        }
+    }
+
+    private void AddNode(CrushBucket bucket, int index, int offset, List<uint> trees, CrushTunables tunables)
+    {
+        uint[] treeWeights = bucket.Algorithm == BucketAlgorithm.Tree ? TreeNodes.Weights(bucket.Items.AsSpan()) : [];
+        Nodes[index] = new CrushNode
+        {
+            Id = bucket.Id,
+            Offset = offset,
+            Size = bucket.Items.Length,
+            Type = bucket.Type,
+            Algorithm = bucket.Algorithm,
+            Hash = bucket.Hash,
+            TreeOffset = trees.Count,
+            TreeSize = treeWeights.Length,
+        };
+        trees.AddRange(treeWeights);
+        uint sum = 0;
+        for (int i = 0; i < bucket.Items.Length; i++)
+        {
+            (Items[offset + i], Weights[offset + i]) = (bucket.Items[i].Id, bucket.Items[i].Weight);
+            Children[offset + i] = FindNode(bucket.Items[i].Id);
+            sum += bucket.Items[i].Weight;
+            _extra[offset + i] = sum;
+        }
+
+        if (bucket.Algorithm == BucketAlgorithm.Straw)
+        {
+            StrawLengths.Compute(tunables.StrawCalcVersion, Weights.AsSpan(offset, bucket.Items.Length)).CopyTo(_extra.AsSpan(offset));
         }
     }
 }

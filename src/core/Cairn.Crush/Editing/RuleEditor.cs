@@ -2,28 +2,33 @@ using System.Collections.Immutable;
 
 namespace Cairn.Crush;
 
-public sealed partial class CrushEditor
+/// <summary>Adds, renames and removes the rules of the map that a <see cref="CrushEditor"/> changes.</summary>
+public sealed class RuleEditor
 {
+    private readonly CrushDraft _draft;
+
+    internal RuleEditor(CrushDraft draft) => _draft = draft;
+
     /// <summary>A rule that puts each copy into another failure domain below a root. <c>osd crush rule create-replicated</c>.</summary>
     /// <returns>The rule's id: the lowest free one.</returns>
     /// <exception cref="CrushException">The name is taken, or root, type or class do not exist.</exception>
-    public int CreateReplicatedRule(string name, string root, string failureDomain, string? deviceClass = null)
+    public int CreateReplicated(string name, string root, string failureDomain, string? deviceClass = null)
     {
         int take = TakeFor(root, deviceClass);
-        int type = RequireType(failureDomain);
+        int type = _draft.RequireType(failureDomain);
         CrushOp choose = type == 0 ? CrushOp.ChooseFirstN : CrushOp.ChooseLeafFirstN;
-        return AddRule(name, CrushRuleType.Replicated, [new(CrushOp.Take, take), new(choose, 0, type), new(CrushOp.Emit)]);
+        return Add(name, CrushRuleType.Replicated, [new(CrushOp.Take, take), new(choose, 0, type), new(CrushOp.Emit)]);
     }
 
     /// <summary>
     /// A rule for erasure-coded pools: places keep their rank, and holes stay holes. <c>osd crush rule create-erasure</c>.
     /// </summary>
-    public int CreateErasureRule(string name, string root, string failureDomain, string? deviceClass = null)
+    public int CreateErasure(string name, string root, string failureDomain, string? deviceClass = null)
     {
         int take = TakeFor(root, deviceClass);
-        int type = RequireType(failureDomain);
+        int type = _draft.RequireType(failureDomain);
         CrushOp choose = type == 0 ? CrushOp.ChooseIndep : CrushOp.ChooseLeafIndep;
-        return AddRule(
+        return Add(
             name,
             CrushRuleType.Erasure,
             [
@@ -37,46 +42,43 @@ public sealed partial class CrushEditor
 
     /// <summary>Adds a rule of given steps.</summary>
     /// <returns>Its id: the lowest free one.</returns>
-    public int AddRule(string name, CrushRuleType type, ImmutableArray<CrushStep> steps)
+    public int Add(string name, CrushRuleType type, ImmutableArray<CrushStep> steps)
     {
         RequireFreeRuleName(name);
         int id = 0;
-        while (_rules.ContainsKey(id))
+        while (_draft.Rules.ContainsKey(id))
         {
             id++;
         }
 
         (int min, int max) = type == CrushRuleType.Replicated ? (1, 10) : (3, 20);
-        _rules = _rules.Add(id, new CrushRule { Id = id, Name = name, Type = type, MinSize = min, MaxSize = max, Steps = steps });
-        _current = null;
+        _draft.Rules = _draft.Rules.Add(id, new CrushRule { Id = id, Name = name, Type = type, MinSize = min, MaxSize = max, Steps = steps });
         return id;
     }
 
     /// <exception cref="CrushException">There is no such rule. Whether a pool uses it is for the caller to see.</exception>
-    public void RemoveRule(string name)
+    public void Remove(string name)
     {
-        _rules = _rules.Remove(RequireRule(name).Id);
-        _current = null;
+        _draft.Rules = _draft.Rules.Remove(RequireRule(name).Id);
     }
 
-    public void RenameRule(string from, string to)
+    public void Rename(string from, string to)
     {
         CrushRule rule = RequireRule(from);
         RequireFreeRuleName(to);
-        _rules = _rules.SetItem(rule.Id, rule with { Name = to });
-        _current = null;
+        _draft.Rules = _draft.Rules.SetItem(rule.Id, rule with { Name = to });
     }
 
-    private CrushRule RequireRule(string name) => ToMap().FindRule(name) ?? throw new CrushException($"there is no rule '{name}'");
+    private CrushRule RequireRule(string name) => _draft.ToMap().FindRule(name) ?? throw new CrushException($"there is no rule '{name}'");
 
     private void RequireFreeRuleName(string name)
     {
-        if (!IsValidName(name))
+        if (!CrushEditor.IsValidName(name))
         {
             throw new CrushException($"'{name}' is not a valid rule name: use letters, digits, '-', '_' and '.'");
         }
 
-        if (ToMap().FindRule(name) is not null)
+        if (_draft.ToMap().FindRule(name) is not null)
         {
             throw new CrushException($"there is a rule '{name}' already");
         }
@@ -84,14 +86,14 @@ public sealed partial class CrushEditor
 
     private int TakeFor(string root, string? deviceClass)
     {
-        int id = RequireBucket(root);
+        int id = _draft.RequireBucket(root);
         if (deviceClass is null)
         {
             return id;
         }
 
-        int classId = FindClass(deviceClass) ?? throw new CrushException($"device class '{deviceClass}' does not exist");
-        return _shadows.TryGetValue(new ShadowKey(id, classId), out int shadow)
+        int classId = _draft.FindClass(deviceClass) ?? throw new CrushException($"device class '{deviceClass}' does not exist");
+        return _draft.Shadows.TryGetValue(new ShadowKey(id, classId), out int shadow)
             ? shadow
             : throw new CrushException($"root '{root}' has no devices of class '{deviceClass}'");
     }

@@ -6,34 +6,10 @@ using Cairn.Maps.Snapshots;
 
 namespace Cairn.Maps;
 
-public sealed partial record OsdMap
+/// <summary>Builds a map from its wire form. <see cref="MapEncoding"/> goes the other way.</summary>
+internal static class OsdMapDecoder
 {
-    // `with` copies the field; the next map takes over what it has in common with this one.
-    private MapEncoding? _encoding;
-
-    private MapEncoding Encoding =>
-        _encoding is { } known && ReferenceEquals(known.Map, this) ? known : _encoding = new MapEncoding(this, _encoding);
-
-    /// <summary>The canonical encoding: equal maps, equal bytes.</summary>
-    public byte[] Encode() => Encoding.ToArray();
-
-    /// <summary>
-    /// The CRC-32C by which programs of every age check what an incremental gave: of the part of the encoding that all know.
-    /// </summary>
-    public uint ComputeCrc() => Encoding.ComputeCrc();
-
-    /// <exception cref="MapFormatException">The bytes are no OSDMap.</exception>
-    public static OsdMap Decode(ReadOnlySpan<byte> bytes) =>
-        MapFormatException.Guard(
-            "OSDMap", bytes.ToArray(), static b => FromWire(Wire.OsdMapFull.Parser.ParseFrom(b)).Named(MapEncoding.DigestOf(b)));
-
-    /// <summary>
-    /// As the other, of a map that a program encoded which may not have known all of it: its digest is that of the whole.
-    /// </summary>
-    /// <exception cref="MapFormatException">The bytes are no OSDMap.</exception>
-    public static OsdMap Decode(ReadOnlySpan<byte> bytes, ulong digest) => Decode(bytes).Named(digest);
-
-    private static OsdMap FromWire(Wire.OsdMapFull wire)
+    public static OsdMap FromWire(Wire.OsdMapFull wire)
     {
         var osds = new OsdState?[MapLimits.RequireMaxOsd(wire.MaxOsd)];
         foreach (Wire.OsdState osd in wire.Osds)
@@ -71,7 +47,7 @@ public sealed partial record OsdMap
             Snapshots = SnapshotCodec.Apply(ImmutableSortedDictionary<NamespaceId, SnapshotSet>.Empty, wire.Snapshots),
             NewestSnapshot = wire.NewestSnapshot,
             SnapshotsMadeIn = new Epoch(wire.SnapshotsMadeIn),
-            SnapshotTrims = ApplyTrims(ImmutableSortedDictionary<long, Epoch>.Empty, wire.SnapshotTrims),
+            SnapshotTrims = OsdMap.ApplyTrims(ImmutableSortedDictionary<long, Epoch>.Empty, wire.SnapshotTrims),
             SnapshotSchedules = ScheduleCodec.Apply(ImmutableSortedDictionary<NamespaceId, SnapshotSchedule>.Empty, wire.SnapshotSchedules),
             Keys = KeyBook.FromWire(wire.Keys),
         };
