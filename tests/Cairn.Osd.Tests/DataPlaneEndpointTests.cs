@@ -25,7 +25,7 @@ public sealed class DataPlaneEndpointTests : IDisposable
     public async Task A_large_request_by_a_map_that_the_OSD_does_not_have_yet_is_sent_again_and_not_refused()
     {
         OsdMap map = new() { Fsid = _cluster.Fsid, Epoch = new Epoch(5), Crush = CrushMap.CreateDefault() };
-        MapHistory maps = new();
+        RecentMaps maps = new();
         maps.Start([map]);
         ClientDirectory clients = new();
         List<Epoch> wanted = [];

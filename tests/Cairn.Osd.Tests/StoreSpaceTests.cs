@@ -19,7 +19,7 @@ public sealed class StoreSpaceTests
     public void Usage_that_goes_up_and_down_at_a_limit_crosses_it_once(double ratio, StoreRoom beyond)
     {
         IObjectStore store = DispatchProxy.Create<IObjectStore, UsageOnly>();
-        MapHistory maps = new();
+        RecentMaps maps = new();
         maps.Start(
             [new OsdMap
             {

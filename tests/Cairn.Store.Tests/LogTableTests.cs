@@ -159,7 +159,7 @@ public sealed class LogTableTests : IDisposable
             if (records.Key.Kind == IndexKind.Log && !records.Removed)
             {
                 LogTable.Load(blocks, records.Key.Owner, records.Value);
-                LogBlock.List(records.Value, entries);
+                LogTableBlock.List(records.Value, entries);
             }
         }
 

@@ -70,7 +70,7 @@ public sealed partial record OsdMap
         Monitors = delta.Monitors is { } monitors ? MonitorMap.FromWire(monitors) : Monitors,
         Namespaces = NamespaceCodec.Apply(Namespaces, delta.Namespaces),
         NamespacesForgottenIn = delta.HasNamespacesForgottenIn ? new Epoch(delta.NamespacesForgottenIn) : NamespacesForgottenIn,
-        Snapshots = SnapshotCodec.Apply(Snapshots, delta.Snapshots),
+        Snapshots = SnapshotSetCodec.Apply(Snapshots, delta.Snapshots),
         NewestSnapshot = delta.HasNewestSnapshot ? delta.NewestSnapshot : NewestSnapshot,
         SnapshotsMadeIn = delta.HasSnapshotsMadeIn ? new Epoch(delta.SnapshotsMadeIn) : SnapshotsMadeIn,
         SnapshotTrims = ApplyTrims(SnapshotTrims, delta.SnapshotTrims),

@@ -24,7 +24,7 @@ internal sealed class BootKeeper(
     private readonly CancellationTokenSource _stopping = new();
     private readonly TaskCompletionSource _shownDown = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Reminder _refused = new();
-    private MapHistory? _maps;
+    private RecentMaps? _maps;
     private HostPort _adminAddress;
     private Epoch _bootedIn;
     private int _booting;
@@ -32,7 +32,7 @@ internal sealed class BootKeeper(
 
     public bool IsUp { get; private set; }
 
-    public async Task BootAsync(MapHistory maps, HostPort adminAddress, CancellationToken cancellationToken)
+    public async Task BootAsync(RecentMaps maps, HostPort adminAddress, CancellationToken cancellationToken)
     {
         _maps = maps;
         _adminAddress = adminAddress;
@@ -60,7 +60,7 @@ internal sealed class BootKeeper(
     /// Tells the monitors that we stop, and waits a little for the map that says so: with it our PGs turn their clients away, to primaries
     /// that have already taken over.
     /// </summary>
-    public async Task StopAsync(MapHistory maps)
+    public async Task StopAsync(RecentMaps maps)
     {
         await _stopping.CancelAsync();
         if (!IsUp)

@@ -19,7 +19,7 @@ namespace Cairn.Osd;
 internal sealed class DataPlaneEndpoint(
     OsdId whoami,
     ShardSet shards,
-    MapHistory maps,
+    RecentMaps maps,
     ClientDirectory clients,
     OsdClock clock,
     DialBack dialBack,

@@ -38,7 +38,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
     /// <summary>Busy clients wait for memory all the time, but each of them for moments only.</summary>
     private const long ShortagePatienceMs = 5000;
 
-    private readonly CentralOptions _central;
+    private readonly OptionsInForce _central;
     private readonly Reservations _reservations;
     private readonly ShardServices _services;
     private volatile OsdOptions _options;
@@ -48,7 +48,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
     private readonly ILogger _logger;
     private readonly MonitorSession _monitors;
     private readonly MapFetcher _fetcher;
-    private readonly MapHistory _maps = new();
+    private readonly RecentMaps _maps = new();
     private readonly OsdMap? _storedMap;
     private readonly StoredMap _mapStore;
     private readonly MapFollower _follower;
@@ -68,7 +68,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
     private readonly PeerLinks _peers;
     private readonly HeartbeatService _heartbeats;
     private readonly MonitorReports _reports;
-    private readonly StatsReporter _statsReporter;
+    private readonly OsdStatsReporter _statsReporter;
     private readonly DataListener _listener;
     private readonly DataListener? _clusterListener;
     private readonly BootKeeper _boot;
@@ -81,7 +81,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
     /// <param name="lastWords">Tells the monitors why it ends.</param>
     public OsdDaemon(
         OsdOptions options,
-        CentralOptions central,
+        OptionsInForce central,
         IObjectStore store,
         OsdMemory memory,
         EntityIdentity identity,
@@ -123,7 +123,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
         _follower = new MapFollower(
             options.Id, _maps, _mapStore, _shards, _fetcher, OnMap, reason => _outdated.TrySetResult(reason), _logger);
         _reports = new MonitorReports(options.Id, monitors, _maps, _logger);
-        _statsReporter = new StatsReporter(
+        _statsReporter = new OsdStatsReporter(
             options.Id, _board, _shards, monitors, _maps, _clock, DescribeOsd, () => _options.ReportInterval, TakeOptionsAsync, _logger);
         _board.StateChanged = _statsReporter.ReportSoon;
         var endpoint = new DataPlaneEndpoint(
@@ -190,7 +190,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
 
     public ShardSet Shards => _shards;
 
-    public MapHistory Maps => _maps;
+    public RecentMaps Maps => _maps;
 
     /// <summary>Also while it waits for monitors that know as much; null: it has never had one.</summary>
     public OsdMap? NewestMap => _maps.IsEmpty ? _storedMap : _maps.Newest;

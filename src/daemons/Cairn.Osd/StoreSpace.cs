@@ -7,7 +7,7 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Osd;
 
 /// <summary>Decides what this OSD's store still has room for: clients' writes, data from other copies, backfill.</summary>
-internal sealed class StoreSpace(IObjectStore store, MapHistory maps, ILogger logger)
+internal sealed class StoreSpace(IObjectStore store, RecentMaps maps, ILogger logger)
 {
     /// <summary>
     /// This much is kept free in addition to what the full ratio keeps. Writes that are under way, here and at other primaries, began while

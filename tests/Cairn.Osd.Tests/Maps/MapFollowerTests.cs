@@ -18,7 +18,7 @@ public sealed class MapFollowerTests : IDisposable
     public void An_OSD_that_has_no_map_yet_may_be_told_of_one()
     {
         var follower = new MapFollower(
-            new OsdId(0), new MapHistory(), null!, new ShardSet(), null!, static _ => { }, Assert.Fail, NullLogger.Instance);
+            new OsdId(0), new RecentMaps(), null!, new ShardSet(), null!, static _ => { }, Assert.Fail, NullLogger.Instance);
         follower.Want(new Epoch(5));
     }
 
@@ -30,7 +30,7 @@ public sealed class MapFollowerTests : IDisposable
         OsdMap origin = new() { Fsid = Guid.Empty, Epoch = new Epoch(1), Crush = CrushMap.CreateDefault() };
         OsdMap newest = origin.Succeeding(origin);
         OsdMap other = (origin with { Flags = OsdMapFlags.Pause }).Succeeding(origin);
-        var history = new MapHistory();
+        var history = new RecentMaps();
         history.Start([newest]);
         List<string> gaps = [];
         List<OsdMap> taken = [];

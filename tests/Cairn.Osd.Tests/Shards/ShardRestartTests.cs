@@ -37,7 +37,7 @@ public sealed class ShardRestartTests : IDisposable
     private readonly ReceiveBudget _requests = new(1 << 20, 100);
 
     private int _shardCount = 1;
-    private MapHistory _maps = new();
+    private RecentMaps _maps = new();
 
     public void Dispose() => Directory.Delete(_directory, recursive: true);
 
@@ -331,7 +331,7 @@ public sealed class ShardRestartTests : IDisposable
 
     private async Task<ShardSet> StartAsync(ObjectStore store, params OsdMap[][] batches)
     {
-        MapHistory maps = _maps = new MapHistory();
+        RecentMaps maps = _maps = new RecentMaps();
         var shards = new ShardSet();
         var services = new ShardServices
         {

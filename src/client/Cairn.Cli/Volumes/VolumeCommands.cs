@@ -17,7 +17,7 @@ internal static class VolumeCommands
     {
         New(), List(), Info(), Resize(), Rename(), Set(),
         VolumeTrashCommands.Remove(), VolumeTrashCommands.Trash(), VolumeTrashCommands.Release(),
-        SnapshotCommands.Create(), OriginCommands.Restore(), OriginCommands.Clone(), OriginCommands.Flatten(), OriginCommands.Diff(),
+        VolumeSnapshotCommands.Create(), OriginCommands.Restore(), OriginCommands.Clone(), OriginCommands.Flatten(), OriginCommands.Diff(),
         VolumeTransfer.Export(), VolumeTransfer.Import(), VolumeAttach.Attach(), VolumeAttach.Detach(), VolumeAttach.Attached(),
         VolumeServe.Create(), VolumeBench.Create(),
     };

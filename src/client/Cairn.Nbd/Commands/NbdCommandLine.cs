@@ -86,7 +86,7 @@ internal static class NbdCommandLine
                     IsShared = parsed.GetValue(s_shared),
                     NeedsTlsEverywhere = parsed.GetValue(s_tls),
                 };
-                await RunCommand.RunAsync(options, stopping);
+                await ServeCommand.RunAsync(options, stopping);
                 return 0;
             }
             catch (OperationCanceledException) when (stopping.IsCancellationRequested)

@@ -44,7 +44,7 @@ internal static class OsdMapDecoder
             Monitors = MonitorMap.FromWire(wire.Monitors),
             Namespaces = NamespaceCodec.Apply(ImmutableSortedDictionary<NamespaceId, NamespaceState>.Empty, wire.Namespaces),
             NamespacesForgottenIn = new Epoch(wire.NamespacesForgottenIn),
-            Snapshots = SnapshotCodec.Apply(ImmutableSortedDictionary<NamespaceId, SnapshotSet>.Empty, wire.Snapshots),
+            Snapshots = SnapshotSetCodec.Apply(ImmutableSortedDictionary<NamespaceId, SnapshotSet>.Empty, wire.Snapshots),
             NewestSnapshot = wire.NewestSnapshot,
             SnapshotsMadeIn = new Epoch(wire.SnapshotsMadeIn),
             SnapshotTrims = OsdMap.ApplyTrims(ImmutableSortedDictionary<long, Epoch>.Empty, wire.SnapshotTrims),

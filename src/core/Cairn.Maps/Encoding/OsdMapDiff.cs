@@ -211,7 +211,7 @@ internal static class OsdMapDiff
     {
         if (!ReferenceEquals(old.Snapshots, now.Snapshots))
         {
-            delta.Snapshots.AddRange(SnapshotCodec.Diff(old.Snapshots, now.Snapshots));
+            delta.Snapshots.AddRange(SnapshotSetCodec.Diff(old.Snapshots, now.Snapshots));
         }
 
         if (!ReferenceEquals(old.SnapshotSchedules, now.SnapshotSchedules))

@@ -64,5 +64,5 @@ public sealed class SnapshotSet
     }
 
     /// <summary>As a part of the map's encoding. Kept: of thousands of sets an epoch changes few.</summary>
-    internal byte[] EncodingFor(NamespaceId id) => _encoding ??= SnapshotCodec.Encode(id, this);
+    internal byte[] EncodingFor(NamespaceId id) => _encoding ??= SnapshotSetCodec.Encode(id, this);
 }

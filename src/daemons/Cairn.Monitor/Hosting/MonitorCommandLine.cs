@@ -80,12 +80,12 @@ internal static class MonitorCommandLine
                 or SocketException or UnauthorizedAccessException)
         {
             await Console.Error.WriteLineAsync($"cairn-mon: {e.Message}");
-            return ExitCode.Failed;
+            return MonitorExitCode.Failed;
         }
         catch (Exception e) when (e.GetBaseException() is NewerProgramException newer)
         {
             await Console.Error.WriteLineAsync($"cairn-mon: {newer.Message}");
-            return ExitCode.Final;
+            return MonitorExitCode.Final;
         }
     }
 }

@@ -51,7 +51,7 @@ internal sealed class MonitorParts(
     /// <summary>Recovers the state from snapshot and log, and puts the parts together.</summary>
     public async Task OpenAsync(CancellationToken cancellationToken)
     {
-        DiskWatch.Check(settings);
+        MonitorDiskWatch.Check(settings);
         ClusterClock clock = new(feed, time);
         _clock = clock;
         MonitorStateMachine machine = new(
@@ -101,7 +101,7 @@ internal sealed class MonitorParts(
         AutoscaleDuty autoscaler = new(node, proposer, feed, memory, current, time, _logger);
         LeaderWatch leaders = new(node, events, time, _logger);
         _leaders = leaders;
-        DiskWatch disk = new(settings, SayWhyAsync, time);
+        MonitorDiskWatch disk = new(settings, SayWhyAsync, time);
         MetricsCalls? told = null;
         MetricsEndpoint metrics = new(
             settings.Self.Address.Host,
@@ -233,7 +233,7 @@ internal sealed class MonitorParts(
             }
 
             await SayWhyAsync(e.Message);
-            Fail(ExitCode.Failed);
+            Fail(MonitorExitCode.Failed);
         }
     }
 
@@ -274,7 +274,7 @@ internal sealed class MonitorParts(
         {
             MonitorLog.EntryBroken(_logger, bug);
             crashes.Write(bug);
-            Fail(ExitCode.Failed);
+            Fail(MonitorExitCode.Failed);
         }
         else if (_started)
         {
@@ -289,7 +289,7 @@ internal sealed class MonitorParts(
     private void End(string reason)
     {
         MonitorLog.Ended(_logger, reason);
-        Fail(ExitCode.Final);
+        Fail(MonitorExitCode.Final);
     }
 
     private void Fail(int exitCode)

@@ -6,9 +6,9 @@ using Cairn.Messaging.Security;
 
 namespace Cairn.Monitor.Hosting;
 
-/// <summary>What this monitor tells of itself, for health. <see cref="DiskWatch"/> looks at its disk: who asks does not wait.</summary>
+/// <summary>What this monitor tells of itself, for health. <see cref="MonitorDiskWatch"/> looks at its disk: who asks does not wait.</summary>
 internal sealed class SelfReport(
-    MonitorSettings settings, EntityIdentity identity, DiskWatch disk, MetricsEndpoint metrics, KeptOut keptOut)
+    MonitorSettings settings, EntityIdentity identity, MonitorDiskWatch disk, MetricsEndpoint metrics, KeptOut keptOut)
 {
     public MonitorStat Describe() => new()
     {

@@ -45,7 +45,7 @@ internal static class RunCommand
         using ILoggerFactory early = LoggerFactory.Create(DaemonHost.AddLogging);
         var monitors = new MonitorSession(
             MonitorsOf(config), identity, config.Fsid, config.GetDuration("rados_mon_op_timeout"), early.CreateLogger<MonitorSession>());
-        var central = new CentralOptions(config, monitors, early.CreateLogger("Cairn.Osd"));
+        var central = new OptionsInForce(config, monitors, early.CreateLogger("Cairn.Osd"));
         await central.StartAsync(stopping);
         config = central.Options.Config;
         OsdOptions options = OsdOptions.From(config, id);

@@ -9,7 +9,7 @@ using Cairn.Osd.Peers;
 namespace Cairn.Osd.Heartbeats;
 
 /// <summary>Tests for another OSD whether it can be reached at all of its addresses in the map.</summary>
-internal sealed class DialBack(DataConnector connector, MapHistory maps, PeerRoutes routes = default) : IFrameHandler
+internal sealed class DialBack(DataConnector connector, RecentMaps maps, PeerRoutes routes = default) : IFrameHandler
 {
     public static readonly TimeSpan Patience = TimeSpan.FromSeconds(2);
 

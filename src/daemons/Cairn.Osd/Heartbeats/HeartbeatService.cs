@@ -19,7 +19,7 @@ namespace Cairn.Osd.Heartbeats;
 /// <see cref="HeartbeatTable"/> decides who has failed.
 /// </summary>
 internal sealed class HeartbeatService(
-    OsdId whoami, DataConnector connector, MonitorSession monitors, MapHistory maps,
+    OsdId whoami, DataConnector connector, MonitorSession monitors, RecentMaps maps,
     OsdClock clock, TimeSpan interval, TimeSpan grace, PeerRoutes routes, ILogger logger)
 {
     /// <summary>

@@ -16,7 +16,7 @@ namespace Cairn.Osd.Maps;
 /// </param>
 internal sealed class MapFollower(
     OsdId whoami,
-    MapHistory history,
+    RecentMaps history,
     StoredMap stored,
     ShardSet shards,
     MapFetcher fetcher,

@@ -12,7 +12,7 @@ namespace Cairn.Osd.Reports;
 /// Sends the requests of PGs to the monitors: up_thru and pg_temp. While one call is under way, further requests are gathered for the next.
 /// The answer is a new map. If none comes, the PGs ask again, so that a lost call does no harm.
 /// </summary>
-internal sealed class MonitorReports(OsdId whoami, MonitorSession monitors, MapHistory maps, ILogger logger)
+internal sealed class MonitorReports(OsdId whoami, MonitorSession monitors, RecentMaps maps, ILogger logger)
 {
     private readonly Lock _lock = new();
     private readonly SortedDictionary<PgId, (ImmutableArray<OsdId> Acting, Epoch Epoch)> _pgTemps = [];

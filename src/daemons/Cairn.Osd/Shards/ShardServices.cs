@@ -22,7 +22,7 @@ internal sealed class ShardServices
     /// <summary>What may be changed while the OSD runs can be set; shards take it over in <see cref="Shard.TakeOptions"/>.</summary>
     public required PgOptions PgOptions { get; set; }
 
-    public required MapHistory Maps { get; init; }
+    public required RecentMaps Maps { get; init; }
 
     public required PeerLinks Peers { get; init; }
 

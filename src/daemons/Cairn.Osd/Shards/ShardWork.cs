@@ -43,7 +43,7 @@ internal sealed record CommittedWork(PgId Pg, ulong Token) : ShardWork;
 /// <summary>The first map that the shard gets, after all <see cref="LoadWork"/>: the newest there is when the OSD starts.</summary>
 internal sealed record StartWork(MapView Newest) : ShardWork;
 
-/// <summary>A newer map. The shard finds those before it in the OSD's <see cref="Maps.MapHistory"/>.</summary>
+/// <summary>A newer map. The shard finds those before it in the OSD's <see cref="Maps.RecentMaps"/>.</summary>
 internal sealed record MapWork(MapView Newest) : ShardWork;
 
 /// <summary>

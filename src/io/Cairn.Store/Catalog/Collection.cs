@@ -25,13 +25,13 @@ internal sealed class Collection(ulong id, PgId pg)
     public SortedBlocks<string, ulong, NameOrder> Meta { get; } = new();
 
     /// <summary>In the order of their versions, which do not overlap.</summary>
-    public List<LogBlock> Log { get; } = [];
+    public List<LogTableBlock> Log { get; } = [];
 
     /// <summary>
     /// The last of them, which most entries are added to: collections take turns, and find nothing in the processor's caches, so that every
     /// object on the way there costs as much as the rest together.
     /// </summary>
-    public LogBlock? LastLog { get; set; }
+    public LogTableBlock? LastLog { get; set; }
 
     public PlaceList ListOf(ObjectId id) => id.Snapshot == ObjectId.Head ? Objects : Kept;
 

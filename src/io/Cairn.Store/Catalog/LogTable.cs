@@ -21,19 +21,19 @@ internal sealed class LogTable(IndexStore index, CatalogIds ids)
     private const int SparesMax = 256;
 
     private readonly Stack<byte[]> _spares = [];
-    private List<LogBlock> _dirty = [];
-    private List<LogBlock> _frozen = [];
+    private List<LogTableBlock> _dirty = [];
+    private List<LogTableBlock> _frozen = [];
 
     public void Set(Collection collection, Eversion version, ReadOnlySpan<byte> value)
     {
-        LogBlock? last = collection.LastLog;
+        LogTableBlock? last = collection.LastLog;
         if (last is not null && version <= last.Last)
         {
             Insert(collection, version, value);
             return;
         }
 
-        if (last is not null && last.Length + LogBlock.EntryOverhead + value.Length <= BlockBytes)
+        if (last is not null && last.Length + LogTableBlock.EntryOverhead + value.Length <= BlockBytes)
         {
             BeforeChange(last);
         }
@@ -44,7 +44,7 @@ internal sealed class LogTable(IndexStore index, CatalogIds ids)
                 Unload(last);
             }
 
-            last = Begin(collection, collection.Log.Count, LogBlock.EntryOverhead + value.Length);
+            last = Begin(collection, collection.Log.Count, LogTableBlock.EntryOverhead + value.Length);
         }
 
         last.Append(version, value);
@@ -58,7 +58,7 @@ internal sealed class LogTable(IndexStore index, CatalogIds ids)
             return;
         }
 
-        LogBlock block = collection.Log[at];
+        LogTableBlock block = collection.Log[at];
         BeforeChange(block);
         block.Remove(version);
         if (block.Count == 0)
@@ -72,7 +72,7 @@ internal sealed class LogTable(IndexStore index, CatalogIds ids)
     /// <summary>Removes the entries up to and including a version.</summary>
     public void RemoveThrough(Collection collection, Eversion version)
     {
-        List<LogBlock> blocks = collection.Log;
+        List<LogTableBlock> blocks = collection.Log;
         int whole = 0;
         for (; whole < blocks.Count && blocks[whole].Last <= version; whole++)
         {
@@ -102,9 +102,9 @@ internal sealed class LogTable(IndexStore index, CatalogIds ids)
     public List<KeyValuePair<Eversion, byte[]>> List(Collection collection)
     {
         var entries = new List<KeyValuePair<Eversion, byte[]>>();
-        foreach (LogBlock block in collection.Log)
+        foreach (LogTableBlock block in collection.Log)
         {
-            LogBlock.List(block.IsLoaded ? block.Record : Stored(block), entries);
+            LogTableBlock.List(block.IsLoaded ? block.Record : Stored(block), entries);
         }
 
         return entries;
@@ -122,7 +122,7 @@ internal sealed class LogTable(IndexStore index, CatalogIds ids)
     {
         for (; max > 0 && _frozen.Count > 0; max--)
         {
-            LogBlock block = _frozen[^1];
+            LogTableBlock block = _frozen[^1];
             _frozen.RemoveAt(_frozen.Count - 1);
             if (ReferenceEquals(block.DirtyList, _frozen))
             {
@@ -137,7 +137,7 @@ internal sealed class LogTable(IndexStore index, CatalogIds ids)
     /// <exception cref="MalformedDataException">It is not one.</exception>
     public static void Load(Collection collection, ulong id, ReadOnlySpan<byte> record)
     {
-        var block = new LogBlock(id, collection.Id);
+        var block = new LogTableBlock(id, collection.Id);
         block.Sketch(record);
         collection.Log.Add(block);
     }
@@ -161,7 +161,7 @@ internal sealed class LogTable(IndexStore index, CatalogIds ids)
 
     private void SplitIfLong(Collection collection, int at)
     {
-        LogBlock block = collection.Log[at];
+        LogTableBlock block = collection.Log[at];
         if (block.Length > BlockBytes && block.Count > 1)
         {
             block.MoveHalfTo(Begin(collection, at + 1, block.Length));
@@ -170,10 +170,10 @@ internal sealed class LogTable(IndexStore index, CatalogIds ids)
         }
     }
 
-    private LogBlock Begin(Collection collection, int at, int bytes)
+    private LogTableBlock Begin(Collection collection, int at, int bytes)
     {
-        var block = new LogBlock(ids.Next(), collection.Id);
-        block.Begin(Rent(bytes + LogBlock.EntryOverhead));
+        var block = new LogTableBlock(ids.Next(), collection.Id);
+        block.Begin(Rent(bytes + LogTableBlock.EntryOverhead));
         collection.Log.Insert(at, block);
         NoteLast(collection);
         BeforeChange(block);
@@ -181,7 +181,7 @@ internal sealed class LogTable(IndexStore index, CatalogIds ids)
     }
 
     /// <summary>The last block that starts at or before the version, or -1.</summary>
-    private static int BlockFor(List<LogBlock> blocks, Eversion version)
+    private static int BlockFor(List<LogTableBlock> blocks, Eversion version)
     {
         int at = blocks.Count - 1; // From behind: what is neither appended nor trimmed is mostly new.
         while (at >= 0 && blocks[at].First > version)
@@ -192,7 +192,7 @@ internal sealed class LogTable(IndexStore index, CatalogIds ids)
         return at;
     }
 
-    private void BeforeChange(LogBlock block)
+    private void BeforeChange(LogTableBlock block)
     {
         if (ReferenceEquals(block.DirtyList, _frozen))
         {
@@ -212,7 +212,7 @@ internal sealed class LogTable(IndexStore index, CatalogIds ids)
         }
     }
 
-    private void Drop(LogBlock block)
+    private void Drop(LogTableBlock block)
     {
         if (ReferenceEquals(block.DirtyList, _frozen))
         {
@@ -228,7 +228,7 @@ internal sealed class LogTable(IndexStore index, CatalogIds ids)
     }
 
     /// <summary>Leaves the block to the index.</summary>
-    private void Unload(LogBlock block)
+    private void Unload(LogTableBlock block)
     {
         if (block.DirtyList is not null)
         {
@@ -242,7 +242,7 @@ internal sealed class LogTable(IndexStore index, CatalogIds ids)
         }
     }
 
-    private void Write(LogBlock block)
+    private void Write(LogTableBlock block)
     {
         if (ReferenceEquals(block.DirtyList, _frozen))
         {
@@ -257,7 +257,7 @@ internal sealed class LogTable(IndexStore index, CatalogIds ids)
         block.DirtyList = null;
     }
 
-    private ReadOnlySpan<byte> Stored(LogBlock block)
+    private ReadOnlySpan<byte> Stored(LogTableBlock block)
     {
         Invariant.Require(
             index.TryGet(KeyOf(block), out ReadOnlySpan<byte> record), $"the index has log block {block.Id}, which a collection lists");
@@ -267,5 +267,5 @@ internal sealed class LogTable(IndexStore index, CatalogIds ids)
     private byte[] Rent(int bytes) =>
         bytes > BlockBytes ? new byte[bytes] : _spares.TryPop(out byte[]? spare) ? spare : new byte[BlockBytes];
 
-    private static IndexKey KeyOf(LogBlock block) => new(block.Id, 0, IndexKind.Log);
+    private static IndexKey KeyOf(LogTableBlock block) => new(block.Id, 0, IndexKind.Log);
 }

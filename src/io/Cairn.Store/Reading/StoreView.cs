@@ -56,7 +56,7 @@ internal sealed class StoreView(EngineContext engine)
         Look(pg, id, onode => engine.Catalog.GetOmapRange(onode, after, max), []);
 
     public IReadOnlyList<(ObjectId Id, ObjectStat Stat)> ListObjects(PgId pg, ObjectId? after, int max) =>
-        Look(pg, collection => ObjectLister.List(engine.Catalog, collection, after, max), []);
+        Look(pg, collection => CollectionLister.List(engine.Catalog, collection, after, max), []);
 
     public byte[]? GetMeta(PgId pg, string key) => Look(pg, collection => engine.Catalog.GetMeta(collection, key), null);
 

@@ -85,7 +85,7 @@ internal sealed class Fsck(EngineContext engine)
 
     private void CheckLog(Collection collection)
     {
-        foreach ((LogBlock earlier, LogBlock later) in collection.Log.Zip(collection.Log.Skip(1)))
+        foreach ((LogTableBlock earlier, LogTableBlock later) in collection.Log.Zip(collection.Log.Skip(1)))
         {
             if (earlier.Last >= later.First)
             {

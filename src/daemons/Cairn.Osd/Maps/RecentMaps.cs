@@ -7,7 +7,7 @@ using Google.Protobuf;
 namespace Cairn.Osd.Maps;
 
 /// <summary>The newest maps, which all threads of the OSD may read.</summary>
-internal sealed class MapHistory
+internal sealed class RecentMaps
 {
     /// <summary>Consecutive maps share nearly all of their memory, so that it costs little to keep many.</summary>
     private const int MapsMax = 1000;

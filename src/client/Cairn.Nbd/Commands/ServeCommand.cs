@@ -12,7 +12,7 @@ using Microsoft.Extensions.Logging.Console;
 namespace Cairn.Nbd.Commands;
 
 /// <summary>Serves until told to stop.</summary>
-internal static class RunCommand
+internal static class ServeCommand
 {
     /// <summary>Of requests and their answers, over all volumes.</summary>
     private const long BufferBytes = 256 << 20;

@@ -8,7 +8,7 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Osd.Commands;
 
 /// <summary>The options that the monitors keep for this OSD, and all others by which it goes.</summary>
-internal sealed class CentralOptions(CairnConfig local, MonitorSession monitors, ILogger logger)
+internal sealed class OptionsInForce(CairnConfig local, MonitorSession monitors, ILogger logger)
 {
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(500);
 

@@ -10,7 +10,7 @@ namespace Cairn.Cli.Volumes.Snapshots;
 /// does so if
 /// that is.
 /// </summary>
-internal static class FrozenFileSystems
+internal static class HostFreeze
 {
     /// <exception cref="CliException">They can't pause, or did not pause long enough.</exception>
     public static Task WhileAsync(IReadOnlyCollection<VolumePath> volumes, Func<Task> snapshot, CancellationToken cancellationToken) =>

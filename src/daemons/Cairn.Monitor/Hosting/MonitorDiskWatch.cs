@@ -6,7 +6,7 @@ namespace Cairn.Monitor.Hosting;
 /// Ends a monitor whose disk hangs or is full. One whose disk hangs still talks to its peers: as the leader it would keep the lead and
 /// commit nothing, and elections would wait for its vote, which it can't write down.
 /// </summary>
-internal sealed class DiskWatch(MonitorSettings settings, Func<string, Task> lastWords, TimeProvider time)
+internal sealed class MonitorDiskWatch(MonitorSettings settings, Func<string, Task> lastWords, TimeProvider time)
 {
     private static readonly TimeSpan Pause = TimeSpan.FromSeconds(2);
 

@@ -1,7 +1,7 @@
 namespace Cairn.Monitor.Hosting;
 
 /// <summary>How a monitor ended.</summary>
-internal static class ExitCode
+internal static class MonitorExitCode
 {
     public const int Failed = 1;
 

@@ -6,7 +6,7 @@ using Cairn.Volumes;
 namespace Cairn.Cli.Volumes.Snapshots;
 
 /// <summary>`cairn volume snapshot`: what volumes were.</summary>
-internal static class SnapshotCommands
+internal static class VolumeSnapshotCommands
 {
     private const string NoRules = "none";
 
@@ -49,7 +49,7 @@ internal static class SnapshotCommands
                 async () => made = await VolumePool.CreateSnapshotsAsync(
                     [.. all.Select(v => (pools[v.Volume.Pool], v.Volume.Name))], all[0].Snapshot, ct),
                 ct);
-            await (cli.Get(freeze) ? FrozenFileSystems.WhileAsync([.. all.Select(static v => v.Volume)], MakeAsync, ct) : MakeAsync());
+            await (cli.Get(freeze) ? HostFreeze.WhileAsync([.. all.Select(static v => v.Volume)], MakeAsync, ct) : MakeAsync());
             IReadOnlyList<SnapshotView> views = [.. made.Select(static s => SnapshotView.Of(s))];
             cli.Show(views, output =>
             {

@@ -13,12 +13,12 @@ namespace Cairn.Osd.Reports;
 /// <summary>
 /// Reports the statistics of the OSD and of its PGs to the monitors, at regular intervals and soon after the state of a PG has changed.
 /// </summary>
-internal sealed class StatsReporter(
+internal sealed class OsdStatsReporter(
     OsdId whoami,
     StatsBoard board,
     ShardSet shards,
     MonitorSession monitors,
-    MapHistory maps,
+    RecentMaps maps,
     OsdClock clock,
     Func<OsdStat> describeOsd,
     Func<TimeSpan> interval,

@@ -9,7 +9,7 @@ namespace Cairn.Store.Catalog;
 
 /// <summary>A stretch of a PG's log: one record of the index. Its bytes are in memory only while they differ from that record.</summary>
 /// <remarks>The record: the collection's number, then the entries in order, each its version (epoch, number), length and bytes.</remarks>
-internal sealed class LogBlock(ulong id, ulong collection) : IBufferWriter<byte>
+internal sealed class LogTableBlock(ulong id, ulong collection) : IBufferWriter<byte>
 {
     /// <summary>What an entry takes at most beside its bytes, and what its writer looks ahead.</summary>
     public const int EntryOverhead = 30;
@@ -36,7 +36,7 @@ internal sealed class LogBlock(ulong id, ulong collection) : IBufferWriter<byte>
     public bool IsInIndex { get; set; }
 
     /// <summary>The list that it is in while it differs from that record.</summary>
-    public List<LogBlock>? DirtyList { get; set; }
+    public List<LogTableBlock>? DirtyList { get; set; }
 
     public ReadOnlySpan<byte> Record => _bytes.AsSpan(0, Length);
 
@@ -107,7 +107,7 @@ internal sealed class LogBlock(ulong id, ulong collection) : IBufferWriter<byte>
     }
 
     /// <summary>Moves the later half of its two or more entries behind what is in the other.</summary>
-    public void MoveHalfTo(LogBlock other)
+    public void MoveHalfTo(LogTableBlock other)
     {
         var reader = new ByteReader(Record);
         reader.VarUInt();

@@ -5,7 +5,7 @@ namespace Cairn.Store.Catalog;
 /// <summary>
 /// Lists a collection in the order of <see cref="ObjectId"/>: by hash from the places, objects of one hash by their identity.
 /// </summary>
-internal static class ObjectLister
+internal static class CollectionLister
 {
     public static List<(ObjectId Id, ObjectStat Stat)> List(StoreCatalog catalog, Collection collection, ObjectId? after, int max)
     {

@@ -9,7 +9,7 @@ namespace Cairn.Maps.Snapshots;
 /// Live snapshots on the wire: each number as how much it is more than the one before, so that one takes some four bytes. An incremental
 /// has only those that came or went.
 /// </summary>
-internal static class SnapshotCodec
+internal static class SnapshotSetCodec
 {
     public static byte[] Encode(NamespaceId id, SnapshotSet set)
     {
