@@ -97,7 +97,8 @@ public sealed partial class CrushEditor
     {
         foreach ((int type, string name) in ByLevel(location))
         {
-            return _draft.Tree.FindItem(name) is int id && id < 0 && _draft.Buckets[id].Type == type && _draft.Buckets[id].IndexOf(item) >= 0;
+            return _draft.Tree.FindItem(name) is int id && id < 0 && _draft.Buckets[id].Type == type
+                && _draft.Buckets[id].IndexOf(item) >= 0;
         }
 
         return false;
@@ -191,7 +192,8 @@ public sealed partial class CrushEditor
 
         foreach (CrushRule rule in _draft.Rules.Values)
         {
-            if (rule.Steps.Any(s => s.Op == CrushOp.Take && (s.Arg1 == id || _draft.Shadows.Any(p => p.Key.Bucket == id && p.Value == s.Arg1))))
+            if (rule.Steps.Any(s => s.Op == CrushOp.Take
+                && (s.Arg1 == id || _draft.Shadows.Any(p => p.Key.Bucket == id && p.Value == s.Arg1))))
             {
                 throw new CrushException($"bucket '{name}' is in use by rule '{rule.Name}'");
             }

@@ -52,7 +52,8 @@ public sealed class RuleEditor
         }
 
         (int min, int max) = type == CrushRuleType.Replicated ? (1, 10) : (3, 20);
-        _draft.Rules = _draft.Rules.Add(id, new CrushRule { Id = id, Name = name, Type = type, MinSize = min, MaxSize = max, Steps = steps });
+        _draft.Rules = _draft.Rules.Add(
+            id, new CrushRule { Id = id, Name = name, Type = type, MinSize = min, MaxSize = max, Steps = steps });
         return id;
     }
 

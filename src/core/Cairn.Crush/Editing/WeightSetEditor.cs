@@ -86,7 +86,8 @@ public sealed class WeightSetEditor
             [
                 .. weights.Select((weight, position) => With(had[Math.Min(position, had.Length - 1)], bucket, item, weight)),
             ];
-            _draft.ChooseArgs = _draft.ChooseArgs.SetItem(id, set with { Buckets = set.Buckets.SetItem(parent, arg with { WeightSet = next }) });
+            _draft.ChooseArgs = _draft.ChooseArgs.SetItem(
+                id, set with { Buckets = set.Buckets.SetItem(parent, arg with { WeightSet = next }) });
             StoreInSet(id, parent, [.. next.Select(position => CheckedSum(bucket, position))]);
         }
     }

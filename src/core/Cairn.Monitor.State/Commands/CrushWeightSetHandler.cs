@@ -16,7 +16,8 @@ internal static class CrushWeightSetHandler
             && set.Pool is null ? ChangeResult.Invalid("the compat weight set is not positional: it is of pools of any size")
         : set.Exists ? ChangeResult.Ok($"{set.Name} exists")
         : CrushEdit.Apply(
-            draft, force: false, $"{set.Name} created", editor => editor.WeightSets.Create(set.Id, command.Positional ? set.Pool!.Size : 1));
+            draft, force: false, $"{set.Name} created",
+            editor => editor.WeightSets.Create(set.Id, command.Positional ? set.Pool!.Size : 1));
 
     public static ChangeResult Remove(Draft draft, CrushWeightSetRemove command) =>
         Find(draft, command.Pool) is not { } set ? NoPool(command.Pool)

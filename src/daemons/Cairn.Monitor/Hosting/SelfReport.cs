@@ -6,7 +6,7 @@ using Cairn.Messaging.Security;
 
 namespace Cairn.Monitor.Hosting;
 
-/// <summary>What this monitor tells of itself, for health. <see cref="MonitorDiskWatch"/> looks at its disk: who asks does not wait.</summary>
+/// <summary>Tells how this monitor is, for health. <see cref="MonitorDiskWatch"/> looks at its disk, so no caller waits.</summary>
 internal sealed class SelfReport(
     MonitorSettings settings, EntityIdentity identity, MonitorDiskWatch disk, MetricsEndpoint metrics, KeptOut keptOut)
 {

@@ -71,7 +71,8 @@ internal sealed class BatchPlanner(FlatBuckets buckets, CrushTunables tunables)
     }
 
     private bool IsAllStraw2(int start) =>
-        NodesBelow(start).All(at => buckets.Nodes[at].Algorithm == BucketAlgorithm.Straw2 && buckets.Nodes[at].Hash == 0 && buckets.Nodes[at].Type != 0);
+        NodesBelow(start).All(at => buckets.Nodes[at].Algorithm == BucketAlgorithm.Straw2 && buckets.Nodes[at].Hash == 0
+            && buckets.Nodes[at].Type != 0);
 
     /// <summary>A node and all below it, each once.</summary>
     private List<int> NodesBelow(int start)
