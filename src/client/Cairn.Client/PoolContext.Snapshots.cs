@@ -83,7 +83,7 @@ public sealed partial class PoolContext
         long? since, [EnumeratorCancellation] CancellationToken cancellationToken = default)
     {
         ulong from = (ulong)(since ?? 0);
-        await foreach (ObjectId found in ListAsync(
+        await foreach (ObjectId found in Sweep.ListAsync(
             after => new ListChangedOp(after, ListPageObjects, Namespace, from, _snapshot), cancellationToken).ConfigureAwait(false))
         {
             yield return found.Name;

@@ -1,5 +1,4 @@
 using System.Runtime.CompilerServices;
-using System.Text;
 using Cairn.Client.Objecter;
 using Cairn.Maps;
 using Cairn.Messaging.DataPlane.Frames;
@@ -200,7 +199,7 @@ public sealed partial class PoolContext
     private ValueTask<OpAnswer> SubmitAsync(
         string name, IReadOnlyList<ObjectOp> steps, CancellationToken cancellationToken, Epoch begunIn = default)
     {
-        CheckName(name);
+        ObjectNames.Check(Namespace, name);
         if (RequestLimits.FindFault(steps) is { } fault)
         {
             throw StatusErrors.Create(fault.Status, Describe(name), fault.Message);
@@ -213,46 +212,6 @@ public sealed partial class PoolContext
 
         return _objecter.SubmitAsync(new ObjectId(PoolId, Namespace, name, _snapshot), steps, _describe, cancellationToken, begunIn);
     }
-
-    private void CheckName(string name)
-    {
-        ArgumentNullException.ThrowIfNull(name);
-        if (HasHalfPair(name) || HasHalfPair(Namespace))
-        {
-            // Sent as U+FFFD, two names could be one.
-            throw new CairnException(
-                CairnStatus.InvalidArgument,
-                "the object's name or namespace has half of a surrogate pair, for which there is no UTF-8");
-        }
-
-        // A character is at most 3 bytes: short names, the common case, need no counting.
-        if (name.Length is > 0 and <= ObjectLimits.NameBytesMax / 3 && Namespace.Length <= ObjectLimits.NamespaceBytesMax / 3)
-        {
-            return;
-        }
-
-        if (name.Length == 0)
-        {
-            throw new CairnException(CairnStatus.InvalidArgument, "an object's name can't be empty");
-        }
-
-        if (Encoding.UTF8.GetByteCount(name) is var bytes and > ObjectLimits.NameBytesMax)
-        {
-            throw new CairnException(
-                CairnStatus.NameTooLong,
-                $"the object's name has {bytes} bytes, at most {ObjectLimits.NameBytesMax} are allowed");
-        }
-
-        if (Encoding.UTF8.GetByteCount(Namespace) is var length and > ObjectLimits.NamespaceBytesMax)
-        {
-            throw new CairnException(
-                CairnStatus.NameTooLong,
-                $"the namespace has {length} bytes, at most {ObjectLimits.NamespaceBytesMax} are allowed");
-        }
-    }
-
-    private static bool HasHalfPair(string text) =>
-        text.AsSpan().ContainsAnyInRange('\uD800', '\uDFFF') && Encoding.UTF8.GetString(Encoding.UTF8.GetBytes(text)) != text;
 
     private string Describe(string name) =>
         $"object '{name}' in pool '{PoolName}'{(Namespace.Length == 0 ? "" : $", namespace '{Namespace}'")}"

@@ -20,7 +20,7 @@ namespace Cairn.Client.Objecter;
 /// is, <see cref="Resend"/> when it is sent again after a new map; so it is when its connection was lost, and when an OSD says
 /// that it dropped it.
 /// </remarks>
-internal sealed partial class OsdObjecter : IMapSink, IAsyncDisposable
+internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
 {
     private const int TickMs = 100;
 
@@ -30,13 +30,13 @@ internal sealed partial class OsdObjecter : IMapSink, IAsyncDisposable
     private readonly OpLedger _ops;
     private readonly SessionTable _sessions;
     private readonly HeldSends _held;
+    private readonly OpSender _sender;
     private readonly StallWatch _stalls;
     private readonly RevocationWatch _revocation;
     private readonly Timer _timer;
     private TaskCompletionSource _nextMap = NewSignal();
     private OsdMap? _map;
     private PgTargets? _targets;
-    private Epoch _snapshotEpoch;
     private bool _isDisposed;
     private bool _isOtherHistory;
 
@@ -50,6 +50,7 @@ internal sealed partial class OsdObjecter : IMapSink, IAsyncDisposable
         _revocation = new RevocationWatch(connector.Options.Identity.Credential);
         _logger = logger;
         ClientId = BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(8));
+        _sender = new OpSender(ClientId, _ops, _sessions, _held);
         _timer = new Timer(static state => ((OsdObjecter)state!).Tick(), this, TickMs, TickMs);
     }
 
@@ -128,7 +129,7 @@ internal sealed partial class OsdObjecter : IMapSink, IAsyncDisposable
             Volatile.Write(ref _map, map);
             _targets = new PgTargets(map);
             _sessions.Retire(map);
-            EndBackoffs();
+            _sender.EndBackoffs();
             foreach (PendingOp op in _ops.InOrder.ToList())
             {
                 Retarget(map, op, isGap, failed);
@@ -147,7 +148,7 @@ internal sealed partial class OsdObjecter : IMapSink, IAsyncDisposable
         PendingOp? op;
         lock (_lock)
         {
-            _snapshotEpoch = reply.SnapshotEpoch > _snapshotEpoch ? reply.SnapshotEpoch : _snapshotEpoch;
+            _sender.NoteSnapshotEpoch(reply.SnapshotEpoch);
 
             // An answer to an earlier attempt is as good: the request is the same.
             op = reply.Id.Client == ClientId ? _ops.Find(reply.Id.Sequence) : null;
@@ -156,7 +157,7 @@ internal sealed partial class OsdObjecter : IMapSink, IAsyncDisposable
                 _ops.Finish(op);
                 _ops.NoteAnswer(op, payload.Length);
                 _held.OnAnswer(op);
-                EndBackoff(op);
+                _sender.EndBackoff(_map!, op);
                 AdmitWaiting();
             }
         }
@@ -185,7 +186,7 @@ internal sealed partial class OsdObjecter : IMapSink, IAsyncDisposable
 
             if (rejected.Backoff > 0)
             {
-                BackOff(session, op, rejected);
+                _sender.BackOff(_map!, session, op, rejected);
                 return;
             }
 
@@ -193,7 +194,7 @@ internal sealed partial class OsdObjecter : IMapSink, IAsyncDisposable
             (op.State, op.DroppedBy) = (OpState.Dropped, rejected.Epoch);
             if (_map is { } map && map.Epoch > op.SentEpoch && map.Epoch >= rejected.Epoch)
             {
-                Send(map, op);
+                _sender.Send(map, op);
             }
         }
     }
@@ -213,7 +214,7 @@ internal sealed partial class OsdObjecter : IMapSink, IAsyncDisposable
             session.Backoffs.Clear();
             foreach (PendingOp op in _ops.InOrder.Where(o => o.Session == session))
             {
-                Transmit(_map!, op);
+                _sender.Transmit(_map!, op);
             }
 
             if (connection.IsClosed)
@@ -397,7 +398,7 @@ internal sealed partial class OsdObjecter : IMapSink, IAsyncDisposable
             return false;
         }
 
-        Send(map, op);
+        _sender.Send(map, op);
         return true;
     }
 
@@ -429,60 +430,9 @@ internal sealed partial class OsdObjecter : IMapSink, IAsyncDisposable
         op.Target = target;
         if (isDue)
         {
-            Send(map, op);
+            _sender.Send(map, op);
         }
     }
-
-    /// <summary>Sends by the map, or leaves the operation to the next map if nobody can serve it by this one.</summary>
-    private void Send(OsdMap map, PendingOp op)
-    {
-        OsdId primary = op.Target!.Mapping.ActingPrimary;
-        if ((map.Flags & OsdMapFlags.Pause) != 0 || map.Osd(primary) is not { Up: true } state)
-        {
-            (op.Session, op.State) = (null, OpState.Unserved);
-            return;
-        }
-
-        op.Session = _sessions.Get(primary, state);
-        if (op.Session.Backoffs.Holds(op))
-        {
-            op.State = OpState.Held;
-        }
-        else
-        {
-            Transmit(map, op);
-        }
-    }
-
-    private void Transmit(OsdMap map, PendingOp op)
-    {
-        op.State = OpState.UnderWay;
-        op.SentEpoch = map.Epoch;
-        op.BegunIn = op.BegunIn == Epoch.None ? map.Epoch : op.BegunIn;
-        if (op.Session!.Connection is { } connection)
-        {
-            if (_held.IsToWait(op))
-            {
-                connection.Hold(MakeFrame(op), op.Lend());
-            }
-            else
-            {
-                connection.Send(MakeFrame(op), op.Lend());
-            }
-        }
-    }
-
-    private OsdOpFrame MakeFrame(PendingOp op) =>
-        new(new OsdOp(new RequestId(ClientId, op.Sequence), op.Target!.Pg, op.Object, op.SentEpoch, op.Steps)
-        {
-            Backoff = op.Session!.Backoffs.OrderFor(op.Target.Pg),
-            SnapshotEpoch = _snapshotEpoch > op.SentEpoch ? _snapshotEpoch : Epoch.None,
-            BegunIn = op.BegunIn,
-            Trace = op.Trace,
-        })
-        {
-            FirstSent = op is { IsSent: true, IsWrite: true } ? op.FirstSent : null,
-        };
 
     private void Tick()
     {
@@ -512,12 +462,12 @@ internal sealed partial class OsdObjecter : IMapSink, IAsyncDisposable
             // Dropped by an OSD whose map is no newer than ours: it may have caught up with itself by now.
             foreach (PendingOp op in _ops.InFlight.Where(o => Resend.HasMapOfDropper(o, _map!.Epoch)).OrderBy(static o => o.Sequence))
             {
-                Send(_map!, op);
+                _sender.Send(_map!, op);
             }
 
             if (_sessions.All.Any(static s => s.Backoffs.IsAny))
             {
-                AskAgain();
+                _sender.AskAgain(_map!);
             }
         }
 
