@@ -20,8 +20,8 @@ public sealed class MeanwhileTests
     {
         await using VolumeWorld world = new();
         await WriteAsync(world, 7);
-        await world.Pool.CreateSnapshotAsync("v", "s").WaitAsync(Limit);
-        await world.Pool.CloneAsync("v", "s", "c").WaitAsync(Limit);
+        await world.Pool.Snapshots.CreateAsync("v", "s").WaitAsync(Limit);
+        await world.Pool.Clones.CreateAsync("v", "s", "c").WaitAsync(Limit);
         world.Writers.Objects.UnionWith([VolumeNames.ObjectName(0), VolumeNames.ObjectName(1)]);
         byte[] expected = Bytes(7, 2 * ObjectSize);
         await using (Volume clone = await world.Pool.OpenAsync("c").WaitAsync(Limit))
@@ -31,7 +31,7 @@ public sealed class MeanwhileTests
             Assert.Equal(expected, await ReadAsync(clone));
         }
 
-        await world.Pool.FlattenAsync("c").WaitAsync(Limit);
+        await world.Pool.Clones.FlattenAsync("c").WaitAsync(Limit);
         await using Volume independent = await world.Pool.OpenAsync("c").WaitAsync(Limit);
         Assert.Equal(expected, await ReadAsync(independent));
     }
@@ -45,11 +45,11 @@ public sealed class MeanwhileTests
         await using Volume late = await world.Pool.OpenAsync("v").WaitAsync(Limit);
 
         world.DecideAll(static op => op.Steps is [RestoreOp] ? Fate.RefuseAsTooLarge : Fate.Answer);
-        await Assert.ThrowsAsync<CairnException>(() => world.Pool.RestoreSnapshotAsync("v", "s").WaitAsync(Limit));
+        await Assert.ThrowsAsync<CairnException>(() => world.Pool.Snapshots.RestoreAsync("v", "s").WaitAsync(Limit));
         await Assert.ThrowsAsync<VolumeTakenException>(() => early.WriteAsync(0, Bytes(3, 1)).AsTask().WaitAsync(Limit));
 
         world.DecideAll(static _ => Fate.Answer);
-        await world.Pool.RestoreSnapshotAsync("v", "s").WaitAsync(Limit);
+        await world.Pool.Snapshots.RestoreAsync("v", "s").WaitAsync(Limit);
         await Assert.ThrowsAsync<VolumeTakenException>(() => late.WriteAsync(0, Bytes(3, 1)).AsTask().WaitAsync(Limit));
         await late.Lost.WaitAsync(Limit);
         await using Volume anew = await world.Pool.OpenAsync("v").WaitAsync(Limit);
@@ -66,7 +66,7 @@ public sealed class MeanwhileTests
         world.Writers.Taking = () =>
         {
             world.Writers.Taking = static () => Task.CompletedTask;
-            return world.Pool.RestoreSnapshotAsync("v", "s");
+            return world.Pool.Snapshots.RestoreAsync("v", "s");
         };
         await Assert.ThrowsAsync<VolumeTakenException>(() => slow.WriteAsync(0, Bytes(3, 1)).AsTask().WaitAsync(Limit));
         Assert.Equal(Bytes(1, 2 * ObjectSize), await ReadAsync(slow));
@@ -83,7 +83,7 @@ public sealed class MeanwhileTests
             return Task.FromResult(carryOut());
         };
         VolumeException refusal = await Assert.ThrowsAsync<VolumeException>(
-            () => world.Pool.RestoreSnapshotAsync("v", "s").WaitAsync(Limit));
+            () => world.Pool.Snapshots.RestoreAsync("v", "s").WaitAsync(Limit));
         Assert.Contains("client.other", refusal.Message, StringComparison.Ordinal);
         await using Volume volume = await world.Pool.OpenAsync("v").WaitAsync(Limit);
         Assert.Equal(Bytes(2, 2 * ObjectSize), await ReadAsync(volume));
@@ -94,14 +94,14 @@ public sealed class MeanwhileTests
     {
         await using VolumeWorld world = new(looksForObjects: true);
         await WriteAsync(world, 7);
-        await world.Pool.CreateSnapshotAsync("v", "s").WaitAsync(Limit);
+        await world.Pool.Snapshots.CreateAsync("v", "s").WaitAsync(Limit);
         world.Cluster.Treat = async (command, carryOut) =>
         {
             CommandResult result = carryOut();
-            await (command.SnapshotAdopt is null ? Task.CompletedTask : world.Pool.RemoveSnapshotsAsync("v", ["s"]));
+            await (command.SnapshotAdopt is null ? Task.CompletedTask : world.Pool.Snapshots.RemoveAsync("v", ["s"]));
             return result;
         };
-        await Assert.ThrowsAsync<VolumeException>(() => world.Pool.CloneAsync("v", "s", "c").WaitAsync(Limit));
+        await Assert.ThrowsAsync<VolumeException>(() => world.Pool.Clones.CreateAsync("v", "s", "c").WaitAsync(Limit));
         await Assert.ThrowsAsync<VolumeNotFoundException>(() => world.Pool.GetAsync("c").WaitAsync(Limit));
     }
 
@@ -111,7 +111,7 @@ public sealed class MeanwhileTests
     {
         await using VolumeWorld world = new(looksForObjects: true);
         await WriteAsync(world, 7);
-        VolumeSnapshot snapshot = await world.Pool.CreateSnapshotAsync("v", "s").WaitAsync(Limit);
+        VolumeSnapshot snapshot = await world.Pool.Snapshots.CreateAsync("v", "s").WaitAsync(Limit);
         TaskCompletionSource isAdopted = new(TaskCreationOptions.RunContinuationsAsynchronously);
         TaskCompletionSource hasLooked = new(TaskCreationOptions.RunContinuationsAsynchronously);
         world.Cluster.Treat = async (command, carryOut) =>
@@ -121,7 +121,7 @@ public sealed class MeanwhileTests
             await hasLooked.Task;
             return result;
         };
-        Task<VolumeInfo> cloning = world.Pool.CloneAsync("v", "s", "c");
+        Task<VolumeInfo> cloning = world.Pool.Clones.CreateAsync("v", "s", "c");
         await isAdopted.Task.WaitAsync(Limit);
         int looks = 0;
         await new SnapshotDirectory(new VolumeDirectory(world.Cluster.Pool)).ChangeAsync(
@@ -143,22 +143,22 @@ public sealed class MeanwhileTests
     {
         await using VolumeWorld world = new(looksForObjects: true);
         await WriteAsync(world, 7);
-        await world.Pool.CreateSnapshotAsync("v", "refused").WaitAsync(Limit);
-        await world.Pool.CreateSnapshotAsync("v", "unknown").WaitAsync(Limit);
+        await world.Pool.Snapshots.CreateAsync("v", "refused").WaitAsync(Limit);
+        await world.Pool.Snapshots.CreateAsync("v", "unknown").WaitAsync(Limit);
         CairnException answer = new CommandRefusedException(new CommandResult { Status = CommandStatus.Refused, Message = "not now" });
         world.Cluster.Treat = (command, carryOut) => command.SnapshotRemove is null ? Task.FromResult(carryOut()) : throw answer;
-        await Assert.ThrowsAsync<CommandRefusedException>(() => world.Pool.RemoveSnapshotsAsync("v", ["refused"]).WaitAsync(Limit));
-        await world.Pool.CloneAsync("v", "refused", "c").WaitAsync(Limit);
+        await Assert.ThrowsAsync<CommandRefusedException>(() => world.Pool.Snapshots.RemoveAsync("v", ["refused"]).WaitAsync(Limit));
+        await world.Pool.Clones.CreateAsync("v", "refused", "c").WaitAsync(Limit);
 
         answer = new CairnException(CairnStatus.Unreachable, "no answer");
-        await Assert.ThrowsAsync<CairnException>(() => world.Pool.RemoveSnapshotsAsync("v", ["unknown"]).WaitAsync(Limit));
+        await Assert.ThrowsAsync<CairnException>(() => world.Pool.Snapshots.RemoveAsync("v", ["unknown"]).WaitAsync(Limit));
         VolumeException refusal = await Assert.ThrowsAsync<VolumeException>(
-            () => world.Pool.CloneAsync("v", "unknown", "d").WaitAsync(Limit));
+            () => world.Pool.Clones.CreateAsync("v", "unknown", "d").WaitAsync(Limit));
         Assert.Contains("cairn volume snapshot rm", refusal.Message, StringComparison.Ordinal);
 
         world.Cluster.Treat = static (_, carryOut) => Task.FromResult(carryOut());
-        await world.Pool.RemoveSnapshotsAsync("v", ["unknown"]).WaitAsync(Limit);
-        Assert.Equal("refused", Assert.Single(await world.Pool.ListSnapshotsAsync("v").WaitAsync(Limit)).Name);
+        await world.Pool.Snapshots.RemoveAsync("v", ["unknown"]).WaitAsync(Limit);
+        Assert.Equal("refused", Assert.Single(await world.Pool.Snapshots.ListAsync("v").WaitAsync(Limit)).Name);
     }
 
     private static async Task WriteAsync(VolumeWorld world, byte value)
@@ -172,7 +172,7 @@ public sealed class MeanwhileTests
     {
         await using Volume volume = await world.CreateAsync(2 * ObjectSize);
         await volume.WriteAsync(0, Bytes(1, 2 * ObjectSize)).AsTask().WaitAsync(Limit);
-        await world.Pool.CreateSnapshotAsync("v", "s").WaitAsync(Limit);
+        await world.Pool.Snapshots.CreateAsync("v", "s").WaitAsync(Limit);
         await volume.WriteAsync(0, Bytes(2, 2 * ObjectSize)).AsTask().WaitAsync(Limit);
     }
 }

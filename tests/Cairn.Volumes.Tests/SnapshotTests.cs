@@ -40,21 +40,21 @@ public sealed class SnapshotTests
     {
         await using VolumeWorld world = new(looksForObjects: true);
         await using Volume volume = await world.CreateAsync(ObjectSize);
-        VolumeSnapshot first = await world.Pool.CreateSnapshotAsync("v", "first").WaitAsync(Limit);
+        VolumeSnapshot first = await world.Pool.Snapshots.CreateAsync("v", "first").WaitAsync(Limit);
         DateTimeOffset between = world.Time.GetUtcNow().AddMinutes(30);
         world.Time.Advance(TimeSpan.FromHours(1));
-        VolumeSnapshot second = await world.Pool.CreateSnapshotAsync("v").WaitAsync(Limit);
+        VolumeSnapshot second = await world.Pool.Snapshots.CreateAsync("v").WaitAsync(Limit);
         Assert.Equal(("data/v@first", $"data/v@{second.Id}"), (first.ToString(), second.ToString()));
-        Assert.Equal([first, second], await world.Pool.ListSnapshotsAsync("v").WaitAsync(Limit));
-        Assert.Equal(first, await world.Pool.GetSnapshotAsync("v", $"{first.Id}").WaitAsync(Limit));
-        Assert.Equal(first, await world.Pool.FindSnapshotAsync("v", between).WaitAsync(Limit));
-        await Assert.ThrowsAsync<VolumeNotFoundException>(() => world.Pool.FindSnapshotAsync("v", between.AddHours(-1)).WaitAsync(Limit));
-        await Assert.ThrowsAsync<VolumeExistsException>(() => world.Pool.CreateSnapshotAsync("v", "first").WaitAsync(Limit));
-        await Assert.ThrowsAsync<VolumeException>(() => world.Pool.CreateSnapshotAsync("v", "17").WaitAsync(Limit));
+        Assert.Equal([first, second], await world.Pool.Snapshots.ListAsync("v").WaitAsync(Limit));
+        Assert.Equal(first, await world.Pool.Snapshots.GetAsync("v", $"{first.Id}").WaitAsync(Limit));
+        Assert.Equal(first, await world.Pool.Snapshots.FindAsync("v", between).WaitAsync(Limit));
+        await Assert.ThrowsAsync<VolumeNotFoundException>(() => world.Pool.Snapshots.FindAsync("v", between.AddHours(-1)).WaitAsync(Limit));
+        await Assert.ThrowsAsync<VolumeExistsException>(() => world.Pool.Snapshots.CreateAsync("v", "first").WaitAsync(Limit));
+        await Assert.ThrowsAsync<VolumeException>(() => world.Pool.Snapshots.CreateAsync("v", "17").WaitAsync(Limit));
 
-        await world.Pool.RemoveSnapshotsAsync("v", ["first"]).WaitAsync(Limit);
-        await Assert.ThrowsAsync<VolumeNotFoundException>(() => world.Pool.OpenSnapshotAsync("v", "first").WaitAsync(Limit));
-        await world.Pool.CreateSnapshotAsync("v", "first").WaitAsync(Limit);
+        await world.Pool.Snapshots.RemoveAsync("v", ["first"]).WaitAsync(Limit);
+        await Assert.ThrowsAsync<VolumeNotFoundException>(() => world.Pool.Snapshots.OpenAsync("v", "first").WaitAsync(Limit));
+        await world.Pool.Snapshots.CreateAsync("v", "first").WaitAsync(Limit);
     }
 
     [Fact]
@@ -66,17 +66,17 @@ public sealed class SnapshotTests
             await volume.WriteAsync(0, Bytes(7, ObjectSize * Objects)).AsTask().WaitAsync(Limit);
         }
 
-        await world.Pool.CreateSnapshotAsync("v", "s").WaitAsync(Limit);
-        await world.Pool.CloneAsync("v", "s", "c").WaitAsync(Limit);
+        await world.Pool.Snapshots.CreateAsync("v", "s").WaitAsync(Limit);
+        await world.Pool.Clones.CreateAsync("v", "s", "c").WaitAsync(Limit);
         VolumeException refusal = await Assert.ThrowsAsync<VolumeException>(
-            () => world.Pool.RemoveSnapshotsAsync("v", ["s"]).WaitAsync(Limit));
+            () => world.Pool.Snapshots.RemoveAsync("v", ["s"]).WaitAsync(Limit));
         Assert.Contains("data/c", refusal.Message, StringComparison.Ordinal);
         await Assert.ThrowsAsync<VolumeException>(() => world.Pool.RemoveAsync("v").WaitAsync(Limit));
-        Assert.Equal("data/v@s", await world.Pool.FindOriginAsync(await world.Pool.GetAsync("c").WaitAsync(Limit)).WaitAsync(Limit));
+        Assert.Equal("data/v@s", await world.Pool.Clones.FindOriginAsync(await world.Pool.GetAsync("c").WaitAsync(Limit)).WaitAsync(Limit));
 
-        await world.Pool.FlattenAsync("c").WaitAsync(Limit);
+        await world.Pool.Clones.FlattenAsync("c").WaitAsync(Limit);
         Assert.False((await world.Pool.GetAsync("c").WaitAsync(Limit)).IsClone);
-        await world.Pool.RemoveSnapshotsAsync("v", ["s"]).WaitAsync(Limit);
+        await world.Pool.Snapshots.RemoveAsync("v", ["s"]).WaitAsync(Limit);
         await world.Pool.RemoveAsync("v").WaitAsync(Limit);
         Assert.Equal(Bytes(7, ObjectSize * Objects), await ReadAsync(await world.Pool.OpenAsync("c").WaitAsync(Limit)));
     }
@@ -91,18 +91,18 @@ public sealed class SnapshotTests
             await volume.WriteAsync(0, Bytes(7, ObjectSize * Objects)).AsTask().WaitAsync(Limit);
         }
 
-        await world.Pool.CreateSnapshotAsync("v", "g").WaitAsync(Limit);
-        await world.Pool.CloneAsync("v", "g", "c").WaitAsync(Limit);
-        await world.Pool.CreateSnapshotAsync("c", "a").WaitAsync(Limit);
-        await world.Pool.FlattenAsync("c").WaitAsync(Limit);
-        VolumeSnapshot before = await world.Pool.RestoreSnapshotAsync("c", "a").WaitAsync(Limit);
-        await world.Pool.CreateSnapshotAsync("c", "b").WaitAsync(Limit);
-        await world.Pool.FlattenAsync("c").WaitAsync(Limit);
-        await world.Pool.RemoveSnapshotsAsync("c", [before.Label]).WaitAsync(Limit);
+        await world.Pool.Snapshots.CreateAsync("v", "g").WaitAsync(Limit);
+        await world.Pool.Clones.CreateAsync("v", "g", "c").WaitAsync(Limit);
+        await world.Pool.Snapshots.CreateAsync("c", "a").WaitAsync(Limit);
+        await world.Pool.Clones.FlattenAsync("c").WaitAsync(Limit);
+        VolumeSnapshot before = await world.Pool.Snapshots.RestoreAsync("c", "a").WaitAsync(Limit);
+        await world.Pool.Snapshots.CreateAsync("c", "b").WaitAsync(Limit);
+        await world.Pool.Clones.FlattenAsync("c").WaitAsync(Limit);
+        await world.Pool.Snapshots.RemoveAsync("c", [before.Label]).WaitAsync(Limit);
         await world.Pool.ResizeAsync("c", 2 * ObjectSize * Objects).WaitAsync(Limit);
-        await world.Pool.RemoveSnapshotsAsync("c", ["b"]).WaitAsync(Limit);
-        await Assert.ThrowsAsync<VolumeException>(() => world.Pool.RemoveSnapshotsAsync("v", ["g"]).WaitAsync(Limit));
-        Assert.Equal(Bytes(7, ObjectSize * Objects), await ReadAsync(await world.Pool.OpenSnapshotAsync("c", "a").WaitAsync(Limit)));
+        await world.Pool.Snapshots.RemoveAsync("c", ["b"]).WaitAsync(Limit);
+        await Assert.ThrowsAsync<VolumeException>(() => world.Pool.Snapshots.RemoveAsync("v", ["g"]).WaitAsync(Limit));
+        Assert.Equal(Bytes(7, ObjectSize * Objects), await ReadAsync(await world.Pool.Snapshots.OpenAsync("c", "a").WaitAsync(Limit)));
     }
 
     /// <summary>The monitors go on with their schedule meanwhile, and know nothing of it.</summary>
@@ -111,15 +111,15 @@ public sealed class SnapshotTests
     {
         await using VolumeWorld world = new(looksForObjects: true);
         await RestoreByHalfAsync(world);
-        VolumeException refusal = await Assert.ThrowsAsync<VolumeException>(() => world.Pool.CreateSnapshotAsync("v").WaitAsync(Limit));
+        VolumeException refusal = await Assert.ThrowsAsync<VolumeException>(() => world.Pool.Snapshots.CreateAsync("v").WaitAsync(Limit));
         Assert.Contains("being restored", refusal.Message, StringComparison.Ordinal);
 
         VolumeInfo info = await world.Pool.GetAsync("v").WaitAsync(Limit);
-        SnapshotInfo scheduled = await world.Cluster.Pool.WithNamespace($"volume:{info.Id}").CreateSnapshotAsync().WaitAsync(Limit);
-        await Assert.ThrowsAsync<VolumeException>(() => world.Pool.RestoreSnapshotAsync("v", $"{scheduled.Id}").WaitAsync(Limit));
+        SnapshotInfo scheduled = await world.Cluster.Pool.WithNamespace($"volume:{info.Id}").Snapshots.CreateAsync().WaitAsync(Limit);
+        await Assert.ThrowsAsync<VolumeException>(() => world.Pool.Snapshots.RestoreAsync("v", $"{scheduled.Id}").WaitAsync(Limit));
         world.DecideAll(static _ => Fate.Answer);
-        VolumeSnapshot before = await world.Pool.RestoreSnapshotAsync("v", "s").WaitAsync(Limit);
-        Assert.Equal(["s", before.Name], (await world.Pool.ListSnapshotsAsync("v").WaitAsync(Limit)).Select(static s => s.Name));
+        VolumeSnapshot before = await world.Pool.Snapshots.RestoreAsync("v", "s").WaitAsync(Limit);
+        Assert.Equal(["s", before.Name], (await world.Pool.Snapshots.ListAsync("v").WaitAsync(Limit)).Select(static s => s.Name));
     }
 
     [Fact]
@@ -131,8 +131,8 @@ public sealed class SnapshotTests
             await volume.WriteAsync(0, Bytes(7, ObjectSize * Objects)).AsTask().WaitAsync(Limit);
         }
 
-        await world.Pool.CreateSnapshotAsync("v", "s").WaitAsync(Limit);
-        await world.Pool.CloneAsync("v", "s", "c").WaitAsync(Limit);
+        await world.Pool.Snapshots.CreateAsync("v", "s").WaitAsync(Limit);
+        await world.Pool.Clones.CreateAsync("v", "s", "c").WaitAsync(Limit);
         await using Volume clone = await world.Pool.OpenAsync("c").WaitAsync(Limit);
         await clone.WriteAsync(5, Bytes(8, 1)).AsTask().WaitAsync(Limit);
         await world.AdvanceUntilAsync(Task.Run(async () =>
@@ -153,15 +153,15 @@ public sealed class SnapshotTests
         await using VolumeWorld world = new(looksForObjects: true);
         await using Volume volume = await world.CreateAsync(ObjectSize * Objects);
         await volume.WriteAsync(0, Bytes(1, 10 * Block)).AsTask().WaitAsync(Limit);
-        await world.Pool.CreateSnapshotAsync("v", "a").WaitAsync(Limit);
+        await world.Pool.Snapshots.CreateAsync("v", "a").WaitAsync(Limit);
         await volume.WriteAsync(0, Bytes(2, 3 * Block)).AsTask().WaitAsync(Limit);
-        await world.Pool.CreateSnapshotAsync("v", "b").WaitAsync(Limit);
+        await world.Pool.Snapshots.CreateAsync("v", "b").WaitAsync(Limit);
         await volume.WriteAsync(2 * Block, Bytes(3, 4 * Block)).AsTask().WaitAsync(Limit);
 
         // "a" alone has three blocks; "b" one that was written after "a" and overwritten since. Three of the others both show.
         Assert.Equal(
             [("a", 3L * Block), ("b", 1L * Block)],
-            (await world.Pool.GetSnapshotUsageAsync("v").WaitAsync(Limit)).Select(static u => (u.Snapshot.Name, u.HeldBytes)));
+            (await world.Pool.Snapshots.GetUsageAsync("v").WaitAsync(Limit)).Select(static u => (u.Snapshot.Name, u.HeldBytes)));
     }
 
     [Fact]
@@ -172,10 +172,10 @@ public sealed class SnapshotTests
         VolumeException refusal = await Assert.ThrowsAsync<VolumeException>(() => world.Pool.OpenAsync("v").WaitAsync(Limit));
         Assert.Contains("cairn volume restore", refusal.Message, StringComparison.Ordinal);
         world.DecideAll(static _ => Fate.Answer);
-        VolumeSnapshot before = await world.Pool.RestoreSnapshotAsync("v", "s").WaitAsync(Limit);
+        VolumeSnapshot before = await world.Pool.Snapshots.RestoreAsync("v", "s").WaitAsync(Limit);
         world.Time.Advance(TimeSpan.FromSeconds(1));
         Assert.Equal(1, (await ReadAsync(await world.Pool.OpenAsync("v").WaitAsync(Limit)))[0]);
-        await world.Pool.RestoreSnapshotAsync("v", before.Label).WaitAsync(Limit);
+        await world.Pool.Snapshots.RestoreAsync("v", before.Label).WaitAsync(Limit);
         Assert.Equal(2, (await ReadAsync(await world.Pool.OpenAsync("v").WaitAsync(Limit)))[0]);
     }
 
@@ -185,12 +185,12 @@ public sealed class SnapshotTests
         await using (Volume volume = await world.CreateAsync(ObjectSize))
         {
             await volume.WriteAsync(0, Bytes(1, Block)).AsTask().WaitAsync(Limit);
-            await world.Pool.CreateSnapshotAsync("v", "s").WaitAsync(Limit);
+            await world.Pool.Snapshots.CreateAsync("v", "s").WaitAsync(Limit);
             await volume.WriteAsync(0, Bytes(2, Block)).AsTask().WaitAsync(Limit);
         }
 
         world.DecideAll(static op => op.Steps is [RestoreOp] ? Fate.RefuseAsTooLarge : Fate.Answer);
-        await Assert.ThrowsAsync<CairnException>(() => world.Pool.RestoreSnapshotAsync("v", "s").WaitAsync(Limit));
+        await Assert.ThrowsAsync<CairnException>(() => world.Pool.Snapshots.RestoreAsync("v", "s").WaitAsync(Limit));
     }
 
     internal static byte[] Bytes(byte value, int count)
@@ -255,13 +255,13 @@ public sealed class SnapshotTests
                     break;
                 case 6 or 7:
                     Log("snapshot");
-                    VolumeSnapshot made = await world.Pool.CreateSnapshotAsync(_name);
+                    VolumeSnapshot made = await world.Pool.Snapshots.CreateAsync(_name);
                     _snapshots[_name].Add((made.Label, made.Id, [.. now]));
                     break;
                 case 8 when Any() is { } origin:
                     string clone = $"c{_now.Count}";
                     Log($"clone {_name}@{origin.Label} {clone}");
-                    await world.Pool.CloneAsync(_name, origin.Label, clone);
+                    await world.Pool.Clones.CreateAsync(_name, origin.Label, clone);
                     (_now[clone], _snapshots[clone]) = ([.. origin.Then], []);
                     await SwitchAsync(clone);
                     break;
@@ -269,7 +269,7 @@ public sealed class SnapshotTests
                     Log($"restore {_name}@{target.Label}");
                     world.Time.Advance(TimeSpan.FromSeconds(1));
                     await _volume!.DisposeAsync();
-                    VolumeSnapshot before = await world.Pool.RestoreSnapshotAsync(_name, target.Label);
+                    VolumeSnapshot before = await world.Pool.Snapshots.RestoreAsync(_name, target.Label);
                     _snapshots[_name].Add((before.Label, before.Id, [.. now]));
                     _now[_name] = [.. target.Then];
                     await SwitchAsync(_name);
@@ -288,7 +288,7 @@ public sealed class SnapshotTests
                     if (random.Next(2) == 0)
                     {
                         Log("flatten");
-                        await world.Pool.FlattenAsync(_name);
+                        await world.Pool.Clones.FlattenAsync(_name);
                     }
 
                     await SwitchAsync(_now.Keys.ElementAt(random.Next(_now.Count)));
@@ -313,7 +313,7 @@ public sealed class SnapshotTests
         {
             try
             {
-                await world.Pool.RemoveSnapshotsAsync(_name, [snapshot]);
+                await world.Pool.Snapshots.RemoveAsync(_name, [snapshot]);
                 Log($"remove {_name}@{snapshot}");
                 return true;
             }
@@ -338,7 +338,7 @@ public sealed class SnapshotTests
             Same(_now[name], await ReadAsync(now), name);
             for (int i = 0; i < all.Length; i++)
             {
-                await using Volume then = await world.Pool.OpenSnapshotAsync(name, all[i].Label);
+                await using Volume then = await world.Pool.Snapshots.OpenAsync(name, all[i].Label);
                 Same(all[i].Then, await ReadAsync(then), $"{name}@{all[i].Label}");
                 await CheckChangesAsync(now, all[i], _now[name]);
                 if (i > 0)

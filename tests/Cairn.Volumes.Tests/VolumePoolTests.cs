@@ -81,15 +81,15 @@ public sealed class VolumePoolTests
         VolumeInfo made = await world.Pool.CreateAsync("db", 1 << 20).WaitAsync(Limit);
         await world.Pool.RemoveAsync("db").WaitAsync(Limit);
         Assert.Empty(await world.Pool.ListAsync().ToListAsync());
-        Assert.Equal(made, Assert.Single(world.Pool.Trash).Volume);
+        Assert.Equal(made, Assert.Single(world.Pool.Trash.Volumes).Volume);
 
         await world.Pool.CreateAsync("db", 4096).WaitAsync(Limit);
-        await Assert.ThrowsAsync<VolumeExistsException>(() => world.Pool.RestoreAsync("db").WaitAsync(Limit));
-        Assert.Single(world.Pool.Trash);
-        await world.Pool.RestoreAsync("db", "db.old").WaitAsync(Limit);
+        await Assert.ThrowsAsync<VolumeExistsException>(() => world.Pool.Trash.RestoreAsync("db").WaitAsync(Limit));
+        Assert.Single(world.Pool.Trash.Volumes);
+        await world.Pool.Trash.RestoreAsync("db", "db.old").WaitAsync(Limit);
         Assert.Equal(made with { Name = "db.old" }, await world.Pool.GetAsync("db.old").WaitAsync(Limit));
-        Assert.Empty(world.Pool.Trash);
-        await Assert.ThrowsAsync<VolumeNotFoundException>(() => world.Pool.RestoreAsync("db").WaitAsync(Limit));
+        Assert.Empty(world.Pool.Trash.Volumes);
+        await Assert.ThrowsAsync<VolumeNotFoundException>(() => world.Pool.Trash.RestoreAsync("db").WaitAsync(Limit));
     }
 
     [Fact]
@@ -104,7 +104,7 @@ public sealed class VolumePoolTests
         };
         await world.Pool.RemoveAsync("db").WaitAsync(Limit);
         Assert.Empty(await world.Pool.ListAsync().ToListAsync());
-        Assert.Equal(2 * ObjectSize, (await world.Pool.RestoreAsync("db").WaitAsync(Limit)).Size);
+        Assert.Equal(2 * ObjectSize, (await world.Pool.Trash.RestoreAsync("db").WaitAsync(Limit)).Size);
     }
 
     [Fact]

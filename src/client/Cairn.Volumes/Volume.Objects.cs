@@ -8,10 +8,10 @@ namespace Cairn.Volumes;
 /// <summary>How a volume's bytes lie in its objects.</summary>
 public sealed partial class Volume
 {
-    private const int SectorBytes = 4096;
+    internal const int SectorBytes = 4096;
 
     /// <summary>Objects of one large operation that are worked on at a time.</summary>
-    private const int ObjectsAtATime = 32;
+    internal const int ObjectsAtATime = 32;
 
     private const int ZeroBytes = 1 << 20;
 
@@ -45,9 +45,12 @@ public sealed partial class Volume
     /// <summary>As long as the volume's limits want it.</summary>
     internal ValueTask WaitForTurnAsync(long bytes) => _throttle.IsOff ? ValueTask.CompletedTask : _throttle.WaitAsync(bytes);
 
-    private long InObject(long offset) => offset & ((1L << _shift) - 1);
+    private ValueTask<VolumePiece> ReadBelowAsync(long offset, int length) =>
+        Parent?.ReadAsync(offset, length) ?? ValueTask.FromResult(new VolumePiece(null, length));
 
-    private long CountObjects(long size) => (size + (1L << _shift) - 1) >> _shift;
+    internal long InObject(long offset) => offset & ((1L << _shift) - 1);
+
+    internal long CountObjects(long size) => (size + (1L << _shift) - 1) >> _shift;
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<int> ReadCoreAsync(long offset, Memory<byte> destination)
@@ -136,7 +139,9 @@ public sealed partial class Volume
             await WaitForTurnAsync(0).ConfigureAwait(false);
             await _hold.EnsureAsync(offset >> _shift, (end - 1) >> _shift).ConfigureAwait(false);
             await Parallel.ForEachAsync(
-                Parent is null ? _hold.ExistingAsync(offset >> _shift, CountObjects(end)) : ShownInAsync(Parent, offset, end),
+                Parent is null
+                    ? _hold.ExistingAsync(offset >> _shift, CountObjects(end))
+                    : CloneLayer.ShownInAsync(Parent, offset, end),
                 new ParallelOptions { MaxDegreeOfParallelism = ObjectsAtATime },
                 (number, _) => ClearObjectAsync(number, offset, end, isAdvice)).ConfigureAwait(false);
         }
@@ -163,7 +168,7 @@ public sealed partial class Volume
 
     private async ValueTask ClearObjectCoreAsync(long number, long from, long to, bool isAdvice)
     {
-        if (await TryHideAsync(number, from, to, isAdvice).ConfigureAwait(false))
+        if (await CloneLayer.TryHideAsync(number, from, to, isAdvice).ConfigureAwait(false))
         {
             return;
         }
@@ -185,7 +190,7 @@ public sealed partial class Volume
     {
         if (Parent is not null)
         {
-            return WriteOverParentAsync(offset, data);
+            return CloneLayer.WriteOverParentAsync(offset, data);
         }
 
         long number = offset >> _shift;
@@ -193,13 +198,13 @@ public sealed partial class Volume
         return ChangeAsync(number, new WriteOp((ulong)InObject(offset), data));
     }
 
-    private ValueTask ChangeAsync(long number, ObjectOp step, bool isAdvice = false) => ChangeAsync(number, [step], isAdvice);
+    internal ValueTask ChangeAsync(long number, ObjectOp step, bool isAdvice = false) => ChangeAsync(number, [step], isAdvice);
 
     /// <summary>Applies steps to an object, all or none, however often it has to be tried.</summary>
     /// <param name="isAdvice">It is not worth waiting until a full pool has room.</param>
     /// <exception cref="NoSpaceException">The pool is full, and it is advice.</exception>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
-    private async ValueTask ChangeAsync(long number, IReadOnlyList<ObjectOp> steps, bool isAdvice = false)
+    internal async ValueTask ChangeAsync(long number, IReadOnlyList<ObjectOp> steps, bool isAdvice = false)
     {
         while (true)
         {

@@ -1,7 +1,8 @@
-using System.Runtime.CompilerServices;
 using Cairn.Client;
 using Cairn.Maps.Namespaces;
+using Cairn.Volumes.Clones;
 using Cairn.Volumes.Directory;
+using Cairn.Volumes.Extents;
 using Cairn.Volumes.Writing;
 
 namespace Cairn.Volumes;
@@ -45,12 +46,14 @@ public sealed partial class Volume : IAsyncDisposable
         _closed = closed;
         _shift = int.Log2(info.ObjectSize);
         _patience = new Patience(time);
-        _roomToBringUp = new SemaphoreSlim(Math.Max(1, BroughtUpBytesMax / info.ObjectSize));
         _hold = new VolumeHold(writers, () => CountObjects(Info.Reach), _patience, isShared);
         _throttle = new Throttle(time);
         _throttle.Set(info.Limits);
         IsReadOnly = isReadOnly;
         IsShared = isShared;
+        CloneLayer = new CloneLayer(this, data, _hold);
+        Extents = new ExtentMap(this, data, _hold);
+        Changes = new ChangeMap(this, data, _hold);
     }
 
     /// <summary>What is known of it. Who resizes or renames it elsewhere is heard within a second or two.</summary>
@@ -75,6 +78,21 @@ public sealed partial class Volume : IAsyncDisposable
     /// <summary>Completes when another process has taken the volume over. Nothing that is written here is applied from then on: writes
     /// fail with <see cref="VolumeTakenException"/>.</summary>
     public Task Lost => _hold.Lost;
+
+    /// <summary>Null: it has none, or none any more.</summary>
+    internal ParentLayer? Parent { get; init; }
+
+    /// <summary>What it showed of its parent at a snapshot; null: it never had one, or nothing needs it any more.</summary>
+    internal Func<long, CancellationToken, Task<ParentLayer?>>? ParentAt { get; init; }
+
+    /// <summary>Makes it independent of its parent while it is in use; null: nobody does.</summary>
+    internal Independence? Independence { get; init; }
+
+    internal CloneLayer CloneLayer { get; }
+
+    internal ExtentMap Extents { get; }
+
+    internal ChangeMap Changes { get; }
 
     /// <summary>Reads into the caller's memory.</summary>
     /// <returns>Bytes read: fewer than asked, or none, where the volume ends.</returns>
@@ -129,6 +147,28 @@ public sealed partial class Volume : IAsyncDisposable
             : Cancellable(allocate ? WriteStoredZeroesAsync(offset, length) : ClearCoreAsync(offset, length), cancellationToken);
     }
 
+    /// <summary>
+    /// Which parts of a range hold data, in order and without gaps. Neighbours differ. What is written meanwhile is seen or not.
+    /// </summary>
+    public IAsyncEnumerable<VolumeExtent> MapAsync(
+        long offset, long length, CancellationToken cancellationToken = default) =>
+        Extents.MapAsync(offset, length, cancellationToken);
+
+    /// <summary>
+    /// Which parts of a range may differ from what they were at an earlier snapshot, exact to 4 KiB, in order and with gaps. It reads no
+    /// data, and
+    /// costs as much as there is of changes. As the volume is now, it sees what is written meanwhile or not.
+    /// </summary>
+    /// <param name="since">The snapshot's number: see <see cref="VolumeSnapshot.Id"/>. Null: all that the volume holds.</param>
+    /// <param name="offset">Where to begin.</param>
+    /// <param name="length">How far to go.</param>
+    /// <param name="cancellationToken">Ends it.</param>
+    /// <returns>Neighbours of the same kind are one. What is not data is zero now, and may have been data then.</returns>
+    /// <exception cref="SnapshotNotFoundException">There is no such snapshot any more.</exception>
+    public IAsyncEnumerable<VolumeExtent> MapChangesAsync(
+        long? since, long offset, long length, CancellationToken cancellationToken = default) =>
+        Changes.MapChangesAsync(since, offset, length, cancellationToken);
+
     /// <summary>Takes the volume now, as else the first write does.</summary>
     /// <param name="objection">See <see cref="IVolumeWriters.TakeAsync"/>.</param>
     /// <exception cref="VolumeTakenException">It was taken from this process before, or something speaks against taking it.</exception>
@@ -161,6 +201,13 @@ public sealed partial class Volume : IAsyncDisposable
     {
         Volatile.Write(ref _info, info);
         _throttle.Set(info.Limits);
+    }
+
+    /// <summary>To be called when all writes have ended.</summary>
+    private async ValueTask EndClonesAsync()
+    {
+        await (Independence?.EndAsync() ?? Task.CompletedTask).ConfigureAwait(false);
+        await (Parent?.DisposeAsync() ?? ValueTask.CompletedTask).ConfigureAwait(false);
     }
 
     private void CheckChange(long offset, long length)

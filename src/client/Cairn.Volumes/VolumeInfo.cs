@@ -30,7 +30,7 @@ public sealed record VolumeInfo
     internal string Namespace => VolumeNames.NamespaceOf(Id);
 
     /// <summary>
-    /// It is being made what it was at a snapshot, and nobody can open it: see <see cref="VolumePool.RestoreSnapshotAsync"/>.
+    /// It is being made what it was at a snapshot, and nobody can open it: see <see cref="VolumeSnapshots.RestoreAsync"/>.
     /// </summary>
     public bool IsBeingRestored { get; init; }
 

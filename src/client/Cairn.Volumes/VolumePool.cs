@@ -2,12 +2,13 @@ using Cairn.Client;
 using Cairn.Volumes.Clones;
 using Cairn.Volumes.Directory;
 using Cairn.Volumes.Format;
+using Cairn.Volumes.Snapshots;
 using Cairn.Volumes.Writing;
 
 namespace Cairn.Volumes;
 
 /// <summary>The volumes of a pool. Thread-safe; one serves a process.</summary>
-public sealed partial class VolumePool
+public sealed class VolumePool
 {
     /// <summary>Disks are read and written in blocks of this size: a volume has a whole number of them.</summary>
     public const int BlockBytes = 4096;
@@ -21,23 +22,41 @@ public sealed partial class VolumePool
     private const int ObjectBytesMin = 64 << 10;
     private const int ObjectBytesMax = 32 << 20;
 
-    private readonly VolumeDirectory _directory;
     private readonly OpenVolumes _open;
-    private readonly TimeProvider _time;
-    private readonly IVolumeCluster _cluster;
 
     internal VolumePool(PoolContext pool, IVolumeCluster cluster, TimeProvider time)
     {
-        _directory = new VolumeDirectory(pool);
-        _open = new OpenVolumes(_directory, time);
-        _cluster = cluster;
-        _time = time;
+        Directory = new VolumeDirectory(pool);
+        _open = new OpenVolumes(Directory, time);
+        Cluster = cluster;
+        Time = time;
+        SnapshotRecords = new SnapshotDirectory(Directory);
+        Snapshots = new VolumeSnapshots(this);
+        Clones = new VolumeClones(this);
+        Trash = new VolumeTrash(this);
     }
 
     /// <summary>The pool's name.</summary>
-    public string Name => _directory.Pool.PoolName;
+    public string Name => Directory.Pool.PoolName;
 
-    internal long Id => _directory.Pool.PoolId;
+    /// <summary>Manages the snapshots of the volumes.</summary>
+    public VolumeSnapshots Snapshots { get; }
+
+    /// <summary>Manages volumes that begin as a snapshot of another.</summary>
+    public VolumeClones Clones { get; }
+
+    /// <summary>Holds the volumes that were removed.</summary>
+    public VolumeTrash Trash { get; }
+
+    internal long Id => Directory.Pool.PoolId;
+
+    internal VolumeDirectory Directory { get; }
+
+    internal SnapshotDirectory SnapshotRecords { get; }
+
+    internal IVolumeCluster Cluster { get; }
+
+    internal TimeProvider Time { get; }
 
     /// <summary>Opens a pool for its volumes.</summary>
     /// <exception cref="PoolNotFoundException">There is none.</exception>
@@ -74,9 +93,9 @@ public sealed partial class VolumePool
             Name = name,
             Size = (ulong)RoundSize(size),
             ObjectSize = (uint)objectSize,
-            CreatedUnixMs = _time.GetUtcNow().ToUnixTimeMilliseconds(),
+            CreatedUnixMs = Time.GetUtcNow().ToUnixTimeMilliseconds(),
         };
-        await _directory.AddAsync(record, cancellationToken).ConfigureAwait(false);
+        await Directory.AddAsync(record, cancellationToken).ConfigureAwait(false);
         return StoredVolume.ToInfo(record, Name);
     }
 
@@ -84,7 +103,7 @@ public sealed partial class VolumePool
     public async IAsyncEnumerable<VolumeInfo> ListAsync(
         [System.Runtime.CompilerServices.EnumeratorCancellation] CancellationToken cancellationToken = default)
     {
-        await foreach (StoredVolume volume in _directory.ListAsync(cancellationToken).ConfigureAwait(false))
+        await foreach (StoredVolume volume in Directory.ListAsync(cancellationToken).ConfigureAwait(false))
         {
             yield return volume.ToInfo(Name);
         }
@@ -93,15 +112,15 @@ public sealed partial class VolumePool
     /// <summary>What is known of a volume.</summary>
     /// <exception cref="VolumeNotFoundException">There is none of this name.</exception>
     public async Task<VolumeInfo> GetAsync(string name, CancellationToken cancellationToken = default) =>
-        (await _directory.GetAsync(name, cancellationToken).ConfigureAwait(false)).ToInfo(Name);
+        (await Directory.GetAsync(name, cancellationToken).ConfigureAwait(false)).ToInfo(Name);
 
     /// <inheritdoc cref="GetAsync"/>
     internal async Task<VolumeInfo> GetByIdAsync(string id, CancellationToken cancellationToken) =>
-        (await _directory.ReadAsync([id], cancellationToken).ConfigureAwait(false)).GetValueOrDefault(id)?.ToInfo(Name)
+        (await Directory.ReadAsync([id], cancellationToken).ConfigureAwait(false)).GetValueOrDefault(id)?.ToInfo(Name)
         ?? throw new VolumeNotFoundException($"volume {id} is no more in pool '{Name}'");
 
     /// <summary>Who writes a volume now, for people, such as "client.host1 on host1"; empty: nobody.</summary>
-    public string WriterOf(VolumeInfo volume) => _cluster.WritersOf(volume.Id).OtherWriter ?? "";
+    public string WriterOf(VolumeInfo volume) => Cluster.WritersOf(volume.Id).OtherWriter ?? "";
 
     /// <summary>Opens a volume. That takes it from nobody: the first write does.</summary>
     /// <exception cref="VolumeNotFoundException">There is none of this name.</exception>
@@ -119,10 +138,10 @@ public sealed partial class VolumePool
 
     internal async Task<Volume> OpenAsync(string name, bool readOnly, bool isShared, CancellationToken cancellationToken)
     {
-        StoredVolume stored = await _directory.GetAsync(name, cancellationToken).ConfigureAwait(false);
+        StoredVolume stored = await Directory.GetAsync(name, cancellationToken).ConfigureAwait(false);
         stored.RequireUnderstood();
         string id = stored.Record.Id;
-        ParentLayer? parent = await OpenParentAsync(
+        ParentLayer? parent = await Clones.OpenParentAsync(
             stored.Record, stored.Record.Parent?.Size ?? 0, cancellationToken).ConfigureAwait(false);
         if (parent is not null && isShared)
         {
@@ -133,17 +152,17 @@ public sealed partial class VolumePool
         Volume? volume = null;
         volume = new Volume(
             stored.ToInfo(Name),
-            VolumeNames.DataOf(_directory.Pool, id),
+            VolumeNames.DataOf(Directory.Pool, id),
             new CheckedWriters(
-                _cluster.WritersOf(id, isShared), () => FindObjectionAsync(stored.Record, parent), () => volume!.Lose()),
-            _time,
+                Cluster.WritersOf(id, isShared), () => FindObjectionAsync(stored.Record, parent), () => volume!.Lose()),
+            Time,
             readOnly,
             _open.Remove,
             isShared)
         {
             Parent = parent,
-            ParentAt = stored.Record.Parent is null ? null : (snapshot, ct) => OpenParentAtAsync(id, snapshot, ct),
-            Independence = parent is null ? null : new Independence(_time, ct => LeaveParentAsync(volume!, ct)),
+            ParentAt = stored.Record.Parent is null ? null : (snapshot, ct) => Clones.OpenParentAtAsync(id, snapshot, ct),
+            Independence = parent is null ? null : new Independence(Time, ct => Clones.LeaveParentAsync(volume!, ct)),
         };
         _open.Add(volume);
         return volume;
@@ -155,7 +174,7 @@ public sealed partial class VolumePool
     public Task RenameAsync(string name, string newName, CancellationToken cancellationToken = default)
     {
         VolumeNames.Check(newName);
-        return _directory.RenameAsync(name, newName, cancellationToken);
+        return Directory.RenameAsync(name, newName, cancellationToken);
     }
 
     /// <summary>Sets how much of the cluster a volume may take. Who serves it obeys within a second or two.</summary>
@@ -163,7 +182,7 @@ public sealed partial class VolumePool
     {
         ArgumentOutOfRangeException.ThrowIfNegative(limits.OperationsPerSecond);
         ArgumentOutOfRangeException.ThrowIfNegative(limits.BytesPerSecond);
-        VolumeRecord changed = await _directory.ChangeAsync(
+        VolumeRecord changed = await Directory.ChangeAsync(
             name,
             record =>
             {
@@ -184,7 +203,7 @@ public sealed partial class VolumePool
         string name, long size, bool allowShrink = false, CancellationToken cancellationToken = default)
     {
         size = RoundSize(size);
-        VolumeRecord now = (await _directory.GetAsync(name, cancellationToken).ConfigureAwait(false)).Record;
+        VolumeRecord now = (await Directory.GetAsync(name, cancellationToken).ConfigureAwait(false)).Record;
         if (size < (long)now.Size && !allowShrink)
         {
             throw new VolumeException(
@@ -202,17 +221,64 @@ public sealed partial class VolumePool
         return StoredVolume.ToInfo(changed, Name);
     }
 
+    /// <summary>
+    /// Puts a volume into the trash, whatever its size at once. The cluster removes its data by itself when the time is over.
+    /// </summary>
+    /// <param name="name">Its name.</param>
+    /// <param name="keep">
+    /// Says how long it can be restored, by the cluster's own time. Zero removes it for good. Null means
+    /// <see cref="VolumeTrash.TrashTime"/>.
+    /// </param>
+    /// <param name="cancellationToken">Ends the wait; it may be removed all the same.</param>
+    /// <exception cref="VolumeException">Somebody writes it.</exception>
+    public Task RemoveAsync(string name, TimeSpan? keep = null, CancellationToken cancellationToken = default) =>
+        Trash.AddAsync(name, keep, cancellationToken);
+
+    /// <summary>
+    /// Takes a volume from whoever writes it: nothing more of theirs is applied. The next who writes has it. If nobody writes it, clients
+    /// that had it once may write on, even if nobody can tell whether they know what others have written since.
+    /// </summary>
+    public async Task ReleaseAsync(string name, CancellationToken cancellationToken = default) =>
+        await Cluster.FenceOffAsync(
+            (await Directory.GetAsync(name, cancellationToken).ConfigureAwait(false)).Record.Id, cancellationToken).ConfigureAwait(false);
+
     /// <summary>Tells the open volumes what somebody changed a moment ago, which else takes a second.</summary>
     internal Task UpdateAsync() => _open.UpdateAsync(CancellationToken.None);
+
+    /// <summary>Changes a volume's size in its record: snapshots keep the one that they have.</summary>
+    internal async Task<VolumeRecord> ChangeSizeAsync(string name, Action<VolumeRecord> change, CancellationToken cancellationToken)
+    {
+        await Directory.Pool.RefreshAsync(cancellationToken).ConfigureAwait(false);
+        return await Directory.ChangeAsync(
+            name,
+            record => SizeHistory.Change(record, SnapshotsOf(record.Id), r =>
+            {
+                change(r);
+                if (r.Parent is { } parent)
+                {
+                    parent.Size = Math.Min(parent.Size, r.Size); // What is cut off does not come back when it grows.
+                }
+            }),
+            cancellationToken).ConfigureAwait(false);
+    }
+
+    internal PoolContext DataOf(StoredVolume volume) => VolumeNames.DataOf(Directory.Pool, volume.Record.Id);
+
+    /// <summary>Numbers of a volume's snapshots, ascending, as this client has heard last.</summary>
+    internal ulong[] SnapshotsOf(string id) => [.. VolumeNames.DataOf(Directory.Pool, id).GetSnapshots().Select(static s => (ulong)s.Id)];
+
+    internal VolumePool InPool(long pool) => pool != Id && Directory.Pool.InPool(pool) is var other
+        ? new VolumePool(other, Cluster.InPool(other), Time)
+        : this;
 
     /// <summary>Makes a volume end earlier, and removes what lies behind: only then it can grow again without showing it.</summary>
     private async Task CutAsync(string name, long size, CancellationToken cancellationToken)
     {
-        StoredVolume stored = await _directory.GetAsync(name, cancellationToken).ConfigureAwait(false);
+        StoredVolume stored = await Directory.GetAsync(name, cancellationToken).ConfigureAwait(false);
         stored.RequireUnderstood();
         RequireUnused(name, stored.Record.Id, "made smaller");
         await using Volume volume = new(
-            stored.ToInfo(Name), DataOf(stored), _cluster.WritersOf(stored.Record.Id), _time, isReadOnly: false, static _ => { });
+            stored.ToInfo(Name), DataOf(stored), Cluster.WritersOf(stored.Record.Id), Time, isReadOnly: false, static _ => { });
         await volume.TakeAsync(_ => FindUse(name, stored.Record.Id, "made smaller")).ConfigureAwait(false);
         VolumeRecord cut = await ChangeSizeAsync(
             name,
@@ -231,7 +297,7 @@ public sealed partial class VolumePool
     /// <returns>Why nobody who opened the volume by this record may begin to write it; null: he may.</returns>
     private async Task<string?> FindObjectionAsync(VolumeRecord opened, ParentLayer? parent)
     {
-        VolumeRecord? now = (await _directory.FindAsync(opened.Id, CancellationToken.None).ConfigureAwait(false))?.Record;
+        VolumeRecord? now = (await Directory.FindAsync(opened.Id, CancellationToken.None).ConfigureAwait(false))?.Record;
         if (now is not null && ShownParent(now) is null && now.Restores == opened.Restores)
         {
             parent?.Leave(); // It became independent, as when a machine moves to another host while it is copied.
@@ -247,7 +313,7 @@ public sealed partial class VolumePool
         static VolumeParent? ShownParent(VolumeRecord record) => record.Parent is { Size: > 0 } parent ? parent : null;
     }
 
-    private void RequireUnused(string name, string id, string what)
+    internal void RequireUnused(string name, string id, string what)
     {
         if (FindUse(name, id, what) is { } why)
         {
@@ -256,7 +322,7 @@ public sealed partial class VolumePool
     }
 
     /// <returns>Null: nobody else writes the volume.</returns>
-    private string? FindUse(string name, string id, string what) => _cluster.WritersOf(id).OtherWriter is { } other
+    internal string? FindUse(string name, string id, string what) => Cluster.WritersOf(id).OtherWriter is { } other
         ? $"volume '{name}' is in use by {other}, and can't be {what}: 'cairn volume release' takes it from there"
         : null;
 

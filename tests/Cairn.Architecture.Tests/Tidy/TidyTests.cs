@@ -26,7 +26,7 @@ public sealed class TidyTests
     {
         var found = SourceFile.All.SelectMany(static f => f.Types()).GroupBy(static t => t.Type)
             .Select(static t => (Type: t.Key, Lines: t.Sum(static p => p.Lines)))
-            .Where(static t => t.Lines > Debts.LongTypes.GetValueOrDefault(t.Type, TypeLinesMax));
+            .Where(static t => t.Lines > TypeLinesMax);
         Assert.Empty(found);
     }
 
@@ -40,26 +40,18 @@ public sealed class TidyTests
     [Fact]
     public void No_two_files_of_the_product_have_one_name() => Assert.Empty(
         SourceFile.All.Where(static f => f.Path.StartsWith("src/", StringComparison.Ordinal) && f.Name != "Program.cs")
-            .GroupBy(static f => f.Name).Where(static f => f.Count() > 1 && !Debts.SharedNames.Contains(f.Key))
+            .GroupBy(static f => f.Name).Where(static f => f.Count() > 1)
             .Select(static f => string.Join(", ", f.Select(static s => s.Path))));
 
     /// <summary>A debt that is paid must not be made again.</summary>
     [Fact]
-    public void What_is_listed_as_a_debt_is_one()
-    {
-        Assert.All(Debts.LongTypes, static debt => Assert.True(
-            SourceFile.All.SelectMany(static f => f.Types()).Where(t => t.Type == debt.Key).Sum(static t => t.Lines) > TypeLinesMax,
-            $"{debt.Key} is short enough now"));
-        Assert.All(Debts.FoldersOfOneNamespace, static folder => Assert.Contains(
-            SourceFile.All, f => f.Folder == folder && f.Namespace is { } name && name != folder.Replace('/', '.')));
-        Assert.All(Debts.SharedNames, static name => Assert.True(
-            SourceFile.All.Count(f => f.Path.StartsWith("src/", StringComparison.Ordinal) && f.Name == name) > 1,
-            $"there is one {name} now"));
-    }
+    public void What_is_listed_as_a_debt_is_one() => Assert.All(Debts.FoldersOfOneNamespace, static folder => Assert.Contains(
+        SourceFile.All, f => f.Folder == folder && f.Namespace is { } name && name != folder.Replace('/', '.')));
 
     /// <summary>Libraries for applications bring their texts along; the build fails where one is missing.</summary>
     [Theory]
     [InlineData("Cairn.Client")]
+    [InlineData("Cairn.Volumes")]
     public void The_public_API_of_a_library_is_documented(string project)
     {
         string text = File.ReadAllText(ProjectFile.Under("src")[project]);

@@ -70,7 +70,7 @@ public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeC
             List<long> made = [];
             while (made.Count < 40)
             {
-                made.Add((await VolumePool.CreateSnapshotsAsync([(pool, "first"), (pool, "second")]))[0].Id);
+                made.Add((await VolumeSnapshots.CreateTogetherAsync([(pool, "first"), (pool, "second")]))[0].Id);
             }
 
             return made;
@@ -78,7 +78,7 @@ public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeC
 
         async Task<long> ReadAsync(string volume, long snapshot)
         {
-            await using Volume then = await pool.OpenSnapshotAsync(volume, $"{snapshot}");
+            await using Volume then = await pool.Snapshots.OpenAsync(volume, $"{snapshot}");
             byte[] number = new byte[sizeof(long)];
             await then.ReadAsync(0, number);
             return BitConverter.ToInt64(number);

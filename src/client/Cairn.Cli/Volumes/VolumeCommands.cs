@@ -105,11 +105,11 @@ internal static class VolumeCommands
     private static async Task<VolumeView> AddSnapshotsAsync(
         VolumeView view, VolumePool volumes, VolumeInfo volume, CancellationToken cancellationToken) => view with
         {
-            Parent = volume.IsClone ? await volumes.FindOriginAsync(volume, cancellationToken) : null,
-            Keep = [.. (await volumes.GetSnapshotRulesAsync(volume.Name, cancellationToken)).Select(static r => r.ToString())],
+            Parent = volume.IsClone ? await volumes.Clones.FindOriginAsync(volume, cancellationToken) : null,
+            Keep = [.. (await volumes.Snapshots.GetRulesAsync(volume.Name, cancellationToken)).Select(static r => r.ToString())],
             Snapshots =
             [
-                .. (await volumes.GetSnapshotUsageAsync(volume.Name, cancellationToken))
+                .. (await volumes.Snapshots.GetUsageAsync(volume.Name, cancellationToken))
                     .Select(static u => SnapshotView.Of(u.Snapshot, u.HeldBytes)),
             ],
         };

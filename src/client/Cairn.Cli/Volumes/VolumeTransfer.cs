@@ -33,8 +33,10 @@ internal static class VolumeTransfer
                 cli.Get(path).Volume,
                 async (volumes, name) =>
                 {
-                    VolumeSnapshot? at = cli.Get(path).Snapshot is { } snapshot ? await volumes.GetSnapshotAsync(name, snapshot, ct) : null;
-                    VolumeSnapshot? since = cli.Get(from) is { } earlier ? await volumes.GetSnapshotAsync(name, earlier, ct) : null;
+                    VolumeSnapshot? at = cli.Get(path).Snapshot is { } snapshot
+                        ? await volumes.Snapshots.GetAsync(name, snapshot, ct)
+                        : null;
+                    VolumeSnapshot? since = cli.Get(from) is { } earlier ? await volumes.Snapshots.GetAsync(name, earlier, ct) : null;
                     if (since is not null && since.Id >= (at?.Id ?? long.MaxValue))
                     {
                         throw new CliException($"snapshot {since} is not before {at}", ExitCode.Usage);

@@ -63,7 +63,7 @@ internal static class VolumeTrashCommands
                 {
                     IReadOnlyList<TrashView> trash =
                     [
-                        .. volumes.Trash.Select(static t => new TrashView(
+                        .. volumes.Trash.Volumes.Select(static t => new TrashView(
                             t.Volume.Pool, t.Volume.Name, t.Volume.Id, t.Volume.Size, t.Removed.ToUnixTimeMilliseconds(), t.IsGoing)),
                     ];
                     cli.Show(trash, output => TrashView.WriteTable(output, trash));
@@ -86,7 +86,7 @@ internal static class VolumeTrashCommands
                 cli.Get(path),
                 async (volumes, name) =>
                 {
-                    VolumeInfo back = await volumes.RestoreAsync(name, cli.Get(newName), ct);
+                    VolumeInfo back = await volumes.Trash.RestoreAsync(name, cli.Get(newName), ct);
                     VolumeCommands.Show(cli, back, $"volume {back} is back");
                 },
                 ct));
@@ -101,7 +101,7 @@ internal static class VolumeTrashCommands
                 cli.Get(path),
                 async (volumes, name) =>
                 {
-                    await volumes.PurgeAsync(name, ct);
+                    await volumes.Trash.PurgeAsync(name, ct);
                     cli.Output.WriteLine($"the data of {cli.Get(path)} is being removed");
                 },
                 ct));

@@ -185,7 +185,7 @@ internal sealed class Exports(
             }
 
             Volume volume = await (info.Snapshot.Length > 0
-                ? pool.OpenSnapshotAsync(info.Name, info.Snapshot, cancellationToken)
+                ? pool.Snapshots.OpenAsync(info.Name, info.Snapshot, cancellationToken)
                 : pool.OpenAsync(info.Name, isReadOnly, isToShare, cancellationToken)).ConfigureAwait(false);
             Export opened = new(pool, volume) { Users = 1 };
             lock (_lock)
@@ -254,13 +254,13 @@ internal sealed class Exports(
     /// <param name="volume">Its name, and behind it perhaps "@" and a snapshot's.</param>
     private static async Task<VolumeInfo> FindInfoAsync(VolumePool pool, string volume, CancellationToken cancellationToken) =>
         volume.Split('@', 2) is [var name, var snapshot]
-            ? (await pool.GetSnapshotAsync(name, snapshot, cancellationToken).ConfigureAwait(false)).Volume
+            ? (await pool.Snapshots.GetAsync(name, snapshot, cancellationToken).ConfigureAwait(false)).Volume
             : await pool.GetAsync(volume, cancellationToken).ConfigureAwait(false);
 
     private static async Task<IReadOnlyList<KeyValuePair<string, long>>> FindEarlierAsync(
         VolumePool pool, VolumeInfo volume, CancellationToken cancellationToken) =>
         [
-            .. (await pool.ListSnapshotsAsync(volume.Name, cancellationToken).ConfigureAwait(false))
+            .. (await pool.Snapshots.ListAsync(volume.Name, cancellationToken).ConfigureAwait(false))
                 .TakeWhile(s => s.Label != volume.Snapshot).Select(static s => KeyValuePair.Create(s.Label, s.Id)),
         ];
 

@@ -66,7 +66,7 @@ internal sealed class Independence(TimeProvider time, Func<CancellationToken, Ta
             await foreach (long number in volume.Parent!.ListAsync(0, long.MaxValue, _ending.Token).ConfigureAwait(false))
             {
                 long begun = Stopwatch.GetTimestamp();
-                if (await volume.BringUpAsync(number).ConfigureAwait(false))
+                if (await volume.CloneLayer.BringUpAsync(number).ConfigureAwait(false))
                 {
                     TimeSpan rest = Stopwatch.GetElapsedTime(begun) * RestFactor;
                     await Task.Delay(rest > s_restMin ? rest : s_restMin, time, _ending.Token).ConfigureAwait(false);

@@ -93,7 +93,7 @@ internal sealed class ParentLayer(Volume parent, long shown) : IAsyncDisposable
                 int chunk = ObjectBitmap.ChunkOf(number);
                 long start = (long)chunk * ObjectBitmap.ChunkObjects;
                 int count = (int)Math.Min(Objects - start, ObjectBitmap.ChunkObjects);
-                _objects.Learn(chunk, await parent.FindShownAsync(start, count).ConfigureAwait(false));
+                _objects.Learn(chunk, await parent.CloneLayer.FindShownAsync(start, count).ConfigureAwait(false));
             }
 
             return _objects.MayExist(number);

@@ -42,11 +42,11 @@ internal static class OriginCommands
                 async (volumes, name) =>
                 {
                     VolumeSnapshot target = time is { } when
-                        ? await volumes.FindSnapshotAsync(name, when, ct)
-                        : await volumes.GetSnapshotAsync(name, of.Snapshot!, ct);
+                        ? await volumes.Snapshots.FindAsync(name, when, ct)
+                        : await volumes.Snapshots.GetAsync(name, of.Snapshot!, ct);
                     VolumeSnapshot before = null!;
                     await TransferProgress.RunAsync(
-                        cli, name, null, async count => before = await volumes.RestoreSnapshotAsync(name, target.Label, count, ct));
+                        cli, name, null, async count => before = await volumes.Snapshots.RestoreAsync(name, target.Label, count, ct));
                     RestoredView view = new($"{of.Volume}", target.Label, target.Created.ToUnixTimeMilliseconds(), before.Label);
                     cli.Show(view, output => output.WriteLine(
                         $"volume {view.Volume} is what it was at {SnapshotView.LocalTime(view.CreatedUnixMs)} ({view.Snapshot}); "
@@ -83,7 +83,7 @@ internal static class OriginCommands
             await using CairnClient client = await cli.Quorum.WatchAsync(CairnClient.ConnectAsync(new CairnClientOptions(cli.Config), ct));
             VolumePool volumes = await VolumePool.OpenAsync(client, from.Volume.Pool, ct);
             VolumePool into = to.Pool == from.Volume.Pool ? volumes : await VolumePool.OpenAsync(client, to.Pool, ct);
-            VolumeInfo clone = await volumes.CloneAsync(from.Volume.Name, from.Snapshot!, to.Name, into, ct);
+            VolumeInfo clone = await volumes.Clones.CreateAsync(from.Volume.Name, from.Snapshot!, to.Name, into, ct);
             VolumeCommands.Show(cli, clone, $"made volume {clone} of {from}");
         });
     }
@@ -101,7 +101,7 @@ internal static class OriginCommands
             cli.Get(path),
             async (volumes, name) =>
             {
-                await TransferProgress.RunAsync(cli, name, null, count => volumes.FlattenAsync(name, count, ct));
+                await TransferProgress.RunAsync(cli, name, null, count => volumes.Clones.FlattenAsync(name, count, ct));
                 VolumeInfo flat = await volumes.GetAsync(name, ct);
                 string rest = flat.IsClone ? ", but the snapshots that it had before need its parent until they are removed" : "";
                 VolumeCommands.Show(cli, flat, $"volume {cli.Get(path)} is independent{rest}");
@@ -135,7 +135,7 @@ internal static class OriginCommands
                 first.Volume,
                 async (volumes, name) =>
                 {
-                    VolumeSnapshot since = await volumes.GetSnapshotAsync(name, first.Snapshot!, ct);
+                    VolumeSnapshot since = await volumes.Snapshots.GetAsync(name, first.Snapshot!, ct);
                     await using Volume volume = await OpenAsync(volumes, name, second.Snapshot, ct);
                     List<ChangeExtentView> all = [];
                     await foreach (VolumeExtent extent in volume.MapChangesAsync(since.Id, 0, volume.Size, ct))
@@ -154,7 +154,7 @@ internal static class OriginCommands
     internal static Task<Volume> OpenAsync(VolumePool volumes, string name, string? snapshot, CancellationToken cancellationToken) =>
         snapshot is null
             ? volumes.OpenAsync(name, readOnly: true, cancellationToken)
-            : volumes.OpenSnapshotAsync(name, snapshot, cancellationToken);
+            : volumes.Snapshots.OpenAsync(name, snapshot, cancellationToken);
 }
 
 /// <summary>What became of a volume, and how to undo it.</summary>

@@ -46,7 +46,7 @@ internal static class VolumeSnapshotCommands
 
             IReadOnlyList<VolumeSnapshot> made = [];
             Task MakeAsync() => Task.Run(
-                async () => made = await VolumePool.CreateSnapshotsAsync(
+                async () => made = await VolumeSnapshots.CreateTogetherAsync(
                     [.. all.Select(v => (pools[v.Volume.Pool], v.Volume.Name))], all[0].Snapshot, ct),
                 ct);
             await (cli.Get(freeze) ? HostFreeze.WhileAsync([.. all.Select(static v => v.Volume)], MakeAsync, ct) : MakeAsync());
@@ -73,7 +73,7 @@ internal static class VolumeSnapshotCommands
                 cli.Get(path),
                 async (volumes, name) =>
                 {
-                    IReadOnlyList<VolumeSnapshot> snapshots = await volumes.ListSnapshotsAsync(name, ct);
+                    IReadOnlyList<VolumeSnapshot> snapshots = await volumes.Snapshots.ListAsync(name, ct);
                     IReadOnlyList<SnapshotView> all = [.. snapshots.Select(static s => SnapshotView.Of(s))];
                     cli.Show(all, output => SnapshotView.WriteTable(output, all));
                 },
@@ -91,7 +91,7 @@ internal static class VolumeSnapshotCommands
             foreach (IGrouping<VolumePath, SnapshotPath> of in cli.Get(paths).GroupBy(static p => p.Volume))
             {
                 string[] going = [.. of.Select(static p => p.Snapshot!).Distinct()];
-                await VolumeCommands.WithVolumesAsync(cli, of.Key, (volumes, name) => volumes.RemoveSnapshotsAsync(name, going, ct), ct);
+                await VolumeCommands.WithVolumesAsync(cli, of.Key, (volumes, name) => volumes.Snapshots.RemoveAsync(name, going, ct), ct);
                 cli.Output.WriteLine($"removed {string.Join(", ", of)}");
             }
         });
@@ -119,10 +119,10 @@ internal static class VolumeSnapshotCommands
                     string[] given = cli.Get(rules);
                     if (given.Length > 0)
                     {
-                        await volumes.SetSnapshotRulesAsync(name, given is [NoRules] ? [] : [.. given.Select(Parse)], ct);
+                        await volumes.Snapshots.SetRulesAsync(name, given is [NoRules] ? [] : [.. given.Select(Parse)], ct);
                     }
 
-                    ScheduleView view = ScheduleView.Of(cli.Get(path), await volumes.GetSnapshotRulesAsync(name, ct));
+                    ScheduleView view = ScheduleView.Of(cli.Get(path), await volumes.Snapshots.GetRulesAsync(name, ct));
                     cli.Show(view, output => output.WriteLine(view.Sentence));
                 },
                 ct));

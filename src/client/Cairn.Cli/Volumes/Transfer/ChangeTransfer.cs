@@ -60,7 +60,7 @@ internal static class ChangeTransfer
 
         if (header.To is { } to)
         {
-            await volumes.CreateSnapshotAsync(name, to, cancellationToken);
+            await volumes.Snapshots.CreateAsync(name, to, cancellationToken);
         }
 
         count.FileDone();
@@ -93,7 +93,7 @@ internal static class ChangeTransfer
             return;
         }
 
-        IReadOnlyList<VolumeSnapshot> snapshots = await volumes.ListSnapshotsAsync(name, cancellationToken);
+        IReadOnlyList<VolumeSnapshot> snapshots = await volumes.Snapshots.ListAsync(name, cancellationToken);
         if (header.To is { } to && snapshots.Any(s => s.Name == to))
         {
             throw new CliException($"volume {there} has a snapshot '{to}' already: these changes were applied before");
@@ -131,7 +131,7 @@ internal static class ChangeTransfer
             return !await now.MapChangesAsync(null, 0, now.Size, cancellationToken).AnyAsync(cancellationToken);
         }
 
-        await using Volume then = await volumes.OpenSnapshotAsync(name, since.Label, cancellationToken);
+        await using Volume then = await volumes.Snapshots.OpenAsync(name, since.Label, cancellationToken);
         return now.Size == then.Size && await now.MapChangesAsync(since.Id, 0, now.Size, cancellationToken).SelectMany(Cut)
             .SelectPipelinedAsync(PiecesInFlight, async piece =>
             {

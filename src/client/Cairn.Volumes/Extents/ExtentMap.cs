@@ -3,27 +3,28 @@ using System.Runtime.CompilerServices;
 using Cairn.Client;
 using Cairn.Objects;
 using Cairn.Volumes.Directory;
+using Cairn.Volumes.Writing;
 
-namespace Cairn.Volumes;
+namespace Cairn.Volumes.Extents;
 
-/// <summary>Where a volume holds data.</summary>
-public sealed partial class Volume
+/// <summary>Finds out where a volume holds data. Where a clone has no object of its own, it asks the clone's parent.</summary>
+internal sealed class ExtentMap(Volume volume, PoolContext data, VolumeHold hold)
 {
     /// <summary>Objects that are looked into together.</summary>
-    private const int MappedAtATime = 256;
+    public const int MappedAtATime = 256;
 
     /// <summary>Objects whose being there is asked for together: each time every PG has to answer.</summary>
-    private const int FoundAtATime = Writing.ObjectBitmap.ChunkObjects;
+    private const int FoundAtATime = ObjectBitmap.ChunkObjects;
 
-    /// <summary>
-    /// Which parts of a range hold data, in order and without gaps. Neighbours differ. What is written meanwhile is seen or not.
-    /// </summary>
+    private readonly int _shift = int.Log2(volume.Info.ObjectSize);
+
+    /// <inheritdoc cref="Volume.MapAsync"/>
     public async IAsyncEnumerable<VolumeExtent> MapAsync(
-        long offset, long length, [EnumeratorCancellation] CancellationToken cancellationToken = default)
+        long offset, long length, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         ArgumentOutOfRangeException.ThrowIfNegative(offset);
         ArgumentOutOfRangeException.ThrowIfNegative(length);
-        long end = Math.Min(offset + length, Size);
+        long end = Math.Min(offset + length, volume.Size);
         VolumeExtent last = new(offset, 0, false);
         BitArray exist = new(0);
         for (long first = offset >> _shift, found = first;
@@ -36,7 +37,7 @@ public sealed partial class Volume
             {
                 first = offset >> _shift;
                 found = Math.Min(((end - 1) >> _shift) + 1, first + FoundAtATime);
-                exist = await _hold.FindAsync(first, (int)(found - first)).ConfigureAwait(false);
+                exist = await hold.FindAsync(first, (int)(found - first)).ConfigureAwait(false);
             }
 
             foreach (VolumeExtent extent in await MapObjectsAsync(offset, next, exist, first).ConfigureAwait(false))
@@ -74,15 +75,15 @@ public sealed partial class Volume
         return (await Task.WhenAll(maps).ConfigureAwait(false)).SelectMany(static m => m);
     }
 
-    private async Task<IEnumerable<VolumeExtent>> MapObjectAsync(long start, long end)
+    public async Task<IEnumerable<VolumeExtent>> MapObjectAsync(long start, long end)
     {
         List<VolumeExtent> extents = [];
         long at = start;
         try
         {
-            long origin = start - InObject(start);
-            foreach (StoredRange stored in await _data.MapDataAsync(
-                VolumeNames.ObjectName(start >> _shift), (ulong)InObject(start), (ulong)(end - start),
+            long origin = start - volume.InObject(start);
+            foreach (StoredRange stored in await data.MapDataAsync(
+                VolumeNames.ObjectName(start >> _shift), (ulong)volume.InObject(start), (ulong)(end - start),
                 CancellationToken.None).ConfigureAwait(false))
             {
                 (long from, long to) = (Math.Max(at, origin + (long)stored.Offset), Math.Min(end, origin + (long)stored.End));
@@ -114,4 +115,8 @@ public sealed partial class Volume
             extents.Add(new VolumeExtent(from, to - from, isData));
         }
     }
+
+    private async Task<IEnumerable<VolumeExtent>> MapBelowAsync(long start, long end) => volume.Parent is { } parent
+        ? await parent.MapAsync(start, end - start).ConfigureAwait(false)
+        : [new VolumeExtent(start, end - start, false)];
 }

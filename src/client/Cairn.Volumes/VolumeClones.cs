@@ -6,10 +6,14 @@ using Cairn.Volumes.Snapshots;
 
 namespace Cairn.Volumes;
 
-/// <summary>Volumes that begin as a snapshot of another.</summary>
-public sealed partial class VolumePool
+/// <summary>Makes volumes that begin as a snapshot of another, and makes them independent. It is thread-safe.</summary>
+public sealed class VolumeClones
 {
     private const int ObjectsBroughtUpAtOnce = 16;
+
+    private readonly VolumePool _pool;
+
+    internal VolumeClones(VolumePool pool) => _pool = pool;
 
     /// <summary>
     /// Makes a volume that begins as a snapshot of another, at once, whatever its size. It can be written like any volume. What it has in
@@ -23,14 +27,14 @@ public sealed partial class VolumePool
     /// <param name="cancellationToken">Ends the wait; the volume may be made all the same.</param>
     /// <exception cref="VolumeExistsException">There is one of this name.</exception>
     /// <exception cref="VolumeNotFoundException">There is no such volume, or no such snapshot of it.</exception>
-    public async Task<VolumeInfo> CloneAsync(
+    public async Task<VolumeInfo> CreateAsync(
         string volume, string snapshot, string newName, VolumePool? into = null, CancellationToken cancellationToken = default)
     {
-        into ??= this;
+        into ??= _pool;
         VolumeNames.Check(newName);
-        StoredVolume parent = await _directory.GetAsync(volume, cancellationToken).ConfigureAwait(false);
+        StoredVolume parent = await _pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false);
         parent.RequireUnderstood(isAtSnapshot: true);
-        VolumeSnapshot origin = await FindSnapshotAsync(parent, snapshot, cancellationToken).ConfigureAwait(false);
+        VolumeSnapshot origin = await _pool.Snapshots.FindAsync(parent, snapshot, cancellationToken).ConfigureAwait(false);
         PastSize then = SizeHistory.At(parent.Record, (ulong)origin.Id);
         VolumeRecord record = new()
         {
@@ -38,41 +42,43 @@ public sealed partial class VolumePool
             Name = newName,
             Size = then.Size,
             ObjectSize = parent.Record.ObjectSize,
-            CreatedUnixMs = _time.GetUtcNow().ToUnixTimeMilliseconds(),
+            CreatedUnixMs = _pool.Time.GetUtcNow().ToUnixTimeMilliseconds(),
             Needs = { StoredVolume.NeedsParent },
-            Parent = new VolumeParent { Pool = Id, Id = parent.Record.Id, Snapshot = (ulong)origin.Id, Size = then.Size },
+            Parent = new VolumeParent { Pool = _pool.Id, Id = parent.Record.Id, Snapshot = (ulong)origin.Id, Size = then.Size },
         };
         SnapshotChild child = new() { Pool = into.Id, Id = record.Id };
 
         // First it is noted that the snapshot is needed, then the clone is made, then both are looked at again: whoever removes the
         // snapshot may have found no such clone until then, and forgotten it.
-        await Snapshots.ChangeAsync(
+        await _pool.SnapshotRecords.ChangeAsync(
             parent.Record.Id,
             (ulong)origin.Id,
             known =>
             {
                 known.Children.Add(child);
-                return known.Removing ? throw BeingRemoved(origin) : Task.CompletedTask;
+                return known.Removing ? throw VolumeSnapshots.BeingRemoved(origin) : Task.CompletedTask;
             },
             cancellationToken).ConfigureAwait(false);
         try
         {
-            await AdoptAsync(DataOf(parent), origin, cancellationToken).ConfigureAwait(false);
-            await into._directory.AddAsync(record, cancellationToken).ConfigureAwait(false);
-            await GetByIdAsync(parent.Record.Id, cancellationToken).ConfigureAwait(false);
-            await Snapshots.ChangeAsync(
+            await VolumeSnapshots.AdoptAsync(_pool.DataOf(parent), origin, cancellationToken).ConfigureAwait(false);
+            await into.Directory.AddAsync(record, cancellationToken).ConfigureAwait(false);
+            await _pool.GetByIdAsync(parent.Record.Id, cancellationToken).ConfigureAwait(false);
+            await _pool.SnapshotRecords.ChangeAsync(
                 parent.Record.Id,
                 (ulong)origin.Id,
                 known =>
                 {
                     known.ClonesMade++;
-                    return known.Removing || !known.Children.Contains(child) ? throw BeingRemoved(origin) : Task.CompletedTask;
+                    return known.Removing || !known.Children.Contains(child)
+                        ? throw VolumeSnapshots.BeingRemoved(origin)
+                        : Task.CompletedTask;
                 },
                 cancellationToken).ConfigureAwait(false);
         }
         catch (Exception e) when (e is VolumeException or CairnException { MayBeApplied: false })
         {
-            await into.WithdrawAsync(record.Id).ConfigureAwait(false);
+            await into.Clones.WithdrawAsync(record.Id).ConfigureAwait(false);
             await ForgetChildAsync(record.Parent, child).ConfigureAwait(false);
             throw;
         }
@@ -83,8 +89,8 @@ public sealed partial class VolumePool
     /// <summary>Takes a clone out of the directory that could not be made: nobody was told of it yet.</summary>
     private async Task WithdrawAsync(string id)
     {
-        while (await _directory.FindAsync(id, CancellationToken.None).ConfigureAwait(false) is { } made
-            && !await _directory.TryRemoveAsync(made, CancellationToken.None).ConfigureAwait(false))
+        while (await _pool.Directory.FindAsync(id, CancellationToken.None).ConfigureAwait(false) is { } made
+            && !await _pool.Directory.TryRemoveAsync(made, CancellationToken.None).ConfigureAwait(false))
         {
             // Somebody has just changed its record.
         }
@@ -99,18 +105,18 @@ public sealed partial class VolumePool
     /// <exception cref="VolumeException">Somebody writes it.</exception>
     public async Task FlattenAsync(string name, IProgress<long>? progress = null, CancellationToken cancellationToken = default)
     {
-        StoredVolume stored = await _directory.GetAsync(name, cancellationToken).ConfigureAwait(false);
-        RequireUnused(name, stored.Record.Id, "made independent now");
-        await using Volume volume = await OpenAsync(name, readOnly: false, cancellationToken).ConfigureAwait(false);
+        StoredVolume stored = await _pool.Directory.GetAsync(name, cancellationToken).ConfigureAwait(false);
+        _pool.RequireUnused(name, stored.Record.Id, "made independent now");
+        await using Volume volume = await _pool.OpenAsync(name, readOnly: false, cancellationToken).ConfigureAwait(false);
         if (volume.Parent is { } parent)
         {
-            await volume.TakeAsync(_ => FindUse(name, stored.Record.Id, "made independent now")).ConfigureAwait(false);
+            await volume.TakeAsync(_ => _pool.FindUse(name, stored.Record.Id, "made independent now")).ConfigureAwait(false);
             await Parallel.ForEachAsync(
                 parent.ListAsync(0, long.MaxValue, cancellationToken),
                 new ParallelOptions { MaxDegreeOfParallelism = ObjectsBroughtUpAtOnce, CancellationToken = cancellationToken },
                 async (number, _) =>
                 {
-                    await volume.BringUpAsync(number).ConfigureAwait(false);
+                    await volume.CloneLayer.BringUpAsync(number).ConfigureAwait(false);
                     progress?.Report(volume.Info.ObjectSize);
                 }).ConfigureAwait(false);
         }
@@ -122,46 +128,42 @@ public sealed partial class VolumePool
     public async Task<string?> FindOriginAsync(VolumeInfo clone, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(clone);
-        if ((await _directory.FindAsync(clone.Id, cancellationToken).ConfigureAwait(false))?.Record.Parent is not { } parent)
+        if ((await _pool.Directory.FindAsync(clone.Id, cancellationToken).ConfigureAwait(false))?.Record.Parent is not { } parent)
         {
             return null;
         }
 
-        VolumePool pool = InPool(parent.Pool);
-        return await pool._directory.FindAsync(parent.Id, cancellationToken).ConfigureAwait(false) is { } volume
-            ? $"{await pool.FindSnapshotAsync(volume, $"{parent.Snapshot}", cancellationToken).ConfigureAwait(false)}"
+        VolumePool pool = _pool.InPool(parent.Pool);
+        return await pool.Directory.FindAsync(parent.Id, cancellationToken).ConfigureAwait(false) is { } volume
+            ? $"{await pool.Snapshots.FindAsync(volume, $"{parent.Snapshot}", cancellationToken).ConfigureAwait(false)}"
             : null;
     }
 
-    private VolumePool InPool(long pool) => pool != Id && _directory.Pool.InPool(pool) is var other
-        ? new VolumePool(other, _cluster.InPool(other), _time)
-        : this;
-
     /// <param name="size">Of the parent, as much as shows.</param>
-    private async Task<ParentLayer?> OpenParentAsync(VolumeRecord record, ulong size, CancellationToken cancellationToken)
+    internal async Task<ParentLayer?> OpenParentAsync(VolumeRecord record, ulong size, CancellationToken cancellationToken)
     {
         if (record.Parent is not { } parent || size == 0)
         {
             return null;
         }
 
-        VolumePool pool = InPool(parent.Pool);
-        StoredVolume stored = await pool._directory.FindAsync(parent.Id, cancellationToken).ConfigureAwait(false)
+        VolumePool pool = _pool.InPool(parent.Pool);
+        StoredVolume stored = await pool.Directory.FindAsync(parent.Id, cancellationToken).ConfigureAwait(false)
             ?? throw new VolumeException($"volume '{record.Name}' is a clone, and its parent {parent.Id} is no more in pool '{pool.Name}'");
-        VolumeSnapshot snapshot = await pool.FindSnapshotAsync(stored, $"{parent.Snapshot}", cancellationToken).ConfigureAwait(false);
-        return new ParentLayer(await pool.OpenAtAsync(stored, snapshot, cancellationToken).ConfigureAwait(false), (long)size);
+        VolumeSnapshot snapshot = await pool.Snapshots.FindAsync(stored, $"{parent.Snapshot}", cancellationToken).ConfigureAwait(false);
+        return new ParentLayer(await pool.Snapshots.OpenAtAsync(stored, snapshot, cancellationToken).ConfigureAwait(false), (long)size);
     }
 
-    private async Task<ParentLayer?> OpenParentAtAsync(string id, long snapshot, CancellationToken cancellationToken) =>
-        (await _directory.FindAsync(id, cancellationToken).ConfigureAwait(false))?.Record is { } record
+    internal async Task<ParentLayer?> OpenParentAtAsync(string id, long snapshot, CancellationToken cancellationToken) =>
+        (await _pool.Directory.FindAsync(id, cancellationToken).ConfigureAwait(false))?.Record is { } record
             ? await OpenParentAsync(record, SizeHistory.At(record, (ulong)snapshot).ParentSize, cancellationToken).ConfigureAwait(false)
             : null;
 
     /// <summary>The clone has objects of its own for all that its parent has.</summary>
-    private async Task LeaveParentAsync(Volume clone, CancellationToken cancellationToken)
+    internal async Task LeaveParentAsync(Volume clone, CancellationToken cancellationToken)
     {
         VolumeParent? parent = null;
-        VolumeRecord after = await ChangeSizeAsync(
+        VolumeRecord after = await _pool.ChangeSizeAsync(
             clone.Info.Name,
             record =>
             {
@@ -174,11 +176,11 @@ public sealed partial class VolumePool
             cancellationToken).ConfigureAwait(false);
         if (parent is not null && after.Parent is null)
         {
-            await ForgetChildAsync(parent, new SnapshotChild { Pool = Id, Id = after.Id }).ConfigureAwait(false);
+            await ForgetChildAsync(parent, new SnapshotChild { Pool = _pool.Id, Id = after.Id }).ConfigureAwait(false);
         }
     }
 
-    private Task ForgetChildAsync(VolumeParent parent, SnapshotChild child) => InPool(parent.Pool).Snapshots.ChangeAsync(
+    private Task ForgetChildAsync(VolumeParent parent, SnapshotChild child) => _pool.InPool(parent.Pool).SnapshotRecords.ChangeAsync(
         parent.Id,
         parent.Snapshot,
         record =>
@@ -193,7 +195,7 @@ public sealed partial class VolumePool
     /// </summary>
     /// <param name="what">What is to be done to the snapshot, or the volume: "removed".</param>
     /// <exception cref="VolumeException">Others need it.</exception>
-    private async Task RequireNoClonesAsync(StoredVolume volume, SnapshotRecord snapshot, string what, CancellationToken cancellationToken)
+    internal async Task RequireNoClonesAsync(StoredVolume volume, SnapshotRecord snapshot, string what, CancellationToken cancellationToken)
     {
         List<string> clones = [];
         foreach (SnapshotChild child in snapshot.Children.ToArray())
@@ -201,7 +203,7 @@ public sealed partial class VolumePool
             VolumePool pool;
             try
             {
-                pool = InPool(child.Pool);
+                pool = _pool.InPool(child.Pool);
             }
             catch (PoolNotFoundException)
             {
@@ -209,9 +211,9 @@ public sealed partial class VolumePool
                 continue;
             }
 
-            StoredVolume? stored = await pool._directory.FindAsync(child.Id, cancellationToken).ConfigureAwait(false);
+            StoredVolume? stored = await pool.Directory.FindAsync(child.Id, cancellationToken).ConfigureAwait(false);
             string place = stored is null ? " (in the trash)" : "";
-            stored ??= pool._cluster.Trash.FirstOrDefault(t => t.Volume.Record.Id == child.Id && !t.IsGoing)?.Volume;
+            stored ??= pool.Cluster.Trash.FirstOrDefault(t => t.Volume.Record.Id == child.Id && !t.IsGoing)?.Volume;
             VolumeRecord? clone = stored?.Record.Clone();
             if (clone is not null)
             {
@@ -238,9 +240,10 @@ public sealed partial class VolumePool
     }
 
     /// <summary>Before a volume is removed, and again when nobody can find it any more to clone it.</summary>
-    private async Task RequireNoClonesAsync(StoredVolume volume, CancellationToken cancellationToken)
+    internal async Task RequireNoClonesAsync(StoredVolume volume, CancellationToken cancellationToken)
     {
-        foreach (SnapshotRecord snapshot in (await Snapshots.ListAsync(volume.Record.Id, cancellationToken).ConfigureAwait(false)).Values)
+        foreach (SnapshotRecord snapshot in (await _pool.SnapshotRecords.ListAsync(
+            volume.Record.Id, cancellationToken).ConfigureAwait(false)).Values)
         {
             if (snapshot.Children.Count > 0)
             {

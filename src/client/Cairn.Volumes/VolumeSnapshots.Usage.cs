@@ -4,8 +4,8 @@ using Cairn.Volumes.Snapshots;
 
 namespace Cairn.Volumes;
 
-/// <summary>How much space snapshots take.</summary>
-public sealed partial class VolumePool
+// This part finds out how much space snapshots take.
+public sealed partial class VolumeSnapshots
 {
     private const int SnapshotsAtOnce = 8;
     private const int ObjectsMappedAtOnce = 16;
@@ -19,10 +19,10 @@ public sealed partial class VolumePool
     /// <param name="cancellationToken">Ends it.</param>
     /// <returns>All snapshots, from the oldest on.</returns>
     /// <exception cref="VolumeNotFoundException">There is no such volume.</exception>
-    public async Task<IReadOnlyList<SnapshotUsage>> GetSnapshotUsageAsync(string volume, CancellationToken cancellationToken = default)
+    public async Task<IReadOnlyList<SnapshotUsage>> GetUsageAsync(string volume, CancellationToken cancellationToken = default)
     {
-        StoredVolume stored = await _directory.GetAsync(volume, cancellationToken).ConfigureAwait(false);
-        IReadOnlyList<VolumeSnapshot> snapshots = await ListSnapshotsAsync(volume, cancellationToken).ConfigureAwait(false);
+        StoredVolume stored = await _pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false);
+        IReadOnlyList<VolumeSnapshot> snapshots = await ListAsync(volume, cancellationToken).ConfigureAwait(false);
         SnapshotUsage[] usage = new SnapshotUsage[snapshots.Count];
         await Parallel.ForAsync(
             0,
@@ -40,9 +40,10 @@ public sealed partial class VolumePool
 
         Volume At(VolumeSnapshot? snapshot)
         {
-            PoolContext data = snapshot is null ? DataOf(stored) : DataOf(stored).AtSnapshot(snapshot.Id);
+            PoolContext data = snapshot is null ? _pool.DataOf(stored) : _pool.DataOf(stored).AtSnapshot(snapshot.Id);
             return new Volume(
-                snapshot?.Volume ?? stored.ToInfo(Name), data, new SnapshotReaders(data), _time, isReadOnly: true, static _ => { });
+                snapshot?.Volume ?? stored.ToInfo(_pool.Name), data, new SnapshotReaders(data), _pool.Time,
+                isReadOnly: true, static _ => { });
         }
     }
 
@@ -50,15 +51,15 @@ public sealed partial class VolumePool
     {
         long held = 0;
         await Parallel.ForEachAsync(
-            await next.ChangedObjectsAsync(id, cancellationToken).ConfigureAwait(false),
+            await next.Changes.ChangedObjectsAsync(id, cancellationToken).ConfigureAwait(false),
             new ParallelOptions { MaxDegreeOfParallelism = ObjectsMappedAtOnce, CancellationToken = cancellationToken },
             async (number, _) =>
             {
-                RangeSet data = await then.MapOwnAsync(number).ConfigureAwait(false);
-                data = data.IsEmpty ? data : data.And(await next.MapDifferenceAsync(number, id).ConfigureAwait(false));
+                RangeSet data = await then.Changes.MapOwnAsync(number).ConfigureAwait(false);
+                data = data.IsEmpty ? data : data.And(await next.Changes.MapDifferenceAsync(number, id).ConfigureAwait(false));
                 data = data.IsEmpty || before is not { } since
                     ? data
-                    : data.And(await then.MapDifferenceAsync(number, since).ConfigureAwait(false));
+                    : data.And(await then.Changes.MapDifferenceAsync(number, since).ConfigureAwait(false));
                 Interlocked.Add(ref held, data.Length);
             }).ConfigureAwait(false);
         return held;

@@ -7,33 +7,26 @@ using Cairn.Objects.Operations;
 using Cairn.Volumes.Clones;
 using Cairn.Volumes.Directory;
 using Cairn.Volumes.Snapshots;
+using Cairn.Volumes.Writing;
 
-namespace Cairn.Volumes;
+namespace Cairn.Volumes.Extents;
 
-/// <summary>What changed in a volume since a snapshot of it.</summary>
-public sealed partial class Volume
+/// <summary>Finds out what has changed in a volume since a snapshot, and can undo those changes.</summary>
+internal sealed class ChangeMap(Volume volume, PoolContext data, VolumeHold hold)
 {
+    private readonly int _shift = int.Log2(volume.Info.ObjectSize);
+
     private readonly ConcurrentDictionary<long, long[]> _changedSince = [];
 
-    /// <summary>
-    /// Which parts of a range may differ from what they were at an earlier snapshot, exact to 4 KiB, in order and with gaps. It reads no
-    /// data, and
-    /// costs as much as there is of changes. As the volume is now, it sees what is written meanwhile or not.
-    /// </summary>
-    /// <param name="since">The snapshot's number: see <see cref="VolumeSnapshot.Id"/>. Null: all that the volume holds.</param>
-    /// <param name="offset">Where to begin.</param>
-    /// <param name="length">How far to go.</param>
-    /// <param name="cancellationToken">Ends it.</param>
-    /// <returns>Neighbours of the same kind are one. What is not data is zero now, and may have been data then.</returns>
-    /// <exception cref="SnapshotNotFoundException">There is no such snapshot any more.</exception>
+    /// <inheritdoc cref="Volume.MapChangesAsync"/>
     public async IAsyncEnumerable<VolumeExtent> MapChangesAsync(
-        long? since, long offset, long length, [EnumeratorCancellation] CancellationToken cancellationToken = default)
+        long? since, long offset, long length, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         ArgumentOutOfRangeException.ThrowIfNegative(offset);
         ArgumentOutOfRangeException.ThrowIfNegative(length);
         if (since is not { } from)
         {
-            await foreach (VolumeExtent extent in MapAsync(offset, length, cancellationToken).ConfigureAwait(false))
+            await foreach (VolumeExtent extent in volume.MapAsync(offset, length, cancellationToken).ConfigureAwait(false))
             {
                 if (extent.IsData)
                 {
@@ -44,10 +37,10 @@ public sealed partial class Volume
             yield break;
         }
 
-        long end = Math.Min(offset + length, Size);
+        long end = Math.Min(offset + length, volume.Size);
         VolumeExtent last = default;
         long[] changed = await ChangedObjectsAsync(from, cancellationToken).ConfigureAwait(false);
-        foreach (long[] some in changed.Where(n => (n + 1) << _shift > offset && n << _shift < end).Chunk(MappedAtATime))
+        foreach (long[] some in changed.Where(n => (n + 1) << _shift > offset && n << _shift < end).Chunk(ExtentMap.MappedAtATime))
         {
             cancellationToken.ThrowIfCancellationRequested();
             foreach (VolumeExtent extent in (await Task.WhenAll(some.Select(n => MapChangedObjectAsync(n, from))).ConfigureAwait(false))
@@ -75,7 +68,7 @@ public sealed partial class Volume
     }
 
     /// <summary>Numbers of objects that may differ from what they were at a snapshot, ascending.</summary>
-    internal async Task<long[]> ChangedObjectsAsync(long since, CancellationToken cancellationToken)
+    public async Task<long[]> ChangedObjectsAsync(long since, CancellationToken cancellationToken)
     {
         if (_changedSince.TryGetValue(since, out long[]? known))
         {
@@ -83,7 +76,7 @@ public sealed partial class Volume
         }
 
         HashSet<long> numbers = [];
-        await foreach (string name in _data.ListChangesAsync(since, cancellationToken).ConfigureAwait(false))
+        await foreach (string name in data.ListChangesAsync(since, cancellationToken).ConfigureAwait(false))
         {
             if (long.TryParse(name, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out long number))
             {
@@ -93,7 +86,7 @@ public sealed partial class Volume
 
         await AddShownOnceAsync(numbers, since, cancellationToken).ConfigureAwait(false);
         long[] changed = [.. numbers.Order()];
-        if (Info.Snapshot.Length > 0)
+        if (volume.Info.Snapshot.Length > 0)
         {
             _changedSince[since] = changed; // Nothing of this changes any more, and backups ask for it piece by piece.
         }
@@ -108,16 +101,16 @@ public sealed partial class Volume
     /// </summary>
     private async Task AddShownOnceAsync(HashSet<long> numbers, long since, CancellationToken cancellationToken)
     {
-        if (ParentAt is null)
+        if (volume.ParentAt is null)
         {
             return;
         }
 
-        await using ParentLayer? then = await ParentAt(since, cancellationToken).ConfigureAwait(false);
-        (long sizeThen, long sizeNow) = (then?.Size ?? 0, Parent?.Size ?? 0);
+        await using ParentLayer? then = await volume.ParentAt(since, cancellationToken).ConfigureAwait(false);
+        (long sizeThen, long sizeNow) = (then?.Size ?? 0, volume.Parent?.Size ?? 0);
         if (sizeThen != sizeNow)
         {
-            ParentLayer larger = sizeThen > sizeNow ? then! : Parent!;
+            ParentLayer larger = sizeThen > sizeNow ? then! : volume.Parent!;
             long first = Math.Min(sizeThen, sizeNow) >> _shift;
             await foreach (long number in larger.ListAsync(first, larger.Objects, cancellationToken).ConfigureAwait(false))
             {
@@ -127,27 +120,27 @@ public sealed partial class Volume
     }
 
     /// <summary>Makes every object what it was at a snapshot. The volume is held, and nobody writes it.</summary>
-    internal async Task RestoreObjectsAsync(long snapshot, IProgress<long>? progress, CancellationToken cancellationToken)
+    public async Task RestoreObjectsAsync(long snapshot, IProgress<long>? progress, CancellationToken cancellationToken)
     {
-        await _hold.EnsureAsync(0, 0).ConfigureAwait(false);
+        await hold.EnsureAsync(0, 0).ConfigureAwait(false);
         await Parallel.ForEachAsync(
             await ChangedObjectsAsync(snapshot, cancellationToken).ConfigureAwait(false),
-            new ParallelOptions { MaxDegreeOfParallelism = ObjectsAtATime, CancellationToken = cancellationToken },
+            new ParallelOptions { MaxDegreeOfParallelism = Volume.ObjectsAtATime, CancellationToken = cancellationToken },
             async (number, _) =>
             {
-                await ChangeAsync(number, new RestoreOp((ulong)snapshot)).ConfigureAwait(false);
-                progress?.Report(Info.ObjectSize);
+                await volume.ChangeAsync(number, new RestoreOp((ulong)snapshot)).ConfigureAwait(false);
+                progress?.Report(volume.Info.ObjectSize);
             }).ConfigureAwait(false);
     }
 
     /// <summary>Where an object holds data, in ranges of the volume; a clone's parent has no part in it.</summary>
-    internal async Task<RangeSet> MapOwnAsync(long number)
+    public async Task<RangeSet> MapOwnAsync(long number)
     {
         long start = number << _shift;
         try
         {
-            return new RangeSet((await _data.MapDataAsync(
-                VolumeNames.ObjectName(number), 0, (ulong)Info.ObjectSize, CancellationToken.None).ConfigureAwait(false))
+            return new RangeSet((await data.MapDataAsync(
+                VolumeNames.ObjectName(number), 0, (ulong)volume.Info.ObjectSize, CancellationToken.None).ConfigureAwait(false))
                 .Select(r => (start + (long)r.Offset, start + (long)r.End)));
         }
         catch (ObjectNotFoundException)
@@ -157,7 +150,7 @@ public sealed partial class Volume
     }
 
     /// <summary>Where an object may differ from what it was at a snapshot, in ranges of the volume.</summary>
-    internal async Task<RangeSet> MapDifferenceAsync(long number, long since)
+    public async Task<RangeSet> MapDifferenceAsync(long number, long since)
     {
         string name = VolumeNames.ObjectName(number);
         (long start, long end) = (number << _shift, (number + 1) << _shift);
@@ -165,9 +158,9 @@ public sealed partial class Volume
         IReadOnlyList<StoredRange> changed;
         try
         {
-            size = (await _data.StatAsync(name).ConfigureAwait(false)).Size;
-            changed = await _data.MapChangesAsync(
-                name, (ulong)since, 0, (ulong)Info.ObjectSize, CancellationToken.None).ConfigureAwait(false);
+            size = (await data.StatAsync(name).ConfigureAwait(false)).Size;
+            changed = await data.MapChangesAsync(
+                name, (ulong)since, 0, (ulong)volume.Info.ObjectSize, CancellationToken.None).ConfigureAwait(false);
         }
         catch (ObjectNotFoundException)
         {
@@ -175,7 +168,7 @@ public sealed partial class Volume
         }
 
         List<(long, long)> ranges = [.. changed.Select(r => (start + (long)r.Offset, start + (long)r.End))];
-        if (size < Info.ObjectSize && await SizeAtAsync(name, since).ConfigureAwait(false) is var before && before > size)
+        if (size < volume.Info.ObjectSize && await SizeAtAsync(name, since).ConfigureAwait(false) is var before && before > size)
         {
             ranges.Add((start + size, start + before)); // It ends earlier by now: what lay behind that end is zero.
         }
@@ -188,11 +181,11 @@ public sealed partial class Volume
     {
         try
         {
-            return (await _data.AtSnapshot(snapshot).StatAsync(name).ConfigureAwait(false)).Size;
+            return (await data.AtSnapshot(snapshot).StatAsync(name).ConfigureAwait(false)).Size;
         }
         catch (ObjectNotFoundException)
         {
-            return Info.IsClone ? Info.ObjectSize : 0;
+            return volume.Info.IsClone ? volume.Info.ObjectSize : 0;
         }
     }
 
@@ -205,10 +198,10 @@ public sealed partial class Volume
         }
 
         long start = number << _shift;
-        RangeSet data = new((await MapObjectAsync(start, start + Info.ObjectSize).ConfigureAwait(false))
+        RangeSet held = new((await volume.Extents.MapObjectAsync(start, start + volume.Info.ObjectSize).ConfigureAwait(false))
             .Where(static e => e.IsData).Select(static e => (e.Offset, e.Offset + e.Length)));
-        return changed.And(data).Ranges.Select(static r => new VolumeExtent(r.Start, r.End - r.Start, true))
-            .Concat(changed.Except(data).Ranges.Select(static r => new VolumeExtent(r.Start, r.End - r.Start, false)))
+        return changed.And(held).Ranges.Select(static r => new VolumeExtent(r.Start, r.End - r.Start, true))
+            .Concat(changed.Except(held).Ranges.Select(static r => new VolumeExtent(r.Start, r.End - r.Start, false)))
             .OrderBy(static e => e.Offset);
     }
 

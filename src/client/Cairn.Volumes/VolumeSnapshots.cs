@@ -6,15 +6,17 @@ using Cairn.Volumes.Snapshots;
 
 namespace Cairn.Volumes;
 
-/// <summary>Volumes as they were.</summary>
-/// <remarks>Snapshots are named by their name or, in its place, their number.</remarks>
-public sealed partial class VolumePool
+/// <summary>Makes, finds, opens, restores and removes the snapshots of a pool's volumes. It is thread-safe.</summary>
+/// <remarks>A call takes either the name of a snapshot or its number.</remarks>
+public sealed partial class VolumeSnapshots
 {
     private const int RemovedAtATime = 32;
 
     private static readonly TimeSpan s_answerMax = TimeSpan.FromSeconds(5);
 
-    private SnapshotDirectory Snapshots => field ??= new SnapshotDirectory(_directory);
+    private readonly VolumePool _pool;
+
+    internal VolumeSnapshots(VolumePool pool) => _pool = pool;
 
     /// <summary>Keeps volumes as they are at one instant. If several hosts write them, they wait for some milliseconds.</summary>
     /// <param name="volumes">Pools of one client, and names of volumes there: at most 1,000.</param>
@@ -28,7 +30,7 @@ public sealed partial class VolumePool
     /// </returns>
     /// <exception cref="VolumeNotFoundException">There is no such volume. No snapshot was made.</exception>
     /// <exception cref="VolumeExistsException">A volume has a snapshot of this name.</exception>
-    public static async Task<IReadOnlyList<VolumeSnapshot>> CreateSnapshotsAsync(
+    public static async Task<IReadOnlyList<VolumeSnapshot>> CreateTogetherAsync(
         IReadOnlyList<(VolumePool Pool, string Volume)> volumes, string? name = null, CancellationToken cancellationToken = default)
     {
         ArgumentOutOfRangeException.ThrowIfZero(volumes.Count);
@@ -40,62 +42,65 @@ public sealed partial class VolumePool
         List<(VolumePool Pool, StoredVolume Volume)> all = [];
         foreach ((VolumePool pool, string volume) in volumes.Distinct())
         {
-            StoredVolume stored = await pool._directory.GetAsync(volume, cancellationToken).ConfigureAwait(false);
+            StoredVolume stored = await pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false);
             if (stored.Record.Restoring > 0 && name?.StartsWith(BeforeRestore, StringComparison.Ordinal) != true)
             {
                 throw new VolumeException($"volume '{volume}' is being restored: until that is done, a part of it is of another time");
             }
 
-            await pool.RequireFreeAsync(stored, name, cancellationToken).ConfigureAwait(false);
+            await pool.Snapshots.RequireFreeAsync(stored, name, cancellationToken).ConfigureAwait(false);
             all.Add((pool, stored));
         }
 
-        SnapshotInfo made = await all[0].Pool._directory.Pool.CreateSnapshotAsync(
+        SnapshotInfo made = await all[0].Pool.Directory.Pool.CreateSnapshotAsync(
             [.. all.Select(static v => v.Pool.DataOf(v.Volume))], cancellationToken).ConfigureAwait(false);
-        await Task.WhenAll(all.DistinctBy(static v => v.Pool.Id).Select(v => v.Pool.WhenAllKnowAsync(v.Volume, cancellationToken)))
+        await Task.WhenAll(
+            all.DistinctBy(static v => v.Pool.Id).Select(v => v.Pool.Snapshots.WhenAllKnowAsync(v.Volume, cancellationToken)))
             .ConfigureAwait(false);
         foreach ((VolumePool pool, StoredVolume volume) in all)
         {
             if (name is not null
-                && !await pool.Snapshots.TryNameAsync(volume.Record.Id, (ulong)made.Id, name, cancellationToken).ConfigureAwait(false))
+                && !await pool.SnapshotRecords.TryNameAsync(
+                    volume.Record.Id, (ulong)made.Id, name, cancellationToken).ConfigureAwait(false))
             {
                 throw new VolumeExistsException(
                     $"somebody has just made another snapshot '{name}' of volume '{volume.Record.Name}': this one is there as {made.Id}");
             }
         }
 
-        return [.. all.Select(v => v.Pool.Describe(v.Volume, made, new SnapshotRecord { Name = name ?? "" }))];
+        return [.. all.Select(v => v.Pool.Snapshots.Describe(v.Volume, made, new SnapshotRecord { Name = name ?? "" }))];
     }
 
     /// <summary>Keeps a volume as it is.</summary>
-    /// <inheritdoc cref="CreateSnapshotsAsync" path="/exception"/>
-    public async Task<VolumeSnapshot> CreateSnapshotAsync(
+    /// <inheritdoc cref="CreateTogetherAsync" path="/exception"/>
+    public async Task<VolumeSnapshot> CreateAsync(
         string volume, string? name = null, CancellationToken cancellationToken = default) =>
-        (await CreateSnapshotsAsync([(this, volume)], name, cancellationToken).ConfigureAwait(false))[0];
+        (await CreateTogetherAsync([(_pool, volume)], name, cancellationToken).ConfigureAwait(false))[0];
 
     /// <summary>The snapshots of a volume, from the oldest on.</summary>
     /// <exception cref="VolumeNotFoundException">There is no such volume.</exception>
-    public async Task<IReadOnlyList<VolumeSnapshot>> ListSnapshotsAsync(string volume, CancellationToken cancellationToken = default)
+    public async Task<IReadOnlyList<VolumeSnapshot>> ListAsync(string volume, CancellationToken cancellationToken = default)
     {
-        StoredVolume stored = await _directory.GetAsync(volume, cancellationToken).ConfigureAwait(false);
-        await _directory.Pool.RefreshAsync(cancellationToken).ConfigureAwait(false);
-        IReadOnlyDictionary<ulong, SnapshotRecord> records = await Snapshots.ListAsync(
+        StoredVolume stored = await _pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false);
+        await _pool.Directory.Pool.RefreshAsync(cancellationToken).ConfigureAwait(false);
+        IReadOnlyDictionary<ulong, SnapshotRecord> records = await _pool.SnapshotRecords.ListAsync(
             stored.Record.Id, cancellationToken).ConfigureAwait(false);
-        return [.. DataOf(stored).GetSnapshots().Select(s => Describe(stored, s, records.GetValueOrDefault((ulong)s.Id)))];
+        return [.. _pool.DataOf(stored).GetSnapshots().Select(s => Describe(stored, s, records.GetValueOrDefault((ulong)s.Id)))];
     }
 
     /// <summary>Finds a snapshot of a volume.</summary>
     /// <exception cref="VolumeNotFoundException">There is no such volume, or no such snapshot of it.</exception>
-    public async Task<VolumeSnapshot> GetSnapshotAsync(string volume, string snapshot, CancellationToken cancellationToken = default) =>
-        await FindSnapshotAsync(
-            await _directory.GetAsync(volume, cancellationToken).ConfigureAwait(false), snapshot, cancellationToken).ConfigureAwait(false);
+    public async Task<VolumeSnapshot> GetAsync(string volume, string snapshot, CancellationToken cancellationToken = default) =>
+        await FindAsync(
+            await _pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false),
+            snapshot, cancellationToken).ConfigureAwait(false);
 
     /// <summary>Opens a volume as it was, to read it.</summary>
-    /// <inheritdoc cref="GetSnapshotAsync" path="/exception"/>
-    public async Task<Volume> OpenSnapshotAsync(string volume, string snapshot, CancellationToken cancellationToken = default)
+    /// <inheritdoc cref="GetAsync" path="/exception"/>
+    public async Task<Volume> OpenAsync(string volume, string snapshot, CancellationToken cancellationToken = default)
     {
-        StoredVolume stored = await _directory.GetAsync(volume, cancellationToken).ConfigureAwait(false);
-        VolumeSnapshot found = await FindSnapshotAsync(stored, snapshot, cancellationToken).ConfigureAwait(false);
+        StoredVolume stored = await _pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false);
+        VolumeSnapshot found = await FindAsync(stored, snapshot, cancellationToken).ConfigureAwait(false);
         return await OpenAtAsync(stored, found, cancellationToken).ConfigureAwait(false);
     }
 
@@ -105,14 +110,14 @@ public sealed partial class VolumePool
     /// <param name="cancellationToken">Ends the wait; they may be removed all the same.</param>
     /// <exception cref="VolumeException">Clones need one of them.</exception>
     /// <exception cref="VolumeNotFoundException">There is no such volume, or no such snapshot of it.</exception>
-    public async Task RemoveSnapshotsAsync(
+    public async Task RemoveAsync(
         string volume, IReadOnlyCollection<string> snapshots, CancellationToken cancellationToken = default)
     {
-        StoredVolume stored = await _directory.GetAsync(volume, cancellationToken).ConfigureAwait(false);
+        StoredVolume stored = await _pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false);
         List<VolumeSnapshot> all = [];
         foreach (string snapshot in snapshots)
         {
-            all.Add(await FindSnapshotAsync(stored, snapshot, cancellationToken).ConfigureAwait(false));
+            all.Add(await FindAsync(stored, snapshot, cancellationToken).ConfigureAwait(false));
         }
 
         List<SnapshotRecord> going = [];
@@ -132,14 +137,14 @@ public sealed partial class VolumePool
                         going.Add(marked);
                     }
                 }).ConfigureAwait(false);
-            StoredVolume now = await _directory.GetAsync(volume, cancellationToken).ConfigureAwait(false);
+            StoredVolume now = await _pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false);
             if (now.Record.Restoring > 0 && all.Any(s => (ulong)s.Id == now.Record.Restoring))
             {
                 throw new VolumeException($"volume '{volume}' is being restored to snapshot {now.Record.Restoring}");
             }
 
             isSent = true;
-            await DataOf(stored).RemoveSnapshotsAsync(all.Select(static s => s.Id), cancellationToken).ConfigureAwait(false);
+            await _pool.DataOf(stored).RemoveSnapshotsAsync(all.Select(static s => s.Id), cancellationToken).ConfigureAwait(false);
         }
         catch (Exception e) when (!isSent || e is CairnException { IsTransient: false })
         {
@@ -148,20 +153,20 @@ public sealed partial class VolumePool
             throw;
         }
 
-        await Snapshots.ForgetAsync(stored.Record.Id, going, cancellationToken).ConfigureAwait(false);
+        await _pool.SnapshotRecords.ForgetAsync(stored.Record.Id, going, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>The rules by which the monitors make and remove snapshots of a volume, with nobody's client running.</summary>
     /// <exception cref="VolumeNotFoundException">There is no such volume.</exception>
-    public async Task<IReadOnlyList<SnapshotRule>> GetSnapshotRulesAsync(string volume, CancellationToken cancellationToken = default) =>
-        DataOf(await _directory.GetAsync(volume, cancellationToken).ConfigureAwait(false)).GetSnapshotRules();
+    public async Task<IReadOnlyList<SnapshotRule>> GetRulesAsync(string volume, CancellationToken cancellationToken = default) =>
+        _pool.DataOf(await _pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false)).GetSnapshotRules();
 
     /// <inheritdoc cref="PoolContext.SetSnapshotRulesAsync"/>
     /// <param name="volume">The volume's name.</param>
     /// <exception cref="VolumeNotFoundException">There is no such volume.</exception>
-    public async Task SetSnapshotRulesAsync(
+    public async Task SetRulesAsync(
         string volume, IEnumerable<SnapshotRule> rules, CancellationToken cancellationToken = default) =>
-        await DataOf(await _directory.GetAsync(volume, cancellationToken).ConfigureAwait(false))
+        await _pool.DataOf(await _pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false))
             .SetSnapshotRulesAsync(rules, cancellationToken).ConfigureAwait(false);
 
     /// <summary>
@@ -174,7 +179,7 @@ public sealed partial class VolumePool
         limit.CancelAfter(s_answerMax);
         try
         {
-            await DataOf(volume).FindObjectsAsync([], limit.Token).ConfigureAwait(false);
+            await _pool.DataOf(volume).FindObjectsAsync([], limit.Token).ConfigureAwait(false);
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {
@@ -182,50 +187,28 @@ public sealed partial class VolumePool
         }
     }
 
-    /// <summary>Changes a volume's size in its record: snapshots keep the one that they have.</summary>
-    private async Task<VolumeRecord> ChangeSizeAsync(string name, Action<VolumeRecord> change, CancellationToken cancellationToken)
-    {
-        await _directory.Pool.RefreshAsync(cancellationToken).ConfigureAwait(false);
-        return await _directory.ChangeAsync(
-            name,
-            record => SizeHistory.Change(record, SnapshotsOf(record.Id), r =>
-            {
-                change(r);
-                if (r.Parent is { } parent)
-                {
-                    parent.Size = Math.Min(parent.Size, r.Size); // What is cut off does not come back when it grows.
-                }
-            }),
-            cancellationToken).ConfigureAwait(false);
-    }
-
-    private PoolContext DataOf(StoredVolume volume) => VolumeNames.DataOf(_directory.Pool, volume.Record.Id);
-
-    /// <summary>Numbers of a volume's snapshots, ascending, as this client has heard last.</summary>
-    private ulong[] SnapshotsOf(string id) => [.. VolumeNames.DataOf(_directory.Pool, id).GetSnapshots().Select(static s => (ulong)s.Id)];
-
-    private async Task<Volume> OpenAtAsync(StoredVolume stored, VolumeSnapshot snapshot, CancellationToken cancellationToken)
+    internal async Task<Volume> OpenAtAsync(StoredVolume stored, VolumeSnapshot snapshot, CancellationToken cancellationToken)
     {
         stored.RequireUnderstood(isAtSnapshot: true);
-        PoolContext data = DataOf(stored).AtSnapshot(snapshot.Id);
-        return new Volume(snapshot.Volume, data, new SnapshotReaders(data), _time, isReadOnly: true, static _ => { })
+        PoolContext data = _pool.DataOf(stored).AtSnapshot(snapshot.Id);
+        return new Volume(snapshot.Volume, data, new SnapshotReaders(data), _pool.Time, isReadOnly: true, static _ => { })
         {
-            Parent = await OpenParentAsync(
+            Parent = await _pool.Clones.OpenParentAsync(
                 stored.Record, SizeHistory.At(stored.Record, (ulong)snapshot.Id).ParentSize, cancellationToken).ConfigureAwait(false),
-            ParentAt = stored.Record.Parent is null ? null : (earlier, ct) => OpenParentAtAsync(stored.Record.Id, earlier, ct),
+            ParentAt = stored.Record.Parent is null ? null : (earlier, ct) => _pool.Clones.OpenParentAtAsync(stored.Record.Id, earlier, ct),
         };
     }
 
-    private async Task<VolumeSnapshot> FindSnapshotAsync(StoredVolume volume, string snapshot, CancellationToken cancellationToken)
+    internal async Task<VolumeSnapshot> FindAsync(StoredVolume volume, string snapshot, CancellationToken cancellationToken)
     {
         ulong? id = ulong.TryParse(snapshot, NumberStyles.None, CultureInfo.InvariantCulture, out ulong number)
             ? number
-            : await Snapshots.FindAsync(volume.Record.Id, snapshot, cancellationToken).ConfigureAwait(false);
+            : await _pool.SnapshotRecords.FindAsync(volume.Record.Id, snapshot, cancellationToken).ConfigureAwait(false);
         SnapshotInfo? found = Look();
         if (found is null)
         {
             // It may have been made a moment ago, elsewhere.
-            await _directory.Pool.RefreshAsync(cancellationToken).ConfigureAwait(false);
+            await _pool.Directory.Pool.RefreshAsync(cancellationToken).ConfigureAwait(false);
             found = Look();
         }
 
@@ -234,26 +217,27 @@ public sealed partial class VolumePool
             : Describe(
                 volume,
                 found,
-                await Snapshots.GetAsync(volume.Record.Id, (ulong)found.Id, cancellationToken).ConfigureAwait(false));
+                await _pool.SnapshotRecords.GetAsync(volume.Record.Id, (ulong)found.Id, cancellationToken).ConfigureAwait(false));
 
-        SnapshotInfo? Look() => id is null ? null : DataOf(volume).GetSnapshots().FirstOrDefault(s => (ulong)s.Id == id);
+        SnapshotInfo? Look() => id is null ? null : _pool.DataOf(volume).GetSnapshots().FirstOrDefault(s => (ulong)s.Id == id);
     }
 
     private async Task RequireFreeAsync(StoredVolume volume, string? name, CancellationToken cancellationToken)
     {
-        if (name is null || await Snapshots.FindAsync(volume.Record.Id, name, cancellationToken).ConfigureAwait(false) is not { } taken)
+        if (name is null || await _pool.SnapshotRecords.FindAsync(volume.Record.Id, name, cancellationToken).ConfigureAwait(false)
+            is not { } taken)
         {
             return;
         }
 
-        await _directory.Pool.RefreshAsync(cancellationToken).ConfigureAwait(false);
-        if (SnapshotsOf(volume.Record.Id).Contains(taken))
+        await _pool.Directory.Pool.RefreshAsync(cancellationToken).ConfigureAwait(false);
+        if (_pool.SnapshotsOf(volume.Record.Id).Contains(taken))
         {
             throw new VolumeExistsException($"volume '{volume.Record.Name}' has a snapshot '{name}' already");
         }
 
         // Somebody was interrupted when he removed it.
-        await Snapshots.ForgetAsync(
+        await _pool.SnapshotRecords.ForgetAsync(
             volume.Record.Id, [new SnapshotRecord { Snapshot = taken, Name = name }], cancellationToken).ConfigureAwait(false);
     }
 
@@ -266,8 +250,8 @@ public sealed partial class VolumePool
             Name = record?.Name ?? "",
             Created = snapshot.Created,
             Clones = record?.Children.Count ?? 0,
-            IsScheduled = DataOf(volume).IsScheduled(snapshot.Id),
-            Volume = volume.ToInfo(Name),
+            IsScheduled = _pool.DataOf(volume).IsScheduled(snapshot.Id),
+            Volume = volume.ToInfo(_pool.Name),
         };
         return described with
         {
@@ -281,32 +265,33 @@ public sealed partial class VolumePool
     /// <summary>
     /// Volumes whose time in the trash is over are removed by the cluster, which does not know what is said of their snapshots here.
     /// </summary>
-    private async Task ForgetRemovedAsync(CancellationToken cancellationToken)
+    internal async Task ForgetRemovedAsync(CancellationToken cancellationToken)
     {
-        await foreach (string id in Snapshots.ListVolumesAsync(cancellationToken).ConfigureAwait(false))
+        await foreach (string id in _pool.SnapshotRecords.ListVolumesAsync(cancellationToken).ConfigureAwait(false))
         {
-            if (!_cluster.Trash.Any(t => t.Volume.Record.Id == id && !t.IsGoing)
-                && await _directory.FindAsync(id, cancellationToken).ConfigureAwait(false) is null)
+            if (!_pool.Cluster.Trash.Any(t => t.Volume.Record.Id == id && !t.IsGoing)
+                && await _pool.Directory.FindAsync(id, cancellationToken).ConfigureAwait(false) is null)
             {
-                IReadOnlyDictionary<ulong, SnapshotRecord> all = await Snapshots.ListAsync(id, cancellationToken).ConfigureAwait(false);
-                await Snapshots.ForgetAsync(id, all.Values, cancellationToken).ConfigureAwait(false);
+                IReadOnlyDictionary<ulong, SnapshotRecord> all =
+                    await _pool.SnapshotRecords.ListAsync(id, cancellationToken).ConfigureAwait(false);
+                await _pool.SnapshotRecords.ForgetAsync(id, all.Values, cancellationToken).ConfigureAwait(false);
             }
         }
     }
 
-    private static VolumeException BeingRemoved(VolumeSnapshot snapshot) => new(
+    internal static VolumeException BeingRemoved(VolumeSnapshot snapshot) => new(
         $"snapshot {snapshot} is being removed. If nobody does it any more, 'cairn volume snapshot rm' brings it to its end");
 
     /// <summary>Sees to it that nobody begins to need a snapshot.</summary>
     private async Task<SnapshotRecord> MarkAsync(StoredVolume volume, VolumeSnapshot snapshot, CancellationToken cancellationToken)
     {
         SnapshotRecord marked = new();
-        await Snapshots.ChangeAsync(
+        await _pool.SnapshotRecords.ChangeAsync(
             volume.Record.Id,
             (ulong)snapshot.Id,
             async record =>
             {
-                await RequireNoClonesAsync(volume, record, "removed", cancellationToken).ConfigureAwait(false);
+                await _pool.Clones.RequireNoClonesAsync(volume, record, "removed", cancellationToken).ConfigureAwait(false);
                 record.Removing = true;
                 marked = record;
             },
@@ -318,7 +303,7 @@ public sealed partial class VolumePool
     {
         foreach (SnapshotRecord one in marked)
         {
-            await Snapshots.ChangeAsync(
+            await _pool.SnapshotRecords.ChangeAsync(
                 volume.Record.Id,
                 one.Snapshot,
                 static record =>

@@ -6,8 +6,8 @@ using Cairn.Volumes.Snapshots;
 
 namespace Cairn.Volumes;
 
-/// <summary>Back to what a volume was.</summary>
-public sealed partial class VolumePool
+// This part takes a volume back to what it was.
+public sealed partial class VolumeSnapshots
 {
     private const string BeforeRestore = "before-restore-";
 
@@ -23,16 +23,17 @@ public sealed partial class VolumePool
     /// <returns>The way back: a snapshot of the volume as it was until now.</returns>
     /// <exception cref="VolumeException">Somebody uses the volume.</exception>
     /// <exception cref="VolumeNotFoundException">There is no such volume, or no such snapshot of it.</exception>
-    public async Task<VolumeSnapshot> RestoreSnapshotAsync(
+    public async Task<VolumeSnapshot> RestoreAsync(
         string volume, string snapshot, IProgress<long>? progress = null, CancellationToken cancellationToken = default)
     {
-        StoredVolume stored = await _directory.GetAsync(volume, cancellationToken).ConfigureAwait(false);
-        VolumeSnapshot target = await FindSnapshotAsync(stored, snapshot, cancellationToken).ConfigureAwait(false);
+        StoredVolume stored = await _pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false);
+        VolumeSnapshot target = await FindAsync(stored, snapshot, cancellationToken).ConfigureAwait(false);
         await using Volume current = new(
-            stored.ToInfo(Name), DataOf(stored), _cluster.WritersOf(stored.Record.Id), _time, isReadOnly: false, static _ => { });
-        await current.TakeAsync(_ => FindUse(volume, stored.Record.Id, "restored")).ConfigureAwait(false);
+            stored.ToInfo(_pool.Name), _pool.DataOf(stored), _pool.Cluster.WritersOf(stored.Record.Id), _pool.Time,
+            isReadOnly: false, static _ => { });
+        await current.TakeAsync(_ => _pool.FindUse(volume, stored.Record.Id, "restored")).ConfigureAwait(false);
         // Another may have begun to restore it until then.
-        stored = await _directory.FindAsync(stored.Record.Id, cancellationToken).ConfigureAwait(false) ?? stored;
+        stored = await _pool.Directory.FindAsync(stored.Record.Id, cancellationToken).ConfigureAwait(false) ?? stored;
         VolumeSnapshot before = await KeepBeforeAsync(stored, cancellationToken).ConfigureAwait(false);
         if (target.Id > before.Id)
         {
@@ -40,29 +41,31 @@ public sealed partial class VolumePool
         }
 
         // From here on nobody opens it, and nobody removes the snapshot: whoever would looks after he has said so.
-        await _directory.ChangeAsync(volume, record => MarkRestoring(record, (ulong)target.Id), cancellationToken).ConfigureAwait(false);
+        await _pool.Directory.ChangeAsync(
+            volume, record => MarkRestoring(record, (ulong)target.Id), cancellationToken).ConfigureAwait(false);
         try
         {
             // Who began to write it until then could not know, and goes on.
-            await _directory.Pool.RefreshAsync(cancellationToken).ConfigureAwait(false);
-            RequireUnused(volume, stored.Record.Id, "restored");
-            if (await Snapshots.GetAsync(stored.Record.Id, (ulong)target.Id, cancellationToken).ConfigureAwait(false) is { Removing: true })
+            await _pool.Directory.Pool.RefreshAsync(cancellationToken).ConfigureAwait(false);
+            _pool.RequireUnused(volume, stored.Record.Id, "restored");
+            if (await _pool.SnapshotRecords.GetAsync(stored.Record.Id, (ulong)target.Id, cancellationToken).ConfigureAwait(false)
+                is { Removing: true })
             {
                 throw BeingRemoved(target);
             }
 
-            await AdoptAsync(DataOf(stored), target, cancellationToken).ConfigureAwait(false);
+            await AdoptAsync(_pool.DataOf(stored), target, cancellationToken).ConfigureAwait(false);
         }
         catch
         {
-            await _directory.ChangeAsync(
+            await _pool.Directory.ChangeAsync(
                 volume, record => MarkRestoring(record, stored.Record.Restoring), CancellationToken.None).ConfigureAwait(false);
             throw;
         }
 
-        await current.RestoreObjectsAsync(target.Id, progress, cancellationToken).ConfigureAwait(false);
+        await current.Changes.RestoreObjectsAsync(target.Id, progress, cancellationToken).ConfigureAwait(false);
         await RemoveMixturesAsync(stored, before, cancellationToken).ConfigureAwait(false);
-        await ChangeSizeAsync(
+        await _pool.ChangeSizeAsync(
             volume,
             record =>
             {
@@ -82,9 +85,9 @@ public sealed partial class VolumePool
 
     /// <summary>The newest snapshot of a volume that was made at a time, or before it.</summary>
     /// <exception cref="VolumeNotFoundException">There is none so old.</exception>
-    public async Task<VolumeSnapshot> FindSnapshotAsync(string volume, DateTimeOffset at, CancellationToken cancellationToken = default)
+    public async Task<VolumeSnapshot> FindAsync(string volume, DateTimeOffset at, CancellationToken cancellationToken = default)
     {
-        IReadOnlyList<VolumeSnapshot> all = await ListSnapshotsAsync(volume, cancellationToken).ConfigureAwait(false);
+        IReadOnlyList<VolumeSnapshot> all = await ListAsync(volume, cancellationToken).ConfigureAwait(false);
         return all.LastOrDefault(s => s.Created <= at) ?? throw new VolumeNotFoundException(
             $"volume '{volume}' has no snapshot from before {at.ToLocalTime():yyyy-MM-dd HH:mm:ss}"
             + (all.Count > 0 ? $": the oldest is of {all[0].Created.ToLocalTime():yyyy-MM-dd HH:mm:ss}" : ""));
@@ -94,14 +97,15 @@ public sealed partial class VolumePool
     /// </summary>
     private async Task RemoveMixturesAsync(StoredVolume volume, VolumeSnapshot before, CancellationToken cancellationToken)
     {
-        await _directory.Pool.RefreshAsync(cancellationToken).ConfigureAwait(false);
+        await _pool.Directory.Pool.RefreshAsync(cancellationToken).ConfigureAwait(false);
         string[] mixtures =
         [
-            .. SnapshotsOf(volume.Record.Id).Where(s => s > (ulong)before.Id).Select(static s => s.ToString(CultureInfo.InvariantCulture)),
+            .. _pool.SnapshotsOf(volume.Record.Id).Where(s => s > (ulong)before.Id)
+                .Select(static s => s.ToString(CultureInfo.InvariantCulture)),
         ];
         if (mixtures.Length > 0)
         {
-            await RemoveSnapshotsAsync(volume.Record.Name, mixtures, cancellationToken).ConfigureAwait(false);
+            await RemoveAsync(volume.Record.Name, mixtures, cancellationToken).ConfigureAwait(false);
         }
     }
 
@@ -109,17 +113,17 @@ public sealed partial class VolumePool
     private async Task<VolumeSnapshot> KeepBeforeAsync(StoredVolume volume, CancellationToken cancellationToken)
     {
         if (volume.Record.Restoring > 0
-            && (await ListSnapshotsAsync(volume.Record.Name, cancellationToken).ConfigureAwait(false))
+            && (await ListAsync(volume.Record.Name, cancellationToken).ConfigureAwait(false))
                 .LastOrDefault(static s => s.Name.StartsWith(BeforeRestore, StringComparison.Ordinal)) is { } known)
         {
             return known;
         }
 
-        string time = _time.GetLocalNow().ToString("yyyy-MM-dd'T'HH.mm.ss.fff", CultureInfo.InvariantCulture);
-        return await CreateSnapshotAsync(volume.Record.Name, BeforeRestore + time, cancellationToken).ConfigureAwait(false);
+        string time = _pool.Time.GetLocalNow().ToString("yyyy-MM-dd'T'HH.mm.ss.fff", CultureInfo.InvariantCulture);
+        return await CreateAsync(volume.Record.Name, BeforeRestore + time, cancellationToken).ConfigureAwait(false);
     }
 
-    private static async Task AdoptAsync(PoolContext data, VolumeSnapshot snapshot, CancellationToken cancellationToken)
+    internal static async Task AdoptAsync(PoolContext data, VolumeSnapshot snapshot, CancellationToken cancellationToken)
     {
         try
         {

@@ -3,18 +3,18 @@ using System.Collections.Concurrent;
 using System.Runtime.CompilerServices;
 using Cairn.Client;
 using Cairn.Objects.Operations;
-using Cairn.Volumes.Clones;
 using Cairn.Volumes.Directory;
 using Cairn.Volumes.Writing;
 
-namespace Cairn.Volumes;
+namespace Cairn.Volumes.Clones;
 
-/// <summary>
-/// How a clone lies over its parent. An object that the clone has hides all that the parent has there: so the first write to a part of one
-/// brings the rest up, and what is discarded leaves an empty object. None is removed, as long as the volume is open: others may still read
-/// it as a clone, when the last has been brought up.
-/// </summary>
-public sealed partial class Volume
+/// <summary>Lays a clone's own objects over those of its parent.</summary>
+/// <remarks>
+/// An object of the clone hides everything that the parent has in its place. So the first write to a part of an object brings the rest up
+/// from the parent, and a discard leaves an empty object. No object is removed while the volume is open. Others may still read it as a
+/// clone after the last object has been brought up.
+/// </remarks>
+internal sealed class CloneLayer(Volume volume, PoolContext objects, VolumeHold hold)
 {
     /// <summary>Zeroes between two pieces of data that are written, rather than left out: each piece costs something, too.</summary>
     private const int GapBytesMin = 32 << 10;
@@ -22,8 +22,10 @@ public sealed partial class Volume
     /// <summary>Of the parent's objects that are brought up at a time: thousands of first writes may come at once.</summary>
     private const int BroughtUpBytesMax = 32 << 20;
 
+    private readonly int _shift = int.Log2(volume.Info.ObjectSize);
+
     private readonly ConcurrentDictionary<long, Task> _bringingUp = [];
-    private readonly SemaphoreSlim _roomToBringUp;
+    private readonly SemaphoreSlim _roomToBringUp = new(Math.Max(1, BroughtUpBytesMax / volume.Info.ObjectSize));
 
     /// <summary>
     /// Objects that the clone has for certain. What the cluster finds may have been removed: as long as a PG's primary lacks an object, it
@@ -31,20 +33,11 @@ public sealed partial class Volume
     /// </summary>
     private readonly ObjectBitmap _own = new();
 
-    /// <summary>Null: it has none, or none any more.</summary>
-    internal ParentLayer? Parent { get; init; }
-
-    /// <summary>What it showed of its parent at a snapshot; null: it never had one, or nothing needs it any more.</summary>
-    internal Func<long, CancellationToken, Task<ParentLayer?>>? ParentAt { get; init; }
-
-    /// <summary>Makes it independent of its parent while it is in use; null: nobody does.</summary>
-    internal Independence? Independence { get; init; }
-
     /// <summary>Which of these objects hide what a parent has, or are there for another reason.</summary>
-    internal async Task<BitArray> FindShownAsync(long first, int count)
+    public async Task<BitArray> FindShownAsync(long first, int count)
     {
-        BitArray found = await _hold.FindAsync(first, count).ConfigureAwait(false);
-        if (Parent is { } parent)
+        BitArray found = await hold.FindAsync(first, count).ConfigureAwait(false);
+        if (volume.Parent is { } parent)
         {
             await foreach (long number in parent.ListAsync(first, first + count).ConfigureAwait(false))
             {
@@ -56,13 +49,13 @@ public sealed partial class Volume
     }
 
     /// <summary>Gives the clone an object with all that its parent has there, unless it has one.</summary>
-    /// <param name="isAdvice">See <see cref="ChangeAsync(long, IReadOnlyList{ObjectOp}, bool)"/>.</param>
+    /// <param name="isAdvice">See <see cref="Volume.ChangeAsync(long, IReadOnlyList{ObjectOp}, bool)"/>.</param>
     /// <returns>Whether there was anything to do.</returns>
-    internal async ValueTask<bool> BringUpAsync(long number, bool isAdvice = false)
+    public async ValueTask<bool> BringUpAsync(long number, bool isAdvice = false)
     {
         bool isDone = false;
-        await _hold.EnsureAsync(number, number).ConfigureAwait(false);
-        while (!IsOwn(number) && await Parent!.HasAsync(number).ConfigureAwait(false))
+        await hold.EnsureAsync(number, number).ConfigureAwait(false);
+        while (!IsOwn(number) && await volume.Parent!.HasAsync(number).ConfigureAwait(false))
         {
             TaskCompletionSource mine = new(TaskCreationOptions.RunContinuationsAsynchronously);
             Task first = _bringingUp.GetOrAdd(number, mine.Task);
@@ -86,42 +79,28 @@ public sealed partial class Volume
         return isDone;
     }
 
-    /// <summary>To be called when all writes have ended.</summary>
-    private async ValueTask EndClonesAsync()
-    {
-        await (Independence?.EndAsync() ?? Task.CompletedTask).ConfigureAwait(false);
-        await (Parent?.DisposeAsync() ?? ValueTask.CompletedTask).ConfigureAwait(false);
-    }
-
-    private ValueTask<VolumePiece> ReadBelowAsync(long offset, int length) =>
-        Parent?.ReadAsync(offset, length) ?? ValueTask.FromResult(new VolumePiece(null, length));
-
-    private async Task<IEnumerable<VolumeExtent>> MapBelowAsync(long start, long end) => Parent is { } parent
-        ? await parent.MapAsync(start, end - start).ConfigureAwait(false)
-        : [new VolumeExtent(start, end - start, false)];
-
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
-    private async ValueTask WriteOverParentAsync(long offset, ReadOnlyMemory<byte> data)
+    public async ValueTask WriteOverParentAsync(long offset, ReadOnlyMemory<byte> data)
     {
-        Independence?.Begin(this);
+        volume.Independence?.Begin(volume);
         long number = offset >> _shift;
-        bool hidesAll = InObject(offset) == 0 && offset + data.Length >= Math.Min((number + 1) << _shift, Parent!.Size);
+        bool hidesAll = volume.InObject(offset) == 0 && offset + data.Length >= Math.Min((number + 1) << _shift, volume.Parent!.Size);
         if (!hidesAll)
         {
             await BringUpAsync(number).ConfigureAwait(false);
         }
 
-        await ChangeAsync(number, new WriteOp((ulong)InObject(offset), data)).ConfigureAwait(false);
+        await volume.ChangeAsync(number, new WriteOp((ulong)volume.InObject(offset), data)).ConfigureAwait(false);
         NoteOwn(number); // Only now: had it failed, what the parent has there would still have to come up.
     }
 
     /// <summary>Objects of which something is to be cleared.</summary>
-    private async IAsyncEnumerable<long> ShownInAsync(ParentLayer parent, long offset, long end)
+    public async IAsyncEnumerable<long> ShownInAsync(ParentLayer parent, long offset, long end)
     {
-        (long next, long to) = (offset >> _shift, CountObjects(end));
+        (long next, long to) = (offset >> _shift, volume.CountObjects(end));
         await foreach (long below in parent.ListAsync(next, to).ConfigureAwait(false))
         {
-            for (; (next = _hold.Objects.NextOf(next, below)) < below; next++)
+            for (; (next = hold.Objects.NextOf(next, below)) < below; next++)
             {
                 yield return next;
             }
@@ -130,7 +109,7 @@ public sealed partial class Volume
             next = below + 1;
         }
 
-        for (; (next = _hold.Objects.NextOf(next, to)) < to; next++)
+        for (; (next = hold.Objects.NextOf(next, to)) < to; next++)
         {
             yield return next;
         }
@@ -141,27 +120,27 @@ public sealed partial class Volume
     /// Also if nobody is said to rely on the zeroes: file systems over a loop device do, whose discards and zeroes come here alike.
     /// </param>
     /// <returns>False: the parent has nothing there, and it is cleared as in any volume.</returns>
-    private async ValueTask<bool> TryHideAsync(long number, long from, long to, bool isAdvice)
+    public async ValueTask<bool> TryHideAsync(long number, long from, long to, bool isAdvice)
     {
-        if (Parent is not { } parent || !await parent.HasAsync(number).ConfigureAwait(false))
+        if (volume.Parent is not { } parent || !await parent.HasAsync(number).ConfigureAwait(false))
         {
             return false;
         }
 
-        Independence?.Begin(this);
+        volume.Independence?.Begin(volume);
         long start = number << _shift;
-        bool isWhole = from <= start && to >= start + Info.ObjectSize;
+        bool isWhole = from <= start && to >= start + volume.Info.ObjectSize;
         if (isWhole)
         {
-            await ChangeAsync(number, new WriteFullOp(default), isAdvice).ConfigureAwait(false);
+            await volume.ChangeAsync(number, new WriteFullOp(default), isAdvice).ConfigureAwait(false);
             NoteOwn(number);
         }
         else
         {
             await BringUpAsync(number, isAdvice).ConfigureAwait(false);
             from = Math.Max(from, start);
-            to = Math.Min(to, start + Info.ObjectSize);
-            await ChangeAsync(number, new ZeroOp((ulong)(from - start), (ulong)(to - from)), isAdvice).ConfigureAwait(false);
+            to = Math.Min(to, start + volume.Info.ObjectSize);
+            await volume.ChangeAsync(number, new ZeroOp((ulong)(from - start), (ulong)(to - from)), isAdvice).ConfigureAwait(false);
         }
 
         return true;
@@ -171,7 +150,7 @@ public sealed partial class Volume
 
     private void NoteOwn(long number)
     {
-        _hold.Objects.Add(number);
+        hold.Objects.Add(number);
         if (!_own.Knows(number))
         {
             _own.Learn(ObjectBitmap.ChunkOf(number), new BitArray(ObjectBitmap.ChunkObjects));
@@ -185,7 +164,7 @@ public sealed partial class Volume
     {
         try
         {
-            await _data.StatAsync(VolumeNames.ObjectName(number)).ConfigureAwait(false);
+            await objects.StatAsync(VolumeNames.ObjectName(number)).ConfigureAwait(false);
             return true;
         }
         catch (ObjectNotFoundException)
@@ -197,7 +176,7 @@ public sealed partial class Volume
     /// <returns>False: the clone had the object already.</returns>
     private async Task<bool> BringUpOnceAsync(long number, bool isAdvice)
     {
-        if (_hold.Objects.MayExist(number) && await HasObjectAsync(number).ConfigureAwait(false))
+        if (hold.Objects.MayExist(number) && await HasObjectAsync(number).ConfigureAwait(false))
         {
             NoteOwn(number);
             return false;
@@ -207,11 +186,11 @@ public sealed partial class Volume
         try
         {
             // It goes back to where it is used again only once it was sent: after an error somebody may have it still.
-            VolumePiece piece = await Parent!.ReadAsync(number << _shift, Info.ObjectSize).ConfigureAwait(false);
+            VolumePiece piece = await volume.Parent!.ReadAsync(number << _shift, volume.Info.ObjectSize).ConfigureAwait(false);
             try
             {
                 // Another attempt of ours may be under way, or a write of the whole object: then this must do nothing.
-                await ChangeAsync(number, [new CreateOp(Exclusive: true), .. WritesOf(piece.Data)], isAdvice).ConfigureAwait(false);
+                await volume.ChangeAsync(number, [new CreateOp(Exclusive: true), .. WritesOf(piece.Data)], isAdvice).ConfigureAwait(false);
             }
             catch (ObjectExistsException)
             {
@@ -239,12 +218,12 @@ public sealed partial class Volume
                 yield break;
             }
 
-            int start = (at + first) & -SectorBytes;
+            int start = (at + first) & -Volume.SectorBytes;
             int end = start;
             do
             {
                 // On to the next block that is all zeroes, and has as many behind it.
-                end = Math.Min(data.Length, end + SectorBytes);
+                end = Math.Min(data.Length, end + Volume.SectorBytes);
             }
             while (end < data.Length && data.Span[end..Math.Min(data.Length, end + GapBytesMin)].ContainsAnyExcept((byte)0));
 
