@@ -21,8 +21,8 @@ switch (args)
         CrushSpeed.Print(Console.Out);
         break;
     case ["map", var racks, var hosts, var osds]:
-        Console.Out.Write(Cairn.Crush.CrushText.Write(
-            BenchMaps.Build(int.Parse(racks), int.Parse(hosts), int.Parse(osds)), Cairn.Crush.CrushTextDialect.Pacific));
+        Console.Out.Write(Cairn.Crush.Text.CrushText.Write(
+            BenchMaps.Build(int.Parse(racks), int.Parse(hosts), int.Parse(osds)), Cairn.Crush.Text.CrushTextDialect.Pacific));
         break;
     default:
         BenchmarkSwitcher.FromAssembly(typeof(BenchMaps).Assembly).Run(args);

@@ -1,6 +1,7 @@
 using Cairn.Client;
 using Cairn.Cluster.Tests.Harness;
 using Cairn.Maps;
+using Cairn.Maps.History;
 using Cairn.Maps.Stats;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;

@@ -1,3 +1,5 @@
+using Cairn.Crush.Mapping;
+
 namespace Cairn.Crush.Fuzz;
 
 /// <summary>One case after another from a seed; each case can be made again from its number alone.</summary>

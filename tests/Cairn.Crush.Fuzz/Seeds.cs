@@ -1,6 +1,9 @@
 using System.IO.Compression;
 using System.Text;
+using Cairn.Crush.Binary;
+using Cairn.Crush.Text;
 using Cairn.Maps;
+using Cairn.Maps.Codecs;
 using Google.Protobuf;
 
 namespace Cairn.Crush.Fuzz;

@@ -1,4 +1,6 @@
 using System.Collections.Immutable;
+using Cairn.Crush.Mapping;
+using Cairn.Crush.Tools;
 
 namespace Cairn.Crush.Tests;
 

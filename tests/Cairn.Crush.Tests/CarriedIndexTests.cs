@@ -1,3 +1,5 @@
+using Cairn.Crush.Editing;
+
 namespace Cairn.Crush.Tests;
 
 /// <summary>

@@ -1,4 +1,7 @@
 using System.Reflection;
+using Cairn.Crush.Binary;
+using Cairn.Crush.Editing;
+using Cairn.Crush.Text;
 
 namespace Cairn.Crush.Tests;
 

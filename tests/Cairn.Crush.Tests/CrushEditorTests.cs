@@ -1,3 +1,5 @@
+using Cairn.Crush.Editing;
+using Cairn.Crush.Text;
 using CsCheck;
 
 namespace Cairn.Crush.Tests;

@@ -1,4 +1,5 @@
 using System.Globalization;
+using Cairn.Crush.Mapping;
 
 namespace Cairn.Crush.Tests;
 

@@ -1,4 +1,6 @@
 using System.Text;
+using Cairn.Crush.Editing;
+using Cairn.Crush.Text;
 
 namespace Cairn.Crush.Tests;
 

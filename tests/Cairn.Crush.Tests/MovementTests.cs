@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using System.Globalization;
+using Cairn.Crush.Tools;
 
 namespace Cairn.Crush.Tests;
 

@@ -1,3 +1,5 @@
+using Cairn.Crush.Text;
+
 namespace Cairn.Crush.Tests;
 
 public sealed class TextVectorTests

@@ -1,4 +1,6 @@
 using System.Globalization;
+using Cairn.Crush.Mapping;
+using Cairn.Crush.Text;
 
 namespace Cairn.Crush.Tests;
 

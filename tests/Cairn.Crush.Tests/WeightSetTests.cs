@@ -1,3 +1,6 @@
+using Cairn.Crush.Editing;
+using Cairn.Crush.Text;
+
 namespace Cairn.Crush.Tests;
 
 public sealed class WeightSetTests

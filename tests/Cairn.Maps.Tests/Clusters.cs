@@ -1,6 +1,7 @@
 using System.Collections.Immutable;
 using System.Globalization;
 using Cairn.Crush;
+using Cairn.Crush.Editing;
 
 namespace Cairn.Maps.Tests;
 

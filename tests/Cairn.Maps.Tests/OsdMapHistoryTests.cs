@@ -1,6 +1,8 @@
 using System.Collections.Immutable;
 using Cairn.Crush;
+using Cairn.Crush.Editing;
 using Cairn.Maps.Auth;
+using Cairn.Maps.Codecs;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Snapshots;
 using CsCheck;

@@ -1,3 +1,4 @@
+using Cairn.Maps.Balancing;
 using CsCheck;
 
 namespace Cairn.Maps.Tests;

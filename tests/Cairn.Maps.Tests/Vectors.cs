@@ -2,6 +2,7 @@ using System.Collections.Immutable;
 using System.IO.Compression;
 using System.Text.Json;
 using Cairn.Crush;
+using Cairn.Crush.Text;
 
 namespace Cairn.Maps.Tests;
 

@@ -1,5 +1,6 @@
 using Cairn.Maps;
 using Cairn.Maps.Commands;
+using Cairn.Maps.History;
 using Cairn.Monitor.State.History;
 
 namespace Cairn.Monitor.State.Tests;

@@ -1,6 +1,7 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
+using Cairn.Maps.History;
 using Cairn.Maps.Monitors;
 using Cairn.Monitor.State.Rescue;
 

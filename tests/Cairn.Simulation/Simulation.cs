@@ -1,6 +1,7 @@
 using System.Globalization;
 using Cairn.Maps;
 using Cairn.Pg;
+using Cairn.Pg.Info;
 using Cairn.Simulation.Checkers;
 using Cairn.Simulation.Chance;
 using Cairn.Simulation.Cluster;

@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using Cairn.Crush.Editing;
 
 namespace Cairn.Crush;
 

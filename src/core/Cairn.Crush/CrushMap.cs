@@ -1,4 +1,6 @@
 using System.Collections.Immutable;
+using Cairn.Crush.Editing;
+using Cairn.Crush.Mapping;
 
 namespace Cairn.Crush;
 

@@ -1,5 +1,7 @@
 using System.Collections.Immutable;
 using Cairn.Maps.Auth;
+using Cairn.Maps.Codecs;
+using Cairn.Maps.History;
 using Cairn.Maps.Monitors;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Snapshots;

@@ -1,3 +1,5 @@
+using Cairn.Maps.Codecs;
+
 namespace Cairn.Maps;
 
 public sealed partial record OsdMap

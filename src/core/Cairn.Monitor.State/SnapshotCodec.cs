@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
+using Cairn.Maps.Codecs;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Crashes;
 using Cairn.Monitor.State.History;

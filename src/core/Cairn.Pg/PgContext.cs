@@ -3,8 +3,12 @@ using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
 using Cairn.Pg.Effects;
+using Cairn.Pg.Info;
 using Cairn.Pg.Inputs;
+using Cairn.Pg.Intervals;
+using Cairn.Pg.Log;
 using Cairn.Pg.Messages;
+using Cairn.Pg.Missing;
 using Cairn.Pg.Peering;
 using Cairn.Pg.Storage;
 

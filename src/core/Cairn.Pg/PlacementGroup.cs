@@ -3,10 +3,16 @@ using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
 using Cairn.Pg.Effects;
+using Cairn.Pg.Info;
 using Cairn.Pg.Inputs;
+using Cairn.Pg.Intervals;
+using Cairn.Pg.Log;
 using Cairn.Pg.Messages;
+using Cairn.Pg.Missing;
 using Cairn.Pg.Peering;
+using Cairn.Pg.Reservations;
 using Cairn.Pg.Scrub;
+using Cairn.Pg.Split;
 using Cairn.Pg.Storage;
 
 namespace Cairn.Pg;

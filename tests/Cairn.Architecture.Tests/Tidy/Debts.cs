@@ -7,20 +7,5 @@ internal static class Debts
     public static readonly HashSet<string> FoldersOfOneNamespace = new(StringComparer.Ordinal)
     {
         "Cairn.Client/Errors", // No debt: an application gets along with one namespace.
-        "Cairn.Crush/Binary",
-        "Cairn.Crush/Editing",
-        "Cairn.Crush/Mapping",
-        "Cairn.Crush/Mapping/Batch",
-        "Cairn.Crush/Text",
-        "Cairn.Crush/Tools",
-        "Cairn.Maps/Balancing",
-        "Cairn.Maps/Encoding",
-        "Cairn.Maps/History",
-        "Cairn.Pg/Info",
-        "Cairn.Pg/Intervals",
-        "Cairn.Pg/Log",
-        "Cairn.Pg/Missing",
-        "Cairn.Pg/Reservations",
-        "Cairn.Pg/Split",
     };
 }

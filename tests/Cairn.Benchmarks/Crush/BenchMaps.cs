@@ -1,6 +1,8 @@
 using System.Collections.Immutable;
 using System.Globalization;
 using Cairn.Crush;
+using Cairn.Crush.Editing;
+using Cairn.Crush.Mapping;
 using Cairn.Maps;
 
 namespace Cairn.Benchmarks.Crush;

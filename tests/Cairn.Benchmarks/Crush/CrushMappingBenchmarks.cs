@@ -1,5 +1,7 @@
 using BenchmarkDotNet.Attributes;
 using Cairn.Crush;
+using Cairn.Crush.Editing;
+using Cairn.Crush.Mapping;
 
 namespace Cairn.Benchmarks.Crush;
 

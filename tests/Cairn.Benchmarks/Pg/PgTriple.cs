@@ -5,7 +5,9 @@ using Cairn.Maps.Auth;
 using Cairn.Objects.Operations;
 using Cairn.Pg;
 using Cairn.Pg.Effects;
+using Cairn.Pg.Info;
 using Cairn.Pg.Inputs;
+using Cairn.Pg.Intervals;
 
 namespace Cairn.Benchmarks.Pg;
 

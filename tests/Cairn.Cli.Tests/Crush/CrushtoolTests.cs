@@ -1,6 +1,7 @@
 using System.Text.Json;
 using Cairn.Cli.Shell;
 using Cairn.Crush;
+using Cairn.Crush.Binary;
 
 namespace Cairn.Cli.Tests.Crush;
 

@@ -1,5 +1,6 @@
 using Cairn.Cli.Shell;
 using Cairn.Crush;
+using Cairn.Crush.Editing;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Messaging.Wire;

@@ -1,6 +1,7 @@
 using System.Collections.Immutable;
 using Cairn.Cli.Waiting;
 using Cairn.Crush;
+using Cairn.Crush.Editing;
 using Cairn.Maps;
 using Cairn.Maps.Stats;
 

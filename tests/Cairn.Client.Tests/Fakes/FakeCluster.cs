@@ -1,6 +1,7 @@
 using System.Collections.Immutable;
 using Cairn.Client.Objecter;
 using Cairn.Crush;
+using Cairn.Crush.Editing;
 using Cairn.Maps;
 using Cairn.Messaging;
 using Cairn.Messaging.DataPlane;

@@ -1,6 +1,7 @@
 using System.Collections;
 using System.Globalization;
 using Cairn.Maps;
+using Cairn.Maps.Codecs;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Wire;
 using Cairn.Messaging.Wire;

@@ -4,6 +4,7 @@ using System.Threading.Channels;
 using Cairn.Daemons;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
+using Cairn.Maps.History;
 using Cairn.Maps.Records;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Security;

@@ -1,6 +1,7 @@
 using Cairn.Maps;
 using Cairn.Osd.Reports;
 using Cairn.Pg;
+using Cairn.Pg.Info;
 
 namespace Cairn.Osd.Tests.Reports;
 

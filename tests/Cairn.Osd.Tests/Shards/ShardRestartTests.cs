@@ -16,6 +16,8 @@ using Cairn.Osd.Scheduling;
 using Cairn.Osd.Shards;
 using Cairn.Pg;
 using Cairn.Pg.Hosting;
+using Cairn.Pg.Info;
+using Cairn.Pg.Intervals;
 using Cairn.Pg.Messages;
 using Cairn.Store;
 using Microsoft.Extensions.Logging.Abstractions;

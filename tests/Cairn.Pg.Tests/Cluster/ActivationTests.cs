@@ -1,4 +1,5 @@
 using Cairn.Maps;
+using Cairn.Pg.Info;
 using Cairn.Pg.Messages;
 
 namespace Cairn.Pg.Tests.Cluster;

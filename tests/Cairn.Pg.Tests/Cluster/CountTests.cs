@@ -1,5 +1,6 @@
 using Cairn.Maps;
 using Cairn.Objects.Transactions;
+using Cairn.Pg.Info;
 using Cairn.Pg.Storage;
 
 namespace Cairn.Pg.Tests.Cluster;

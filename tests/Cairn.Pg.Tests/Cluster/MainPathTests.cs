@@ -1,5 +1,6 @@
 using System.Text;
 using Cairn.Maps;
+using Cairn.Maps.History;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Pg.Effects;

@@ -4,6 +4,7 @@ using Cairn.Maps.Auth;
 using Cairn.Maps.Namespaces;
 using Cairn.Objects.Operations;
 using Cairn.Pg.Messages;
+using Cairn.Pg.Reservations;
 
 namespace Cairn.Pg.Tests.Cluster;
 

@@ -2,7 +2,9 @@ using System.Text;
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
+using Cairn.Pg.Info;
 using Cairn.Pg.Inputs;
+using Cairn.Pg.Intervals;
 using Cairn.Pg.Messages;
 using Cairn.Pg.Peering;
 

@@ -2,8 +2,10 @@ using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Objects.Transactions;
+using Cairn.Pg.Info;
 using Cairn.Pg.Inputs;
 using Cairn.Pg.Messages;
+using Cairn.Pg.Reservations;
 using Cairn.Pg.Scrub;
 using Cairn.Simulation.Stores;
 

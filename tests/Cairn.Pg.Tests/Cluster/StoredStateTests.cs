@@ -1,6 +1,9 @@
 using Cairn.Maps;
 using Cairn.Objects.Operations;
 using Cairn.Objects.Transactions;
+using Cairn.Pg.Info;
+using Cairn.Pg.Log;
+using Cairn.Pg.Missing;
 using Cairn.Pg.Storage;
 
 namespace Cairn.Pg.Tests.Cluster;

@@ -2,8 +2,11 @@ using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Pg.Effects;
+using Cairn.Pg.Info;
 using Cairn.Pg.Inputs;
+using Cairn.Pg.Intervals;
 using Cairn.Pg.Messages;
+using Cairn.Pg.Reservations;
 using Cairn.Simulation.Stores;
 
 namespace Cairn.Pg.Tests.Cluster;

@@ -1,5 +1,8 @@
 using Cairn.Objects;
+using Cairn.Pg.Info;
+using Cairn.Pg.Log;
 using Cairn.Pg.Messages;
+using Cairn.Pg.Missing;
 
 namespace Cairn.Pg.Tests.Histories;
 

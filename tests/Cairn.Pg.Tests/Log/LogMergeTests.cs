@@ -1,6 +1,9 @@
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
+using Cairn.Pg.Info;
+using Cairn.Pg.Log;
+using Cairn.Pg.Missing;
 
 namespace Cairn.Pg.Tests.Log;
 

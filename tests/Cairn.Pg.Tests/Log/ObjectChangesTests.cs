@@ -4,6 +4,7 @@ using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Binary;
 using Cairn.Objects.Transactions;
+using Cairn.Pg.Log;
 using Cairn.Pg.Storage;
 using Cairn.Simulation.Stores;
 using static Cairn.Pg.Tests.Log.LogMergeTests;

@@ -1,6 +1,7 @@
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
+using Cairn.Pg.Log;
 
 namespace Cairn.Pg.Tests.Log;
 

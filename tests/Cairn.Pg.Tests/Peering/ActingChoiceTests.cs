@@ -1,6 +1,8 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
 using Cairn.Objects;
+using Cairn.Pg.Info;
+using Cairn.Pg.Intervals;
 using Cairn.Pg.Peering;
 using static Cairn.Pg.Tests.Log.LogMergeTests;
 

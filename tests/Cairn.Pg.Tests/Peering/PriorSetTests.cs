@@ -1,6 +1,7 @@
 using System.Collections.Immutable;
 using Cairn.Crush;
 using Cairn.Maps;
+using Cairn.Pg.Intervals;
 
 namespace Cairn.Pg.Tests.Peering;
 

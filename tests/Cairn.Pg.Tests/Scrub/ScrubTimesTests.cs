@@ -1,5 +1,6 @@
 using System.Globalization;
 using Cairn.Maps;
+using Cairn.Pg.Info;
 using Cairn.Pg.Scrub;
 
 namespace Cairn.Pg.Tests.Scrub;

@@ -2,6 +2,10 @@ using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Objects.Transactions;
+using Cairn.Pg.Info;
+using Cairn.Pg.Intervals;
+using Cairn.Pg.Log;
+using Cairn.Pg.Missing;
 using Cairn.Pg.Storage;
 using Cairn.Simulation.Stores;
 

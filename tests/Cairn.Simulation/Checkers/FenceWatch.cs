@@ -2,6 +2,7 @@ using Cairn.Maps;
 using Cairn.Maps.Namespaces;
 using Cairn.Objects;
 using Cairn.Pg;
+using Cairn.Pg.Log;
 using Cairn.Simulation.Cluster;
 
 namespace Cairn.Simulation.Checkers;

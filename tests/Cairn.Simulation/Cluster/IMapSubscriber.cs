@@ -1,4 +1,5 @@
 using Cairn.Maps;
+using Cairn.Maps.History;
 
 namespace Cairn.Simulation.Cluster;
 

@@ -1,4 +1,5 @@
 using Cairn.Maps;
+using Cairn.Maps.History;
 using Cairn.Monitor.State.Wire;
 using Cairn.Objects.Operations;
 using Cairn.Pg;

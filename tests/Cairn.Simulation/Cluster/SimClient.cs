@@ -2,6 +2,7 @@ using System.Globalization;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
+using Cairn.Maps.History;
 using Cairn.Monitor.State.Applying;
 using Cairn.Objects;
 using Cairn.Objects.Operations;

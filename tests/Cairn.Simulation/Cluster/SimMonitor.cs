@@ -1,6 +1,7 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
+using Cairn.Maps.History;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State;
 using Cairn.Monitor.State.Applying;
@@ -345,7 +346,7 @@ public sealed class SimMonitor : INetworkNode
     {
         uint needed = Map.Pools.Values
             .SelectMany(static pool => Enumerable.Range(0, (int)pool.PgNum).Select(seed => new PgId(pool.Id, (uint)seed)))
-            .Select(pg => !_world.Stats.TryGetValue(pg, out Cairn.Pg.PgStats? stats) ? Epoch.None
+            .Select(pg => !_world.Stats.TryGetValue(pg, out Cairn.Pg.Info.PgStats? stats) ? Epoch.None
                 : stats.LastEpochClean > Epoch.None ? stats.LastEpochClean : stats.Created)
             .DefaultIfEmpty(Map.Epoch).Min().Value;
         uint newest = Map.Epoch.Value;

@@ -1,5 +1,6 @@
 using System.Globalization;
 using Cairn.Maps;
+using Cairn.Maps.History;
 using Cairn.Pg.Inputs;
 using Cairn.Simulation.Chance;
 using Cairn.Simulation.Network;

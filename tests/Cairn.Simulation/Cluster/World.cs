@@ -1,5 +1,6 @@
 using Cairn.Maps;
 using Cairn.Pg;
+using Cairn.Pg.Info;
 using Cairn.Simulation.Chance;
 using Cairn.Simulation.Checkers;
 using Cairn.Simulation.Coverage;

@@ -1,4 +1,5 @@
 using Cairn.Pg;
+using Cairn.Pg.Info;
 using Cairn.Pg.Inputs;
 using Cairn.Simulation.Chance;
 using Cairn.Simulation.Cluster;

@@ -1,6 +1,7 @@
 using Cairn.Maps;
 using Cairn.Monitor.State.Wire;
 using Cairn.Pg;
+using Cairn.Pg.Info;
 using Cairn.Simulation.Chance;
 using Cairn.Simulation.Cluster;
 

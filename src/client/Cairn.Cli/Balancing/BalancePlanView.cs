@@ -1,6 +1,7 @@
 using System.Collections.Immutable;
 using Cairn.Cli.Shell;
 using Cairn.Maps;
+using Cairn.Maps.Balancing;
 
 namespace Cairn.Cli.Balancing;
 

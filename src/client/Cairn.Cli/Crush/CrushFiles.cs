@@ -1,6 +1,8 @@
 using System.Text;
 using Cairn.Cli.Shell;
 using Cairn.Crush;
+using Cairn.Crush.Binary;
+using Cairn.Crush.Text;
 
 namespace Cairn.Cli.Crush;
 

@@ -1,6 +1,8 @@
 using System.CommandLine;
 using Cairn.Cli.Shell;
 using Cairn.Crush;
+using Cairn.Crush.Text;
+using Cairn.Crush.Tools;
 
 namespace Cairn.Cli.Crush;
 

@@ -2,6 +2,7 @@ using System.CommandLine;
 using Cairn.Cli.Cluster;
 using Cairn.Cli.Shell;
 using Cairn.Crush;
+using Cairn.Crush.Editing;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Messaging.Wire;

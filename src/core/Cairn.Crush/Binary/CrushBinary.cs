@@ -1,6 +1,6 @@
 using System.Buffers.Binary;
 
-namespace Cairn.Crush;
+namespace Cairn.Crush.Binary;
 
 /// <summary>Ceph's compiled form of a map: what <c>ceph osd getcrushmap</c> gives and <c>crushtool -c</c> writes.</summary>
 /// <remarks>

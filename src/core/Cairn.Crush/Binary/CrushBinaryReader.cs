@@ -1,8 +1,9 @@
 using System.Buffers.Binary;
 using System.Collections.Immutable;
 using System.Text;
+using Cairn.Crush.Mapping;
 
-namespace Cairn.Crush;
+namespace Cairn.Crush.Binary;
 
 /// <summary>
 /// Reads Ceph's compiled form. A count is believed only as far as the bytes behind it go, so a few bad bytes cannot ask for gigabytes.

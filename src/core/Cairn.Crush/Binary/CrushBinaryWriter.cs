@@ -2,8 +2,9 @@ using System.Buffers;
 using System.Buffers.Binary;
 using System.Collections.Immutable;
 using System.Text;
+using Cairn.Crush.Mapping;
 
-namespace Cairn.Crush;
+namespace Cairn.Crush.Binary;
 
 /// <summary>Writes a map in Ceph's compiled form.</summary>
 internal sealed class CrushBinaryWriter(CrushMap map)

@@ -1,6 +1,6 @@
 using System.Collections.Immutable;
 
-namespace Cairn.Crush;
+namespace Cairn.Crush.Editing;
 
 /// <summary>Holds the parts of a CRUSH map while a <see cref="CrushEditor"/> changes them, and looks things up in them.</summary>
 /// <remarks>The map is put together only when somebody asks for it. Setting a part drops the map that was put together last.</remarks>

@@ -1,6 +1,6 @@
 using System.Collections.Immutable;
 
-namespace Cairn.Crush;
+namespace Cairn.Crush.Editing;
 
 public sealed partial class CrushEditor
 {

@@ -1,6 +1,6 @@
 using System.Text.RegularExpressions;
 
-namespace Cairn.Crush;
+namespace Cairn.Crush.Editing;
 
 /// <summary>
 /// Changes a CRUSH map the way Ceph does: the same ids, the same sums, the same refusals. <see cref="ToMap"/> gives the result.

@@ -1,4 +1,4 @@
-namespace Cairn.Crush;
+namespace Cairn.Crush.Editing;
 
 /// <summary>Changes the device classes of the map that a <see cref="CrushEditor"/> changes.</summary>
 public sealed class DeviceClassEditor

@@ -1,6 +1,6 @@
 using System.Collections.Immutable;
 
-namespace Cairn.Crush;
+namespace Cairn.Crush.Editing;
 
 /// <summary>Adds, renames and removes the rules of the map that a <see cref="CrushEditor"/> changes.</summary>
 public sealed class RuleEditor

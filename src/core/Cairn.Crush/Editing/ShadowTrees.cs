@@ -1,6 +1,6 @@
 using System.Collections.Immutable;
 
-namespace Cairn.Crush;
+namespace Cairn.Crush.Editing;
 
 /// <summary>Makes the shadow trees of the device classes: one copy of each root a class, with only the devices of that class.</summary>
 /// <remarks>

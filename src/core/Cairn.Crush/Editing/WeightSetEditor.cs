@@ -1,6 +1,6 @@
 using System.Collections.Immutable;
 
-namespace Cairn.Crush;
+namespace Cairn.Crush.Editing;
 
 /// <summary>Makes and changes the weight sets of the map that a <see cref="CrushEditor"/> changes.</summary>
 /// <remarks>

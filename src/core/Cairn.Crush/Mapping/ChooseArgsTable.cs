@@ -1,4 +1,6 @@
-namespace Cairn.Crush;
+using Cairn.Crush.Mapping.Batch;
+
+namespace Cairn.Crush.Mapping;
 
 /// <summary>
 /// A <see cref="ChooseArgs"/> laid over the mapper's flat arrays: the ids the hash sees, and the weights at each position.

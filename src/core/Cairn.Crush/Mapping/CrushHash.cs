@@ -1,4 +1,4 @@
-namespace Cairn.Crush;
+namespace Cairn.Crush.Mapping;
 
 /// <summary>CRUSH's integer hashes (rjenkins1): all the chance there is in placement.</summary>
 /// <remarks>Source: Robert Jenkins' 96-bit mix function, as CRUSH combines it; held to <c>hash/crush-hash32.txt</c>.</remarks>

@@ -1,4 +1,4 @@
-namespace Cairn.Crush;
+namespace Cairn.Crush.Mapping;
 
 /// <summary>CRUSH's fixed-point logarithm: about 2^44 * log2(u + 1), and exactly the values Ceph's straw2 draws use.</summary>
 /// <remarks>

@@ -1,4 +1,4 @@
-namespace Cairn.Crush;
+namespace Cairn.Crush.Mapping;
 
 public sealed partial class CrushMapper
 {

@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
+using Cairn.Crush.Mapping.Batch;
 
-namespace Cairn.Crush;
+namespace Cairn.Crush.Mapping;
 
 /// <summary>
 /// Maps inputs to devices: the CRUSH algorithm on a map laid out flat. Immutable and safe to share; mapping allocates nothing.

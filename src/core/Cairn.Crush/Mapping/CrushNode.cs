@@ -1,4 +1,4 @@
-namespace Cairn.Crush;
+namespace Cairn.Crush.Mapping;
 
 /// <summary>A bucket as the mapper sees it: a slice of the flat item arrays.</summary>
 internal readonly struct CrushNode

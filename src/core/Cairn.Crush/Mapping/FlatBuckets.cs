@@ -1,4 +1,4 @@
-namespace Cairn.Crush;
+namespace Cairn.Crush.Mapping;
 
 /// <summary>Holds the buckets of a map in flat arrays, and picks an item from a bucket by the bucket's algorithm.</summary>
 /// <remarks>It is a struct so that the mapper reaches the arrays without following another reference.</remarks>

@@ -1,4 +1,4 @@
-namespace Cairn.Crush;
+namespace Cairn.Crush.Mapping;
 
 /// <summary>What stays the same, or is set by the rule's steps, while one input is mapped.</summary>
 internal ref struct RuleRun

@@ -1,4 +1,4 @@
-namespace Cairn.Crush;
+namespace Cairn.Crush.Mapping;
 
 /// <summary>The straw lengths of a straw (version 1) bucket: how far each draw is stretched so that shares follow weights.</summary>
 /// <remarks>

@@ -1,4 +1,4 @@
-namespace Cairn.Crush;
+namespace Cairn.Crush.Mapping;
 
 /// <summary>
 /// The layout of a tree bucket: a binary tree in an array, item i at node 2i + 1, a node's height its count of trailing zeros.

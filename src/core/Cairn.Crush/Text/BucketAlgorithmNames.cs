@@ -1,4 +1,4 @@
-namespace Cairn.Crush;
+namespace Cairn.Crush.Text;
 
 /// <summary>The words for the bucket algorithms.</summary>
 public static class BucketAlgorithmNames

@@ -1,6 +1,6 @@
 using System.Collections.Immutable;
 
-namespace Cairn.Crush;
+namespace Cairn.Crush.Text;
 
 internal sealed partial class CrushCompiler
 {

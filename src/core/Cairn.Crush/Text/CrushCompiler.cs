@@ -1,6 +1,7 @@
 using System.Collections.Immutable;
+using Cairn.Crush.Editing;
 
-namespace Cairn.Crush;
+namespace Cairn.Crush.Text;
 
 /// <summary>Makes a map of a text's syntax: looks names up, gives out ids, and refuses what does not hang together.</summary>
 internal sealed partial class CrushCompiler

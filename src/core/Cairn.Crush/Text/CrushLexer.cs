@@ -1,4 +1,4 @@
-namespace Cairn.Crush;
+namespace Cairn.Crush.Text;
 
 /// <summary>Splits a map text into words and brackets; <c>#</c> begins a comment that ends with the line.</summary>
 internal static class CrushLexer

@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Text.RegularExpressions;
 
-namespace Cairn.Crush;
+namespace Cairn.Crush.Text;
 
 /// <summary>Weights as text. Ceph reads a 32-bit float, multiplies by 65536 and truncates; that decides the last bit of a weight.</summary>
 internal static partial class CrushNumbers

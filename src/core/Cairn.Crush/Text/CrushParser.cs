@@ -1,6 +1,7 @@
 using System.Globalization;
+using Cairn.Crush.Editing;
 
-namespace Cairn.Crush;
+namespace Cairn.Crush.Text;
 
 /// <summary>Reads the grammar of <c>crushtool -d</c>: declarations, then buckets, then rules, then choose_args.</summary>
 internal sealed partial class CrushParser(List<Token> tokens, CrushTextDialect dialect)

@@ -1,4 +1,4 @@
-namespace Cairn.Crush;
+namespace Cairn.Crush.Text;
 
 /// <summary>The words of the steps that set something while a rule runs.</summary>
 internal static class CrushStepNames

@@ -1,4 +1,4 @@
-namespace Cairn.Crush;
+namespace Cairn.Crush.Text;
 
 /// <summary>A map text as written, before names are looked up.</summary>
 internal sealed class CrushSyntax

@@ -1,4 +1,4 @@
-namespace Cairn.Crush;
+namespace Cairn.Crush.Text;
 
 /// <summary>Which Ceph's text form.</summary>
 public enum CrushTextDialect

@@ -1,4 +1,4 @@
-namespace Cairn.Crush;
+namespace Cairn.Crush.Text;
 
 /// <summary>A CRUSH map text that cannot be read: where, and what is wrong.</summary>
 public sealed class CrushTextException(int line, int column, string problem) : Exception($"line {line}, column {column}: {problem}")

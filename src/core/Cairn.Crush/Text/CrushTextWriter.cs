@@ -2,7 +2,7 @@ using System.Collections.Immutable;
 using System.Globalization;
 using System.Text;
 
-namespace Cairn.Crush;
+namespace Cairn.Crush.Text;
 
 /// <summary>Writes a map as <c>crushtool -d</c> does: what is at its default is left out, children stand before their parents.</summary>
 internal sealed class CrushTextWriter(CrushMap map, CrushTextDialect dialect)

@@ -1,4 +1,4 @@
-namespace Cairn.Crush;
+namespace Cairn.Crush.Text;
 
 /// <summary>The tunables by the names the text form and <c>crushtool --set-*</c> give them.</summary>
 public static class CrushTunableNames

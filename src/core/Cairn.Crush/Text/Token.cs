@@ -1,4 +1,4 @@
-namespace Cairn.Crush;
+namespace Cairn.Crush.Text;
 
 /// <summary>A word or bracket of a map text, and where it stands. An empty text is the end.</summary>
 internal readonly record struct Token(string Text, int Line, int Column)

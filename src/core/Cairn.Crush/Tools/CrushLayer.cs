@@ -1,7 +1,8 @@
 using System.Collections.Immutable;
 using System.Globalization;
+using Cairn.Crush.Editing;
 
-namespace Cairn.Crush;
+namespace Cairn.Crush.Tools;
 
 /// <summary>
 /// One level of <c>crushtool --build</c>: buckets called <paramref name="Type"/>0, 1, ... of up to <paramref name="Size"/> items (0: one

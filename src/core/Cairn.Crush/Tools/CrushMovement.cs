@@ -1,4 +1,4 @@
-namespace Cairn.Crush;
+namespace Cairn.Crush.Tools;
 
 /// <summary>How much data would move if one map (with its override weights) were replaced by another.</summary>
 /// <param name="Inputs">PGs looked at.</param>

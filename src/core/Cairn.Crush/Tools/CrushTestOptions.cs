@@ -1,4 +1,4 @@
-namespace Cairn.Crush;
+namespace Cairn.Crush.Tools;
 
 /// <summary>What <see cref="CrushTester"/> runs and prints: the options of <c>crushtool --test</c>.</summary>
 public sealed record CrushTestOptions

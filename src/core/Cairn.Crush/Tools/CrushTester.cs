@@ -1,7 +1,9 @@
 using System.Globalization;
 using System.Text;
+using Cairn.Crush.Binary;
+using Cairn.Crush.Mapping;
 
-namespace Cairn.Crush;
+namespace Cairn.Crush.Tools;
 
 /// <summary>Maps a range of inputs and prints what <c>crushtool --test</c> prints.</summary>
 /// <param name="map">The map.</param>

@@ -1,7 +1,7 @@
 using System.Collections.Immutable;
 using Cairn.Maps.Commands;
 
-namespace Cairn.Maps;
+namespace Cairn.Maps.Balancing;
 
 /// <summary>What the balancer would change, and what that gains.</summary>
 /// <param name="Items">The PGs whose <c>pg_upmap_items</c> change, with all their pairs; none means the entry goes.</param>

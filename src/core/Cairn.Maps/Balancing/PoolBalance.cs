@@ -1,7 +1,7 @@
 using System.Collections.Immutable;
 using Cairn.Crush;
 
-namespace Cairn.Maps;
+namespace Cairn.Maps.Balancing;
 
 /// <summary>The PGs of a pool, the OSDs they are on, and how far each OSD is from its fair share; moves one replica at a time.</summary>
 internal sealed class PoolBalance

@@ -1,6 +1,6 @@
 using Cairn.Crush;
 
-namespace Cairn.Maps;
+namespace Cairn.Maps.Balancing;
 
 /// <summary>Which OSDs a CRUSH rule could have put in another's place without breaking its failure domains.</summary>
 /// <remarks>

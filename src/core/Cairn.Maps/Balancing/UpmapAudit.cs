@@ -1,6 +1,6 @@
 using Cairn.Crush;
 
-namespace Cairn.Maps;
+namespace Cairn.Maps.Balancing;
 
 /// <summary>Finds upmap items that put a copy where the pool's CRUSH rule allows none.</summary>
 /// <remarks>

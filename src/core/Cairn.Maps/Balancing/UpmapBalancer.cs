@@ -1,7 +1,7 @@
 using System.Collections.Immutable;
 using Cairn.Crush;
 
-namespace Cairn.Maps;
+namespace Cairn.Maps.Balancing;
 
 /// <summary>
 /// Evens out how many PGs each OSD has, by upmap entries: CRUSH places by chance, and chance leaves some OSDs a third too full.

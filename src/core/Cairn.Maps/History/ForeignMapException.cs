@@ -1,4 +1,4 @@
-namespace Cairn.Maps;
+namespace Cairn.Maps.History;
 
 /// <summary>
 /// A map does not descend from the one at hand: whoever sent it has lost its past, or belongs to

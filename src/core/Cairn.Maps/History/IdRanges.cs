@@ -1,6 +1,7 @@
 using System.Collections.Immutable;
+using Cairn.Maps.Codecs;
 
-namespace Cairn.Maps;
+namespace Cairn.Maps.History;
 
 /// <summary>
 /// A set of ids as ranges. Of pools that were removed there are at most as many as there are pools left, and

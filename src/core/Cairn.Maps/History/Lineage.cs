@@ -1,4 +1,4 @@
-namespace Cairn.Maps;
+namespace Cairn.Maps.History;
 
 /// <summary>
 /// Whether a map descends from the one at hand. Monitors whose disks were restored from an older copy go on with the same

@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using Cairn.Maps.Codecs;
 using Cairn.Maps.Namespaces;
 using Google.Protobuf;
 using Google.Protobuf.Collections;

@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using Cairn.Crush;
+using Cairn.Crush.Editing;
 using Cairn.Maps;
 using Cairn.Maps.Namespaces;
 using Cairn.Monitor.State.Crashes;

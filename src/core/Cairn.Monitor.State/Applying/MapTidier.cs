@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
+using Cairn.Maps.Balancing;
 
 namespace Cairn.Monitor.State.Applying;
 

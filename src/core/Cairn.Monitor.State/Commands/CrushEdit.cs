@@ -1,4 +1,6 @@
 using Cairn.Crush;
+using Cairn.Crush.Editing;
+using Cairn.Crush.Mapping;
 using Cairn.Maps;
 using Cairn.Monitor.State.Applying;
 

@@ -13,7 +13,7 @@ namespace Cairn.Monitor.State.Commands;
 /// </summary>
 internal static class CrushHandler
 {
-    private const double WeightMax = Crush.CrushText.DeviceWeightMax;
+    private const double WeightMax = Crush.Text.CrushText.DeviceWeightMax;
 
     public static ChangeResult Add(Draft draft, CrushAdd command) =>
         Objection(draft, command.Osd, command.Weight, command.Location.Count)

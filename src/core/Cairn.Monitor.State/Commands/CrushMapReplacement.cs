@@ -1,4 +1,6 @@
 using Cairn.Crush;
+using Cairn.Crush.Mapping;
+using Cairn.Crush.Text;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;

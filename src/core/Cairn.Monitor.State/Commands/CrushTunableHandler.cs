@@ -1,4 +1,5 @@
 using Cairn.Crush;
+using Cairn.Crush.Text;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
 

@@ -1,4 +1,5 @@
 using Cairn.Crush;
+using Cairn.Crush.Mapping;
 using Cairn.Maps;
 using Cairn.Monitor.State.Applying;
 

@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using Cairn.Crush;
+using Cairn.Crush.Editing;
 using Cairn.Maps;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Applying;

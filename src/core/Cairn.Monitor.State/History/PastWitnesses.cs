@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
+using Cairn.Maps.History;
 using Cairn.Monitor.State.Liveness;
 using Cairn.Monitor.State.Wire;
 

@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
+using Cairn.Maps.History;
 using Cairn.Maps.Monitors;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.History;

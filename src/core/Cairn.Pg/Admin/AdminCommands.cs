@@ -5,6 +5,8 @@ using Cairn.Pg.Effects;
 using Cairn.Pg.Gates;
 using Cairn.Pg.Healing;
 using Cairn.Pg.Inputs;
+using Cairn.Pg.Log;
+using Cairn.Pg.Missing;
 using Cairn.Pg.Peering;
 using Cairn.Pg.Recovery;
 using Cairn.Pg.Scrub;

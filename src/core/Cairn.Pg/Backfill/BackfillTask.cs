@@ -1,7 +1,9 @@
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Pg.Gates;
+using Cairn.Pg.Info;
 using Cairn.Pg.Messages;
+using Cairn.Pg.Missing;
 using Cairn.Pg.Peering;
 using Cairn.Pg.Recovery;
 using Cairn.Pg.Writes;

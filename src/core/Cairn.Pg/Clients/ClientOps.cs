@@ -7,6 +7,7 @@ using Cairn.Pg.Gates;
 using Cairn.Pg.Healing;
 using Cairn.Pg.Inputs;
 using Cairn.Pg.Leases;
+using Cairn.Pg.Log;
 using Cairn.Pg.Ops;
 using Cairn.Pg.Recovery;
 using Cairn.Pg.Writes;

@@ -5,6 +5,7 @@ using Cairn.Objects.Operations;
 using Cairn.Objects.Transactions;
 using Cairn.Pg.Gates;
 using Cairn.Pg.Inputs;
+using Cairn.Pg.Log;
 using Cairn.Pg.Ops;
 using Cairn.Pg.Writes;
 

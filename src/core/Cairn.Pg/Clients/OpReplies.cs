@@ -3,6 +3,7 @@ using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Pg.Effects;
 using Cairn.Pg.Gates;
+using Cairn.Pg.Log;
 using Cairn.Pg.Writes;
 
 namespace Cairn.Pg.Clients;

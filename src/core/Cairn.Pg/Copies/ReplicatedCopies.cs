@@ -2,7 +2,9 @@ using System.Collections.Immutable;
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
+using Cairn.Pg.Log;
 using Cairn.Pg.Messages;
+using Cairn.Pg.Missing;
 using Cairn.Pg.Peering;
 using Cairn.Pg.Scrub;
 

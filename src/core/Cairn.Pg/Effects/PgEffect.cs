@@ -3,7 +3,9 @@ using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Objects.Transactions;
+using Cairn.Pg.Info;
 using Cairn.Pg.Messages;
+using Cairn.Pg.Reservations;
 
 namespace Cairn.Pg.Effects;
 

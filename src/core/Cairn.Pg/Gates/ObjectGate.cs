@@ -1,5 +1,6 @@
 using Cairn.Maps;
 using Cairn.Objects;
+using Cairn.Pg.Log;
 
 namespace Cairn.Pg.Gates;
 

@@ -1,4 +1,5 @@
 using Cairn.Objects;
+using Cairn.Pg.Log;
 
 namespace Cairn.Pg.Gates;
 

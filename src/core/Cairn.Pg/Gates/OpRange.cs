@@ -1,5 +1,6 @@
 using Cairn.Objects;
 using Cairn.Objects.Operations;
+using Cairn.Pg.Log;
 
 namespace Cairn.Pg.Gates;
 

@@ -1,6 +1,7 @@
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Pg.Backfill;
+using Cairn.Pg.Intervals;
 using Cairn.Pg.Leases;
 using Cairn.Pg.Messages;
 using Cairn.Pg.Peering;

@@ -5,6 +5,7 @@ using Cairn.Pg.Copies;
 using Cairn.Pg.Inputs;
 using Cairn.Pg.Leases;
 using Cairn.Pg.Messages;
+using Cairn.Pg.Missing;
 using Cairn.Pg.Recovery;
 using Cairn.Pg.Reservations;
 using Cairn.Pg.Scrub;

@@ -1,6 +1,9 @@
 using Cairn.Maps;
 using Cairn.Pg.Effects;
+using Cairn.Pg.Info;
+using Cairn.Pg.Intervals;
 using Cairn.Pg.Messages;
+using Cairn.Pg.Split;
 
 namespace Cairn.Pg.Hosting;
 

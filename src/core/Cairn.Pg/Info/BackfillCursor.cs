@@ -1,6 +1,6 @@
 using Cairn.Objects;
 
-namespace Cairn.Pg;
+namespace Cairn.Pg.Info;
 
 /// <summary>How far a copy is filled: it holds every object up to and including this one. <see cref="Complete"/> is a whole copy.</summary>
 /// <remarks>Source: Ceph, <c>last_backfill</c>.</remarks>

@@ -1,6 +1,6 @@
 using Cairn.Maps;
 
-namespace Cairn.Pg;
+namespace Cairn.Pg.Info;
 
 /// <summary>What the copies of a PG tell each other of its past. Merged by taking the newer of each field.</summary>
 /// <remarks>Source: Ceph, <c>pg_history_t</c>.</remarks>

@@ -1,7 +1,7 @@
 using Cairn.Maps;
 using Cairn.Objects;
 
-namespace Cairn.Pg;
+namespace Cairn.Pg.Info;
 
 /// <summary>One copy of a PG in a few numbers: how far it got, and what it knows of the PG's past.</summary>
 /// <remarks>Source: Ceph, <c>pg_info_t</c>.</remarks>

@@ -2,7 +2,7 @@ using System.Collections.Immutable;
 using Cairn.Maps;
 using Cairn.Objects;
 
-namespace Cairn.Pg;
+namespace Cairn.Pg.Info;
 
 /// <summary>What the primary tells the cluster of its PG.</summary>
 public sealed record PgStats

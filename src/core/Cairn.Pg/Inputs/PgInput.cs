@@ -3,6 +3,7 @@ using Cairn.Maps.Auth;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Pg.Messages;
+using Cairn.Pg.Reservations;
 
 namespace Cairn.Pg.Inputs;
 

@@ -1,7 +1,7 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
 
-namespace Cairn.Pg;
+namespace Cairn.Pg.Intervals;
 
 /// <summary>A stretch of epochs in which the same OSDs, in the same roles, served the PG.</summary>
 public sealed record Interval(Epoch Since, ImmutableArray<OsdId> Up, OsdId UpPrimary, ImmutableArray<OsdId> Acting, OsdId Primary)

@@ -1,6 +1,8 @@
 using Cairn.Maps;
+using Cairn.Pg.Info;
+using Cairn.Pg.Split;
 
-namespace Cairn.Pg;
+namespace Cairn.Pg.Intervals;
 
 /// <summary>Follows the map epoch by epoch and tells where an interval ends.</summary>
 /// <remarks>

@@ -1,7 +1,8 @@
 using Cairn.Maps;
+using Cairn.Pg.Info;
 using Cairn.Pg.Storage;
 
-namespace Cairn.Pg;
+namespace Cairn.Pg.Intervals;
 
 /// <summary>
 /// A copy stored before the oldest map there is: nobody can tell it who served the PG meanwhile, except copies that were there. Until one

@@ -1,7 +1,7 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
 
-namespace Cairn.Pg;
+namespace Cairn.Pg.Intervals;
 
 /// <summary>An interval that is over.</summary>
 /// <param name="MaybeWentRw">Whether it may have accepted writes: enough members, and its primary's up_thru reached into it.</param>

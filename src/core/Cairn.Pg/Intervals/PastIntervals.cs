@@ -1,7 +1,8 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
+using Cairn.Pg.Info;
 
-namespace Cairn.Pg;
+namespace Cairn.Pg.Intervals;
 
 /// <summary>
 /// The intervals since the PG was last known clean, oldest first: whoever may have taken writes in them must be heard before new ones.

@@ -1,7 +1,7 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
 
-namespace Cairn.Pg;
+namespace Cairn.Pg.Intervals;
 
 /// <summary>Who must be heard before the PG may go on: everyone of now, and of each past interval that may have taken writes.</summary>
 /// <param name="Probe">Up, and asked for its info. Sorted.</param>

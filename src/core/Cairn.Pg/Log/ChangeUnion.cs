@@ -1,4 +1,4 @@
-namespace Cairn.Pg;
+namespace Cairn.Pg.Log;
 
 /// <summary>Unites what several changes touched of one object.</summary>
 internal sealed class ChangeUnion

@@ -1,4 +1,4 @@
-namespace Cairn.Pg;
+namespace Cairn.Pg.Log;
 
 /// <summary>Bytes of an object's data.</summary>
 /// <param name="From">The first.</param>

@@ -2,7 +2,7 @@ using System.Buffers;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 
-namespace Cairn.Pg;
+namespace Cairn.Pg.Log;
 
 /// <summary>A stretch of <see cref="LogSlots"/>, and of those that are log entries what does not fit a slot, as bytes.</summary>
 /// <remarks>

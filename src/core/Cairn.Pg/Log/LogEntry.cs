@@ -1,7 +1,7 @@
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 
-namespace Cairn.Pg;
+namespace Cairn.Pg.Log;
 
 public enum LogEntryKind : byte
 {

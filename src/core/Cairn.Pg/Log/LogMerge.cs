@@ -1,8 +1,10 @@
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Pg.Copies;
+using Cairn.Pg.Info;
+using Cairn.Pg.Missing;
 
-namespace Cairn.Pg;
+namespace Cairn.Pg.Log;
 
 /// <summary>
 /// Makes a log equal to the authoritative one, and works out what that means for the objects. A primary does it with its own log, a replica

@@ -1,4 +1,4 @@
-namespace Cairn.Pg;
+namespace Cairn.Pg.Log;
 
 /// <summary>What can come up when a log is merged: for people, and to know that tests have met each.</summary>
 [Flags]

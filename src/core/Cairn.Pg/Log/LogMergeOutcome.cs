@@ -1,6 +1,6 @@
 using Cairn.Objects;
 
-namespace Cairn.Pg;
+namespace Cairn.Pg.Log;
 
 /// <summary>What a merge changed, for the store.</summary>
 internal sealed class LogMergeOutcome

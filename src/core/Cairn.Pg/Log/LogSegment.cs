@@ -1,7 +1,7 @@
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 
-namespace Cairn.Pg;
+namespace Cairn.Pg.Log;
 
 /// <summary>
 /// A stretch of a PG log as sent to a peer: what came after <paramref name="Tail"/>, up to and including <paramref name="Head"/>.

@@ -2,7 +2,7 @@ using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 
-namespace Cairn.Pg;
+namespace Cairn.Pg.Log;
 
 /// <summary>A remembered request in 48 bytes; while its entry is in the log, also where in its block the rest of the entry is.</summary>
 /// <param name="at">Where the rest begins, for an entry.</param>

@@ -4,7 +4,7 @@ using Cairn.Objects;
 using Cairn.Objects.Binary;
 using Cairn.Pg.Storage;
 
-namespace Cairn.Pg;
+namespace Cairn.Pg.Log;
 
 /// <summary>
 /// Remembered requests, oldest first: those whose entries were trimmed, then those of the log. An OSD remembers some hundred thousand, each

@@ -1,6 +1,6 @@
 using Cairn.Objects.Transactions;
 
-namespace Cairn.Pg;
+namespace Cairn.Pg.Log;
 
 /// <summary>
 /// What of an object changed, from one version to another. A copy that has the older version needs no more than this, and the object's

@@ -5,7 +5,7 @@ using Cairn.Objects;
 using Cairn.Objects.Binary;
 using Cairn.Pg.Storage;
 
-namespace Cairn.Pg;
+namespace Cairn.Pg.Log;
 
 /// <summary>
 /// The newest changes of a PG, in order, and the requests that made them. Two copies whose logs overlap catch up by the log; a resent

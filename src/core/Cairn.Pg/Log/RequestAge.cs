@@ -1,4 +1,4 @@
-namespace Cairn.Pg;
+namespace Cairn.Pg.Log;
 
 /// <summary>How long ago requests were carried out, at least: what copies of a PG tell each other, and what a store keeps.</summary>
 /// <param name="UpTo">Those of the log up to this <see cref="Objects.Eversion.Version"/>; 0: all that the log has forgotten.</param>

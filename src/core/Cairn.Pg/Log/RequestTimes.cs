@@ -1,6 +1,6 @@
 using Cairn.Objects;
 
-namespace Cairn.Pg;
+namespace Cairn.Pg.Log;
 
 /// <summary>
 /// Since when the requests of a PG's log have been carried out, at the latest. One that comes again and is not in the log was never carried

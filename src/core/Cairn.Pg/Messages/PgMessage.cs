@@ -1,6 +1,10 @@
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
+using Cairn.Pg.Info;
+using Cairn.Pg.Intervals;
+using Cairn.Pg.Log;
+using Cairn.Pg.Missing;
 
 namespace Cairn.Pg.Messages;
 

@@ -1,6 +1,7 @@
 using System.Buffers;
 using Cairn.Objects;
 using Cairn.Objects.Binary;
+using Cairn.Pg.Log;
 using Cairn.Pg.Storage;
 
 namespace Cairn.Pg.Messages;

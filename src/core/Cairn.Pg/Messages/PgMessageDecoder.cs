@@ -2,6 +2,9 @@ using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Binary;
 using Cairn.Objects.Transactions;
+using Cairn.Pg.Info;
+using Cairn.Pg.Intervals;
+using Cairn.Pg.Log;
 using Cairn.Pg.Scrub;
 using Cairn.Pg.Storage;
 

@@ -2,6 +2,8 @@ using System.Buffers;
 using Cairn.Objects;
 using Cairn.Objects.Binary;
 using Cairn.Objects.Transactions;
+using Cairn.Pg.Log;
+using Cairn.Pg.Missing;
 using Cairn.Pg.Scrub;
 using Cairn.Pg.Storage;
 

@@ -1,4 +1,6 @@
 using Cairn.Objects;
+using Cairn.Pg.Info;
+using Cairn.Pg.Log;
 
 namespace Cairn.Pg.Messages;
 

@@ -1,6 +1,6 @@
 using Cairn.Objects;
 
-namespace Cairn.Pg;
+namespace Cairn.Pg.Missing;
 
 /// <summary>An object of which this copy lacks the newest version.</summary>
 /// <param name="Object">With its snapshots: see <see cref="ObjectId.Family"/>.</param>

@@ -1,6 +1,7 @@
 using Cairn.Objects;
+using Cairn.Pg.Log;
 
-namespace Cairn.Pg;
+namespace Cairn.Pg.Missing;
 
 /// <summary>The objects that a copy's log knows newer than the copy has them.</summary>
 internal sealed class MissingSet

@@ -7,7 +7,7 @@ using Cairn.Pg.Messages;
 using Cairn.Pg.Peering;
 using Cairn.Pg.Storage;
 
-namespace Cairn.Pg;
+namespace Cairn.Pg.Missing;
 
 /// <summary>
 /// Who has what is missing here. An object nobody heard of has in its newest version is unfound: it waits for a copy to turn up, or for an

@@ -1,5 +1,7 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
+using Cairn.Pg.Info;
+using Cairn.Pg.Intervals;
 
 namespace Cairn.Pg.Peering;
 

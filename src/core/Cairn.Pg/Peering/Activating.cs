@@ -1,6 +1,8 @@
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
+using Cairn.Pg.Intervals;
+using Cairn.Pg.Log;
 using Cairn.Pg.Messages;
 
 namespace Cairn.Pg.Peering;

@@ -1,4 +1,5 @@
 using Cairn.Maps;
+using Cairn.Pg.Intervals;
 using Cairn.Pg.Messages;
 
 namespace Cairn.Pg.Peering;

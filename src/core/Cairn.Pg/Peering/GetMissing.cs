@@ -1,7 +1,9 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
 using Cairn.Objects;
+using Cairn.Pg.Intervals;
 using Cairn.Pg.Messages;
+using Cairn.Pg.Missing;
 
 namespace Cairn.Pg.Peering;
 

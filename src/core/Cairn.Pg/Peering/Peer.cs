@@ -1,5 +1,7 @@
 using Cairn.Maps;
 using Cairn.Objects;
+using Cairn.Pg.Info;
+using Cairn.Pg.Missing;
 
 namespace Cairn.Pg.Peering;
 

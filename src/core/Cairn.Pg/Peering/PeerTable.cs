@@ -1,5 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using Cairn.Maps;
+using Cairn.Pg.Info;
 
 namespace Cairn.Pg.Peering;
 

@@ -1,4 +1,6 @@
 using Cairn.Maps;
+using Cairn.Pg.Info;
+using Cairn.Pg.Intervals;
 
 namespace Cairn.Pg.Peering;
 

@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
+using Cairn.Pg.Intervals;
 
 namespace Cairn.Pg.Peering;
 

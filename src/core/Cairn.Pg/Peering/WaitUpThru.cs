@@ -1,4 +1,5 @@
 using Cairn.Maps;
+using Cairn.Pg.Intervals;
 
 namespace Cairn.Pg.Peering;
 

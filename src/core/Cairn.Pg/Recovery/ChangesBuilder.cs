@@ -1,5 +1,6 @@
 using Cairn.Objects;
 using Cairn.Pg.Effects;
+using Cairn.Pg.Log;
 using Cairn.Pg.Messages;
 using Cairn.Pg.Storage;
 

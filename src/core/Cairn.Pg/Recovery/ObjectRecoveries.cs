@@ -3,6 +3,7 @@ using Cairn.Objects;
 using Cairn.Pg.Effects;
 using Cairn.Pg.Gates;
 using Cairn.Pg.Messages;
+using Cairn.Pg.Missing;
 using Cairn.Pg.Peering;
 
 namespace Cairn.Pg.Recovery;

@@ -2,6 +2,7 @@ using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
 using Cairn.Pg.Messages;
+using Cairn.Pg.Missing;
 using Cairn.Pg.Peering;
 using Cairn.Pg.Storage;
 

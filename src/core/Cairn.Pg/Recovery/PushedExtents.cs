@@ -1,5 +1,6 @@
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
+using Cairn.Pg.Log;
 using Cairn.Pg.Messages;
 
 namespace Cairn.Pg.Recovery;

@@ -3,6 +3,7 @@ using Cairn.Objects;
 using Cairn.Pg.Gates;
 using Cairn.Pg.Inputs;
 using Cairn.Pg.Messages;
+using Cairn.Pg.Missing;
 using Cairn.Pg.Peering;
 using Cairn.Pg.Writes;
 

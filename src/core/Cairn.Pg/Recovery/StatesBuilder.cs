@@ -1,6 +1,7 @@
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
 using Cairn.Pg.Effects;
+using Cairn.Pg.Log;
 using Cairn.Pg.Messages;
 using Cairn.Pg.Storage;
 

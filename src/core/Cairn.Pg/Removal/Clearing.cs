@@ -5,6 +5,8 @@ using Cairn.Objects.Transactions;
 using Cairn.Pg.Effects;
 using Cairn.Pg.Gates;
 using Cairn.Pg.Healing;
+using Cairn.Pg.Log;
+using Cairn.Pg.Reservations;
 using Cairn.Pg.Writes;
 
 namespace Cairn.Pg.Removal;

@@ -1,4 +1,4 @@
-namespace Cairn.Pg;
+namespace Cairn.Pg.Reservations;
 
 /// <summary>
 /// Which of an OSD's books a reservation is in. Recovery and backfill hold a local one on the primary's OSD, and a remote one on each OSD

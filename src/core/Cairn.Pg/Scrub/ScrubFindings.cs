@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using Cairn.Pg.Info;
 
 namespace Cairn.Pg.Scrub;
 

@@ -3,6 +3,7 @@ using Cairn.Objects;
 using Cairn.Objects.Transactions;
 using Cairn.Pg.Gates;
 using Cairn.Pg.Messages;
+using Cairn.Pg.Missing;
 
 namespace Cairn.Pg.Scrub;
 

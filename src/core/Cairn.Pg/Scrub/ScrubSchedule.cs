@@ -1,4 +1,5 @@
 using Cairn.Maps;
+using Cairn.Pg.Info;
 
 namespace Cairn.Pg.Scrub;
 

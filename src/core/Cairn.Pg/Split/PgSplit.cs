@@ -1,6 +1,6 @@
 using Cairn.Maps;
 
-namespace Cairn.Pg;
+namespace Cairn.Pg.Split;
 
 /// <summary>Which PG splits off which when a pool's <c>pg_num</c> grows.</summary>
 public static class PgSplit

@@ -2,9 +2,13 @@ using System.Collections.Immutable;
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
+using Cairn.Pg.Info;
+using Cairn.Pg.Intervals;
+using Cairn.Pg.Log;
+using Cairn.Pg.Missing;
 using Cairn.Pg.Storage;
 
-namespace Cairn.Pg;
+namespace Cairn.Pg.Split;
 
 /// <summary>
 /// Cuts a PG in two or more where its pool's pg_num grew. Children start with the parent's past, and their share of its log, missing

@@ -2,6 +2,7 @@ using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
 using Cairn.Pg.Effects;
+using Cairn.Pg.Intervals;
 
 namespace Cairn.Pg.Storage;
 

@@ -1,4 +1,5 @@
 using Cairn.Objects.Binary;
+using Cairn.Pg.Log;
 
 namespace Cairn.Pg.Storage;
 

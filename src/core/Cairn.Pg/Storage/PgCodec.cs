@@ -3,6 +3,10 @@ using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Binary;
 using Cairn.Objects.Operations;
+using Cairn.Pg.Info;
+using Cairn.Pg.Intervals;
+using Cairn.Pg.Log;
+using Cairn.Pg.Missing;
 using Cairn.Pg.Scrub;
 
 namespace Cairn.Pg.Storage;

@@ -1,5 +1,8 @@
 using Cairn.Maps;
 using Cairn.Objects.Transactions;
+using Cairn.Pg.Info;
+using Cairn.Pg.Log;
+using Cairn.Pg.Missing;
 
 namespace Cairn.Pg.Storage;
 

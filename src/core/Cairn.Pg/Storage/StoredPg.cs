@@ -1,3 +1,8 @@
+using Cairn.Pg.Info;
+using Cairn.Pg.Intervals;
+using Cairn.Pg.Log;
+using Cairn.Pg.Missing;
+
 namespace Cairn.Pg.Storage;
 
 /// <summary>A PG as its collection has it.</summary>

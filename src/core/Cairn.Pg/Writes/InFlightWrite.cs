@@ -1,6 +1,7 @@
 using Cairn.Maps;
 using Cairn.Objects.Operations;
 using Cairn.Pg.Gates;
+using Cairn.Pg.Log;
 using Cairn.Pg.Messages;
 
 namespace Cairn.Pg.Writes;

@@ -2,7 +2,9 @@ using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
 using Cairn.Pg.Inputs;
+using Cairn.Pg.Log;
 using Cairn.Pg.Messages;
+using Cairn.Pg.Missing;
 using Cairn.Pg.Peering;
 using Cairn.Pg.Storage;
 

@@ -4,7 +4,9 @@ using Cairn.Objects.Transactions;
 using Cairn.Pg.Copies;
 using Cairn.Pg.Effects;
 using Cairn.Pg.Gates;
+using Cairn.Pg.Log;
 using Cairn.Pg.Messages;
+using Cairn.Pg.Missing;
 using Cairn.Pg.Peering;
 using Cairn.Pg.Storage;
 

@@ -1,4 +1,5 @@
 using Cairn.Maps;
+using Cairn.Maps.Balancing;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Hosting;

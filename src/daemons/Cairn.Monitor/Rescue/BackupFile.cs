@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text;
 using Cairn.Maps;
+using Cairn.Maps.Codecs;
 using Cairn.Monitor.Hosting;
 using Cairn.Monitor.State;
 using Cairn.Monitor.State.History;

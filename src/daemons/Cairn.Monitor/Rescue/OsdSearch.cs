@@ -1,5 +1,7 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
+using Cairn.Maps.Codecs;
+using Cairn.Maps.History;
 using Cairn.Messaging;
 using Cairn.Messaging.Configuration;
 using Cairn.Messaging.ControlPlane;

@@ -1,5 +1,6 @@
 using Cairn.Maps;
 using Cairn.Maps.Commands;
+using Cairn.Maps.History;
 using Cairn.Maps.Stats;
 using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;

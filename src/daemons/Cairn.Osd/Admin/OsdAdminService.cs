@@ -10,6 +10,7 @@ using Cairn.Messaging.Wire;
 using Cairn.Osd.Disks;
 using Cairn.Osd.Shards;
 using Cairn.Pg;
+using Cairn.Pg.Info;
 using Cairn.Pg.Inputs;
 using Cairn.Pg.Peering;
 using Cairn.Pg.Scrub;

@@ -1,5 +1,6 @@
 using System.Text.Json.Serialization;
 using Cairn.Pg;
+using Cairn.Pg.Intervals;
 using Cairn.Pg.Peering;
 
 namespace Cairn.Osd.Admin;

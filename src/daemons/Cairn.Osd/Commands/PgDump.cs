@@ -2,6 +2,8 @@ using System.Text.Json;
 using Cairn.Maps;
 using Cairn.Objects.Transactions;
 using Cairn.Pg;
+using Cairn.Pg.Log;
+using Cairn.Pg.Missing;
 using Cairn.Pg.Storage;
 
 namespace Cairn.Osd.Commands;

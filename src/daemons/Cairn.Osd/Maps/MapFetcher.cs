@@ -1,4 +1,5 @@
 using Cairn.Maps;
+using Cairn.Maps.History;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 

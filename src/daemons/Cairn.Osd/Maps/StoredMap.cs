@@ -1,5 +1,6 @@
 using System.Globalization;
 using Cairn.Maps;
+using Cairn.Maps.Codecs;
 using Cairn.Messaging.Wire;
 using Cairn.Objects.Transactions;
 using Cairn.Store;

@@ -6,6 +6,7 @@ using Cairn.Messaging.Wire;
 using Cairn.Osd.Maps;
 using Cairn.Osd.Shards;
 using Cairn.Pg;
+using Cairn.Pg.Info;
 using Microsoft.Extensions.Logging;
 
 namespace Cairn.Osd.Reports;

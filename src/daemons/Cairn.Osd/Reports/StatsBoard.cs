@@ -1,5 +1,6 @@
 using Cairn.Maps;
 using Cairn.Pg;
+using Cairn.Pg.Info;
 
 namespace Cairn.Osd.Reports;
 

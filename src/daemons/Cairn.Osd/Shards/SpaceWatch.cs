@@ -1,6 +1,7 @@
 using Cairn.Pg;
 using Cairn.Pg.Hosting;
 using Cairn.Pg.Inputs;
+using Cairn.Pg.Log;
 using Cairn.Pg.Messages;
 
 namespace Cairn.Osd.Shards;

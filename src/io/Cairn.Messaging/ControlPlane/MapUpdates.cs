@@ -1,4 +1,6 @@
 using Cairn.Maps;
+using Cairn.Maps.Codecs;
+using Cairn.Maps.History;
 using Cairn.Messaging.Wire;
 
 namespace Cairn.Messaging.ControlPlane;

@@ -1,5 +1,7 @@
 using Cairn.Maps;
+using Cairn.Maps.Codecs;
 using Cairn.Maps.Commands;
+using Cairn.Maps.History;
 using Cairn.Maps.Monitors;
 using Cairn.Messaging.Configuration;
 using Cairn.Messaging.Hosting;

@@ -3,6 +3,7 @@ using Cairn.Cli.Cluster;
 using Cairn.Cli.Crush;
 using Cairn.Cli.Shell;
 using Cairn.Crush;
+using Cairn.Crush.Text;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using static Cairn.Cli.Osds.Crush.CrushArguments;

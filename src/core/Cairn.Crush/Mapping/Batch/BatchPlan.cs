@@ -1,4 +1,4 @@
-namespace Cairn.Crush;
+namespace Cairn.Crush.Mapping.Batch;
 
 /// <summary>
 /// A rule of the common shape (settings, one take, one choose, emit) over straw2 buckets only: what the batch mapper can run.

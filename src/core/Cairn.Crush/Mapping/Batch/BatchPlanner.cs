@@ -1,4 +1,4 @@
-namespace Cairn.Crush;
+namespace Cairn.Crush.Mapping.Batch;
 
 /// <summary>Decides whether <see cref="BatchRun"/> can run a rule, and with which settings.</summary>
 internal sealed class BatchPlanner(FlatBuckets buckets, CrushTunables tunables)

@@ -1,6 +1,6 @@
 using System.Runtime.CompilerServices;
 
-namespace Cairn.Crush;
+namespace Cairn.Crush.Mapping.Batch;
 
 /// <summary>
 /// Runs one rule over many inputs, sixteen at a time: each lane is an input at some point of its descent, every round makes one straw2

@@ -1,4 +1,4 @@
-namespace Cairn.Crush;
+namespace Cairn.Crush.Mapping.Batch;
 
 /// <summary>
 /// What the vector kernel gathers from: the ids the hash sees, and the reciprocal weights of all positions, one after another.

@@ -1,6 +1,6 @@
 using System.Runtime.CompilerServices;
 
-namespace Cairn.Crush;
+namespace Cairn.Crush.Mapping.Batch;
 
 /// <summary>Sixteen straw2 choices to be made at once, and their outcome.</summary>
 internal struct DrawBlock

@@ -1,4 +1,4 @@
-namespace Cairn.Crush;
+namespace Cairn.Crush.Mapping.Batch;
 
 /// <summary>One input on its way through a rule: what the recursion of the scalar mapper keeps on the stack.</summary>
 internal struct Lane

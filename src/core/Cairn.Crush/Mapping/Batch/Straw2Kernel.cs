@@ -2,7 +2,7 @@ using System.Runtime.CompilerServices;
 using System.Runtime.Intrinsics;
 using System.Runtime.Intrinsics.X86;
 
-namespace Cairn.Crush;
+namespace Cairn.Crush.Mapping.Batch;
 
 /// <summary>
 /// Makes the sixteen straw2 choices of a <see cref="DrawBlock"/> side by side, in vectors of 16 (AVX-512) or 8 (AVX2) lanes.

@@ -1,7 +1,7 @@
 using Cairn.Crush;
 using Google.Protobuf;
 
-namespace Cairn.Maps;
+namespace Cairn.Maps.Codecs;
 
 /// <summary>Bytes that should be a map or an incremental are not.</summary>
 public sealed class MapFormatException : Exception

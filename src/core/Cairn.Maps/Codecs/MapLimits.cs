@@ -1,4 +1,4 @@
-namespace Cairn.Maps;
+namespace Cairn.Maps.Codecs;
 
 /// <summary>Bounds on what a decoder believes, so that a few bad bytes cannot ask for gigabytes.</summary>
 internal static class MapLimits

@@ -1,7 +1,7 @@
 using System.Collections.Immutable;
 using Google.Protobuf.Collections;
 
-namespace Cairn.Maps;
+namespace Cairn.Maps.Codecs;
 
 /// <summary>Pools, options and the lists of OSDs by PG on the wire.</summary>
 internal static class PoolCodec

@@ -1,10 +1,11 @@
 using System.Collections.Immutable;
 using Cairn.Maps.Auth;
+using Cairn.Maps.History;
 using Cairn.Maps.Monitors;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Snapshots;
 
-namespace Cairn.Maps;
+namespace Cairn.Maps.Codecs;
 
 /// <summary>Builds a map from its wire form. <see cref="MapEncoding"/> goes the other way.</summary>
 internal static class OsdMapDecoder

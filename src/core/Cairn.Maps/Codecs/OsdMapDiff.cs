@@ -4,7 +4,7 @@ using Cairn.Maps.Namespaces;
 using Cairn.Maps.Snapshots;
 using Google.Protobuf;
 
-namespace Cairn.Maps;
+namespace Cairn.Maps.Codecs;
 
 /// <summary>Finds what changed between two maps. Parts that are the same object are not looked into.</summary>
 internal static class OsdMapDiff

@@ -1,6 +1,6 @@
 using Google.Protobuf;
 
-namespace Cairn.Maps;
+namespace Cairn.Maps.Codecs;
 
 /// <summary>
 /// An OSD's state as the fields in which it differs from another: from a blank one in a full map, from its last one in an incremental.

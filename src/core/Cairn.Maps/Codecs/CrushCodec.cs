@@ -3,7 +3,7 @@ using System.Runtime.CompilerServices;
 using Cairn.Crush;
 using Google.Protobuf;
 
-namespace Cairn.Maps;
+namespace Cairn.Maps.Codecs;
 
 /// <summary>The CRUSH map on the wire. A map is encoded once: the next epochs mostly carry the same one.</summary>
 public static class CrushCodec

@@ -1,6 +1,7 @@
 using System.Buffers;
+using Cairn.Crush.Mapping.Batch;
 
-namespace Cairn.Crush;
+namespace Cairn.Crush.Mapping;
 
 public sealed partial class CrushMapper
 {

@@ -3,7 +3,7 @@ using System.IO.Hashing;
 using Cairn.Maps.Snapshots;
 using Google.Protobuf;
 
-namespace Cairn.Maps;
+namespace Cairn.Maps.Codecs;
 
 /// <summary>
 /// The canonical encoding of one map, in pieces: what it has in common with the map that it was made of is taken over from there. So an
