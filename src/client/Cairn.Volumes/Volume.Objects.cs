@@ -5,12 +5,12 @@ using Cairn.Volumes.Directory;
 
 namespace Cairn.Volumes;
 
-/// <summary>How a volume's bytes lie in its objects.</summary>
+// This part maps a volume's bytes to its objects.
 public sealed partial class Volume
 {
     internal const int SectorBytes = 4096;
 
-    /// <summary>Objects of one large operation that are worked on at a time.</summary>
+    /// <summary>A large operation works on this many objects at a time.</summary>
     internal const int ObjectsAtATime = 32;
 
     private const int ZeroBytes = 1 << 20;
@@ -18,7 +18,7 @@ public sealed partial class Volume
     private static readonly Lazy<byte[]> s_zeroes = new(static () => new byte[ZeroBytes]);
 
     /// <summary>Reads a piece that lies in one object.</summary>
-    /// <returns>Given: dispose it.</returns>
+    /// <returns>The piece, which the caller must dispose.</returns>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     internal async ValueTask<VolumePiece> ReadPieceAsync(long offset, int length)
     {
@@ -39,10 +39,10 @@ public sealed partial class Volume
         }
     }
 
-    /// <summary>Of the bytes from there on, how many lie in the same object.</summary>
+    /// <summary>Returns how many of the bytes from this offset on lie in the same object.</summary>
     internal int PieceLength(long offset, long length) => (int)Math.Min(length, Info.ObjectSize - InObject(offset));
 
-    /// <summary>As long as the volume's limits want it.</summary>
+    /// <summary>Waits as long as the volume's limits demand.</summary>
     internal ValueTask WaitForTurnAsync(long bytes) => _throttle.IsOff ? ValueTask.CompletedTask : _throttle.WaitAsync(bytes);
 
     private ValueTask<VolumePiece> ReadBelowAsync(long offset, int length) =>
@@ -126,8 +126,8 @@ public sealed partial class Volume
     /// <param name="isAdvice">Nobody relies on the zeroes.</param>
     private async ValueTask ClearCoreAsync(long offset, long length, bool isAdvice = false)
     {
-        // A volume may end within an object: up to there is all of it, and it can go. If the volume grows meanwhile, who writes behind that
-        // end has to wait.
+        // A volume may end within an object. A range that reaches that end covers the rest of the object, so the object can go. If the
+        // volume grows meanwhile, a write behind the old end has to wait.
         long end = offset + length;
         long objectEnd = CountObjects(end) << _shift;
         bool isToEnd = end >= Size;
@@ -162,7 +162,7 @@ public sealed partial class Volume
         }
         catch (NoSpaceException) when (isAdvice)
         {
-            // In a full pool only removing works. Who waited here would never come to the objects whose end makes room.
+            // In a full pool only removing works. If we waited here, we would never reach the objects whose removal makes room.
         }
     }
 

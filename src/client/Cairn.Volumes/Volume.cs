@@ -8,17 +8,15 @@ using Cairn.Volumes.Writing;
 namespace Cairn.Volumes;
 
 /// <summary>
-/// A disk of any size out of a pool, read and written at any offset and length as a file. Thread-safe: many operations may be under way at
-/// once.
+/// A volume is a disk of any size in a pool. It is read and written at any offset and length, like a file. It is thread-safe, and many
+/// operations may be under way at once.
 /// </summary>
 /// <remarks>
-/// A write that returned is on stable media on all acting OSDs: there is no cache to be flushed. Full pools, full quotas and outages are
-/// no errors: operations wait, and
-/// <see cref="WaitsFor"/> says for what. Writes that touch the same bytes are applied in the order of the calls. The first write takes the
-/// volume: from
-/// then on no other process can write it, until one takes it over in the same way. Buffers are lent until the call's task completes;
-/// cancelling ends the wait, not
-/// the operation, so leave them alone for good then.
+/// A write that has returned is on stable media on all acting OSDs, so there is no cache to flush. Full pools, full quotas and outages are
+/// not errors. Operations wait for them to end, and <see cref="WaitsFor"/> says why. Writes that touch the same bytes are applied in the
+/// order of the calls. The first write takes the volume. From then on no other process can write it, until one takes it over in the same
+/// way. Buffers are lent until the call's task completes. Cancelling ends the wait but not the operation, so never use the buffers again
+/// after it.
 /// </remarks>
 public sealed partial class Volume : IAsyncDisposable
 {
@@ -56,36 +54,40 @@ public sealed partial class Volume : IAsyncDisposable
         Changes = new ChangeMap(this, data, _hold);
     }
 
-    /// <summary>What is known of it. Who resizes or renames it elsewhere is heard within a second or two.</summary>
+    /// <summary>Describes the volume. A resize or rename by another process shows here within a second or two.</summary>
     public VolumeInfo Info => Volatile.Read(ref _info);
 
-    /// <summary>Its bytes.</summary>
+    /// <summary>Gets the size in bytes.</summary>
     public long Size => Info.Size;
 
-    /// <summary>Opened only to read.</summary>
+    /// <summary>Says whether the volume was opened only to read.</summary>
     public bool IsReadOnly { get; }
 
-    /// <summary>Others may write it beside this process: see <see cref="VolumePool.OpenSharedAsync"/>.</summary>
+    /// <summary>Says whether other processes may write the volume too. See <see cref="VolumePool.OpenSharedAsync"/>.</summary>
     public bool IsShared { get; }
 
-    /// <summary>Those who had the volume from this process may look for it here again, and write on: who serves them then is to learn
-    /// whether others have written since.</summary>
+    /// <summary>
+    /// Says that clients who used the volume through this process may come back and write on. The process that serves them then must learn
+    /// whether others have written in between.
+    /// </summary>
     internal bool UsersMayReturn { get; set; }
 
-    /// <summary>A sentence on what operations wait for, such as space in the pool; null: nothing.</summary>
+    /// <summary>Says in a sentence what operations wait for, such as space in the pool. It is null if they do not wait.</summary>
     public string? WaitsFor => _patience.Reason;
 
     /// <summary>Completes when another process has taken the volume over. Nothing that is written here is applied from then on: writes
     /// fail with <see cref="VolumeTakenException"/>.</summary>
     public Task Lost => _hold.Lost;
 
-    /// <summary>Null: it has none, or none any more.</summary>
+    /// <summary>Gets what shows of the parent. It is null if the volume is not a clone, or no longer is.</summary>
     internal ParentLayer? Parent { get; init; }
 
-    /// <summary>What it showed of its parent at a snapshot; null: it never had one, or nothing needs it any more.</summary>
+    /// <summary>
+    /// Opens what showed of the parent at a snapshot. It is null if there never was a parent, or nothing needs it any more.
+    /// </summary>
     internal Func<long, CancellationToken, Task<ParentLayer?>>? ParentAt { get; init; }
 
-    /// <summary>Makes it independent of its parent while it is in use; null: nobody does.</summary>
+    /// <summary>Makes a clone independent of its parent while it is in use. It is null if that is not to be done.</summary>
     internal Independence? Independence { get; init; }
 
     internal CloneLayer CloneLayer { get; }
@@ -95,7 +97,7 @@ public sealed partial class Volume : IAsyncDisposable
     internal ChangeMap Changes { get; }
 
     /// <summary>Reads into the caller's memory.</summary>
-    /// <returns>Bytes read: fewer than asked, or none, where the volume ends.</returns>
+    /// <returns>The number of bytes read. Where the volume ends, that is fewer than were asked for, or none.</returns>
     public ValueTask<int> ReadAsync(long offset, Memory<byte> destination, CancellationToken cancellationToken = default)
     {
         ArgumentOutOfRangeException.ThrowIfNegative(offset);
@@ -104,7 +106,7 @@ public sealed partial class Volume : IAsyncDisposable
         return destination.IsEmpty ? ValueTask.FromResult(0) : Cancellable(ReadCoreAsync(offset, destination), cancellationToken);
     }
 
-    /// <summary>Writes; returns when the data is on stable media.</summary>
+    /// <summary>Writes data, and returns when it is on stable media.</summary>
     /// <exception cref="ArgumentOutOfRangeException">It reaches past the volume's end.</exception>
     /// <exception cref="VolumeTakenException">Another process has taken the volume over.</exception>
     public ValueTask WriteAsync(long offset, ReadOnlyMemory<byte> data, CancellationToken cancellationToken = default)
@@ -114,7 +116,7 @@ public sealed partial class Volume : IAsyncDisposable
         return data.IsEmpty ? ValueTask.CompletedTask : Cancellable(WriteCoreAsync(offset, data), cancellationToken);
     }
 
-    /// <summary>Does nothing: what was written is durable. For programs that expect a disk to have it.</summary>
+    /// <summary>Does nothing, because every write is already durable. It exists for programs that expect a disk to have it.</summary>
     public ValueTask FlushAsync(CancellationToken cancellationToken = default)
     {
         ObjectDisposedException.ThrowIf(_isClosed != 0, this);
@@ -122,21 +124,21 @@ public sealed partial class Volume : IAsyncDisposable
     }
 
     /// <summary>
-    /// Says that nobody needs these bytes any more: the space they take is given back. They read as zeroes, but for less than 4 KiB at each
-    /// end, and in a full pool.
+    /// Gives back the space of bytes that nobody needs any more. They read as zeroes afterwards. Less than 4 KiB at each end may keep their
+    /// data, and so may any of the bytes in a full pool.
     /// </summary>
     /// <inheritdoc cref="WriteAsync" path="/exception"/>
     public ValueTask DiscardAsync(long offset, long length, CancellationToken cancellationToken = default)
     {
         CheckChange(offset, length);
         cancellationToken.ThrowIfCancellationRequested();
-        // The store gives back whole blocks only: to zero less would take space.
+        // The store frees only whole blocks. Zeroing a part of one would take space.
         long start = (offset + SectorBytes - 1) & -SectorBytes;
         long end = offset + length == Size ? Size : (offset + length) & -SectorBytes;
         return start >= end ? ValueTask.CompletedTask : Cancellable(ClearCoreAsync(start, end - start, isAdvice: true), cancellationToken);
     }
 
-    /// <summary>Has these bytes read as zeroes, for next to nothing.</summary>
+    /// <summary>Makes these bytes read as zeroes, at almost no cost.</summary>
     /// <param name="allocate">Zeroes are to be stored there like data, at the cost of writing them.</param>
     /// <inheritdoc cref="WriteAsync" path="/exception"/>
     public ValueTask WriteZeroesAsync(long offset, long length, bool allocate = false, CancellationToken cancellationToken = default)
@@ -148,34 +150,35 @@ public sealed partial class Volume : IAsyncDisposable
     }
 
     /// <summary>
-    /// Which parts of a range hold data, in order and without gaps. Neighbours differ. What is written meanwhile is seen or not.
+    /// Lists which parts of a range hold data, in order and without gaps. Neighbouring parts are never of the same kind. Writes that happen
+    /// meanwhile may or may not be seen.
     /// </summary>
     public IAsyncEnumerable<VolumeExtent> MapAsync(
         long offset, long length, CancellationToken cancellationToken = default) =>
         Extents.MapAsync(offset, length, cancellationToken);
 
     /// <summary>
-    /// Which parts of a range may differ from what they were at an earlier snapshot, exact to 4 KiB, in order and with gaps. It reads no
-    /// data, and
-    /// costs as much as there is of changes. As the volume is now, it sees what is written meanwhile or not.
+    /// Lists the parts of a range that may have changed since a snapshot, in order and exact to 4 KiB. It reads no data, and its cost grows
+    /// only with the changes. Writes that happen meanwhile may or may not be seen.
     /// </summary>
-    /// <param name="since">The snapshot's number: see <see cref="VolumeSnapshot.Id"/>. Null: all that the volume holds.</param>
+    /// <param name="since">The snapshot's number (<see cref="VolumeSnapshot.Id"/>). Null lists all data that the volume holds.</param>
     /// <param name="offset">Where to begin.</param>
     /// <param name="length">How far to go.</param>
     /// <param name="cancellationToken">Ends it.</param>
-    /// <returns>Neighbours of the same kind are one. What is not data is zero now, and may have been data then.</returns>
+    /// <returns>
+    /// The changed parts. Neighbours of the same kind are joined. A part that is not data is zero now, and may have been data then.
+    /// </returns>
     /// <exception cref="SnapshotNotFoundException">There is no such snapshot any more.</exception>
     public IAsyncEnumerable<VolumeExtent> MapChangesAsync(
         long? since, long offset, long length, CancellationToken cancellationToken = default) =>
         Changes.MapChangesAsync(since, offset, length, cancellationToken);
 
-    /// <summary>Takes the volume now, as else the first write does.</summary>
+    /// <summary>Takes the volume now, instead of at the first write.</summary>
     /// <param name="objection">See <see cref="IVolumeWriters.TakeAsync"/>.</param>
     /// <exception cref="VolumeTakenException">It was taken from this process before, or something speaks against taking it.</exception>
     internal Task TakeAsync(Func<NamespaceState, string?>? objection = null) => _hold.TakeAsync(objection);
 
-    /// <summary>The volume as a stream that can seek, from its first byte on. It does not grow, and closing it leaves the volume
-    /// open.</summary>
+    /// <summary>Opens a seekable stream at the volume's first byte. The stream does not grow. Closing it leaves the volume open.</summary>
     public Stream OpenStream() => new VolumeStream(this);
 
     /// <summary>Waits for the writes under way, and lets others write the volume.</summary>
@@ -193,17 +196,17 @@ public sealed partial class Volume : IAsyncDisposable
         _closed(this);
     }
 
-    /// <summary>It is another's from now on.</summary>
+    /// <summary>Notes that another process has taken the volume.</summary>
     internal void Lose() => _hold.Lose();
 
-    /// <summary>What somebody else changed.</summary>
+    /// <summary>Takes in what another process has changed, such as the size or the limits.</summary>
     internal void Update(VolumeInfo info)
     {
         Volatile.Write(ref _info, info);
         _throttle.Set(info.Limits);
     }
 
-    /// <summary>To be called when all writes have ended.</summary>
+    /// <summary>Ends the background copying and closes the parent. All writes must have ended before.</summary>
     private async ValueTask EndClonesAsync()
     {
         await (Independence?.EndAsync() ?? Task.CompletedTask).ConfigureAwait(false);

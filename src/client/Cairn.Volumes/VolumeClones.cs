@@ -16,14 +16,13 @@ public sealed class VolumeClones
     internal VolumeClones(VolumePool pool) => _pool = pool;
 
     /// <summary>
-    /// Makes a volume that begins as a snapshot of another, at once, whatever its size. It can be written like any volume. What it has in
-    /// common
-    /// with the snapshot is stored once; while somebody writes it, it gets what it lacks, and then is independent.
+    /// Makes a volume that begins as a snapshot of another. That is quick, whatever its size. The clone can be written like any volume.
+    /// What it has in common with the snapshot is stored once. While somebody writes it, it copies what it lacks, and then is independent.
     /// </summary>
     /// <param name="volume">The volume that has the snapshot.</param>
-    /// <param name="snapshot">Which.</param>
+    /// <param name="snapshot">The snapshot's name or number.</param>
     /// <param name="newName">What the new volume is to be called.</param>
-    /// <param name="into">The pool that it is to be in; null: this one. It is of the same client.</param>
+    /// <param name="into">The pool for the clone, opened by the same client. Null means this pool.</param>
     /// <param name="cancellationToken">Ends the wait; the volume may be made all the same.</param>
     /// <exception cref="VolumeExistsException">There is one of this name.</exception>
     /// <exception cref="VolumeNotFoundException">There is no such volume, or no such snapshot of it.</exception>
@@ -48,8 +47,8 @@ public sealed class VolumeClones
         };
         SnapshotChild child = new() { Pool = into.Id, Id = record.Id };
 
-        // First it is noted that the snapshot is needed, then the clone is made, then both are looked at again: whoever removes the
-        // snapshot may have found no such clone until then, and forgotten it.
+        // We note that the snapshot is needed, make the clone, and then check both again. A process that removes the snapshot may have
+        // found no such clone until then, and may have dropped the note.
         await _pool.SnapshotRecords.ChangeAsync(
             parent.Record.Id,
             (ulong)origin.Id,
@@ -86,7 +85,7 @@ public sealed class VolumeClones
         return StoredVolume.ToInfo(record, into.Name);
     }
 
-    /// <summary>Takes a clone out of the directory that could not be made: nobody was told of it yet.</summary>
+    /// <summary>Takes a clone that could not be completed out of the directory. Nobody has been told of it yet.</summary>
     private async Task WithdrawAsync(string id)
     {
         while (await _pool.Directory.FindAsync(id, CancellationToken.None).ConfigureAwait(false) is { } made
@@ -97,7 +96,8 @@ public sealed class VolumeClones
     }
 
     /// <summary>
-    /// Makes a clone independent of its parent now. Nobody may write it meanwhile: who does makes it independent by himself.
+    /// Makes a clone independent of its parent now. Nobody may write it meanwhile. A process that writes a clone makes it independent by
+    /// itself.
     /// </summary>
     /// <param name="name">The clone's name.</param>
     /// <param name="progress">Told of bytes of the parent that the clone has by now.</param>
@@ -124,7 +124,10 @@ public sealed class VolumeClones
         await LeaveParentAsync(volume, cancellationToken).ConfigureAwait(false);
     }
 
-    /// <summary>What a clone began as: "vms/base@golden"; null: it is none, or that can't be found out.</summary>
+    /// <summary>
+    /// Finds the snapshot that a clone began as, such as "vms/base@golden". The result is null if the volume is not a clone, or if its
+    /// origin can't be found.
+    /// </summary>
     public async Task<string?> FindOriginAsync(VolumeInfo clone, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(clone);
@@ -139,7 +142,7 @@ public sealed class VolumeClones
             : null;
     }
 
-    /// <param name="size">Of the parent, as much as shows.</param>
+    /// <param name="size">Says how many bytes of the parent show.</param>
     internal async Task<ParentLayer?> OpenParentAsync(VolumeRecord record, ulong size, CancellationToken cancellationToken)
     {
         if (record.Parent is not { } parent || size == 0)
@@ -159,7 +162,7 @@ public sealed class VolumeClones
             ? await OpenParentAsync(record, SizeHistory.At(record, (ulong)snapshot).ParentSize, cancellationToken).ConfigureAwait(false)
             : null;
 
-    /// <summary>The clone has objects of its own for all that its parent has.</summary>
+    /// <summary>Records that a clone has its own objects for everything that its parent has.</summary>
     internal async Task LeaveParentAsync(Volume clone, CancellationToken cancellationToken)
     {
         VolumeParent? parent = null;
@@ -191,7 +194,8 @@ public sealed class VolumeClones
         CancellationToken.None);
 
     /// <summary>
-    /// Forgets clones that need the snapshot no more; some were removed by the cluster itself, when their time in the trash was over.
+    /// Requires that no clone needs a snapshot, and forgets those that no longer do. The cluster may have removed some of them by itself,
+    /// when their time in the trash was over.
     /// </summary>
     /// <param name="what">What is to be done to the snapshot, or the volume: "removed".</param>
     /// <exception cref="VolumeException">Others need it.</exception>
@@ -239,7 +243,9 @@ public sealed class VolumeClones
         }
     }
 
-    /// <summary>Before a volume is removed, and again when nobody can find it any more to clone it.</summary>
+    /// <summary>
+    /// Requires that no clone needs a volume. This is checked before its removal, and again once nobody can find it to clone it.
+    /// </summary>
     internal async Task RequireNoClonesAsync(StoredVolume volume, CancellationToken cancellationToken)
     {
         foreach (SnapshotRecord snapshot in (await _pool.SnapshotRecords.ListAsync(

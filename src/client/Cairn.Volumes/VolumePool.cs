@@ -7,16 +7,16 @@ using Cairn.Volumes.Writing;
 
 namespace Cairn.Volumes;
 
-/// <summary>The volumes of a pool. Thread-safe; one serves a process.</summary>
+/// <summary>Manages the volumes of a pool. It is thread-safe, and one instance is enough for a process.</summary>
 public sealed class VolumePool
 {
     /// <summary>Disks are read and written in blocks of this size: a volume has a whole number of them.</summary>
     public const int BlockBytes = 4096;
 
-    /// <summary>1 EiB.</summary>
+    /// <summary>A volume has at most 1 EiB.</summary>
     private const long SizeMax = 1L << 60;
 
-    /// <summary>As in Ceph: large enough that a large volume has few, small enough to be copied in no time.</summary>
+    /// <summary>Ceph uses the same size. It keeps the objects of a large volume few, and each is still copied quickly.</summary>
     private const int ObjectBytesUsual = 4 << 20;
 
     private const int ObjectBytesMin = 64 << 10;
@@ -99,7 +99,7 @@ public sealed class VolumePool
         return StoredVolume.ToInfo(record, Name);
     }
 
-    /// <summary>All volumes, in no order that means anything.</summary>
+    /// <summary>Lists all volumes, in no particular order.</summary>
     public async IAsyncEnumerable<VolumeInfo> ListAsync(
         [System.Runtime.CompilerServices.EnumeratorCancellation] CancellationToken cancellationToken = default)
     {
@@ -109,7 +109,7 @@ public sealed class VolumePool
         }
     }
 
-    /// <summary>What is known of a volume.</summary>
+    /// <summary>Describes a volume.</summary>
     /// <exception cref="VolumeNotFoundException">There is none of this name.</exception>
     public async Task<VolumeInfo> GetAsync(string name, CancellationToken cancellationToken = default) =>
         (await Directory.GetAsync(name, cancellationToken).ConfigureAwait(false)).ToInfo(Name);
@@ -119,18 +119,18 @@ public sealed class VolumePool
         (await Directory.ReadAsync([id], cancellationToken).ConfigureAwait(false)).GetValueOrDefault(id)?.ToInfo(Name)
         ?? throw new VolumeNotFoundException($"volume {id} is no more in pool '{Name}'");
 
-    /// <summary>Who writes a volume now, for people, such as "client.host1 on host1"; empty: nobody.</summary>
+    /// <summary>Names the process that writes a volume now, such as "client.host1 on host1". The text is empty if nobody does.</summary>
     public string WriterOf(VolumeInfo volume) => Cluster.WritersOf(volume.Id).OtherWriter ?? "";
 
-    /// <summary>Opens a volume. That takes it from nobody: the first write does.</summary>
+    /// <summary>Opens a volume. Only the first write takes it from another writer.</summary>
     /// <exception cref="VolumeNotFoundException">There is none of this name.</exception>
     public Task<Volume> OpenAsync(string name, bool readOnly = false, CancellationToken cancellationToken = default) =>
         OpenAsync(name, readOnly, isShared: false, cancellationToken);
 
     /// <summary>
-    /// Opens a volume to write it together with other processes that open it so, such as a file system of a cluster does. They see each
-    /// other's writes at once, and agree among themselves who writes what. The first write takes the volume from who does not share it, and
-    /// who does not share it takes it from all.
+    /// Opens a volume to write it together with other processes that open it this way, as a cluster file system does. They see each other's
+    /// writes at once, and must agree among themselves who writes what. The first write takes the volume from a writer that does not share
+    /// it. A writer that does not share it takes it from all of them.
     /// </summary>
     /// <exception cref="VolumeNotFoundException">There is none of this name.</exception>
     public Task<Volume> OpenSharedAsync(string name, CancellationToken cancellationToken = default) =>
@@ -168,7 +168,7 @@ public sealed class VolumePool
         return volume;
     }
 
-    /// <summary>Gives a volume another name. Who has it open goes on.</summary>
+    /// <summary>Gives a volume another name. Processes that have it open are not disturbed.</summary>
     /// <exception cref="VolumeExistsException">The new name is another's.</exception>
     /// <exception cref="VolumeNotFoundException">There is none of the old one.</exception>
     public Task RenameAsync(string name, string newName, CancellationToken cancellationToken = default)
@@ -177,7 +177,7 @@ public sealed class VolumePool
         return Directory.RenameAsync(name, newName, cancellationToken);
     }
 
-    /// <summary>Sets how much of the cluster a volume may take. Who serves it obeys within a second or two.</summary>
+    /// <summary>Sets how much of the cluster a volume may take. The process that serves it obeys within a second or two.</summary>
     public async Task<VolumeInfo> SetLimitsAsync(string name, VolumeLimits limits, CancellationToken cancellationToken = default)
     {
         ArgumentOutOfRangeException.ThrowIfNegative(limits.OperationsPerSecond);
@@ -193,7 +193,7 @@ public sealed class VolumePool
         return StoredVolume.ToInfo(changed, Name);
     }
 
-    /// <summary>Changes a volume's size. Who has it open may use more of it at once.</summary>
+    /// <summary>Changes a volume's size. Processes that have it open may use the added space at once.</summary>
     /// <param name="name">Its name.</param>
     /// <param name="size">In bytes, rounded up to whole blocks of 4 KiB.</param>
     /// <param name="allowShrink">What lies behind the new end is lost. The volume must not be in use.</param>
@@ -222,7 +222,7 @@ public sealed class VolumePool
     }
 
     /// <summary>
-    /// Puts a volume into the trash, whatever its size at once. The cluster removes its data by itself when the time is over.
+    /// Puts a volume into the trash. That is quick, whatever its size. The cluster removes the data by itself when the time is over.
     /// </summary>
     /// <param name="name">Its name.</param>
     /// <param name="keep">
@@ -235,14 +235,14 @@ public sealed class VolumePool
         Trash.AddAsync(name, keep, cancellationToken);
 
     /// <summary>
-    /// Takes a volume from whoever writes it: nothing more of theirs is applied. The next who writes has it. If nobody writes it, clients
-    /// that had it once may write on, even if nobody can tell whether they know what others have written since.
+    /// Takes a volume from the process that writes it, so that none of its further writes is applied. The next writer gets the volume. If
+    /// nobody writes it, clients that once had it may write on, even if nobody can tell whether they know what others have written since.
     /// </summary>
     public async Task ReleaseAsync(string name, CancellationToken cancellationToken = default) =>
         await Cluster.FenceOffAsync(
             (await Directory.GetAsync(name, cancellationToken).ConfigureAwait(false)).Record.Id, cancellationToken).ConfigureAwait(false);
 
-    /// <summary>Tells the open volumes what somebody changed a moment ago, which else takes a second.</summary>
+    /// <summary>Tells the open volumes at once what has just changed. Otherwise they learn it within a second.</summary>
     internal Task UpdateAsync() => _open.UpdateAsync(CancellationToken.None);
 
     /// <summary>Changes a volume's size in its record: snapshots keep the one that they have.</summary>
@@ -264,14 +264,16 @@ public sealed class VolumePool
 
     internal PoolContext DataOf(StoredVolume volume) => VolumeNames.DataOf(Directory.Pool, volume.Record.Id);
 
-    /// <summary>Numbers of a volume's snapshots, ascending, as this client has heard last.</summary>
+    /// <summary>Returns the numbers of a volume's snapshots in ascending order, as far as this client has heard.</summary>
     internal ulong[] SnapshotsOf(string id) => [.. VolumeNames.DataOf(Directory.Pool, id).GetSnapshots().Select(static s => (ulong)s.Id)];
 
     internal VolumePool InPool(long pool) => pool != Id && Directory.Pool.InPool(pool) is var other
         ? new VolumePool(other, Cluster.InPool(other), Time)
         : this;
 
-    /// <summary>Makes a volume end earlier, and removes what lies behind: only then it can grow again without showing it.</summary>
+    /// <summary>
+    /// Makes a volume end earlier, and removes the data behind the new end. Otherwise that data would show when it grows again.
+    /// </summary>
     private async Task CutAsync(string name, long size, CancellationToken cancellationToken)
     {
         StoredVolume stored = await Directory.GetAsync(name, cancellationToken).ConfigureAwait(false);
@@ -293,8 +295,8 @@ public sealed class VolumePool
         await ChangeSizeAsync(name, static record => record.SizeBefore = 0, cancellationToken).ConfigureAwait(false);
     }
 
-    /// <param name="parent">As it was opened then.</param>
-    /// <returns>Why nobody who opened the volume by this record may begin to write it; null: he may.</returns>
+    /// <param name="parent">The parent as it was opened with that record.</param>
+    /// <returns>The reason why a process that opened the volume by this record must not begin to write it, or null if it may.</returns>
     private async Task<string?> FindObjectionAsync(VolumeRecord opened, ParentLayer? parent)
     {
         VolumeRecord? now = (await Directory.FindAsync(opened.Id, CancellationToken.None).ConfigureAwait(false))?.Record;
@@ -321,7 +323,7 @@ public sealed class VolumePool
         }
     }
 
-    /// <returns>Null: nobody else writes the volume.</returns>
+    /// <returns>Null if nobody else writes the volume.</returns>
     internal string? FindUse(string name, string id, string what) => Cluster.WritersOf(id).OtherWriter is { } other
         ? $"volume '{name}' is in use by {other}, and can't be {what}: 'cairn volume release' takes it from there"
         : null;

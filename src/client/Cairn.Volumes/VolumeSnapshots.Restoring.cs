@@ -12,15 +12,14 @@ public sealed partial class VolumeSnapshots
     private const string BeforeRestore = "before-restore-";
 
     /// <summary>
-    /// Makes a volume what it was at a snapshot. Nobody may use it meanwhile: under a mounted file system it would be corruption. Who is
-    /// cut off
-    /// begins again; until he does, nobody can open the volume.
+    /// Makes a volume what it was at a snapshot. Nobody may use it meanwhile, since that would corrupt a mounted file system. A restore
+    /// that is interrupted must be begun again. Until then nobody can open the volume.
     /// </summary>
     /// <param name="volume">Its name.</param>
-    /// <param name="snapshot">What it is to be.</param>
+    /// <param name="snapshot">The snapshot to go back to.</param>
     /// <param name="progress">Told of bytes that are restored.</param>
-    /// <param name="cancellationToken">Ends it, after which it is to be begun again.</param>
-    /// <returns>The way back: a snapshot of the volume as it was until now.</returns>
+    /// <param name="cancellationToken">Interrupts the restore, which must then be begun again.</param>
+    /// <returns>A snapshot of the volume as it was until now, which is the way back.</returns>
     /// <exception cref="VolumeException">Somebody uses the volume.</exception>
     /// <exception cref="VolumeNotFoundException">There is no such volume, or no such snapshot of it.</exception>
     public async Task<VolumeSnapshot> RestoreAsync(
@@ -32,7 +31,7 @@ public sealed partial class VolumeSnapshots
             stored.ToInfo(_pool.Name), _pool.DataOf(stored), _pool.Cluster.WritersOf(stored.Record.Id), _pool.Time,
             isReadOnly: false, static _ => { });
         await current.TakeAsync(_ => _pool.FindUse(volume, stored.Record.Id, "restored")).ConfigureAwait(false);
-        // Another may have begun to restore it until then.
+        // Another process may have begun to restore the volume before we took it.
         stored = await _pool.Directory.FindAsync(stored.Record.Id, cancellationToken).ConfigureAwait(false) ?? stored;
         VolumeSnapshot before = await KeepBeforeAsync(stored, cancellationToken).ConfigureAwait(false);
         if (target.Id > before.Id)
@@ -40,12 +39,12 @@ public sealed partial class VolumeSnapshots
             throw new VolumeException($"snapshot {target} was made while the volume was being restored: a part of it is of another time");
         }
 
-        // From here on nobody opens it, and nobody removes the snapshot: whoever would looks after he has said so.
+        // From here on nobody opens the volume or removes the snapshot. A remover first marks the snapshot, and then looks here.
         await _pool.Directory.ChangeAsync(
             volume, record => MarkRestoring(record, (ulong)target.Id), cancellationToken).ConfigureAwait(false);
         try
         {
-            // Who began to write it until then could not know, and goes on.
+            // A process that has just begun to write could not know of the restore, and goes on.
             await _pool.Directory.Pool.RefreshAsync(cancellationToken).ConfigureAwait(false);
             _pool.RequireUnused(volume, stored.Record.Id, "restored");
             if (await _pool.SnapshotRecords.GetAsync(stored.Record.Id, (ulong)target.Id, cancellationToken).ConfigureAwait(false)
@@ -83,7 +82,7 @@ public sealed partial class VolumeSnapshots
         return before;
     }
 
-    /// <summary>The newest snapshot of a volume that was made at a time, or before it.</summary>
+    /// <summary>Finds the newest snapshot of a volume that was made at or before a time.</summary>
     /// <exception cref="VolumeNotFoundException">There is none so old.</exception>
     public async Task<VolumeSnapshot> FindAsync(string volume, DateTimeOffset at, CancellationToken cancellationToken = default)
     {
@@ -93,8 +92,7 @@ public sealed partial class VolumeSnapshots
             + (all.Count > 0 ? $": the oldest is of {all[0].Created.ToLocalTime():yyyy-MM-dd HH:mm:ss}" : ""));
     }
 
-    /// <summary>The monitors go on to make snapshots by schedule. Those that have a part of what was and a part of what is to be are none.
-    /// </summary>
+    /// <summary>Removes the snapshots that the schedule made during the restore. They mix the old data with the restored data.</summary>
     private async Task RemoveMixturesAsync(StoredVolume volume, VolumeSnapshot before, CancellationToken cancellationToken)
     {
         await _pool.Directory.Pool.RefreshAsync(cancellationToken).ConfigureAwait(false);
@@ -109,7 +107,7 @@ public sealed partial class VolumeSnapshots
         }
     }
 
-    /// <summary>Keeps the volume before it changes; once, however often that is begun.</summary>
+    /// <summary>Makes a snapshot of the volume before it changes. A restore that is begun again reuses the first one.</summary>
     private async Task<VolumeSnapshot> KeepBeforeAsync(StoredVolume volume, CancellationToken cancellationToken)
     {
         if (volume.Record.Restoring > 0

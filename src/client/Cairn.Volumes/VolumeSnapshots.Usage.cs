@@ -11,9 +11,8 @@ public sealed partial class VolumeSnapshots
     private const int ObjectsMappedAtOnce = 16;
 
     /// <summary>
-    /// Finds out how much each snapshot of a volume alone holds: what was written before it, and overwritten before the next. It costs as
-    /// much as
-    /// there is of changes.
+    /// Finds out how much data each snapshot of a volume holds alone. That is what was written just before it and overwritten before the
+    /// next one. The cost grows with the changes.
     /// </summary>
     /// <param name="volume">The volume's name.</param>
     /// <param name="cancellationToken">Ends it.</param>

@@ -25,8 +25,8 @@ public sealed partial class VolumeSnapshots
     /// </param>
     /// <param name="cancellationToken">Ends the wait; they may be made all the same.</param>
     /// <returns>
-    /// The snapshots, in the order of the volumes. What was answered before the call is in them; and if a write is, so is every write that
-    /// was answered before that one was sent, on whichever host.
+    /// The snapshots, in the order of the volumes. They contain every write that was answered before the call. If they contain a write,
+    /// they also contain every write that was answered before it was sent, on whichever host.
     /// </returns>
     /// <exception cref="VolumeNotFoundException">There is no such volume. No snapshot was made.</exception>
     /// <exception cref="VolumeExistsException">A volume has a snapshot of this name.</exception>
@@ -77,7 +77,7 @@ public sealed partial class VolumeSnapshots
         string volume, string? name = null, CancellationToken cancellationToken = default) =>
         (await CreateTogetherAsync([(_pool, volume)], name, cancellationToken).ConfigureAwait(false))[0];
 
-    /// <summary>The snapshots of a volume, from the oldest on.</summary>
+    /// <summary>Lists the snapshots of a volume, oldest first.</summary>
     /// <exception cref="VolumeNotFoundException">There is no such volume.</exception>
     public async Task<IReadOnlyList<VolumeSnapshot>> ListAsync(string volume, CancellationToken cancellationToken = default)
     {
@@ -130,7 +130,7 @@ public sealed partial class VolumeSnapshots
                 new ParallelOptions { MaxDegreeOfParallelism = RemovedAtATime, CancellationToken = cancellationToken },
                 async (snapshot, _) =>
                 {
-                    // Not to be cut off because another can't be removed: then nobody would know whether this one is marked.
+                    // This must not be cancelled when another snapshot can't be removed. Nobody would know then whether this one is marked.
                     SnapshotRecord marked = await MarkAsync(stored, snapshot, cancellationToken).ConfigureAwait(false);
                     lock (going)
                     {
@@ -148,7 +148,7 @@ public sealed partial class VolumeSnapshots
         }
         catch (Exception e) when (!isSent || e is CairnException { IsTransient: false })
         {
-            // Without an answer they may yet go, and stay marked: to remove them again brings it to its end.
+            // If no answer came, the snapshots may still go, so they stay marked. Removing them again finishes the job.
             await UnmarkAsync(stored, going).ConfigureAwait(false);
             throw;
         }
@@ -156,7 +156,7 @@ public sealed partial class VolumeSnapshots
         await _pool.SnapshotRecords.ForgetAsync(stored.Record.Id, going, cancellationToken).ConfigureAwait(false);
     }
 
-    /// <summary>The rules by which the monitors make and remove snapshots of a volume, with nobody's client running.</summary>
+    /// <summary>Returns the rules by which the monitors make and remove snapshots of a volume. No client has to run for that.</summary>
     /// <exception cref="VolumeNotFoundException">There is no such volume.</exception>
     public async Task<IReadOnlyList<SnapshotRule>> GetRulesAsync(string volume, CancellationToken cancellationToken = default) =>
         _pool.DataOf(await _pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false)).GetSnapshotRules();
@@ -170,8 +170,8 @@ public sealed partial class VolumeSnapshots
             .SetSnapshotRulesAsync(rules, cancellationToken).ConfigureAwait(false);
 
     /// <summary>
-    /// Waits until every OSD that leads a PG of the pool knows the newest snapshot: what anybody begins to write from then on is not in it.
-    /// A PG that does not answer can't be written either, and knows it when it can.
+    /// Waits until every primary of the pool knows the newest snapshot, so that no write that begins later is in it. A PG that does not
+    /// answer can't be written either. It knows the snapshot by the time it can.
     /// </summary>
     private async Task WhenAllKnowAsync(StoredVolume volume, CancellationToken cancellationToken)
     {
@@ -236,7 +236,7 @@ public sealed partial class VolumeSnapshots
             throw new VolumeExistsException($"volume '{volume.Record.Name}' has a snapshot '{name}' already");
         }
 
-        // Somebody was interrupted when he removed it.
+        // An earlier removal of that snapshot was interrupted, and left its name behind.
         await _pool.SnapshotRecords.ForgetAsync(
             volume.Record.Id, [new SnapshotRecord { Snapshot = taken, Name = name }], cancellationToken).ConfigureAwait(false);
     }
@@ -263,7 +263,8 @@ public sealed partial class VolumeSnapshots
     }
 
     /// <summary>
-    /// Volumes whose time in the trash is over are removed by the cluster, which does not know what is said of their snapshots here.
+    /// Forgets the snapshot records of volumes that are gone. The cluster removes a volume whose time in the trash is over, but it does not
+    /// know about these records.
     /// </summary>
     internal async Task ForgetRemovedAsync(CancellationToken cancellationToken)
     {

@@ -13,14 +13,14 @@ public sealed record TrashedVolume(VolumeInfo Volume, DateTimeOffset Removed, bo
 /// <summary>Keeps the removed volumes of a pool for a time, so that they can be restored. It is thread-safe.</summary>
 public sealed class VolumeTrash
 {
-    /// <summary>How long a removed volume is kept by default.</summary>
+    /// <summary>A removed volume is kept this long by default.</summary>
     public static readonly TimeSpan TrashTime = TimeSpan.FromDays(7);
 
     private readonly VolumePool _pool;
 
     internal VolumeTrash(VolumePool pool) => _pool = pool;
 
-    /// <summary>What is in the trash, as this client has heard last.</summary>
+    /// <summary>Lists the volumes in the trash, as far as this client has heard.</summary>
     public IReadOnlyList<TrashedVolume> Volumes =>
         [.. _pool.Cluster.Trash.Select(t => new TrashedVolume(t.Volume.ToInfo(_pool.Name), t.Since, t.IsGoing))];
 
@@ -57,7 +57,7 @@ public sealed class VolumeTrash
         VolumeRecord record = FindTrashed(nameOrId).Clone();
         record.Name = newName ?? record.Name;
         VolumeNames.Check(record.Name);
-        // First its entry: if the name is another's by now, or we are interrupted, the trash still has the volume.
+        // The entry comes first. If the name is taken by now, or if we are interrupted, the trash still has the volume.
         if (!(await _pool.Directory.ReadAsync([record.Id], cancellationToken).ConfigureAwait(false)).ContainsKey(record.Id))
         {
             await _pool.Directory.AddAsync(record, cancellationToken).ConfigureAwait(false);
@@ -69,7 +69,7 @@ public sealed class VolumeTrash
         }
         catch (CommandRefusedException)
         {
-            // Its data is going: an entry would promise what is not there.
+            // The data is being removed, so the entry would promise a volume that is not there.
             await _pool.Directory.TryRemoveAsync(
                 await _pool.Directory.GetAsync(record.Name, cancellationToken).ConfigureAwait(false),
                 cancellationToken).ConfigureAwait(false);
@@ -101,7 +101,7 @@ public sealed class VolumeTrash
                 return volume;
             }
 
-            // It was resized or renamed a moment ago, and the trash has it as it was before: whoever restored it would get that.
+            // The volume was resized or renamed a moment ago. The trash has its older record, and a restore would bring that back.
             await _pool.Cluster.RestoreAsync(id, cancellationToken).ConfigureAwait(false);
             volume = changed;
         }

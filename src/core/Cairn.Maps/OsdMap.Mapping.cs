@@ -3,9 +3,9 @@ namespace Cairn.Maps;
 /// <summary>Maps an object to its PG, and a PG to its OSDs.</summary>
 public sealed partial record OsdMap
 {
-    /// <summary>The PG of an object in a pool.</summary>
-    /// <param name="pool">Must exist.</param>
-    /// <param name="hash">Of the object's name and namespace: <see cref="ObjectHash.Compute"/>.</param>
+    /// <summary>Returns the PG of an object in a pool.</summary>
+    /// <param name="pool">The pool, which must exist.</param>
+    /// <param name="hash">The hash of the object's name and namespace, from <see cref="ObjectHash.Compute"/>.</param>
     public PgId ObjectToPg(long pool, uint hash)
     {
         Pool found = RequirePool(pool);
@@ -15,7 +15,10 @@ public sealed partial record OsdMap
     /// <inheritdoc cref="ObjectToPg(long, uint)"/>
     public PgId ObjectToPg(long pool, string nspace, string name) => ObjectToPg(pool, ObjectHash.Compute(nspace, name));
 
-    /// <summary>Which OSDs hold a PG, and who serves it. Empty sets for a PG of no pool, or beyond the pool's <c>pg_num</c>.</summary>
+    /// <summary>
+    /// Finds out which OSDs hold a PG, and which one serves it. The sets are empty if the pool does not exist, or if the PG is beyond its
+    /// <c>pg_num</c>.
+    /// </summary>
     public PgMapping MapPg(PgId pg) => PgPlacement.Place(this, pg);
 
     private Pool RequirePool(long pool) =>

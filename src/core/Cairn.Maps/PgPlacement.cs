@@ -39,7 +39,7 @@ internal static class PgPlacement
         return new PgMapping(upSet, new OsdId(upPrimary), acting, new OsdId(actingPrimary));
     }
 
-    /// <summary>The longest set a PG of the pool may have: upmaps can be longer than the pool's size.</summary>
+    /// <summary>Returns the length of the longest set that a PG of the pool may have. Upmaps can be longer than the pool's size.</summary>
     public static int MaxPlaces(this OsdMap map, Pool pool)
     {
         int max = pool.Size;
@@ -51,14 +51,14 @@ internal static class PgPlacement
         return max;
     }
 
-    /// <summary>CRUSH's answer for a PG, without OSDs that do not exist.</summary>
+    /// <summary>Asks CRUSH for the OSDs of a PG, and drops those that do not exist.</summary>
     public static int MapRaw(this OsdMap map, Pool pool, PgId pg, Span<int> raw)
     {
         int count = map.Crush.Mapper.Map(pool.CrushRule, CrushInput(pool, pg), raw[..pool.Size], map.Weights, pool.Id);
         return map.Drop(pool, raw, count, mustBeUp: false);
     }
 
-    /// <summary>The up set of a PG into <paramref name="up"/>, which has <see cref="MaxPlaces"/> places.</summary>
+    /// <summary>Writes the up set of a PG into <paramref name="up"/>, which has <see cref="MaxPlaces"/> places.</summary>
     /// <returns>Its length, holes included.</returns>
     public static int MapUp(this OsdMap map, Pool pool, PgId pg, Span<int> up, out int primary)
     {
@@ -85,7 +85,8 @@ internal static class PgPlacement
     }
 
     /// <summary>
-    /// What CRUSH maps for a PG: its seed cut to <c>pgp_num</c>, with the pool hashed in so that pools do not lie on top of each other.
+    /// Returns the input that CRUSH maps for a PG, which is its seed cut to <c>pgp_num</c>. The pool is hashed in, so that pools do not lie
+    /// on top of each other.
     /// </summary>
     public static uint CrushInput(Pool pool, PgId pg)
     {
@@ -147,7 +148,7 @@ internal static class PgPlacement
         return count;
     }
 
-    // Of an id within the map only: an upmap to an id beyond it is kept, and its target dropped as not existing.
+    // Only an id within the map can be out. An upmap to an id beyond it is kept, and its target is dropped because it does not exist.
     private static bool IsOut(this OsdMap map, OsdId osd) => (uint)osd.Value < (uint)map.Osds.Length && map.Weights[osd.Value] == 0;
 
     private static void ApplyPrimaryAffinity(this OsdMap map, Pool pool, PgId pg, Span<int> set, ref int primary)

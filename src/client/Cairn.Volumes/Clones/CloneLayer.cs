@@ -16,10 +16,12 @@ namespace Cairn.Volumes.Clones;
 /// </remarks>
 internal sealed class CloneLayer(Volume volume, PoolContext objects, VolumeHold hold)
 {
-    /// <summary>Zeroes between two pieces of data that are written, rather than left out: each piece costs something, too.</summary>
+    /// <summary>
+    /// A shorter run of zeroes between two pieces of data is written with them, because each separate piece has a cost too.
+    /// </summary>
     private const int GapBytesMin = 32 << 10;
 
-    /// <summary>Of the parent's objects that are brought up at a time: thousands of first writes may come at once.</summary>
+    /// <summary>At most this many bytes are brought up from the parent at a time. Thousands of first writes may come at once.</summary>
     private const int BroughtUpBytesMax = 32 << 20;
 
     private readonly int _shift = int.Log2(volume.Info.ObjectSize);
@@ -28,12 +30,12 @@ internal sealed class CloneLayer(Volume volume, PoolContext objects, VolumeHold 
     private readonly SemaphoreSlim _roomToBringUp = new(Math.Max(1, BroughtUpBytesMax / volume.Info.ObjectSize));
 
     /// <summary>
-    /// Objects that the clone has for certain. What the cluster finds may have been removed: as long as a PG's primary lacks an object, it
-    /// does not know that. To take such a one for the clone's own would hide what the parent has there.
+    /// Holds the objects that the clone certainly has. An object that the cluster finds may have been removed, since a PG's primary does
+    /// not know that while it lacks the object. Taking such an object for the clone's own would hide the parent's data.
     /// </summary>
     private readonly ObjectBitmap _own = new();
 
-    /// <summary>Which of these objects hide what a parent has, or are there for another reason.</summary>
+    /// <summary>Finds out which of these objects exist in the volume itself or show from its parent.</summary>
     public async Task<BitArray> FindShownAsync(long first, int count)
     {
         BitArray found = await hold.FindAsync(first, count).ConfigureAwait(false);
@@ -50,7 +52,7 @@ internal sealed class CloneLayer(Volume volume, PoolContext objects, VolumeHold 
 
     /// <summary>Gives the clone an object with all that its parent has there, unless it has one.</summary>
     /// <param name="isAdvice">See <see cref="Volume.ChangeAsync(long, IReadOnlyList{ObjectOp}, bool)"/>.</param>
-    /// <returns>Whether there was anything to do.</returns>
+    /// <returns>True if there was anything to do.</returns>
     public async ValueTask<bool> BringUpAsync(long number, bool isAdvice = false)
     {
         bool isDone = false;
@@ -94,7 +96,7 @@ internal sealed class CloneLayer(Volume volume, PoolContext objects, VolumeHold 
         NoteOwn(number); // Only now: had it failed, what the parent has there would still have to come up.
     }
 
-    /// <summary>Objects of which something is to be cleared.</summary>
+    /// <summary>Lists the objects in a range that the clone has or that show from its parent.</summary>
     public async IAsyncEnumerable<long> ShownInAsync(ParentLayer parent, long offset, long end)
     {
         (long next, long to) = (offset >> _shift, volume.CountObjects(end));
@@ -117,9 +119,10 @@ internal sealed class CloneLayer(Volume volume, PoolContext objects, VolumeHold 
 
     /// <summary>Clears a part of an object so that nothing of the parent shows there.</summary>
     /// <param name="isAdvice">
-    /// Also if nobody is said to rely on the zeroes: file systems over a loop device do, whose discards and zeroes come here alike.
+    /// Says that nobody claims to rely on the zeroes. The parent is hidden all the same: a file system over a loop device does rely on
+    /// them, and its discards and zeroes arrive here alike.
     /// </param>
-    /// <returns>False: the parent has nothing there, and it is cleared as in any volume.</returns>
+    /// <returns>False if the parent has nothing there. The caller then clears the object as in any volume.</returns>
     public async ValueTask<bool> TryHideAsync(long number, long from, long to, bool isAdvice)
     {
         if (volume.Parent is not { } parent || !await parent.HasAsync(number).ConfigureAwait(false))
@@ -159,7 +162,7 @@ internal sealed class CloneLayer(Volume volume, PoolContext objects, VolumeHold 
         _own.Add(number);
     }
 
-    /// <summary>Asks for the object itself: the answer waits until its PG's primary has it, or knows that it was removed.</summary>
+    /// <summary>Asks for the object itself. The answer waits until the PG's primary has the object, or knows that it was removed.</summary>
     private async Task<bool> HasObjectAsync(long number)
     {
         try
@@ -173,7 +176,7 @@ internal sealed class CloneLayer(Volume volume, PoolContext objects, VolumeHold 
         }
     }
 
-    /// <returns>False: the clone had the object already.</returns>
+    /// <returns>False if the clone had the object already.</returns>
     private async Task<bool> BringUpOnceAsync(long number, bool isAdvice)
     {
         if (hold.Objects.MayExist(number) && await HasObjectAsync(number).ConfigureAwait(false))
@@ -185,11 +188,11 @@ internal sealed class CloneLayer(Volume volume, PoolContext objects, VolumeHold 
         await _roomToBringUp.WaitAsync().ConfigureAwait(false);
         try
         {
-            // It goes back to where it is used again only once it was sent: after an error somebody may have it still.
+            // The buffer goes back to its pool only after it was sent. After an error, somebody may still be using it.
             VolumePiece piece = await volume.Parent!.ReadAsync(number << _shift, volume.Info.ObjectSize).ConfigureAwait(false);
             try
             {
-                // Another attempt of ours may be under way, or a write of the whole object: then this must do nothing.
+                // Another attempt of ours, or a write of the whole object, may be under way. In that case this one must do nothing.
                 await volume.ChangeAsync(number, [new CreateOp(Exclusive: true), .. WritesOf(piece.Data)], isAdvice).ConfigureAwait(false);
             }
             catch (ObjectExistsException)
@@ -207,7 +210,7 @@ internal sealed class CloneLayer(Volume volume, PoolContext objects, VolumeHold 
         return true;
     }
 
-    /// <summary>What to write so that an empty object has this data: zeroes need not be stored.</summary>
+    /// <summary>Returns the writes that give an empty object this data. They leave out long runs of zeroes.</summary>
     private static IEnumerable<ObjectOp> WritesOf(ReadOnlyMemory<byte> data)
     {
         for (int at = 0; at < data.Length;)
@@ -222,7 +225,7 @@ internal sealed class CloneLayer(Volume volume, PoolContext objects, VolumeHold 
             int end = start;
             do
             {
-                // On to the next block that is all zeroes, and has as many behind it.
+                // The piece ends at the next block that begins a long enough run of zeroes.
                 end = Math.Min(data.Length, end + Volume.SectorBytes);
             }
             while (end < data.Length && data.Span[end..Math.Min(data.Length, end + GapBytesMin)].ContainsAnyExcept((byte)0));

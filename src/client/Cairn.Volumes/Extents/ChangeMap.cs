@@ -67,7 +67,7 @@ internal sealed class ChangeMap(Volume volume, PoolContext data, VolumeHold hold
         }
     }
 
-    /// <summary>Numbers of objects that may differ from what they were at a snapshot, ascending.</summary>
+    /// <summary>Returns the numbers of the objects that may have changed since a snapshot, in ascending order.</summary>
     public async Task<long[]> ChangedObjectsAsync(long since, CancellationToken cancellationToken)
     {
         if (_changedSince.TryGetValue(since, out long[]? known))
@@ -95,9 +95,8 @@ internal sealed class ChangeMap(Volume volume, PoolContext data, VolumeHold hold
     }
 
     /// <summary>
-    /// Adds objects that a clone has at neither instant, and that its parent showed at one of the two only: before the clone became
-    /// independent, or
-    /// after it went back to that.
+    /// Adds the objects that a clone has at neither instant, and that its parent showed at only one of them. That happens when the clone
+    /// has become independent in between, or has been restored to a time before that.
     /// </summary>
     private async Task AddShownOnceAsync(HashSet<long> numbers, long since, CancellationToken cancellationToken)
     {
@@ -133,7 +132,7 @@ internal sealed class ChangeMap(Volume volume, PoolContext data, VolumeHold hold
             }).ConfigureAwait(false);
     }
 
-    /// <summary>Where an object holds data, in ranges of the volume; a clone's parent has no part in it.</summary>
+    /// <summary>Returns the ranges of the volume in which an object holds data. The data of a clone's parent does not count.</summary>
     public async Task<RangeSet> MapOwnAsync(long number)
     {
         long start = number << _shift;
@@ -149,7 +148,7 @@ internal sealed class ChangeMap(Volume volume, PoolContext data, VolumeHold hold
         }
     }
 
-    /// <summary>Where an object may differ from what it was at a snapshot, in ranges of the volume.</summary>
+    /// <summary>Returns the ranges of the volume in which an object may have changed since a snapshot.</summary>
     public async Task<RangeSet> MapDifferenceAsync(long number, long since)
     {
         string name = VolumeNames.ObjectName(number);
@@ -176,7 +175,9 @@ internal sealed class ChangeMap(Volume volume, PoolContext data, VolumeHold hold
         return new RangeSet(ranges);
     }
 
-    /// <summary>How far an object reached at a snapshot. Of one that was not there a clone showed its parent's.</summary>
+    /// <summary>
+    /// Returns the size of an object at a snapshot. If a clone lacked the object then, all of the parent's object may have shown.
+    /// </summary>
     private async Task<long> SizeAtAsync(string name, long snapshot)
     {
         try

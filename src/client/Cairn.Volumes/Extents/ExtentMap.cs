@@ -10,10 +10,10 @@ namespace Cairn.Volumes.Extents;
 /// <summary>Finds out where a volume holds data. Where a clone has no object of its own, it asks the clone's parent.</summary>
 internal sealed class ExtentMap(Volume volume, PoolContext data, VolumeHold hold)
 {
-    /// <summary>Objects that are looked into together.</summary>
+    /// <summary>This many objects are mapped at the same time.</summary>
     public const int MappedAtATime = 256;
 
-    /// <summary>Objects whose being there is asked for together: each time every PG has to answer.</summary>
+    /// <summary>One question asks whether this many objects exist. Every PG has to answer each such question.</summary>
     private const int FoundAtATime = ObjectBitmap.ChunkObjects;
 
     private readonly int _shift = int.Log2(volume.Info.ObjectSize);
@@ -59,7 +59,7 @@ internal sealed class ExtentMap(Volume volume, PoolContext data, VolumeHold hold
         }
     }
 
-    /// <param name="exist">Which objects do, from <paramref name="first"/> on.</param>
+    /// <param name="exist">Says which objects exist, from <paramref name="first"/> on.</param>
     private async Task<IEnumerable<VolumeExtent>> MapObjectsAsync(long from, long to, BitArray exist, long first)
     {
         List<Task<IEnumerable<VolumeExtent>>> maps = [];

@@ -92,7 +92,7 @@ public sealed partial class CrushEditor
         _draft.RebuildShadows();
     }
 
-    /// <summary>Whether the lowest named level of the location holds the item.</summary>
+    /// <summary>Says whether the lowest named level of the location holds the item.</summary>
     private bool IsAt(int item, IReadOnlyList<CrushLocation> location)
     {
         foreach ((int type, string name) in ByLevel(location))
@@ -213,7 +213,7 @@ public sealed partial class CrushEditor
         }
     }
 
-    // Out of each real parent; shadows follow when they are rebuilt.
+    // This takes the item out of each real parent. The shadows follow when they are rebuilt.
     private void Unlink(int id)
     {
         foreach (int parent in _draft.Tree.RealParentsOf(id))
@@ -251,7 +251,7 @@ public sealed partial class CrushEditor
         CarryUp(parent);
     }
 
-    /// <summary>The levels of a location from the lowest type up, as Ceph walks them.</summary>
+    /// <summary>Returns the levels of a location from the lowest type up, as Ceph walks them.</summary>
     private IEnumerable<(int Type, string Name)> ByLevel(IReadOnlyList<CrushLocation> location) =>
         location.Select(l => (Type: _draft.RequireType(l.Type), l.Name)).Where(l => l.Type != 0).OrderBy(l => l.Type).ToList();
 

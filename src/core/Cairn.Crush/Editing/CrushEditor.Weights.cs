@@ -60,7 +60,7 @@ public sealed partial class CrushEditor
         return _draft.Buckets[id].Weight;
     }
 
-    // The item's weight in the lowest existing level of the location, which is where it was just put.
+    // This sets the item's weight in the lowest existing level of the location, which is where it was just put.
     private void SetWeightUnder(IReadOnlyList<CrushLocation> location, int item, uint weight)
     {
         foreach ((_, string name) in ByLevel(location))

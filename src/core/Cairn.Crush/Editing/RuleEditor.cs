@@ -9,7 +9,9 @@ public sealed class RuleEditor
 
     internal RuleEditor(CrushDraft draft) => _draft = draft;
 
-    /// <summary>A rule that puts each copy into another failure domain below a root. <c>osd crush rule create-replicated</c>.</summary>
+    /// <summary>
+    /// Adds a rule that puts each copy into another failure domain below a root. <c>osd crush rule create-replicated</c>.
+    /// </summary>
     /// <returns>The rule's id: the lowest free one.</returns>
     /// <exception cref="CrushException">The name is taken, or root, type or class do not exist.</exception>
     public int CreateReplicated(string name, string root, string failureDomain, string? deviceClass = null)
@@ -21,7 +23,7 @@ public sealed class RuleEditor
     }
 
     /// <summary>
-    /// A rule for erasure-coded pools: places keep their rank, and holes stay holes. <c>osd crush rule create-erasure</c>.
+    /// Adds a rule for erasure-coded pools, in which places keep their rank and holes stay holes. <c>osd crush rule create-erasure</c>.
     /// </summary>
     public int CreateErasure(string name, string root, string failureDomain, string? deviceClass = null)
     {

@@ -18,7 +18,7 @@ public sealed class WeightSetEditor
     /// </summary>
     /// <param name="id">A pool's number, or <see cref="ChooseArgs.DefaultSet"/>.</param>
     /// <param name="positions">1: one weight for all places of a result; else one for each.</param>
-    /// <returns>False: it is there already, and stays as it is.</returns>
+    /// <returns>False if the set is there already. It then stays as it is.</returns>
     public bool Create(long id, int positions)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(positions, 1);
@@ -33,7 +33,7 @@ public sealed class WeightSetEditor
     }
 
     /// <summary>Takes a weight set away. <c>osd crush weight-set rm</c> and <c>rm-compat</c>.</summary>
-    /// <returns>False: there is none.</returns>
+    /// <returns>False if there is no such set.</returns>
     public bool Remove(long id)
     {
         bool found = _draft.ChooseArgs.ContainsKey(id);

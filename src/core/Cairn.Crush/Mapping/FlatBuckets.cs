@@ -45,7 +45,7 @@ internal readonly struct FlatBuckets
     /// <summary>Returns the node of a bucket. It returns -1 for a device, and for an id that no bucket has.</summary>
     public int FindNode(int item) => item >= 0 ? -1 : Math.Max(-1, Array.BinarySearch(_nodeIds, item));
 
-    /// <summary>Which item a bucket picks for input x, attempt r: its index in the flat arrays.</summary>
+    /// <summary>Picks an item of a bucket for input x and attempt r, and returns its index in the flat arrays.</summary>
     public int Choose(in CrushNode node, uint x, int r, ChooseArgsTable? args, int position) => node.Algorithm switch
     {
         _ when node.Hash != 0 => ChooseUnhashed(node, r, args, position),
@@ -132,7 +132,7 @@ internal readonly struct FlatBuckets
         return node.Offset + TreeNodes.IndexOf(at);
     }
 
-    /// <summary>Item r (modulo the size) of a permutation that depends on x and the bucket.</summary>
+    /// <summary>Picks item r (modulo the size) of a permutation that depends on x and the bucket.</summary>
     /// <remarks>
     /// The permutation is the Fisher-Yates shuffle whose step p exchanges item p with one at or after it. Rather than shuffle an array,
     /// follow the wanted place back through the steps to where its item began: no memory, and nothing to keep between calls.
@@ -156,13 +156,13 @@ internal readonly struct FlatBuckets
             step < size - 1 ? (int)(CrushHash.Hash(x, (uint)bucket, (uint)step) % (uint)(size - step)) : 0;
     }
 
-    /// <summary>The pick where every hash is 0, which is what an unknown hash function gives.</summary>
+    /// <summary>Picks as if every hash were 0, which is what an unknown hash function gives.</summary>
     private int ChooseUnhashed(in CrushNode node, int r, ChooseArgsTable? args, int position)
     {
         switch (node.Algorithm)
         {
             case BucketAlgorithm.Straw2:
-                // Equal draws: the heaviest item wins, the first of equals.
+                // All draws are equal, so the heaviest item wins. Among equal weights the first one does.
                 ReadOnlySpan<uint> weights = (args?.WeightsAt(position) ?? Weights).AsSpan(node.Offset, node.Size);
                 int best = 0;
                 long highest = long.MinValue;

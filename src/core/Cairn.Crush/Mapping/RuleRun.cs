@@ -1,6 +1,6 @@
 namespace Cairn.Crush.Mapping;
 
-/// <summary>What stays the same, or is set by the rule's steps, while one input is mapped.</summary>
+/// <summary>Holds the settings while one input is mapped. The rule's steps may change some of them.</summary>
 internal ref struct RuleRun
 {
     public uint X;
@@ -15,7 +15,7 @@ internal ref struct RuleRun
     public Span<long> TriesCounts;
     public int WorkLeft;
 
-    /// <summary>Charges a look at a bucket's items; false when the work is spent.</summary>
+    /// <summary>Charges for a look at a bucket's items, and returns false when the allowed work is spent.</summary>
     public bool TrySpend(int items) => (WorkLeft -= items + 1) >= 0;
 
     public readonly void CountTries(int failures)
