@@ -115,7 +115,7 @@ public sealed class SnapshotTests
         Assert.Contains("being restored", refusal.Message, StringComparison.Ordinal);
 
         VolumeInfo info = await world.Pool.GetAsync("v").WaitAsync(Limit);
-        SnapshotInfo scheduled = await world.Cluster.Pool.WithNamespace($"volume:{info.Id}").Snapshots.CreateAsync().WaitAsync(Limit);
+        SnapshotInfo scheduled = await world.Cluster.Pool.WithNamespace($"volume:{info.Id}").CreateSnapshotAsync().WaitAsync(Limit);
         await Assert.ThrowsAsync<VolumeException>(() => world.Pool.Snapshots.RestoreAsync("v", $"{scheduled.Id}").WaitAsync(Limit));
         world.DecideAll(static _ => Fate.Answer);
         VolumeSnapshot before = await world.Pool.Snapshots.RestoreAsync("v", "s").WaitAsync(Limit);
