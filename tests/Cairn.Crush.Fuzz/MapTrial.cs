@@ -1,5 +1,9 @@
 using System.Text;
+using Cairn.Crush.Binary;
+using Cairn.Crush.Editing;
+using Cairn.Crush.Text;
 using Cairn.Maps;
+using Cairn.Maps.Codecs;
 using Google.Protobuf;
 
 namespace Cairn.Crush.Fuzz;
@@ -135,7 +139,7 @@ public static class MapTrial
             {
                 CrushDevice device = map.Devices.Values.First();
                 editor.Reweight(device.Name, 0x28000);
-                editor.RemoveDeviceClass(device.Id);
+                editor.Classes.Remove(device.Id);
                 editor.ReweightAll();
             }
 

@@ -1,6 +1,8 @@
 using System.Collections.Immutable;
 using Cairn.Crush;
+using Cairn.Crush.Editing;
 using Cairn.Maps.Auth;
+using Cairn.Maps.Codecs;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Snapshots;
 using CsCheck;
@@ -198,7 +200,7 @@ public sealed class OsdMapHistoryTests
 
     private static void SetClass(CrushEditor editor, int osd, string deviceClass)
     {
-        editor.RemoveDeviceClass(osd);
-        editor.SetDeviceClass(osd, deviceClass);
+        editor.Classes.Remove(osd);
+        editor.Classes.Set(osd, deviceClass);
     }
 }

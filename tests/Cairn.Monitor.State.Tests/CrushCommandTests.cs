@@ -1,4 +1,6 @@
 using Cairn.Crush;
+using Cairn.Crush.Editing;
+using Cairn.Crush.Text;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
@@ -221,7 +223,7 @@ public sealed class CrushCommandTests
     {
         _world.CreatePool("data");
         CrushEditor editor = new(_world.Map.Crush);
-        editor.RemoveRule("replicated_rule");
+        editor.Rules.Remove("replicated_rule");
         ChangeResult result = Run(new Command { CrushSetMap = new CrushSetMap { Text = CrushText.Write(editor.ToMap()), Force = true } });
         Assert.Equal("the map has no rule 0, which pool 'data' uses", result.Message);
     }

@@ -5,20 +5,20 @@ using Cairn.Volumes.Directory;
 
 namespace Cairn.Volumes;
 
-/// <summary>How a volume's bytes lie in its objects.</summary>
+// This part maps a volume's bytes to its objects.
 public sealed partial class Volume
 {
-    private const int SectorBytes = 4096;
+    internal const int SectorBytes = 4096;
 
-    /// <summary>Objects of one large operation that are worked on at a time.</summary>
-    private const int ObjectsAtATime = 32;
+    /// <summary>A large operation works on this many objects at a time.</summary>
+    internal const int ObjectsAtATime = 32;
 
     private const int ZeroBytes = 1 << 20;
 
     private static readonly Lazy<byte[]> s_zeroes = new(static () => new byte[ZeroBytes]);
 
     /// <summary>Reads a piece that lies in one object.</summary>
-    /// <returns>Given: dispose it.</returns>
+    /// <returns>The piece, which the caller must dispose.</returns>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     internal async ValueTask<VolumePiece> ReadPieceAsync(long offset, int length)
     {
@@ -39,15 +39,18 @@ public sealed partial class Volume
         }
     }
 
-    /// <summary>Of the bytes from there on, how many lie in the same object.</summary>
+    /// <summary>Returns how many of the bytes from this offset on lie in the same object.</summary>
     internal int PieceLength(long offset, long length) => (int)Math.Min(length, Info.ObjectSize - InObject(offset));
 
-    /// <summary>As long as the volume's limits want it.</summary>
+    /// <summary>Waits as long as the volume's limits demand.</summary>
     internal ValueTask WaitForTurnAsync(long bytes) => _throttle.IsOff ? ValueTask.CompletedTask : _throttle.WaitAsync(bytes);
 
-    private long InObject(long offset) => offset & ((1L << _shift) - 1);
+    private ValueTask<VolumePiece> ReadBelowAsync(long offset, int length) =>
+        Parent?.ReadAsync(offset, length) ?? ValueTask.FromResult(new VolumePiece(null, length));
 
-    private long CountObjects(long size) => (size + (1L << _shift) - 1) >> _shift;
+    internal long InObject(long offset) => offset & ((1L << _shift) - 1);
+
+    internal long CountObjects(long size) => (size + (1L << _shift) - 1) >> _shift;
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<int> ReadCoreAsync(long offset, Memory<byte> destination)
@@ -123,8 +126,8 @@ public sealed partial class Volume
     /// <param name="isAdvice">Nobody relies on the zeroes.</param>
     private async ValueTask ClearCoreAsync(long offset, long length, bool isAdvice = false)
     {
-        // A volume may end within an object: up to there is all of it, and it can go. If the volume grows meanwhile, who writes behind that
-        // end has to wait.
+        // A volume may end within an object. A range that reaches that end covers the rest of the object, so the object can go. If the
+        // volume grows meanwhile, a write behind the old end has to wait.
         long end = offset + length;
         long objectEnd = CountObjects(end) << _shift;
         bool isToEnd = end >= Size;
@@ -136,7 +139,9 @@ public sealed partial class Volume
             await WaitForTurnAsync(0).ConfigureAwait(false);
             await _hold.EnsureAsync(offset >> _shift, (end - 1) >> _shift).ConfigureAwait(false);
             await Parallel.ForEachAsync(
-                Parent is null ? _hold.ExistingAsync(offset >> _shift, CountObjects(end)) : ShownInAsync(Parent, offset, end),
+                Parent is null
+                    ? _hold.ExistingAsync(offset >> _shift, CountObjects(end))
+                    : CloneLayer.ShownInAsync(Parent, offset, end),
                 new ParallelOptions { MaxDegreeOfParallelism = ObjectsAtATime },
                 (number, _) => ClearObjectAsync(number, offset, end, isAdvice)).ConfigureAwait(false);
         }
@@ -157,13 +162,13 @@ public sealed partial class Volume
         }
         catch (NoSpaceException) when (isAdvice)
         {
-            // In a full pool only removing works. Who waited here would never come to the objects whose end makes room.
+            // In a full pool only removing works. If we waited here, we would never reach the objects whose removal makes room.
         }
     }
 
     private async ValueTask ClearObjectCoreAsync(long number, long from, long to, bool isAdvice)
     {
-        if (await TryHideAsync(number, from, to, isAdvice).ConfigureAwait(false))
+        if (await CloneLayer.TryHideAsync(number, from, to, isAdvice).ConfigureAwait(false))
         {
             return;
         }
@@ -185,7 +190,7 @@ public sealed partial class Volume
     {
         if (Parent is not null)
         {
-            return WriteOverParentAsync(offset, data);
+            return CloneLayer.WriteOverParentAsync(offset, data);
         }
 
         long number = offset >> _shift;
@@ -193,13 +198,13 @@ public sealed partial class Volume
         return ChangeAsync(number, new WriteOp((ulong)InObject(offset), data));
     }
 
-    private ValueTask ChangeAsync(long number, ObjectOp step, bool isAdvice = false) => ChangeAsync(number, [step], isAdvice);
+    internal ValueTask ChangeAsync(long number, ObjectOp step, bool isAdvice = false) => ChangeAsync(number, [step], isAdvice);
 
     /// <summary>Applies steps to an object, all or none, however often it has to be tried.</summary>
     /// <param name="isAdvice">It is not worth waiting until a full pool has room.</param>
     /// <exception cref="NoSpaceException">The pool is full, and it is advice.</exception>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
-    private async ValueTask ChangeAsync(long number, IReadOnlyList<ObjectOp> steps, bool isAdvice = false)
+    internal async ValueTask ChangeAsync(long number, IReadOnlyList<ObjectOp> steps, bool isAdvice = false)
     {
         while (true)
         {

@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using Cairn.Crush.Editing;
 
 namespace Cairn.Crush;
 
@@ -19,7 +20,7 @@ public sealed partial record CrushMap
     {
         var editor = new CrushEditor(new CrushMap { Types = DefaultTypes });
         editor.AddBucket("default", "root");
-        editor.CreateReplicatedRule("replicated_rule", "default", failureDomain);
+        editor.Rules.CreateReplicated("replicated_rule", "default", failureDomain);
         return editor.ToMap();
     }
 }

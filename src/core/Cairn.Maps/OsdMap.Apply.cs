@@ -1,5 +1,7 @@
 using System.Collections.Immutable;
 using Cairn.Maps.Auth;
+using Cairn.Maps.Codecs;
+using Cairn.Maps.History;
 using Cairn.Maps.Monitors;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Snapshots;
@@ -70,7 +72,7 @@ public sealed partial record OsdMap
         Monitors = delta.Monitors is { } monitors ? MonitorMap.FromWire(monitors) : Monitors,
         Namespaces = NamespaceCodec.Apply(Namespaces, delta.Namespaces),
         NamespacesForgottenIn = delta.HasNamespacesForgottenIn ? new Epoch(delta.NamespacesForgottenIn) : NamespacesForgottenIn,
-        Snapshots = SnapshotCodec.Apply(Snapshots, delta.Snapshots),
+        Snapshots = SnapshotSetCodec.Apply(Snapshots, delta.Snapshots),
         NewestSnapshot = delta.HasNewestSnapshot ? delta.NewestSnapshot : NewestSnapshot,
         SnapshotsMadeIn = delta.HasSnapshotsMadeIn ? new Epoch(delta.SnapshotsMadeIn) : SnapshotsMadeIn,
         SnapshotTrims = ApplyTrims(SnapshotTrims, delta.SnapshotTrims),
@@ -78,7 +80,7 @@ public sealed partial record OsdMap
         Keys = delta.Keys is { } keys ? KeyBook.FromWire(keys) : Keys,
     };
 
-    private static ImmutableSortedDictionary<long, Epoch> ApplyTrims(
+    internal static ImmutableSortedDictionary<long, Epoch> ApplyTrims(
         ImmutableSortedDictionary<long, Epoch> old, IReadOnlyCollection<Wire.SnapshotTrim> changes) => changes.Count == 0
         ? old
         : old.RemoveRange(changes.Select(static t => t.Pool))

@@ -1,6 +1,7 @@
 using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Pg;
+using Cairn.Pg.Info;
 using Cairn.Simulation.Chance;
 using Cairn.Simulation.Checkers;
 using Cairn.Simulation.Coverage;

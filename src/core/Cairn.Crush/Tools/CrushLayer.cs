@@ -1,7 +1,8 @@
 using System.Collections.Immutable;
 using System.Globalization;
+using Cairn.Crush.Editing;
 
-namespace Cairn.Crush;
+namespace Cairn.Crush.Tools;
 
 /// <summary>
 /// One level of <c>crushtool --build</c>: buckets called <paramref name="Type"/>0, 1, ... of up to <paramref name="Size"/> items (0: one
@@ -42,7 +43,7 @@ public sealed record CrushLayer(string Type, BucketAlgorithm Algorithm, int Size
         };
         map.Validate();
         var editor = new CrushEditor(map);
-        editor.CreateReplicatedRule("replicated_rule", map.Buckets[below[0].Id].Name, layers[0].Type);
+        editor.Rules.CreateReplicated("replicated_rule", map.Buckets[below[0].Id].Name, layers[0].Type);
         return editor.ToMap();
     }
 

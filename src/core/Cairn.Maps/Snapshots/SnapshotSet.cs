@@ -64,5 +64,5 @@ public sealed class SnapshotSet
     }
 
     /// <summary>This set's part of the map's encoding. It is cached, since an epoch changes few of thousands of sets.</summary>
-    internal byte[] EncodingFor(NamespaceId id) => _encoding ??= SnapshotCodec.Encode(id, this);
+    internal byte[] EncodingFor(NamespaceId id) => _encoding ??= SnapshotSetCodec.Encode(id, this);
 }

@@ -1,4 +1,5 @@
 using Cairn.Crush;
+using Cairn.Crush.Editing;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
@@ -32,7 +33,7 @@ internal static class PoolHandler
         }
 
         CrushEditor editor = draft.EditCrush();
-        if (editor.RemoveWeightSet(pool.Id))
+        if (editor.WeightSets.Remove(pool.Id))
         {
             draft.Map = draft.Map with { Crush = editor.ToMap() };
         }

@@ -7,11 +7,11 @@ using Cairn.Messaging.Security;
 namespace Cairn.Monitor.Hosting;
 
 /// <summary>
-/// What this monitor reports about itself for health checks. <see cref="DiskWatch"/> checks the disk in the background, so callers never
-/// wait for it.
+/// What this monitor reports about itself for health checks. <see cref="MonitorDiskWatch"/> checks the disk in the background, so callers
+/// never wait for it.
 /// </summary>
 internal sealed class SelfReport(
-    MonitorSettings settings, EntityIdentity identity, DiskWatch disk, MetricsEndpoint metrics, KeptOut keptOut)
+    MonitorSettings settings, EntityIdentity identity, MonitorDiskWatch disk, MetricsEndpoint metrics, KeptOut keptOut)
 {
     public MonitorStat Describe() => new()
     {

@@ -1,4 +1,5 @@
 using Cairn.Maps;
+using Cairn.Maps.History;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Hosting;
 using Cairn.Osd.Shards;
@@ -16,7 +17,7 @@ namespace Cairn.Osd.Maps;
 /// </param>
 internal sealed class MapFollower(
     OsdId whoami,
-    MapHistory history,
+    RecentMaps history,
     StoredMap stored,
     ShardSet shards,
     MapFetcher fetcher,

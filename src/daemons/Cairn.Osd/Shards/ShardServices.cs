@@ -22,7 +22,7 @@ internal sealed class ShardServices
     /// <summary>Options that can change at run time have setters. Shards apply them in <see cref="Shard.TakeOptions"/>.</summary>
     public required PgOptions PgOptions { get; set; }
 
-    public required MapHistory Maps { get; init; }
+    public required RecentMaps Maps { get; init; }
 
     public required PeerLinks Peers { get; init; }
 

@@ -1,0 +1,232 @@
+using System.Buffers;
+using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
+using Cairn.Maps;
+using Cairn.Objects;
+using Cairn.Objects.Binary;
+
+namespace Cairn.Store.Catalog;
+
+/// <summary>A stretch of a PG's log: one record of the index. Its bytes are in memory only while they differ from that record.</summary>
+/// <remarks>The record: the collection's number, then the entries in order, each its version (epoch, number), length and bytes.</remarks>
+internal sealed class LogTableBlock(ulong id, ulong collection) : IBufferWriter<byte>
+{
+    /// <summary>The most that an entry needs besides its value, including the extra space that the writer asks for.</summary>
+    public const int EntryOverhead = 30;
+
+    private byte[]? _bytes;
+
+    /// <summary>
+    /// A copy of the array's length. The array's own is in another CPU cache line, which an append does not otherwise need.
+    /// </summary>
+    private int _capacity;
+
+    public ulong Id { get; } = id;
+
+    public int Count { get; private set; }
+
+    public Eversion First { get; private set; }
+
+    public Eversion Last { get; private set; }
+
+    /// <summary>The record's length, whether it is in memory or only in the index.</summary>
+    public int Length { get; private set; }
+
+    public bool IsLoaded => _bytes is not null;
+
+    /// <summary>Whether the index has a record for this block, current or not.</summary>
+    public bool IsInIndex { get; set; }
+
+    /// <summary>The dirty list that the block is in while it differs from its index record.</summary>
+    public List<LogTableBlock>? DirtyList { get; set; }
+
+    public ReadOnlySpan<byte> Record => _bytes.AsSpan(0, Length);
+
+    /// <summary>Begins an empty block in this memory.</summary>
+    public void Begin(byte[] memory)
+    {
+        Take(memory);
+        new ByteWriter(this).VarUInt(collection);
+    }
+
+    /// <summary>Copies the block's record into this memory, so that it can be changed.</summary>
+    public void Load(ReadOnlySpan<byte> record, byte[] memory)
+    {
+        Invariant.Require(record.Length == Length, "a log's record is as long as it was written");
+        Take(memory);
+        record.CopyTo(memory);
+    }
+
+    /// <summary>Reads the count and version range from the block's record, without keeping the record in memory.</summary>
+    /// <exception cref="MalformedDataException">The record is invalid, or its entries are out of order.</exception>
+    public void Sketch(ReadOnlySpan<byte> record)
+    {
+        Length = record.Length;
+        IsInIndex = true;
+        Scan(record);
+    }
+
+    /// <returns>The block's memory, for reuse.</returns>
+    public byte[] Unload()
+    {
+        byte[] memory = _bytes ?? [];
+        _bytes = null;
+        return memory;
+    }
+
+    /// <summary>Adds an entry at the end.</summary>
+    public void Append(Eversion version, ReadOnlySpan<byte> value)
+    {
+        Write(version, value);
+        First = Count++ == 0 ? version : First;
+        Last = version;
+    }
+
+    /// <summary>Adds an entry where it belongs, or replaces it.</summary>
+    public void Set(Eversion version, ReadOnlySpan<byte> value)
+    {
+        (int from, int to) = Find(version);
+        byte[] behind = _bytes.AsSpan(to, Length - to).ToArray();
+        Length = from;
+        Write(version, value);
+        this.Write(behind);
+        Scan(Record);
+    }
+
+    public void Remove(Eversion version)
+    {
+        (int from, int to) = Find(version);
+        Cut(from, to);
+    }
+
+    /// <summary>Removes the entries up to and including a version.</summary>
+    public void RemoveThrough(Eversion version)
+    {
+        (_, int to) = Find(version);
+        var reader = new ByteReader(Record);
+        reader.VarUInt();
+        Cut(Length - reader.Remaining, to);
+    }
+
+    /// <summary>Moves the later half of the entries to the end of another block. There must be at least two entries.</summary>
+    public void MoveHalfTo(LogTableBlock other)
+    {
+        var reader = new ByteReader(Record);
+        reader.VarUInt();
+        int begin = Length - reader.Remaining;
+        int from = begin;
+        int to = begin;
+        while (to <= Length / 2)
+        {
+            from = to;
+            ReadEntry(ref reader, out _);
+            to = Length - reader.Remaining;
+        }
+
+        int at = from > begin ? from : to;
+        other.Write(Record[at..]);
+        other.Scan(other.Record);
+        Cut(at, Length);
+    }
+
+    /// <param name="record">A block's record, from memory or from the index.</param>
+    public static void List(ReadOnlySpan<byte> record, List<KeyValuePair<Eversion, byte[]>> entries)
+    {
+        var reader = new ByteReader(record);
+        reader.VarUInt();
+        while (reader.Remaining > 0)
+        {
+            Eversion version = ReadEntry(ref reader, out ReadOnlySpan<byte> value);
+            entries.Add(new(version, value.ToArray()));
+        }
+    }
+
+    public void Advance(int count) => Length += count;
+
+    public Memory<byte> GetMemory(int sizeHint = 0)
+    {
+        _ = GetSpan(sizeHint);
+        return _bytes.AsMemory(Length);
+    }
+
+    public Span<byte> GetSpan(int sizeHint = 0)
+    {
+        int needed = Length + Math.Max(sizeHint, 1);
+        return _bytes is { } bytes && needed <= _capacity
+            ? MemoryMarshal.CreateSpan(ref Unsafe.Add(ref MemoryMarshal.GetArrayDataReference(bytes), Length), _capacity - Length)
+            : Grow(needed);
+    }
+
+    private void Take(byte[] memory)
+    {
+        _bytes = memory;
+        _capacity = memory.Length;
+    }
+
+    private void Write(Eversion version, ReadOnlySpan<byte> value)
+    {
+        var writer = new ByteWriter(this);
+        writer.VarUInt(version.Epoch.Value);
+        writer.VarUInt(version.Version);
+        writer.Bytes(value);
+    }
+
+    private static Eversion ReadEntry(ref ByteReader reader, out ReadOnlySpan<byte> value)
+    {
+        var epoch = new Epoch(reader.VarUInt32());
+        var version = new Eversion(epoch, reader.VarUInt());
+        value = reader.Bytes();
+        return version;
+    }
+
+    /// <summary>Where an entry is, or would be.</summary>
+    private (int From, int To) Find(Eversion version)
+    {
+        var reader = new ByteReader(Record);
+        reader.VarUInt();
+        while (reader.Remaining > 0)
+        {
+            int from = Length - reader.Remaining;
+            Eversion at = ReadEntry(ref reader, out _);
+            if (at >= version)
+            {
+                return (from, at == version ? Length - reader.Remaining : from);
+            }
+        }
+
+        return (Length, Length);
+    }
+
+    private void Cut(int from, int to)
+    {
+        _bytes.AsSpan(to, Length - to).CopyTo(_bytes.AsSpan(from));
+        Length -= to - from;
+        Scan(Record);
+    }
+
+    private void Scan(ReadOnlySpan<byte> record)
+    {
+        var reader = new ByteReader(record);
+        reader.VarUInt();
+        Count = 0;
+        while (reader.Remaining > 0)
+        {
+            Eversion version = ReadEntry(ref reader, out _);
+            if (Count > 0 && version <= Last)
+            {
+                throw new MalformedDataException($"log entry {version} is behind {Last}");
+            }
+
+            First = Count++ == 0 ? version : First;
+            Last = version;
+        }
+    }
+
+    private Span<byte> Grow(int needed)
+    {
+        byte[] larger = new byte[Math.Max(needed, Length * 2)];
+        Record.CopyTo(larger);
+        Take(larger);
+        return larger.AsSpan(Length);
+    }
+}
