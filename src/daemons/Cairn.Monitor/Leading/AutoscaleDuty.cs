@@ -16,35 +16,12 @@ namespace Cairn.Monitor.Leading;
 internal sealed class AutoscaleDuty(
     RaftNode node, Proposer proposer, StateFeed feed, LeaderMemory memory, CurrentSettings current, TimeProvider time, ILogger logger)
 {
-    // The interval is a central option: it may be cut short while it is waited for.
-    private static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(500);
-
     /// <summary>What the autoscaler would do now with each pool.</summary>
     public static ImmutableArray<PoolPlan> Plan(OsdMap map, LeaderMemory memory, MonitorSettings settings) => AutoscaleJudge.Judge(
         map, memory.Pgs(map, settings.PgStaleAfterMs), memory.Read((stats, _) => stats.Fullest(map)), settings.Autoscale.Options);
 
-    public async Task RunAsync(CancellationToken stop)
-    {
-        long looked = time.GetTimestamp();
-        while (!stop.IsCancellationRequested)
-        {
-            await Task.Delay(Tick, time, stop);
-            if (time.GetElapsedTime(looked) < current.Current.Autoscale.Interval)
-            {
-                continue;
-            }
-
-            looked = time.GetTimestamp();
-            try
-            {
-                await StepAsync(stop);
-            }
-            catch (Exception e) when (e is NotLeadingException or TimeoutException)
-            {
-                MonitorLog.DutyFailed(logger, e.Message);
-            }
-        }
-    }
+    public Task RunAsync(CancellationToken stop) =>
+        DutyLoop.RunAsync(() => current.Current.Autoscale.Interval, StepAsync, time, logger, stop);
 
     private async Task StepAsync(CancellationToken stop)
     {

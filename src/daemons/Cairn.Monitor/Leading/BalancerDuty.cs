@@ -18,31 +18,8 @@ namespace Cairn.Monitor.Leading;
 internal sealed class BalancerDuty(
     RaftNode node, Proposer proposer, StateFeed feed, LeaderMemory memory, CurrentSettings current, TimeProvider time, ILogger logger)
 {
-    // The interval is a central option: it may be cut short while it is waited for.
-    private static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(500);
-
-    public async Task RunAsync(CancellationToken stop)
-    {
-        long looked = time.GetTimestamp();
-        while (!stop.IsCancellationRequested)
-        {
-            await Task.Delay(Tick, time, stop);
-            if (time.GetElapsedTime(looked) < current.Current.Balancer.Interval)
-            {
-                continue;
-            }
-
-            looked = time.GetTimestamp();
-            try
-            {
-                await BalanceAsync(stop);
-            }
-            catch (Exception e) when (e is NotLeadingException or TimeoutException)
-            {
-                MonitorLog.DutyFailed(logger, e.Message);
-            }
-        }
-    }
+    public Task RunAsync(CancellationToken stop) =>
+        DutyLoop.RunAsync(() => current.Current.Balancer.Interval, BalanceAsync, time, logger, stop);
 
     private async Task BalanceAsync(CancellationToken stop)
     {
