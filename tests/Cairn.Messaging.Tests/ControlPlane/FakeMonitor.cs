@@ -5,6 +5,7 @@ using Cairn.Daemons;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Records;
+using Cairn.Maps.Stats;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Security;
 using Cairn.Messaging.Wire;
@@ -70,6 +71,23 @@ internal sealed class FakeMonitor : MonitorService.MonitorServiceBase, IAsyncDis
 
     /// <summary>What OSDs know and it does not, as the leader that it is; null: it is a program that can't tell.</summary>
     public string? PastLost { get; set; }
+
+    /// <summary>What it has heard of the PGs.</summary>
+    public List<PgStat> Pgs { get; } = [];
+
+    /// <summary>Its answer to whether daemons may stop or be destroyed.</summary>
+    public Func<SafetyRequest, SafetyReply> Safety { get; set; } = static _ => new SafetyReply { Safe = true };
+
+    public override Task<SafetyReply> AskSafety(SafetyRequest request, ServerCallContext context) => Task.FromResult(Safety(request));
+
+    public override async Task PgDump(PgDumpRequest request, IServerStreamWriter<PgStat> responseStream, ServerCallContext context)
+    {
+        await context.WriteResponseHeadersAsync([]);
+        foreach (PgStat pg in Pgs)
+        {
+            await responseStream.WriteAsync(pg);
+        }
+    }
 
     public override Task<ProbeReply> Probe(ProbeRequest request, ServerCallContext context) =>
         PastLost is null ? base.Probe(request, context) : Task.FromResult(new ProbeReply { PastLost = PastLost });
