@@ -50,6 +50,18 @@ public sealed class OsdHoldTests
         Assert.False(older.State.OsdRecordOf(new OsdId(0)).NoOut);
     }
 
+    [Fact]
+    public void Who_ends_a_maintenance_that_never_began_is_told_so()
+    {
+        World world = World.WithOsds(2);
+        OsdHold exit = new() { Osds = { 0 }, Maintenance = true, Release = true, Named = "h0" };
+        ChangeResult result = world.Command(Hold(exit));
+        Assert.Equal((CommandStatus.Ok, "h0 was not in maintenance: nothing has changed"), (result.Status, result.Message));
+
+        world.Command(Hold(new OsdHold { Osds = { 0 }, Maintenance = true }));
+        Assert.Equal("back from maintenance: osd.0", world.Command(Hold(exit)).Message);
+    }
+
     private static Command Hold(OsdHold hold) => new() { OsdHold = hold };
 
     private static int[] DueOut(MonitorState state, World world) =>

@@ -18,6 +18,11 @@ internal static class MonBackupCommand
         Command command = new("backup", "Writes what the monitors know to a file: 'cairn-mon restore' makes a monitor of it.") { file };
         return command.Runs(async (cli, cancellationToken) =>
         {
+            if (cli.Get(file) != "-")
+            {
+                RequirePlace(cli.Get(file));
+            }
+
             BackupReply reply = await cli.Monitors.CallAsync(
                 (m, options) => m.BackupAsync(new BackupRequest(), options), cancellationToken);
             if (cli.Get(file) == "-")
@@ -30,6 +35,19 @@ internal static class MonBackupCommand
             await WriteAsync(Path.GetFullPath(cli.Get(file)), reply.File.Memory, cancellationToken);
             cli.Output.WriteLine($"map e{reply.Epoch} and all that goes with it: {Units.Bytes(reply.File.Length)} in {cli.Get(file)}");
         });
+    }
+
+    private static void RequirePlace(string path)
+    {
+        if (path.Length == 0 || Path.EndsInDirectorySeparator(path) || Directory.Exists(path))
+        {
+            throw new CliException($"'{path}' names no file: say which, as in {Path.Join(path, "monitors.backup")}", ExitCode.Usage);
+        }
+
+        if (Path.GetDirectoryName(Path.GetFullPath(path)) is var folder && !Directory.Exists(folder))
+        {
+            throw new CliException($"can't write {path}: there is no folder {folder}");
+        }
     }
 
     /// <summary>A backup that was cut off must not take the place of the last one.</summary>
@@ -47,10 +65,17 @@ internal static class MonBackupCommand
 
             File.Move(part, path, overwrite: true);
         }
-        catch
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            File.Delete(part);
-            throw;
+            // The message names the temporary file, of which nobody has heard.
+            throw new CliException($"can't write the backup: {e.Message.Replace(part, path, StringComparison.Ordinal)}");
+        }
+        finally
+        {
+            if (File.Exists(part))
+            {
+                File.Delete(part);
+            }
         }
     }
 }

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Globalization;
+using System.Net;
 using Cairn.Cli.Shell;
 using Cairn.Messaging;
 using MonAdd = Cairn.Maps.Commands.MonAdd;
@@ -58,9 +59,16 @@ internal static class MonMemberCommands
     private static string NameOf(string text) => text.StartsWith("mon.", StringComparison.Ordinal) ? text[4..] : text;
 
     private static HostPort Parse(string text) =>
-        HostPort.TryParse(text, out HostPort address)
-        || HostPort.TryParse(string.Create(CultureInfo.InvariantCulture, $"{text}:{DefaultPort}"), out address)
+        (HostPort.TryParse(text, out HostPort address)
+            || HostPort.TryParse(string.Create(CultureInfo.InvariantCulture, $"{text}:{DefaultPort}"), out address))
+        && !IsMistypedNumber(address.Host)
             ? address
             : throw new CliException(
                 $"'{text}' is no address: expected HOST or HOST:PORT (an IPv6 host stands in brackets)", ExitCode.Usage);
+
+    /// <summary>
+    /// No host's name has only digits and dots. 999.1.1.1 would pass for a name all the same, and 10.0.1 would be taken for 10.0.0.1.
+    /// </summary>
+    private static bool IsMistypedNumber(string host) =>
+        host.All(static c => c == '.' || char.IsAsciiDigit(c)) && !(IPAddress.TryParse(host, out IPAddress? ip) && ip.ToString() == host);
 }

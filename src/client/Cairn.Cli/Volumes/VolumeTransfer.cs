@@ -64,6 +64,13 @@ internal static class VolumeTransfer
         {
             Description = "A raw image, or what 'export --from' made; '-' is standard input, where the size of an image is to be given.",
         };
+        file.Validators.Add(static result =>
+        {
+            if (result.Tokens is [{ Value: not "-" and var given }] && Directory.Exists(given))
+            {
+                result.AddError($"{given} is a folder: a volume is made of one file, a raw image. 'cairn put -r' stores a folder's files.");
+            }
+        });
         Argument<VolumePath> path = VolumeArguments.Volume("The volume to make, or, of changes, the one that they are of: POOL/NAME.");
         Option<string> size = new("--size") { Description = "Of the volume, if not the file's: 100G.", HelpName = "BYTES" };
         return new Command(

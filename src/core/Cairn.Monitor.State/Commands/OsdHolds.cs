@@ -17,6 +17,14 @@ internal static class OsdHolds
             return objection;
         }
 
+        string osds = string.Join(", ", command.Osds.Select(static id => $"osd.{id}"));
+
+        // It is no error, so that a script which was interrupted can be run again.
+        if (command is { Maintenance: true, Release: true } && !command.Osds.Any(id => draft.RecordOf(new OsdId(id)).InMaintenance))
+        {
+            return ChangeResult.Ok($"{(command.Named.Length > 0 ? command.Named : osds)} was not in maintenance: nothing has changed");
+        }
+
         foreach (OsdId osd in command.Osds.Select(static id => new OsdId(id)))
         {
             OsdRecord record = draft.RecordOf(osd);
@@ -24,7 +32,6 @@ internal static class OsdHolds
                 osd, command.Maintenance ? record with { InMaintenance = !command.Release } : record with { NoOut = !command.Release });
         }
 
-        string osds = string.Join(", ", command.Osds.Select(static id => $"osd.{id}"));
         return ChangeResult.Ok((command.Maintenance, command.Release) switch
         {
             (true, false) => $"in maintenance: {osds}",

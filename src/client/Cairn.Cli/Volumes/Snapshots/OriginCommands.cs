@@ -136,6 +136,15 @@ internal static class OriginCommands
                 async (volumes, name) =>
                 {
                     VolumeSnapshot since = await volumes.GetSnapshotAsync(name, first.Snapshot!, ct);
+                    VolumeSnapshot? until = second.Snapshot is { } later ? await volumes.GetSnapshotAsync(name, later, ct) : null;
+                    if (since.Id > until?.Id)
+                    {
+                        throw new CliException(
+                            $"snapshot {since} was made after {until}, and the earlier one comes first: "
+                            + $"'cairn volume diff {until} {since}'",
+                            ExitCode.Usage);
+                    }
+
                     await using Volume volume = await OpenAsync(volumes, name, second.Snapshot, ct);
                     List<ChangeExtentView> all = [];
                     await foreach (VolumeExtent extent in volume.MapChangesAsync(since.Id, 0, volume.Size, ct))
