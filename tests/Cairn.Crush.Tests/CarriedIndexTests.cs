@@ -22,6 +22,7 @@ public sealed class CarriedIndexTests
                 Assert.True(Equals(TryEdit(map with { }, edit), carried), $"seed {seed}, step {step}");
                 map = carried ?? map;
                 CrushTree fresh = (map with { }).Tree;
+                Assert.All(Enumerable.Range(0, 40), osd => Assert.Equal(fresh.FindItem($"osd.{osd}"), map.Tree.FindItem($"osd.{osd}")));
                 foreach (int item in map.Devices.Keys.Concat(map.Buckets.Keys))
                 {
                     Assert.Equal(fresh.FindItem(fresh.NameOf(item)), map.Tree.FindItem(fresh.NameOf(item)));
@@ -47,6 +48,40 @@ public sealed class CarriedIndexTests
         }
 
         Assert.InRange(costs[2600..].Average(), 0, 2 * costs[..400].Average());
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Moving_or_removing_an_OSD_costs_about_the_same_in_a_map_of_any_size(bool removes)
+    {
+        Assert.InRange(CostOf(osds: 3000), 0, 3 * CostOf(osds: 300));
+
+        long CostOf(int osds)
+        {
+            CrushEditor editor = new(CrushMap.CreateDefault());
+            for (int osd = 0; osd < osds; osd++)
+            {
+                editor.CreateOrMoveDevice(osd, 0x10000, Place(osd / 20, osd / 400));
+                editor.SetDeviceClass(osd, s_classes[osd % 2]);
+            }
+
+            long before = GC.GetAllocatedBytesForCurrentThread();
+            for (int osd = 0; osd < 200; osd++)
+            {
+                editor = new CrushEditor(editor.ToMap());
+                if (removes)
+                {
+                    editor.Remove($"osd.{osd}");
+                }
+                else
+                {
+                    editor.CreateOrMoveDevice(osd, 0x10000, Place((osd / 20) + 1, rack: 0));
+                }
+            }
+
+            return GC.GetAllocatedBytesForCurrentThread() - before;
+        }
     }
 
     private static CrushLocation[] Place(int host, int rack, string root = "default") =>

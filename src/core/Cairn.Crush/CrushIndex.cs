@@ -46,7 +46,8 @@ internal sealed record CrushIndex
 
     private ImmutableSortedDictionary<int, CrushBucket> Buckets { get; init; }
 
-    private ImmutableDictionary<string, int> NewIds { get; init; } = ImmutableDictionary<string, int>.Empty;
+    /// <summary>A name without an id is that of a device which was removed.</summary>
+    private ImmutableDictionary<string, int?> NewIds { get; init; } = ImmutableDictionary<string, int?>.Empty;
 
     private ImmutableDictionary<int, int[]> NewParents { get; init; } = ImmutableDictionary<int, int[]>.Empty;
 
@@ -55,7 +56,7 @@ internal sealed record CrushIndex
 
     public bool Fits(CrushMap map) => ReferenceEquals(Devices, map.Devices) && ReferenceEquals(Buckets, map.Buckets);
 
-    public int? Find(string name) => _ids.TryGetValue(name, out int id) || NewIds.TryGetValue(name, out id) ? id : null;
+    public int? Find(string name) => NewIds.TryGetValue(name, out int? now) ? now : _ids.TryGetValue(name, out int id) ? id : null;
 
     /// <summary>The buckets that hold an item, shadows too, by ascending id.</summary>
     public int[] ParentsOf(int id) =>
@@ -69,7 +70,15 @@ internal sealed record CrushIndex
             ? this with { Devices = after, NewIds = ids, Edited = Edited.Union(ParentsOf(device.Id).Where(IsReal)) }
             : null;
 
-    /// <summary>Follows buckets that are new, have other weights, or have gained items.</summary>
+    /// <summary>Follows the removal of a device.</summary>
+    /// <returns>Null: it can't.</returns>
+    public CrushIndex? Without(
+        ImmutableSortedDictionary<int, CrushDevice> before, ImmutableSortedDictionary<int, CrushDevice> after, int id) =>
+        ReferenceEquals(before, Devices) && before.TryGetValue(id, out CrushDevice? device) && !ParentsOf(id).Any(IsReal)
+            ? this with { Devices = after, NewIds = NewIds.SetItem(device.Name, null) }
+            : null;
+
+    /// <summary>Follows buckets that are new, or have other weights or items.</summary>
     /// <returns>Null: it can't.</returns>
     public CrushIndex? After(
         ImmutableSortedDictionary<int, CrushBucket> before,
@@ -87,32 +96,48 @@ internal sealed record CrushIndex
 
     private CrushIndex? With(CrushBucket? old, CrushBucket bucket)
     {
-        ImmutableArray<CrushItem> had = old?.Items ?? [];
-        if (Name(old?.Name, bucket.Name, bucket.Id) is not { } ids || had.Length > bucket.Items.Length)
+        if (Name(old?.Name, bucket.Name, bucket.Id) is not { } ids)
         {
             return null;
         }
 
-        CrushIndex next = this with { NewIds = ids, Edited = Edited.Add(bucket.Id) };
-        for (int i = 0; i < bucket.Items.Length; i++)
+        // An edit adds or takes one item, so only a little lies between the beginning and the end that both have.
+        ReadOnlySpan<CrushItem> gone = old is null ? [] : old.Items.AsSpan();
+        ReadOnlySpan<CrushItem> come = bucket.Items.AsSpan();
+        while (!gone.IsEmpty && !come.IsEmpty && gone[0].Id == come[0].Id)
         {
-            int item = bucket.Items[i].Id;
-            if (i >= had.Length)
-            {
-                next = next with { NewParents = next.NewParents.SetItem(item, [.. next.ParentsOf(item).Append(bucket.Id).Order()]) };
-            }
-            else if (had[i].Id != item)
-            {
-                return null;
-            }
+            gone = gone[1..];
+            come = come[1..];
+        }
+
+        while (!gone.IsEmpty && !come.IsEmpty && gone[^1].Id == come[^1].Id)
+        {
+            gone = gone[..^1];
+            come = come[..^1];
+        }
+
+        CrushIndex next = this with { NewIds = ids, Edited = Edited.Add(bucket.Id) };
+        foreach (CrushItem item in gone)
+        {
+            List<int> parents = [.. next.ParentsOf(item.Id)];
+            parents.Remove(bucket.Id);
+            next = next.WithParents(item.Id, parents);
+        }
+
+        foreach (CrushItem item in come)
+        {
+            next = next.WithParents(item.Id, next.ParentsOf(item.Id).Append(bucket.Id).Order());
         }
 
         return next;
     }
 
+    private CrushIndex WithParents(int item, IEnumerable<int> parents) =>
+        this with { NewParents = NewParents.SetItem(item, [.. parents]) };
+
     /// <returns>The new names. Null: the item was renamed, or its name is another's.</returns>
-    private ImmutableDictionary<string, int>? Name(string? old, string name, int id) =>
-        old == name ? NewIds : old is null && Find(name) is null ? NewIds.Add(name, id) : null;
+    private ImmutableDictionary<string, int?>? Name(string? old, string name, int id) =>
+        old == name ? NewIds : old is null && Find(name) is null ? NewIds.SetItem(name, id) : null;
 
     private bool IsReal(int bucket) => Basis?.ShadowIds.Contains(bucket) != true;
 }

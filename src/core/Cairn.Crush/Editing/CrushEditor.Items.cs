@@ -202,7 +202,8 @@ public sealed partial class CrushEditor
     {
         if (id >= 0)
         {
-            _devices = _devices.Remove(id);
+            ImmutableSortedDictionary<int, CrushDevice> next = _devices.Remove(id);
+            (_index, _devices) = (_index?.Without(_devices, next, id), next);
         }
         else
         {
