@@ -26,6 +26,25 @@ public sealed class PgMappingVectorTests
 
     [Theory]
     [MemberData(nameof(States))]
+    public void Answers_of_CRUSH_that_are_kept_give_the_same_mapping_when_OSDs_go_down(string state)
+    {
+        OsdMap map = Vectors.Map(state);
+        OsdMap later = map with { Osds = [.. map.Osds.Select(static (o, id) => o is null || id % 3 > 0 ? o : o with { Up = false })] };
+        Assert.True(later.HasCrushAnswersOf(map));
+        foreach (Pool pool in map.Pools.Values)
+        {
+            PoolMapping whole = PoolMapping.Compute(map, pool.Id);
+            for (uint seed = 0; seed < pool.PgNum; seed++)
+            {
+                (PgMapping expected, PgMapping mapped) = (later.MapPg(new PgId(pool.Id, seed)), whole.In(later, seed));
+                Assert.Equal((expected.UpPrimary, expected.ActingPrimary), (mapped.UpPrimary, mapped.ActingPrimary));
+                Assert.True(expected.Up.SequenceEqual(mapped.Up) && expected.Acting.SequenceEqual(mapped.Acting));
+            }
+        }
+    }
+
+    [Theory]
+    [MemberData(nameof(States))]
     public void Maps_a_whole_pool_to_what_it_maps_PG_by_PG(string state)
     {
         OsdMap map = Vectors.Map(state);

@@ -168,6 +168,23 @@ public sealed class PoolTests
         Assert.Empty(world.Map.PgTemp);
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Pg_temp_goes_when_the_up_set_becomes_what_it_names(bool byWeight)
+    {
+        World world = World.WithOsds(3);
+        long pool = world.CreatePool("p", pgNum: 1).Pool;
+        PgId pg = new(pool, 0);
+        int[] up = [.. world.Map.MapPg(pg).Up.Select(o => o.Value)];
+        Ask(world, pool, up[0], up[0], up[1]);
+        Assert.Single(world.Map.PgTemp);
+
+        // An OSD that goes down leaves CRUSH's answer alone, and one that goes out does not.
+        _ = byWeight ? world.Command(new Command { OsdOut = new OsdOut { Osds = { up[2] } } }) : world.MarkDown(up[2]);
+        Assert.Empty(world.Map.PgTemp);
+    }
+
     [Fact]
     public void The_only_copy_left_may_lead_its_pg_so_that_others_can_be_filled_from_it()
     {

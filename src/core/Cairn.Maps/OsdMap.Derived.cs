@@ -14,6 +14,10 @@ public sealed partial record OsdMap
     // `with` copies the field; it holds as long as the OSDs are the same array.
     private DerivedState Derived => _derived is { } derived && derived.Osds == Osds ? derived : _derived = new DerivedState(Osds);
 
+    /// <summary>Whether CRUSH is known to give the same answers in both maps. OSDs that go down or come up make no difference.</summary>
+    public bool HasCrushAnswersOf(OsdMap other) =>
+        ReferenceEquals(Crush, other.Crush) && ReferenceEquals(Pools, other.Pools) && Weights.SequenceEqual(other.Weights);
+
     /// <summary>Two maps are equal if their canonical encodings are.</summary>
     public bool Equals(OsdMap? other) =>
         ReferenceEquals(this, other) || (other is not null && Epoch == other.Epoch && Encoding.IsSameAs(other.Encoding));

@@ -34,7 +34,13 @@ public sealed partial record OsdMap
 
         Span<int> up = stackalloc int[MaxPlaces(pool)];
         int count = MapUp(pool, pg, up, out int upPrimary);
-        ImmutableArray<OsdId> upSet = ToSet(up[..count]);
+        return ApplyTemps(pool, pg, up[..count], upPrimary);
+    }
+
+    /// <summary>Takes the up set of a PG to all of its mapping.</summary>
+    internal PgMapping ApplyTemps(Pool pool, PgId pg, ReadOnlySpan<int> up, int upPrimary)
+    {
+        ImmutableArray<OsdId> upSet = ToSet(up);
         ImmutableArray<OsdId> acting = TempSet(pool, pg);
         int actingPrimary = FirstReal(acting);
         if (acting.IsEmpty)

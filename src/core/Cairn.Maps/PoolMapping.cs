@@ -54,20 +54,18 @@ public sealed class PoolMapping
     public int Recomputed { get; private init; }
 
     /// <summary>The mapping of a PG, by seed.</summary>
-    public PgMapping this[uint seed]
-    {
-        get
-        {
-            var pg = new PgId(Pool.Id, seed);
-            if (Map.PgTemp.ContainsKey(pg) || Map.PrimaryTemp.ContainsKey(pg))
-            {
-                return Map.MapPg(pg);
-            }
+    public PgMapping this[uint seed] => Map.ApplyTemps(Pool, new PgId(Pool.Id, seed), UpOf(seed), _upPrimaries[seed]);
 
-            ImmutableArray<OsdId> up = OsdMap.ToSet(UpOf(seed));
-            var primary = new OsdId(_upPrimaries[seed]);
-            return new PgMapping(up, primary, up, primary);
-        }
+    /// <summary>The mapping of a PG in another map, without running CRUSH.</summary>
+    /// <param name="map">One of which <see cref="OsdMap.HasCrushAnswersOf"/> holds with <see cref="Map"/>.</param>
+    /// <param name="seed">The PG.</param>
+    public PgMapping In(OsdMap map, uint seed)
+    {
+        var pg = new PgId(Pool.Id, seed);
+        Span<int> set = stackalloc int[map.MaxPlaces(Pool)];
+        _crush.AsSpan((int)seed * Pool.Size, _crushCounts[seed]).CopyTo(set);
+        int count = map.RawToUp(Pool, pg, set, map.Drop(Pool, set, _crushCounts[seed], mustBeUp: false), out int primary);
+        return map.ApplyTemps(Pool, pg, set[..count], primary);
     }
 
     /// <summary>Whether a PG is served by its up set, and that is as in a mapping of an earlier epoch. Nothing is allocated.</summary>

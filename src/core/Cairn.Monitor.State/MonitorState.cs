@@ -57,6 +57,9 @@ public sealed record MonitorState
     /// </summary>
     public uint Rules { get; init; }
 
+    /// <summary>It only saves the next epoch some work, and is in no snapshot.</summary>
+    internal PgTempAudit Temps { get; init; } = PgTempAudit.None;
+
     public Epoch Epoch => Map?.Epoch ?? Epoch.None;
 
     /// <summary>Applies a log entry; at most one new epoch comes of it.</summary>

@@ -33,8 +33,7 @@ public static class UpmapAudit
 
     // OSDs go down and up far more often than anything changes that CRUSH looks at.
     private static bool IsPlacedAlike(OsdMap before, OsdMap map) =>
-        ReferenceEquals(before.Crush, map.Crush) && ReferenceEquals(before.Pools, map.Pools)
-        && ReferenceEquals(before.PgUpmapItems, map.PgUpmapItems) && before.Weights.SequenceEqual(map.Weights);
+        ReferenceEquals(before.PgUpmapItems, map.PgUpmapItems) && map.HasCrushAnswersOf(before);
 
     private static bool IsSound(OsdMap map, Pool pool, RuleShape shape, PgId pg)
     {

@@ -72,9 +72,10 @@ internal static class EntryApplier
         ExpireWhatEnded(draft);
         OsdMap next = draft.Map;
         MapHistory history = state.History;
+        PgTempAudit temps = state.Temps;
         if (!ReferenceEquals(next, map) && !next.Equals(map))
         {
-            next = MapTidier.Tidy(map, next, rules) with { Epoch = draft.Next, ModifiedUnixMs = draft.StampUnixMs };
+            next = MapTidier.Tidy(map, next, rules, ref temps) with { Epoch = draft.Next, ModifiedUnixMs = draft.StampUnixMs };
             next = rules >= Rules.OneHistory ? next.Succeeding(map) : next;
             history = history.Advance(map, next);
             EventWriter.Write(draft, map, next);
@@ -100,6 +101,7 @@ internal static class EntryApplier
             Map = next,
             History = draft.TrimBefore > Epoch.None ? history.TrimTo(draft.TrimBefore) : history.Bounded(),
             Digests = ReferenceEquals(next, map) || next.Parent == 0 ? state.Digests : state.Digests.With(map).With(next),
+            Temps = temps,
             Osds = draft.Osds,
             Commands = memory,
             Config = draft.Config,

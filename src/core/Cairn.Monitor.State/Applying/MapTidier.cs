@@ -10,7 +10,8 @@ namespace Cairn.Monitor.State.Applying;
 /// </remarks>
 internal static class MapTidier
 {
-    public static OsdMap Tidy(OsdMap before, OsdMap map, uint rules)
+    /// <param name="temps">The audit of an earlier map, which is replaced by that of this one.</param>
+    public static OsdMap Tidy(OsdMap before, OsdMap map, uint rules, ref PgTempAudit temps)
     {
         map = map with
         {
@@ -31,15 +32,19 @@ internal static class MapTidier
                 ? map.SnapshotTrims
                 : map.SnapshotTrims.RemoveRange(map.SnapshotTrims.Keys.Where(map.RemovedPools.Contains)),
         };
+        Func<OsdId, bool> isUp = map.IsUp;
         foreach ((PgId pg, ImmutableArray<OsdId> acting) in map.PgTemp)
         {
             // With few of its OSDs up it serves nobody, but they may be all that the up set can be filled from.
             int needed = rules >= Rules.SoundPlaces ? 1 : Math.Max(1, map.Pools[pg.Pool].MinSize);
-            if (acting.Count(map.IsUp) < needed || acting.SequenceEqual(map.MapPg(pg).Up))
+            if (acting.Count(isUp) < needed)
             {
                 map = map with { PgTemp = map.PgTemp.Remove(pg) };
             }
         }
+
+        temps = temps.Next(map);
+        map = map with { PgTemp = map.PgTemp.RemoveRange(temps.Idle) };
 
         foreach ((PgId pg, OsdId primary) in map.PrimaryTemp)
         {
