@@ -23,7 +23,13 @@ internal static class PgPlacement
 
         Span<int> up = stackalloc int[map.MaxPlaces(pool)];
         int count = map.MapUp(pool, pg, up, out int upPrimary);
-        ImmutableArray<OsdId> upSet = ToSet(up[..count]);
+        return map.ApplyTemps(pool, pg, up[..count], upPrimary);
+    }
+
+    /// <summary>Takes the up set of a PG to all of its mapping.</summary>
+    public static PgMapping ApplyTemps(this OsdMap map, Pool pool, PgId pg, ReadOnlySpan<int> up, int upPrimary)
+    {
+        ImmutableArray<OsdId> upSet = ToSet(up);
         ImmutableArray<OsdId> acting = map.TempSet(pool, pg);
         int actingPrimary = FirstReal(acting);
         if (acting.IsEmpty)

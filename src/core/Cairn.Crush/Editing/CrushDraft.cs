@@ -60,6 +60,12 @@ internal sealed class CrushDraft(CrushMap map)
         (_index, Devices) = (_index?.After(Devices, next, device), next);
     }
 
+    public void RemoveDevice(int id)
+    {
+        ImmutableSortedDictionary<int, CrushDevice> next = Devices.Remove(id);
+        (_index, Devices) = (_index?.Without(Devices, next, id), next);
+    }
+
     public int RequireItem(string name) => Tree.FindItem(name) ?? throw new CrushException($"no device or bucket is called '{name}'");
 
     public int RequireBucket(string name)

@@ -204,7 +204,7 @@ public sealed partial class CrushEditor
     {
         if (id >= 0)
         {
-            _draft.Devices = _draft.Devices.Remove(id);
+            _draft.RemoveDevice(id);
         }
         else
         {

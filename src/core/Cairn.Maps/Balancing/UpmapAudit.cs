@@ -33,8 +33,7 @@ public static class UpmapAudit
 
     // A shortcut: OSDs go down and up far more often than CRUSH's inputs change.
     private static bool IsPlacedAlike(OsdMap before, OsdMap map) =>
-        ReferenceEquals(before.Crush, map.Crush) && ReferenceEquals(before.Pools, map.Pools)
-        && ReferenceEquals(before.PgUpmapItems, map.PgUpmapItems) && before.Weights.SequenceEqual(map.Weights);
+        ReferenceEquals(before.PgUpmapItems, map.PgUpmapItems) && map.HasCrushAnswersOf(before);
 
     private static bool IsSound(OsdMap map, Pool pool, RuleShape shape, PgId pg)
     {

@@ -11,7 +11,8 @@ namespace Cairn.Monitor.State.Applying;
 /// </remarks>
 internal static class MapTidier
 {
-    public static OsdMap Tidy(OsdMap before, OsdMap map, uint rules)
+    /// <param name="temps">The audit of an earlier map, which is replaced by that of this one.</param>
+    public static OsdMap Tidy(OsdMap before, OsdMap map, uint rules, ref PgTempAudit temps)
     {
         map = map with
         {
@@ -32,15 +33,19 @@ internal static class MapTidier
                 ? map.SnapshotTrims
                 : map.SnapshotTrims.RemoveRange(map.SnapshotTrims.Keys.Where(map.RemovedPools.Contains)),
         };
+        Func<OsdId, bool> isUp = map.IsUp;
         foreach ((PgId pg, ImmutableArray<OsdId> acting) in map.PgTemp)
         {
             // A pg_temp below min_size serves no clients, but its OSDs may be the only source for backfilling the up set.
             int needed = rules >= Rules.SoundPlaces ? 1 : Math.Max(1, map.Pools[pg.Pool].MinSize);
-            if (acting.Count(map.IsUp) < needed || acting.SequenceEqual(map.MapPg(pg).Up))
+            if (acting.Count(isUp) < needed)
             {
                 map = map with { PgTemp = map.PgTemp.Remove(pg) };
             }
         }
+
+        temps = temps.Next(map);
+        map = map with { PgTemp = map.PgTemp.RemoveRange(temps.Idle) };
 
         foreach ((PgId pg, OsdId primary) in map.PrimaryTemp)
         {
