@@ -65,7 +65,7 @@ public sealed class CarriedIndexTests
             for (int osd = 0; osd < osds; osd++)
             {
                 editor.CreateOrMoveDevice(osd, 0x10000, Place(osd / 20, osd / 400));
-                editor.SetDeviceClass(osd, s_classes[osd % 2]);
+                editor.Classes.Set(osd, s_classes[osd % 2]);
             }
 
             long before = GC.GetAllocatedBytesForCurrentThread();
