@@ -2,6 +2,7 @@ using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
+using Cairn.Pg;
 using Cairn.Pg.Log;
 using Cairn.Simulation.Cluster;
 
