@@ -199,7 +199,7 @@ public sealed partial class PoolContext
     private ValueTask<OpAnswer> SubmitAsync(
         string name, IReadOnlyList<ObjectOp> steps, CancellationToken cancellationToken, Epoch begunIn = default)
     {
-        ObjectNames.Check(Namespace, name);
+        ObjectNameCheck.Require(Namespace, name);
         if (RequestLimits.FindFault(steps) is { } fault)
         {
             throw StatusErrors.Create(fault.Status, Describe(name), fault.Message);

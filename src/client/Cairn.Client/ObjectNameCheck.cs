@@ -5,9 +5,9 @@ using Cairn.Objects.Operations;
 namespace Cairn.Client;
 
 /// <summary>Refuses the name of an object before it is sent, if no OSD would accept it.</summary>
-internal static class ObjectNames
+internal static class ObjectNameCheck
 {
-    public static void Check(string nspace, string name)
+    public static void Require(string nspace, string name)
     {
         ArgumentNullException.ThrowIfNull(name);
         if (HasHalfPair(name) || HasHalfPair(nspace))
