@@ -201,8 +201,8 @@ public sealed partial class Volume
     internal ValueTask ChangeAsync(long number, ObjectOp step, bool isAdvice = false) => ChangeAsync(number, [step], isAdvice);
 
     /// <summary>Applies steps to an object, all or none, however often it has to be tried.</summary>
-    /// <param name="isAdvice">It is not worth waiting until a full pool has room.</param>
-    /// <exception cref="NoSpaceException">The pool is full, and it is advice.</exception>
+    /// <param name="isAdvice">Whether the change is only a hint, which is not worth waiting for if the pool is full.</param>
+    /// <exception cref="NoSpaceException">The pool is full, and the change is only a hint.</exception>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
     internal async ValueTask ChangeAsync(long number, IReadOnlyList<ObjectOp> steps, bool isAdvice = false)
     {

@@ -79,7 +79,7 @@ public sealed partial class Volume : IAsyncDisposable
     /// fail with <see cref="VolumeTakenException"/>.</summary>
     public Task Lost => _hold.Lost;
 
-    /// <summary>Gets what shows of the parent. It is null if the volume is not a clone, or no longer is.</summary>
+    /// <summary>Gets the parent's data as this clone sees it. It is null if the volume is not a clone, or no longer is.</summary>
     internal ParentLayer? Parent { get; init; }
 
     /// <summary>
@@ -107,7 +107,7 @@ public sealed partial class Volume : IAsyncDisposable
     }
 
     /// <summary>Writes data, and returns when it is on stable media.</summary>
-    /// <exception cref="ArgumentOutOfRangeException">It reaches past the volume's end.</exception>
+    /// <exception cref="ArgumentOutOfRangeException">The write reaches past the volume's end.</exception>
     /// <exception cref="VolumeTakenException">Another process has taken the volume over.</exception>
     public ValueTask WriteAsync(long offset, ReadOnlyMemory<byte> data, CancellationToken cancellationToken = default)
     {
@@ -199,7 +199,7 @@ public sealed partial class Volume : IAsyncDisposable
     /// <summary>Notes that another process has taken the volume.</summary>
     internal void Lose() => _hold.Lose();
 
-    /// <summary>Takes in what another process has changed, such as the size or the limits.</summary>
+    /// <summary>Applies what another process has changed, such as the size or the limits.</summary>
     internal void Update(VolumeInfo info)
     {
         Volatile.Write(ref _info, info);

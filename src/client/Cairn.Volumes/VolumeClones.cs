@@ -23,7 +23,7 @@ public sealed class VolumeClones
     /// <param name="snapshot">The snapshot's name or number.</param>
     /// <param name="newName">What the new volume is to be called.</param>
     /// <param name="into">The pool for the clone, opened by the same client. Null means this pool.</param>
-    /// <param name="cancellationToken">Ends the wait; the volume may be made all the same.</param>
+    /// <param name="cancellationToken">Cancels the wait. The volume may still be created.</param>
     /// <exception cref="VolumeExistsException">There is one of this name.</exception>
     /// <exception cref="VolumeNotFoundException">There is no such volume, or no such snapshot of it.</exception>
     public async Task<VolumeInfo> CreateAsync(
@@ -100,8 +100,8 @@ public sealed class VolumeClones
     /// itself.
     /// </summary>
     /// <param name="name">The clone's name.</param>
-    /// <param name="progress">Told of bytes of the parent that the clone has by now.</param>
-    /// <param name="cancellationToken">Ends it; the next attempt goes on from there.</param>
+    /// <param name="progress">Receives how many bytes of the parent the clone has by now.</param>
+    /// <param name="cancellationToken">Stops the copying. The next attempt continues from there.</param>
     /// <exception cref="VolumeException">Somebody writes it.</exception>
     public async Task FlattenAsync(string name, IProgress<long>? progress = null, CancellationToken cancellationToken = default)
     {

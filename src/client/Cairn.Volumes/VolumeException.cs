@@ -8,7 +8,7 @@ public class VolumeException(string message, Exception? inner = null) : IOExcept
 /// <summary>There is no such volume.</summary>
 public sealed class VolumeNotFoundException(string message) : VolumeException(message);
 
-/// <summary>The name is another volume's.</summary>
+/// <summary>Another volume already has the name.</summary>
 public sealed class VolumeExistsException(string message) : VolumeException(message);
 
 /// <summary>

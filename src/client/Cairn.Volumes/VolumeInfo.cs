@@ -5,7 +5,7 @@ namespace Cairn.Volumes;
 /// <summary>What is known of a volume.</summary>
 public sealed record VolumeInfo
 {
-    /// <summary>Never changes, whatever the volume is called: 32 hexadecimal digits.</summary>
+    /// <summary>The id has 32 hexadecimal digits. It stays the same when the volume is renamed.</summary>
     public required string Id { get; init; }
 
     /// <summary>Its name, unique in the pool.</summary>
@@ -17,13 +17,13 @@ public sealed record VolumeInfo
     /// <summary>Bytes that it holds.</summary>
     public required long Size { get; init; }
 
-    /// <summary>Bytes of each of the objects that it lies in.</summary>
+    /// <summary>The size in bytes of each object that stores a part of the volume.</summary>
     public required int ObjectSize { get; init; }
 
-    /// <summary>When it was made, by the clock of who made it.</summary>
+    /// <summary>The time of creation, by the clock of the client that created the volume.</summary>
     public DateTimeOffset Created { get; init; }
 
-    /// <summary>How much of the cluster it may take.</summary>
+    /// <summary>The limits on the volume's rate of I/O.</summary>
     public VolumeLimits Limits { get; init; } = VolumeLimits.None;
 
     /// <summary>Where its data lies.</summary>
@@ -37,22 +37,22 @@ public sealed record VolumeInfo
     /// <summary>Names what is opened: the volume as it is now, or as it was at a snapshot.</summary>
     internal string Key => Snapshot.Length == 0 ? Id : $"{Id}@{Snapshot}";
 
-    /// <summary>Behind these bytes it has no objects. More than its size only while it is being made smaller.</summary>
+    /// <summary>The volume has no objects beyond this offset. It exceeds the size only while the volume shrinks.</summary>
     internal long Reach { get; init; }
 
-    /// <summary>Of a volume as it was: the snapshot's name or, if it has none, its number. Empty: it is as it is now.</summary>
+    /// <summary>The name of the snapshot that this describes, or its number if it has no name. It is empty for the live volume.</summary>
     public string Snapshot { get; init; } = "";
 
-    /// <summary>It began as a snapshot of another volume, and needs that still.</summary>
+    /// <summary>Whether the volume began as a snapshot of another volume, and still depends on it.</summary>
     public bool IsClone { get; init; }
 
     /// <summary>Its pool and name, and the snapshot.</summary>
     public override string ToString() => Snapshot.Length == 0 ? $"{Pool}/{Name}" : $"{Pool}/{Name}@{Snapshot}";
 }
 
-/// <summary>What a volume may do a second, reads and writes together. 0: as much as it can.</summary>
+/// <summary>Limits a volume's I/O per second, reads and writes together. A value of 0 means no limit.</summary>
 /// <param name="OperationsPerSecond">Of any size.</param>
-/// <param name="BytesPerSecond">Of data that is read or written.</param>
+/// <param name="BytesPerSecond">The limit on the data that is read or written.</param>
 public sealed record VolumeLimits(long OperationsPerSecond, long BytesPerSecond)
 {
     /// <summary>No limits.</summary>

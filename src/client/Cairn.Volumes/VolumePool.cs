@@ -74,8 +74,8 @@ public sealed class VolumePool
     /// <summary>Makes a volume. It takes no space until something is written.</summary>
     /// <param name="name">Letters, digits, '-', '_' and '.'.</param>
     /// <param name="size">In bytes, rounded up to whole blocks of 4 KiB.</param>
-    /// <param name="objectSize">Bytes of the objects that it lies in, a power of two from 64 KiB to 32 MiB; 0: 4 MiB.</param>
-    /// <param name="cancellationToken">Ends the wait; the volume may be made all the same.</param>
+    /// <param name="objectSize">The size of its objects in bytes, a power of two from 64 KiB to 32 MiB. 0 selects 4 MiB.</param>
+    /// <param name="cancellationToken">Cancels the wait. The volume may still be created.</param>
     /// <exception cref="VolumeExistsException">There is one of this name.</exception>
     /// <exception cref="VolumeException">The name or a size is not possible.</exception>
     public async Task<VolumeInfo> CreateAsync(string name, long size, int objectSize = 0, CancellationToken cancellationToken = default)
@@ -170,7 +170,7 @@ public sealed class VolumePool
 
     /// <summary>Gives a volume another name. Processes that have it open are not disturbed.</summary>
     /// <exception cref="VolumeExistsException">The new name is another's.</exception>
-    /// <exception cref="VolumeNotFoundException">There is none of the old one.</exception>
+    /// <exception cref="VolumeNotFoundException">No volume has the old name.</exception>
     public Task RenameAsync(string name, string newName, CancellationToken cancellationToken = default)
     {
         VolumeNames.Check(newName);
@@ -196,9 +196,11 @@ public sealed class VolumePool
     /// <summary>Changes a volume's size. Processes that have it open may use the added space at once.</summary>
     /// <param name="name">Its name.</param>
     /// <param name="size">In bytes, rounded up to whole blocks of 4 KiB.</param>
-    /// <param name="allowShrink">What lies behind the new end is lost. The volume must not be in use.</param>
+    /// <param name="allowShrink">
+    /// Whether the volume may shrink, which loses the data beyond the new end. It must not be in use then.
+    /// </param>
     /// <param name="cancellationToken">Ends the wait; a volume that was to shrink may be smaller already.</param>
-    /// <exception cref="VolumeException">It would shrink, and may not.</exception>
+    /// <exception cref="VolumeException">The volume would shrink, and that was not allowed.</exception>
     public async Task<VolumeInfo> ResizeAsync(
         string name, long size, bool allowShrink = false, CancellationToken cancellationToken = default)
     {

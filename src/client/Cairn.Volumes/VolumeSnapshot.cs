@@ -10,22 +10,22 @@ public sealed record VolumeSnapshot
     /// </summary>
     public required long Id { get; init; }
 
-    /// <summary>Its name, unique among the volume's snapshots; empty: it has none, as those that a schedule makes.</summary>
+    /// <summary>The name is unique among the volume's snapshots. It is empty if there is none, as for scheduled snapshots.</summary>
     public string Name { get; init; } = "";
 
     /// <summary>The volume, with the size that it had.</summary>
     public required VolumeInfo Volume { get; init; }
 
-    /// <summary>When, to the second, by the monitors' clock.</summary>
+    /// <summary>The time of creation, to the second, by the monitors' clock.</summary>
     public required DateTimeOffset Created { get; init; }
 
-    /// <summary>The volume's schedule made it, and removes it when its time has come.</summary>
+    /// <summary>Whether the volume's schedule made the snapshot, and will remove it in time.</summary>
     public bool IsScheduled { get; init; }
 
-    /// <summary>Volumes that began as it, and need it still.</summary>
+    /// <summary>The number of clones that still depend on the snapshot.</summary>
     public int Clones { get; init; }
 
-    /// <summary>How it is named in commands: by its name, or else its number.</summary>
+    /// <summary>Identifies the snapshot in commands: it is the name, or else the number.</summary>
     public string Label => Name.Length > 0 ? Name : Id.ToString(CultureInfo.InvariantCulture);
 
     /// <summary>Pool, volume and label.</summary>
@@ -34,5 +34,5 @@ public sealed record VolumeSnapshot
 
 /// <summary>How much space a snapshot takes.</summary>
 /// <param name="Snapshot">Which.</param>
-/// <param name="HeldBytes">What only it shows: so much is free, in each copy, once it is removed.</param>
+/// <param name="HeldBytes">The data that only this snapshot has. Removing the snapshot frees this much in each replica.</param>
 public sealed record SnapshotUsage(VolumeSnapshot Snapshot, long HeldBytes);

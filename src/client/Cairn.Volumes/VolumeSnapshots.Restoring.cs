@@ -17,7 +17,7 @@ public sealed partial class VolumeSnapshots
     /// </summary>
     /// <param name="volume">Its name.</param>
     /// <param name="snapshot">The snapshot to go back to.</param>
-    /// <param name="progress">Told of bytes that are restored.</param>
+    /// <param name="progress">Receives how many bytes have been restored.</param>
     /// <param name="cancellationToken">Interrupts the restore, which must then be begun again.</param>
     /// <returns>A snapshot of the volume as it was until now, which is the way back.</returns>
     /// <exception cref="VolumeException">Somebody uses the volume.</exception>

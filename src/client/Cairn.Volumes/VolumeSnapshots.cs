@@ -18,11 +18,9 @@ public sealed partial class VolumeSnapshots
 
     internal VolumeSnapshots(VolumePool pool) => _pool = pool;
 
-    /// <summary>Keeps volumes as they are at one instant. If several hosts write them, they wait for some milliseconds.</summary>
+    /// <summary>Takes snapshots of several volumes at one instant. If several hosts write them, these wait for some milliseconds.</summary>
     /// <param name="volumes">Pools of one client, and names of volumes there: at most 1,000.</param>
-    /// <param name="name">
-    /// What the snapshots are to be called: letters, digits, '-', '_', '.', '+' and ':'. Null: they have their number only.
-    /// </param>
+    /// <param name="name">The snapshots' name: letters, digits, '-', '_', '.', '+' and ':'. With null, they have only their number.</param>
     /// <param name="cancellationToken">Ends the wait; they may be made all the same.</param>
     /// <returns>
     /// The snapshots, in the order of the volumes. They contain every write that was answered before the call. If they contain a write,
@@ -106,7 +104,7 @@ public sealed partial class VolumeSnapshots
 
     /// <summary>Removes snapshots. It returns at once; the cluster frees in the background what nothing else shows.</summary>
     /// <param name="volume">The volume's name.</param>
-    /// <param name="snapshots">Which of its snapshots. If one can't be removed, none is.</param>
+    /// <param name="snapshots">The snapshots to remove. If one can't be removed, none is.</param>
     /// <param name="cancellationToken">Ends the wait; they may be removed all the same.</param>
     /// <exception cref="VolumeException">Clones need one of them.</exception>
     /// <exception cref="VolumeNotFoundException">There is no such volume, or no such snapshot of it.</exception>
@@ -283,7 +281,7 @@ public sealed partial class VolumeSnapshots
     internal static VolumeException BeingRemoved(VolumeSnapshot snapshot) => new(
         $"snapshot {snapshot} is being removed. If nobody does it any more, 'cairn volume snapshot rm' brings it to its end");
 
-    /// <summary>Sees to it that nobody begins to need a snapshot.</summary>
+    /// <summary>Marks a snapshot, so that nothing new can come to depend on it.</summary>
     private async Task<SnapshotRecord> MarkAsync(StoredVolume volume, VolumeSnapshot snapshot, CancellationToken cancellationToken)
     {
         SnapshotRecord marked = new();

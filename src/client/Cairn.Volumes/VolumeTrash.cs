@@ -6,8 +6,8 @@ namespace Cairn.Volumes;
 
 /// <summary>A volume that was removed, and can be restored until its time is over.</summary>
 /// <param name="Volume">As it was.</param>
-/// <param name="Removed">When, by the monitors' clock.</param>
-/// <param name="IsGoing">Its data is being removed: nothing brings it back.</param>
+/// <param name="Removed">The time of removal, by the monitors' clock.</param>
+/// <param name="IsGoing">Whether its data is being removed, so that it can't be restored any more.</param>
 public sealed record TrashedVolume(VolumeInfo Volume, DateTimeOffset Removed, bool IsGoing);
 
 /// <summary>Keeps the removed volumes of a pool for a time, so that they can be restored. It is thread-safe.</summary>
@@ -48,10 +48,10 @@ public sealed class VolumeTrash
 
     /// <summary>Takes a volume out of the trash.</summary>
     /// <param name="nameOrId">Its name, or, if several had it, its id.</param>
-    /// <param name="newName">What it is to be called; null: as before.</param>
+    /// <param name="newName">The name for the restored volume. Null keeps the old one.</param>
     /// <param name="cancellationToken">Ends the wait; it may be restored all the same.</param>
     /// <exception cref="VolumeNotFoundException">There is no such volume in the trash.</exception>
-    /// <exception cref="VolumeExistsException">The name is another's by now.</exception>
+    /// <exception cref="VolumeExistsException">Another volume has the name by now.</exception>
     public async Task<VolumeInfo> RestoreAsync(string nameOrId, string? newName = null, CancellationToken cancellationToken = default)
     {
         VolumeRecord record = FindTrashed(nameOrId).Clone();

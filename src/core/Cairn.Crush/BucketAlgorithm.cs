@@ -3,18 +3,18 @@ namespace Cairn.Crush;
 /// <summary>How a bucket picks one of its items. The numbers are Ceph's.</summary>
 public enum BucketAlgorithm : byte
 {
-    /// <summary>A permutation: fast, equal weights only, moves nearly everything when the size changes.</summary>
+    /// <summary>Picks by a permutation. It is fast, but needs equal weights, and moves nearly all data when the size changes.</summary>
     Uniform = 1,
 
-    /// <summary>A chain from the newest item back: optimal for growth, poor for removal.</summary>
+    /// <summary>Walks a list from the newest item back. That is optimal for adding items, and poor for removing them.</summary>
     List = 2,
 
-    /// <summary>A binary tree of weights: fast for large buckets.</summary>
+    /// <summary>Descends a binary tree of weights, which is fast for large buckets.</summary>
     Tree = 3,
 
-    /// <summary>Straws of precomputed length; superseded, since changing one weight moves data between others.</summary>
+    /// <summary>Draws straws of precomputed length. It is obsolete, since changing one weight moves data between other items.</summary>
     Straw = 4,
 
-    /// <summary>Straws drawn by weight: moves only what it must. Today's default.</summary>
+    /// <summary>Draws straws by weight, and moves only the data that must move. This is the default.</summary>
     Straw2 = 5,
 }

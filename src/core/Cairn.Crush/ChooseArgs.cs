@@ -2,7 +2,7 @@ using System.Collections.Immutable;
 
 namespace Cairn.Crush;
 
-/// <summary>A set of weights (and ids) that straw2 draws use in place of the hierarchy's own: how a balancer corrects placement.</summary>
+/// <summary>Weights and ids that straw2 uses in place of the hierarchy's own. A balancer corrects placement with them.</summary>
 /// <param name="Buckets">By bucket id.</param>
 public sealed record ChooseArgs(ImmutableSortedDictionary<int, ChooseArg> Buckets)
 {
@@ -14,7 +14,7 @@ public sealed record ChooseArgs(ImmutableSortedDictionary<int, ChooseArg> Bucket
     public override int GetHashCode() => Buckets.Count;
 }
 
-/// <summary>The replacement for one bucket.</summary>
+/// <summary>The weights and ids that replace those of one bucket.</summary>
 public sealed record ChooseArg
 {
     /// <summary>
@@ -22,7 +22,7 @@ public sealed record ChooseArg
     /// </summary>
     public ImmutableArray<ImmutableArray<uint>> WeightSet { get; init; } = [];
 
-    /// <summary>What the hash sees in place of the items' ids. Empty: their own.</summary>
+    /// <summary>The ids that are hashed in place of the items' own. If this is empty, their own are used.</summary>
     public ImmutableArray<int> Ids { get; init; } = [];
 
     public bool Equals(ChooseArg? other) =>

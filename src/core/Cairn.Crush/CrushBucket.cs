@@ -5,7 +5,7 @@ namespace Cairn.Crush;
 /// <summary>A node of the hierarchy: a host, a rack, a root.</summary>
 public sealed record CrushBucket
 {
-    /// <summary>Negative. An input of the hash: another id is another placement.</summary>
+    /// <summary>The id is negative. It is an input of the hash, so changing it changes placement.</summary>
     public required int Id { get; init; }
 
     public required string Name { get; init; }
@@ -20,10 +20,10 @@ public sealed record CrushBucket
     /// <summary>The hash function: 0 is rjenkins1, the only one there is. Under any other number every hash is 0, as in Ceph.</summary>
     public byte Hash { get; init; }
 
-    /// <summary>In order, which matters to every algorithm but straw2 (and to straw2 among equal draws).</summary>
+    /// <summary>The order of the items matters to every algorithm but straw2. There it only breaks ties.</summary>
     public ImmutableArray<CrushItem> Items { get; init; } = [];
 
-    /// <summary>16.16: the sum over the items.</summary>
+    /// <summary>The sum of the items' weights, in 16.16 fixed point.</summary>
     public uint Weight
     {
         get

@@ -1,4 +1,4 @@
 namespace Cairn.Crush;
 
-/// <summary>A change to a CRUSH map that cannot be made, or a map that is not whole; the message names the culprit.</summary>
+/// <summary>A CRUSH map is inconsistent, or a change to it is impossible. The message names the cause.</summary>
 public sealed class CrushException(string message) : Exception(message);

@@ -7,8 +7,8 @@ namespace Cairn.Crush;
 /// index of the next map is this one with the few differences laid over it.
 /// </summary>
 /// <remarks>
-/// An index knows the very devices and buckets that it describes. After a change that it was not told of, or can't follow, it fits no map
-/// any more, and a new one is made. So it can be slow, but not wrong.
+/// An index remembers exactly which devices and buckets it describes. After a change that it was not told of, or can't follow, it matches
+/// no map any more, and a new one is built. So a stale index costs time, but never gives a wrong answer.
 /// </remarks>
 internal sealed record CrushIndex
 {
@@ -58,7 +58,7 @@ internal sealed record CrushIndex
 
     public int? Find(string name) => NewIds.TryGetValue(name, out int? now) ? now : _ids.TryGetValue(name, out int id) ? id : null;
 
-    /// <summary>The buckets that hold an item, shadows too, by ascending id.</summary>
+    /// <summary>Returns the buckets that hold an item, including shadow buckets, by ascending id.</summary>
     public int[] ParentsOf(int id) =>
         (!NewParents.IsEmpty && NewParents.TryGetValue(id, out int[]? parents)) || _parents.TryGetValue(id, out parents) ? parents : [];
 
@@ -135,7 +135,7 @@ internal sealed record CrushIndex
     private CrushIndex WithParents(int item, IEnumerable<int> parents) =>
         this with { NewParents = NewParents.SetItem(item, [.. parents]) };
 
-    /// <returns>The new names. Null: the item was renamed, or its name is another's.</returns>
+    /// <returns>The new names. It is null if the item was renamed, or if another item has its name.</returns>
     private ImmutableDictionary<string, int?>? Name(string? old, string name, int id) =>
         old == name ? NewIds : old is null && Find(name) is null ? NewIds.SetItem(name, id) : null;
 

@@ -6,7 +6,7 @@ namespace Cairn.Crush;
 public readonly record struct CrushLocation(string Type, string Name)
 {
     /// <summary>Reads <c>root=default rack=r1 host=a</c>.</summary>
-    /// <exception cref="CrushException">A part is not <c>type=name</c>, or a type stands twice.</exception>
+    /// <exception cref="CrushException">A part is not <c>type=name</c>, or a type appears twice.</exception>
     public static ImmutableArray<CrushLocation> ParseAll(string text)
     {
         var parts = ImmutableArray.CreateBuilder<CrushLocation>();

@@ -11,11 +11,13 @@ public sealed partial record CrushMap
         "osd", "host", "chassis", "rack", "row", "pdu", "pod", "room", "datacenter", "zone", "region", "root",
     }.Select((name, id) => KeyValuePair.Create(id, name)).ToImmutableSortedDictionary();
 
-    /// <summary>The map of a new cluster: an empty root <c>default</c> and <c>replicated_rule</c>, one copy a host.</summary>
+    /// <summary>
+    /// Creates the map of a new cluster: an empty root <c>default</c>, and <c>replicated_rule</c> with one copy per host.
+    /// </summary>
     public static CrushMap CreateDefault() => CreateDefault("host");
 
     /// <inheritdoc cref="CreateDefault()"/>
-    /// <param name="failureDomain">The type of which no two copies may share one; <c>osd</c> on a cluster of one host.</param>
+    /// <param name="failureDomain">The bucket type that keeps copies apart. A cluster of one host uses <c>osd</c>.</param>
     public static CrushMap CreateDefault(string failureDomain)
     {
         var editor = new CrushEditor(new CrushMap { Types = DefaultTypes });

@@ -8,10 +8,10 @@ public sealed partial record CrushMap
     /// <summary>Device ids are below this: the two highest numbers stand for holes.</summary>
     public const int DeviceLimit = int.MaxValue - 1;
 
-    /// <summary>Rule ids are below this: the mapper's table is as long as they go up.</summary>
+    /// <summary>Rule ids are below this, because the mapper's table is as long as the highest id.</summary>
     public const int RuleLimit = 1 << 16;
 
-    /// <summary>Buckets may nest so deep: a hundred times what anyone has, and little enough to walk by recursion.</summary>
+    /// <summary>Buckets may nest this deep. That is far more than any cluster needs, and still safe for recursion.</summary>
     public const int LevelLimit = 1000;
 
     /// <summary>
@@ -20,10 +20,10 @@ public sealed partial record CrushMap
     /// </summary>
     public const long PathLimit = 1 << 22;
 
-    /// <summary>Device classes times buckets: a text of some kilobytes could else ask for gigabytes.</summary>
+    /// <summary>Limits device classes times buckets. Otherwise a text of a few kilobytes could ask for gigabytes.</summary>
     public const long ShadowLimit = 1 << 20;
 
-    /// <summary>Places of a result that a weight set has weights for; no pool has near as many copies.</summary>
+    /// <summary>A weight set has weights for at most this many positions of a result. No pool has nearly as many copies.</summary>
     public const int PositionLimit = 1024;
 
     /// <summary>
@@ -97,7 +97,7 @@ public sealed partial record CrushMap
                 $"{shadow} is no tree of bucket {key.Bucket} for class {key.Class}: one of them does not exist");
         }
 
-        // Trees of classes go and come with their classes: what people made must not stand on them.
+        // Shadow trees come and go with their classes, so real buckets must not depend on them.
         foreach (CrushBucket bucket in Buckets.Values.Where(b => !shadows.Contains(b.Id)))
         {
             CrushItem held = bucket.Items.FirstOrDefault(i => shadows.Contains(i.Id), new CrushItem(0, 0));
@@ -123,7 +123,9 @@ public sealed partial record CrushMap
         Require(sum <= uint.MaxValue, $"the weights in '{bucket.Name}' add up to more than 65535.99998");
     }
 
-    /// <summary>Checks that a walk over the hierarchy ends, and soon: no loop, not too deep, not too many ways to one device.</summary>
+    /// <summary>
+    /// Checks that a walk over the hierarchy ends soon. It rejects loops, deep nesting, and too many paths to one device.
+    /// </summary>
     internal void RequireWalkable()
     {
         var finished = new Dictionary<int, (int Levels, long Paths)>();

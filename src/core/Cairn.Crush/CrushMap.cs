@@ -12,7 +12,7 @@ namespace Cairn.Crush;
 /// </remarks>
 public sealed partial record CrushMap
 {
-    /// <summary>The place nobody fills in the result of an indep rule.</summary>
+    /// <summary>Marks a position that could not be filled in the result of an indep rule.</summary>
     public const int NoItem = int.MaxValue;
 
     private CrushMapper? _mapper;
@@ -22,10 +22,10 @@ public sealed partial record CrushMap
 
     public ImmutableSortedDictionary<int, CrushDevice> Devices { get; init; } = ImmutableSortedDictionary<int, CrushDevice>.Empty;
 
-    /// <summary>Type number to name; 0 is the type of devices.</summary>
+    /// <summary>The names of the types, by number. Type 0 is that of devices.</summary>
     public ImmutableSortedDictionary<int, string> Types { get; init; } = ImmutableSortedDictionary<int, string>.Empty;
 
-    /// <summary>By id, shadow buckets among them.</summary>
+    /// <summary>All buckets by id, including the shadow buckets.</summary>
     public ImmutableSortedDictionary<int, CrushBucket> Buckets { get; init; } = ImmutableSortedDictionary<int, CrushBucket>.Empty;
 
     public ImmutableSortedDictionary<int, CrushRule> Rules { get; init; } = ImmutableSortedDictionary<int, CrushRule>.Empty;
@@ -43,7 +43,7 @@ public sealed partial record CrushMap
     {
     }
 
-    // What is derived must not survive a `with`.
+    // Cached values must not be copied by `with`, since they describe the old map.
     private CrushMap(CrushMap other)
     {
         Tunables = other.Tunables;
@@ -56,10 +56,10 @@ public sealed partial record CrushMap
         ChooseArgs = other.ChooseArgs;
     }
 
-    /// <summary>The map in the form that maps: built on first use, then kept.</summary>
+    /// <summary>Gets the mapper that computes placements by this map. It is built on first use.</summary>
     public CrushMapper Mapper => _mapper ??= new CrushMapper(this);
 
-    /// <summary>Names, parents and shadows, looked up both ways.</summary>
+    /// <summary>Gets a view that looks up names, parents and shadow buckets in both directions.</summary>
     public CrushTree Tree => _tree ??= new CrushTree(this, KnownIndex);
 
     /// <summary>What the editor knew of names and parents when it made this map. It saves <see cref="Tree"/> the work.</summary>
@@ -67,7 +67,7 @@ public sealed partial record CrushMap
 
     public CrushRule? FindRule(string name) => Rules.Values.FirstOrDefault(r => r.Name == name);
 
-    /// <summary>The number of the type of that name, or null.</summary>
+    /// <summary>Returns the number of the type with this name, or null.</summary>
     public int? FindType(string name)
     {
         foreach ((int id, string typeName) in Types)

@@ -9,7 +9,7 @@ public enum CrushRuleType
     Erasure = 3,
 }
 
-/// <summary>How to come from the root to the devices that hold a PG.</summary>
+/// <summary>The steps that lead from a root to the devices that hold a PG.</summary>
 public sealed record CrushRule
 {
     public required int Id { get; init; }

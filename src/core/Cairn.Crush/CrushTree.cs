@@ -2,14 +2,14 @@ using System.Collections.Immutable;
 
 namespace Cairn.Crush;
 
-/// <summary>The hierarchy of a map as people see it: names, parents, roots; shadow buckets only where asked for by id.</summary>
+/// <summary>Looks up names, parents and roots in a map's hierarchy. Shadow buckets appear only where they are asked for.</summary>
 public sealed class CrushTree
 {
     private readonly CrushMap _map;
     private readonly HashSet<int> _shadows;
 
     /// <param name="map">The map.</param>
-    /// <param name="known">The index of a map that this one was made of. It is used if it fits.</param>
+    /// <param name="known">The index of the map that this one was derived from. It is reused if it still matches.</param>
     internal CrushTree(CrushMap map, CrushIndex? known)
     {
         _map = map;
@@ -23,18 +23,18 @@ public sealed class CrushTree
 
     public bool IsShadow(int id) => _shadows.Contains(id);
 
-    /// <summary>The buckets people made: all but shadows, by ascending id.</summary>
+    /// <summary>Lists all buckets except the shadow buckets, by ascending id.</summary>
     public IEnumerable<CrushBucket> RealBuckets => _map.Buckets.Values.Where(b => !IsShadow(b.Id));
 
-    /// <summary>Real buckets no real bucket holds, by ascending id.</summary>
+    /// <summary>Lists the real buckets that have no real parent, by ascending id.</summary>
     public IEnumerable<CrushBucket> Roots => RealBuckets.Where(b => ParentsOf(b.Id).Length == 0);
 
-    /// <summary>The id of a device or bucket (a shadow too, as <c>default~ssd</c>), or null.</summary>
+    /// <summary>Returns the id of a device or bucket (a shadow too, as <c>default~ssd</c>), or null.</summary>
     public int? FindItem(string name) => Index.Find(name);
 
     public CrushBucket? FindBucket(string name) => FindItem(name) is int id && id < 0 ? _map.Buckets[id] : null;
 
-    /// <summary>The name of a device or bucket; a device without one is called <c>osd.N</c>.</summary>
+    /// <summary>Returns the name of a device or bucket; a device without one is called <c>osd.N</c>.</summary>
     public string NameOf(int id) =>
         id < 0 ? _map.Buckets.TryGetValue(id, out CrushBucket? bucket) ? bucket.Name : $"bucket{-1 - id}"
         : _map.Devices.TryGetValue(id, out CrushDevice? device) ? device.Name : $"osd.{id}";
@@ -43,10 +43,10 @@ public sealed class CrushTree
 
     public string TypeNameOf(int id) => _map.Types.TryGetValue(TypeOf(id), out string? name) ? name : $"type{TypeOf(id)}";
 
-    /// <summary>Real buckets that hold the item (more than one where it is linked).</summary>
+    /// <summary>Returns the real buckets that hold the item. A linked item has more than one.</summary>
     public ImmutableArray<int> RealParentsOf(int id) => [.. ParentsOf(id)];
 
-    /// <summary>The nearest ancestor of that type (the item itself, if it is of it), or null. Of several parents the first.</summary>
+    /// <summary>Returns the item or its nearest ancestor of this type, or null. Of several parents, it follows the first.</summary>
     public int? AncestorOfType(int id, int type)
     {
         for (int? at = id; at is int here; at = FirstParentOf(here))
@@ -60,7 +60,7 @@ public sealed class CrushTree
         return null;
     }
 
-    /// <summary>Where the item is, from the nearest bucket to the root: <c>host=a rack=r1 root=default</c>.</summary>
+    /// <summary>Returns where the item is, from the nearest bucket to the root: <c>host=a rack=r1 root=default</c>.</summary>
     public ImmutableArray<CrushLocation> LocationOf(int id)
     {
         var location = ImmutableArray.CreateBuilder<CrushLocation>();
@@ -72,7 +72,7 @@ public sealed class CrushTree
         return location.ToImmutable();
     }
 
-    /// <summary>The 16.16 weight of an item in its first parent, or of a root; null where it is in no bucket.</summary>
+    /// <summary>Returns the 16.16 weight of an item in its first parent, or of a root. It is null for a device in no bucket.</summary>
     public uint? WeightOf(int id)
     {
         if (FirstParentOf(id) is int parent)
@@ -88,7 +88,7 @@ public sealed class CrushTree
     public bool IsInSubtree(int root, int id) =>
         root == id || (root < 0 && _map.Buckets.TryGetValue(root, out CrushBucket? bucket) && bucket.Items.Any(i => IsInSubtree(i.Id, id)));
 
-    /// <summary>The devices below an item, each once, ascending.</summary>
+    /// <summary>Returns the devices below an item, each once, ascending.</summary>
     public ImmutableSortedSet<int> DevicesUnder(int id)
     {
         var devices = ImmutableSortedSet.CreateBuilder<int>();

@@ -1,13 +1,13 @@
 namespace Cairn.Crush;
 
-/// <summary>The knobs of the mapping. Clients and OSDs must agree on them, so they are part of the map.</summary>
+/// <summary>The parameters of the mapping algorithm. Clients and OSDs must agree on them, so they are part of the map.</summary>
 public sealed record CrushTunables
 {
     public int ChooseLocalTries { get; init; }
 
     public int ChooseLocalFallbackTries { get; init; }
 
-    /// <summary>Retries of a whole descent: the mapper tries this often plus once.</summary>
+    /// <summary>How often a whole descent is retried. The mapper makes one more attempt than this.</summary>
     public int ChooseTotalTries { get; init; } = 50;
 
     public int ChooseLeafDescendOnce { get; init; } = 1;
@@ -27,7 +27,7 @@ public sealed record CrushTunables
 
     public const int LegacyAlgorithms = (1 << 1) | (1 << 2) | (1 << 4);
 
-    /// <summary>What a map text that names no tunable means.</summary>
+    /// <summary>The tunables that apply when a map's text names none.</summary>
     public static CrushTunables Legacy { get; } = Profile(2, 5, 19, 0, 0, 0, 0, LegacyAlgorithms);
 
     public static CrushTunables Argonaut => Legacy;
@@ -43,7 +43,7 @@ public sealed record CrushTunables
     /// <summary>The tunables of a new map.</summary>
     public static CrushTunables Optimal => Jewel;
 
-    /// <summary>The named profile of <c>crush tunables NAME</c>, or null.</summary>
+    /// <summary>Returns the named profile of <c>crush tunables NAME</c>, or null.</summary>
     public static CrushTunables? FindProfile(string name) => name switch
     {
         "legacy" or "argonaut" => Argonaut,

@@ -10,7 +10,7 @@ internal sealed class ShadowBasis(CrushMap map)
 
     public HashSet<int> ShadowIds { get; } = [.. map.Shadows.Values];
 
-    /// <summary>Whether only devices and buckets can have changed since.</summary>
+    /// <summary>Checks that only devices and buckets can have changed since.</summary>
     public bool Holds(CrushMap later) =>
         ReferenceEquals(_classes, later.Classes) && ReferenceEquals(_shadows, later.Shadows) && later.ChooseArgs.IsEmpty;
 }

@@ -2,7 +2,7 @@ using System.Collections.Immutable;
 
 namespace Cairn.Maps;
 
-/// <summary>Where all PGs of a map are. From one epoch to the next most of it stays.</summary>
+/// <summary>The placement of all PGs of a map. Most of it stays the same from one epoch to the next.</summary>
 public sealed class ClusterMapping
 {
     private readonly ImmutableDictionary<long, PoolMapping> _pools;

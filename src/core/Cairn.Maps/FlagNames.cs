@@ -1,6 +1,6 @@
 namespace Cairn.Maps;
 
-/// <summary>The flags of the map as people write them.</summary>
+/// <summary>Converts between the map's flags and their names.</summary>
 public static class FlagNames
 {
     private static readonly (OsdMapFlags Flag, string Name)[] All =

@@ -4,7 +4,7 @@ using System.Text;
 
 namespace Cairn.Maps;
 
-/// <summary>Object name to 32-bit hash to PG: Ceph's rjenkins string hash and <c>stable_mod</c>.</summary>
+/// <summary>Maps an object's name to a 32-bit hash and on to a PG, with Ceph's rjenkins string hash and <c>stable_mod</c>.</summary>
 /// <remarks>
 /// Source: Bob Jenkins, "A hash function for hash table lookup" (1996), as Ceph applies it; held to <c>crush-vectors/hash</c> and
 /// <c>osdmap</c>.

@@ -6,7 +6,7 @@ public sealed partial record OsdMap
 {
     private DerivedState? _derived;
 
-    /// <summary>In-weights 16.16 by OSD id, 0 where there is none: what CRUSH takes.</summary>
+    /// <summary>The 16.16 override weights by OSD id, in the form that CRUSH takes. An id without an OSD has 0.</summary>
     internal ReadOnlySpan<uint> Weights => Derived.Weights;
 
     internal bool AnyPrimaryAffinity => Derived.AnyPrimaryAffinity;

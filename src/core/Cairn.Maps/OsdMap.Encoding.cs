@@ -4,7 +4,7 @@ namespace Cairn.Maps;
 
 public sealed partial record OsdMap
 {
-    // `with` copies the field; the next map takes over what it has in common with this one.
+    // `with` copies this field, so the next map can reuse what it has in common with this one.
     private MapEncoding? _encoding;
 
     private MapEncoding Encoding =>

@@ -4,10 +4,10 @@ namespace Cairn.Maps;
 
 public sealed partial record OsdMap
 {
-    /// <summary>Of every so many epochs the monitors remember the digest for years.</summary>
+    /// <summary>The monitors keep the digest of one in this many epochs for years.</summary>
     public const uint MilestoneEvery = 1024;
 
-    // `with` copies the field; it holds for the map that it names.
+    // `with` copies this field, so it is valid only for the map that it names.
     private DigestOf? _digest;
 
     /// <summary>

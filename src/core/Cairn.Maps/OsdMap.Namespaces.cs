@@ -5,10 +5,10 @@ namespace Cairn.Maps;
 
 public sealed partial record OsdMap
 {
-    // `with` copies the field; it holds as long as the namespaces are the same.
+    // `with` copies this field. It stays valid as long as the namespaces are the same.
     private RemovalsOf? _removals;
 
-    /// <summary>Namespaces of which there is something to say: who may write them, and whether they are to go.</summary>
+    /// <summary>The namespaces that have state in the map: who may write them, and whether they are to be removed.</summary>
     public ImmutableSortedDictionary<NamespaceId, NamespaceState> Namespaces { get; init; } =
         ImmutableSortedDictionary<NamespaceId, NamespaceState>.Empty;
 

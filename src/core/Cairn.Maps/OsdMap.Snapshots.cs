@@ -6,7 +6,7 @@ namespace Cairn.Maps;
 
 public sealed partial record OsdMap
 {
-    /// <summary>The live snapshots, by namespace; only of those that have some.</summary>
+    /// <summary>The live snapshots by namespace. A namespace without snapshots has no entry.</summary>
     public ImmutableSortedDictionary<NamespaceId, SnapshotSet> Snapshots { get; init; } =
         ImmutableSortedDictionary<NamespaceId, SnapshotSet>.Empty;
 

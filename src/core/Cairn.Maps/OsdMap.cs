@@ -5,7 +5,9 @@ using Cairn.Maps.Monitors;
 
 namespace Cairn.Maps;
 
-/// <summary>Where the data is: the cluster map of one epoch. Immutable; <see cref="OsdMapIncremental"/> takes it to the next.</summary>
+/// <summary>
+/// The cluster map of one epoch, which says where the data is. It is immutable: <see cref="OsdMapIncremental"/> produces the next one.
+/// </summary>
 public sealed partial record OsdMap
 {
     public required Guid Fsid { get; init; }

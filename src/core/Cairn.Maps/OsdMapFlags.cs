@@ -1,6 +1,6 @@
 namespace Cairn.Maps;
 
-/// <summary>Cluster-wide switches of an admin.</summary>
+/// <summary>Cluster-wide flags that an administrator sets.</summary>
 [Flags]
 public enum OsdMapFlags : uint
 {

@@ -5,7 +5,7 @@ namespace Cairn.Maps;
 /// <summary>What the map knows of one OSD.</summary>
 public sealed record OsdState
 {
-    /// <summary>In-weight 16.16 of an OSD that is fully in.</summary>
+    /// <summary>The 16.16 override weight of an OSD that is fully in.</summary>
     public const uint FullWeight = 0x10000;
 
     public required Guid Uuid { get; init; }

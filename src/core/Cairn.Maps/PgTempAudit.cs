@@ -4,8 +4,8 @@ namespace Cairn.Maps;
 
 /// <summary>Finds the entries of <c>pg_temp</c> that name the up set, and so change nothing.</summary>
 /// <remarks>
-/// While a rack is backfilled there are tens of thousands of entries, and several epochs a second. So CRUSH's answers for them are taken
-/// from one audit to the next as long as they hold. What is found does not depend on that.
+/// While a rack is backfilled there are tens of thousands of entries, and several epochs a second. So CRUSH's results are cached from one
+/// audit to the next, as long as they are valid. The cache does not change what is found.
 /// </remarks>
 public sealed class PgTempAudit
 {

@@ -7,9 +7,9 @@ namespace Cairn.Maps;
 /// All PGs of a pool, mapped: what a daemon or client keeps of an epoch, and takes to the next with <see cref="Update"/>.
 /// </summary>
 /// <remarks>
-/// CRUSH's own answer is kept apart from what upmaps, down OSDs, affinity and temps make of it. From one epoch to the next it mostly
-/// stays: an OSD going down or up leaves it alone, and one whose in-weight falls can change only the PGs that were mapped to it, since
-/// CRUSH accepts an OSD for every weight above some hash, and all it rejected before it rejects again.
+/// CRUSH's raw result is kept apart from what upmaps, down OSDs, affinity and temp entries make of it, because it rarely changes between
+/// epochs. An OSD that goes down or up does not change it. An OSD whose override weight falls changes only the PGs that were mapped to it:
+/// CRUSH accepts an OSD if its weight is above some hash, so it rejects again whatever it rejected before.
 /// </remarks>
 public sealed class PoolMapping
 {

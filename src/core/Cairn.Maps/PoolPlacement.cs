@@ -2,7 +2,7 @@ using Cairn.Crush;
 
 namespace Cairn.Maps;
 
-/// <summary>Whether the CRUSH map can place the pools at all: asked before a changed map is taken.</summary>
+/// <summary>Checks that the CRUSH map can place the pools at all. This is done before a changed map is accepted.</summary>
 public static class PoolPlacement
 {
     /// <summary>

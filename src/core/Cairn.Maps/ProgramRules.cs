@@ -7,7 +7,7 @@ namespace Cairn.Maps;
 /// </summary>
 public static class ProgramRules
 {
-    /// <summary>Of programs that announce nothing.</summary>
+    /// <summary>The version that is assumed for programs that announce none.</summary>
     public const uint Unannounced = 3;
 
     /// <summary>Pools have their own scrub intervals: see <see cref="PoolOption.Since"/>.</summary>

@@ -3,7 +3,7 @@ using System.Globalization;
 namespace Cairn.Metrics;
 
 /// <summary>All numbers of one name.</summary>
-/// <param name="help">What they mean, in one sentence, with the unit if the name lacks it.</param>
+/// <param name="help">One sentence on what the numbers mean, with the unit if the name lacks it.</param>
 public sealed class MetricFamily(string name, MetricKind kind, string help)
 {
     private readonly List<MetricSample> _samples = [];
@@ -26,8 +26,8 @@ public sealed class MetricFamily(string name, MetricKind kind, string help)
     }
 
     /// <summary>Of a histogram.</summary>
-    /// <param name="buckets">How many were larger than the bound before, and not larger than this one; in rising order.</param>
-    /// <param name="count">Of all, those above the last bound as well.</param>
+    /// <param name="buckets">For each bound in ascending order, the number of values above the previous bound and up to this one.</param>
+    /// <param name="count">The number of all values, including those above the last bound.</param>
     public void AddHistogram(
         IEnumerable<(double Bound, long Count)> buckets, double sum, long count, params (string Name, string Value)[] labels)
     {
@@ -38,7 +38,7 @@ public sealed class MetricFamily(string name, MetricKind kind, string help)
             AddBucket(bound.ToString(CultureInfo.InvariantCulture), below);
         }
 
-        // Read while others count, the buckets may already have more than the sum.
+        // Other threads count while these are read, so the buckets may already add up to more than the total.
         long all = Math.Max(below, count);
         AddBucket("+Inf", all);
         AddSum(sum, all, labels);

@@ -1,17 +1,17 @@
 namespace Cairn.Metrics;
 
-/// <summary>How the numbers of a metric are to be understood, in Prometheus' words.</summary>
+/// <summary>The type of a metric, as Prometheus defines it.</summary>
 public enum MetricKind
 {
     /// <summary>It goes up and down.</summary>
     Gauge,
 
-    /// <summary>It only grows, and begins anew at 0 when whoever counts does.</summary>
+    /// <summary>The value only grows. It starts again at 0 when its process restarts.</summary>
     Counter,
 
-    /// <summary>A sum, and how many things it is the sum of.</summary>
+    /// <summary>The metric has a sum and a count of observations.</summary>
     Summary,
 
-    /// <summary>A summary that also tells how many things were no larger than this or that.</summary>
+    /// <summary>The metric is a summary that also counts the observations up to each of several bounds.</summary>
     Histogram,
 }

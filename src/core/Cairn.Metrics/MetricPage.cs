@@ -1,7 +1,7 @@
 namespace Cairn.Metrics;
 
-/// <summary>What somebody tells Prometheus at a time.</summary>
-/// <param name="common">Labels of every sample that has no others of these names.</param>
+/// <summary>The metrics that a process returns for one scrape by Prometheus.</summary>
+/// <param name="common">Labels that every sample gets, unless it has its own of the same name.</param>
 public sealed class MetricPage(params (string Name, string Value)[] common)
 {
     private readonly List<MetricFamily> _families = [];

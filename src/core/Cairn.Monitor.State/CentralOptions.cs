@@ -4,7 +4,7 @@ using System.Text;
 
 namespace Cairn.Monitor.State;
 
-/// <summary>Which central options hold for whom.</summary>
+/// <summary>Works out which of the centrally stored options apply to whom.</summary>
 public static class CentralOptions
 {
     /// <summary>

@@ -3,13 +3,13 @@ using Cairn.Maps.Commands;
 
 namespace Cairn.Monitor.State;
 
-/// <summary>The last commands and their results, oldest forgotten first.</summary>
+/// <summary>Remembers the latest commands and their results, so that a retry gets the same answer. The oldest are dropped first.</summary>
 public sealed record CommandMemory
 {
     /// <summary>A client retries for seconds, so the window need not be long; it bounds the snapshot (about 100 bytes each).</summary>
     public const int CommandsMax = 4096;
 
-    /// <summary>A refusal quotes what it refuses, which may have megabytes.</summary>
+    /// <summary>Messages are cut to this length, because a refusal may quote megabytes of input.</summary>
     private const int MessageLengthMax = 1000;
 
     private ImmutableSortedDictionary<Guid, CommandResult> Results { get; init; } = ImmutableSortedDictionary<Guid, CommandResult>.Empty;

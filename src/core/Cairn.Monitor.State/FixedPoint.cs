@@ -5,7 +5,7 @@ public static class FixedPoint
 {
     private const double One = 0x10000;
 
-    /// <summary>Rounded to nearest; the caller has checked the range.</summary>
+    /// <summary>Rounds to the nearest value. The caller has checked the range.</summary>
     public static uint From(double value) => (uint)Math.Clamp(Math.Round(value * One), 0, uint.MaxValue);
 
     public static double ToDouble(uint value) => value / One;

@@ -5,7 +5,7 @@ namespace Cairn.Monitor.State;
 /// <summary>UUIDs on the wire: 16 bytes in the order of RFC 4122.</summary>
 public static class WireGuid
 {
-    /// <summary>The id, or the empty one if the bytes are none.</summary>
+    /// <summary>Returns the id, or the empty id if the bytes are not a UUID.</summary>
     public static Guid Read(ByteString bytes) => bytes.Length == 16 ? new Guid(bytes.Span, bigEndian: true) : Guid.Empty;
 
     public static ByteString Write(Guid id)

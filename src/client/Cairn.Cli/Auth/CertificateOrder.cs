@@ -14,7 +14,7 @@ using Invitation = Cairn.Maps.Wire.Invitation;
 
 namespace Cairn.Cli.Auth;
 
-/// <summary>What `auth issue` and `auth token` are told about the certificate that is wanted.</summary>
+/// <summary>The options of `auth issue` and `auth token` that describe the requested certificate.</summary>
 internal sealed class CertificateOrder
 {
     private const int SecretBytes = 32;
@@ -48,7 +48,7 @@ internal sealed class CertificateOrder
     public static Option<bool> ConfirmOption() =>
         OsdMarkCommands.Confirm("A monitor, or an OSD that is up, drops out until it is started with a new certificate.");
 
-    /// <summary>Draws a token, and makes it known to the monitors.</summary>
+    /// <summary>Generates a random token, and registers it with the monitors.</summary>
     /// <exception cref="CliException">They refuse.</exception>
     public async Task<Token> InviteAsync(Invocation cli, TimeSpan duration, CancellationToken cancellationToken)
     {

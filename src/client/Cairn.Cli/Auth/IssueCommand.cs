@@ -69,7 +69,7 @@ internal sealed class IssueCommand
         cli.Show(view, output => output.WriteLine($"issued {target}/{entity}.crt and {entity}.key"));
     }
 
-    /// <returns>False: the key of the CA that issues certificates now is not here.</returns>
+    /// <returns>False if the key of the CA that issues certificates now is not on this host.</returns>
     private async Task<bool> TryIssueHereAsync(Invocation cli, string folder, string target, CancellationToken cancellationToken)
     {
         EntityName entity = cli.Get(_order.Entity);
@@ -109,7 +109,7 @@ internal sealed class IssueCommand
         return true;
     }
 
-    /// <returns>The generation for the new certificate; null: nothing was voided.</returns>
+    /// <returns>The generation for the new certificate, or null if nothing was revoked.</returns>
     private async Task<uint?> VoidOldAsync(Invocation cli, Monitors monitors, CancellationToken cancellationToken)
     {
         if (cli.Get(_order.KeepOld))
@@ -176,7 +176,7 @@ internal sealed class IssueCommand
         }
     }
 
-    /// <summary>Without a monitor to ask, a new certificate is made to count as long as the one that it replaces.</summary>
+    /// <summary>Finds the generation of the old certificate. Without a monitor to ask, the new one gets the same.</summary>
     private static uint GenerationIn(string folder, EntityName entity)
     {
         try

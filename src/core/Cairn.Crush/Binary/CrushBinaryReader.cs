@@ -13,7 +13,7 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
     private readonly ReadOnlySpan<byte> _bytes = bytes;
     private int _at;
 
-    // What the form repeats although it follows from the weights; checked once the tunables are known.
+    // The format stores straw lengths although they follow from the weights. They are checked once the tunables are known.
     private readonly List<(int Bucket, uint[] Weights, uint[] Lengths)> _straws = [];
 
     public CrushMap Read()
@@ -145,7 +145,7 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
             : throw new CrushException($"the tree of bucket {id} does not follow from its items' weights");
     }
 
-    /// <summary>A map may carry straws of an older calculation than its tunables say; mapping with others would move data.</summary>
+    /// <summary>Rejects straw lengths from another calculation than the tunables name. Recomputing them would move data.</summary>
     private readonly void RequireStraws(CrushTunables tunables)
     {
         foreach ((int bucket, uint[] weights, uint[] lengths) in _straws)
@@ -299,7 +299,7 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
         return values;
     }
 
-    /// <summary>A count of things that take at least so many bytes each.</summary>
+    /// <summary>Reads the number of elements that follow, each of which takes at least the given number of bytes.</summary>
     private int Count(int bytesEach, string what)
     {
         uint count = U32();

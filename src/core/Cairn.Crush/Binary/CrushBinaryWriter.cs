@@ -9,7 +9,7 @@ namespace Cairn.Crush.Binary;
 /// <summary>Writes a map in Ceph's compiled form.</summary>
 internal sealed class CrushBinaryWriter(CrushMap map)
 {
-    // The form has an entry for each id up to the lowest: 16 MiB of them are enough.
+    // The format has an entry for each id down to the lowest. This limits that table to 16 MiB.
     private const int SlotsMax = 1 << 22;
 
     private readonly ArrayBufferWriter<byte> _bytes = new();

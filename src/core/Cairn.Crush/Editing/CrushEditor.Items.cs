@@ -9,7 +9,7 @@ public sealed partial class CrushEditor
     /// create-or-move</c>.
     /// </summary>
     /// <returns>Whether anything changed.</returns>
-    /// <exception cref="CrushException">The location cannot be: see <see cref="AddItem"/>.</exception>
+    /// <exception cref="CrushException">The location is not valid. See <see cref="AddItem"/>.</exception>
     public bool CreateOrMoveDevice(int osd, uint weight, IReadOnlyList<CrushLocation> location, string? name = null)
     {
         if (IsAt(osd, location))
@@ -65,7 +65,9 @@ public sealed partial class CrushEditor
     /// <summary>
     /// Adds an item at the lowest level the location names, making the buckets it names that do not exist, up to one that does.
     /// </summary>
-    /// <exception cref="CrushException">An unknown type, a bucket of another type, a loop, or the item is there already.</exception>
+    /// <exception cref="CrushException">
+    /// A type is unknown, a bucket has another type, the link would make a loop, or the item is there already.
+    /// </exception>
     private void AddItem(int item, uint weight, string name, IReadOnlyList<CrushLocation> location)
     {
         Require(item, location);
@@ -227,7 +229,7 @@ public sealed partial class CrushEditor
         CrushBucket bucket = _draft.Buckets[parent];
         if (bucket.Algorithm == BucketAlgorithm.Uniform && !bucket.Items.IsEmpty)
         {
-            // A uniform bucket has one weight for all; the newcomer takes it.
+            // A uniform bucket has one weight for all items, so the new item gets that weight.
             _draft.Put(bucket with { Items = bucket.Items.Add(new CrushItem(item, bucket.Items[0].Weight)) });
         }
         else
@@ -262,7 +264,7 @@ public sealed partial class CrushEditor
         foreach ((int type, string name) in ByLevel(location))
         {
             any = true;
-            // What is made for one level would be found again by the next, and hold itself.
+            // A bucket created for one level would be found again for the next, and would contain itself.
             if (!below.Add(name))
             {
                 throw new CrushException($"'{name}' cannot be put under '{name}': every bucket and device has a name of its own");

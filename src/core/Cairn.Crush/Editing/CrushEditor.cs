@@ -6,9 +6,8 @@ namespace Cairn.Crush.Editing;
 /// Changes a CRUSH map the way Ceph does: the same ids, the same sums, the same refusals. <see cref="ToMap"/> gives the result.
 /// </summary>
 /// <remarks>
-/// Weights are carried up to the root on each change, in the weight sets of <c>choose_args</c> too, and shadow trees are made anew
-/// (keeping the ids they had). An operation that throws leaves the editor as it was, except that it may have spent its work.
-/// Source: Ceph documentation, "CRUSH maps", "Add/move an OSD" and "Device classes".
+/// Each change carries weights up to the root, also in the weight sets of <c>choose_args</c>. Shadow trees are rebuilt, and keep their ids.
+/// An operation that throws leaves the map as it was. Source: Ceph documentation, "CRUSH maps", "Add/move an OSD" and "Device classes".
 /// </remarks>
 public sealed partial class CrushEditor
 {
@@ -43,7 +42,7 @@ public sealed partial class CrushEditor
     /// <summary>Returns the map with all changes so far.</summary>
     public CrushMap ToMap() => _draft.ToMap();
 
-    /// <summary>A name of a bucket, device, rule or class: letters, digits, <c>-</c>, <c>_</c> and <c>.</c>.</summary>
+    /// <summary>Checks the name of a bucket, device, rule or class. It may have letters, digits, <c>-</c>, <c>_</c> and <c>.</c>.</summary>
     public static bool IsValidName(string name) => NamePattern().IsMatch(name);
 
     [GeneratedRegex("^[A-Za-z0-9_.-]+$")]

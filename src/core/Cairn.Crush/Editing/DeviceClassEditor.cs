@@ -8,7 +8,9 @@ public sealed class DeviceClassEditor
     internal DeviceClassEditor(CrushDraft draft) => _draft = draft;
 
     /// <summary>Sets the class of a device. <c>osd crush set-device-class</c>.</summary>
-    /// <exception cref="CrushException">No such device, a bad name, or it has another class: that must be removed first.</exception>
+    /// <exception cref="CrushException">
+    /// The device does not exist, the name is not valid, or the device has another class that must be removed first.
+    /// </exception>
     public void Set(int osd, string deviceClass)
     {
         CrushDevice device = RequireDevice(osd);

@@ -59,7 +59,7 @@ public sealed class RuleEditor
         return id;
     }
 
-    /// <exception cref="CrushException">There is no such rule. Whether a pool uses it is for the caller to see.</exception>
+    /// <exception cref="CrushException">There is no such rule. The caller has to check whether a pool uses it.</exception>
     public void Remove(string name)
     {
         _draft.Rules = _draft.Rules.Remove(RequireRule(name).Id);

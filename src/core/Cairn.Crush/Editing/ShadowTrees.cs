@@ -2,7 +2,7 @@ using System.Collections.Immutable;
 
 namespace Cairn.Crush.Editing;
 
-/// <summary>Makes the shadow trees of the device classes: one copy of each root a class, with only the devices of that class.</summary>
+/// <summary>Builds the shadow trees of the device classes. Each class gets a copy of each root, with only its own devices.</summary>
 /// <remarks>
 /// The order decides the ids of new shadows, and ids decide placement: roots by ascending id, classes by number, children before their
 /// parent, each new id the free one nearest to -1. Shadows that were there keep their id. Where it is known which buckets were edited
@@ -20,7 +20,7 @@ internal sealed class ShadowTrees
     private int _lowest = -1;
 
     /// <param name="map">The map.</param>
-    /// <param name="stale">The buckets whose shadows are to be made again. Null: all.</param>
+    /// <param name="stale">The buckets whose shadows must be rebuilt. Null means all.</param>
     private ShadowTrees(CrushMap map, SortedSet<int>? stale = null)
     {
         if ((long)map.Classes.Count * map.Buckets.Count > CrushMap.ShadowLimit)
@@ -52,7 +52,7 @@ internal sealed class ShadowTrees
         }
     }
 
-    /// <summary>The map with all its shadow trees made anew from its real buckets and device classes.</summary>
+    /// <summary>Returns the map with all its shadow trees made anew from its real buckets and device classes.</summary>
     /// <param name="map">Its <see cref="CrushMap.Shadows"/> give the ids to keep; the buckets they name may not exist yet.</param>
     public static CrushMap Rebuild(CrushMap map)
     {
@@ -94,13 +94,13 @@ internal sealed class ShadowTrees
         }
         catch (CrushException)
         {
-            // A rule that takes the class it failed on is refused by the compiler; nothing else needs these trees.
+            // The compiler rejects a rule that takes the class that failed. Nothing else needs these trees.
         }
 
         return trees.Finish();
     }
 
-    /// <returns>The buckets that were edited since the trees were last made, and all above them. Null: that is not known.</returns>
+    /// <returns>The buckets edited since the trees were last built, and their ancestors. It is null if they are not known.</returns>
     private static SortedSet<int>? FindStale(CrushMap map)
     {
         if (map.Tree.Index is not { Basis: { } basis } index || !basis.Holds(map) || index.Edited.Any(map.Tree.IsShadow))
@@ -186,8 +186,8 @@ internal sealed class ShadowTrees
         return _lowest;
     }
 
-    // The weight sets of the shadow: a device's weight from the original's set, a bucket's the sum of its shadow's set. Ids are not carried
-    // over.
+    // In the shadow's weight sets, a device has its weight from the original's set, and a bucket has the sum of its shadow's set. Ids are
+    // not carried over.
     private void CloneArgs(CrushBucket original, CrushBucket shadow, List<int> origins)
     {
         foreach (long set in _map.ChooseArgs.Keys)

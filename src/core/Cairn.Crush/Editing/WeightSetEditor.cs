@@ -17,7 +17,7 @@ public sealed class WeightSetEditor
     /// Makes a weight set that begins as the hierarchy's own weights. <c>osd crush weight-set create</c> and <c>create-compat</c>.
     /// </summary>
     /// <param name="id">A pool's number, or <see cref="ChooseArgs.DefaultSet"/>.</param>
-    /// <param name="positions">1: one weight for all places of a result; else one for each.</param>
+    /// <param name="positions">How many positions of a result get their own weights. With 1, all positions share one weight.</param>
     /// <returns>False if the set is there already. It then stays as it is.</returns>
     public bool Create(long id, int positions)
     {
@@ -46,9 +46,9 @@ public sealed class WeightSetEditor
     }
 
     /// <summary>Sets the weight of an item in a weight set, and the sums above it there; the hierarchy's own weights stay.</summary>
-    /// <param name="weights">16.16, one for each position of the set.</param>
+    /// <param name="weights">One 16.16 weight for each position of the set.</param>
     /// <exception cref="CrushException">
-    /// No such set or item, not as many weights as the set has positions, or the sum would not fit 32 bits.
+    /// The set or item does not exist, the number of weights is wrong, or the sum would not fit 32 bits.
     /// </exception>
     public void Reweight(long id, string item, IReadOnlyList<uint> weights)
     {

@@ -1,7 +1,7 @@
 namespace Cairn.Crush.Mapping;
 
-/// <summary>CRUSH's integer hashes (rjenkins1): all the chance there is in placement.</summary>
-/// <remarks>Source: Robert Jenkins' 96-bit mix function, as CRUSH combines it; held to <c>hash/crush-hash32.txt</c>.</remarks>
+/// <summary>CRUSH's integer hashes (rjenkins1). They are the only source of randomness in placement.</summary>
+/// <remarks>Source: Robert Jenkins' 96-bit mix function, as CRUSH combines it. It is tested against <c>hash/crush-hash32.txt</c>.</remarks>
 public static class CrushHash
 {
     internal const uint Seed = 1315423911;

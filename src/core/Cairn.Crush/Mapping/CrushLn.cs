@@ -2,8 +2,9 @@ namespace Cairn.Crush.Mapping;
 
 /// <summary>CRUSH's fixed-point logarithm: about 2^44 * log2(u + 1), and exactly the values Ceph's straw2 draws use.</summary>
 /// <remarks>
-/// The values are not the rounded mathematical ones, and placement depends on each of them: 1 + k/128 gives the coarse part and a table
-/// of 256 steps the fine part. Several of those steps are irregular, which is why they are data here, held to <c>hash/crush-ln.txt</c>.
+/// The values differ from the rounded logarithm, and placement depends on each of them. 1 + k/128 gives the coarse part, and a table of 256
+/// steps the fine part. Several steps are irregular, so they are listed here and not computed. They are tested against
+/// <c>hash/crush-ln.txt</c>.
 /// </remarks>
 public static class CrushLn
 {

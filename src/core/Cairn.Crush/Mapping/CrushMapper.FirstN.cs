@@ -4,7 +4,7 @@ public sealed partial class CrushMapper
 {
     private readonly record struct FirstNChoice(int Wanted, int Type, int Room, int Tries, int LeafTries, bool ToLeaf, int ParentR);
 
-    /// <summary>Picks up to <c>Wanted</c> different items of a type below a bucket, closing ranks over those that cannot be had.</summary>
+    /// <summary>Picks up to <c>Wanted</c> different items of a type below a bucket. It leaves no gap where it finds none.</summary>
     /// <param name="run">The input and the settings.</param>
     /// <param name="start">Where each descent begins.</param>
     /// <param name="choice">What is asked for.</param>

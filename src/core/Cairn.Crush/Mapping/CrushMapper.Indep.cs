@@ -2,7 +2,7 @@ namespace Cairn.Crush.Mapping;
 
 public sealed partial class CrushMapper
 {
-    // Not filled yet, as against CrushMap.NoItem: cannot be filled.
+    // Marks a position that is not filled yet. CrushMap.NoItem marks one that cannot be filled.
     internal const int Undecided = CrushMap.NoItem - 1;
 
     private readonly record struct IndepChoice(int Wanted, int Type, int Tries, int LeafTries, bool ToLeaf, int ParentR);
@@ -55,7 +55,7 @@ public sealed partial class CrushMapper
                 return false;
             }
 
-            // A permutation of n * k items would give each place the same few items each round, but for the extra step.
+            // Without the extra step, a permutation of n * k items would offer each position the same few items in each round.
             int stride = node.Algorithm == BucketAlgorithm.Uniform && node.Size % choice.Wanted == 0 ? choice.Wanted + 1 : choice.Wanted;
             int r = place + choice.ParentR + (stride * round);
             int index = _buckets.Choose(node, run.X, r, run.Args, first);

@@ -8,7 +8,7 @@ namespace Cairn.Crush.Mapping;
 /// </summary>
 /// <remarks>
 /// Source: Weil et al., "CRUSH: Controlled, Scalable, Decentralized Placement of Replicated Data" (2006), with everything Ceph has added
-/// since; held to the last bit by golden vectors made with Ceph's own tools.
+/// since. Golden vectors made with Ceph's own tools check that the results are identical.
 /// </remarks>
 public sealed partial class CrushMapper
 {
@@ -49,13 +49,13 @@ public sealed partial class CrushMapper
     public int MaxDevices { get; }
 
     /// <summary>Maps one input by a rule.</summary>
-    /// <param name="rule">The rule's id; one the map does not have gives no device.</param>
+    /// <param name="rule">The rule's id. An unknown rule gives no device.</param>
     /// <param name="x">The input: a PG's placement seed.</param>
     /// <param name="result">
-    /// As long as the number of devices wanted. Filled from the front; <see cref="CrushMap.NoItem"/> is a hole.
+    /// Receives the devices from the front. Its length is the number wanted. <see cref="CrushMap.NoItem"/> is a hole.
     /// </param>
-    /// <param name="reweights">In-weight 16.16 by device; a device past its end is out.</param>
-    /// <param name="chooseArgs">The weight set to use; without it the default one, without that none.</param>
+    /// <param name="reweights">The 16.16 override weight of each device. A device beyond the end is out.</param>
+    /// <param name="chooseArgs">The weight set to use. If the map lacks it, the default set is used, if there is one.</param>
     /// <returns>How many places of <paramref name="result"/> were filled, holes among them.</returns>
     public int Map(int rule, uint x, Span<int> result, ReadOnlySpan<uint> reweights, long chooseArgs = ChooseArgs.DefaultSet) =>
         Map(rule, x, result, reweights, chooseArgs, tries: default);
@@ -66,9 +66,7 @@ public sealed partial class CrushMapper
     /// <param name="result">As above.</param>
     /// <param name="reweights">As above.</param>
     /// <param name="chooseArgs">As above.</param>
-    /// <param name="tries">
-    /// Counts, by the number of failed tries before it, each item chosen with success; more tries than it is long are not counted.
-    /// </param>
+    /// <param name="tries">A histogram of how many tries failed before each chosen item. Numbers beyond its length are not counted.</param>
     public int Map(int rule, uint x, Span<int> result, ReadOnlySpan<uint> reweights, long chooseArgs, Span<long> tries) =>
         Map(rule, x, result, reweights, chooseArgs, tries, out _);
 
@@ -79,7 +77,7 @@ public sealed partial class CrushMapper
     /// <param name="reweights">As above.</param>
     /// <param name="chooseArgs">As above.</param>
     /// <param name="tries">As above.</param>
-    /// <param name="work">Items looked at; above <see cref="WorkMax"/> it gave up.</param>
+    /// <param name="work">The number of items looked at. If it is above <see cref="WorkMax"/>, the mapper gave up.</param>
     [SkipLocalsInit]
     public int Map(int rule, uint x, Span<int> result, ReadOnlySpan<uint> reweights, long chooseArgs, Span<long> tries, out int work)
     {

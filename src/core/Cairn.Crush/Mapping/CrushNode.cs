@@ -16,7 +16,7 @@ internal readonly struct CrushNode
     /// <summary>The hash function; all but 0 hash to 0.</summary>
     public required byte Hash { get; init; }
 
-    /// <summary>Of a tree bucket: where its nodes begin, and how many there are.</summary>
+    /// <summary>For a tree bucket, these say where its nodes begin and how many there are.</summary>
     public int TreeOffset { get; init; }
 
     public int TreeSize { get; init; }

@@ -7,7 +7,7 @@ internal readonly struct FlatBuckets
     /// <summary>Holds the bucket id of each node, in ascending order.</summary>
     private readonly int[] _nodeIds;
 
-    /// <summary>An item of a list bucket has the sum of the weights up to it here. One of a straw bucket has its straw's length.</summary>
+    /// <summary>For a list bucket, this has the running sum of the weights. For a straw bucket, it has the straw lengths.</summary>
     private readonly uint[] _extra;
     private readonly uint[] _treeWeights;
 

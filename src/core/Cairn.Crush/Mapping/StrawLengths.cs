@@ -1,9 +1,9 @@
 namespace Cairn.Crush.Mapping;
 
-/// <summary>The straw lengths of a straw (version 1) bucket: how far each draw is stretched so that shares follow weights.</summary>
+/// <summary>Computes the straw lengths of a straw (version 1) bucket. They scale each draw so that shares follow weights.</summary>
 /// <remarks>
-/// Computed in doubles, in ascending order of weight, each length from the one before. Calculation version 0 counts items of equal or
-/// zero weight wrongly, which old maps depend on. Held to <c>hash/straw-lengths.txt</c>.
+/// The lengths are computed in doubles, by ascending weight, each from the one before. Calculation version 0 counts items of equal or zero
+/// weight wrongly, and old maps depend on that. The results are tested against <c>hash/straw-lengths.txt</c>.
 /// </remarks>
 public static class StrawLengths
 {
@@ -61,7 +61,7 @@ public static class StrawLengths
         return lengths;
     }
 
-    // Stable: items of equal weight keep their order.
+    // The sort is stable: items of equal weight keep their order.
     private static int[] AscendingOrder(ReadOnlySpan<uint> weights)
     {
         uint[] copy = weights.ToArray();

@@ -15,7 +15,7 @@ internal static class TreeNodes
 
     public static int RightOf(int node) => node + (1 << (Height(node) - 1));
 
-    /// <summary>The weights of all nodes, an inner node's being the sum below it.</summary>
+    /// <summary>Returns the weights of all nodes, an inner node's being the sum below it.</summary>
     public static uint[] Weights(ReadOnlySpan<CrushItem> items)
     {
         if (items.IsEmpty)

@@ -1,6 +1,6 @@
 namespace Cairn.Crush.Text;
 
-/// <summary>The words for the bucket algorithms.</summary>
+/// <summary>The names of the bucket algorithms in the text form.</summary>
 public static class BucketAlgorithmNames
 {
     public static BucketAlgorithm? Find(string name) => name switch

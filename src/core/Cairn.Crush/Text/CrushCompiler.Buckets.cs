@@ -119,7 +119,7 @@ internal sealed partial class CrushCompiler
 
         foreach ((Token className, int shadow) in syntax.ShadowIds)
         {
-            // Ceph makes up a class that no device has, too; it gets an empty tree.
+            // Like Ceph, we create a class even if no device has it. It gets an empty tree.
             if (!_classIds.TryGetValue(className.Text, out int classId))
             {
                 _classIds.Add(className.Text, classId = _classIds.Count);
@@ -134,7 +134,7 @@ internal sealed partial class CrushCompiler
             new CrushBucket { Id = id, Name = syntax.Name.Text, Type = type, Algorithm = algorithm, Hash = syntax.Hash, Items = items });
     }
 
-    /// <summary>Items with a position first; the others fill the free places in order.</summary>
+    /// <summary>Places the items that have a position first. The others fill the free positions in order.</summary>
     private ImmutableArray<CrushItem> PlaceItems(BucketSyntax syntax, BucketAlgorithm algorithm)
     {
         int size = syntax.Items.Count;

@@ -3,7 +3,7 @@ using Cairn.Crush.Editing;
 
 namespace Cairn.Crush.Text;
 
-/// <summary>Makes a map of a text's syntax: looks names up, gives out ids, and refuses what does not hang together.</summary>
+/// <summary>Builds a map from parsed text. It resolves names, assigns ids, and rejects inconsistencies.</summary>
 internal sealed partial class CrushCompiler
 {
     private readonly CrushSyntax _syntax;
@@ -190,11 +190,11 @@ internal sealed partial class CrushCompiler
             var args = ImmutableSortedDictionary.CreateBuilder<int, ChooseArg>();
             foreach (ChooseArgSyntax arg in set.Buckets)
             {
-                // Two entries of one bucket are one, as in Ceph.
+                // Two entries for one bucket are merged, as in Ceph.
                 args[arg.Bucket] = CompileArg(map, arg, args.GetValueOrDefault(arg.Bucket) ?? new ChooseArg());
             }
 
-            // An entry that replaces nothing is none: it is not written either.
+            // An entry that replaces nothing is dropped. The writer leaves it out too.
             args.RemoveRange([.. args.Where(a => a.Value.WeightSet.IsEmpty && a.Value.Ids.IsEmpty).Select(a => a.Key)]);
 
             sets.Add(set.Id, new ChooseArgs(args.ToImmutable()));

@@ -14,7 +14,7 @@ internal static partial class CrushNumbers
     [GeneratedRegex(@"^[+-]?([0-9]+\.?[0-9]*|\.[0-9]+)([eE][+-]?[0-9]{1,3})?$")]
     private static partial Regex RealPattern();
 
-    /// <exception cref="CrushTextException">No number, negative, or beyond 16.16.</exception>
+    /// <exception cref="CrushTextException">The text is not a number, is negative, or is too large for 16.16 fixed point.</exception>
     public static uint ParseWeight(Token token)
     {
         if (!RealPattern().IsMatch(token.Text))

@@ -34,7 +34,7 @@ internal sealed partial class CrushParser
         return rule;
     }
 
-    // Releases after 16 neither write nor want the sizes.
+    // Ceph releases after 16 neither write nor require the sizes.
     private (int Min, int Max) ParseSizes(CrushRuleType type)
     {
         if (dialect != CrushTextDialect.Pacific && Next.Text is not ("min_size" or "max_size"))

@@ -1,6 +1,6 @@
 namespace Cairn.Crush.Text;
 
-/// <summary>The words of the steps that set something while a rule runs.</summary>
+/// <summary>The names of the steps that change a setting while a rule runs.</summary>
 internal static class CrushStepNames
 {
     private static readonly (string Name, CrushOp Op)[] Sets =

@@ -18,7 +18,7 @@ internal sealed class CrushSyntax
 
 internal sealed record BucketSyntax(Token Type, Token Name)
 {
-    /// <summary>Null where the text gives none; the last of several counts.</summary>
+    /// <summary>It is null if the text gives none. If it gives several, the last one counts.</summary>
     public int? Id { get; set; }
 
     public Token IdToken { get; set; }
@@ -52,7 +52,7 @@ internal sealed record ChooseArgsSyntax(long Id, Token IdToken)
 
 internal sealed record ChooseArgSyntax(int Bucket, Token BucketToken)
 {
-    /// <summary>Null where the text has none; an empty one takes back what an earlier entry of the bucket gave.</summary>
+    /// <summary>It is null if the text has none. An empty set cancels that of an earlier entry for the bucket.</summary>
     public List<List<Token>>? WeightSet { get; set; }
 
     public List<int>? Ids { get; set; }

@@ -18,13 +18,13 @@ public enum CrushTextDialect
 /// <summary>The text form of a CRUSH map, as <c>crushtool -c</c> reads and <c>crushtool -d</c> writes it.</summary>
 public static class CrushText
 {
-    /// <summary>Of one device, by convention in TiB.</summary>
+    /// <summary>The largest weight of one device, by convention in TiB.</summary>
     public const uint DeviceWeightMax = 10_000;
 
-    /// <summary>Ceph 16 takes no more from a text, though disks have outgrown it.</summary>
+    /// <summary>Ceph 16 accepts no larger weight in a text, although disks have outgrown it.</summary>
     public const uint PacificDeviceWeightMax = 100;
 
-    /// <exception cref="CrushTextException">Names line, column and what was expected, or the culprit.</exception>
+    /// <exception cref="CrushTextException">The text is not valid. The message gives the line, the column and what is wrong.</exception>
     public static CrushMap Read(string text, CrushTextDialect dialect = CrushTextDialect.Any) =>
         CrushCompiler.Compile(new CrushParser(CrushLexer.Split(text), dialect).Parse(), dialect);
 

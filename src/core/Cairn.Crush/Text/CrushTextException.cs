@@ -1,6 +1,6 @@
 namespace Cairn.Crush.Text;
 
-/// <summary>A CRUSH map text that cannot be read: where, and what is wrong.</summary>
+/// <summary>The text of a CRUSH map cannot be read. The exception says where and why.</summary>
 public sealed class CrushTextException(int line, int column, string problem) : Exception($"line {line}, column {column}: {problem}")
 {
     public int Line { get; } = line;

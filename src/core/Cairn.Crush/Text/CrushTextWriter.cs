@@ -4,7 +4,7 @@ using System.Text;
 
 namespace Cairn.Crush.Text;
 
-/// <summary>Writes a map as <c>crushtool -d</c> does: what is at its default is left out, children stand before their parents.</summary>
+/// <summary>Writes a map as <c>crushtool -d</c> does. It omits defaults, and writes children before their parents.</summary>
 internal sealed class CrushTextWriter(CrushMap map, CrushTextDialect dialect)
 {
     private readonly StringBuilder _text = new();
@@ -83,7 +83,7 @@ internal sealed class CrushTextWriter(CrushMap map, CrushTextDialect dialect)
         }
     }
 
-    // Without recursion: a map may nest as deep as it has buckets.
+    // This avoids recursion, because a map may nest as deep as it has buckets.
     private void WriteBucket(int start)
     {
         var path = new Stack<(int Id, int Next)>();

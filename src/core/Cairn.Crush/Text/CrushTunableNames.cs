@@ -3,7 +3,7 @@ namespace Cairn.Crush.Text;
 /// <summary>The tunables by the names the text form and <c>crushtool --set-*</c> give them.</summary>
 public static class CrushTunableNames
 {
-    /// <summary>In the order of the text form, with their values.</summary>
+    /// <summary>Lists the tunables with their values, in the order of the text form.</summary>
     public static IEnumerable<(string Name, int Value)> All(CrushTunables t) =>
     [
         ("choose_local_tries", t.ChooseLocalTries),
@@ -16,7 +16,7 @@ public static class CrushTunableNames
         ("allowed_bucket_algs", t.AllowedBucketAlgorithms),
     ];
 
-    /// <summary>The tunables with one replaced, or null if there is none of that name.</summary>
+    /// <summary>Returns the tunables with one replaced, or null if there is none of that name.</summary>
     public static CrushTunables? With(CrushTunables t, string name, int value) => name switch
     {
         "choose_local_tries" => t with { ChooseLocalTries = value },

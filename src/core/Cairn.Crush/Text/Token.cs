@@ -1,6 +1,6 @@
 namespace Cairn.Crush.Text;
 
-/// <summary>A word or bracket of a map text, and where it stands. An empty text is the end.</summary>
+/// <summary>A word or bracket of a map's text, with its position. An empty text marks the end.</summary>
 internal readonly record struct Token(string Text, int Line, int Column)
 {
     public bool IsEnd => Text.Length == 0;

@@ -11,7 +11,7 @@ namespace Cairn.Crush.Tools;
 public sealed record CrushLayer(string Type, BucketAlgorithm Algorithm, int Size)
 {
     /// <summary>Builds a map of devices of weight 1 and layers above them, with one replicated rule over the first root.</summary>
-    /// <exception cref="CrushException">No device or layer, a size below 0, or a type named twice.</exception>
+    /// <exception cref="CrushException">There is no device or no layer, a size is negative, or a type is named twice.</exception>
     public static CrushMap Build(int devices, IReadOnlyList<CrushLayer> layers)
     {
         if (devices <= 0 || layers.Count == 0 || layers.Any(l => l.Size < 0) || layers.DistinctBy(l => l.Type).Count() != layers.Count)

@@ -6,7 +6,7 @@ namespace Cairn.Crush.Tools;
 /// <param name="Moved">Replicas that land on a device that did not hold the PG before.</param>
 /// <param name="PlacesChanged">Places of a result whose device changed.</param>
 /// <param name="InputsTouched">PGs of which at least one place changed.</param>
-/// <param name="Ideal">The share of all weight that changed hands: no algorithm can move less.</param>
+/// <param name="Ideal">The share of all weight that shifted between devices. No algorithm can move less.</param>
 public sealed record CrushMovement(long Inputs, long Replicas, long Moved, long PlacesChanged, long InputsTouched, double Ideal)
 {
     public double MovedShare => Replicas == 0 ? 0 : (double)Moved / Replicas;

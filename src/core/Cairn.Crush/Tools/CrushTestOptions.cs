@@ -3,17 +3,17 @@ namespace Cairn.Crush.Tools;
 /// <summary>What <see cref="CrushTester"/> runs and prints: the options of <c>crushtool --test</c>.</summary>
 public sealed record CrushTestOptions
 {
-    /// <summary>The rules' ids, first and last. Either missing: every rule of the map.</summary>
+    /// <summary>The first and last rule id. If either is missing, every rule of the map is tested.</summary>
     public int? MinRule { get; init; }
 
     public int? MaxRule { get; init; }
 
-    /// <summary>The inputs, first and last. Either missing, as in Ceph: 0 to 1023.</summary>
+    /// <summary>The first and last input. If either is missing, the range is 0 to 1023, as in Ceph.</summary>
     public int? MinX { get; init; }
 
     public int? MaxX { get; init; }
 
-    /// <summary>The numbers of results asked for. Either missing: the rule's min_size to max_size.</summary>
+    /// <summary>The range of result sizes. If either end is missing, it is the rule's min_size to max_size.</summary>
     public int? MinRep { get; init; }
 
     public int? MaxRep { get; init; }
@@ -37,6 +37,6 @@ public sealed record CrushTestOptions
     /// </summary>
     public bool ShowUtilizationAll { get; init; }
 
-    /// <summary>How many tries choosing an item took: a histogram.</summary>
+    /// <summary>Whether to print a histogram of how many tries it took to choose an item.</summary>
     public bool ShowChooseTries { get; init; }
 }

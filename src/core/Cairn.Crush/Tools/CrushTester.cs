@@ -12,10 +12,10 @@ namespace Cairn.Crush.Tools;
 /// <param name="remarks">What it writes to standard error.</param>
 public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWriter output, TextWriter remarks)
 {
-    // Inputs mapped at a time: enough to keep the vectors full, little enough to stay in the cache.
+    // This many inputs are mapped at a time. That keeps the vectors full, and still fits in the cache.
     private const int Chunk = 4096;
 
-    /// <summary>A table of override weights is as long as the highest device id: 64 MiB of it are enough.</summary>
+    /// <summary>The table of override weights is as long as the highest device id. This limits it to 64 MiB.</summary>
     public const int DeviceLimit = 1 << 24;
 
     private readonly StringBuilder _line = new();
@@ -56,7 +56,7 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
         }
     }
 
-    /// <summary>The override weights a test starts from: 1.0 for each device that some bucket holds, and what is given.</summary>
+    /// <summary>Returns the override weights a test starts from: 1.0 for each device that some bucket holds, and what is given.</summary>
     /// <exception cref="CrushException">A device id is beyond <see cref="DeviceLimit"/>.</exception>
     public static uint[] BuildWeights(CrushMap map, IReadOnlyDictionary<int, uint> given)
     {
@@ -100,7 +100,7 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
             Print($"rule {rule.Id} ({rule.Name}), x = {first}..{last}, numrep = {min}..{max}");
         }
 
-        // With nothing to place anything on the tool prints nothing more.
+        // If no device has any weight, crushtool prints nothing more.
         for (int numRep = min; numRep <= max && weights.Any(w => w > 0); numRep++)
         {
             Run(rule, numRep, first, last, weights);
@@ -192,7 +192,7 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
             return;
         }
 
-        // In single precision, as the tool counts: the digits printed are to be the same.
+        // This uses single precision like crushtool, so that the printed digits are the same.
         float allWeight = weights.Sum(w => (long)w);
         float objects = (long)Math.Min(numRep, MostPlaces(rule)) * total;
         for (int device = 0; device < stored.Length; device++)
@@ -205,7 +205,7 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
         }
     }
 
-    /// <summary>Six significant digits, as C++ streams print a float.</summary>
+    /// <summary>Formats a float with six significant digits, as C++ streams do.</summary>
     private static string FormatFloat(float value)
     {
         string text = ((double)value).ToString("G6", CultureInfo.InvariantCulture);

@@ -8,7 +8,7 @@ public enum Access
     Read = 1,
     Write = 2,
 
-    /// <summary>Monitors: to give capabilities. OSDs: to order repairs and scrubs.</summary>
+    /// <summary>On monitors, it allows granting capabilities. On OSDs, it allows ordering repairs and scrubs.</summary>
     Execute = 4,
 
     All = Read | Write | Execute,

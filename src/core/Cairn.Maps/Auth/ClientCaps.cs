@@ -1,15 +1,15 @@
 namespace Cairn.Maps.Auth;
 
-/// <summary>What one client may do, as the administrator wrote it: <c>mon 'allow r' osd 'allow rw pool=x'</c>.</summary>
+/// <summary>The capabilities of one client, as the administrator wrote them: <c>mon 'allow r' osd 'allow rw pool=x'</c>.</summary>
 /// <remarks>
-/// They are part of the OSDMap: OSDs know them without asking anyone, and a capability taken away holds from an epoch on, like a ban.
-/// Who a client is, its certificate proves; daemons need no capabilities. Source: Ceph documentation, "User management".
+/// Capabilities are part of the OSDMap, so OSDs know them without asking anyone. Removing one takes effect at an epoch, like a blocklist
+/// entry. A client's certificate proves who it is. Daemons need no capabilities. Source: Ceph documentation, "User management".
 /// </remarks>
 /// <param name="Mon">Empty: nothing.</param>
 /// <param name="Osd">Empty: nothing.</param>
 public sealed record ClientCaps(string Mon, string Osd)
 {
-    /// <summary>Gives others their capabilities. It has all of them, unless the map says otherwise.</summary>
+    /// <summary>The client that grants capabilities to others. It has all of them, unless the map says otherwise.</summary>
     public const string Administrator = "client.admin";
 
     private const string Everything = "allow *";

@@ -8,7 +8,7 @@ namespace Cairn.Maps.Auth;
 /// What one entity may do with objects: its capabilities, unless it is banned. It keeps what it was in the map asked last: each of the
 /// entity's operations asks, and capabilities are texts.
 /// </summary>
-/// <param name="entity">As its certificate says: <c>client.backup</c>. Daemons may do all.</param>
+/// <param name="entity">The name in its certificate, such as <c>client.backup</c>. Daemons may do everything.</param>
 /// <param name="generation">That of its certificate.</param>
 public sealed class ClientRights(string entity, uint generation = 0)
 {

@@ -2,11 +2,11 @@ using Cairn.Maps.Namespaces;
 
 namespace Cairn.Maps.Auth;
 
-/// <summary>One <c>allow</c> of a capability, with what it is confined to; or a profile, which stands for several.</summary>
+/// <summary>One <c>allow</c> clause of a capability with its restrictions, or a profile that stands for several clauses.</summary>
 /// <param name="Pool">Its name; null: any.</param>
-/// <param name="Namespace">Null: any. A <c>*</c> at its end stands for any rest.</param>
+/// <param name="Namespace">Null matches any namespace. A <c>*</c> at the end matches any suffix.</param>
 /// <param name="ObjectPrefix">What the object's name must begin with.</param>
-/// <param name="IsOfVolumes">The volumes of the pool, their directory, and nothing else.</param>
+/// <param name="IsOfVolumes">Whether the grant covers only the pool's volumes and their directory.</param>
 internal sealed record Grant(
     Access Access, string? Pool = null, string? Namespace = null, string ObjectPrefix = "", bool IsOfVolumes = false)
 {

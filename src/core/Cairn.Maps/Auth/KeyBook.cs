@@ -8,8 +8,8 @@ namespace Cairn.Maps.Auth;
 /// entity whose keys were ever taken back. No clock has a part in that: a key is void from an epoch on, like a capability.
 /// </summary>
 /// <remarks>
-/// A certificate is never issued with a higher generation than <see cref="OsdMap.GenerationFor"/> gives. Taking keys back raises the
-/// entity's entry beyond that, so it voids all certificates that there are without a list of them.
+/// A certificate is never issued with a higher generation than <see cref="OsdMap.GenerationFor"/> gives. A revocation raises the entity's
+/// entry beyond that. So it revokes all existing certificates without needing a list of them.
 /// </remarks>
 public sealed record KeyBook
 {

@@ -2,8 +2,13 @@ using System.Collections.Immutable;
 
 namespace Cairn.Maps.Auth;
 
-/// <summary>What a client may ask of the monitors: to read (maps, status), to write (commands), and all: to give capabilities.</summary>
-/// <param name="VolumePools">Pools whose volumes it may take, trash and restore. For that it gets the maps, too, and nothing else.</param>
+/// <summary>
+/// A client's capabilities on the monitors. Read covers maps and status, and write covers commands. Granting capabilities needs full
+/// access.
+/// </summary>
+/// <param name="VolumePools">
+/// The pools whose volumes the client may take, trash and restore. It may read the maps for that, but nothing else.
+/// </param>
 public sealed record MonCaps(Access Access, ImmutableArray<string> VolumePools)
 {
     /// <summary>Whether it may follow the cluster's maps.</summary>

@@ -2,12 +2,12 @@ using System.Collections.Immutable;
 
 namespace Cairn.Maps.Auth;
 
-/// <summary>What a client may do with objects, and with which.</summary>
+/// <summary>A client's capabilities on the OSDs: what it may do with which objects.</summary>
 public sealed class OsdCaps
 {
     private readonly ImmutableArray<Grant> _grants;
 
-    // What holds everywhere: most clients have just this, or nothing but confined grants.
+    // This is the access that applies everywhere. Most clients have only this, or only restricted grants.
     private readonly Access _everywhere;
 
     private OsdCaps(ImmutableArray<Grant> grants)

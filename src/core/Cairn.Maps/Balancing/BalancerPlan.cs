@@ -4,7 +4,7 @@ using Cairn.Maps.Commands;
 namespace Cairn.Maps.Balancing;
 
 /// <summary>What the balancer would change, and what that gains.</summary>
-/// <param name="Items">The PGs whose <c>pg_upmap_items</c> change, with all their pairs; none means the entry goes.</param>
+/// <param name="Items">The PGs whose <c>pg_upmap_items</c> change, each with all its pairs. An empty list removes the entry.</param>
 /// <param name="Moves">Replicas that would move.</param>
 /// <param name="DeviationBefore">The furthest any OSD is from its fair share of a pool, in PGs.</param>
 /// <param name="DeviationAfter">The same with the plan applied.</param>

@@ -3,7 +3,7 @@ using Cairn.Crush;
 
 namespace Cairn.Maps.Balancing;
 
-/// <summary>The PGs of a pool, the OSDs they are on, and how far each OSD is from its fair share; moves one replica at a time.</summary>
+/// <summary>Tracks how far each OSD is from its fair share of a pool's PGs, and moves one replica at a time.</summary>
 internal sealed class PoolBalance
 {
     private readonly OsdMap _map;

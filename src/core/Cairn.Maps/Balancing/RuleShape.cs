@@ -2,7 +2,7 @@ using Cairn.Crush;
 
 namespace Cairn.Maps.Balancing;
 
-/// <summary>Which OSDs a CRUSH rule could have put in another's place without breaking its failure domains.</summary>
+/// <summary>Decides which OSDs can replace another without breaking a CRUSH rule's failure domains.</summary>
 /// <remarks>
 /// A rule's choose steps name types T1, ..., Tn. A stand-in is under the same take, under the same buckets of T1 to Tn-1 as the OSD it
 /// replaces, and under a bucket of Tn that no other member of the PG is under. That is stricter than CRUSH for rules of several

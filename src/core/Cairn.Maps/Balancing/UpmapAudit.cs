@@ -4,12 +4,12 @@ namespace Cairn.Maps.Balancing;
 
 /// <summary>Finds upmap items that put a copy where the pool's CRUSH rule allows none.</summary>
 /// <remarks>
-/// An item was sound among the OSDs that CRUSH chose then. When CRUSH places the PG's other copies anew, one may come to lie on the host of
-/// the item's target; or the target is to be emptied, or belongs to another rule. Source: Ceph, <c>OSDMap::clean_pg_upmaps</c>.
+/// An item was valid for the OSDs that CRUSH chose when it was made. Later CRUSH may put another copy on the host of the item's target. The
+/// target may also be drained, or belong to another rule. Source: Ceph, <c>OSDMap::clean_pg_upmaps</c>.
 /// </remarks>
 public static class UpmapAudit
 {
-    /// <summary>The PGs whose items are to go, now that <paramref name="map"/> follows on <paramref name="before"/>.</summary>
+    /// <summary>Returns the PGs whose items must be removed, now that <paramref name="map"/> follows <paramref name="before"/>.</summary>
     public static IReadOnlyList<PgId> FindBroken(OsdMap before, OsdMap map)
     {
         List<PgId> broken = [];

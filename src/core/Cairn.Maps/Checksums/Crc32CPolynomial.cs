@@ -7,7 +7,7 @@ internal static class Crc32CPolynomial
 {
     private const uint Reflected = 0x82F63B78;
 
-    /// <summary>x to the power <paramref name="n"/> modulo the polynomial, bit-reflected.</summary>
+    /// <summary>Returns x to the power <paramref name="n"/> modulo the polynomial, bit-reflected.</summary>
     public static uint PowerOfX(int n)
     {
         uint power = 0x80000000; // x^0

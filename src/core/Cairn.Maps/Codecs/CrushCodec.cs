@@ -5,10 +5,10 @@ using Google.Protobuf;
 
 namespace Cairn.Maps.Codecs;
 
-/// <summary>The CRUSH map on the wire. A map is encoded once: the next epochs mostly carry the same one.</summary>
+/// <summary>Encodes and decodes the CRUSH map. Each map is encoded only once, since later epochs mostly carry the same one.</summary>
 public static class CrushCodec
 {
-    // Positions are places of a PG: far fewer.
+    // A position is a place in a PG's set of OSDs, and real PGs have far fewer.
     private static readonly ConditionalWeakTable<CrushMap, ByteString> Encoded = [];
 
     public static ByteString Encode(CrushMap map) => Encoded.GetValue(map, static m => ToWire(m).ToByteString());

@@ -3,7 +3,7 @@ using Google.Protobuf;
 
 namespace Cairn.Maps.Codecs;
 
-/// <summary>Bytes that should be a map or an incremental are not.</summary>
+/// <summary>The bytes are not a valid map or incremental.</summary>
 public sealed class MapFormatException : Exception
 {
     public MapFormatException(string message)

@@ -1,6 +1,6 @@
 namespace Cairn.Maps.Codecs;
 
-/// <summary>Bounds on what a decoder believes, so that a few bad bytes cannot ask for gigabytes.</summary>
+/// <summary>Limits on what a decoder accepts, so that a few bad bytes cannot ask for gigabytes.</summary>
 internal static class MapLimits
 {
     /// <summary>A hundred times the largest cluster planned for.</summary>

@@ -3,7 +3,7 @@ using Google.Protobuf.Collections;
 
 namespace Cairn.Maps.Codecs;
 
-/// <summary>Pools, options and the lists of OSDs by PG on the wire.</summary>
+/// <summary>Encodes and decodes pools, options and the lists of OSDs by PG.</summary>
 internal static class PoolCodec
 {
     public static Wire.Pool ToWire(Pool pool) => new()

@@ -7,10 +7,10 @@ namespace Cairn.Maps.History;
 /// </summary>
 public static class Lineage
 {
-    /// <param name="mine">The newest map there is here.</param>
+    /// <param name="mine">The newest map that this process has.</param>
     /// <param name="offered">A map of a later epoch, or of the same.</param>
     /// <param name="past">
-    /// A map that the sender has in its past: that of <paramref name="mine"/>'s epoch, or the milestone before; null: it told none.
+    /// A map from the sender's history, at <paramref name="mine"/>'s epoch or the milestone before. It is null if none was sent.
     /// </param>
     /// <exception cref="ForeignMapException">It does not descend from <paramref name="mine"/>.</exception>
     public static void Require(OsdMap mine, OsdMap offered, MapPoint? past)

@@ -1,6 +1,6 @@
 namespace Cairn.Maps.History;
 
-/// <summary>A map by its name: an epoch, which another history may have too, and the digest, which none has.</summary>
+/// <summary>Identifies a map by epoch and digest. Another history may have the same epoch, but not the same digest.</summary>
 public readonly record struct MapPoint(Epoch Epoch, ulong Digest)
 {
     public override string ToString() => $"{Epoch} ({Digest:x16})";

@@ -2,13 +2,13 @@ using System.Collections.Immutable;
 
 namespace Cairn.Maps.Monitors;
 
-/// <summary>Who keeps the cluster's state: changed by command, one monitor at a time, and known to everybody from the map.</summary>
+/// <summary>Lists the monitors. Commands change it one monitor at a time, and everybody learns it from the OSDMap.</summary>
 public sealed record MonitorMap
 {
-    /// <summary>Of a cluster whose monitors still are those of their configuration files.</summary>
+    /// <summary>The value for a cluster whose monitors are still those of the configuration files.</summary>
     public static MonitorMap None { get; } = new();
 
-    /// <summary>Grows with each change of <see cref="Members"/>; 0: <see cref="None"/>.</summary>
+    /// <summary>Grows with each change of <see cref="Members"/>. It is 0 for <see cref="None"/>.</summary>
     public uint Version { get; init; }
 
     /// <summary>The members, sorted by name. A majority of them decides.</summary>

@@ -7,8 +7,8 @@ namespace Cairn.Maps.Namespaces;
 /// happened: whoever serves them there learns here whether anything has.
 /// </summary>
 /// <param name="Name">See <see cref="NamespaceWriter.Place"/>.</param>
-/// <param name="Shares">Its clients know that others write, too.</param>
-/// <param name="IsTaken">Others have written since, or were to: what those clients know is out of date.</param>
+/// <param name="Shares">Whether its clients know that others write too.</param>
+/// <param name="IsTaken">Whether others have written since, or were about to. If so, what its clients know is out of date.</param>
 public sealed record FormerPlace(string Name, bool Shares, bool IsTaken)
 {
     /// <summary>

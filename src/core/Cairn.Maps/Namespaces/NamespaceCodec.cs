@@ -3,7 +3,7 @@ using Google.Protobuf;
 
 namespace Cairn.Maps.Namespaces;
 
-/// <summary>What the map says of namespaces, on the wire.</summary>
+/// <summary>Encodes and decodes the map's state of namespaces.</summary>
 internal static class NamespaceCodec
 {
     public static byte[] Encode(NamespaceState state) => new Wire.OsdMapFull { Namespaces = { ToWire(state) } }.ToByteArray();

@@ -8,7 +8,7 @@ namespace Cairn.Maps.Namespaces;
 /// </summary>
 public sealed record NamespaceState(NamespaceId Id)
 {
-    // `with` copies the field; it holds for the state that it names.
+    // `with` copies this field, so it is valid only for the state that it names.
     private EncodingOf? _encoding;
 
     /// <summary>

@@ -2,11 +2,11 @@ namespace Cairn.Maps.Namespaces;
 
 /// <summary>A client's process that may write a namespace.</summary>
 /// <param name="Entity">"client.host1".</param>
-/// <param name="Incarnation">The number that the process drew at its start: after a restart it is another one.</param>
-/// <param name="Host">Where it runs, as it said itself: for people.</param>
-/// <param name="SinceUnixMs">By the monitors' wall clock: for people.</param>
+/// <param name="Incarnation">A random number that the process chose at its start. A restart changes it.</param>
+/// <param name="Host">The host that the process says it runs on. This is only for display.</param>
+/// <param name="SinceUnixMs">The time by the monitors' wall clock. This is only for display.</param>
 /// <param name="Since">
-/// Only what it sent by maps from this epoch on counts. So a process that takes a namespace again is rid of what it had sent before, too.
+/// Only requests sent with a map of this epoch or later count. So taking a namespace again also fences the process's own earlier requests.
 /// </param>
 public sealed record NamespaceWriter(string Entity, ulong Incarnation, string Host, long SinceUnixMs, Epoch Since)
 {

@@ -8,7 +8,7 @@ namespace Cairn.Maps.Namespaces;
 /// begun. From there on nothing of the former writer is still to come, whatever waits where, and what is read is what stays.
 /// </summary>
 /// <remarks>
-/// A primary that is cut off with the former writer can commit nothing alone: its PG's answer comes from whoever leads it next.
+/// A primary that is cut off together with the former writer can't commit anything alone. The PG's next primary answers in its place.
 /// </remarks>
 public static class TakeOver
 {

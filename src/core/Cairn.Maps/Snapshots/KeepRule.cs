@@ -5,7 +5,7 @@ namespace Cairn.Maps.Snapshots;
 /// <summary>
 /// "daily=7": a snapshot a day, of which the newest seven are kept. Days, weeks and all others are counted by UTC, weeks from Monday on.
 /// </summary>
-/// <param name="EverySeconds">How long a period lasts; 0: <paramref name="EveryMonths"/> says it.</param>
+/// <param name="EverySeconds">The length of a period. If it is 0, <paramref name="EveryMonths"/> gives the length.</param>
 /// <param name="EveryMonths">Of the calendar.</param>
 /// <param name="Count">How many periods' snapshots are kept.</param>
 public readonly record struct KeepRule(uint EverySeconds, uint EveryMonths, uint Count)

@@ -3,7 +3,7 @@ using Cairn.Maps.Namespaces;
 
 namespace Cairn.Maps.Snapshots;
 
-/// <summary>Schedules on the wire. An incremental has those whole that changed, and without rules those that ended.</summary>
+/// <summary>Encodes and decodes schedules. An incremental has each changed schedule in full, and each ended one without rules.</summary>
 public static class ScheduleCodec
 {
     public static Wire.SnapshotSchedule ToWire(SnapshotSchedule schedule)

@@ -1,6 +1,6 @@
 namespace Cairn.Maps.Snapshots;
 
-/// <summary>An instant at which a namespace is kept.</summary>
-/// <param name="Id">Its number: ascending in time, the same in all namespaces that were kept at that instant, never used again.</param>
-/// <param name="CreatedUnixMs">By the monitors' wall clock, in whole seconds: for people and schedules.</param>
+/// <summary>A snapshot of a namespace: the instant whose state is preserved.</summary>
+/// <param name="Id">Numbers ascend with time, and are never reused. Namespaces that were snapshotted together share one.</param>
+/// <param name="CreatedUnixMs">The time by the monitors' wall clock, in whole seconds. It is for display and for schedules.</param>
 public readonly record struct Snapshot(ulong Id, long CreatedUnixMs);

@@ -4,8 +4,8 @@ namespace Cairn.Maps.Snapshots;
 
 /// <summary>Decides whether clients have to pause, so that a snapshot is one instant for all of them.</summary>
 /// <remarks>
-/// One process needs no pause: the answer to a write that is not in the snapshot tells it of the snapshot, and it tells the next OSD. Two
-/// processes may talk to each other by ways that the cluster does not see.
+/// A single process needs no pause. The reply to a write that is not in the snapshot tells it of the snapshot, and it tells the next OSD.
+/// But two processes may talk to each other in ways that the cluster does not see.
 /// </remarks>
 public static class SnapshotCut
 {

@@ -3,11 +3,10 @@ using Cairn.Maps.Namespaces;
 
 namespace Cairn.Maps.Snapshots;
 
-/// <summary>Which snapshots of a namespace the monitors make and remove by themselves. Pure: it is told the time.</summary>
+/// <summary>Decides which snapshots of a namespace the monitors make and remove by themselves. It is pure: the time is passed in.</summary>
 /// <remarks>
-/// Nothing is removed for its age: of each rule stay the newest periods that have a snapshot, as many as it says. So a wall clock that
-/// leaps, or
-/// monitors that were off for long, cost a few snapshots at most.
+/// No snapshot is removed because of its age. Each rule keeps a number of the newest periods that have a snapshot. So a jump of the wall
+/// clock, or a long outage of the monitors, costs a few snapshots at most.
 /// </remarks>
 public sealed record SnapshotSchedule(NamespaceId Id, ImmutableArray<KeepRule> Rules)
 {

@@ -2,14 +2,14 @@ using Cairn.Maps.Commands;
 
 namespace Cairn.Monitor.State.Applying;
 
-/// <summary>What became of one change of an entry.</summary>
+/// <summary>The result of one change in a log entry.</summary>
 public sealed record ChangeResult(CommandStatus Status, string Message)
 {
     public int Osd { get; init; } = -1;
 
     public long Pool { get; init; } = -1;
 
-    /// <summary>The number of one that was made; 0 otherwise.</summary>
+    /// <summary>The id of the snapshot that the change made, or 0 if it made none.</summary>
     public ulong Snapshot { get; init; }
 
     /// <summary>The generation that a new certificate needs, after keys were revoked or a token was used; 0 otherwise.</summary>

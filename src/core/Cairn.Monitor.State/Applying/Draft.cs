@@ -9,7 +9,7 @@ using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Applying;
 
-/// <summary>The next state while one entry is applied: handlers change it, and what they leave becomes one epoch.</summary>
+/// <summary>The next state while a log entry is applied. Handlers change it, and the result becomes one epoch.</summary>
 internal sealed class Draft
 {
     private readonly SortedDictionary<OsdId, string> _reasons = [];

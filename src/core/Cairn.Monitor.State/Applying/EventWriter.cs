@@ -7,7 +7,7 @@ using Cairn.Monitor.State.Namespaces;
 
 namespace Cairn.Monitor.State.Applying;
 
-/// <summary>Says what a new epoch changed, from the two maps: so that nothing can change in silence.</summary>
+/// <summary>Describes what a new epoch changed. It compares the two maps, so that no change goes unreported.</summary>
 internal static class EventWriter
 {
     public static void Write(Draft draft, OsdMap before, OsdMap after)

@@ -6,8 +6,7 @@ namespace Cairn.Monitor.State.Applying;
 
 /// <summary>Takes overrides out of a map that no longer mean anything.</summary>
 /// <remarks>
-/// Source: Ceph, <c>OSDMap::clean_temps</c> and <c>maybe_remove_pg_upmaps</c>: an override outlived by its reason would pin data to the
-/// wrong OSDs.
+/// Source: Ceph, <c>OSDMap::clean_temps</c> and <c>maybe_remove_pg_upmaps</c>. A stale override would pin data to the wrong OSDs.
 /// </remarks>
 internal static class MapTidier
 {

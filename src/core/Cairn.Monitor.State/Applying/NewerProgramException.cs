@@ -1,6 +1,6 @@
 namespace Cairn.Monitor.State.Applying;
 
-/// <summary>The monitors' log goes by rules that this program does not know.</summary>
+/// <summary>The monitors' log uses rules that are newer than this program.</summary>
 public sealed class NewerProgramException(uint found, uint known)
     : Exception(
         "the other monitors run a newer program, and the log has what this one can't apply "

@@ -4,7 +4,7 @@ using Cairn.Monitor.State.Stats;
 
 namespace Cairn.Monitor.State.Balancing;
 
-/// <summary>Decides whether data may be moved for the sake of balance, and which. A cluster that mends itself is left alone.</summary>
+/// <summary>Decides whether the balancer may move data, and which. It leaves a recovering cluster alone.</summary>
 public static class BalancerJudge
 {
     private const OsdMapFlags HoldingFlags = OsdMapFlags.NoRebalance | OsdMapFlags.NoBackfill

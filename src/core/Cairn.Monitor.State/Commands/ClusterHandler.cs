@@ -5,7 +5,7 @@ using Cairn.Monitor.State.Applying;
 
 namespace Cairn.Monitor.State.Commands;
 
-/// <summary>Flags, full ratios, bans, and health checks not to be heard of.</summary>
+/// <summary>Handles the commands for flags, full ratios, the blocklist and muted health checks.</summary>
 internal static partial class ClusterHandler
 {
     private const long BanDefaultMs = 3_600_000;

@@ -7,7 +7,7 @@ using Cairn.Monitor.State.Namespaces;
 
 namespace Cairn.Monitor.State.Commands;
 
-/// <summary>From a command's kind to its handler.</summary>
+/// <summary>Passes each command to the handler for its kind.</summary>
 internal static class CommandDispatcher
 {
     public static ChangeResult Apply(Draft draft, Command command) => command.ActionCase switch

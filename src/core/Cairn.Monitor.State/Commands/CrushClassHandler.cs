@@ -4,7 +4,7 @@ using Cairn.Monitor.State.Applying;
 
 namespace Cairn.Monitor.State.Commands;
 
-/// <summary>Device classes: which OSDs are <c>ssd</c>, which <c>hdd</c>.</summary>
+/// <summary>Handles the commands for device classes, such as <c>ssd</c> and <c>hdd</c>.</summary>
 internal static class CrushClassHandler
 {
     public static ChangeResult Set(Draft draft, CrushSetDeviceClass command) =>

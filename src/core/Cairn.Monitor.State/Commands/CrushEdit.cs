@@ -6,10 +6,12 @@ using Cairn.Monitor.State.Applying;
 
 namespace Cairn.Monitor.State.Commands;
 
-/// <summary>The way every edit of the hierarchy takes: an edit, then a look at what it would do to the pools.</summary>
+/// <summary>Runs an edit of the CRUSH hierarchy, and then checks what it would do to the pools. Every edit goes through here.</summary>
 internal static class CrushEdit
 {
-    /// <summary>For all pools together: about a second, in which the monitors do nothing else. Sound rules need far less.</summary>
+    /// <summary>
+    /// This limit for all pools together is about a second, during which the monitors do nothing else. Sound rules need far less.
+    /// </summary>
     private const long WorkMax = 3L * CrushMapper.WorkMax;
 
     public static ChangeResult Apply(Draft draft, bool force, string done, Action<CrushEditor> edit)

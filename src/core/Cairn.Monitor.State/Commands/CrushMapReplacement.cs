@@ -7,7 +7,7 @@ using Cairn.Monitor.State.Applying;
 
 namespace Cairn.Monitor.State.Commands;
 
-/// <summary>The whole hierarchy replaced by a text. It must not lose what the cluster stands on.</summary>
+/// <summary>Replaces the whole CRUSH map from a text. The new map must keep what the cluster depends on.</summary>
 internal static class CrushMapReplacement
 {
     private const int TriesMax = 1000;

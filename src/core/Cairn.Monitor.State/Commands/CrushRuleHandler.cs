@@ -3,7 +3,7 @@ using Cairn.Monitor.State.Applying;
 
 namespace Cairn.Monitor.State.Commands;
 
-/// <summary>The rules by which pools choose their OSDs.</summary>
+/// <summary>Handles the commands for the rules by which pools choose their OSDs.</summary>
 internal static class CrushRuleHandler
 {
     public static ChangeResult Create(Draft draft, CrushRuleCreate command)

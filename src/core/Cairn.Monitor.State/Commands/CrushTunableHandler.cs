@@ -5,7 +5,7 @@ using Cairn.Monitor.State.Applying;
 
 namespace Cairn.Monitor.State.Commands;
 
-/// <summary>The knobs of the mapping, by profile or one by one.</summary>
+/// <summary>Handles the commands that set CRUSH tunables, by profile or one by one.</summary>
 internal static class CrushTunableHandler
 {
     // Every try may cost a walk down the tree: no rule needs more, and a mapping must end.

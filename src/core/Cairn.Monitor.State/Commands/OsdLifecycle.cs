@@ -7,7 +7,7 @@ using Cairn.Monitor.State.Keys;
 
 namespace Cairn.Monitor.State.Commands;
 
-/// <summary>OSD ids: given, given up, taken over by a new disk, removed.</summary>
+/// <summary>Handles the life cycle of OSD ids: allocating, destroying, reusing for a new disk, and removing.</summary>
 internal static class OsdLifecycle
 {
     // The map has a place for every id up to the highest: an id out of the blue must not make it huge.

@@ -7,7 +7,7 @@ using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Commands;
 
-/// <summary>What an admin says of an OSD: in, out, down, how much, how readily primary.</summary>
+/// <summary>Handles the commands that mark an OSD in, out or down, or set its weight or primary affinity.</summary>
 internal static class OsdMarks
 {
     public static ChangeResult In(Draft draft, OsdIn command) => ForEach(draft, command.Osds, "in", (osd, state) =>

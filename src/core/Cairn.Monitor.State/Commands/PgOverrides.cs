@@ -5,7 +5,7 @@ using Cairn.Monitor.State.Applying;
 
 namespace Cairn.Monitor.State.Commands;
 
-/// <summary>Mappings of single PGs set by hand.</summary>
+/// <summary>Handles the commands that set the mapping of a single PG by hand.</summary>
 internal static class PgOverrides
 {
     public static ChangeResult SetTemp(Draft draft, PgTempSet command) => ForPg(draft, command.Pg, (pg, pool) =>

@@ -5,7 +5,7 @@ using Cairn.Monitor.State.Applying;
 
 namespace Cairn.Monitor.State.Commands;
 
-/// <summary>A new pool, if the cluster can hold it.</summary>
+/// <summary>Creates a new pool, if the cluster can hold it.</summary>
 internal static class PoolCreation
 {
     private const int NameCharsMax = 128;

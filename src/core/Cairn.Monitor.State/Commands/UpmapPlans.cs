@@ -3,12 +3,12 @@ using Cairn.Monitor.State.Applying;
 
 namespace Cairn.Monitor.State.Commands;
 
-/// <summary>What a balancer found, applied whole or not at all.</summary>
+/// <summary>Applies a balancer's plan, either whole or not at all.</summary>
 internal static class UpmapPlans
 {
     public static ChangeResult Apply(Draft draft, UpmapPlan command)
     {
-        // A failure domain, a weight, a pool may be another since: then the plan may do harm.
+        // A failure domain, a weight or a pool may have changed since the plan was made. Then it could do harm.
         if (draft.Start.Epoch.Value != command.Epoch || !ReferenceEquals(draft.Map, draft.Start))
         {
             return ChangeResult.Refused($"the plan was made on epoch {command.Epoch}, and the map has changed since: make it anew");

@@ -4,7 +4,7 @@ using Cairn.Monitor.State.Applying;
 
 namespace Cairn.Monitor.State.Crashes;
 
-/// <summary>Crashes that daemons report, and that people have seen to.</summary>
+/// <summary>Records the crashes that daemons report, and that an administrator has dealt with them.</summary>
 internal static class CrashHandler
 {
     private static ChangeResult Older => ChangeResult.Refused("a monitor runs an older program, which knows no reports of crashes");

@@ -4,7 +4,9 @@ using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Daemons;
 
-/// <summary>An OSD wants the map to say that it lived at an epoch, before a PG of its goes active (<c>up_thru</c>).</summary>
+/// <summary>
+/// Records in the map that an OSD was alive at an epoch (<c>up_thru</c>). It asks for that before one of its PGs goes active.
+/// </summary>
 internal static class AliveHandler
 {
     public static ChangeResult Apply(Draft draft, OsdAlive alive)

@@ -5,7 +5,7 @@ using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Daemons;
 
-/// <summary>An OSD is down: reported by its peers, or by itself.</summary>
+/// <summary>Marks an OSD down, after its peers or the OSD itself have reported it.</summary>
 internal static class DownHandler
 {
     public static ChangeResult Apply(Draft draft, OsdMarkDown change)

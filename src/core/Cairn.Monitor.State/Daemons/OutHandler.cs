@@ -4,7 +4,7 @@ using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Daemons;
 
-/// <summary>An OSD was down for too long: its data goes elsewhere. Its boot brings it in again.</summary>
+/// <summary>Marks an OSD out that was down for too long, so that its data moves elsewhere. It is marked in again when it boots.</summary>
 internal static class OutHandler
 {
     public static ChangeResult Apply(Draft draft, OsdMarkOut change)

@@ -5,7 +5,7 @@ using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Daemons;
 
-/// <summary>A primary wants other OSDs to serve its PG while the up set is filled (<c>pg_temp</c>), or no longer.</summary>
+/// <summary>Sets or clears <c>pg_temp</c>. A primary asks for it so that other OSDs serve its PG while the up set is backfilled.</summary>
 internal static class PgTempHandler
 {
     public static ChangeResult Apply(Draft draft, PgTempRequest request)

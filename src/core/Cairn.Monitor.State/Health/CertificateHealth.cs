@@ -3,7 +3,9 @@ using Cairn.Maps.Stats;
 
 namespace Cairn.Monitor.State.Health;
 
-/// <summary>Certificates that end soon. With its own a daemon or client drops out; with the CA's everybody does, at once.</summary>
+/// <summary>
+/// Reports certificates that expire soon. An expired one shuts its holder out, and an expired CA shuts everybody out at once.
+/// </summary>
 internal static class CertificateHealth
 {
     private const long DayMs = 86_400_000;

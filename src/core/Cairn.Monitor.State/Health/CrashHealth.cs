@@ -4,7 +4,7 @@ using Cairn.Maps.Stats;
 
 namespace Cairn.Monitor.State.Health;
 
-/// <summary>Daemons that crashed, though they may be back by now: a bug, or a host that kills them, does not go away by itself.</summary>
+/// <summary>Reports daemons that crashed, even if they are back. A bug, or a host that kills them, does not go away by itself.</summary>
 /// <remarks>Source: Ceph documentation, "Health checks", <c>RECENT_CRASH</c>, with its two weeks.</remarks>
 internal static class CrashHealth
 {

@@ -8,7 +8,7 @@ namespace Cairn.Monitor.State.Health;
 /// Daemons that ended of themselves, said why, and have not come back: systemd gives up after some tries. An OSD stays here when it is out
 /// and its data is elsewhere: its disk is still there to be seen to.
 /// </summary>
-/// <remarks>As Ceph's <c>CEPHADM_FAILED_DAEMON</c>.</remarks>
+/// <remarks>This corresponds to Ceph's <c>CEPHADM_FAILED_DAEMON</c>.</remarks>
 internal static class FailedDaemonHealth
 {
     public static void Check(HealthInput input, HealthChecks checks)

@@ -6,7 +6,7 @@ using Cairn.Monitor.State.Stats;
 
 namespace Cairn.Monitor.State.Health;
 
-/// <summary>All that health is judged from.</summary>
+/// <summary>Everything that the health checks look at.</summary>
 /// <param name="Map">The newest map.</param>
 /// <param name="Pgs">Every PG of the map.</param>
 /// <param name="Monitors">Names of all monitors.</param>

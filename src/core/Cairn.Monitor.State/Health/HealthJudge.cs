@@ -2,7 +2,7 @@ using Cairn.Maps.Stats;
 
 namespace Cairn.Monitor.State.Health;
 
-/// <summary>What is not as it should be. Codes are stable and Ceph's, so that alerts can be made of them.</summary>
+/// <summary>Runs the health checks. Their codes are stable and follow Ceph's, so that alerts can rely on them.</summary>
 /// <remarks>Source: Ceph documentation, "Health checks".</remarks>
 public static class HealthJudge
 {

@@ -3,7 +3,7 @@ using Cairn.Monitor.State.History;
 
 namespace Cairn.Monitor.State.Health;
 
-/// <summary>Monitors and OSDs that don't have the same past.</summary>
+/// <summary>Reports monitors and OSDs whose histories of maps differ.</summary>
 internal static class HistoryHealth
 {
     public static void Check(HealthInput input, HealthChecks checks)

@@ -3,7 +3,7 @@ using Cairn.Maps.Stats;
 
 namespace Cairn.Monitor.State.Health;
 
-/// <summary>OSDs that are kept in while they are down. If that is forgotten, their data gets no new copies when they die.</summary>
+/// <summary>Reports OSDs that are kept in while they are down. If they are forgotten and die, their data gets no new copies.</summary>
 internal static class HoldHealth
 {
     public static void Check(HealthInput input, HealthChecks checks)

@@ -3,7 +3,7 @@ using Cairn.Maps.Stats;
 
 namespace Cairn.Monitor.State.Health;
 
-/// <summary>Daemons that turn clients away, or let them wait, because other clients have taken what there is.</summary>
+/// <summary>Reports daemons that refuse or delay clients, because other clients have used up their resources.</summary>
 internal static class KeptOutHealth
 {
     private const int ReasonsMax = 8;

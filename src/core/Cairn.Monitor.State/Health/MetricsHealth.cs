@@ -3,7 +3,7 @@ using Cairn.Maps.Stats;
 
 namespace Cairn.Monitor.State.Health;
 
-/// <summary>Daemons that do their work, but can't tell Prometheus so: who watches the cluster by it takes them for dead.</summary>
+/// <summary>Reports daemons that work, but can't serve their metrics. In Prometheus they look dead.</summary>
 internal static class MetricsHealth
 {
     public static void Check(HealthInput input, HealthChecks checks) => checks.AddIfAny(

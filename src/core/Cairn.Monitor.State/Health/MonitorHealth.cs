@@ -3,10 +3,10 @@ using Cairn.Maps.Stats;
 
 namespace Cairn.Monitor.State.Health;
 
-/// <summary>Monitors out of the quorum, and disks of theirs that fill: those on like disks would all end together.</summary>
+/// <summary>Reports monitors that are out of the quorum or low on disk space. Monitors on similar disks would all stop together.</summary>
 internal static class MonitorHealth
 {
-    /// <summary>Of <c>mon_data_avail_min</c>, below which a monitor ends.</summary>
+    /// <summary>Space is low below this multiple of <c>mon_data_avail_min</c>, the limit at which a monitor stops.</summary>
     private const ulong LowTimesMin = 16;
     private const ulong CritTimesMin = 2;
 

@@ -7,7 +7,8 @@ namespace Cairn.Monitor.State.Health;
 /// Ends a mute that is not sticky when its check is gone, or counts more than before: what was muted was the trouble known then.
 /// </summary>
 /// <remarks>
-/// Source: Ceph documentation, "Health checks", "Muting health checks". Volatile: a new leader goes by the counts that it finds.
+/// Source: Ceph documentation, "Health checks", "Muting health checks". This state is not stored: a new leader starts from the counts that
+/// it finds.
 /// </remarks>
 public sealed class MuteJudge
 {

@@ -5,7 +5,9 @@ using Cairn.Monitor.State.Liveness;
 
 namespace Cairn.Monitor.State.Health;
 
-/// <summary>What points at a host or its network rather than at a disk: all OSDs of a host down, and heartbeats that stay slow.</summary>
+/// <summary>
+/// Reports signs that a host or its network has failed, not a disk: all OSDs of a host are down, or heartbeats stay slow.
+/// </summary>
 internal static class NetworkHealth
 {
     public static void Check(HealthInput input, HealthChecks checks)

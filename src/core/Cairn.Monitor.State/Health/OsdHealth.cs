@@ -4,7 +4,7 @@ using Cairn.Maps.Stats;
 
 namespace Cairn.Monitor.State.Health;
 
-/// <summary>OSDs down, full, slow or failing, and flags that hold the cluster back.</summary>
+/// <summary>Reports OSDs that are down, full, slow or failing, and flags that hold the cluster back.</summary>
 internal static class OsdHealth
 {
     // Ceph's mon_osd_warn_num_repaired: a disk that often needs repair is about to fail.

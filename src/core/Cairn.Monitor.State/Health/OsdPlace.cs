@@ -2,7 +2,7 @@ using Cairn.Maps;
 
 namespace Cairn.Monitor.State.Health;
 
-/// <summary>Where an OSD is, for whoever has to go there.</summary>
+/// <summary>Describes where an OSD is, so that an operator can find it.</summary>
 internal static class OsdPlace
 {
     /// <summary>"root=default,host=h1".</summary>

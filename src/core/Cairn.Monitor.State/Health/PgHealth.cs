@@ -4,7 +4,7 @@ using Cairn.Monitor.State.Stats;
 
 namespace Cairn.Monitor.State.Health;
 
-/// <summary>PGs that can't serve, lack copies, or hold damage.</summary>
+/// <summary>Reports PGs that can't serve, lack copies, or are damaged.</summary>
 internal static class PgHealth
 {
     // OSDs report everything to a new leader within a report interval or two.

@@ -3,7 +3,7 @@ using Cairn.Maps.Stats;
 
 namespace Cairn.Monitor.State.Health;
 
-/// <summary>Monitors that were to join and did not, and an upgrade that was not brought to its end.</summary>
+/// <summary>Reports monitors that failed to join, and an upgrade that was not finished.</summary>
 internal static class ProgramHealth
 {
     public static void Check(HealthInput input, HealthChecks checks)

@@ -4,7 +4,7 @@ using Cairn.Monitor.State.Stats;
 
 namespace Cairn.Monitor.State.Health;
 
-/// <summary>Bad copies that scrubs found, and whose they are: mostly one disk's.</summary>
+/// <summary>Reports the bad copies that scrubs found, and the OSDs that have them. Mostly they are on one disk.</summary>
 internal static class ScrubHealth
 {
     public static void Check(HealthInput input, HealthChecks checks)

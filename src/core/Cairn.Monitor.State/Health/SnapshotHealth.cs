@@ -7,7 +7,7 @@ namespace Cairn.Monitor.State.Health;
 
 internal static class SnapshotHealth
 {
-    /// <summary>Each takes some four bytes of every full map, and a schedule that nobody bounded adds them without end.</summary>
+    /// <summary>Each snapshot takes about four bytes in every full map, and an unbounded schedule adds them without end.</summary>
     private const int ManyFrom = 100_000;
 
     private const int NamedMax = 10;

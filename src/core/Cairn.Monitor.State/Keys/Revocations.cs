@@ -9,7 +9,7 @@ using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Keys;
 
-/// <summary>Takes keys back: by command, and whenever an OSD, a monitor or a client is removed.</summary>
+/// <summary>Revokes keys, on command and whenever an OSD, a monitor or a client is removed.</summary>
 internal static partial class Revocations
 {
     /// <summary>Every full map carries these entries. Removals may exceed the limit, since they must not fail.</summary>

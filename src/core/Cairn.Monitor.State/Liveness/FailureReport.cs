@@ -2,9 +2,9 @@ using Cairn.Maps;
 
 namespace Cairn.Monitor.State.Liveness;
 
-/// <summary>An OSD says of another that it failed, or did not.</summary>
-/// <param name="ReporterUpFrom">Of the reporter's incarnation.</param>
-/// <param name="UpFrom">Of the incarnation that failed.</param>
-/// <param name="Network">The one of two networks that has failed; empty if it is not only one.</param>
+/// <summary>One OSD's report that another has failed, or has not failed after all.</summary>
+/// <param name="ReporterUpFrom">The epoch in which the reporter came up. It identifies the reporter's incarnation.</param>
+/// <param name="UpFrom">The epoch in which the failed OSD came up. It identifies the incarnation that failed.</param>
+/// <param name="Network">Which of the two networks has failed. It is empty unless exactly one has.</param>
 public sealed record FailureReport(
     OsdId Reporter, Epoch ReporterUpFrom, OsdId Osd, Epoch UpFrom, FailureKind Kind, long FailedForMs, string Network = "");

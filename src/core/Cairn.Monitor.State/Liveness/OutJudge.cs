@@ -9,7 +9,7 @@ public static class OutJudge
 {
     /// <param name="nowMs">By the cluster's own time.</param>
     /// <param name="leadingForMs">
-    /// How long this monitor has led. After a power cut monitors are there before OSDs: these get the whole interval then.
+    /// How long this monitor has been the leader. After a power cut the monitors are back first, so the OSDs then get the whole interval.
     /// </param>
     public static ImmutableArray<OsdMarkOut> Judge(MonitorState state, LivenessOptions options, long nowMs, long leadingForMs)
     {

@@ -3,10 +3,10 @@ using Cairn.Maps;
 
 namespace Cairn.Monitor.State.Liveness;
 
-/// <summary>OSDs that fail together: the buckets of the hierarchy they share.</summary>
+/// <summary>Groups OSDs by the CRUSH buckets that they share, since those OSDs fail together.</summary>
 internal static class Subtrees
 {
-    /// <summary>The bucket of a type that holds the OSD; outside of any, the OSD stands for itself.</summary>
+    /// <summary>Returns the bucket of a type that holds the OSD, or the OSD itself if there is none.</summary>
     public static int DomainOf(OsdMap map, OsdId osd, string type) =>
         map.Crush.FindType(type) is int number && map.Crush.Tree.AncestorOfType(osd.Value, number) is int bucket ? bucket : osd.Value;
 

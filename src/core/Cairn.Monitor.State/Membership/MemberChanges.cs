@@ -3,7 +3,7 @@ using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Membership;
 
-/// <summary>Which changes make another quorum.</summary>
+/// <summary>Recognizes the changes that alter the monitors' membership, and so the quorum.</summary>
 public static class MemberChanges
 {
     /// <summary>

@@ -2,10 +2,12 @@ using Cairn.Maps.Monitors;
 
 namespace Cairn.Monitor.State.Membership;
 
-/// <summary>Whether the monitors may change now: after each change more than half of those that count must be in reach.</summary>
+/// <summary>
+/// Decides whether the membership may change now. After each change, a majority of the voting monitors must be reachable.
+/// </summary>
 public static class MemberJudge
 {
-    /// <param name="inQuorum">Names of the monitors that the leader reaches, itself among them.</param>
+    /// <param name="inQuorum">The names of the monitors that the leader can reach, including itself.</param>
     /// <returns>Why not; null: it may go.</returns>
     public static string? ObjectionToRemoval(MonitorMap monitors, string name, IReadOnlyCollection<string> inQuorum)
     {

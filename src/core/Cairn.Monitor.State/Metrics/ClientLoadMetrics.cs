@@ -4,7 +4,9 @@ using Cairn.Monitor.State.Health;
 
 namespace Cairn.Monitor.State.Metrics;
 
-/// <summary>What the busiest clients do. They are few, because Prometheus pays for every series that it has ever seen.</summary>
+/// <summary>
+/// Exports the load of the busiest clients. It takes only a few, because every series ever seen costs Prometheus resources.
+/// </summary>
 internal static class ClientLoadMetrics
 {
     private const int ClientsMax = 20;

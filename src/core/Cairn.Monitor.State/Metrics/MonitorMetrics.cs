@@ -4,7 +4,7 @@ using Cairn.Monitor.State.Health;
 
 namespace Cairn.Monitor.State.Metrics;
 
-/// <summary>The monitors, as their leader sees them.</summary>
+/// <summary>Exports metrics of the monitors, as their leader sees them.</summary>
 internal static class MonitorMetrics
 {
     public static void AddTo(MetricPage page, HealthInput input, string leader)

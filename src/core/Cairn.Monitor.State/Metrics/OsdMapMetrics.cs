@@ -5,7 +5,7 @@ using Cairn.Monitor.State.Health;
 
 namespace Cairn.Monitor.State.Metrics;
 
-/// <summary>The OSDs by the map, and what they have told the leader. What they count they tell Prometheus themselves.</summary>
+/// <summary>Exports metrics of the OSDs from the map and from their reports. The OSDs export their own counters themselves.</summary>
 internal static class OsdMapMetrics
 {
     public static void AddTo(MetricPage page, HealthInput input, long nowMs)

@@ -5,7 +5,7 @@ using Cairn.Monitor.State.Stats;
 
 namespace Cairn.Monitor.State.Metrics;
 
-/// <summary>The pools: what they hold, what their clients do, and how many of their PGs are in which state.</summary>
+/// <summary>Exports metrics of the pools: what they hold, what their clients do, and how many of their PGs are in which state.</summary>
 internal static class PoolMetrics
 {
     /// <summary>

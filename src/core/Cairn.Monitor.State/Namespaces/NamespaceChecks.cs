@@ -4,10 +4,12 @@ using Cairn.Monitor.State.Applying;
 
 namespace Cairn.Monitor.State.Namespaces;
 
-/// <summary>What must hold before the map may say anything of a namespace: above all, that every OSD that serves minds it.</summary>
+/// <summary>
+/// Checks the preconditions for putting a namespace's state into the map. Above all, every OSD that serves must support it.
+/// </summary>
 internal static class NamespaceChecks
 {
-    // They travel with every full map, and each epoch goes through them.
+    // They are part of every full map, and each epoch iterates over them.
     private const int NamespacesMax = 50_000;
 
     // The same as osd_max_object_namespace_len.

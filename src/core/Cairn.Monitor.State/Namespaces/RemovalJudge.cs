@@ -6,10 +6,12 @@ using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Namespaces;
 
-/// <summary>Finds pools of which every PG has told that the objects of namespaces that go are gone: the map may forget those.</summary>
+/// <summary>
+/// Finds the pools whose PGs have all reported that the objects of removed namespaces are gone. The map may then forget those namespaces.
+/// </summary>
 public static class RemovalJudge
 {
-    /// <param name="viewPgs">Costs something, and is needed only while namespaces go.</param>
+    /// <param name="viewPgs">This is costly, and is needed only while namespaces are being removed.</param>
     public static ImmutableArray<NamespacesRemoved> Judge(OsdMap map, Func<IReadOnlyList<PgView>> viewPgs)
     {
         IReadOnlyList<PgView>? pgs = null;

@@ -7,11 +7,10 @@ using Cairn.Monitor.State.Applying;
 
 namespace Cairn.Monitor.State.Namespaces;
 
-/// <summary>Snapshots that are made and removed with nobody's client running.</summary>
+/// <summary>Handles snapshot schedules, which make and remove snapshots without any client running.</summary>
 /// <remarks>
-/// The leader sees by its wall clock that something is due, and says no more than that: what is made and removed is decided here, by the
-/// entry's
-/// stamp. So it does no harm if two leaders say it.
+/// The leader sees by its wall clock that something is due, and proposes only that. This type decides what to make and remove, by the
+/// entry's timestamp. So it does no harm if two leaders propose it.
 /// </remarks>
 internal static class ScheduleCommands
 {

@@ -3,7 +3,7 @@ using Cairn.Maps.Snapshots;
 
 namespace Cairn.Monitor.State.Namespaces;
 
-/// <summary>Finds schedules by which it is time for a snapshot.</summary>
+/// <summary>Finds the schedules for which a snapshot is due.</summary>
 public static class ScheduleJudge
 {
     /// <param name="unixMs">By the leader's wall clock.</param>

@@ -5,10 +5,12 @@ using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Namespaces;
 
-/// <summary>Finds pools of which every PG has told that it holds nothing of removed snapshots: the map need not say it any more.</summary>
+/// <summary>
+/// Finds the pools whose PGs have all reported that removed snapshots are trimmed. The map may then forget those snapshots.
+/// </summary>
 public static class TrimJudge
 {
-    /// <param name="viewPgs">Costs something, and is needed only while there is something to trim.</param>
+    /// <param name="viewPgs">This is costly, and is needed only while there is something to trim.</param>
     public static ImmutableArray<SnapshotsTrimmed> Judge(OsdMap map, Func<IReadOnlyList<PgView>> viewPgs)
     {
         if (map.SnapshotTrims.IsEmpty)

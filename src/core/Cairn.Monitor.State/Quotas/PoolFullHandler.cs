@@ -4,7 +4,7 @@ using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Quotas;
 
-/// <summary>A pool's quota is used up, or there is room again.</summary>
+/// <summary>Marks a pool as full when its quota is used up, and clears the mark when there is room again.</summary>
 internal static class PoolFullHandler
 {
     public static ChangeResult Apply(Draft draft, PoolFull change)

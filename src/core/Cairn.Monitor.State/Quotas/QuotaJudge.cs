@@ -9,8 +9,8 @@ namespace Cairn.Monitor.State.Quotas;
 /// Has a pool flagged full when its quota is used up, which makes OSDs refuse writes to it, and no longer when there is room again.
 /// </summary>
 /// <remarks>
-/// Source: Ceph documentation, "Pools", "Setting pool quotas": writes go on until the statistics tell, so a quota may be passed by a
-/// little.
+/// Source: Ceph documentation, "Pools", "Setting pool quotas". Writes go on until the statistics show them, so a pool may exceed its quota
+/// a little.
 /// </remarks>
 public static class QuotaJudge
 {

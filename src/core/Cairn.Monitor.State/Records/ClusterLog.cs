@@ -9,8 +9,8 @@ namespace Cairn.Monitor.State.Records;
 /// same, and one that joins has all of it.
 /// </summary>
 /// <remarks>
-/// It has bounds. What there is most of gives way first, its oldest: ten thousand volumes that are attached each night must not drive out
-/// who took an OSD away last month.
+/// The log is bounded. It first drops the oldest records of the most frequent kind. Ten thousand volumes that are attached each night must
+/// not push out the record of who removed an OSD last month.
 /// </remarks>
 public sealed record ClusterLog
 {

@@ -3,7 +3,7 @@ using Action = Cairn.Maps.Commands.Command.ActionOneofCase;
 
 namespace Cairn.Monitor.State.Records;
 
-/// <summary>The words of commands that edit the CRUSH hierarchy.</summary>
+/// <summary>Formats the commands that edit the CRUSH hierarchy as text.</summary>
 internal static class CrushCommandWords
 {
     private const string Prefix = "osd crush ";

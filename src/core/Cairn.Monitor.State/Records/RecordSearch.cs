@@ -2,7 +2,7 @@ using Cairn.Maps.Records;
 
 namespace Cairn.Monitor.State.Records;
 
-/// <summary>Whether somebody who searches the cluster's log means a record.</summary>
+/// <summary>Decides whether a record matches a search of the cluster log.</summary>
 internal static class RecordSearch
 {
     public static bool IsWanted(ClusterRecord record, RecordFilter filter) =>

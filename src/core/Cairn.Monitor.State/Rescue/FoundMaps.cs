@@ -6,7 +6,7 @@ namespace Cairn.Monitor.State.Rescue;
 
 /// <summary>The newest map that an OSD has, after some of those that led to it.</summary>
 /// <param name="Where">"osd.3", for messages.</param>
-/// <param name="Maps">At least one; ascending without gaps.</param>
+/// <param name="Maps">There is at least one, and their epochs ascend without gaps.</param>
 public sealed record FoundMaps(string Where, ImmutableArray<OsdMap> Maps)
 {
     public OsdMap Oldest => Maps[0];

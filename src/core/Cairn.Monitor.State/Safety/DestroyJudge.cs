@@ -7,7 +7,7 @@ namespace Cairn.Monitor.State.Safety;
 /// Whether the data of OSDs may be given up without a question. PGs do not wait for one that is no longer in the map: with it would go what
 /// only it holds, which being out says nothing of.
 /// </summary>
-/// <remarks>Following Ceph, <c>osd safe-to-destroy</c>: only when all PGs are clean without it does nobody need it.</remarks>
+/// <remarks>As with Ceph's <c>osd safe-to-destroy</c>, an OSD is unneeded only when all PGs are clean without it.</remarks>
 public static class DestroyJudge
 {
     public static Verdict Judge(OsdMap map, IEnumerable<OsdId> osds, IEnumerable<PgView> pgs)

@@ -1,10 +1,10 @@
 namespace Cairn.Monitor.State.Safety;
 
-/// <summary>Whether monitors may stop, all of them at once, with more than half of all still there.</summary>
+/// <summary>Decides whether some monitors may all stop at once, and still leave a majority.</summary>
 public static class QuorumJudge
 {
     /// <param name="members">Names of all monitors.</param>
-    /// <param name="inQuorum">Of those that the leader reaches, itself among them.</param>
+    /// <param name="inQuorum">The monitors that the leader can reach, including itself.</param>
     public static Verdict Judge(IReadOnlyCollection<string> members, IEnumerable<string> inQuorum, IReadOnlyCollection<string> stopping)
     {
         string[] present = [.. inQuorum.Order(StringComparer.Ordinal)];

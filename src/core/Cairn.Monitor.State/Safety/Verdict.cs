@@ -2,9 +2,9 @@ using System.Collections.Immutable;
 
 namespace Cairn.Monitor.State.Safety;
 
-/// <summary>Whether something may be done now.</summary>
-/// <param name="Objection">Why not, in one sentence; null: it may.</param>
-/// <param name="Detail">What is concerned, one line each.</param>
+/// <summary>The answer to whether an action is safe now.</summary>
+/// <param name="Objection">The reason against it, in one sentence. It is null if the action is safe.</param>
+/// <param name="Detail">One line for each thing that is affected.</param>
 public sealed record Verdict(string? Objection, ImmutableArray<string> Detail)
 {
     public static Verdict Yes { get; } = new(null, []);

@@ -2,7 +2,7 @@ using Cairn.Maps.Stats;
 
 namespace Cairn.Monitor.State.Stats;
 
-/// <summary>What clients and recovery do, of one pool or of all.</summary>
+/// <summary>The rates of client I/O and recovery, for one pool or for all.</summary>
 public sealed class IoRates
 {
     public RateMeter ReadOps { get; } = new();

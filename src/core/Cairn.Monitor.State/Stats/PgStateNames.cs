@@ -1,6 +1,8 @@
 namespace Cairn.Monitor.State.Stats;
 
-/// <summary>Reads <c>active+undersized+degraded</c>. Few different texts come, very often: each is taken apart once.</summary>
+/// <summary>
+/// Parses states such as <c>active+undersized+degraded</c>. The same few texts arrive very often, so each is parsed only once.
+/// </summary>
 internal sealed class PgStateNames
 {
     private const int KnownMax = 4096;
@@ -8,7 +10,7 @@ internal sealed class PgStateNames
     private readonly Dictionary<string, PgStates> _known = new(StringComparer.Ordinal);
     private readonly Dictionary<string, string> _stale = new(StringComparer.Ordinal);
 
-    /// <summary>The one string of this text, so that each of many PGs need not keep its own.</summary>
+    /// <summary>Interns the text, so that many PGs can share one string.</summary>
     public string Shared(string text) =>
         _known.GetAlternateLookup<ReadOnlySpan<char>>().TryGetValue(text, out string? shared, out _) ? shared : text;
 

@@ -6,9 +6,11 @@ namespace Cairn.Monitor.State.Stats;
 /// <summary>How much more a pool can take.</summary>
 public static class PoolRoom
 {
-    /// <summary>The OSD that fills up first ends the writing: the one with the least room for its share of the pool's PGs.</summary>
+    /// <summary>The pool is full when its first OSD is. That is the OSD with the least room for its share of the pool's PGs.</summary>
     /// <param name="pgs">Those of the pool.</param>
-    /// <returns>Bytes of clients' data, each counted once. Null: not all of the pool's OSDs have told their size, or it has none.</returns>
+    /// <returns>
+    /// The bytes of client data, without replicas. It is null if the pool has no OSDs, or some have not reported their size.
+    /// </returns>
     public static ulong? BytesOf(OsdMap map, ClusterStats stats, IReadOnlyCollection<PgView> pgs)
     {
         Dictionary<OsdId, uint> shares = [];

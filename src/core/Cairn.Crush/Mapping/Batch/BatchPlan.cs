@@ -6,8 +6,8 @@ namespace Cairn.Crush.Mapping.Batch;
 /// <param name="Start">The node each descent begins at.</param>
 /// <param name="Type">The type asked for.</param>
 /// <param name="Count">The count of the step; not positive means relative to the number wanted.</param>
-/// <param name="FirstN">Close ranks, or else keep places.</param>
-/// <param name="ToLeaf">Descend from each item to a device.</param>
+/// <param name="FirstN">Whether the result closes its gaps (firstn), or keeps its positions (indep).</param>
+/// <param name="ToLeaf">Whether the search descends from each chosen item to a device.</param>
 /// <param name="Tries">Descents for a place.</param>
 /// <param name="LeafTries">Descents below an item.</param>
 /// <param name="VaryR">How the attempt number is passed down to the leaf.</param>

@@ -3,7 +3,7 @@ namespace Cairn.Crush.Mapping.Batch;
 /// <summary>Decides whether <see cref="BatchRun"/> can run a rule, and with which settings.</summary>
 internal sealed class BatchPlanner(FlatBuckets buckets, CrushTunables tunables)
 {
-    // More places than any pool has: a rule that asks for more is left to the scalar code.
+    // This is more positions than any pool has. A rule that asks for more is left to the scalar code.
     private const int CountMax = 1024;
 
     public BatchPlan? PlanFor(CrushRule? rule)

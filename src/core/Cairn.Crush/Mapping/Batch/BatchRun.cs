@@ -21,7 +21,7 @@ internal ref struct BatchRun
     private readonly Span<int> _counts;
     private readonly ReadOnlySpan<uint> _reweights;
 
-    // Per lane the buckets chosen so far, where the results hold the devices below them.
+    // The buckets that each lane has chosen so far. The results hold the devices below them.
     private readonly Span<int> _hosts;
     private int _nextInput;
     private int _active;
@@ -159,7 +159,7 @@ internal ref struct BatchRun
         TakeInput(ref lane);
     }
 
-    // A new descent from the top for the lane's replica and number of failures.
+    // Starts a new descent from the top, for the lane's replica and number of failures.
     private readonly void Restart(ref Lane lane)
     {
         lane.InLeaf = false;
@@ -336,7 +336,7 @@ internal ref struct BatchRun
         }
     }
 
-    // The next undecided place, in this round or the next.
+    // Moves to the next undecided position, in this round or the next.
     private void NextPlace(ref Lane lane)
     {
         if (lane.Count > 0)

@@ -17,9 +17,9 @@ internal sealed class BatchTables
 
     public uint[][] Weights { get; }
 
-    /// <summary>From one position's weights to the next's.</summary>
+    /// <summary>The distance from one position's weights to those of the next.</summary>
     public int Stride { get; }
 
-    /// <summary>Infinity for a weight of 0: it loses to all others.</summary>
+    /// <summary>The reciprocals of the weights. A weight of 0 gives infinity, and so loses to all others.</summary>
     public float[] Reciprocals { get; }
 }

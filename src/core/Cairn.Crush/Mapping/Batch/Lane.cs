@@ -1,9 +1,9 @@
 namespace Cairn.Crush.Mapping.Batch;
 
-/// <summary>One input on its way through a rule: what the recursion of the scalar mapper keeps on the stack.</summary>
+/// <summary>The state of one input on its way through a rule. The scalar mapper keeps the same on its stack.</summary>
 internal struct Lane
 {
-    /// <summary>Which of the inputs; -1 when there are no more.</summary>
+    /// <summary>The index of the input, or -1 when there are no more.</summary>
     public int Input;
     public uint X;
 

@@ -8,9 +8,9 @@ namespace Cairn.Crush.Mapping.Batch;
 /// Makes the sixteen straw2 choices of a <see cref="DrawBlock"/> side by side, in vectors of 16 (AVX-512) or 8 (AVX2) lanes.
 /// </summary>
 /// <remarks>
-/// A draw is (2^48 - ln(u)) / weight, the smallest wins. Here it is a float, good to about 2^-22; where the runner-up is nearer than that,
-/// or than the 1 by which the exact integer division may round two draws together, the caller repeats the choice exactly. That is rare,
-/// and it makes the vectors' answer exact.
+/// A draw is (2^48 - ln(u)) / weight, and the smallest wins. Here it is a float, accurate to about 2^-22. The exact integer division may
+/// also make draws equal that differ by 1. If the runner-up is within these errors, the caller repeats the choice exactly. That is rare,
+/// and keeps the vectorized result exact.
 /// </remarks>
 internal static unsafe class Straw2Kernel
 {
@@ -24,7 +24,7 @@ internal static unsafe class Straw2Kernel
 
     /// <param name="block">Input and outcome.</param>
     /// <param name="maxSize">The largest of the bucket sizes.</param>
-    /// <param name="ids">What the hash sees of each item.</param>
+    /// <param name="ids">The id that is hashed for each item.</param>
     /// <param name="reciprocals">1 / weight of each item.</param>
     public static void Run(ref DrawBlock block, int maxSize, int[] ids, float[] reciprocals)
     {
