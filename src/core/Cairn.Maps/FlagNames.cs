@@ -1,6 +1,6 @@
 namespace Cairn.Maps;
 
-/// <summary>Converts between the map's flags and their names.</summary>
+/// <summary>The names of the map's flags, as operators type them.</summary>
 public static class FlagNames
 {
     private static readonly (OsdMapFlags Flag, string Name)[] All =

@@ -2,13 +2,13 @@ using System.Runtime.InteropServices;
 
 namespace Cairn.Objects;
 
-/// <summary>Bytes that are in a file still: a socket can take them from there, and whoever looks at them has them read first.</summary>
+/// <summary>Bytes that are still in a file. A socket can send them from there. Any other use reads them into memory first.</summary>
 public interface IUnreadBytes
 {
-    /// <summary>They are in their array now, and maybe no longer where they were.</summary>
+    /// <summary>Whether the bytes have been read into their array. They may then no longer be in the file.</summary>
     bool IsRead { get; }
 
-    /// <summary>Where they are, one range behind the other, for as long as their buffer is not disposed.</summary>
+    /// <summary>The file ranges that hold the bytes, in order. They are valid until the buffer is disposed.</summary>
     IReadOnlyList<FileRange> Ranges { get; }
 
     /// <summary>Reads the bytes into their array and verifies them, unless that is done already. It may block on the disk.</summary>

@@ -1,6 +1,6 @@
 namespace Cairn.Objects;
 
-/// <summary>Limits of every object, as Ceph's defaults; those of the option's name can be lowered.</summary>
+/// <summary>The limits on every object, with Ceph's defaults. Those that are named after an option can be lowered.</summary>
 public static class ObjectLimits
 {
     /// <summary><c>osd_max_object_size</c>, bytes.</summary>

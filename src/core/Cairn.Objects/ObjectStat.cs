@@ -2,8 +2,8 @@ namespace Cairn.Objects;
 
 /// <summary>What is known of an object without reading its data.</summary>
 /// <remarks>
-/// An object is kept in as many states as its snapshots need: the present one, its head, and older ones, each named by the newest
-/// snapshot that shows it. A state shows the snapshots above <see cref="Since"/>, up to its own.
+/// An object has as many states as its snapshots need. The present one is its head. Each older one is named by the newest snapshot that
+/// shows it. A state serves the snapshots above <see cref="Since"/>, up to its own.
 /// </remarks>
 /// <param name="Size">Bytes of data.</param>
 /// <param name="ModifiedUnixMs">Milliseconds since 1970 UTC, by the primary's clock at the last write.</param>

@@ -1,13 +1,13 @@
 namespace Cairn.Objects;
 
-/// <summary>Names one request for ever: the client (random 64 bits at its start), and its sequence number. A resend keeps it.</summary>
+/// <summary>Identifies a request for ever, by the client's random 64-bit id and a sequence number. A resend keeps the same id.</summary>
 /// <param name="Sender">
-/// Mark of the entity that sent it, which the client does not choose, as an OSD knows it: otherwise one client could pass off its requests
-/// as another's. 0: not known, as of what an older program noted.
+/// A mark of the sending entity as the OSD knows it. The client can't choose it, so it can't pass off its requests as another's. It is 0 if
+/// unknown, as in what older programs recorded.
 /// </param>
 public readonly record struct RequestId(ulong Client, ulong Sequence, uint Sender = 0)
 {
-    /// <summary>Whether this is the other, sent again, as far as is known.</summary>
+    /// <summary>Whether this is a resend of the other request, as far as is known.</summary>
     public bool IsAgain(RequestId other) =>
         Client == other.Client && Sequence == other.Sequence && (Sender == other.Sender || Sender == 0 || other.Sender == 0);
 

@@ -1,6 +1,6 @@
 namespace Cairn.Objects;
 
-/// <summary>How to tell the object that begins a file which lies over several. <c>objects.proto</c> has the whole format.</summary>
+/// <summary>Recognizes the first object of a file that is striped over several. <c>objects.proto</c> describes the whole format.</summary>
 public static class StripedFiles
 {
     /// <summary>The xattr of a file's first object that says where the others are. No other object has it.</summary>

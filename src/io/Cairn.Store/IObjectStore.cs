@@ -5,10 +5,12 @@ using Cairn.Store.Reading;
 
 namespace Cairn.Store;
 
-/// <summary>One disk's objects. Thread-safe; the transactions of one PG come from one thread at a time.</summary>
+/// <summary>
+/// Stores the objects of one disk. It is thread-safe, but the transactions of one PG must come from one thread at a time.
+/// </summary>
 public interface IObjectStore : IObjectCatalog, IAsyncDisposable
 {
-    /// <summary>Smaller writes are copied when they are submitted, larger ones may be written from where they lie.</summary>
+    /// <summary>Smaller writes are copied when they are submitted. Larger ones may be written straight from the caller's buffer.</summary>
     const int LentBytesMin = 16 << 10;
 
     /// <summary>The cluster and OSD this store belongs to, as written by mkfs.</summary>

@@ -6,7 +6,9 @@ namespace Cairn.Store;
 /// </summary>
 public interface IReadArrays
 {
-    /// <summary>A pinned array, with at least <paramref name="length"/> bytes and a block more from a block's boundary on.</summary>
+    /// <summary>
+    /// Returns a pinned array. From a block boundary on, it has room for <paramref name="length"/> bytes and one more block.
+    /// </summary>
     /// <returns>The array, and where in it that boundary is.</returns>
     (byte[] Array, int Start) Rent(int length);
 

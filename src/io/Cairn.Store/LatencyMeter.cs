@@ -8,7 +8,7 @@ namespace Cairn.Store;
 /// </summary>
 public sealed class LatencyMeter
 {
-    /// <summary>The newest are enough for a median.</summary>
+    /// <summary>This many of the newest samples are enough for a median.</summary>
     private const int Kept = 128;
 
     private readonly uint[] _newestUs = new uint[Kept];

@@ -1,4 +1,4 @@
 namespace Cairn.Store;
 
-/// <summary>The directory is no store, is of another format version, or already has a store where a new one should go.</summary>
+/// <summary>The directory is not a store, has another format version, or already holds a store where a new one should be created.</summary>
 public sealed class StoreFormatException(string message, Exception? inner = null) : IOException(message, inner);

@@ -3,8 +3,8 @@ using System.Text;
 
 namespace Cairn.Objects.Binary;
 
-/// <summary>Reads what <see cref="ByteWriter"/> wrote, and believes none of it.</summary>
-/// <exception cref="MalformedDataException">From any method: the bytes are not an encoder's.</exception>
+/// <summary>Reads what <see cref="ByteWriter"/> wrote, and treats all of it as untrusted.</summary>
+/// <exception cref="MalformedDataException">Any method throws this if the bytes are malformed.</exception>
 public ref struct ByteReader(ReadOnlySpan<byte> data)
 {
     private static readonly UTF8Encoding StrictUtf8 = new(encoderShouldEmitUTF8Identifier: false, throwOnInvalidBytes: true);

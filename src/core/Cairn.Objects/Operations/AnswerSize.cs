@@ -1,6 +1,6 @@
 namespace Cairn.Objects.Operations;
 
-/// <summary>How many bytes operations return. Who bounds what is under way has to reckon with them before they are read.</summary>
+/// <summary>Estimates how many bytes operations return. Limits on memory in flight must count those bytes before they are read.</summary>
 public static class AnswerSize
 {
     /// <summary>Objects are seldom larger.</summary>
@@ -9,7 +9,7 @@ public static class AnswerSize
     internal const int Names = 64 << 10;
     internal const int Ranges = 4 << 10;
 
-    /// <summary>A guess, from the steps alone.</summary>
+    /// <summary>Estimates the size from the steps alone.</summary>
     public static long Guess(IReadOnlyList<ObjectOp> steps)
     {
         long bytes = 0;

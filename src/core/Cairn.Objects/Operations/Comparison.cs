@@ -1,6 +1,6 @@
 namespace Cairn.Objects.Operations;
 
-/// <summary>How a stored value must compare with the one given: the stored one first. The numbers are on the wire.</summary>
+/// <summary>How a stored value must compare with a given one. The stored value is the left operand. The numbers are on the wire.</summary>
 public enum Comparison : byte
 {
     Equal = 1,

@@ -9,7 +9,7 @@ namespace Cairn.Objects.Operations;
 /// <remarks>Buffers are lent: they stay untouched until the operation is answered.</remarks>
 public abstract record ObjectOp
 {
-    /// <summary>How messages call this kind of step.</summary>
+    /// <summary>The name of this kind of step in messages.</summary>
     public abstract string Kind { get; }
 
     public abstract StepTraits Traits { get; }

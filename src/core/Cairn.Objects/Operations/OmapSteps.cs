@@ -2,10 +2,10 @@ namespace Cairn.Objects.Operations;
 
 public sealed record OmapSetOp(IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> Values) : ObjectOp
 {
-    /// <summary>A full cluster takes no more at once of what is to make room.</summary>
+    /// <summary>A full cluster accepts at most this much in a step that is meant to free space.</summary>
     private const int RoomBytesMax = 4096;
 
-    /// <summary>It notes what is to be removed next.</summary>
+    /// <summary>Whether the step helps to free space, by recording what is to be removed next.</summary>
     public bool IsToMakeRoom { get; init; }
 
     public override string Kind => "omap-set";

@@ -3,7 +3,7 @@ using Cairn.Maps;
 namespace Cairn.Objects.Operations;
 
 /// <summary>A client's request to the primary of a PG.</summary>
-/// <param name="Object">Null for operations on the PG (listing).</param>
+/// <param name="Object">It is null for operations on the PG as a whole, such as listing.</param>
 /// <param name="MapEpoch">The map by which the client chose the primary.</param>
 public sealed record OsdOp(RequestId Id, PgId Pg, ObjectId? Object, Epoch MapEpoch, IReadOnlyList<ObjectOp> Steps)
 {

@@ -1,6 +1,6 @@
 namespace Cairn.Objects.Operations;
 
-/// <summary>What others than its executor must know of a kind of step.</summary>
+/// <summary>The properties of a kind of step that code other than its executor needs to know.</summary>
 [Flags]
 public enum StepTraits
 {

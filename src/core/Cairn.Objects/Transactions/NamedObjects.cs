@@ -1,6 +1,6 @@
 namespace Cairn.Objects.Transactions;
 
-/// <summary>The objects a transaction has named, in order: nearly always one, which then costs no list.</summary>
+/// <summary>The objects that a transaction has named, in order. There is nearly always just one, and then no list is allocated.</summary>
 internal struct NamedObjects
 {
     private ObjectId? _first;

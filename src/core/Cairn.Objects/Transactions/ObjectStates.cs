@@ -5,7 +5,7 @@ namespace Cairn.Objects.Transactions;
 /// <summary>An object with the older states of it that are kept for snapshots.</summary>
 public static class ObjectStates
 {
-    /// <summary>The object's states, newest first; none if it is not there.</summary>
+    /// <summary>Returns the object's states, newest first. There are none if the object does not exist.</summary>
     /// <param name="head">The object.</param>
     public static IEnumerable<(ObjectId Id, ObjectStat Stat)> List(IObjectCatalog catalog, PgId pg, ObjectId head)
     {

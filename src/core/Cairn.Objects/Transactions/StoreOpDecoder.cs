@@ -4,7 +4,7 @@ using Cairn.Objects.Binary;
 namespace Cairn.Objects.Transactions;
 
 /// <summary>Decodes the operations of one transaction; the reverse of <see cref="StoreOpEncoder"/>.</summary>
-/// <param name="data">The data of the next write, by its length.</param>
+/// <param name="data">Supplies the data of the next write, given its length.</param>
 internal struct StoreOpDecoder(Func<int, ReadOnlyMemory<byte>> data)
 {
     private NamedObjects _named;

@@ -8,7 +8,7 @@ public sealed class StoreTransaction
 
     public IReadOnlyList<StoreOp> Ops => _ops;
 
-    /// <summary>For loops over the operations that allocate nothing.</summary>
+    /// <summary>Lets a loop run over the operations without allocating.</summary>
     public List<StoreOp>.Enumerator GetEnumerator() => _ops.GetEnumerator();
 
     public bool IsEmpty => _ops.Count == 0;

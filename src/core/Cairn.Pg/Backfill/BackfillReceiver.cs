@@ -6,7 +6,7 @@ using Cairn.Pg.Peering;
 
 namespace Cairn.Pg.Backfill;
 
-/// <summary>The side of the copy that is filled: tells what it holds, removes what it should not, remembers how far it got.</summary>
+/// <summary>The target's side of backfill. It reports what it holds, removes what it should not have, and records its progress.</summary>
 internal sealed class BackfillReceiver(PgContext pg)
 {
     public void OnScan(OsdId from, BackfillScan message)

@@ -6,8 +6,8 @@ using Cairn.Pg.Writes;
 
 namespace Cairn.Pg.Backfill;
 
-/// <summary>The copies being filled in this interval. One that was held up goes on where it was.</summary>
-/// <param name="mayGoOn">False while it is held up: nothing new is begun.</param>
+/// <summary>The backfills of this interval. One that was paused continues where it stopped.</summary>
+/// <param name="mayGoOn">It is false while backfill is paused. Nothing new is started then.</param>
 internal sealed class BackfillTasks(
     PgContext pg, ObjectGates gates, Replication replication, ObjectRecoveries recoveries, RecoveryOrder order, Func<bool> mayGoOn)
 {

@@ -6,10 +6,10 @@ using Cairn.Pg.Recovery;
 
 namespace Cairn.Pg.Clients;
 
-/// <summary>Data that operations need from the disk, and what becomes of those whose copy here can't be read.</summary>
+/// <summary>Reads the data that operations need from the disk, and handles those whose local copy can't be read.</summary>
 internal sealed class ObjectReads(PgContext pg, RecoveryOrder recovery)
 {
-    /// <param name="then">Gets why it can't be read, or null, and the data.</param>
+    /// <param name="then">Receives the error, or null if there is none, and the data.</param>
     public void Fetch(ObjectId id, OpOutcome outcome, Action<string?, FetchedData> then)
     {
         var extents = new ReadOnlyMemory<byte>[outcome.Needs.Count];

@@ -2,7 +2,7 @@ using Cairn.Objects.Operations;
 
 namespace Cairn.Pg.Clients;
 
-/// <summary>What clients have had of the PG since this copy of it was loaded.</summary>
+/// <summary>Counts the clients' I/O since this copy of the PG was loaded.</summary>
 internal sealed class OpCounts
 {
     private bool _haveGrown;

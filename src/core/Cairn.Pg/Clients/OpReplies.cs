@@ -8,7 +8,7 @@ using Cairn.Pg.Writes;
 
 namespace Cairn.Pg.Clients;
 
-/// <summary>Answers to clients, those to requests that were carried out before among them.</summary>
+/// <summary>Builds the replies to clients, including those to resent requests that were already applied.</summary>
 internal sealed class OpReplies(PgContext pg, Replication replication)
 {
     public void Send(WaitingOp op, OpStatus status, Eversion version, IReadOnlyList<StepResult> results, string message) =>

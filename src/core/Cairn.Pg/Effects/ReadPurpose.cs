@@ -1,6 +1,6 @@
 namespace Cairn.Pg.Effects;
 
-/// <summary>For whom data is read: the shell shares its disk between them by weight.</summary>
+/// <summary>Says for whom data is read. The shell shares the disk between these purposes by weight.</summary>
 public enum ReadPurpose
 {
     /// <summary>A client waits for it.</summary>

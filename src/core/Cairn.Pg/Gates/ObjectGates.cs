@@ -7,7 +7,9 @@ namespace Cairn.Pg.Gates;
 /// The objects somebody is at: operations on one part of an object run in the order they came; those on others, or on different objects,
 /// don't wait for each other.
 /// </summary>
-/// <param name="tryRun">Begins an operation before which none waits for the same part; false if it must go on waiting.</param>
+/// <param name="tryRun">
+/// Tries to start an operation that has no earlier one waiting for the same range. It returns false if it must keep waiting.
+/// </param>
 internal sealed class ObjectGates(PgContext pg, Func<WaitingOp, ObjectId, ObjectGate, bool> tryRun)
 {
     private const int SparesMax = 64;

@@ -1,14 +1,14 @@
 namespace Cairn.Pg.Healing;
 
-/// <summary>What an active primary is busy with besides its clients.</summary>
+/// <summary>The background work of an active primary.</summary>
 internal enum RecoveryWork
 {
     None,
 
-    /// <summary>By the log: objects in missing sets.</summary>
+    /// <summary>Recovers the objects in the missing sets, by the log.</summary>
     Recovery,
 
-    /// <summary>By scan: copies that are not filled.</summary>
+    /// <summary>Backfills incomplete copies, by scanning the objects.</summary>
     Backfill,
 
     /// <summary>Backfill is complete, and the primary is asking the monitor to let the up set serve.</summary>

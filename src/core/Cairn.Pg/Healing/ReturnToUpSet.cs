@@ -4,12 +4,12 @@ using Cairn.Pg.Peering;
 
 namespace Cairn.Pg.Healing;
 
-/// <summary>Once all copies are filled, the monitor is asked to end the <c>pg_temp</c>: the up set serves from then on.</summary>
+/// <summary>Asks the monitor to clear <c>pg_temp</c> once all backfills are done. The up set serves from then on.</summary>
 internal sealed class ReturnToUpSet(PgContext pg)
 {
     private long _askedAtMs;
 
-    /// <summary>Another set would serve the PG better than the acting one.</summary>
+    /// <summary>Whether another set of OSDs would serve the PG better than the acting set.</summary>
     public bool IsNeeded => WantedActing() is { } wanted && !wanted.IsServedBy(pg.Interval);
 
     public void Ask()

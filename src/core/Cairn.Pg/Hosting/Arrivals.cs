@@ -1,12 +1,12 @@
 namespace Cairn.Pg.Hosting;
 
-/// <summary>What came for a PG from outside: the shell's own, with what it needs to go on.</summary>
+/// <summary>Something that arrived for a PG. The shell defines the type, and keeps in it what it needs to continue.</summary>
 public interface IArrival
 {
     /// <summary>Bytes of data that it keeps in memory.</summary>
     int Bytes { get; }
 
-    /// <summary>Its sender sends it again if it gets no answer: it may be dropped when too much waits.</summary>
+    /// <summary>Whether the sender resends it when no answer comes. If so, it may be dropped when too much is waiting.</summary>
     bool IsSentAgain { get; }
 }
 

@@ -8,7 +8,7 @@ public class HostedPg(PlacementGroup group)
 {
     public PlacementGroup Group { get; } = group;
 
-    /// <summary>There may be something that it has to be told before anything else: a map, or how much room the store has.</summary>
+    /// <summary>Whether the PG may have to be told something first, such as a new map or how much room the store has.</summary>
     public bool IsBehind { get; internal set; }
 
     /// <summary>The newest epoch that the PG was fed.</summary>

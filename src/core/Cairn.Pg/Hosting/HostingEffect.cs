@@ -6,10 +6,10 @@ namespace Cairn.Pg.Hosting;
 /// <summary>Something that a shard must do beside the effects of its PGs.</summary>
 public abstract record HostingEffect;
 
-/// <summary>It has waited: take it as if it came only now.</summary>
+/// <summary>Handles something that had to wait, as if it had just arrived.</summary>
 public sealed record ArriveAgain(IArrival Arrival) : HostingEffect;
 
-/// <summary>Somebody has a map of this epoch: get the maps up to it.</summary>
+/// <summary>Fetches the maps up to this epoch, because somebody else has it already.</summary>
 public sealed record WantMap(Epoch Epoch) : HostingEffect;
 
 /// <summary>

@@ -5,7 +5,7 @@ namespace Cairn.Pg.Hosting;
 /// <summary>
 /// The newest maps that an OSD keeps, by epoch, without gaps: PGs are fed from them, and some messages are a few epochs old.
 /// </summary>
-/// <param name="max">More than these go as newer ones come.</param>
+/// <param name="max">The most maps to keep. Older ones are dropped as newer ones arrive.</param>
 public sealed class KeptMaps(int max)
 {
     private const int TrimmedByAdd = 2;

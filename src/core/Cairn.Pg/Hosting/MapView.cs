@@ -2,7 +2,7 @@ using Cairn.Maps;
 
 namespace Cairn.Pg.Hosting;
 
-/// <summary>A map, and what of it concerns one OSD: the PGs whose up or acting set it is in.</summary>
+/// <summary>A map, with the PGs whose up or acting set includes one OSD.</summary>
 public sealed record MapView(OsdMap Map, IReadOnlyList<(PgId Pg, PgMapping Mapping)> Mine)
 {
     private ClusterMapping? All { get; init; }

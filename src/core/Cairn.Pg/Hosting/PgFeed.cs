@@ -8,7 +8,7 @@ namespace Cairn.Pg.Hosting;
 /// Brings the PGs of a shard to where the map is. However a PG came here, one rule does it: it is fed each epoch that it has not seen, is
 /// told how much room the store has, and then to act.
 /// </summary>
-/// <param name="findMap">A map that the OSD keeps; null if it does not.</param>
+/// <param name="findMap">Returns a map that the OSD keeps, or null if it lacks it.</param>
 internal sealed class PgFeed<THost>(OsdId whoami, Func<Epoch, OsdMap?> findMap)
     where THost : HostedPg
 {

@@ -6,7 +6,7 @@ namespace Cairn.Pg.Hosting;
 /// The shards that an OSD's PGs are spread over, and how far each has got. A PG that splits may have children on other shards: until those
 /// have them, nobody may say that such a child is not here.
 /// </summary>
-/// <remarks>Each number has one writer, its shard; any thread may read it. So shards tell each other without a lock.</remarks>
+/// <remarks>Only its own shard writes each number, and any thread may read it. So shards need no lock to share them.</remarks>
 public sealed class PgShards(int count)
 {
     private readonly Progress[] _shards = [.. Enumerable.Range(0, count).Select(static _ => new Progress())];

@@ -2,7 +2,9 @@ using Cairn.Objects;
 
 namespace Cairn.Pg.Info;
 
-/// <summary>How far a copy is filled: it holds every object up to and including this one. <see cref="Complete"/> is a whole copy.</summary>
+/// <summary>
+/// Marks the progress of backfill: the copy has every object up to and including this one. <see cref="Complete"/> marks a whole copy.
+/// </summary>
 /// <remarks>Source: Ceph, <c>last_backfill</c>.</remarks>
 public readonly record struct BackfillCursor : IComparable<BackfillCursor>
 {

@@ -6,7 +6,7 @@ namespace Cairn.Pg.Info;
 /// <remarks>Source: Ceph, <c>pg_history_t</c>.</remarks>
 public sealed record PgHistory
 {
-    /// <summary>OSDs' clocks may differ by so much. A scrub dated later was dated by a clock that went wrong.</summary>
+    /// <summary>OSDs' clocks may differ by this much. A scrub dated further in the future comes from a wrong clock.</summary>
     private const long SkewMaxMs = 3_600_000;
 
     /// <summary>0 is a PG that is new.</summary>

@@ -3,7 +3,7 @@ using Cairn.Objects;
 
 namespace Cairn.Pg.Info;
 
-/// <summary>One copy of a PG in a few numbers: how far it got, and what it knows of the PG's past.</summary>
+/// <summary>Summarizes one copy of a PG: how far its log goes, and what it knows of the PG's history.</summary>
 /// <remarks>Source: Ceph, <c>pg_info_t</c>.</remarks>
 public sealed record PgInfo
 {

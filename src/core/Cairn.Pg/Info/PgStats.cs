@@ -4,7 +4,7 @@ using Cairn.Objects;
 
 namespace Cairn.Pg.Info;
 
-/// <summary>What the primary tells the cluster of its PG.</summary>
+/// <summary>The statistics that the primary reports for its PG.</summary>
 public sealed record PgStats
 {
     public required PgId Pg { get; init; }

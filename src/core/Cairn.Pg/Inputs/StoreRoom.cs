@@ -6,9 +6,9 @@ public enum StoreRoom
     /// <summary>All.</summary>
     Enough = 0,
 
-    /// <summary>Not for copies that are made anew here: <c>backfillfull_ratio</c>.</summary>
+    /// <summary>There is no room for backfill (<c>backfillfull_ratio</c>).</summary>
     BackfillFull = 1,
 
-    /// <summary>For nothing more, be it from clients or from other copies; removing works.</summary>
+    /// <summary>There is no room for more data from clients or from other copies. Removing still works.</summary>
     Full = 2,
 }

@@ -6,7 +6,7 @@ namespace Cairn.Pg.Intervals;
 /// <summary>A stretch of epochs in which the same OSDs, in the same roles, served the PG.</summary>
 public sealed record Interval(Epoch Since, ImmutableArray<OsdId> Up, OsdId UpPrimary, ImmutableArray<OsdId> Acting, OsdId Primary)
 {
-    /// <summary>OSDs that act: a place in <see cref="Acting"/> may be empty.</summary>
+    /// <summary>The number of acting OSDs. Empty positions in <see cref="Acting"/> don't count.</summary>
     public int ActingCount
     {
         get

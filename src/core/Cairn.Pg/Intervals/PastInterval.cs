@@ -8,7 +8,7 @@ namespace Cairn.Pg.Intervals;
 public sealed record PastInterval(
     Epoch First, Epoch Last, ImmutableArray<OsdId> Up, ImmutableArray<OsdId> Acting, OsdId Primary, bool MaybeWentRw)
 {
-    /// <summary>The maps of these epochs are gone: any OSD may have served the PG, in any number of intervals.</summary>
+    /// <summary>Whether the maps of these epochs are gone. Any OSD may then have served the PG, in any number of intervals.</summary>
     public bool IsUnknown => MaybeWentRw && Acting.IsEmpty;
 
     public static PastInterval Unknown(Epoch first, Epoch last) => new(first, last, [], [], OsdId.Nobody, MaybeWentRw: true);

@@ -3,13 +3,17 @@ using Cairn.Maps;
 
 namespace Cairn.Pg.Intervals;
 
-/// <summary>Who must be heard before the PG may go on: everyone of now, and of each past interval that may have taken writes.</summary>
-/// <param name="Probe">Up, and asked for its info. Sorted.</param>
-/// <param name="BlockedBy">Down, and without them an interval has no member left that could tell of its writes. Sorted.</param>
+/// <summary>
+/// The OSDs that peering must hear from: the current ones, and those of each past interval that may have accepted writes.
+/// </summary>
+/// <param name="Probe">The OSDs that are up, and are asked for their info. They are sorted.</param>
+/// <param name="BlockedBy">
+/// The down OSDs that block peering, because no other member of an interval can report its writes. They are sorted.
+/// </param>
 /// <remarks>
-/// Source: Ceph, <c>PeeringState::build_prior</c>. One survivor of an interval is enough: a write was acknowledged by all its members.
-/// Unlike in Ceph, a member may have had no more of a write than its log entry, if it lacked the object. Were the PG to go on with such
-/// members alone, the others would undo what they had changed of the object since, and nobody would have it any more.
+/// Source: Ceph, <c>PeeringState::build_prior</c>. One survivor of an interval is enough, because all its members acknowledged each write.
+/// Unlike in Ceph, a member that lacked an object may have only the log entry of a write. If the PG went on with such members alone, the
+/// others would roll back their later changes to the object, and nobody would have it any more.
 /// </remarks>
 internal sealed record PriorSet(ImmutableSortedSet<OsdId> Probe, ImmutableSortedSet<OsdId> BlockedBy)
 {

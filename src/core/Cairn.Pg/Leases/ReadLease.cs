@@ -9,9 +9,9 @@ namespace Cairn.Pg.Leases;
 /// recently; a replica remembers how long the lease may last; a new primary waits it out unless the holder itself has spoken since.
 /// </summary>
 /// <remarks>
-/// Source: Ceph, <c>readable_until</c> and <c>prior_readable_until_ub</c>. Only durations cross the network, and each OSD counts them on
-/// its own monotonic clock from an instant that errs to the safe side: the holder from sending the request, the others from its receipt.
-/// Unlike Ceph's, a lease is renewed only while reads come, so an idle PG costs nothing and the lease can be short.
+/// Source: Ceph, <c>readable_until</c> and <c>prior_readable_until_ub</c>. Only durations cross the network, and each OSD measures them on
+/// its own monotonic clock. To be safe, the holder counts from sending the request, and the others count from receiving it. Unlike in Ceph,
+/// a lease is renewed only while reads arrive. So an idle PG costs nothing, and the lease can be short.
 /// </remarks>
 /// <param name="areReadsWaiting">Tells whether clients are waiting for the lease.</param>
 /// <param name="onReadable">Called when the lease is held and waiting reads can proceed.</param>

@@ -1,6 +1,6 @@
 namespace Cairn.Pg.Log;
 
-/// <summary>Unites what several changes touched of one object.</summary>
+/// <summary>Computes the union of the parts of one object that several changes touched.</summary>
 internal sealed class ChangeUnion
 {
     private readonly List<DataRange> _data = [];

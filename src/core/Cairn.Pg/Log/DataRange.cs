@@ -2,7 +2,7 @@ namespace Cairn.Pg.Log;
 
 /// <summary>Bytes of an object's data.</summary>
 /// <param name="From">The first.</param>
-/// <param name="To">Behind the last. <see cref="NoEnd"/>: wherever the object ends.</param>
+/// <param name="To">The exclusive end of the range. <see cref="NoEnd"/> means the end of the object.</param>
 public readonly record struct DataRange(ulong From, ulong To)
 {
     public const ulong NoEnd = ulong.MaxValue;

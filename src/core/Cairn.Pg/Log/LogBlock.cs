@@ -4,10 +4,10 @@ using System.Runtime.InteropServices;
 
 namespace Cairn.Pg.Log;
 
-/// <summary>A stretch of <see cref="LogSlots"/>, and of those that are log entries what does not fit a slot, as bytes.</summary>
+/// <summary>A block of <see cref="LogSlots"/>. It also holds, as bytes, the parts of log entries that don't fit a slot.</summary>
 /// <remarks>
-/// An OSD's PGs take turns, and each finds its log gone from the processor's caches. So an entry is added without a look at anything but
-/// this object and the places that are written: not at the headers of arrays, which have their lengths.
+/// An OSD's PGs take turns, so each finds that its log has left the processor's caches. Adding an entry therefore touches only this object
+/// and the memory that is written. It avoids even the arrays' headers, which hold their lengths.
 /// </remarks>
 internal sealed class LogBlock : IBufferWriter<byte>
 {

@@ -1,6 +1,6 @@
 namespace Cairn.Pg.Log;
 
-/// <summary>What can come up when a log is merged: for people, and to know that tests have met each.</summary>
+/// <summary>The cases that can occur when a log is merged. They serve diagnostics, and show that tests have covered each.</summary>
 [Flags]
 internal enum LogMergeCases
 {
@@ -9,7 +9,7 @@ internal enum LogMergeCases
     /// <summary>The authoritative log reaches further back.</summary>
     OlderEntries = 1 << 0,
 
-    /// <summary>Requests older than both logs that were not known here.</summary>
+    /// <summary>The other log knew of requests that are older than both logs, and were not known here.</summary>
     Dups = 1 << 1,
 
     /// <summary>An object was changed elsewhere, and is now missing here.</summary>

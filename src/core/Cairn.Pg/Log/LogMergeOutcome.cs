@@ -2,7 +2,7 @@ using Cairn.Objects;
 
 namespace Cairn.Pg.Log;
 
-/// <summary>What a merge changed, for the store.</summary>
+/// <summary>What a merge changed, and so has to be stored.</summary>
 internal sealed class LogMergeOutcome
 {
     /// <summary>Where the two logs last agreed.</summary>

@@ -6,10 +6,10 @@ namespace Cairn.Pg.Log;
 /// <summary>
 /// A stretch of a PG log as sent to a peer: what came after <paramref name="Tail"/>, up to and including <paramref name="Head"/>.
 /// </summary>
-/// <param name="Dups">Requests older than the entries, to recognise resends.</param>
+/// <param name="Dups">The requests that are older than the entries. They serve to recognise resends.</param>
 public sealed record LogSegment(Eversion Tail, Eversion Head, IReadOnlyList<LogEntry> Entries, IReadOnlyList<DupEntry> Dups)
 {
-    /// <summary>No request of later than this was forgotten, by the sender's wall clock; 0: none at all.</summary>
+    /// <summary>No request newer than this has been forgotten, by the sender's wall clock. It is 0 if none has been forgotten.</summary>
     /// <remarks>This is for older releases, which don't know <see cref="Ages"/>.</remarks>
     public long ForgottenUnixMs { get; init; }
 

@@ -4,9 +4,9 @@ using Cairn.Objects.Operations;
 
 namespace Cairn.Pg.Log;
 
-/// <summary>A remembered request in 48 bytes; while its entry is in the log, also where in its block the rest of the entry is.</summary>
+/// <summary>A remembered request, in 48 bytes. While its entry is in the log, the slot also says where the rest is in its block.</summary>
 /// <param name="at">Where the rest begins, for an entry.</param>
-/// <param name="older">How many slots before this one the next is whose request falls into the same bucket.</param>
+/// <param name="older">How many slots back the previous request of the same hash bucket is.</param>
 internal readonly struct LogSlot(DupEntry dup, LogEntryKind kind, int at, uint older)
 {
     public const int Bytes = 48;

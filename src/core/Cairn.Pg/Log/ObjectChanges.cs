@@ -6,7 +6,7 @@ namespace Cairn.Pg.Log;
 /// What of an object changed, from one version to another. A copy that has the older version needs no more than this, and the object's
 /// size, to have the newer one.
 /// </summary>
-/// <param name="data">In order, apart from each other.</param>
+/// <param name="data">The ranges are sorted, and don't touch each other.</param>
 /// <param name="hasXattrs">Some xattr changed.</param>
 /// <param name="hasOmap">Some omap entry changed.</param>
 public sealed class ObjectChanges(IReadOnlyList<DataRange> data, bool hasXattrs, bool hasOmap) : IEquatable<ObjectChanges>

@@ -1,8 +1,8 @@
 namespace Cairn.Pg.Log;
 
-/// <summary>How long ago requests were carried out, at least: what copies of a PG tell each other, and what a store keeps.</summary>
-/// <param name="UpTo">Those of the log up to this <see cref="Objects.Eversion.Version"/>; 0: all that the log has forgotten.</param>
-/// <param name="AgeMs">
-/// When this was said or stored. The time that it took to get here is not in it, nor that in which an OSD was off.
+/// <summary>A lower bound on how long ago requests were applied. Copies of a PG exchange these, and the store keeps them.</summary>
+/// <param name="UpTo">
+/// It covers the log's requests up to this <see cref="Objects.Eversion.Version"/>. 0 means all that the log has forgotten.
 /// </param>
+/// <param name="AgeMs">The age when this was sent or stored. It excludes the time in transit, and the time that an OSD was off.</param>
 public readonly record struct RequestAge(ulong UpTo, long AgeMs);

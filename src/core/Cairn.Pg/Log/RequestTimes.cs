@@ -7,9 +7,9 @@ namespace Cairn.Pg.Log;
 /// out if it was first sent after all that the log has forgotten.
 /// </summary>
 /// <remarks>
-/// No wall clock takes part, since that of a primary that died may have been wrong. Each copy notes by its own monotonic clock
-/// when it learned of a version, which is after the change was made; copies tell each other ages. So every error makes requests
-/// look younger, and one in doubt is refused.
+/// No wall clock is used, since that of a dead primary may have been wrong. Each copy notes by its own monotonic clock when it learned of a
+/// version, which is after the change was made. Copies exchange only ages. So every error makes a request look younger, and a doubtful
+/// request is refused.
 /// </remarks>
 internal sealed class RequestTimes
 {

@@ -3,10 +3,10 @@ using Cairn.Pg.Peering;
 
 namespace Cairn.Pg.Messages;
 
-/// <summary>Lets a message in if it is of the present interval, and takes it to the part it concerns.</summary>
+/// <summary>Accepts a message if it belongs to the current interval, and passes it to the part of the PG that handles it.</summary>
 internal sealed class MessageRouter(PgCore pg)
 {
-    /// <summary>Messages that came before the interval has begun here: peers send again what is dropped.</summary>
+    /// <summary>At most this many messages wait for their interval to begin here. Peers resend those that are dropped.</summary>
     private const int WaitingMax = 4096;
 
     private readonly Queue<(OsdId From, PgMessage Message)> _waiting = [];

@@ -4,12 +4,12 @@ using Cairn.Pg.Log;
 
 namespace Cairn.Pg.Messages;
 
-/// <summary>Where in an object a transfer stands: data up to an offset, then omap up to a key.</summary>
+/// <summary>The progress of an object's transfer: data up to an offset, then omap up to a key.</summary>
 public sealed record TransferCursor(ulong DataOffset, bool DataDone, string? OmapAfter)
 {
     public static TransferCursor Start { get; } = new(0, false, null);
 
-    /// <summary>Which state of the object is transferred, by its snapshot. 0 at the start: whichever comes first.</summary>
+    /// <summary>The snapshot of the state that is being transferred. At the start it is 0, which means the first state.</summary>
     public ulong State { get; init; }
 }
 

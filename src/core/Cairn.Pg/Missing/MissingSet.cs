@@ -3,12 +3,12 @@ using Cairn.Pg.Log;
 
 namespace Cairn.Pg.Missing;
 
-/// <summary>The objects that a copy's log knows newer than the copy has them.</summary>
+/// <summary>The objects for which a copy's log has a newer version than its store.</summary>
 internal sealed class MissingSet
 {
     private readonly SortedDictionary<ObjectId, MissingItem> _items = [];
 
-    // A version belongs to one object, so it orders them: the oldest change is recovered first, as the log has it.
+    // Each version belongs to one object, so versions order the objects. The oldest change is recovered first.
     private readonly SortedDictionary<Eversion, ObjectId> _byNeed = [];
 
     public MissingSet()

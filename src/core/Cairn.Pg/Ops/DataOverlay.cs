@@ -8,7 +8,7 @@ internal sealed class DataOverlay
 {
     private readonly List<Change> _changes = [];
 
-    // Stored bytes from here on are gone, whatever grew over them since.
+    // The stored bytes from this offset on were truncated. They stay gone even if the object has grown again.
     private ulong _storedEnd;
 
     public void Reset(ulong storedSize)

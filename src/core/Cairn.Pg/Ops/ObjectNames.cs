@@ -2,7 +2,7 @@ using System.Text;
 
 namespace Cairn.Pg.Ops;
 
-/// <summary>Whether a string can be a name that every language and the store agree on.</summary>
+/// <summary>Checks that a string is a name that every language and the store can represent.</summary>
 internal static class ObjectNames
 {
     /// <summary>A string with half a surrogate pair has no UTF-8 form: two such names could become one on disk.</summary>

@@ -10,10 +10,9 @@ namespace Cairn.Pg.Ops;
 /// The first step that fails is the operation's outcome, and nothing is changed.
 /// </summary>
 /// <remarks>
-/// The core reads no data, so an operation that must see bytes is executed twice: the first time it tells which extents it
-/// <see cref="OpOutcome.Needs"/> and changes nothing; with their bytes it is decided. If the object changed in between (the caller
-/// should not let it), it asks again rather than mix two states.
-/// One executor serves one PG: it keeps its working memory from operation to operation.
+/// The core reads no data, so an operation that needs bytes is executed twice. The first run changes nothing, and reports which extents it
+/// <see cref="OpOutcome.Needs"/>. The second run gets their bytes, and decides. The caller should keep the object unchanged in between. If
+/// it did change, the executor asks again rather than mix two states. Each PG has one executor, which reuses its working memory.
 /// </remarks>
 public sealed class OpExecutor
 {

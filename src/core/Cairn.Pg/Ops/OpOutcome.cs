@@ -3,7 +3,7 @@ using Cairn.Objects.Operations;
 
 namespace Cairn.Pg.Ops;
 
-/// <summary>What came of executing an operation: an answer, or the data it must see first.</summary>
+/// <summary>The result of executing an operation: either an answer, or a request for the data that it needs first.</summary>
 public sealed class OpOutcome
 {
     /// <summary>Not executed at all.</summary>

@@ -4,7 +4,7 @@ using Cairn.Objects.Operations;
 namespace Cairn.Pg.Ops;
 
 /// <summary>One execution of one operation: its object, clock and data, and what it still needs.</summary>
-/// <param name="isSame">Whether an object is the same to clients at two versions, the older first.</param>
+/// <param name="isSame">Says whether two versions of an object look the same to clients. The older version comes first.</param>
 internal sealed class OpRun(WorkingObject target, Func<OpLimits> limits, Func<ObjectId, Eversion, Eversion, bool>? isSame)
 {
     private readonly List<DataExtent> _needs = [];

@@ -3,7 +3,7 @@ using Cairn.Objects.Operations;
 
 namespace Cairn.Pg.Ops;
 
-/// <summary>Checks of a request that need nothing but the request: done once, before it waits for anything.</summary>
+/// <summary>The checks that need only the request itself. They run once, before the request waits for anything.</summary>
 public static class OpValidation
 {
     /// <summary>A page takes about a millisecond, and nothing interrupts an operation: all other PGs of its shard wait for it.</summary>

@@ -2,13 +2,13 @@ using Cairn.Objects;
 
 namespace Cairn.Pg.Ops;
 
-/// <summary>Xattrs or omap entries an operation has set or removed so far, over those in the store.</summary>
+/// <summary>The xattrs or omap entries that an operation has set or removed so far, layered over those in the store.</summary>
 internal sealed class ValueOverlay
 {
     // Null marks a removed entry. In Utf8Order, as the store lists them.
     private SortedDictionary<string, ReadOnlyMemory<byte>?>? _changes;
 
-    /// <summary>Everything in the store was removed before the changes.</summary>
+    /// <summary>Whether all stored entries were removed before these changes.</summary>
     public bool Cleared { get; private set; }
 
     public bool IsEmpty => !Cleared && _changes is null;

@@ -4,7 +4,7 @@ using Cairn.Objects.Transactions;
 
 namespace Cairn.Pg.Ops;
 
-/// <summary>The object as the steps so far have left it: the catalog's state with the operation's own changes over it.</summary>
+/// <summary>The object as the steps so far have left it. The operation's own changes are layered over the catalog's state.</summary>
 internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
 {
     private readonly DataOverlay _data = new();

@@ -7,10 +7,10 @@ namespace Cairn.Pg.Peering;
 
 /// <summary>Whose log is authoritative, and who should serve the PG.</summary>
 /// <param name="Authority">The copy whose log all others adopt.</param>
-/// <param name="Acting">Primary first: copies that can go on by the log.</param>
+/// <param name="Acting">The copies that can be recovered from the log, with the primary first.</param>
 /// <param name="Backfill">Members of the up set that must be filled by scan first. Sorted.</param>
 /// <param name="Started">
-/// The newest activation known, and its interval: whoever adopts the log has every write acknowledged up to it.
+/// The newest known activation, and its interval. A copy that adopts the log has every write that was acknowledged up to then.
 /// </param>
 internal sealed record ActingChoice(
     OsdId Authority, ImmutableArray<OsdId> Acting, ImmutableSortedSet<OsdId> Backfill, (Epoch Epoch, Epoch Interval) Started)

@@ -7,7 +7,7 @@ using Cairn.Pg.Missing;
 
 namespace Cairn.Pg.Peering;
 
-/// <summary>Learns what each copy of the acting set, and each half filled one, lacks of the authoritative log.</summary>
+/// <summary>Finds out what each acting copy, and each partly backfilled one, lacks of the authoritative log.</summary>
 internal sealed class GetMissing(PgCore pg, PriorSet prior, ActingChoice choice) : PrimaryPeering(pg, prior)
 {
     public override void Enter()

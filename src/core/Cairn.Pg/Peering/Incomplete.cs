@@ -4,7 +4,7 @@ using Cairn.Pg.Messages;
 
 namespace Cairn.Pg.Peering;
 
-/// <summary>No copy that was heard is whole and new enough. Waits for another to turn up.</summary>
+/// <summary>No copy that has answered is complete and recent enough. The PG waits for another to turn up.</summary>
 internal sealed class Incomplete(PgCore pg, PriorSet prior) : PrimaryPeering(pg, prior)
 {
     public override string Name => "incomplete";

@@ -5,10 +5,10 @@ using Cairn.Pg.Missing;
 
 namespace Cairn.Pg.Peering;
 
-/// <summary>How far the primary has got with another copy. Each step knows more of it than the one before.</summary>
+/// <summary>The primary's progress in peering with another copy. At each stage it knows more about that copy.</summary>
 internal enum PeerState
 {
-    /// <summary>It told of itself. What it lacks of the authoritative log is not known yet.</summary>
+    /// <summary>The peer has sent its info. What it lacks of the authoritative log is not known yet.</summary>
     Heard,
 
     /// <summary>What it lacks is known, so that it can be ordered to go on.</summary>

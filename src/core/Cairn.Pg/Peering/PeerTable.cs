@@ -4,10 +4,10 @@ using Cairn.Pg.Info;
 
 namespace Cairn.Pg.Peering;
 
-/// <summary>The other copies the primary has heard of in this interval. In the order of OSD ids.</summary>
+/// <summary>The other copies that the primary has heard of in this interval, ordered by OSD id.</summary>
 internal sealed class PeerTable
 {
-    /// <summary>Few, and asked for a dozen times a write.</summary>
+    /// <summary>This is an array, because there are few peers and each write looks them up a dozen times.</summary>
     private Peer[] _peers = [];
 
     public IEnumerable<Peer> All => _peers;

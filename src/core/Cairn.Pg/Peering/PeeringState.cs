@@ -3,7 +3,7 @@ using Cairn.Pg.Messages;
 
 namespace Cairn.Pg.Peering;
 
-/// <summary>Where a copy stands between the start of an interval and serving. What a state does not override does not concern it.</summary>
+/// <summary>A state of a copy between the start of an interval and serving. Each state overrides only the events that concern it.</summary>
 /// <remarks>Source: Ceph documentation, "Peering". A new interval starts again from <see cref="GetInfo"/> or <see cref="Stray"/>.</remarks>
 internal abstract class PeeringState(PgCore pg)
 {

@@ -4,7 +4,9 @@ using Cairn.Pg.Intervals;
 
 namespace Cairn.Pg.Peering;
 
-/// <summary>Asked the monitor to let other OSDs serve (<c>pg_temp</c>); the map that does so starts a new interval.</summary>
+/// <summary>
+/// The primary has asked the monitor to let other OSDs serve (<c>pg_temp</c>). The map that does so starts a new interval.
+/// </summary>
 internal sealed class WaitActingChange(PgCore pg, PriorSet prior, ImmutableArray<OsdId> wanted) : PrimaryPeering(pg, prior)
 {
     public override void Enter() => Ask();

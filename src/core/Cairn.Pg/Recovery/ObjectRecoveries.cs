@@ -8,7 +8,7 @@ using Cairn.Pg.Peering;
 
 namespace Cairn.Pg.Recovery;
 
-/// <summary>Objects being recovered: pulled to the primary, pushed to replicas, piece by piece; and a source's answers to pulls.</summary>
+/// <summary>Recovers objects piece by piece: it pulls them to the primary, and pushes them to replicas. It also answers pulls.</summary>
 internal sealed class ObjectRecoveries(PgContext pg, ObjectGates gates, PushReceiver receiver)
 {
     /// <summary>

@@ -9,7 +9,7 @@ internal sealed class ObjectRecovery(ObjectId id, Eversion version)
 {
     public ObjectId Object { get; } = id;
 
-    /// <summary>That is copied. What a push brings is decided when it is sent.</summary>
+    /// <summary>The version that is being copied. What a push contains is decided when it is sent.</summary>
     public Eversion Version { get; set; } = version;
 
     /// <summary>The version that the receivers have, so that only later changes are sent. If zero, they need everything.</summary>

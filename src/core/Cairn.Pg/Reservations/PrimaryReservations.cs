@@ -8,7 +8,8 @@ namespace Cairn.Pg.Reservations;
 /// What a primary must hold before it moves data: a place on its own OSD, then one on each that receives, in order of ids.
 /// </summary>
 /// <remarks>
-/// The order of acquisition keeps two primaries from waiting for each other: the local place comes first, and is given back on a refusal.
+/// The order of acquisition keeps two primaries from waiting for each other. The local slot is taken first, and is released if a replica
+/// refuses.
 /// </remarks>
 internal sealed class PrimaryReservations(PgContext pg, Action onGranted, Action onLost)
 {

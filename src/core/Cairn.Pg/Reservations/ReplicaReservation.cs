@@ -6,7 +6,7 @@ using Cairn.Pg.Peering;
 
 namespace Cairn.Pg.Reservations;
 
-/// <summary>A receiving copy's place among the recoveries of its OSD, held for the primary.</summary>
+/// <summary>The recovery slot that a receiving copy holds on its OSD for the primary.</summary>
 internal sealed class ReplicaReservation(PgContext pg)
 {
     private bool _isRequested;

@@ -9,7 +9,7 @@ internal static class ReservationPriority
     public const int Inactive = 220;
     public const int Forced = 255;
 
-    /// <summary>Scrubs have a book of their own: one an admin ordered before those that are merely due.</summary>
+    /// <summary>Scrubs have their own reserver. One that an administrator ordered goes before those that are merely due.</summary>
     public const int OrderedScrub = 20;
     public const int DueScrub = 10;
 }

@@ -4,8 +4,8 @@ using Cairn.Objects;
 
 namespace Cairn.Pg.Scrub;
 
-/// <summary>An object whose copies are not alike.</summary>
-/// <param name="Good">Of the copy that the others are held to; null: no copy is good, or none should exist.</param>
+/// <summary>An object whose copies differ.</summary>
+/// <param name="Good">Describes the copy that the others are compared with. It is null if no copy is good, or none should exist.</param>
 /// <param name="Version">Of the good copy.</param>
 /// <param name="Bad">The copies that differ, and in what. Sorted by OSD.</param>
 public sealed record InconsistentObject(ObjectId Object, OsdId? Good, Eversion Version, ImmutableSortedDictionary<OsdId, ScrubErrors> Bad)

@@ -7,8 +7,8 @@ namespace Cairn.Pg.Scrub;
 /// <summary>
 /// The part of a PG that is compared now. Writes begun before are committed first; one that gets in later has it compared again.
 /// </summary>
-/// <param name="UpTo">The last object of the chunk; null: to the end.</param>
-/// <param name="Head">The log's head when it began: nothing in the chunk may be logged after it.</param>
+/// <param name="UpTo">The last object of the chunk. With null, the chunk goes to the end.</param>
+/// <param name="Head">The log's head when the chunk was started. No change to the chunk may be logged after it.</param>
 internal sealed class ScrubChunk(ulong sequence, ObjectId? after, ObjectId? upTo, Eversion head)
 {
     public ulong Sequence => sequence;

@@ -8,7 +8,7 @@ namespace Cairn.Pg.Scrub;
 /// <summary>Compares what the copies hold of one chunk.</summary>
 internal static class ScrubComparison
 {
-    /// <param name="maps">By OSD, the primary's own among them; entries in order.</param>
+    /// <param name="maps">The scrub maps by OSD, including the primary's own. Their entries are sorted.</param>
     /// <param name="isRemoved">Whether the log says that the object does not exist.</param>
     public static IReadOnlyList<InconsistentObject> Compare(
         OsdId primary, ImmutableSortedDictionary<OsdId, IReadOnlyList<ScrubEntry>> maps, Func<ObjectId, bool> isRemoved)

@@ -1,6 +1,8 @@
 namespace Cairn.Pg.Scrub;
 
-/// <summary>In what a copy of an object differs from the good one. Named as Ceph's <c>list-inconsistent-obj</c> does.</summary>
+/// <summary>
+/// The ways in which a copy of an object differs from the good one. The names follow Ceph's <c>list-inconsistent-obj</c>.
+/// </summary>
 [Flags]
 public enum ScrubErrors
 {

@@ -8,7 +8,7 @@ namespace Cairn.Pg.Scrub;
 /// keep it too, since it must outlive the primary that found it.
 /// </summary>
 /// <param name="ScrubUnixMs">
-/// Of the scrub that counted <paramref name="Errors"/>: they are history as soon as a newer one is heard of.
+/// The time of the scrub that counted <paramref name="Errors"/>. They are obsolete as soon as a newer scrub is known.
 /// </param>
 /// <param name="DeepScrubUnixMs">The same for <paramref name="DeepErrors"/>.</param>
 public readonly record struct ScrubFindings(long ScrubUnixMs, int Errors, long DeepScrubUnixMs, int DeepErrors)

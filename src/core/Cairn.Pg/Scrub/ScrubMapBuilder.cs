@@ -7,7 +7,9 @@ using Cairn.Pg.Storage;
 
 namespace Cairn.Pg.Scrub;
 
-/// <summary>Looks at this copy's objects of a chunk: metadata at once; for a deep scrub the data after it, a piece at a time.</summary>
+/// <summary>
+/// Builds this copy's scrub map of a chunk. It reads the metadata at once. A deep scrub then reads the data piece by piece.
+/// </summary>
 internal sealed class ScrubMapBuilder
 {
     private const int ReadBytes = 1 << 20;

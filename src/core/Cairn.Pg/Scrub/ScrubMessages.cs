@@ -4,8 +4,8 @@ using Cairn.Pg.Messages;
 namespace Cairn.Pg.Scrub;
 
 /// <summary>The primary asks a replica what it holds of a chunk, which is not written meanwhile.</summary>
-/// <param name="Sequence">Names the chunk: an answer to another is of no interest.</param>
-/// <param name="UpTo">The last object of the chunk; null: to the end.</param>
+/// <param name="Sequence">Identifies the chunk, so that answers about another one can be ignored.</param>
+/// <param name="UpTo">The last object of the chunk. With null, the chunk goes to the end.</param>
 /// <param name="Deep">Read and check the data too.</param>
 public sealed record ScrubRequest(ulong Sequence, ObjectId? After, ObjectId? UpTo, bool Deep) : PgMessage
 {

@@ -7,7 +7,7 @@ using Cairn.Pg.Missing;
 
 namespace Cairn.Pg.Scrub;
 
-/// <summary>Has bad copies rewritten: they count as missing from now on, and recovery brings a good copy.</summary>
+/// <summary>Repairs bad copies by marking them missing, so that recovery replaces them with a good copy.</summary>
 internal static class ScrubRepair
 {
     /// <param name="isWritten">Somebody wrote to the object since it was found.</param>

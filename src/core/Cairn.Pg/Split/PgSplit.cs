@@ -2,7 +2,7 @@ using Cairn.Maps;
 
 namespace Cairn.Pg.Split;
 
-/// <summary>Which PG splits off which when a pool's <c>pg_num</c> grows.</summary>
+/// <summary>Works out which PG splits off from which when a pool's <c>pg_num</c> grows.</summary>
 public static class PgSplit
 {
     /// <summary>

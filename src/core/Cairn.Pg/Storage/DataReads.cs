@@ -4,7 +4,7 @@ using Cairn.Pg.Inputs;
 
 namespace Cairn.Pg.Storage;
 
-/// <summary>Data asked of the store, and what to do with it.</summary>
+/// <summary>Tracks the reads that were requested from the store, and what to do when each completes.</summary>
 internal sealed class DataReads(PgContext pg)
 {
     private readonly Dictionary<ulong, Action<DataRead>> _waiting = [];

@@ -6,8 +6,8 @@ using Cairn.Pg.Intervals;
 
 namespace Cairn.Pg.Storage;
 
-/// <summary>What must follow the durability of each transaction submitted, in order.</summary>
-/// <param name="onWritten">Told of the newest write that is durable.</param>
+/// <summary>Holds what has to be done once each submitted transaction is durable, in order.</summary>
+/// <param name="onWritten">Receives the newest write that is durable.</param>
 internal sealed class DurabilityQueue(PgContext pg, Action<Eversion> onWritten)
 {
     private readonly Queue<Waiting> _waiting = [];

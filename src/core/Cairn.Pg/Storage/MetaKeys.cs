@@ -7,7 +7,7 @@ namespace Cairn.Pg.Storage;
 /// <summary>Keys of a PG's own metadata in its collection. ASCII; their order is that of versions and objects.</summary>
 internal static class MetaKeys
 {
-    /// <summary>All of the info: written at intervals and activations.</summary>
+    /// <summary>The key of the complete info, which is written at new intervals and activations.</summary>
     public const string Info = "info";
 
     /// <summary>

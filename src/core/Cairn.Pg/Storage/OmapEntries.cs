@@ -2,12 +2,12 @@ using Cairn.Objects;
 
 namespace Cairn.Pg.Storage;
 
-/// <summary>An object's omap, read as it is looked at: values may be so large that a thousand of them fill the memory.</summary>
+/// <summary>Reads an object's omap lazily. Values may be so large that a thousand of them would fill the memory.</summary>
 internal static class OmapEntries
 {
     private const int BatchMax = 1024;
 
-    /// <summary>Of the values of one batch. Those of the next may be larger: it is at most twice as long.</summary>
+    /// <summary>The target size of one batch's values. The next values may be larger, so the next batch is at most twice as long.</summary>
     private const long BatchBytes = 64 << 10;
 
     /// <param name="after">The key to start after; null to start at the first.</param>

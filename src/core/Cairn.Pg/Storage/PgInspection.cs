@@ -6,7 +6,7 @@ using Cairn.Pg.Missing;
 
 namespace Cairn.Pg.Storage;
 
-/// <summary>What a store says of a PG, for whoever looks into a store that no daemon has.</summary>
+/// <summary>Describes a stored PG, for tools that inspect a store while no daemon has it open.</summary>
 /// <param name="StoredEpoch">The newest map the PG had acted on.</param>
 public sealed record PgInspection(PgInfo Info, Epoch StoredEpoch, IReadOnlyList<LogEntry> Log, IReadOnlyCollection<MissingItem> Missing)
 {

@@ -5,8 +5,8 @@ using Cairn.Pg.Missing;
 
 namespace Cairn.Pg.Storage;
 
-/// <summary>A PG as its collection has it.</summary>
+/// <summary>A PG as it is stored in its collection.</summary>
 /// <param name="Epoch">The newest map it had acted on.</param>
-/// <param name="PgNum">Of its pool in that map; 0 if an older program stored it.</param>
+/// <param name="PgNum">The pool's pg_num in that map, or 0 if an older program stored the PG.</param>
 internal sealed record StoredPg(
     PgInfo Info, Maps.Epoch Epoch, uint PgNum, PastIntervals Past, PgLog Log, MissingSet Missing, Scrub.ScrubFindings Findings = default);

@@ -2,13 +2,13 @@ using Cairn.Objects;
 
 namespace Cairn.Pg.Writes;
 
-/// <summary>Is told what becomes of the primary's writes.</summary>
+/// <summary>Observes the progress of the primary's writes.</summary>
 internal interface IWriteWatcher
 {
-    /// <summary>It is in the log, and on its way.</summary>
+    /// <summary>The write is in the log, and on its way to the copies.</summary>
     void OnLogged(ObjectId id);
 
-    /// <summary>Every copy has it, and whoever asked was answered.</summary>
+    /// <summary>Every copy has the write, and the requester has been answered.</summary>
     void OnCommitted(ObjectId id);
 
     /// <summary>Called after each round of commits, even an empty one, for work that waits on several writes.</summary>

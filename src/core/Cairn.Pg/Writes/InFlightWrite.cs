@@ -6,7 +6,7 @@ using Cairn.Pg.Messages;
 
 namespace Cairn.Pg.Writes;
 
-/// <summary>A write that not every replica has durably yet.</summary>
+/// <summary>A write that is not yet durable on every replica.</summary>
 /// <param name="message">What most copies got.</param>
 /// <param name="others">Who got another share of it, and which.</param>
 internal sealed class InFlightWrite(RepOp message, List<(OsdId Copy, RepOp Share)>? others, long submittedAtMs)

@@ -27,7 +27,7 @@ internal sealed class CertificateIssuer(
 {
     private const string CurveOid = "1.2.840.10045.3.1.7";
 
-    /// <summary>A monitor that is further behind than this had better leave the token to another one.</summary>
+    /// <summary>If a monitor needs longer than this to catch up, it leaves the token to another one.</summary>
     private static readonly TimeSpan MapPatience = TimeSpan.FromSeconds(2);
 
     public override Task<CertificateReply> Renew(RenewRequest request, ServerCallContext context)
@@ -43,8 +43,8 @@ internal sealed class CertificateIssuer(
             throw Failure(StatusCode.PermissionDenied, revocation);
         }
 
-        // The new one is of the same generation. So no harm is done if this monitor has not heard of a revocation yet.
-        // But a generation that was never given out is the work of somebody who has an old CA's key, and no revocation would reach it.
+        // The new certificate has the same generation, so it does no harm if this monitor has not heard of a revocation yet. But a
+        // generation that was never issued was forged with an old CA's key, and no revocation would cover it.
         if (holder.Generation > (feed.State.Map?.GenerationFor(holder.Name.ToString()) ?? 0))
         {
             throw Failure(StatusCode.Unavailable, $"mon.{settings.Name} knows nothing of generation {holder.Generation} of {holder.Name}");
@@ -66,7 +66,7 @@ internal sealed class CertificateIssuer(
         using (ca)
         {
             CommandResult result = await UseUpAsync(request, claim, context.CancellationToken);
-            // A client can have had another command answered under this id: only the answer to a token names an entity.
+            // A client may have used this id for another command. Only the answer to a token names an entity.
             if (result.Status != CommandStatus.Ok || result.Redeemed != claim.Entity
                 || !EntityName.TryParse(claim.Entity, out EntityName name))
             {
@@ -77,8 +77,8 @@ internal sealed class CertificateIssuer(
         }
     }
 
-    /// <summary>Renews this monitor's own certificate: by itself if it can, since nobody else may be up to do it.</summary>
-    /// <exception cref="MonitorException">Neither it nor another monitor could.</exception>
+    /// <summary>Renews this monitor's own certificate. It signs it itself if it can, since no other monitor may be up.</summary>
+    /// <exception cref="MonitorException">Neither this monitor nor another could renew it.</exception>
     public async Task RenewOwnAsync(CancellationToken cancellationToken)
     {
         try
@@ -95,7 +95,7 @@ internal sealed class CertificateIssuer(
         }
     }
 
-    /// <summary>Says why the cluster must not go by these CAs; null: it may.</summary>
+    /// <summary>Returns the reason why the cluster must not use these CAs, or null if it may.</summary>
     public static string? ObjectionTo(Maps.Wire.AuthorityList wanted, EntityIdentity own)
     {
         try

@@ -33,7 +33,7 @@ internal sealed class Shard : ITurnWork, ICommitSink
 
     private static readonly Tick Ticked = new();
 
-    /// <summary>It does nothing but have the shard run again.</summary>
+    /// <summary>This work item only makes the shard run again.</summary>
     private static readonly QueryWork NextRound = new(static _ => { });
 
     private readonly ConcurrentQueue<ShardWork> _queue = new();
@@ -57,7 +57,7 @@ internal sealed class Shard : ITurnWork, ICommitSink
 
     /// <param name="services">What all shards of the OSD share.</param>
     /// <param name="number">The number of this shard.</param>
-    /// <param name="loop">The home loop. It does the work that no other loop does on the way.</param>
+    /// <param name="loop">The shard's own event loop. It does the work that the posting loop does not run inline.</param>
     /// <param name="onBug">Gets exceptions that must not happen. The daemon has to stop then.</param>
     public Shard(ShardServices services, int number, EventLoop loop, Action<Exception> onBug)
     {
@@ -103,14 +103,14 @@ internal sealed class Shard : ITurnWork, ICommitSink
         }
     }
 
-    /// <summary>Goes by the options that <see cref="ShardServices"/> has now. To be called in a query.</summary>
+    /// <summary>Applies the current options of <see cref="ShardServices"/>. It must be called from a query.</summary>
     public void TakeOptions()
     {
         _environment.Options = _services.PgOptions;
         _disk.TakeOptions();
     }
 
-    /// <summary>Of all that comes, only queries are answered from now on. To be called in one.</summary>
+    /// <summary>Makes the shard ignore everything but queries from now on. It must be called from a query.</summary>
     public void Stop() => _stopped = true;
 
     /// <summary>Gives a PG an input, and carries out the effects.</summary>
@@ -125,7 +125,7 @@ internal sealed class Shard : ITurnWork, ICommitSink
         _runner.CarryOut(host, _effects);
     }
 
-    /// <summary>Has the PGs that are due ticked at this time, or a little later.</summary>
+    /// <summary>Schedules a tick for the PGs that are due, at this time or a little later.</summary>
     public void WakeAt(long atMs)
     {
         if (atMs < _wakeAtMs)
@@ -153,7 +153,7 @@ internal sealed class Shard : ITurnWork, ICommitSink
 
     private void Run()
     {
-        // Everything that this run sends to one peer leaves together, at its end.
+        // Everything that this run sends to one peer is batched, and sent at the end of the run.
         LoopTurn.Begin();
         try
         {
@@ -202,7 +202,7 @@ internal sealed class Shard : ITurnWork, ICommitSink
         }
     }
 
-    /// <summary>Begins the requests whose turn has come, and sees to it that there is another run for the rest.</summary>
+    /// <summary>Starts the requests whose turn has come, and schedules another run for the rest.</summary>
     private void GiveTurns()
     {
         ClientTurns<ClientRequest> turns = _requests.Turns;
@@ -352,7 +352,7 @@ internal sealed class Shard : ITurnWork, ICommitSink
         }
     }
 
-    /// <param name="all">False: only the PGs that asked to be woken at this time.</param>
+    /// <param name="all">If false, only the PGs that asked to be woken at this time are ticked.</param>
     private void Tick(bool all)
     {
         long now = _services.Clock.MonotonicMs;

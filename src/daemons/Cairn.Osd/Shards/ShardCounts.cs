@@ -5,7 +5,7 @@ internal sealed record ShardCounts
 {
     public int Pgs { get; init; }
 
-    /// <summary>PGs whose pool the map neither has nor states as removed.</summary>
+    /// <summary>The PGs whose pool is not in the map, and is not marked there as removed either.</summary>
     public int Orphans { get; init; }
 
     /// <summary>Client operations older than <c>osd_op_complaint_time</c>.</summary>

@@ -51,7 +51,7 @@ internal sealed record MapWork(MapView Newest) : ShardWork;
 /// </summary>
 internal sealed record MapsAskedWork : ShardWork;
 
-/// <summary>A PG that split off from one of another shard, and belongs to this one.</summary>
+/// <summary>A PG that belongs to this shard, and has split off from a PG of another shard.</summary>
 internal sealed record AdoptWork(PlacementGroup Group) : ShardWork;
 
 /// <summary>
@@ -63,7 +63,7 @@ internal sealed record LoadWork(PgId Pg, OsdMap Map) : ShardWork;
 internal sealed record HistoryWork(PgId Pg, IReadOnlyList<OsdMap> Maps) : ShardWork;
 
 /// <summary>Time has passed.</summary>
-/// <param name="All">False: only the PGs that asked to be woken at this time.</param>
+/// <param name="All">If false, only the PGs that asked to be woken at this time are ticked.</param>
 internal sealed record TickWork(bool All) : ShardWork
 {
     public static TickWork Everyone { get; } = new(true);

@@ -8,15 +8,15 @@ using Grpc.Net.Client;
 
 namespace Cairn.Messaging.ControlPlane;
 
-/// <summary>Asks the monitors for certificates, one monitor after the other, since not all of them need to have the CA's key.</summary>
+/// <summary>Asks the monitors for certificates. It tries one after the other, since some may lack the CA's key.</summary>
 public static class CertificateDesk
 {
     private static readonly TimeSpan RenewalPatience = TimeSpan.FromSeconds(3);
 
-    /// <summary>Using a token is a change of the map, which may have to wait for an election.</summary>
+    /// <summary>Redeeming a token changes the map, which may have to wait for an election.</summary>
     private static readonly TimeSpan TokenPatience = TimeSpan.FromSeconds(15);
 
-    /// <summary>Has the identity's certificate renewed, whether that is due or not.</summary>
+    /// <summary>Asks for the identity's certificate to be renewed, whether that is due or not.</summary>
     /// <exception cref="MonitorException">The monitors refuse, or none could do it.</exception>
     public static async Task RenewAsync(EntityIdentity identity, IEnumerable<HostPort> monitors, CancellationToken cancellationToken)
     {

@@ -5,20 +5,20 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Messaging.ControlPlane;
 
-/// <summary>Renews a program's certificate when it ends soon, has ended, or is of a CA that the cluster is leaving.</summary>
+/// <summary>Renews a program's certificate when it expires soon, has expired, or comes from a CA that is being retired.</summary>
 /// <param name="renew">Renews it, or throws <see cref="MonitorException"/>.</param>
 public sealed class CertificateKeeper(EntityIdentity identity, Func<CancellationToken, Task> renew, ILogger logger)
 {
     private static readonly TimeSpan PauseMin = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan PauseMax = TimeSpan.FromHours(1);
 
-    /// <summary>A program whose certificate has ended can do nothing else, and the monitors may just be starting.</summary>
+    /// <summary>A program with an expired certificate can do nothing else, and the monitors may just be starting.</summary>
     private static readonly TimeSpan PauseMaxWhenEnded = TimeSpan.FromSeconds(2);
 
     private readonly Reminder _failing = new();
 
     /// <summary>Renews the certificate if that is due.</summary>
-    /// <returns>Why it could not be done; null: it was done, or was not due.</returns>
+    /// <returns>The reason for a failure. It is null if the certificate was renewed, or was not due.</returns>
     public async Task<MonitorException?> TryRenewAsync(CancellationToken cancellationToken)
     {
         if (!identity.IsRenewalDue)
@@ -49,7 +49,7 @@ public sealed class CertificateKeeper(EntityIdentity identity, Func<Cancellation
         }
     }
 
-    /// <summary>Keeps the certificate good until it is told to stop.</summary>
+    /// <summary>Keeps renewing the certificate until it is told to stop.</summary>
     public async Task RunAsync(CancellationToken stop)
     {
         var changes = Channel.CreateBounded<bool>(new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite });
@@ -61,7 +61,7 @@ public sealed class CertificateKeeper(EntityIdentity identity, Func<Cancellation
                 ControlPlaneLog.CertificateNotKept(logger, why);
             }
 
-            // A renewal is a change too. Where the CA itself ends soon, the next renewal would be due at once.
+            // A renewal counts as a change too. If the CA itself expires soon, the next renewal would be due at once.
             if (Interlocked.Exchange(ref version, identity.Authorities.Version) != identity.Authorities.Version)
             {
                 changes.Writer.TryWrite(true);

@@ -6,15 +6,15 @@ using Google.Protobuf;
 
 namespace Cairn.Messaging.Security;
 
-/// <summary>The CAs that a program trusts. There is one, but for the time in which a cluster changes over to another.</summary>
-/// <param name="Version">Of the map's list that these are. 0: the CA has never been changed.</param>
+/// <summary>The CAs that a program trusts. There is only one, except while the cluster rotates its CA.</summary>
+/// <param name="Version">The version of the map's list of CAs. It is 0 if the CA has never been changed.</param>
 /// <param name="All">The first one issues certificates.</param>
 public sealed record Authorities(uint Version, IReadOnlyList<X509Certificate2> All)
 {
     /// <summary>The file that has them, in the folder of the certificates.</summary>
     public const string FileName = "ca.crt";
 
-    /// <summary>Begins a line behind the certificates. Programs that read PEM pass such text over.</summary>
+    /// <summary>Starts a line after the certificates. Programs that read PEM ignore such text.</summary>
     private const string VersionLine = "# version ";
 
     /// <summary>The one that issues certificates.</summary>
@@ -30,12 +30,12 @@ public sealed record Authorities(uint Version, IReadOnlyList<X509Certificate2> A
     public static Authorities Of(AuthorityList list) =>
         Of(list.Version, new[] { list.Current, list.Next, list.Former }.Where(static c => !c.IsEmpty));
 
-    /// <summary>Takes them from their encodings, of which the first is the current one's.</summary>
-    /// <exception cref="CryptographicException">One is no certificate, or there is none.</exception>
+    /// <summary>Decodes the CAs' certificates. The first is that of the current CA.</summary>
+    /// <exception cref="CryptographicException">An encoding is not a certificate, or the list is empty.</exception>
     public static Authorities Of(uint version, IEnumerable<ByteString> encoded) =>
         Checked(version, [.. encoded.Select(static c => X509CertificateLoader.LoadCertificate(c.Span))]);
 
-    /// <summary>Their encodings, as <see cref="Of(uint, IEnumerable{ByteString})"/> takes them.</summary>
+    /// <summary>Encodes the certificates in the form that <see cref="Of(uint, IEnumerable{ByteString})"/> takes.</summary>
     public IEnumerable<ByteString> Encode() => All.Select(static c => ByteString.CopyFrom(c.RawData));
 
     /// <summary>
@@ -50,8 +50,8 @@ public sealed record Authorities(uint Version, IReadOnlyList<X509Certificate2> A
         return newer.Version == Version && longest.SequenceEqual(All) ? this : new Authorities(newer.Version, longest);
     }
 
-    /// <summary>Whether one of them has issued the certificate.</summary>
-    /// <param name="atAnyTime">It does not matter whether the certificate holds today.</param>
+    /// <summary>Checks whether one of these CAs has issued the certificate.</summary>
+    /// <param name="atAnyTime">Whether to ignore the certificate's period of validity.</param>
     /// <param name="error">What is wrong with it.</param>
     public bool HaveIssued(X509Certificate2 certificate, bool atAnyTime, out string error)
     {

@@ -9,7 +9,7 @@ namespace Cairn.Messaging.Security;
 /// </summary>
 public sealed class ClusterCa : IDisposable
 {
-    /// <summary>Has the key of each CA that was made here.</summary>
+    /// <summary>This file holds the key of each CA that was created here.</summary>
     private const string KeyFile = "ca.key";
     private const string AlternativeNamesOid = "2.5.29.17";
     private static readonly TimeSpan ClockSkew = TimeSpan.FromDays(1);
@@ -34,11 +34,11 @@ public sealed class ClusterCa : IDisposable
 
     /// <summary>Makes an authority that is to take over from the current one. Nobody trusts it yet.</summary>
     /// <remarks>Its key is added to ca.key, so that the file keeps its owner and its mode.</remarks>
-    /// <param name="number">Tells its name from those of the cluster's earlier CAs.</param>
+    /// <param name="number">Distinguishes its name from those of the cluster's earlier CAs.</param>
     public static ClusterCa CreateNext(string tlsDirectory, Guid fsid, uint number, TimeProvider time) =>
         Make(tlsDirectory, FileMode.Append, $"cairn cluster {fsid} {number}", time);
 
-    /// <summary>Whether the folder has a CA's key, be it readable or not.</summary>
+    /// <summary>Checks whether the folder has a CA's key, readable or not.</summary>
     public static bool IsIn(string tlsDirectory) => File.Exists(Path.Combine(tlsDirectory, KeyFile));
 
     /// <summary>Opens the CA that issues certificates, as ca.crt has it.</summary>
@@ -75,7 +75,9 @@ public sealed class ClusterCa : IDisposable
     /// <summary>Makes a key of the kind that all entities have.</summary>
     public static ECDsa NewKey() => ECDsa.Create(ECCurve.NamedCurves.nistP256);
 
-    /// <summary>Replaces ca.crt by one that lasts longer, of the same name and key: whoever has either knows all that was issued.</summary>
+    /// <summary>
+    /// Replaces ca.crt with one that lasts longer. Name and key stay the same, so the old and the new file accept the same certificates.
+    /// </summary>
     public void Renew(string tlsDirectory, TimeProvider time)
     {
         using ECDsa key = Certificate.GetECDsaPrivateKey()!;
@@ -92,7 +94,7 @@ public sealed class ClusterCa : IDisposable
 
     /// <summary>Issues NAME.crt and NAME.key into <paramref name="tlsDirectory"/>, replacing those of an earlier issue.</summary>
     /// <param name="hosts">
-    /// Names and addresses by which programs reach the entity that know hosts only, no entities: those that use volumes.
+    /// Host names and addresses for programs that verify hosts and not entities, such as those that use volumes.
     /// </param>
     public void Issue(string tlsDirectory, Credential holder, TimeProvider time, params IEnumerable<string> hosts)
     {
@@ -133,7 +135,7 @@ public sealed class ClusterCa : IDisposable
         return Sign(holder.ToSubject(), key, names.Build(), time);
     }
 
-    /// <summary>Makes a certificate that says the same as this one, and holds from now on.</summary>
+    /// <summary>Issues a certificate with the same content as this one, valid from now on.</summary>
     public X509Certificate2 SignAgain(X509Certificate2 old, TimeProvider time) =>
         Sign(old.SubjectName, old.PublicKey, old.Extensions[AlternativeNamesOid], time);
 

@@ -5,17 +5,17 @@ using Cairn.Maps;
 
 namespace Cairn.Messaging.Security;
 
-/// <summary>What a certificate says of its holder. The map decides by both parts whether it still counts.</summary>
+/// <summary>What a certificate says about its holder. The map uses both parts to decide whether it is revoked.</summary>
 /// <param name="Name">To whom it was issued.</param>
-/// <param name="Generation">0: it was issued before keys could be taken back, or before there was a cluster.</param>
+/// <param name="Generation">It is 0 if the certificate was issued before revocation existed, or before there was a cluster.</param>
 public readonly record struct Credential(EntityName Name, uint Generation = 0)
 {
-    /// <summary>The attribute generationQualifier of X.520. Older programs read only the common name, and pass it over.</summary>
+    /// <summary>The attribute generationQualifier of X.520. Older programs read only the common name, and ignore this.</summary>
     private const string GenerationOid = "2.5.4.44";
     private const string CommonNameOid = "2.5.4.3";
 
     /// <summary>Reads a certificate's subject, without asking who has issued it.</summary>
-    /// <returns>False: it names no entity, or its generation is no number.</returns>
+    /// <returns>False if the subject names no entity, or its generation is not a number.</returns>
     public static bool TryRead(X509Certificate2 certificate, out Credential credential)
     {
         try
@@ -51,11 +51,11 @@ public readonly record struct Credential(EntityName Name, uint Generation = 0)
         return name is not null;
     }
 
-    /// <summary>Says that the map has voided it, and what helps. Null: it has not.</summary>
+    /// <summary>Returns a message with advice if the map has revoked this credential, and null otherwise.</summary>
     public string? RevocationIn(OsdMap? map) =>
         map is { Keys.Generations.IsEmpty: false } ? map.Keys.ObjectionTo(Name.ToString(), Generation) : null;
 
-    /// <summary>The subject of a certificate that says this.</summary>
+    /// <summary>Builds a certificate's subject from this credential.</summary>
     internal X500DistinguishedName ToSubject()
     {
         X500DistinguishedNameBuilder subject = new();

@@ -15,7 +15,7 @@ public sealed class EntityIdentity : IDisposable
     /// <summary>ECDSA P-256: the data plane's signatures have 64 bytes.</summary>
     private const int KeyBits = 256;
 
-    /// <summary>Three times as early as health warns: that is for when renewing does not work.</summary>
+    /// <summary>Renewal starts three times as early as the health warning, which is meant for when renewal fails.</summary>
     private static readonly TimeSpan RenewalAhead = TimeSpan.FromDays(90);
 
     private readonly Lock _gate = new();
@@ -48,27 +48,27 @@ public sealed class EntityIdentity : IDisposable
     /// <summary>The CAs that we trust.</summary>
     public Authorities Authorities => _authorities;
 
-    /// <summary>Why the newest change could not be written to the files, so that it lasts only as long as this process.</summary>
+    /// <summary>The reason why the newest change could not be saved. The change then lasts only as long as this process.</summary>
     public string? WhyNotKept { get; private set; }
 
-    /// <summary>When the certificate ends, and nobody lets us in any more.</summary>
+    /// <summary>The time when our certificate expires. No peer accepts us after that.</summary>
     public long EndsUnixMs => new DateTimeOffset(Certificate.NotAfter).ToUnixTimeMilliseconds();
 
-    /// <summary>When the CA's certificate ends as we have it, and we let nobody in any more.</summary>
+    /// <summary>The time when our copy of the CA's certificate expires. We accept no peer after that.</summary>
     public long AuthorityEndsUnixMs => new DateTimeOffset(_authorities.Current.NotAfter).ToUnixTimeMilliseconds();
 
-    /// <summary>Whether the certificate has to be renewed before anybody lets us in.</summary>
+    /// <summary>Whether the certificate has expired, and must be renewed before any peer accepts us.</summary>
     public bool HasEnded => Certificate.NotAfter <= DateTime.Now;
 
-    /// <summary>Whether the certificate is of the CA that issues them now.</summary>
+    /// <summary>Whether the certificate was issued by the current CA.</summary>
     public bool IsOfCurrentAuthority => Certificate.Issuer == _authorities.Current.Subject;
 
-    /// <summary>Whether the certificate ends soon, or is of a CA that is on its way out.</summary>
+    /// <summary>Whether the certificate expires soon, or comes from a CA that is being retired.</summary>
     public bool IsRenewalDue => !IsForOneCommand && (Certificate.NotAfter <= DateTime.Now + RenewalAhead || !IsOfCurrentAuthority);
 
     private bool IsForOneCommand => Credential.Generation == uint.MaxValue;
 
-    /// <summary>Loads ca.crt, NAME.crt and NAME.key. A certificate that has ended is taken, since the monitors renew it.</summary>
+    /// <summary>Loads ca.crt, NAME.crt and NAME.key. An expired certificate is accepted, since the monitors renew it.</summary>
     /// <param name="dataDirectory">Where a daemon keeps its renewed certificate. A client has none, and writes beside its key.</param>
     /// <exception cref="IdentityException">A file is missing or unreadable, or they do not belong together.</exception>
     public static EntityIdentity Load(string tlsDirectory, EntityName name, string? dataDirectory = null)
@@ -78,7 +78,7 @@ public sealed class EntityIdentity : IDisposable
         return new EntityIdentity(Check(name, certificate, authorities, files.CertificatePath), certificate, authorities, files);
     }
 
-    /// <summary>An identity of certificates that are not in files. They stay the caller's.</summary>
+    /// <summary>Creates an identity from certificates in memory. The caller keeps ownership of them.</summary>
     /// <param name="certificate">With its private key.</param>
     /// <exception cref="IdentityException">They do not belong together, or are not the entity's.</exception>
     public static EntityIdentity Of(EntityName name, X509Certificate2 certificate, X509Certificate2 authority)
@@ -88,7 +88,7 @@ public sealed class EntityIdentity : IDisposable
         return new EntityIdentity(credential, new X509Certificate2(certificate), authorities, null);
     }
 
-    /// <summary>Whether one of the authorities issued the certificate, it holds today, and to whom it was issued.</summary>
+    /// <summary>Checks that one of the authorities issued the certificate and that it is valid today, and reads its holder.</summary>
     public static bool TryVerify(Authorities authorities, X509Certificate2 certificate, out Credential holder, out string error)
     {
         holder = default;
@@ -104,11 +104,11 @@ public sealed class EntityIdentity : IDisposable
         return error.Length == 0;
     }
 
-    /// <summary>Whether the cluster CA issued the certificate, it holds today, and to whom it was issued.</summary>
+    /// <summary>Checks that the cluster CA issued the certificate and that it is valid today, and reads its holder.</summary>
     public bool TryVerify(X509Certificate2 certificate, out Credential holder, out string error) =>
         TryVerify(_authorities, certificate, out holder, out error);
 
-    /// <summary>Learns from a map which CAs there are, and which daemons' certificates are void.</summary>
+    /// <summary>Learns from a map which CAs there are, and which daemons' certificates are revoked.</summary>
     public void Follow(OsdMap map)
     {
         _map = map;
@@ -118,9 +118,9 @@ public sealed class EntityIdentity : IDisposable
         }
     }
 
-    /// <summary>Goes on with a renewed certificate, and with the authorities if they are newer than ours.</summary>
-    /// <param name="renewed">For our key; null: only the authorities change.</param>
-    /// <exception cref="IdentityException">The certificate is not ours, or does not hold.</exception>
+    /// <summary>Switches to a renewed certificate, and to the authorities if they are newer than ours.</summary>
+    /// <param name="renewed">A certificate for our key. With null, only the authorities change.</param>
+    /// <exception cref="IdentityException">The certificate is not ours, or is not valid.</exception>
     public void Take(X509Certificate2? renewed, Authorities authorities)
     {
         lock (_gate)
@@ -177,7 +177,7 @@ public sealed class EntityIdentity : IDisposable
         return key is not null && key.VerifyData(data, signature, HashAlgorithmName.SHA256);
     }
 
-    /// <summary>Says when our certificate holds, and what time it is.</summary>
+    /// <summary>Describes our certificate's period of validity, and the current time.</summary>
     internal string DescribeTime() => DescribeTime(Certificate, _authorities);
 
     /// <param name="source">Names the certificate in messages.</param>
@@ -202,8 +202,7 @@ public sealed class EntityIdentity : IDisposable
             : holder;
     }
 
-    // It was made in the past, whoever's clock is right: so one that begins in the future tells that ours is
-    // behind, or that of who made it was ahead.
+    // The certificate was really issued in the past. If it starts in the future, our clock is behind or the issuer's was ahead.
     private static string DescribeTime(X509Certificate2 certificate, Authorities authorities)
     {
         X509Certificate2 authority = authorities.All.FirstOrDefault(a => a.Subject == certificate.Issuer) ?? authorities.Current;

@@ -6,7 +6,7 @@ namespace Cairn.Messaging.Security;
 /// Where an identity is kept. Renewing it never changes the key, so only certificates are written. A client writes them in the place of
 /// the old ones. A daemon may not write there, and keeps them in one file of its own folder.
 /// </summary>
-/// <param name="dataDirectory">A daemon's own folder; null: it is a client.</param>
+/// <param name="dataDirectory">A daemon's own folder. It is null for a client.</param>
 internal sealed class IdentityFiles(string tlsDirectory, EntityName name, string? dataDirectory)
 {
     public string CertificatePath { get; } = Path.Combine(tlsDirectory, $"{name}.crt");

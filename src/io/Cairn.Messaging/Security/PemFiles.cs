@@ -10,7 +10,7 @@ public static class PemFiles
     private const UnixFileMode OwnerOnly = UnixFileMode.UserRead | UnixFileMode.UserWrite;
     private const UnixFileMode Everybody = OwnerOnly | UnixFileMode.GroupRead | UnixFileMode.OtherRead;
 
-    /// <summary>Writes NAME.key and NAME.crt into the folder, in the place of those that are there.</summary>
+    /// <summary>Writes NAME.key and NAME.crt into the folder, replacing any that are there.</summary>
     public static void WriteIdentity(string tlsDirectory, EntityName entity, ECDsa key, X509Certificate2 certificate)
     {
         Directory.CreateDirectory(tlsDirectory);
@@ -18,7 +18,7 @@ public static class PemFiles
         Replace(Path.Combine(tlsDirectory, $"{entity}.crt"), certificate.ExportCertificatePem() + "\n", isSecret: false);
     }
 
-    /// <summary>Writes ca.crt into the folder, unless the one that is there knows as much.</summary>
+    /// <summary>Writes ca.crt into the folder, unless the existing file is at least as up to date.</summary>
     public static void WriteAuthorities(string tlsDirectory, Authorities authorities)
     {
         string path = Path.Combine(tlsDirectory, Authorities.FileName);
@@ -52,7 +52,7 @@ public static class PemFiles
         using FileStream file = new(path, new FileStreamOptions { Mode = mode, Access = FileAccess.Write, UnixCreateMode = OwnerOnly });
         if (!isSecret)
         {
-            // Whatever the umask is: daemons have to read what root writes.
+            // This overrides the umask, because daemons have to read what root writes.
             File.SetUnixFileMode(file.SafeFileHandle, Everybody);
         }
 

@@ -7,13 +7,15 @@ namespace Cairn.Messaging.Security;
 /// Whose certificates still count. They hold for years, and the key lies on disks and in backups that are thrown away: so an OSD's counts
 /// only as long as the map has the OSD, and nobody's counts after the map has voided it.
 /// </summary>
-/// <remarks>Clients are told what they may do by their capabilities, and monitors by who is a member.</remarks>
+/// <remarks>What clients may do is decided by their capabilities, and what monitors may do by their membership.</remarks>
 public static class Roster
 {
-    /// <returns>Why the certificate is worth nothing; null: it counts.</returns>
+    /// <returns>The reason why the certificate is rejected, or null if it is accepted.</returns>
     public static string? Objection(Credential holder, OsdMap map) => Objection(holder.Name, map) ?? holder.RevocationIn(map);
 
-    /// <returns>Why no certificate of the OSD is worth anything; null: it is one of the map's, or no OSD.</returns>
+    /// <returns>
+    /// The reason why all of the OSD's certificates are rejected. It is null if the map has the OSD, or the entity is not an OSD.
+    /// </returns>
     public static string? Objection(EntityName entity, OsdMap map)
     {
         if (!entity.IsOsd)

@@ -12,7 +12,7 @@ public static partial class SystemAuthorities
     /// Has this process, and those that it starts, trust none of them. For programs that talk to clusters only, before anything else.
     /// </summary>
     /// <remarks>
-    /// By the variables that OpenSSL knows, which .NET asks the C library for: its own <see cref="Environment"/> is a copy.
+    /// This uses OpenSSL's environment variables, which .NET gets from the C library. Its own <see cref="Environment"/> is only a copy.
     /// </remarks>
     public static void TrustNone()
     {

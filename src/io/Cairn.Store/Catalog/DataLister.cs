@@ -3,7 +3,7 @@ using Cairn.Store.Extents;
 
 namespace Cairn.Store.Catalog;
 
-/// <summary>Where an object has data, as its extents tell. Under the store's lock.</summary>
+/// <summary>Lists the ranges in which an object has data, from its extents. The caller holds the store's lock.</summary>
 internal static class DataLister
 {
     public static IReadOnlyList<StoredRange> List(StoreCatalog catalog, Onode onode, ulong offset, ulong length)

@@ -9,7 +9,7 @@ namespace Cairn.Store.Catalog;
 /// older takes it over. Live bytes are those of the extents, as ever, and who moves extents need not know of any of this. What a state
 /// owns is what has changed since.
 /// </summary>
-/// <remarks>The price: to read a state that is many changes old means to look through all in between.</remarks>
+/// <remarks>The price is that reading an old state has to search all the states in between.</remarks>
 internal sealed class KeptStates(StoreCatalog catalog)
 {
     private List<(int From, int To)> _gaps = [];

@@ -7,7 +7,7 @@ using Cairn.Objects.Binary;
 
 namespace Cairn.Store.Catalog;
 
-/// <summary>A stretch of a PG's log: one record of the index. Its bytes are in memory only while they differ from that record.</summary>
+/// <summary>A block of a PG's log, stored as one index record. Its bytes are in memory only while they differ from that record.</summary>
 /// <remarks>The record: the collection's number, then the entries in order, each its version (epoch, number), length and bytes.</remarks>
 internal sealed class LogTableBlock(ulong id, ulong collection) : IBufferWriter<byte>
 {

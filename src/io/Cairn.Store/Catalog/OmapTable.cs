@@ -2,7 +2,7 @@ using Cairn.Store.Index;
 
 namespace Cairn.Store.Catalog;
 
-/// <summary>The omap of every object that has one. Under the store's lock.</summary>
+/// <summary>Holds the omap of every object that has one. The store's lock guards it.</summary>
 internal sealed class OmapTable(IndexStore index, CatalogIds ids)
 {
     private readonly Dictionary<ulong, SortedBlocks<string, ulong, NameOrder>> _namesOf = [];

@@ -4,7 +4,7 @@ using Cairn.Store.Reading;
 
 namespace Cairn.Store.Catalog;
 
-/// <summary>One object, decoded: everything but its data, its omap, and the chunks behind the first.</summary>
+/// <summary>The decoded metadata of one object. It excludes the data, the omap, and all chunks but the first.</summary>
 internal sealed class Onode(ulong uid, Collection collection, ObjectId id)
 {
     // Few small objects have any of these, and the cache holds ten thousand onodes.

@@ -3,8 +3,10 @@ using Cairn.Objects;
 
 namespace Cairn.Store.Catalog;
 
-/// <summary>Decoded onodes by number and by object, bounded; which go is decided by a clock hand. Under the store's lock.</summary>
-/// <param name="beforeDrop">Writes an onode's record if it differs: afterwards the cache's copy is gone.</param>
+/// <summary>
+/// A bounded cache of decoded onodes, by number and by object. It evicts by the clock algorithm. The store's lock guards it.
+/// </summary>
+/// <param name="beforeDrop">Writes an onode's record if it is dirty, before the onode is evicted.</param>
 internal sealed class OnodeCache(int weightMax, Action<Onode> beforeDrop)
 {
     private const int ChainsMax = 1 << 20;

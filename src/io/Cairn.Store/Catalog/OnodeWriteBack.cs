@@ -10,7 +10,8 @@ namespace Cairn.Store.Catalog;
 /// object overwritten a thousand times between two checkpoints is encoded once. Under the store's lock.
 /// </summary>
 /// <remarks>
-/// A checkpoint is exact as of one transaction: what is dirty at its instant is frozen, and written before it changes again.
+/// A checkpoint shows the exact state after one transaction. Whatever is dirty at that instant is frozen, and is written before it changes
+/// again.
 /// </remarks>
 internal sealed class OnodeWriteBack(IndexStore index)
 {

@@ -5,7 +5,9 @@ using Cairn.Maps;
 
 namespace Cairn.Store.Catalog;
 
-/// <summary>A few hundred places in order, each in the same few bytes: its hash less the first one's, and its number.</summary>
+/// <summary>
+/// A few hundred sorted places, each in the same few bytes. Each has its hash as an offset from the first, and its number.
+/// </summary>
 internal sealed class PlaceBlock
 {
     public const int CountMax = 256;

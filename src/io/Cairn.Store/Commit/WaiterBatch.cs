@@ -8,7 +8,7 @@ namespace Cairn.Store.Commit;
 /// </summary>
 internal sealed class WaiterBatch : IThreadPoolWorkItem
 {
-    /// <summary>After this time a thread looks whether the pool has other work, in milliseconds.</summary>
+    /// <summary>After this many milliseconds, a thread checks whether the pool has other work.</summary>
     private const long RunMsMax = 30;
 
     private static readonly ConcurrentQueue<WaiterBatch> Free = new();

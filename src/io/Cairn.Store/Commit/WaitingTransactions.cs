@@ -4,7 +4,7 @@ namespace Cairn.Store.Commit;
 
 /// <summary>The transactions that are not being written yet, in their order. The commit queue's lock guards them.</summary>
 /// <param name="batchBytesMax">A batch with more than one transaction is smaller than this.</param>
-/// <param name="bulkAwaitedMax">How much large data of a batch may still be unwritten.</param>
+/// <param name="bulkAwaitedMax">The most large data of a batch that may still be unwritten.</param>
 internal sealed class WaitingTransactions(int batchBytesMax, int bulkAwaitedMax) : IDisposable
 {
     /// <summary>

@@ -3,7 +3,7 @@ using System.Runtime.InteropServices;
 
 namespace Cairn.Store.Devices;
 
-/// <summary>Memory outside the heap, aligned to the block size. Not zeroed.</summary>
+/// <summary>A buffer outside the managed heap, aligned to the block size. It is not zeroed.</summary>
 internal sealed unsafe class AlignedBuffer(int capacity) : IDisposable
 {
     private byte* _pointer = (byte*)NativeMemory.AlignedAlloc((nuint)capacity, IBlockFile.BlockSize);

@@ -2,7 +2,7 @@ using System.Runtime.InteropServices;
 
 namespace Cairn.Store.Devices;
 
-/// <summary>The kernel's asynchronous I/O (<c>io_submit</c>), as far as writes need it. For one thread at a time.</summary>
+/// <summary>Wraps the kernel's asynchronous I/O (<c>io_submit</c>) for writes. Only one thread may use it at a time.</summary>
 internal sealed unsafe partial class AsyncWrites : IDisposable
 {
     private const ushort GatheredWrite = 8; // IOCB_CMD_PWRITEV

@@ -2,7 +2,7 @@ using Cairn.Objects;
 
 namespace Cairn.Store.Devices;
 
-/// <summary>A file in the units of a raw device.</summary>
+/// <summary>A file that is stored in the allocation units of a raw device.</summary>
 internal sealed class DeviceFile(DeviceStorage storage, string name, DeviceInode inode) : IBlockFile
 {
     public string Name => $"{storage.DeviceName}:{name}";

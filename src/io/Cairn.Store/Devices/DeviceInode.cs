@@ -1,6 +1,6 @@
 namespace Cairn.Store.Devices;
 
-/// <summary>A file on a raw device, apart from its name.</summary>
+/// <summary>The metadata of a file on a raw device, without its name.</summary>
 internal sealed class DeviceInode
 {
     private volatile UnitRun[] _runs = [];
@@ -8,7 +8,7 @@ internal sealed class DeviceInode
 
     public long Length { get; set; }
 
-    /// <summary>Replaced when it grows, so that readers need no lock.</summary>
+    /// <summary>This is replaced when the file grows, so that readers need no lock.</summary>
     public UnitRun[] Runs
     {
         get => _runs;

@@ -6,7 +6,7 @@ namespace Cairn.Store.Devices;
 /// </summary>
 internal sealed class DeviceStorage : IBlockStorage
 {
-    /// <summary>A file of the WAL, and some checkpoints of the index.</summary>
+    /// <summary>The reserve is enough for a WAL file and a few checkpoints of the index.</summary>
     private const int ReserveBytesMax = 64 << 20;
 
     private readonly DeviceLayout _layout;

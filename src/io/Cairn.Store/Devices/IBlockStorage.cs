@@ -5,8 +5,8 @@ namespace Cairn.Store.Devices;
 /// loses power, fails and lies.
 /// </summary>
 /// <remarks>
-/// Names are relative, with '/' between parts. What <see cref="IBlockFile.Sync"/> and <see cref="SyncDirectory"/> did not cover may be lost
-/// with power.
+/// Names are relative, with '/' between parts. A power cut may lose whatever <see cref="IBlockFile.Sync"/> and <see cref="SyncDirectory"/>
+/// have not covered.
 /// </remarks>
 internal interface IBlockStorage : IDisposable
 {

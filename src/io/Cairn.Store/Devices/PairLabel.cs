@@ -4,8 +4,10 @@ using Cairn.Store.Layout;
 
 namespace Cairn.Store.Devices;
 
-/// <summary>Each of the two devices of a <see cref="SplitStorage"/> has one. It says whose half the device is, and which half.</summary>
-/// <param name="IsFast">It is the device of log and index.</param>
+/// <summary>
+/// The label on each of the two devices of a <see cref="SplitStorage"/>. It says which store the device belongs to, and which half it is.
+/// </summary>
+/// <param name="IsFast">Whether this is the device for the log and the index.</param>
 /// <param name="Token">Both devices have the same one. It changes at each start, so that an older copy of either is noticed.</param>
 /// <param name="Next">The token that the data device may have got already. It differs only while the token is being changed.</param>
 internal sealed record PairLabel(StoreIdentity Identity, bool IsFast, Guid Token, Guid Next)

@@ -3,7 +3,9 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Cairn.Store.Devices;
 
-/// <summary>The few system calls .NET has no name for: direct I/O, fdatasync, fsync of a directory, flock, memory by the page.</summary>
+/// <summary>
+/// The few system calls that .NET does not expose: direct I/O, fdatasync, fsync of a directory, flock, and page allocation.
+/// </summary>
 internal static partial class Posix
 {
     public const int ReadWrite = 2;

@@ -2,7 +2,9 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Cairn.Store.Devices;
 
-/// <summary>A device that is only looked at. It takes no lock, so that it is in nobody's way, and it may change meanwhile.</summary>
+/// <summary>
+/// A device that is opened only for inspection. It takes no lock, so it blocks nobody, and its content may change meanwhile.
+/// </summary>
 internal sealed class ReadOnlyDevice : IBlockFile
 {
     private const int ReadOnly = 0;

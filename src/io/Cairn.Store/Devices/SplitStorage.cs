@@ -8,9 +8,9 @@ namespace Cairn.Store.Devices;
 /// pace of the fast device, and go to the slow one later, many at a time.
 /// </summary>
 /// <remarks>
-/// A sync of one device says nothing of the other, so <see cref="IBlockStorage.SyncsAsOne"/> is false. The engine then goes by the rules
-/// for separate files: large data is synced before the WAL names it, and no file of the WAL becomes a segment. Neither device is of any use
-/// without the other, so that both have a <see cref="PairLabel"/>, and nothing is read before these fit.
+/// Syncing one device does not sync the other, so <see cref="IBlockStorage.SyncsAsOne"/> is false. The engine then follows the rules for
+/// separate files: large data is synced before the WAL refers to it, and no WAL file becomes a segment. Neither device is usable without
+/// the other. So both have a <see cref="PairLabel"/>, and nothing is read until the labels match.
 /// </remarks>
 internal sealed class SplitStorage : IBlockStorage
 {

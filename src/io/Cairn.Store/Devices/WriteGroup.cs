@@ -8,7 +8,7 @@ namespace Cairn.Store.Devices;
 /// </summary>
 internal sealed class WriteGroup : IDisposable
 {
-    /// <summary>What comes when there are so many is written at once.</summary>
+    /// <summary>Once the group has this many writes, any further write is done at once.</summary>
     private const int WritesMax = 16;
 
     private readonly (DirectoryFile File, long Offset, int Pieces)[] _writes = new (DirectoryFile, long, int)[WritesMax];

@@ -2,10 +2,10 @@ using System.Runtime.InteropServices;
 
 namespace Cairn.Store.Extents;
 
-/// <summary>The extents of one chunk of an object, by offset, without overlap. What none covers reads as zeroes.</summary>
+/// <summary>The extents of one chunk of an object, sorted by offset and without overlap. Gaps read as zeroes.</summary>
 internal sealed class Chunk(ulong uid, uint number)
 {
-    // Small objects have one: in here it is one miss of the processor's cache, in a list three.
+    // Small objects have one extent. Stored inline it costs one cache miss, and in a list it would cost three.
     private Extent _only;
     private Extent[]? _several;
     private int _count;

@@ -9,9 +9,9 @@ namespace Cairn.Store.Extents;
 /// then, whatever newer states have there.
 /// </summary>
 /// <remarks>
-/// A value, which holds the checksum of a single unit itself: a busy store makes a hundred thousand extents a second, and as objects each
-/// would be reached from an old one, which the collector looks through at every turn. Cutting an extent keeps whole units, since a checksum
-/// can only be verified over all its bytes: hence <see cref="Skip"/>.
+/// This is a struct, and holds the checksum of a single unit inline. A busy store makes a hundred thousand extents a second. As objects
+/// they would be referenced from old objects, which the garbage collector would have to scan at every collection. Cutting an extent keeps
+/// whole units, since a checksum can only be verified over all its bytes. That is what <see cref="Skip"/> is for.
 /// </remarks>
 internal readonly struct Extent
 {

@@ -6,7 +6,7 @@ namespace Cairn.Store.Index;
 /// each 8 MiB compacted, hundreds of MiB when an index of ten million objects is.
 /// </summary>
 /// <param name="bytesMax">
-/// So much of it is worth a full collection, of some milliseconds: what is large has nothing that must be followed.
+/// This much garbage is worth a full collection. That takes only milliseconds, since the large objects hold no references.
 /// </param>
 internal sealed class FrameGarbage(long bytesMax)
 {

@@ -9,8 +9,8 @@ internal sealed class IndexFunctions : SpanByteFunctions<IndexKey, IndexValue, E
     private long _copiedTo;
 
     /// <exception cref="OperationCanceledException">
-    /// Compacting was overtaken. FASTER enters a copy in its chain by exchanging the first record's address. If another key's record came
-    /// first, it tries again with the address that was there before, at the same place, for ever; and meanwhile no page can leave memory.
+    /// Compaction lost a race. FASTER links a copy into its chain by exchanging the first record's address. If another key's record got
+    /// there first, FASTER would retry for ever with the same stale address, and meanwhile no page could leave memory.
     /// </exception>
     public override bool SingleWriter(
         ref IndexKey key, ref SpanByte input, ref SpanByte src, ref SpanByte dst,

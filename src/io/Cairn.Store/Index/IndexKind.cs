@@ -1,12 +1,15 @@
 namespace Cairn.Store.Index;
 
-/// <summary>What an index record is. On disk; also the order in which a start reads them: what is referred to comes first.</summary>
+/// <summary>
+/// The kind of an index record. The numbers are on disk. A start reads records in this order, so that each comes before those that refer to
+/// it.
+/// </summary>
 internal enum IndexKind : uint
 {
     /// <summary>A PG's collection. Owner: collection.</summary>
     Collection = 1,
 
-    /// <summary>One metadata entry of a PG. Owner: collection; item: entry.</summary>
+    /// <summary>One metadata entry of a PG. Owner: entry. The record's value names the collection.</summary>
     Meta = 2,
 
     /// <summary>An object: identity, version, xattrs, and the extents of its first chunk. Owner: object.</summary>

@@ -8,7 +8,9 @@ namespace Cairn.Store.Index;
 /// </summary>
 internal sealed class IndexLoading(IndexStore index) : IDisposable
 {
-    /// <summary>Of values. A small store's are put by the caller's thread, at the end.</summary>
+    /// <summary>
+    /// The size of one batch of values. A small store never fills a batch, so the caller's thread inserts its values at the end.
+    /// </summary>
     private const int BytesTogether = 1 << 20;
 
     private Records _filling = new();

@@ -7,7 +7,7 @@ namespace Cairn.Store.Index;
 /// The records, and what of them changed since the last checkpoint. A checkpoint freezes the set of changed keys at one instant and
 /// writes their values as of then while work goes on: a frozen value about to change is first set aside. One caller at a time.
 /// </summary>
-/// <param name="pool">Where the records' memory comes from and goes to; null: it is the store's own.</param>
+/// <param name="pool">The pool for the records' memory. With null, the store uses its own.</param>
 internal sealed class IndexStore(IBlockStorage storage, long memoryBytes, long recordsExpected, IndexPool? pool) : IDisposable
 {
     /// <summary>

@@ -9,7 +9,7 @@ internal static class RunFormat
     public const uint BlockMagic = 0x4b4c4252; // "RBLK"
     public const int HeaderBytes = 32;
 
-    /// <summary>A block is closed once it holds this much: large enough for the disk's sequential rate.</summary>
+    /// <summary>A block is closed once it holds this much. That is large enough to reach the disk's sequential rate.</summary>
     public const int BlockBytesTarget = 256 << 10;
 
     public static string NameOf(ulong run) => $"index/{run:x12}.run";

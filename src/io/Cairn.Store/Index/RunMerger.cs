@@ -5,7 +5,7 @@ namespace Cairn.Store.Index;
 /// <summary>Reads several runs as one, in key order; where a key is in more than one, the newest counts.</summary>
 internal sealed class RunMerger : IDisposable
 {
-    /// <summary>Oldest first. The heads not yet consumed.</summary>
+    /// <summary>The readers of the runs, oldest first. Each is at its first entry that has not been consumed.</summary>
     private readonly List<RunReader> _readers = [];
     private readonly List<RunReader> _consumed = [];
     private RunReader? _current;

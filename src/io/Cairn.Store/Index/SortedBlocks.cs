@@ -6,7 +6,7 @@ namespace Cairn.Store.Index;
 /// A sorted map in blocks of arrays: order and range for what FASTER's hash cannot list, at little more than the entries' own size.
 /// Inserting costs a binary search and half a block's move; next to nothing behind the last entry, as removing does at the first.
 /// </summary>
-/// <typeparam name="TOrder">A struct, so that comparing is no call through an interface.</typeparam>
+/// <typeparam name="TOrder">It is a struct, so that comparing needs no interface call.</typeparam>
 internal sealed class SortedBlocks<TKey, TValue, TOrder>
     where TOrder : struct, IComparer<TKey>
 {

@@ -4,8 +4,8 @@ using Cairn.Store.Devices;
 
 namespace Cairn.Store.Layout;
 
-/// <summary>What mkfs fixed: whose store this is, and how it is laid out.</summary>
-/// <param name="Salt">Random; in every WAL batch, so that no other store's batch is taken for one of this.</param>
+/// <summary>The facts that mkfs fixed: whose store this is, and how it is laid out.</summary>
+/// <param name="Salt">A random value that is part of every WAL batch, so that another store's batch is never mistaken for ours.</param>
 internal sealed record Superblock(StoreIdentity Identity, ulong Salt, long CapacityBytes, int SegmentBytes, int WalFileBytes)
 {
     public const string Name = "superblock";

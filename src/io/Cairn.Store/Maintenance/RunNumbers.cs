@@ -1,6 +1,6 @@
 namespace Cairn.Store.Maintenance;
 
-/// <summary>Numbers for runs, each given once: a checkpoint may be made while runs are being merged into one.</summary>
+/// <summary>Allocates a unique number for each run. A checkpoint may need one while other runs are being merged.</summary>
 internal sealed class RunNumbers(ulong free)
 {
     /// <summary>The next that nobody has.</summary>

@@ -1,15 +1,15 @@
 namespace Cairn.Store.Reading;
 
-/// <summary>What a read of the disk has to do with the kernel's page cache.</summary>
+/// <summary>How a disk read uses the kernel's page cache.</summary>
 internal enum PageCacheUse
 {
-    /// <summary>It goes past it: what is read once would cost the processors half as much again.</summary>
+    /// <summary>The read bypasses the cache. Caching data that is read only once would cost half as much processor time again.</summary>
     None,
 
-    /// <summary>It takes what is there, and goes past it for the rest.</summary>
+    /// <summary>The read takes what is cached, and bypasses the cache for the rest.</summary>
     Take,
 
-    /// <summary>It takes what is there, and does not wait for the rest.</summary>
+    /// <summary>The read takes what is cached, and does not wait for the rest.</summary>
     Only,
 
     /// <summary>All of the data stays in the page cache until the memory is needed.</summary>

@@ -4,7 +4,9 @@ namespace Cairn.Store.Reading;
 /// One object being read from front to back: how far it was read ahead of its reader. The window doubles, so that what only looks like a
 /// sequence costs little, and the next piece is asked for when half of the last is left. Under the store's lock.
 /// </summary>
-/// <remarks>Source: Linux, on-demand readahead (<c>mm/readahead.c</c>): window, doubling, and reading on before it is used up.</remarks>
+/// <remarks>
+/// Source: Linux, on-demand readahead (<c>mm/readahead.c</c>). The window doubles, and the next one is read before it is used up.
+/// </remarks>
 internal sealed class ReadStream(int windowMax)
 {
     public const int WindowMin = 128 << 10;

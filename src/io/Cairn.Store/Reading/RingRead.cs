@@ -4,7 +4,7 @@ using Cairn.Store.Rings;
 
 namespace Cairn.Store.Reading;
 
-/// <summary>A small read whose pieces go to the disk together, through the caller's <see cref="DiskRing"/>.</summary>
+/// <summary>A small read whose pieces are submitted together, through the caller's <see cref="DiskRing"/>.</summary>
 internal sealed class RingRead
 {
     private readonly AlignedBufferPool _buffers;

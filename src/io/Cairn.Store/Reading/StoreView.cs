@@ -5,7 +5,9 @@ using Cairn.Store.Engine;
 
 namespace Cairn.Store.Reading;
 
-/// <summary>All that a store answers without changing: of one at work, or of an engine that was loaded only to be looked at.</summary>
+/// <summary>
+/// The read-only operations of a store. They work on a running store, and on an engine that was loaded only for inspection.
+/// </summary>
 internal sealed class StoreView(EngineContext engine)
 {
     private readonly ObjectReader _reader = new(engine);

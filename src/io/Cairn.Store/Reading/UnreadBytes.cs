@@ -2,7 +2,7 @@ using Cairn.Objects;
 
 namespace Cairn.Store.Reading;
 
-/// <summary>Stored bytes that the kernel's page cache has. Disposed when nobody needs them there any more.</summary>
+/// <summary>Stored bytes that are in the kernel's page cache. This is disposed when nobody needs them there any more.</summary>
 internal sealed class UnreadBytes(IReadOnlyList<FileRange> ranges, Action read, Action release) : IUnreadBytes, IDisposable
 {
     private readonly Lock _lock = new();

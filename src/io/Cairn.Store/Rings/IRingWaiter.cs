@@ -1,6 +1,6 @@
 namespace Cairn.Store.Rings;
 
-/// <summary>Hears that an operation of a <see cref="DiskRing"/> has ended. It must neither throw nor wait for long.</summary>
+/// <summary>Is told when an operation of a <see cref="DiskRing"/> has completed. It must not throw, or block for long.</summary>
 internal interface IRingWaiter
 {
     /// <param name="result">How many bytes were read or written, which may be too few. If negative, it is the error's number.</param>

@@ -5,8 +5,10 @@ using Cairn.Store.Extents;
 
 namespace Cairn.Store.Staging;
 
-/// <summary>The data of one small write, in memory until it is moved to a segment. In the WAL meanwhile.</summary>
-/// <remarks>Shared by the staging table and the commit of its transaction; it goes back to its pool with the last of them.</remarks>
+/// <summary>
+/// The data of one small write. It stays in memory until it is moved to a segment, and the WAL keeps it durable meanwhile.
+/// </summary>
+/// <remarks>The staging table and the transaction's commit share it. It returns to its pool when both have released it.</remarks>
 internal sealed class StagedBlob(StagedBuffers buffers, int capacity)
 {
     private readonly byte[] _data = GC.AllocateUninitializedArray<byte>(capacity);

@@ -5,7 +5,7 @@ namespace Cairn.Store.Tools;
 /// <param name="Problem">Why it can't be read.</param>
 public sealed record DiskContent(DiskKind Kind, StoreIdentity? Owner = null, string Problem = "")
 {
-    /// <summary>The name of its owner, or else words that can follow the disk's name.</summary>
+    /// <summary>Returns the owner's name, or else a description that can follow the disk's name in a message.</summary>
     public override string ToString() => Kind switch
     {
         DiskKind.Empty => "is empty",

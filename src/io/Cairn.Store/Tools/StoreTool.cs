@@ -9,7 +9,7 @@ using Cairn.Store.Wal;
 
 namespace Cairn.Store.Tools;
 
-/// <summary>What <c>cairn-osd store ...</c> offers on a store that no daemon has open.</summary>
+/// <summary>The commands of <c>cairn-osd store ...</c>, which work on a store that no daemon has open.</summary>
 /// <exception cref="StoreInUseException">From any method: a daemon has it open.</exception>
 public static class StoreTool
 {

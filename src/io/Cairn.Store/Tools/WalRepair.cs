@@ -4,7 +4,7 @@ using Cairn.Store.Wal;
 
 namespace Cairn.Store.Tools;
 
-/// <summary>What a damaged WAL costs, and cutting it off there.</summary>
+/// <summary>Reports which transactions a damaged WAL loses, and truncates it at the damage.</summary>
 /// <param name="Damage">Null: there is none.</param>
 /// <param name="FirstLost">The first transaction that is lost; it and all up to <paramref name="LastLost"/> go.</param>
 public sealed record WalDamage(string? Damage, ulong FirstLost, ulong LastLost);

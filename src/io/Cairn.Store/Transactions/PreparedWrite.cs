@@ -3,7 +3,7 @@ using Cairn.Store.Staging;
 
 namespace Cairn.Store.Transactions;
 
-/// <summary>One write with data: staged, or bulk in pieces.</summary>
+/// <summary>One write with data. It is either staged, or a bulk write in pieces.</summary>
 internal readonly record struct PreparedWrite(WriteData Write, StagedBlob? Staged, IReadOnlyList<PreparedPiece> Pieces);
 
 /// <summary>A piece of a bulk write that lies in one chunk.</summary>

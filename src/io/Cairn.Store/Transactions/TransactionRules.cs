@@ -8,7 +8,7 @@ using Cairn.Store.Index;
 
 namespace Cairn.Store.Transactions;
 
-/// <summary>What a transaction must keep to, checked before any of it is applied. Under the store's lock.</summary>
+/// <summary>Checks a transaction before any of it is applied. The caller holds the store's lock.</summary>
 internal static class TransactionRules
 {
     /// <summary>This is far above <c>osd_max_object_size</c>, and only keeps offsets from overflowing.</summary>

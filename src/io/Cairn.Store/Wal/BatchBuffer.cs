@@ -7,7 +7,9 @@ using Cairn.Store.Rings;
 
 namespace Cairn.Store.Wal;
 
-/// <summary>A WAL batch while it is gathered: header and records in one buffer, data blocks in another, since both grow.</summary>
+/// <summary>
+/// A WAL batch that is being built. The header and records are in one buffer and the data blocks in another, since both grow.
+/// </summary>
 internal sealed class BatchBuffer : IDisposable
 {
     /// <summary>A buffer that one large transaction grew beyond this is not kept.</summary>

@@ -4,7 +4,8 @@ namespace Cairn.Store.Wal;
 
 /// <summary>One file of the WAL.</summary>
 /// <param name="Slot">
-/// The segment it is, when the WAL has gone on: extents refer to data in it meanwhile. Null: it is the WAL's only.
+/// The segment that the file becomes when the WAL moves on. Extents already refer to its data before that. It is null if the file belongs
+/// to the WAL alone.
 /// </param>
 internal sealed record WalFile(ulong Number, int? Slot)
 {

@@ -10,8 +10,8 @@ namespace Cairn.Store.Wal;
 /// </summary>
 /// <param name="fileBytes">Of a file of the WAL's own.</param>
 /// <param name="filesKept">
-/// Files of its own in use and spare above which none is kept for the next use. What a checkpoint sets free is as much as is written until
-/// the next: a file deleted is one more to be written twice.
+/// Files are kept for reuse only while the WAL has no more than this many, in use and spare. A checkpoint frees about as much as is written
+/// until the next one, so each deleted file means one more that has to be written twice.
 /// </param>
 /// <param name="segments">The segments that the WAL may borrow as files; null if it may not.</param>
 /// <param name="gate">The store's lock, which guards the segments. Callers must not hold it.</param>

@@ -9,9 +9,9 @@ namespace Cairn.Store.Wal;
 /// the data of small writes that fills whole blocks, each at a 4 KiB boundary. One batch is one write and one sync.
 /// </summary>
 /// <remarks>
-/// Files are reused without being cleared: file number and sequence tell a batch of this life from one before. The log ends at the first
-/// place where no batch fits; that a batch whole and later follows is damage, not an end. A log gone idle is sealed: an empty batch follows
-/// its last, so that damage of that one is known too.
+/// Files are reused without being cleared. The file number and the sequence tell a current batch from a stale one. The log ends at the
+/// first place without a valid batch. If a valid later batch follows, that place is damage and not the end. An idle log is sealed with an
+/// empty batch, so that damage to its last real batch is detected too.
 /// </remarks>
 internal static class WalFormat
 {

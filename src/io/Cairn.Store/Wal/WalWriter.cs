@@ -3,7 +3,9 @@ using Cairn.Store.Devices;
 
 namespace Cairn.Store.Wal;
 
-/// <summary>Writes batches to the WAL's files, one after the other. Used by one writer at a time, but for what says otherwise.</summary>
+/// <summary>
+/// Writes batches to the WAL's files, one after the other. Only one writer may use it at a time, unless a member says otherwise.
+/// </summary>
 internal sealed class WalWriter(ulong salt, int fileBytesMin, WalFiles files) : IDisposable
 {
     private IBlockFile? _file;
