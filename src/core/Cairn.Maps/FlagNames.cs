@@ -1,6 +1,6 @@
 namespace Cairn.Maps;
 
-/// <summary>The flags of the map as people write them.</summary>
+/// <summary>The names of the map's flags, as operators type them.</summary>
 public static class FlagNames
 {
     private static readonly (OsdMapFlags Flag, string Name)[] All =
