@@ -315,6 +315,29 @@ public sealed class HealthTests
     }
 
     [Fact]
+    public void A_former_primary_does_not_keep_the_next_one_out_by_newer_epochs()
+    {
+        World world = Healthy();
+        var pg = new PgId(world.Map.Pools.Values.First().Id, 0);
+        int former = world.Map.MapPg(pg).ActingPrimary.Value;
+        Judge(world);
+        world.MarkDown(former);
+        (int next, uint since) = (world.Map.MapPg(pg).ActingPrimary.Value, world.Map.Epoch.Value);
+        world.Command(new Command { ChangeFlags = new ChangeFlags { Set = { "noout" } } });
+
+        Tell(former, since + 1);
+        Tell(next, since);
+        Tell(former, since + 1);
+        Assert.Equal(next, Input(world).Pgs[0].Stat!.ActingPrimary);
+
+        void Tell(int osd, uint epoch)
+        {
+            PgStat stat = new() { Pool = pg.Pool, State = "active", ReportedEpoch = epoch, ReportedSequence = 9, ActingPrimary = osd };
+            _stats.Report(world.Map, Stat(world, osd, used: 10), [stat], world.NowMs);
+        }
+    }
+
+    [Fact]
     public void A_host_is_down_when_the_last_of_its_OSDs_is()
     {
         World world = World.WithOsds(6, perHost: 2);

@@ -14,10 +14,13 @@ public sealed class ClusterStats
     /// <summary>OSDs report at least every ten seconds.</summary>
     private const long LoadLifetimeMs = 15_000;
 
+    private const string Peering = "peering";
+
     private readonly Dictionary<long, PoolReports> _pgs = [];
     private readonly SortedDictionary<OsdId, Reported> _osds = [];
     private readonly Dictionary<long, IoRates> _poolRates = [];
     private readonly PgStateNames _text = new();
+    private ClusterMapping? _lastPlaces;
 
     private sealed record Reported(OsdStat Stat, long AtMs, IReadOnlyList<ClientLoad> Load);
 
@@ -65,9 +68,10 @@ public sealed class ClusterStats
         }
 
         _osds[id] = new Reported(osd, nowMs, load ?? []);
+        ClusterMapping? places = _lastPlaces is not null && map.HasCrushAnswersOf(_lastPlaces.Map) ? _lastPlaces : null;
         foreach (PgStat pg in pgs.Where(pg => pg.ActingPrimary == osd.Osd && pg.ReportedEpoch <= map.Epoch.Value))
         {
-            Report(map, pg, nowMs);
+            Report(map, places, pg, nowMs);
         }
     }
 
@@ -97,6 +101,7 @@ public sealed class ClusterStats
     /// <param name="staleAfterMs">A primary silent for this long no longer vouches for its PGs.</param>
     public PgView[] Pgs(ClusterMapping places, long nowMs, long staleAfterMs)
     {
+        _lastPlaces = places;
         OsdMap map = places.Map;
         bool[] vouches = new bool[map.Osds.Length];
         foreach ((OsdId osd, Reported reported) in _osds.Where(o => o.Key.Value < vouches.Length))
@@ -114,10 +119,9 @@ public sealed class ClusterStats
                 // Most PGs are as they were at the last look. To make hundreds of thousands of views anew keeps the collector busy.
                 (PgStat? stat, PgView? view) = (reports.Stats[seed], reports.Views[seed]);
                 PgMapping mapping = view is not null && mappings.IsAt(seed, view.Mapping) ? view.Mapping : mappings[seed];
-                string state = stat is null ? "unknown" : StateOf(map, mapping, stat, vouches);
-                bool isSame = view is not null && ReferenceEquals(view.Stat, stat) && ReferenceEquals(view.Mapping, mapping)
-                    && view.State == state;
-                views[next++] = isSame ? view!
+                bool isSame = view is not null && ReferenceEquals(view.Stat, stat) && ReferenceEquals(view.Mapping, mapping);
+                string state = stat is null ? "unknown" : StateOf(map, mapping, stat, vouches, isSame && view!.State != Peering);
+                views[next++] = isSame && view!.State == state ? view
                     : reports.Views[seed] = new PgView(new PgId(pool.Id, seed), stat, state, _text.Parse(state), mapping);
             }
         }
@@ -136,7 +140,8 @@ public sealed class ClusterStats
         return reports;
     }
 
-    private string StateOf(OsdMap map, PgMapping mapping, PgStat stat, bool[] vouches)
+    /// <param name="hasAgreed">The sets of this report were found to be those of this mapping before, and need not be read again.</param>
+    private string StateOf(OsdMap map, PgMapping mapping, PgStat stat, bool[] vouches, bool hasAgreed)
     {
         if (!mapping.ActingPrimary.IsReal)
         {
@@ -145,18 +150,19 @@ public sealed class ClusterStats
 
         OsdId reporter = new(stat.ActingPrimary);
         bool sameInterval = mapping.ActingPrimary == reporter
-            && Same(mapping.Acting, stat.Acting) && Same(mapping.Up, stat.Up)
+            && (hasAgreed || (Same(mapping.Acting, stat.Acting) && Same(mapping.Up, stat.Up)))
             && map.Osd(reporter)!.UpFrom.Value <= stat.ReportedEpoch;
         if (!sameInterval)
         {
             // The map has moved on and the primary has not said yet what became of the PG: it must peer first.
-            return "peering";
+            return Peering;
         }
 
         return vouches[reporter.Value] ? stat.State : _text.Stale(stat.State);
     }
 
-    private void Report(OsdMap map, PgStat pg, long nowMs)
+    /// <param name="places">They have CRUSH's answers for this map. Null: none such are at hand.</param>
+    private void Report(OsdMap map, ClusterMapping? places, PgStat pg, long nowMs)
     {
         PgId id = new(pg.Pool, pg.Seed);
         if (!map.Pools.TryGetValue(pg.Pool, out Pool? pool) || pg.Seed >= pool.PgNum)
@@ -167,16 +173,25 @@ public sealed class ClusterStats
         PoolReports reports = ReportsOf(pool);
         PgStat? before = reports.Stats[pg.Seed];
         bool samePrimary = before?.ActingPrimary == pg.ActingPrimary;
-        // Mapping a PG takes too long for every report. But a former primary must not keep the next one out by newer and newer epochs.
-        if ((!samePrimary || before!.ReportedEpoch != pg.ReportedEpoch) && map.MapPg(id).ActingPrimary.Value != pg.ActingPrimary)
+        if (samePrimary)
         {
-            return; // Only who leads it speaks for a PG.
+            if (before!.ReportedEpoch > pg.ReportedEpoch
+                || (before.ReportedEpoch == pg.ReportedEpoch && before.ReportedSequence >= pg.ReportedSequence))
+            {
+                return;
+            }
         }
-
-        if (before is not null && (before.ReportedEpoch > pg.ReportedEpoch
-            || (samePrimary && before.ReportedEpoch == pg.ReportedEpoch && before.ReportedSequence >= pg.ReportedSequence)))
+        else
         {
-            return;
+            // Only who leads a PG speaks for it. Mapping takes too long for every report, so just the first one of an OSD is checked. Its
+            // later epochs count for nothing here: a former primary must not keep the next one out by newer and newer ones.
+            PgMapping mapping = places is null ? map.MapPg(id) : places[pg.Pool].In(map, pg.Seed);
+            if (mapping.ActingPrimary.Value != pg.ActingPrimary || reports.LedSince[pg.Seed] > pg.ReportedEpoch)
+            {
+                return;
+            }
+
+            reports.LedSince[pg.Seed] = pg.ReportedEpoch;
         }
 
         pg.State = _text.Shared(pg.State);

@@ -8,10 +8,14 @@ internal sealed class PoolReports
     private readonly PgStat _aside = new();
     private PgStat?[] _stats = [];
     private PgView?[] _views = [];
+    private uint[] _ledSince = [];
 
     public PgStat?[] Stats => _stats;
 
     public PgView?[] Views => _views;
+
+    /// <summary>The epoch of the first report by the OSD that has reported last. That one was held against the map.</summary>
+    public uint[] LedSince => _ledSince;
 
     public void Reserve(uint pgs)
     {
@@ -19,6 +23,7 @@ internal sealed class PoolReports
         {
             Array.Resize(ref _stats, (int)pgs);
             Array.Resize(ref _views, (int)pgs);
+            Array.Resize(ref _ledSince, (int)pgs);
         }
     }
 
