@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using System.Runtime.InteropServices;
 using Cairn.Crush;
 using Cairn.Maps;
 using Cairn.Maps.Namespaces;
@@ -12,12 +13,16 @@ namespace Cairn.Monitor.State.Applying;
 internal sealed class Draft
 {
     private readonly SortedDictionary<OsdId, string> _reasons = [];
+    private OsdMap _map;
+
+    // All OSDs, if some were set since the map was last read. So a thousand changes in a row copy them once, and not a thousand times.
+    private OsdState?[]? _newOsds;
 
     public Draft(MonitorState before, OsdMap map, Limits limits, uint rules)
     {
         Before = before;
         Start = map;
-        Map = map;
+        _map = map;
         Limits = limits;
         Rules = rules;
         Osds = before.Osds;
@@ -33,7 +38,20 @@ internal sealed class Draft
     public OsdMap Start { get; }
 
     /// <summary>The map as it will be, but for its epoch.</summary>
-    public OsdMap Map { get; set; }
+    public OsdMap Map
+    {
+        get
+        {
+            if (_newOsds is not null)
+            {
+                Map = _map with { Osds = ImmutableCollectionsMarshal.AsImmutableArray(_newOsds) };
+            }
+
+            return _map;
+        }
+
+        set => (_map, _newOsds) = (value, null);
+    }
 
     /// <summary>The epoch that changes will be part of.</summary>
     public Epoch Next => Start.Epoch.Next;
@@ -71,15 +89,18 @@ internal sealed class Draft
 
     public void SetRecord(OsdId osd, OsdRecord record) => Osds = Osds.SetItem(osd, record);
 
+    /// <summary>What <see cref="Map"/> says of an OSD. It is cheaper between calls of <see cref="SetOsd"/>.</summary>
+    public OsdState? OsdOf(OsdId osd) => _newOsds is null ? _map.Osd(osd) : (uint)osd.Value < _newOsds.Length ? _newOsds[osd.Value] : null;
+
     public void SetOsd(OsdId osd, OsdState? state)
     {
-        ImmutableArray<OsdState?> osds = Map.Osds;
-        while (osds.Length <= osd.Value)
+        _newOsds ??= _map.Osds.AsSpan().ToArray();
+        if (_newOsds.Length <= osd.Value)
         {
-            osds = osds.Add(null);
+            Array.Resize(ref _newOsds, osd.Value + 1);
         }
 
-        Map = Map with { Osds = osds.SetItem(osd.Value, state) };
+        _newOsds[osd.Value] = state;
     }
 
     public void SetPool(Pool pool) => Map = Map with { Pools = Map.Pools.SetItem(pool.Id, pool) };

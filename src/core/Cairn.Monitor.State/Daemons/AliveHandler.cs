@@ -10,7 +10,7 @@ internal static class AliveHandler
     public static ChangeResult Apply(Draft draft, OsdAlive alive)
     {
         OsdId osd = new(alive.Osd);
-        if (draft.Map.Osd(osd) is not { Up: true } state || state.UpFrom.Value != alive.UpFrom)
+        if (draft.OsdOf(osd) is not { Up: true } state || state.UpFrom.Value != alive.UpFrom)
         {
             return ChangeResult.Refused($"{osd} is not up, or of a later incarnation");
         }

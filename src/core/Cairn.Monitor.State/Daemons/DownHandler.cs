@@ -11,7 +11,7 @@ internal static class DownHandler
     public static ChangeResult Apply(Draft draft, OsdMarkDown change)
     {
         OsdId osd = new(change.Osd);
-        if (draft.Map.Osd(osd) is not { Up: true } state || state.UpFrom.Value != change.UpFrom || state.UpFrom == draft.Next)
+        if (draft.OsdOf(osd) is not { Up: true } state || state.UpFrom.Value != change.UpFrom || state.UpFrom == draft.Next)
         {
             return ChangeResult.Ok($"{osd} is down already, or of a later incarnation");
         }

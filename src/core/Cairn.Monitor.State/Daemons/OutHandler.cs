@@ -10,7 +10,7 @@ internal static class OutHandler
     public static ChangeResult Apply(Draft draft, OsdMarkOut change)
     {
         OsdId osd = new(change.Osd);
-        if (draft.Map.Osd(osd) is not { Up: false, In: true } state || state.DownAt.Value != change.DownAt)
+        if (draft.OsdOf(osd) is not { Up: false, In: true } state || state.DownAt.Value != change.DownAt)
         {
             return ChangeResult.Ok($"{osd} is out already, or up");
         }

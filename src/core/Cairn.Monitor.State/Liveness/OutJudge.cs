@@ -22,6 +22,7 @@ public static class OutJudge
         var verdicts = ImmutableArray.CreateBuilder<OsdMarkOut>();
         int exist = map.Osds.Count(o => o is { Destroyed: false });
         int stay = map.Osds.Count(o => o is { In: true });
+        Dictionary<int, bool> inDownSubtree = [];
         for (int i = 0; i < map.Osds.Length; i++)
         {
             OsdId osd = new(i);
@@ -35,7 +36,14 @@ public static class OutJudge
                 continue;
             }
 
-            if (Subtrees.DownSubtreeOf(map, osd, options.DownOutSubtreeLimit) is not null || stay - 1 < options.InRatioMin * exist)
+            // The answer takes a walk over a rack, and is the same for all OSDs of a host that are down.
+            int host = map.Crush.Tree.RealParentsOf(i) is [int parent, ..] ? parent : i;
+            if (!inDownSubtree.TryGetValue(host, out bool isIn))
+            {
+                inDownSubtree[host] = isIn = Subtrees.DownSubtreeOf(map, osd, options.DownOutSubtreeLimit) is not null;
+            }
+
+            if (isIn || stay - 1 < options.InRatioMin * exist)
             {
                 continue;
             }

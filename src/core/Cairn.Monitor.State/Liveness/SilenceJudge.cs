@@ -13,22 +13,22 @@ namespace Cairn.Monitor.State.Liveness;
 public sealed class SilenceJudge
 {
     // Silence counts from when this leader first saw the incarnation: reports before that went to another leader, or to none.
-    private readonly SortedDictionary<OsdId, (Epoch UpFrom, long SinceMs)> _seen = [];
+    private readonly Dictionary<OsdId, (Epoch UpFrom, long SinceMs)> _seen = [];
 
     public void Clear() => _seen.Clear();
 
     public ImmutableArray<OsdMarkDown> Judge(OsdMap map, ClusterStats stats, FailureJudge failures, LivenessOptions options, long nowMs)
     {
-        SortedDictionary<OsdId, long> quietForMs = ListQuiet(map, stats, nowMs);
-        if (map.Flags.HasFlag(OsdMapFlags.NoDown) || !quietForMs.Values.Any(ms => ms >= options.SilentAfterMs))
+        List<(OsdId Osd, long Ms)> quiet = ListQuiet(map, stats, nowMs);
+        if (map.Flags.HasFlag(OsdMapFlags.NoDown) || !quiet.Exists(q => q.Ms >= options.SilentAfterMs))
         {
             return [];
         }
 
-        HashSet<OsdId> living = [.. quietForMs.Where(q => q.Value < options.SilentAfterMs).Select(static q => q.Key)];
+        HashSet<OsdId> living = [.. quiet.Where(q => q.Ms < options.SilentAfterMs).Select(static q => q.Osd)];
         HashSet<int> watched = [.. living.SelectMany(osd => stats.OsdStatOf(osd)?.HeartbeatPeers ?? [])];
         var verdicts = ImmutableArray.CreateBuilder<OsdMarkDown>();
-        foreach ((OsdId osd, long quietMs) in quietForMs.Where(q => !living.Contains(q.Key)))
+        foreach ((OsdId osd, long quietMs) in quiet.Where(q => !living.Contains(q.Osd)))
         {
             string? confirmed = failures.FindReporter(osd, living) is { } witness ? $", and {witness} gets no answer"
                 : !watched.Contains(osd.Value) ? ", and nobody is left who would miss it"
@@ -49,9 +49,9 @@ public sealed class SilenceJudge
     }
 
     /// <summary>For how long each OSD that is up has not reported.</summary>
-    private SortedDictionary<OsdId, long> ListQuiet(OsdMap map, ClusterStats stats, long nowMs)
+    private List<(OsdId Osd, long Ms)> ListQuiet(OsdMap map, ClusterStats stats, long nowMs)
     {
-        SortedDictionary<OsdId, long> quiet = [];
+        List<(OsdId Osd, long Ms)> quiet = [];
         for (int i = 0; i < map.Osds.Length; i++)
         {
             OsdId id = new(i);
@@ -67,7 +67,7 @@ public sealed class SilenceJudge
             }
 
             Invariant.Require(nowMs >= seen.SinceMs, "silence is counted on a clock that never goes back");
-            quiet[id] = nowMs - Math.Max(stats.ReportedAtMs(id) ?? seen.SinceMs, seen.SinceMs);
+            quiet.Add((id, nowMs - Math.Max(stats.ReportedAtMs(id) ?? seen.SinceMs, seen.SinceMs)));
         }
 
         return quiet;

@@ -47,8 +47,15 @@ internal static class NamespaceChecks
                 $"a monitor runs an older program, which knows no {brought}: bring the upgrade to its end ('cairn versions')");
         }
 
-        OsdId[] old = [.. Enumerable.Range(0, draft.Map.Osds.Length).Select(static i => new OsdId(i))
-            .Where(o => draft.Map.IsUp(o) && !Knows(draft.RecordOf(o).Rules, since))];
+        // This is asked for each OSD that is removed. One walk over the records is much quicker than looking each of them up.
+        uint[] rules = new uint[draft.Map.Osds.Length];
+        foreach ((OsdId osd, OsdRecord record) in draft.Osds.Where(o => o.Key.Value < rules.Length))
+        {
+            rules[osd.Value] = record.Rules;
+        }
+
+        OsdId[] old = [.. Enumerable.Range(0, rules.Length).Select(static i => new OsdId(i))
+            .Where(o => !Knows(rules[o.Value], since) && draft.Map.IsUp(o))];
         if (old.Length == 0)
         {
             return null;
