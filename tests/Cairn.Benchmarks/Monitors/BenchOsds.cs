@@ -1,3 +1,4 @@
+using System.Collections.Immutable;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Stats;
@@ -6,6 +7,7 @@ using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Liveness;
 using Cairn.Monitor.State.Wire;
 using Google.Protobuf;
+using Google.Protobuf.Collections;
 
 namespace Cairn.Benchmarks.Monitors;
 
@@ -23,12 +25,36 @@ internal sealed class BenchOsds(BenchLeader leader, int count)
 
     private readonly bool[] _runs = new bool[count];
     private readonly List<PgId>[] _leads = [.. Enumerable.Range(0, count).Select(static _ => new List<PgId>())];
+    private readonly PgStat _stat = new();
     private ClusterMapping? _places;
     private ulong _steps;
 
     public void Create(int osd) => leader.Propose(new Command { OsdCreate = new OsdCreate { Id = osd, Uuid = UuidOf(osd) } });
 
     public void Stop(int osd) => _runs[osd] = false;
+
+    public void Remove(int osd)
+    {
+        Stop(osd);
+        leader.Propose(new Change { OsdMarkDown = new OsdMarkDown { Osd = osd, UpFrom = UpFrom(osd), Cause = DownCause.ProcessGone } });
+        leader.Propose(new Command { OsdRemove = new OsdRemove { Osd = osd, Confirm = true } });
+    }
+
+    /// <summary>Every eighth PG goes on without its last OSD until that is filled, which is about what a new rack of 25 gets.</summary>
+    public void BeginBackfill()
+    {
+        foreach (int osd in Enumerable.Range(0, count).Where(osd => _runs[osd]))
+        {
+            AskForTemps(osd, _leads[osd].Where(static pg => pg.Seed % 8 == 0), members: 2);
+        }
+    }
+
+    /// <summary>Ends the backfill of one PG.</summary>
+    public void EndBackfill()
+    {
+        PgId pg = leader.Map.PgTemp.Keys.First();
+        AskForTemps(_places![pg.Pool].UpPrimaryOf(pg.Seed).Value, [pg], members: 0);
+    }
 
     public void Boot(int osd)
     {
@@ -70,6 +96,16 @@ internal sealed class BenchOsds(BenchLeader leader, int count)
     }
 
     private static ByteString UuidOf(int osd) => WireGuid.Write(new Guid(osd + 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1));
+
+    private void AskForTemps(int osd, IEnumerable<PgId> pgs, int members)
+    {
+        PgTempRequest request = new() { Osd = osd, UpFrom = UpFrom(osd) };
+        request.Entries.AddRange(pgs.Select(pg => new PgTempRequest.Types.Entry
+        {
+            Pool = pg.Pool, Seed = pg.Seed, Acting = { _places![pg.Pool].UpOf(pg.Seed)[..members].ToArray() },
+        }));
+        leader.Propose(new Change { PgTemp = request });
+    }
 
     private IEnumerable<int> PeersOf(int osd) => Enumerable.Range(1, PeersEach).Select(i => (osd + (i * 487)) % count);
 
@@ -125,31 +161,34 @@ internal sealed class BenchOsds(BenchLeader leader, int count)
         Disk = $"/dev/sd{(char)('a' + (osd % PerHost))}",
     };
 
+    /// <returns>The same object each time: the garbage of the OSDs would be collected on the leader's account.</returns>
     private PgStat Describe(PgId pg)
     {
         const ulong Objects = 2500;
-        int[] up = _places![pg.Pool].UpOf(pg.Seed).ToArray();
-        return new PgStat
+        ReadOnlySpan<int> up = _places![pg.Pool].UpOf(pg.Seed);
+        ReadOnlySpan<int> acting = _places.Map.PgTemp.TryGetValue(pg, out ImmutableArray<OsdId> temp) ? up[..temp.Length] : up;
+        Fill(_stat.Up, up);
+        Fill(_stat.Acting, acting);
+        Fill(_stat.WholeCopies, acting);
+        (_stat.Pool, _stat.Seed, _stat.UpPrimary, _stat.ActingPrimary) = (pg.Pool, pg.Seed, up[0], up[0]);
+        _stat.State = acting.Length switch { 3 => "active+clean", 2 => "active+undersized+degraded", _ => "undersized+degraded+peered" };
+        (_stat.ReportedEpoch, _stat.ReportedSequence) = (_places.Map.Epoch.Value, _steps);
+        (_stat.Objects, _stat.Bytes, _stat.ObjectCopies) = (Objects, Objects << 22, 3 * Objects);
+        _stat.ObjectsDegraded = (ulong)(3 - acting.Length) * Objects;
+        (_stat.WriteOps, _stat.WriteBytes) = (_steps, _steps << 12);
+        _stat.LastActiveUnixMs = leader.NowMs;
+
+        // A PG is scrubbed once a day, and not between any two reports.
+        _stat.LastScrubUnixMs = _stat.LastDeepScrubUnixMs = 1;
+        return _stat;
+    }
+
+    private static void Fill(RepeatedField<int> field, ReadOnlySpan<int> osds)
+    {
+        field.Clear();
+        foreach (int osd in osds)
         {
-            Pool = pg.Pool,
-            Seed = pg.Seed,
-            State = up.Length switch { 3 => "active+clean", 2 => "active+undersized+degraded", _ => "undersized+degraded+peered" },
-            ReportedEpoch = _places.Map.Epoch.Value,
-            ReportedSequence = _steps,
-            Up = { up },
-            Acting = { up },
-            WholeCopies = { up },
-            UpPrimary = up[0],
-            ActingPrimary = up[0],
-            Objects = Objects,
-            Bytes = Objects << 22,
-            ObjectCopies = 3 * Objects,
-            ObjectsDegraded = (ulong)(3 - up.Length) * Objects,
-            WriteOps = _steps,
-            WriteBytes = _steps << 12,
-            LastActiveUnixMs = leader.NowMs,
-            LastScrubUnixMs = leader.NowMs,
-            LastDeepScrubUnixMs = leader.NowMs,
-        };
+            field.Add(osd);
+        }
     }
 }

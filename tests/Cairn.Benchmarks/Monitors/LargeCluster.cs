@@ -36,6 +36,10 @@ internal sealed class LargeCluster
         Enumerable.Range(0, _count).ToList().ForEach(_osds.Stop);
         Phase("all OSDs lose power", 25, 0, _osds.Boot, up: 0);
         Phase("boot storm", 30, _count, _osds.Boot, up: _count, isHealthy: true);
+        Phase("a rack is removed", 15, rack, _osds.Remove, up: _count - rack, isHealthy: true);
+        _osds.BeginBackfill();
+        Phase("backfill begins", 10, 0, _osds.Boot, up: _count - rack);
+        Phase("backfill goes on", 10, 40, _ => _osds.EndBackfill(), up: _count - rack);
         _output.WriteLine($"{_count} OSDs, {_leader.Map.Pools.Values.Sum(static p => p.PgNum)} PGs; MiB is the peak of the process so far");
         _output.WriteLine($"{GC.GetTotalMemory(forceFullCollection: true) >> 20} MiB are in use at the end");
         _output.WriteLine(_holds ? "under 1 core and 1 GiB" : "FAILED: see the lines that are marked");
