@@ -47,6 +47,17 @@ own_conf() {
             ;;
         esac
     done
+    hide_monitor_keys
+}
+
+# OSDs run as the same user as monitors. With a monitor's key, whoever takes over an OSD could become administrator.
+hide_monitor_keys() {
+    local key unit=/etc/systemd/system/cairn-osd@.service.d/monitor-keys.conf
+    install -d "$(dirname "$unit")"
+    {
+        echo '[Service]'
+        for key in "$TLS"/mon.*.key; do [ ! -e "$key" ] || echo "InaccessiblePaths=-$key"; done
+    } >"$unit"
 }
 
 # Disks belong to the group disk, as in the daemons' units.

@@ -67,14 +67,7 @@ public sealed class KeyTests
         // If it was slow on its way, only a PG that serves could tell that it is not a write that was sent again.
         CairnException failed = await Assert.ThrowsAsync<CairnException>(() => late.WaitAsync(Patience));
         Assert.Contains(failed.Status, (CairnStatus[])[CairnStatus.PermissionDenied, CairnStatus.OutcomeUnknown]);
-        RpcException ended = await Assert.ThrowsAsync<RpcException>(async () =>
-        {
-            while (await maps.ResponseStream.MoveNext().WaitAsync(Patience))
-            {
-                // It gets the maps up to the one that voids its key.
-            }
-        });
-        Assert.Contains(TakenBack, ended.Status.Detail, StringComparison.Ordinal);
+        Assert.Contains(TakenBack, (await EndOfAsync(maps)).Status.Detail, StringComparison.Ordinal);
         ProgramRun renewal = await cluster.TryCairnAsync("auth", "renew", "--conf", conf, "--id", "web");
         Assert.Contains(TakenBack, renewal.Error, StringComparison.Ordinal);
         await cluster.DevAsync("kill", "osd.1");
@@ -93,11 +86,27 @@ public sealed class KeyTests
             Assert.Contains("this needs 'allow *'", run.Error, StringComparison.Ordinal);
         }
 
+        // A stream ends with the capability that it needs, too.
+        await cluster.CairnAsync("auth", "add", "client.watcher", "mon", "allow r");
+        await cluster.CairnAsync("auth", "issue", "client.watcher");
+        using EntityIdentity watcher = EntityIdentity.Load(config.TlsDirectory, EntityName.Client("watcher"));
+        using GrpcChannel watching = GrpcChannels.Create(config.MonitorHosts[0], watcher, EntityType.Monitor);
+        using AsyncServerStreamingCall<MapUpdate> watched = new MonitorService.MonitorServiceClient(watching).SubscribeMaps(new());
+        await watched.ResponseStream.MoveNext();
+        await cluster.CairnAsync("auth", "caps", "client.watcher", "osd", "allow r");
+        Assert.Contains("this needs 'allow r'", (await EndOfAsync(watched)).Status.Detail, StringComparison.Ordinal);
+
         // A thief who takes the administrator's keys back does not lock out whoever has the CA's key.
         await cluster.CairnAsync("auth", "revoke", "client.admin");
         Assert.Contains(TakenBack, (await cluster.TryCairnAsync("status")).Error, StringComparison.Ordinal);
         await cluster.CairnAsync("auth", "issue", "client.admin");
         await cluster.CairnAsync("status");
+
+        // Nobody who has the map takes a certificate, or other CAs, from a monitor whose key is void.
+        using EntityIdentity careful = EntityIdentity.Load(config.TlsDirectory, EntityName.Client("admin"));
+        await CertificateDesk.RenewAsync(careful, config.MonitorHosts, default);
+        careful.Follow(web.Map with { Keys = web.Map.Keys with { Generations = web.Map.Keys.Generations.SetItem("mon.a", 1 << 30) } });
+        await Assert.ThrowsAsync<MonitorException>(() => CertificateDesk.RenewAsync(careful, config.MonitorHosts, default));
 
         // Without a certificate nothing but certificates can be had.
         using GrpcChannel stranger = GrpcChannels.CreateAnonymous(config.MonitorHosts[0], stolen.Authorities);
@@ -146,6 +155,14 @@ public sealed class KeyTests
         await cluster.DevAsync("start", "all");
         Assert.Equal([3], await pool.ReadAsync("o").WaitAsync(Patience));
     }
+
+    private static Task<RpcException> EndOfAsync(AsyncServerStreamingCall<MapUpdate> maps) => Assert.ThrowsAsync<RpcException>(async () =>
+    {
+        while (await maps.ResponseStream.MoveNext().WaitAsync(Patience))
+        {
+            // It gets the maps up to the one that shuts it out.
+        }
+    });
 
     private sealed class NoHandler : IFrameHandler
     {

@@ -111,6 +111,23 @@ public sealed class KeyBookTests
         Assert.Empty(_world.Map.Keys.Invitations);
     }
 
+    [Theory]
+    [InlineData("nothing", true)]
+    [InlineData("key", false)]
+    [InlineData("capability", false)]
+    public void A_token_ends_with_the_key_and_the_right_of_who_made_it(string takenBack, bool counts)
+    {
+        const string Deputy = "client.deputy";
+        _world.Command(new Command { AuthAdd = new AuthAdd { Entity = Deputy, MonCaps = "allow *" } });
+        Invite(keepsOld: true, by: Deputy);
+        if (takenBack != "nothing")
+        {
+            _world.Command(takenBack == "key" ? Revoke(Deputy) : new() { AuthCaps = new AuthCaps { Entity = Deputy, MonCaps = "allow rw" } });
+        }
+
+        Assert.Equal(counts, Redeem(Web).Status == CommandStatus.Ok);
+    }
+
     [Fact]
     public void The_CA_changes_step_by_step()
     {
@@ -140,9 +157,12 @@ public sealed class KeyBookTests
         return _world.Apply(new Change { OsdBooted = boot })[0];
     }
 
-    private void Invite(bool keepsOld) => _world.Command(new Command
+    private void Invite(bool keepsOld, string by = "") => _world.Command(new Command
     {
-        AuthInvite = new() { Invitation = new Invitation { TokenHash = Hash, Entity = Web, KeepsOld = keepsOld }, DurationMs = 1000 },
+        AuthInvite = new()
+        {
+            Invitation = new Invitation { TokenHash = Hash, Entity = Web, KeepsOld = keepsOld, InvitedBy = by }, DurationMs = 1000,
+        },
     });
 
     private ChangeResult Redeem(string entity) =>

@@ -23,9 +23,10 @@ public sealed partial class Volume
     internal async ValueTask<VolumePiece> ReadPieceAsync(long offset, int length)
     {
         long number = offset >> _shift;
+        long shown = Parent?.Size ?? 0;
         if (_hold.IsAbsent(number))
         {
-            return await ReadBelowAsync(offset, length).ConfigureAwait(false);
+            return await ReadBelowAsync(offset, length, shown).ConfigureAwait(false);
         }
 
         try
@@ -35,7 +36,7 @@ public sealed partial class Volume
         }
         catch (ObjectNotFoundException)
         {
-            return await ReadBelowAsync(offset, length).ConfigureAwait(false);
+            return await ReadBelowAsync(offset, length, shown).ConfigureAwait(false);
         }
     }
 
@@ -45,8 +46,36 @@ public sealed partial class Volume
     /// <summary>Waits as long as the volume's limits demand.</summary>
     internal ValueTask WaitForTurnAsync(long bytes) => _throttle.IsOff ? ValueTask.CompletedTask : _throttle.WaitAsync(bytes);
 
-    private ValueTask<VolumePiece> ReadBelowAsync(long offset, int length) =>
-        Parent?.ReadAsync(offset, length) ?? ValueTask.FromResult(new VolumePiece(null, length));
+    /// <summary>Reads where the volume had no object. If a clone has left its parent since, it has the object by now.</summary>
+    /// <param name="shown">How much of the parent the volume showed before the object was looked for.</param>
+    private async ValueTask<VolumePiece> ReadBelowAsync(long offset, int length, long shown)
+    {
+        if (Parent is not { } parent)
+        {
+            return new VolumePiece(null, length);
+        }
+
+        try
+        {
+            VolumePiece piece = await parent.ReadAsync(offset, length).ConfigureAwait(false);
+            if (parent.Size == shown)
+            {
+                return piece;
+            }
+
+            piece.Dispose();
+        }
+        catch (SnapshotNotFoundException)
+        {
+            // The parent's snapshot may be removed as soon as the clone has all that it needs.
+            if (parent.Size == shown && !await CloneLayer.HasObjectAsync(offset >> _shift).ConfigureAwait(false))
+            {
+                throw;
+            }
+        }
+
+        return await ReadPieceAsync(offset, length).ConfigureAwait(false);
+    }
 
     internal long InObject(long offset) => offset & ((1L << _shift) - 1);
 

@@ -3,14 +3,12 @@ using System.Net.Security;
 using System.Security.Authentication;
 using System.Security.Cryptography.X509Certificates;
 using Cairn.Messaging;
-using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Hosting;
 using Cairn.Messaging.Security;
 using Grpc.Core;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
-using Microsoft.AspNetCore.Http.Features;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.AspNetCore.Server.Kestrel.Https;
 
@@ -19,12 +17,6 @@ namespace Cairn.Daemons;
 /// <summary>How daemons serve gRPC: HTTP/2 over TLS 1.3, peers authenticated by their certificate.</summary>
 public static class GrpcEndpoint
 {
-    /// <summary>The size limit for requests, unless the caller is allowed larger ones. Nearly all have a few hundred bytes.</summary>
-    private const int SmallRequestBytesMax = 256 << 10;
-
-    // Room for the framing around a message.
-    private const int FramingBytes = 64;
-
     /// <summary>Listens for gRPC with mutual TLS.</summary>
     /// <param name="admitsStrangers">Peers without a certificate may connect. <see cref="UseStrangers"/> says what they may call.</param>
     public static void ListenGrpc(
@@ -39,7 +31,7 @@ public static class GrpcEndpoint
         // HTTP/2's default windows of 64 KiB and 1 MiB throttle the streams of maps and objects.
         kestrel.Limits.Http2.InitialStreamWindowSize = 2 << 20;
         kestrel.Limits.Http2.InitialConnectionWindowSize = 8 << 20;
-        kestrel.Limits.MaxRequestBodySize = SmallRequestBytesMax;
+        kestrel.Limits.MaxRequestBodySize = RequestSizes.SmallBytesMax;
         kestrel.Limits.MinRequestBodyDataRate = null;
         kestrel.Limits.MinResponseDataRate = null;
         kestrel.Limits.Http2.KeepAlivePingDelay = TimeSpan.FromSeconds(10);
@@ -78,22 +70,6 @@ public static class GrpcEndpoint
 
         context.Response.StatusCode = StatusCodes.Status401Unauthorized;
         return Task.CompletedTask;
-    });
-
-    /// <summary>
-    /// Lets some callers send requests of up to <see cref="GrpcChannels.MessageBytesMax"/>. The others may not, because a message is in
-    /// memory before its method can check the caller.
-    /// </summary>
-    /// <param name="mayBeLarge">Asked at each call, before anything of its message is read.</param>
-    public static void UseLargeRequests(this IApplicationBuilder app, Func<Credential, bool> mayBeLarge) => app.Use((context, next) =>
-    {
-        if (context.Features.Get<PeerFeature>() is { } peer && mayBeLarge(peer.Credential))
-        {
-            context.Features.GetRequiredFeature<IHttpMaxRequestBodySizeFeature>().MaxRequestBodySize =
-                GrpcChannels.MessageBytesMax + FramingBytes;
-        }
-
-        return next(context);
     });
 
     /// <summary>The authenticated caller.</summary>

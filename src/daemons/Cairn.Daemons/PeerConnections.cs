@@ -1,4 +1,4 @@
-using Cairn.Messaging;
+using System.Net;
 using Cairn.Messaging.Hosting;
 using Cairn.Messaging.Security;
 using Microsoft.AspNetCore.Connections;
@@ -8,7 +8,7 @@ namespace Cairn.Daemons;
 
 /// <summary>
 /// Manages a daemon's gRPC connections, once TLS has identified the peer. Peers without a certificate get only a few slots, and only
-/// briefly. When those are all taken the oldest connection is closed, so that nobody can hold them by idling.
+/// briefly. When those are all taken, the host that has most loses its oldest, so that nobody can hold them all.
 /// </summary>
 /// <param name="shares">Null: clients have as many connections as Kestrel allows.</param>
 internal sealed class PeerConnections(ClientShares? shares)
@@ -16,7 +16,7 @@ internal sealed class PeerConnections(ClientShares? shares)
     /// <summary>With this many handshakes in progress, each new connection ends one that has taken too long.</summary>
     private static readonly int HandshakesMax = Math.Min(1024, OpenFiles.Max / 16);
 
-    private const int StrangersMax = 32;
+    public const int StrangersMax = 32;
 
     /// <summary>Longer than it takes to get a certificate while the monitors elect a leader.</summary>
     private static readonly TimeSpan StrangerTime = TimeSpan.FromSeconds(20);
@@ -24,9 +24,6 @@ internal sealed class PeerConnections(ClientShares? shares)
     private readonly Lock _gate = new();
     private readonly LinkedList<ConnectionContext> _strangers = new();
     private readonly Handshakes _handshakes = new();
-
-    /// <summary>The identity that all peers without a certificate are counted under. No entity can have this name.</summary>
-    public static Credential Stranger { get; } = new(EntityName.Client("(no certificate)"));
 
     /// <summary>Serves a connection from its first byte on, before TLS.</summary>
     public async Task BeginAsync(ConnectionContext connection, ConnectionDelegate serve)
@@ -49,7 +46,7 @@ internal sealed class PeerConnections(ClientShares? shares)
             && Credential.TryRead(certificate, out Credential credential))
         {
             connection.Features.Set(new PeerFeature(credential));
-            await (shares is not null && credential.Name.Type == EntityType.Client
+            await (shares is not null && shares.IsCounted(credential)
                 ? ServeClientAsync(shares.Connections, credential, connection, serve)
                 : serve(connection));
             return;
@@ -61,8 +58,10 @@ internal sealed class PeerConnections(ClientShares? shares)
             place = _strangers.AddLast(connection);
             if (_strangers.Count > StrangersMax)
             {
-                _strangers.First!.Value.Abort();
-                _strangers.RemoveFirst();
+                ConnectionContext loser = _strangers.GroupBy(static c => (c.RemoteEndPoint as IPEndPoint)?.Address)
+                    .MaxBy(static ofHost => ofHost.Count())!.First();
+                loser.Abort();
+                _strangers.Remove(loser);
             }
         }
 

@@ -32,18 +32,23 @@ internal sealed class DataPlaneEndpoint(
     {
         switch (frame)
         {
+            case OsdOpFrame { Op: var op } when IsAhead(op.NeededEpoch) && clients.Of(connection.Credential).MayNothing(maps.Newest):
+                // It must not hold room while it waits for a map that may never come.
+                wantMap(op.NeededEpoch);
+                connection.TurnDown(new OpRejectedFrame(op.Id, op.MapEpoch, maps.Newest.Epoch), payload);
+                return;
             case OsdOpFrame { Op: var op }:
                 Settle(connection);
                 shards.Of(op.Pg).Post(new ClientWork(new ClientRequest(op, connection, payload, clock.MonotonicUs)));
                 return;
-            case PassedOverFrame request when !maps.IsEmpty && request.MapEpoch > maps.Newest.Epoch:
+            case PassedOverFrame request when IsAhead(request.MapEpoch):
                 // A newer map, which the client has already, may allow it. So the client has to ask again until this OSD has that map, too.
                 wantMap(request.MapEpoch);
-                connection.Send(new OpRejectedFrame(request.Id, request.MapEpoch, maps.Newest.Epoch));
-                break;
+                connection.TurnDown(new OpRejectedFrame(request.Id, request.MapEpoch, maps.Newest.Epoch), payload);
+                return;
             case PassedOverFrame request:
-                connection.Send(new OsdOpReplyFrame(Refuse(connection.Credential, request)));
-                break;
+                connection.TurnDown(new OsdOpReplyFrame(Refuse(connection.Credential, request)), payload);
+                return;
             case PgMessageFrame message when IsFrom(connection, message.From):
                 Settle(connection);
                 Deliver(connection, message, payload);
@@ -52,9 +57,9 @@ internal sealed class DataPlaneEndpoint(
                 _ = DialBackAsync(connection, ping);
                 break;
             case PingFrame ping:
-                Answer(connection, ping, Reach.NotTried);
+                connection.Send(ReplyTo(ping, Reach.NotTried), payload);
                 WantIfNewer(ping.Epoch);
-                break;
+                return;
             case MapNoticeFrame notice:
                 WantIfNewer(notice.Epoch);
                 break;
@@ -86,10 +91,12 @@ internal sealed class DataPlaneEndpoint(
     }
 
     private async Task DialBackAsync(DataConnection connection, PingFrame ping) =>
-        Answer(connection, ping, await dialBack.TryAsync(ping.From));
+        connection.Send(ReplyTo(ping, await dialBack.TryAsync(ping.From)));
 
-    private void Answer(DataConnection connection, PingFrame ping, Reach reach) =>
-        connection.Send(new PingReplyFrame(whoami, maps.Newest.Epoch, ping.Stamp, (ulong)clock.MonotonicMs * 1_000_000, reach));
+    private PingReplyFrame ReplyTo(PingFrame ping, Reach reach) =>
+        new(whoami, maps.Newest.Epoch, ping.Stamp, (ulong)clock.MonotonicMs * 1_000_000, reach);
+
+    private bool IsAhead(Epoch epoch) => !maps.IsEmpty && epoch > maps.Newest.Epoch;
 
     // A connection moves to the loop of a shard with its first operation. Connections for heartbeats stay: a shard that waits for its disk
     // must not silence the OSD.

@@ -58,6 +58,7 @@ public sealed class AttackTests
     [Theory]
     [InlineData("client.none")]
     [InlineData("client.reader")]
+    [InlineData("osd.9")] // The cluster has none of that number.
     public async Task Each_attack_by_itself(string entity)
     {
         string? seconds = Environment.GetEnvironmentVariable("CAIRN_HOSTILE_SECONDS");

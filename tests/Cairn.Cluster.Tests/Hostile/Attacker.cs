@@ -44,6 +44,8 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, Pool pool, HostPo
             UnfinishedCallsAsync(monitor, "cairn.monitor.MonitorService/Status", stop),
             UnfinishedCallsAsync(_objects, $"{ObjectService.Descriptor.FullName}/Operate", stop))),
         ("answers not taken", stop => Many(4, s => DataAsync(Request("large", 30, new ReadOp(0, 0)), s), stop)),
+        ("maps that never come", stop => Many(4, s => DataAsync(Request("large", 32, new ReadOp(0, 0), new Epoch(1 << 30)), s), stop)),
+        ("refusals not taken", stop => Many(16, s => FloodAsync(Request("x", 1, new RemoveOp()), s, reads: false), stop)),
         ("costly reads", stop => Many(1, s => FloodAsync(Request("omap", 16, new OmapGetRangeOp(null, 1024)), s), stop)),
         ("many small reads", stop => Many(1, s => FloodAsync(Request("large", 1, new ReadOp(0, 1)), s), stop)),
         ("many calls", CallAsync),
@@ -89,10 +91,11 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, Pool pool, HostPo
         return frame[..(FramePrelude.Bytes + sent)];
     }
 
-    private byte[] Request(string name, int steps, ObjectOp step)
+    private byte[] Request(string name, int steps, ObjectOp step, Epoch? epoch = null)
     {
         ObjectId id = new(pool.Id, "", name);
-        OsdOp op = new(new RequestId(1, 1), map.ObjectToPg(pool.Id, id.Hash), id, map.Epoch, [.. Enumerable.Repeat(step, steps)]);
+        OsdOp op = new(
+            new RequestId(1, 1), map.ObjectToPg(pool.Id, id.Hash), id, epoch ?? map.Epoch, [.. Enumerable.Repeat(step, steps)]);
         ProtoWriter header = new();
         new OsdOpFrame(op).Encode(header, []);
         byte[] frame = new byte[FramePrelude.Bytes + header.Length];
@@ -127,14 +130,14 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, Pool pool, HostPo
         }
     }
 
-    /// <summary>Sends a request again and again, as fast as it is taken, and throws the answers away.</summary>
-    private async Task FloodAsync(byte[] request, CancellationToken stop)
+    /// <summary>Sends a request again and again, as fast as it is taken, and throws the answers away or leaves them.</summary>
+    private async Task FloodAsync(byte[] request, CancellationToken stop, bool reads = true)
     {
         using Socket socket = new(SocketType.Stream, ProtocolType.Tcp);
         await LogInAsync(socket, stop);
         await using NetworkStream stream = new(socket);
         byte[] many = [.. Enumerable.Repeat(request, 1000).SelectMany(static r => r)];
-        Task reading = stream.CopyToAsync(Stream.Null, stop);
+        Task reading = reads ? stream.CopyToAsync(Stream.Null, stop) : Task.Delay(Timeout.Infinite, stop);
         while (!reading.IsCompleted)
         {
             await stream.WriteAsync(many, stop);

@@ -74,8 +74,9 @@ public sealed class ReceiveBudgetTests
     public void All_connections_of_an_entity_have_one_share()
     {
         ReceiveBudget budget = new(900, 900);
-        Assert.Same(budget.ShareOf(EntityName.Client("a")), budget.ShareOf(EntityName.Client("a")));
-        Assert.NotSame(budget.ShareOf(EntityName.Client("a")), budget.ShareOf(EntityName.Client("b")));
+        Assert.Same(budget.ShareOf(new(EntityName.Client("a"))), budget.ShareOf(new(EntityName.Client("a"))));
+        Assert.NotSame(budget.ShareOf(new(EntityName.Client("a"))), budget.ShareOf(new(EntityName.Client("b"))));
+        Assert.NotSame(budget.ShareOf(new(EntityName.Client("a"))), budget.ShareOf(new(EntityName.Client("a"), Generation: 1)));
     }
 
     /// <summary>

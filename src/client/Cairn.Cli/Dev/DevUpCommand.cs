@@ -80,7 +80,7 @@ internal static class DevUpCommand
             throw new CliException($"{folder} is not empty, and no dev cluster: choose another folder");
         }
 
-        Directory.CreateDirectory(folder);
+        Directory.CreateDirectory(folder, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
         return new DevCluster
         {
             Folder = folder,

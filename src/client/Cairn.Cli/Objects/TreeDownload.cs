@@ -39,7 +39,15 @@ internal sealed class TreeDownload(PoolContext pool, string root, string prefix,
         _folders.Open(_specials.Select(static s => s.Path).ToHashSet());
         foreach (SpecialFile special in _specials)
         {
-            special.Make();
+            try
+            {
+                special.Make();
+            }
+            catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+            {
+                // The pool may have a link, and objects below its name too.
+                _refused.Add(new CliException($"can't make {special.Path}: {e.Message}"));
+            }
         }
 
         if (_refused.TryPeek(out CliException? refused))

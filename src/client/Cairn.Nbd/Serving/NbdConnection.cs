@@ -189,8 +189,9 @@ internal sealed class NbdConnection(
                 EnabledSslProtocols = SslProtocols.Tls13,
                 RemoteCertificateValidationCallback = identity.ValidatePeer(holder =>
                 {
+                    // A daemon's certificate would open all volumes, and no daemon needs one.
                     peer = holder;
-                    return true;
+                    return holder.Name.Type == EntityType.Client;
                 }),
             },
             cancellationToken).ConfigureAwait(false);

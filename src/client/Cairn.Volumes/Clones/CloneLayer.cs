@@ -163,7 +163,7 @@ internal sealed class CloneLayer(Volume volume, PoolContext objects, VolumeHold 
     }
 
     /// <summary>Asks for the object itself. The answer waits until the PG's primary has the object, or knows that it was removed.</summary>
-    private async Task<bool> HasObjectAsync(long number)
+    public async Task<bool> HasObjectAsync(long number)
     {
         try
         {

@@ -31,9 +31,10 @@ internal static class CrushEdit
 
         OsdMap next = draft.Map with { Crush = crush };
         long spent = 0;
-        foreach (Pool pool in force ? [] : draft.Map.Pools.Values)
+        foreach (Pool pool in force && draft.Rules < Rules.Operations ? [] : draft.Map.Pools.Values)
         {
-            if (FewerPlaces(draft, next, pool, ref spent) is { } why)
+            // Too few places can be forced. Too much work can't: it would stop the monitors.
+            if (FewerPlaces(draft, next, pool, ref spent) is { } why && !force)
             {
                 return ChangeResult.Refused(why) with { WasCostly = spent > CrushMapper.WorkMax };
             }

@@ -1,3 +1,5 @@
+using Cairn.Maps;
+using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
 using Invitation = Cairn.Maps.Wire.Invitation;
@@ -56,6 +58,7 @@ internal static class Invitations
             Entity = wanted.Entity,
             Hosts = { wanted.Hosts },
             KeepsOld = wanted.KeepsOld,
+            InvitedBy = wanted.InvitedBy,
             UntilMs = draft.ClockMs + (long)command.DurationMs,
         };
         draft.Map = draft.Map with { Keys = draft.Map.Keys with { Invitations = draft.Map.Keys.Invitations.Add(invitation) } };
@@ -66,7 +69,7 @@ internal static class Invitations
     {
         Invitation? found = draft.Map.Keys.Invitations.FirstOrDefault(i =>
             i.TokenHash == command.TokenHash && i.Entity == command.Entity && i.Hosts.Equals(command.Hosts) && i.UntilMs > draft.ClockMs);
-        if (found is null)
+        if (found is null || !IsStillAllowed(draft.Map, found))
         {
             return ChangeResult.NotFound("the token was used already, has ended, or was taken back: 'cairn auth token' makes another");
         }
@@ -89,6 +92,19 @@ internal static class Invitations
                 Keys = draft.Map.Keys with { Invitations = draft.Map.Keys.Invitations.RemoveAll(i => i.UntilMs <= draft.ClockMs) },
             };
         }
+    }
+
+    /// <summary>Whether the client that made the token could make it now. A host's token for its new OSD ends when that is up.</summary>
+    private static bool IsStillAllowed(OsdMap map, Invitation invitation)
+    {
+        if (!invitation.InvitedBy.StartsWith("client.", StringComparison.Ordinal))
+        {
+            return true;
+        }
+
+        MonCaps caps = MonCaps.Parse(ClientCaps.Of(map, invitation.InvitedBy).Mon);
+        return caps.Allows(Access.All)
+            || (caps.MayAddOsds && Revocations.OsdOf(invitation.Entity) is { } id && map.Osd(id) is { } osd && osd.UpFrom < osd.CreatedIn);
     }
 
     private static bool IsHost(string host) => host.Length is > 0 and <= HostCharsMax

@@ -47,7 +47,7 @@ internal static partial class Revocations
             {
                 Generations = draft.Map.Keys.Generations.SetItem(entity, oldest),
                 // A token can be turned into a key, so it is revoked too.
-                Invitations = draft.Map.Keys.Invitations.RemoveAll(i => i.Entity == entity),
+                Invitations = draft.Map.Keys.Invitations.RemoveAll(i => i.Entity == entity || i.InvitedBy == entity),
             },
         };
         if (OsdOf(entity) is { } osd && draft.Map.Osd(osd) is { Up: true } state)
@@ -110,7 +110,7 @@ internal static partial class Revocations
         }
     }
 
-    private static OsdId? OsdOf(string entity) => entity.StartsWith("osd.", StringComparison.Ordinal)
+    public static OsdId? OsdOf(string entity) => entity.StartsWith("osd.", StringComparison.Ordinal)
         ? new OsdId(int.Parse(entity.AsSpan("osd.".Length), CultureInfo.InvariantCulture))
         : null;
 

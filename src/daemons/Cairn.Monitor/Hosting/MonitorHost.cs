@@ -45,12 +45,18 @@ internal static class MonitorHost
     private static async Task RunAsync(
         CairnConfig config, MonitorSettings settings, EntityIdentity identity, CancellationToken cancellationToken)
     {
+        PrivateProcess.Become();
         MonitorDirectory.Check(settings.DataDirectory, settings.Fsid, settings.Name);
         using FolderLock folder = FolderLock.Take(settings.DataDirectory);
         using CrashKeeper crashes = CrashKeeper.Begin(settings.DataDirectory, identity.Name, TimeProvider.System);
         IPEndPoint address = await settings.Self.Address.ResolveAsync(cancellationToken);
 
-        ClientShares shares = new(config) { IsPaced = true, Streams = [nameof(MonitorRpc.SubscribeMaps), nameof(MonitorRpc.Watch)] };
+        ClientShares shares = new(config)
+        {
+            IsPaced = true,
+            Streams = [nameof(MonitorRpc.SubscribeMaps), nameof(MonitorRpc.Watch)],
+            Costly = [nameof(MonitorRpc.GetMaps), nameof(MonitorRpc.Backup)],
+        };
         WebApplicationBuilder builder = DaemonHost.CreateBuilder(
             HostPort.From(address),
             identity,
@@ -87,9 +93,9 @@ internal static class MonitorHost
         StateFeed feed = app.Services.GetRequiredService<StateFeed>();
         app.UseStrangers("cairn.certificates.CertificateService");
         shares.MayAsk = peer => Callers.Objection(peer, feed.State.Map, Access.Read, static (caps, _) => caps.MayReadMaps) is null;
-        app.Use(shares.ServeAsync);
         // CRUSH maps and statistics need large requests.
-        app.UseLargeRequests(peer => Callers.Objection(peer, feed.State.Map, Access.Read | Access.Write) is null);
+        shares.MayBeLarge = peer => Callers.Objection(peer, feed.State.Map, Access.Read | Access.Write) is null;
+        app.Use(shares.ServeAsync);
         app.MapGrpcService<MonitorRpc>();
         app.MapGrpcService<CertificateIssuer>();
         await app.RunAsync(cancellationToken);

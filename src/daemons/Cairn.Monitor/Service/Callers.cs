@@ -115,10 +115,14 @@ internal static class Callers
         return caps.Allows(needed) || orElse?.Invoke(caps, map) == true ? null : $"{name} has mon '{text}': this needs '{Name(needed)}'";
     }
 
-    /// <summary>Ends a stream whose certificate was revoked after it was opened.</summary>
-    public static void RequireNotVoid(Credential caller, OsdMap? map)
+    /// <summary>Ends a stream whose certificate was revoked, or whose client has lost the capability, after it was opened.</summary>
+    /// <param name="isOfMaps">It is a stream of maps, which some may read who may read nothing else.</param>
+    public static void RequireStill(Credential caller, OsdMap? map, bool isOfMaps)
     {
-        if (caller.RevocationIn(map) is { } why)
+        string? objection = caller.Name.Type == EntityType.Client
+            ? Objection(caller, map, Access.Read, (caps, _) => isOfMaps && caps.MayReadMaps)
+            : caller.RevocationIn(map);
+        if (objection is { } why)
         {
             throw new RpcException(new Status(StatusCode.PermissionDenied, why));
         }

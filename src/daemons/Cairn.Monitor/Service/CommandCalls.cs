@@ -48,6 +48,11 @@ internal sealed class CommandCalls(
             take.Entity = caller.ToString(); // Its writes are identified by the name in its certificate.
         }
 
+        if (command.AuthInvite?.Invitation is { } invitation)
+        {
+            invitation.InvitedBy = caller.ToString();
+        }
+
         // The first leader creates the cluster at once. An earlier caller waits for that.
         await feed.WaitForAsync(new Epoch(1), cancellationToken);
         // A repeated command skips the checks, and gets its earlier result again.

@@ -33,7 +33,7 @@ internal sealed class MapCalls(StateFeed feed, MonitorSettings settings)
             if (have == state.Epoch)
             {
                 // End the stream only after the caller has the map with the revocation, which makes an OSD stop.
-                Callers.RequireNotVoid(caller, state.Map);
+                Callers.RequireStill(caller, state.Map, isOfMaps: true);
             }
         }
     }

@@ -341,7 +341,7 @@ internal sealed class MonitorRpc(
     {
         await foreach (ClusterEvent item in watcher.Reader.ReadAllAsync(cancellationToken))
         {
-            Callers.RequireNotVoid(caller, feed.State.Map);
+            Callers.RequireStill(caller, feed.State.Map, isOfMaps: false);
             await stream.WriteAsync(item, cancellationToken);
         }
     }

@@ -79,8 +79,8 @@ internal static class RunCommand
         WebApplication host = builder.Build();
         OsdDaemon daemon = host.Services.GetRequiredService<OsdDaemon>();
         shares.MayAsk = daemon.MayAsk;
+        shares.MayBeLarge = daemon.MayWrite;
         host.Use(shares.ServeAsync);
-        host.UseLargeRequests(daemon.MayWrite);
         host.MapGrpcService<OsdAdminService>();
         host.MapGrpcService<ObjectGateway>();
         IHostApplicationLifetime lifetime = host.Services.GetRequiredService<IHostApplicationLifetime>();

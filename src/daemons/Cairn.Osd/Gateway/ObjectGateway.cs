@@ -71,7 +71,7 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
         request.Op.PgSeed = pg.Seed;
         request.Op.MapEpoch = map.Epoch.Value;
         request.Op.Backoff = OsdOp.NoBackoff; // If it is refused for lack of room, this gateway retries it.
-        ReceiveShare share = daemon.RequestBudget.ShareOf(context.GetPeerEntity());
+        ReceiveShare share = daemon.RequestBudget.ShareOf(context.GetPeerCredential());
         PooledBuffer payload = await PooledBuffer.CopyAsync(request.Payload.Memory, share, context.CancellationToken);
         OsdOp op;
         try

@@ -67,10 +67,8 @@ internal sealed class RequestIntake(
         }
         else if (reception == Reception.NotHere)
         {
-            request.Connection.Send(refusal is null
-                ? new OpRejectedFrame(op.Id, op.MapEpoch, pgs.Map!.Epoch)
-                : new OsdOpReplyFrame(refusal));
-            request.Payload.Dispose();
+            request.Connection.TurnDown(
+                refusal is null ? new OpRejectedFrame(op.Id, op.MapEpoch, pgs.Map!.Epoch) : new OsdOpReplyFrame(refusal), request.Payload);
         }
     }
 
@@ -82,8 +80,15 @@ internal sealed class RequestIntake(
             a => a is ClientRequest r && r.Op.NeededEpoch > pgs.Map?.Epoch && now - r.ArrivedMs >= MapPatienceMs).Cast<ClientRequest>())
         {
             string why = $"the request is of map {request.Op.NeededEpoch}, and the newest that the monitors have is {pgs.Map!.Epoch}";
-            request.Connection.Send(new OsdOpReplyFrame(new OsdOpReply(request.Op.Id, OpStatus.InvalidArgument, default, [], why)));
-            request.Payload.Dispose();
+            request.Connection.TurnDown(
+                new OsdOpReplyFrame(new OsdOpReply(request.Op.Id, OpStatus.InvalidArgument, default, [], why)), request.Payload);
+        }
+
+        // While others wait for room, clients have to wait for the map themselves.
+        foreach (ClientRequest request in pgs.GiveUp(
+            a => a is ClientRequest r && r.Op.NeededEpoch > pgs.Map?.Epoch && services.RequestBudget.IsWaitedFor).Cast<ClientRequest>())
+        {
+            request.Connection.TurnDown(new OpRejectedFrame(request.Op.Id, request.Op.MapEpoch, pgs.Map!.Epoch), request.Payload);
         }
     }
 
@@ -155,8 +160,8 @@ internal sealed class RequestIntake(
         OsdOp op = request.Op;
         if (host.BackOff(request, services.RequestBudget) is { } backoff)
         {
-            request.Connection.Send(new OpRejectedFrame(op.Id, op.MapEpoch, host.Group.Map.Epoch, backoff.Number, backoff.IsOfObject));
-            request.Payload.Dispose();
+            request.Connection.TurnDown(
+                new OpRejectedFrame(op.Id, op.MapEpoch, host.Group.Map.Epoch, backoff.Number, backoff.IsOfObject), request.Payload);
             return;
         }
 

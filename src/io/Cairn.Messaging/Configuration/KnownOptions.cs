@@ -23,7 +23,7 @@ public static partial class KnownOptions
     private static readonly FrozenSet<string> Local =
     [
         "fsid", "tls_dir", "ms_mode", "osd_data", "osd_store_block", "osd_store_db", "osd_store_separate_files",
-        "osd_addr", "osd_admin_addr",
+        "osd_addr", "osd_admin_addr", "ms_max_connections", "ms_max_control_connections", "ms_connect_timeout",
     ];
 
     private static readonly FrozenDictionary<string, ConfigOption> ByName = Common().Concat(Monitor()).Concat(Osd()).Concat(Client())

@@ -22,8 +22,11 @@ public static class CertificateDesk
     {
         RenewRequest request = new() { Certificate = ByteString.CopyFrom(identity.Certificate.RawData) };
         (X509Certificate2 renewed, Authorities authorities) = await AskAsync(
-            monitors, identity.Authorities, RenewalPatience, (desk, options) => desk.RenewAsync(request, options), cancellationToken)
-            .ConfigureAwait(false);
+            monitors,
+            monitor => GrpcChannels.CreateAnonymous(monitor, identity.Authorities, identity),
+            RenewalPatience,
+            (desk, options) => desk.RenewAsync(request, options),
+            cancellationToken).ConfigureAwait(false);
         try
         {
             identity.Take(renewed, authorities);
@@ -45,7 +48,7 @@ public static class CertificateDesk
         };
         return AskAsync(
             token.Monitors.Select(HostPort.Parse),
-            Authorities.Of(0, token.Authorities),
+            monitor => GrpcChannels.CreateAnonymous(monitor, Authorities.Of(0, token.Authorities)),
             TokenPatience,
             (desk, options) => desk.RedeemAsync(request, options),
             cancellationToken);
@@ -53,7 +56,7 @@ public static class CertificateDesk
 
     private static async Task<(X509Certificate2, Authorities)> AskAsync(
         IEnumerable<HostPort> monitors,
-        Authorities trusted,
+        Func<HostPort, GrpcChannel> connect,
         TimeSpan patience,
         Func<CertificateService.CertificateServiceClient, CallOptions, AsyncUnaryCall<CertificateReply>> call,
         CancellationToken cancellationToken)
@@ -63,7 +66,7 @@ public static class CertificateDesk
         Random.Shared.Shuffle(order); // When the CA changes, all daemons come at once.
         foreach (HostPort monitor in order)
         {
-            using GrpcChannel channel = GrpcChannels.CreateAnonymous(monitor, trusted);
+            using GrpcChannel channel = connect(monitor);
             try
             {
                 CertificateReply reply = await call(

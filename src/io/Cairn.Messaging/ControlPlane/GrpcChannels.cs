@@ -27,12 +27,14 @@ public static class GrpcChannels
         });
 
     /// <summary>A channel to a monitor on which only the monitor proves who it is. It is good for getting certificates.</summary>
-    public static GrpcChannel CreateAnonymous(HostPort monitor, Authorities trusted) =>
+    /// <param name="identity">Who asks, if it has a certificate already. It may know that the monitor's was taken back.</param>
+    public static GrpcChannel CreateAnonymous(HostPort monitor, Authorities trusted, EntityIdentity? identity = null) =>
         Create(monitor, null, new SslClientAuthenticationOptions
         {
             EnabledSslProtocols = SslProtocols.Tls13,
             RemoteCertificateValidationCallback = (_, certificate, _, _) => certificate is X509Certificate2 peer
-                && EntityIdentity.TryVerify(trusted, peer, out Credential holder, out _) && holder.Name.Type == EntityType.Monitor,
+                && EntityIdentity.TryVerify(trusted, peer, out Credential holder, out _) && holder.Name.Type == EntityType.Monitor
+                && identity?.ObjectionTo(holder) is null,
         });
 
     private static GrpcChannel Create(HostPort address, TimeSpan? connectTimeout, SslClientAuthenticationOptions tls)

@@ -282,7 +282,7 @@ public sealed class DataListener : IAsyncDisposable
         try
         {
             HandshakeResult handshake = await handshaker.AcceptAsync(limit.Token).ConfigureAwait(false);
-            handshake.Reader.Budget = _budgetOf(handshake.Peer.Name)?.ShareOf(handshake.Peer.Name);
+            handshake.Reader.Budget = _budgetOf(handshake.Peer.Name)?.ShareOf(handshake.Peer);
             handshake.Reader.MayAsk = () => _options.MayAsk(handshake.Peer);
             return new DataConnection(handshake, _options, remote, isAccepted: true);
         }

@@ -1,3 +1,5 @@
+using Cairn.Messaging.Security;
+
 namespace Cairn.Messaging.DataPlane;
 
 /// <summary>
@@ -14,7 +16,7 @@ public sealed class ReceiveBudget(long bytesMax, int countMax)
 {
     private readonly Lock _lock = new();
     private readonly LinkedList<Waiter> _waiting = new();
-    private readonly Dictionary<EntityName, ReceiveShare> _shares = [];
+    private readonly Dictionary<Credential, ReceiveShare> _shares = [];
     private long _bytes;
 
     /// <summary>The part of the bytes that counts against other clients.</summary>
@@ -51,9 +53,9 @@ public sealed class ReceiveBudget(long bytesMax, int countMax)
                 return null;
             }
 
-            (EntityName greedy, ReceiveShare most) = _shares.MaxBy(static s => s.Value.Bytes);
+            (Credential greedy, ReceiveShare most) = _shares.MaxBy(static s => s.Value.Bytes);
             return _waiting.Any(w => w.Share != most && Environment.TickCount64 - w.SinceMs >= patienceMs)
-                ? $"clients wait for memory for their requests, most of which is held by {greedy}"
+                ? $"clients wait for memory for their requests, most of which is held by {greedy.Name}"
                 : null;
         }
     }
@@ -72,7 +74,8 @@ public sealed class ReceiveBudget(long bytesMax, int countMax)
     public ReceiveShare NewShare() => new(this);
 
     /// <summary>Returns the share of a client, common to all its connections. There can't be more shares than certificates.</summary>
-    public ReceiveShare ShareOf(EntityName client)
+    /// <remarks>A key that was taken back has a share of its own, so that a thief can't use up that of the name's holder.</remarks>
+    public ReceiveShare ShareOf(Credential client)
     {
         lock (_lock)
         {

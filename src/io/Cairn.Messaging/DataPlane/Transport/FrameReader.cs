@@ -77,7 +77,10 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         if (Budget is not null && prelude.PayloadLength >= DirectFrom
             && (prelude.PayloadLength > ObjectLimits.OperationBytesMax || !MayAsk()))
         {
-            return (await PassOverAsync(prelude, cancellationToken).ConfigureAwait(false), PooledBuffer.Empty);
+            // Its refusal takes a place until it has left, or a client that reads no answers could have them queued without end.
+            Frame request = await PassOverAsync(prelude, cancellationToken).ConfigureAwait(false);
+            await Budget.AcquireAsync(0, 0, cancellationToken).ConfigureAwait(false);
+            return (request, BufferPool.Shared.Rent(0, Budget));
         }
 
         PooledBuffer payload = await ReceivePayloadAsync(prelude, cancellationToken).ConfigureAwait(false);
@@ -242,10 +245,16 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         BlockSummer summer = new(payload.Length);
         summer.Take(payload.Writable.Span[..have]);
         payload.Arrived(have);
-        while (have < payload.Length)
+        for (int piece = -1; have < payload.Length;)
         {
             int wanted = Math.Min(payload.Length - have, SummedAtOnce);
-            Volatile.Write(ref _awaited, ++_pieces);
+            if (piece != have / SummedAtOnce)
+            {
+                // Over TLS a receive may return with a single byte. That is no progress.
+                piece = have / SummedAtOnce;
+                Volatile.Write(ref _awaited, ++_pieces);
+            }
+
             int received = await channel.ReceiveBulkAsync(payload.Writable.Slice(have, wanted), cancellationToken).ConfigureAwait(false);
             have += received > 0 ? received : throw new FrameFormatException("the stream ends within a frame");
             payload.Arrived(received);
