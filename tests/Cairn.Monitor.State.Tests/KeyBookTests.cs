@@ -118,11 +118,12 @@ public sealed class KeyBookTests
     public void A_token_ends_with_the_key_and_the_right_of_who_made_it(string takenBack, bool counts)
     {
         const string Deputy = "client.deputy";
-        _world.Command(new Command { AuthAdd = new AuthAdd { Entity = Deputy, MonCaps = "allow *" } });
+        _world.Command(new Command { AuthAdd = new AuthAdd { Entity = Deputy, Caps = new() { Mon = "allow *" } } });
         Invite(keepsOld: true, by: Deputy);
         if (takenBack != "nothing")
         {
-            _world.Command(takenBack == "key" ? Revoke(Deputy) : new() { AuthCaps = new AuthCaps { Entity = Deputy, MonCaps = "allow rw" } });
+            _world.Command(
+                takenBack == "key" ? Revoke(Deputy) : new() { AuthCaps = new() { Entity = Deputy, Caps = new() { Mon = "allow rw" } } });
         }
 
         Assert.Equal(counts, Redeem(Web).Status == CommandStatus.Ok);

@@ -16,6 +16,31 @@ public sealed class MeanwhileTests
 
     /// <summary>While a PG's primary lacks an object, the cluster says that it is there, though it may have been removed.</summary>
     [Fact]
+    public async Task A_read_that_is_on_its_way_to_the_parent_outlasts_the_parents_snapshot()
+    {
+        await using VolumeWorld world = new(looksForObjects: true);
+        await using (Volume volume = await world.CreateAsync(ObjectSize))
+        {
+            await volume.WriteAsync(0, Bytes(7, ObjectSize)).AsTask().WaitAsync(Limit);
+        }
+
+        await world.Pool.Snapshots.CreateAsync("v", "s").WaitAsync(Limit);
+        await world.Pool.Clones.CreateAsync("v", "s", "c").WaitAsync(Limit);
+        await using Volume clone = await world.Pool.OpenAsync("c", readOnly: true).WaitAsync(Limit);
+        TaskCompletionSource<OsdOp> held = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        world.DecideAll(op => op is { Object.Snapshot: not Objects.ObjectId.Head, Steps: [ReadOp] } && held.TrySetResult(op)
+            ? Fate.Swallow
+            : Fate.Answer);
+        Task<byte[]> reading = ReadAsync(clone);
+        int osd = world.Cluster.Map.MapPg((await held.Task.WaitAsync(Limit)).Pg).ActingPrimary.Value;
+
+        await world.Pool.Clones.FlattenAsync("c").WaitAsync(Limit);
+        await world.Pool.Snapshots.RemoveAsync("v", ["s"]).WaitAsync(Limit);
+        await world.Cluster.StartAnewAsync(osd, Messaging.DataPlane.DataPlaneMode.Crc); // So the read is sent again.
+        Assert.Equal(Bytes(7, ObjectSize), await reading);
+    }
+
+    [Fact]
     public async Task What_the_cluster_only_believes_to_be_there_does_not_hide_the_parent()
     {
         await using VolumeWorld world = new();
