@@ -53,10 +53,11 @@ own_conf() {
 # OSDs run as the same user as monitors. With a monitor's key, whoever takes over an OSD could become administrator.
 hide_monitor_keys() {
     local key unit=/etc/systemd/system/cairn-osd@.service.d/monitor-keys.conf
+    compgen -G "$TLS/mon.*.key" >/dev/null || return 0
     install -d "$(dirname "$unit")"
     {
         echo '[Service]'
-        for key in "$TLS"/mon.*.key; do [ ! -e "$key" ] || echo "InaccessiblePaths=-$key"; done
+        for key in "$TLS"/mon.*.key; do echo "InaccessiblePaths=-$key"; done
     } >"$unit"
 }
 

@@ -32,9 +32,9 @@ internal sealed class CallReply(Credential peer, string host, CancellationToken 
     public bool Send(Frame frame, IDisposable? release = null)
     {
         OperateReply? answer = frame is OsdOpReplyFrame reply ? OperationMessages.Write(reply.Reply) : null;
-        if (release is not null && Interlocked.CompareExchange(ref _room, release, null) is not null)
+        if (release is not null && (answer is null || Interlocked.CompareExchange(ref _room, release, null) is not null))
         {
-            release.Dispose(); // The call has ended.
+            release.Dispose(); // The gateway will try again, and needs the room for that. Or the call has ended.
         }
 
         return _answer.TrySetResult(answer);
