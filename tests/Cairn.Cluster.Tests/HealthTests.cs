@@ -20,6 +20,9 @@ public sealed class HealthTests
         }
 
         await cluster.CairnAsync("auth", "issue", "osd.1");
+        // With the CA's key the monitors would renew the certificate at once, and there would be nothing to warn of.
+        string key = Path.Combine(tls, "ca.key");
+        File.Move(key, key + ".away");
         // As if its disk was not mounted.
         string store = Path.Combine(cluster.Folder, "osd.2");
         Directory.Move(store, store + ".away");
@@ -36,6 +39,7 @@ public sealed class HealthTests
         await WaitForCheckAsync(cluster, "FAILED_DAEMON", "there is no store in");
 
         Directory.Move(store + ".away", store);
+        File.Move(key + ".away", key);
         await cluster.CairnAsync("auth", "renew-ca");
         await cluster.CairnAsync("auth", "issue", "osd.1", "--keep-old");
         await cluster.DevAsync("stop", "osd.1");

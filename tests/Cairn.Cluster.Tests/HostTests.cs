@@ -59,6 +59,7 @@ public sealed class HostTests
 
         string uuid = Guid.NewGuid().ToString();
         await cluster.CairnAsync("osd", "new", uuid, "--osd-id", "2");
+        await cluster.CairnAsync("auth", "issue", "osd.2"); // The old disk's certificate went with it.
         (await CairnProgram.RunAsync("cairn-osd", ["mkfs", "--id", "2", "--uuid", uuid, "--conf", cluster.ConfPath])).Required();
         Assert.Contains("still counts on", (await ZapAsync(cluster, 2)).Error, StringComparison.Ordinal);
         await cluster.DevAsync("start", "osd.2");

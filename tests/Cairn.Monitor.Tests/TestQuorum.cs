@@ -291,12 +291,16 @@ internal sealed class TestQuorum : IDisposable
             c => c.State == TcpState.Established && c.RemoteEndPoint.Port == port);
     }
 
+    private string LastLines() =>
+        string.Join('\n', _running.Select(static m => $"mon.{m.Key}:\n{string.Join('\n', m.Value.Errors.Split('\n').TakeLast(12))}"));
+
     /// <summary>Sends a command, again and to any running monitor, until one answers.</summary>
     public async Task<CommandResult> CommandAsync(Command command, CancellationToken cancellationToken = default)
     {
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         limit.CancelAfter(Patience);
         command = WithId(command);
+        RpcException? last = null;
         for (int i = 0; ; i++)
         {
             try
@@ -305,7 +309,12 @@ internal sealed class TestQuorum : IDisposable
             }
             catch (RpcException e) when (e.StatusCode == StatusCode.Unavailable)
             {
-                await Task.Delay(20, limit.Token);
+                last = e;
+                await Task.Delay(20, CancellationToken.None);
+            }
+            catch (RpcException) when (limit.IsCancellationRequested && !cancellationToken.IsCancellationRequested)
+            {
+                throw new TimeoutException($"no monitor took the command, the last one for: {last?.Status.Detail}\n{LastLines()}");
             }
         }
     }

@@ -481,7 +481,8 @@ public class DataConnectionTests : IDisposable
     public async Task The_payload_of_who_may_nothing_and_one_too_large_are_passed_over(bool mayAsk, int length)
     {
         ReceiveBudget budget = new(1 << 20, 100);
-        RecordingHandler server = new((_, frame, _) => Assert.True(frame is PingFrame || budget.Count == 0));
+        // It has a place for its refusal, and no room for its bytes.
+        RecordingHandler server = new((_, frame, _) => Assert.True(frame is PingFrame || budget is { Count: 1, Bytes: 0 }));
         await using DataListener listener = new(
             _cluster.Options(Osd) with { MayAsk = _ => mayAsk },
             new IPEndPoint(IPAddress.Loopback, 0),

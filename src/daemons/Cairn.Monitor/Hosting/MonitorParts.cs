@@ -207,7 +207,7 @@ internal sealed class MonitorParts(
         {
             map = (await feed.WaitForAsync(map?.Epoch.Next ?? new Epoch(1), stop)).Map!;
             identity.Follow(map);
-            _node!.Tls.CloseVoid(map);
+            await _node!.HangUpOnVoidAsync(map);
         }
     }
 

@@ -181,6 +181,16 @@ internal sealed class RaftNode : IAsyncDisposable
         }
     }
 
+    /// <summary>Ends the connections with monitors whose certificates the map has revoked. Raft ends those of members that leave.</summary>
+    public async Task HangUpOnVoidAsync(Maps.OsdMap map)
+    {
+        string[] names = [.. Tls.CloseVoid(map).Select(static n => n.Id).Where(n => map.Monitors.Member(n) is not null)];
+        foreach (RaftClusterMember member in Cluster.Members.Where(m => names.Contains(_peers.GetValueOrDefault(m.EndPoint)?.Name)))
+        {
+            await HangUpAsync(member);
+        }
+    }
+
     /// <summary>Term and index of the log's last entry on this monitor's disk; 0: it has never had any.</summary>
     public ValueTask<(long Term, long Index)> ReadEndAsync(CancellationToken cancellationToken) => _log.ReadEndAsync(cancellationToken);
 

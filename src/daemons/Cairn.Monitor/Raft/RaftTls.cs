@@ -2,6 +2,7 @@ using System.Net.Security;
 using System.Security.Authentication;
 using System.Security.Cryptography.X509Certificates;
 using Cairn.Maps;
+using Cairn.Messaging;
 using Cairn.Messaging.Security;
 using DotNext.Net.Security;
 
@@ -16,12 +17,12 @@ internal sealed class RaftTls
     private readonly Lock _gate = new();
 
     // The references are weak because Raft does not say when it closes a stream.
-    private readonly List<(WeakReference<SslStream> Stream, Credential Peer)> _open = [];
+    private readonly List<(WeakReference<SslStream> Stream, Credential Peer, bool IsIncoming)> _open = [];
 
     /// <param name="isPeer">Whether a certificate is accepted.</param>
     public RaftTls(EntityIdentity identity, Func<Credential, bool> isPeer)
     {
-        bool Validate(object sender, X509Certificate? certificate, X509Chain? chain, SslPolicyErrors errors)
+        bool Validate(object sender, X509Certificate? certificate, bool isIncoming)
         {
             if (certificate is not X509Certificate2 shown || !identity.TryVerify(shown, out Credential peer, out _))
             {
@@ -37,7 +38,7 @@ internal sealed class RaftTls
                 }
 
                 _open.RemoveAll(static o => !o.Stream.TryGetTarget(out _));
-                _open.Add((new WeakReference<SslStream>((SslStream)sender), peer));
+                _open.Add((new WeakReference<SslStream>((SslStream)sender), peer, isIncoming));
                 return true;
             }
         }
@@ -50,7 +51,7 @@ internal sealed class RaftTls
                 ClientCertificateRequired = true,
                 EnabledSslProtocols = SslProtocols.Tls13,
                 CertificateRevocationCheckMode = X509RevocationMode.NoCheck,
-                RemoteCertificateValidationCallback = Validate,
+                RemoteCertificateValidationCallback = (sender, certificate, _, _) => Validate(sender, certificate, isIncoming: true),
             },
             ClientOptions = new SslClientAuthenticationOptions
             {
@@ -59,7 +60,7 @@ internal sealed class RaftTls
                 ClientCertificateContext = identity.TlsContext,
                 EnabledSslProtocols = SslProtocols.Tls13,
                 CertificateRevocationCheckMode = X509RevocationMode.NoCheck,
-                RemoteCertificateValidationCallback = Validate,
+                RemoteCertificateValidationCallback = (sender, certificate, _, _) => Validate(sender, certificate, isIncoming: false),
             },
         };
         identity.Changed += () =>
@@ -68,20 +69,32 @@ internal sealed class RaftTls
 
     public SslOptions Options { get; }
 
-    /// <summary>Closes the connections of monitors whose certificates the map has revoked.</summary>
-    public void CloseVoid(OsdMap map)
+    /// <summary>Closes the connections that monitors have opened whose certificates the map has revoked.</summary>
+    /// <returns>Such monitors to which Raft itself has connected. The caller has Raft hang up on them.</returns>
+    /// <remarks>Raft must close its own connections. If it finds one closed when its member leaves, it follows no later change.</remarks>
+    public List<EntityName> CloseVoid(OsdMap map)
     {
+        List<EntityName> called = [];
         lock (_gate)
         {
-            foreach ((WeakReference<SslStream> open, Credential peer) in _open)
+            foreach ((WeakReference<SslStream> open, Credential peer, bool isIncoming) in _open)
             {
                 if (peer.RevocationIn(map) is not null && open.TryGetTarget(out SslStream? stream))
                 {
-                    stream.Dispose();
+                    if (isIncoming)
+                    {
+                        stream.Dispose();
+                    }
+                    else
+                    {
+                        called.Add(peer.Name);
+                    }
                 }
             }
 
             _open.RemoveAll(o => o.Peer.RevocationIn(map) is not null);
         }
+
+        return called;
     }
 }
