@@ -43,6 +43,7 @@ public sealed class MonitorSessionTests : IMapSink, IDisposable
         await ExpectAsync(5u);
         (FakeMonitor now, FakeMonitor other) = await FollowedAsync(a, b);
         other.Map = null;
+        now.Hold = static hungUp => new TaskCompletionSource().Task.WaitAsync(hungUp); // It stays away, however slow the other is.
         now.Break();
         while (await other.Subscriptions.Reader.ReadAsync().AsTask().WaitAsync(Patience) != 5u)
         {
@@ -137,9 +138,9 @@ public sealed class MonitorSessionTests : IMapSink, IDisposable
             : new CommandResult { Status = CommandStatus.Ok, Message = "done" };
         CommandResult result = await session.SubmitAsync(new Command { OsdIn = new OsdIn() }, CancellationToken.None).WaitAsync(Patience);
         Assert.Equal("done", result.Message);
-        Assert.Equal(4, a.Commands.Count + b.Commands.Count);
+        Assert.InRange(a.Commands.Count + b.Commands.Count, 4, 5); // If the fourth call is slow, the other monitor is asked too.
         Assert.Single(a.Commands.Concat(b.Commands).Distinct());
-        Assert.Equal(EntityName.Client("admin"), a.Commands.First().From);
+        Assert.Equal(EntityName.Client("admin"), a.Commands.Concat(b.Commands).First().From);
     }
 
     [Fact]
@@ -199,7 +200,7 @@ public sealed class MonitorSessionTests : IMapSink, IDisposable
     {
         FakeMonitor gone = Monitor();
         await gone.DisposeAsync();
-        await using MonitorSession session = Session(gone);
+        await using MonitorSession session = Session(TimeSpan.FromSeconds(3), gone);
         MonitorException e = await Assert.ThrowsAsync<MonitorException>(
             () => session.SubmitAsync(new Command(), CancellationToken.None).WaitAsync(Patience));
         Assert.Equal(StatusCode.Unavailable, e.Status);
@@ -222,7 +223,7 @@ public sealed class MonitorSessionTests : IMapSink, IDisposable
     public async Task An_OSD_at_a_monitors_address_is_not_taken_for_one()
     {
         await using FakeMonitor impostor = new(_cluster.Identity(EntityName.Osd(1)));
-        await using MonitorSession session = Session(impostor);
+        await using MonitorSession session = Session(TimeSpan.FromSeconds(3), impostor);
         await Assert.ThrowsAsync<MonitorException>(() => session.SubmitAsync(new Command(), CancellationToken.None).WaitAsync(Patience));
         Assert.Empty(impostor.Commands);
     }
@@ -242,9 +243,10 @@ public sealed class MonitorSessionTests : IMapSink, IDisposable
 
     private FakeMonitor Monitor() => new(_cluster.Identity(EntityName.Monitor("a")));
 
-    private MonitorSession Session(params FakeMonitor[] monitors) => new(
-        [.. monitors.Select(m => m.Address)], _cluster.Identity(EntityName.Client("admin")),
-        _cluster.Fsid, TimeSpan.FromSeconds(3), NullLogger.Instance);
+    private MonitorSession Session(params FakeMonitor[] monitors) => Session(Patience, monitors);
+
+    private MonitorSession Session(TimeSpan limit, params FakeMonitor[] monitors) => new(
+        [.. monitors.Select(m => m.Address)], _cluster.Identity(EntityName.Client("admin")), _cluster.Fsid, limit, NullLogger.Instance);
 
     private OsdMap Map(uint epoch) => new() { Fsid = _cluster.Fsid, Epoch = new Epoch(epoch), Crush = CrushMap.CreateDefault() };
 

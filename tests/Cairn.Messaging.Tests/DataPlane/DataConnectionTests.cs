@@ -352,6 +352,12 @@ public class DataConnectionTests : IDisposable
         await server.NextAsync();
         await server.NextAsync();
         Task third = server.NextAsync();
+        while (!budget.IsWaitedFor)
+        {
+            Assert.False(third.IsCompleted); // It also ends when its time is over.
+            await Task.Yield();
+        }
+
         connection.Close();
         await connection.Closed;
         Release(held);

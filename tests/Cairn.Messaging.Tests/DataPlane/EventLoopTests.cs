@@ -137,12 +137,14 @@ public class EventLoopTests : IDisposable
         bool isOnLoop = false, hasFollowed = false, hadFollowedWhenSent = false;
         var (hello, begin, follow) = (new MapNoticeFrame(new Epoch(1)), new MapNoticeFrame(new Epoch(2)), new MapNoticeFrame(new Epoch(3)));
         DataConnection? quiet = null;
+        EventLoop loop = new("test-follow"); // Other tests would use up the polls of the common one.
         TaskCompletionSource sent = new(TaskCreationOptions.RunContinuationsAsynchronously);
         RecordingHandler server = new((connection, frame, _) =>
         {
             if (((MapNoticeFrame)frame).Epoch == hello.Epoch)
             {
-                isOnLoop = EventLoop.Accepting.IsCurrent;
+                isOnLoop = loop.IsCurrent;
+                connection.MoveTo(loop);
                 connection.Send(frame);
             }
             else if (((MapNoticeFrame)frame).Epoch == begin.Epoch)

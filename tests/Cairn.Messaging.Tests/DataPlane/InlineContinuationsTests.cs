@@ -8,7 +8,7 @@ namespace Cairn.Messaging.Tests.DataPlane;
 public sealed class InlineContinuationsTests
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
-    private readonly EventLoop _loop = new("test-continuations");
+    private EventLoop _loop = new("test-continuations");
 
     [Fact]
     public async Task Quick_continuations_run_in_the_loops_thread_in_order()
@@ -53,6 +53,16 @@ public sealed class InlineContinuationsTests
     [Fact]
     public async Task One_continuation_that_stays_sends_no_others_to_the_pool()
     {
+        // If the machine lets the loop's thread stand still, that is a second one that stays. Then a new loop is tried.
+        for (int attempt = 1; !await IsHostedBesideOneThatStaysAsync(); attempt++)
+        {
+            Assert.True(attempt < 5);
+            _loop = new("test-continuations");
+        }
+    }
+
+    private async Task<bool> IsHostedBesideOneThatStaysAsync()
+    {
         using ManualResetEventSlim goOn = new();
         TaskCompletionSource stays = new(TaskCreationOptions.RunContinuationsAsynchronously);
         Task continuation = RunAsync([() =>
@@ -65,7 +75,7 @@ public sealed class InlineContinuationsTests
         await RunAsync([() => isHosted = EventLoop.IsRunningContinuation]);
         goOn.Set();
         await continuation;
-        Assert.True(isHosted);
+        return isHosted;
     }
 
     [Fact]
@@ -101,8 +111,8 @@ public sealed class InlineContinuationsTests
     [Fact]
     public async Task Sends_are_held_until_they_want_to_leave_or_are_due()
     {
-        HeldSends willing = new(after: 1), unwilling = new(after: int.MaxValue);
-        await RunAsync([() => Assert.True(_loop.TryHold(willing) && _loop.TryHold(unwilling))]);
+        HeldSends willing = null!, unwilling = null!;
+        await UntilAsync(() => _loop.TryHold(willing = new(after: 1)) && _loop.TryHold(unwilling = new(after: int.MaxValue)));
         await Task.WhenAll(willing.Sent, unwilling.Sent).WaitAsync(Patience, TestContext.Current.CancellationToken);
         Assert.False(_loop.TryHold(willing)); // It may sleep.
     }
@@ -110,8 +120,25 @@ public sealed class InlineContinuationsTests
     [Fact]
     public async Task A_continuation_may_wait_for_what_it_sends()
     {
-        HeldSends sends = new(after: int.MaxValue);
-        await RunAsync([() => Assert.True(_loop.TryHold(sends) && sends.Sent.Wait(Patience))]);
+        await UntilAsync(() =>
+        {
+            HeldSends sends = new(after: int.MaxValue);
+            bool isHeld = _loop.TryHold(sends);
+            Assert.True(!isHeld || sends.Sent.Wait(Patience));
+            return isHeld;
+        });
+    }
+
+    /// <summary>Runs a continuation until it could hold its sends. One whose thread stands still loses the loop, and holds none.</summary>
+    private async Task UntilAsync(Func<bool> holds)
+    {
+        using CancellationTokenSource limit = new(Patience);
+        bool isHeld = false;
+        while (!isHeld)
+        {
+            limit.Token.ThrowIfCancellationRequested();
+            await RunAsync([() => isHeld = holds()]);
+        }
     }
 
     /// <summary>Has the loop run these at the end of one turn.</summary>

@@ -96,7 +96,12 @@ internal sealed partial class FakeDriver : INbdDriver, IDisposable
 
     public void Reconnect(int device, string backend, Socket socket)
     {
-        Assert.Equal((Device, _backend), (device, backend));
+        // The device may have been ended since the caller looked for it.
+        if ((device, backend) != (Device, _backend))
+        {
+            throw new IOException($"the kernel has no such device: {backend}");
+        }
+
         Keep(socket);
     }
 

@@ -80,7 +80,8 @@ public sealed class TransmissionLoopTests
             Assert.False(channel.HasHungUp);
         }
 
-        Assert.True(channel.HasHungUp);
+        // A child that another test starts has a copy of the socket until its exec.
+        Assert.True(SpinWait.SpinUntil(() => channel.HasHungUp, VolumeWorld.Limit));
     }
 
     /// <summary>A request to write so many zeroes at the volume's beginning.</summary>
