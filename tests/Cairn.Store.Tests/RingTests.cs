@@ -81,6 +81,23 @@ public sealed class RingTests
     }
 
     [Fact]
+    public async Task A_store_that_is_closed_waits_for_a_read_in_the_pool()
+    {
+        var disk = new FaultStorage();
+        ObjectStore store = await OpenAsync(disk);
+        using var held = new HeldCalls(disk, static (call, _) => call == DiskCall.Read);
+        Task<StoreBuffer?> read = store.ReadStoredAsync(Pg, Id, 0, Data.Length, CancellationToken.None).AsTask();
+        await held.ReachedAsync();
+        Task closed = store.DisposeAsync().AsTask();
+        Task first = await Task.WhenAny(closed, Task.Delay(500)); // Only time can show that something does not happen.
+        held.LetGo();
+        Assert.NotSame(closed, first);
+        using StoreBuffer? buffer = await read.WaitAsync(Limit);
+        Assert.Equal(Data, buffer!.Memory);
+        await closed.WaitAsync(Limit);
+    }
+
+    [Fact]
     public async Task The_kernels_ring_commits_and_reads()
     {
         using KernelRing ring = MakeKernelRing();

@@ -300,6 +300,26 @@ public sealed class SegmentReuseTests
     }
 
     [Fact]
+    public async Task No_segment_is_made_ready_while_somebody_reads_from_the_disk()
+    {
+        var storage = new FaultStorage { SyncsAsOne = true };
+        int ready = 0;
+        ObjectStore store = await Create(storage, TemporaryStore.Small with { IdleAfter = TimeSpan.FromMilliseconds(200) });
+        await Write(store, Object(0), new Random(4));
+        await store.CheckpointAsync();
+        using var held = new HeldCalls(storage, static (call, _) => call == DiskCall.Read);
+        Task<StoreBuffer?> read = store.ReadStoredAsync(Pg, Object(0), 0, ObjectBytes, CancellationToken.None).AsTask();
+        await held.ReachedAsync();
+        storage.Fault += (call, name) =>
+            Interlocked.Add(ref ready, call == DiskCall.Sync && name.StartsWith("data/", StringComparison.Ordinal) ? 1 : 0);
+        bool wasWritten = SpinWait.SpinUntil(() => Volatile.Read(ref ready) > 2, TimeSpan.FromSeconds(1)); // Some may have begun before.
+        held.LetGo();
+        (await read)!.Dispose();
+        await store.DisposeAsync();
+        Assert.False(wasWritten);
+    }
+
+    [Fact]
     public async Task Segments_that_large_writes_emptied_come_back_without_the_store_being_full_or_its_log_long()
     {
         var storage = new FaultStorage();

@@ -49,7 +49,7 @@ public sealed record StoreOptions
     /// </summary>
     public TimeSpan WalSealAfter { get; init; } = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>After this long without writes, the store does background work that would slow writes down.</summary>
+    /// <summary>After this long without writes or reads from the disk, the store does background work that would slow them down.</summary>
     public TimeSpan IdleAfter { get; init; } = TimeSpan.FromSeconds(1);
 
     /// <summary>

@@ -121,6 +121,14 @@ internal sealed class EngineContext : IDisposable
     /// <summary>The number of the last transaction that was applied.</summary>
     public ulong Sequence { get; set; }
 
+    /// <summary>
+    /// How many reads use the store's memory and files: readahead, and reads on rings or in the pool. Closing the store waits for them.
+    /// </summary>
+    public int ReadsUnderWay { get; set; }
+
+    /// <summary>Whether a read has missed the store's memory since the maintenance loop last looked.</summary>
+    public bool WasReadFromDisk { get; set; }
+
     public Task<StoreFailedException> Failed => _failed.Task;
 
     public bool HasFailed => _failed.Task.IsCompleted;

@@ -164,14 +164,14 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         }
     }
 
-    /// <summary>While nobody writes, one segment at a time is made ready for the WAL, with pauses: somebody may read.</summary>
+    /// <summary>While nobody uses the disk, one segment at a time is made ready for the WAL, with pauses: somebody may come.</summary>
     private void AwaitWork()
     {
         ulong written = _commits.DurableSequence;
         TimeSpan wait = _engine.Options.IdleAfter;
         while (!IsWokenWithin(wait))
         {
-            bool isIdle = written == _commits.DurableSequence;
+            bool isIdle = !TakeWasRead() && written == _commits.DurableSequence;
             written = _commits.DurableSequence;
             wait = !isIdle ? _engine.Options.IdleAfter : WriteAhead() ? _engine.Options.IdleAfter / 10 : 10 * _engine.Options.IdleAfter;
             lock (_engine.Gate)
@@ -180,6 +180,16 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
                 // itself.
                 _engine.Segments.FollowFileSystem();
             }
+        }
+    }
+
+    private bool TakeWasRead()
+    {
+        lock (_engine.Gate)
+        {
+            bool wasRead = _engine.WasReadFromDisk || _engine.ReadsUnderWay > 0;
+            _engine.WasReadFromDisk = false;
+            return wasRead;
         }
     }
 

@@ -40,11 +40,6 @@ internal sealed class ObjectReader
     private readonly int _windowMax;
     private readonly TaskCompletionSource _drained = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    /// <summary>
-    /// How many background reads use the store's memory: readahead, and reads on rings. Closing the store waits for them.
-    /// </summary>
-    private int _unawaited;
-
     /// <summary>How many small reads in a row were not seen to be in the page cache. It is a hint, so threads may race for it.</summary>
     private uint _missesInRow;
     private bool _isStopping;
@@ -73,7 +68,7 @@ internal sealed class ObjectReader
         lock (_engine.Gate)
         {
             _isStopping = true;
-            return _unawaited == 0 ? Task.CompletedTask : _drained.Task;
+            return _engine.ReadsUnderWay == 0 ? Task.CompletedTask : _drained.Task;
         }
     }
 
@@ -115,6 +110,7 @@ internal sealed class ObjectReader
             }
 
             _engine.Catalog.Trim();
+            _engine.WasReadFromDisk |= fromDisk is not null;
             Pin(ahead is null ? fromDisk : null, +1);
         }
 
@@ -151,7 +147,7 @@ internal sealed class ObjectReader
         }
 
         _missesInRow++;
-        return new ValueTask<StoreBuffer?>(ring is not null && RingRead.Fits(ring, stored) && TryBeginUnawaited()
+        return new ValueTask<StoreBuffer?>(ring is not null && RingRead.Fits(ring, stored) && TryBeginOnRing()
             ? FinishOnRing(ring, buffer, room, count, stored, onode)
             : FinishLater(buffer, room, count, stored, UseOfCache.Random, onode));
     }
@@ -166,7 +162,7 @@ internal sealed class ObjectReader
             {
                 TellSums(buffer, count, stored);
                 Unpin(stored);
-                done.SetResult(buffer);
+                Complete(done, buffer);
             }
             else
             {
@@ -178,12 +174,25 @@ internal sealed class ObjectReader
         return done.Task;
     }
 
+    private void Complete(TaskCompletionSource<StoreBuffer?> done, StoreBuffer buffer)
+    {
+        if (Monitor.IsEntered(_engine.Gate))
+        {
+            // The loop waits for room in the store, and attends to its ring meanwhile. The reader's code must not run under that lock.
+            ThreadPool.UnsafeQueueUserWorkItem(static read => read.done.SetResult(read.buffer), (done, buffer), preferLocal: false);
+        }
+        else
+        {
+            done.SetResult(buffer);
+        }
+    }
+
     /// <returns>False if the store is being closed, and would not wait for the read.</returns>
-    private bool TryBeginUnawaited()
+    private bool TryBeginOnRing()
     {
         using (_engine.Gate.Enter())
         {
-            _unawaited += _isStopping ? 0 : 1;
+            _engine.ReadsUnderWay += _isStopping ? 0 : 1;
             return !_isStopping;
         }
     }
@@ -233,7 +242,7 @@ internal sealed class ObjectReader
         if (to > from && Stored(onode, from, to) is { } wanted)
         {
             Pin(wanted, +1);
-            _unawaited++;
+            _engine.ReadsUnderWay++;
             stream.UnderWay = Task.Run(() => FillCache(wanted, onode), CancellationToken.None);
         }
     }
@@ -412,8 +421,22 @@ internal sealed class ObjectReader
 
     // This is a separate method because its closure is an allocation, which reads from memory should not pay for.
     private Task<StoreBuffer?> FinishLater(
-        StoreBuffer buffer, Memory<byte> room, int count, List<StoredRead> stored, UseOfCache use, Onode onode) =>
-        Task.Run(() => Finish(buffer, room, count, stored, use, onode), CancellationToken.None);
+        StoreBuffer buffer, Memory<byte> room, int count, List<StoredRead> stored, UseOfCache use, Onode onode)
+    {
+        using (_engine.Gate.Enter())
+        {
+            // The retry of a ring's read is never refused, since that read still counts.
+            if (_isStopping && _engine.ReadsUnderWay == 0)
+            {
+                buffer.Dispose();
+                return Task.FromException<StoreBuffer?>(new StoreFailedException("the store was closed"));
+            }
+
+            _engine.ReadsUnderWay++;
+        }
+
+        return Task.Run(() => Finish(buffer, room, count, stored, use, onode), CancellationToken.None);
+    }
 
     private StoreBuffer? Finish(StoreBuffer buffer, Memory<byte> room, int count, List<StoredRead> stored, UseOfCache use, Onode onode)
     {
@@ -431,6 +454,7 @@ internal sealed class ObjectReader
         finally
         {
             Unpin(stored);
+            Ended();
         }
     }
 
@@ -489,7 +513,7 @@ internal sealed class ObjectReader
     {
         using (_engine.Gate.Enter())
         {
-            if (--_unawaited == 0 && _isStopping)
+            if (--_engine.ReadsUnderWay == 0 && _isStopping)
             {
                 _drained.SetResult();
             }

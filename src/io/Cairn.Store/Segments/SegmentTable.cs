@@ -35,7 +35,7 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     private const int SlotsReady = 3;
 
     /// <summary>
-    /// While nobody writes, at least this many segments are made ready for the WAL. It fills as many between two checkpoints.
+    /// While the disk is idle, at least this many segments are made ready for the WAL. It fills as many between two checkpoints.
     /// </summary>
     private const int WrittenAheadMin = 8;
 
