@@ -195,6 +195,13 @@ groups:
         annotations:
           summary: "A certificate ends within 30 days: who has none is shut out"
           command: "cairn health detail; cairn auth issue NAME"
+      - alert: CairnCaChangeIsUnfinished
+        expr: (ceph_health_detail{name="CA_CHANGE_UNFINISHED"} == 1) unless on (cluster, name) cairn_health_muted
+        for: 1d
+        labels: { severity: warning }
+        annotations:
+          summary: "The CA is being changed, and the old one is still trusted"
+          command: "cairn auth rotate-ca"
       - alert: CairnScrubsAreLate
         expr: (ceph_health_detail{name=~"PG_NOT_DEEP_SCRUBBED|PG_NOT_SCRUBBED"} == 1) unless on (cluster, name) cairn_health_muted
         for: 1h

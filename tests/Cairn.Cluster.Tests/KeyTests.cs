@@ -31,6 +31,7 @@ public sealed class KeyTests
         // A host that has nothing but the token.
         await cluster.CairnAsync("auth", "add", "client.web", "mon", "allow r", "osd", "allow rw");
         string token = (await cluster.CairnAsync("auth", "token", "client.web", "--host", "web.example.org")).Trim();
+        Assert.Contains("tokens: 1 not used yet", await cluster.CairnAsync("auth", "ls"), StringComparison.Ordinal);
         string conf = Path.Combine(cluster.Folder, "host", "cairn.conf");
         await cluster.CairnAsync("auth", "join", token, "--conf", conf);
         ProgramRun again = await cluster.TryCairnAsync("auth", "join", token, "-c", Path.Combine(cluster.Folder, "thief", "cairn.conf"));
@@ -97,7 +98,9 @@ public sealed class KeyTests
         Assert.Contains("this needs 'allow r'", (await EndOfAsync(watched)).Status.Detail, StringComparison.Ordinal);
 
         // A thief who takes the administrator's keys back does not lock out whoever has the CA's key.
-        await cluster.CairnAsync("auth", "revoke", "client.admin");
+        Assert.Contains("shut out", (await cluster.TryCairnAsync("auth", "revoke", "client.admin")).Error, StringComparison.Ordinal);
+        Assert.Contains("no client.wbe", (await cluster.TryCairnAsync("auth", "revoke", "client.wbe")).Error, StringComparison.Ordinal);
+        await cluster.CairnAsync("auth", "revoke", "client.admin", "--yes-i-really-mean-it");
         Assert.Contains(TakenBack, (await cluster.TryCairnAsync("status")).Error, StringComparison.Ordinal);
         await cluster.CairnAsync("auth", "issue", "client.admin");
         await cluster.CairnAsync("status");
@@ -141,6 +144,9 @@ public sealed class KeyTests
         await pool.WriteFullAsync("o", "data"u8.ToArray());
 
         X509Certificate2 old = Authorities.Read(tls).Current;
+        string away = Directory.CreateDirectory(Path.Combine(cluster.Folder, "tls-away")).FullName;
+        Array.ForEach(
+            ["ca.crt", "client.admin.crt", "client.admin.key"], file => File.Copy(Path.Combine(tls, file), Path.Combine(away, file)));
         for (int step = 1; step <= 3; step++)
         {
             await cluster.CairnAsync("auth", "rotate-ca");
@@ -151,6 +157,12 @@ public sealed class KeyTests
         Assert.NotEqual(old.Subject, client.Identity.Certificate.Issuer);
         ProgramRun asleep = await cluster.TryCairnAsync("status", "--id", "asleep");
         Assert.Contains("not one of this cluster's CA", asleep.Error, StringComparison.Ordinal);
+
+        // A host that has missed all steps is not told to start monitors that run.
+        using EntityIdentity late = EntityIdentity.Load(away, EntityName.Client("admin"));
+        CairnConfig config = CairnConfig.Load(cluster.ConfPath, "client.admin");
+        QuorumPresence presence = await QuorumInquiry.AskAsync(config.MonitorHosts, late, Patience, default);
+        Assert.Contains("join again with a token", presence.WhyNone(), StringComparison.Ordinal);
         await cluster.DevAsync("kill", "all");
         await cluster.DevAsync("start", "all");
         Assert.Equal([3], await pool.ReadAsync("o").WaitAsync(Patience));

@@ -203,6 +203,23 @@ public sealed class HealthTests
         Assert.Equal(told, report.Checks.Select(c => $"{c.Code} {c.Detail[0].Split(':')[0]}"));
     }
 
+    [Theory]
+    [InlineData("next", "", "1 of 3")]
+    [InlineData("", "former", "2 of 3")]
+    [InlineData("", "", null)]
+    public void A_change_of_the_CA_is_shown_until_its_last_step(string next, string former, string? steps)
+    {
+        HealthInput input = Input(Healthy());
+        Maps.Wire.AuthorityList authorities = new()
+        {
+            Next = Google.Protobuf.ByteString.CopyFromUtf8(next), Former = Google.Protobuf.ByteString.CopyFromUtf8(former),
+        };
+        OsdMap map = input.Map with { Keys = input.Map.Keys with { Authorities = authorities } };
+        HealthReport report = HealthJudge.Judge(input with { Map = map });
+        Assert.Equal(steps is null ? [] : ["CA_CHANGE_UNFINISHED"], report.Checks.Select(static c => c.Code));
+        Assert.All(report.Checks, check => Assert.Contains(steps!, check.Summary, StringComparison.Ordinal));
+    }
+
     [Fact]
     public void A_daemon_that_gave_up_says_why_until_it_is_back()
     {

@@ -1,5 +1,8 @@
 using System.CommandLine;
+using Cairn.Cli.Cluster;
 using Cairn.Cli.Shell;
+using Cairn.Maps;
+using Cairn.Maps.Auth;
 using Cairn.Messaging;
 using Cairn.Messaging.Security;
 using AuthRevoke = Cairn.Maps.Commands.AuthRevoke;
@@ -57,8 +60,33 @@ internal static class AuthCommands
         return new Command("revoke", "Voids all certificates and tokens of an entity, at once. A client keeps its capabilities.")
         {
             entity, confirm,
-        }.Runs((cli, ct) => cli.ApplyAsync(
-            new Change { AuthRevoke = new AuthRevoke { Entity = cli.Get(entity).ToString(), Confirm = cli.Get(confirm) } }, ct));
+        }.Runs(async (cli, ct) =>
+        {
+            EntityName name = cli.Get(entity);
+            if (name == cli.Config.Entity && !cli.Get(confirm))
+            {
+                throw new CliException(
+                    $"you are {name}, and would be shut out: confirm that with --yes-i-really-mean-it, "
+                    + $"or get a new certificate in place of the old ones ('cairn auth issue {name}')");
+            }
+
+            await WarnIfUnknownAsync(cli, name, ct);
+            await cli.ApplyAsync(new Change { AuthRevoke = new AuthRevoke { Entity = name.ToString(), Confirm = cli.Get(confirm) } }, ct);
+        });
+    }
+
+    /// <summary>An unknown name is mostly mistyped. It is no error, since certificates may exist that the monitors never saw.</summary>
+    public static async Task WarnIfUnknownAsync(Invocation cli, EntityName entity, CancellationToken cancellationToken)
+    {
+        OsdMap map = await cli.Monitors.MapAsync(cancellationToken);
+        string name = entity.ToString();
+        bool isKnown = name == ClientCaps.Administrator || map.Auth.ContainsKey(name)
+            || map.Monitors.Members.Any(m => $"mon.{m.Name}" == name)
+            || Enumerable.Range(0, map.Osds.Length).Any(osd => map.Osds[osd] is not null && EntityName.Osd(osd) == entity);
+        if (!isKnown)
+        {
+            await cli.Error.WriteLineAsync($"cairn: the cluster has no {name}: check the spelling ('cairn auth ls' lists the clients)");
+        }
     }
 
     private static Command Renew() =>

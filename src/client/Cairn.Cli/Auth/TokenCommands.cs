@@ -28,6 +28,7 @@ internal static class TokenCommands
             order.Entity, duration, order.Hosts, order.KeepOld, order.Confirm,
         }.Runs(async (cli, ct) =>
         {
+            await AuthCommands.WarnIfUnknownAsync(cli, cli.Get(order.Entity), ct);
             string text = Prefix + Base64Url.EncodeToString((await order.InviteAsync(cli, cli.Get(duration), ct)).ToByteArray());
             cli.Show(new TokenView(cli.Get(order.Entity).ToString(), text), output => output.WriteLine(text));
         });

@@ -40,6 +40,20 @@ internal static class CertificateHealth
             static _ => "'cairn auth renew-ca' where the CA's key is; copy ca.crt into tls of every host, restart the daemons one by one");
     }
 
+    /// <summary>Until the last step the old CA's key opens the cluster, and that is mostly why the CA is changed.</summary>
+    public static void CheckChange(HealthInput input, HealthChecks checks)
+    {
+        if (input.Map.Keys.Authorities is { } authorities && !(authorities.Next.IsEmpty && authorities.Former.IsEmpty))
+        {
+            checks.Add(
+                "CA_CHANGE_UNFINISHED",
+                HealthSeverity.HealthWarn,
+                $"the change of the CA has taken {(authorities.Next.IsEmpty ? 2 : 1)} of 3 steps: the old CA is still trusted",
+                1,
+                ["'cairn auth renew' for each client that does not run all the time, then 'cairn auth rotate-ca' for the next step"]);
+        }
+    }
+
     /// <summary>Checks the certificate of the client that asks for the health report.</summary>
     public static void CheckCaller(HealthInput input, HealthChecks checks)
     {

@@ -19,6 +19,7 @@ public static class HealthJudge
         FailedDaemonHealth.Check(input, checks);
         CrashHealth.Check(input, checks);
         CertificateHealth.Check(input, checks);
+        CertificateHealth.CheckChange(input, checks);
         CertificateHealth.CheckCaller(input, checks);
         KeptOutHealth.Check(input, checks);
         MetricsHealth.Check(input, checks);

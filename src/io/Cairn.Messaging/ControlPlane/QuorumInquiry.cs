@@ -95,6 +95,12 @@ public sealed record QuorumPresence(IReadOnlyList<MonitorPresence> Monitors)
             return null;
         }
 
+        if (present.Length == 0 && silent.FirstOrDefault(static m => m.Problem == RpcFailures.NotTrusted) is { } stranger)
+        {
+            return $"the monitor at {stranger.Address} runs, but {RpcFailures.NotTrusted}: check this host's clock, and that it has the "
+                + "ca.crt of that cluster. If the CA was changed meanwhile, join again with a token ('cairn auth token')";
+        }
+
         string there = present.Length == 0 ? ""
             : $"{string.Join(", ", present.AsEnumerable())} {(present.Length == 1 ? "answers" : "answer")}, ";
         if (silent.Length == 0)
