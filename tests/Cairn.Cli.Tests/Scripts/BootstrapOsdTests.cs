@@ -139,6 +139,14 @@ public sealed class BootstrapOsdTests : IDisposable
     }
 
     [Fact]
+    public void No_osd_is_given_up_for_one_on_the_system_disk()
+    {
+        _host.Write("etc/cairn/cairn.conf", $"{Conf}[osd.7]\nosd_data = /srv/old\n");
+        Assert.Contains("name the disk", Run("--replace", "7").Error, StringComparison.Ordinal);
+        Assert.Equal("", Log());
+    }
+
+    [Fact]
     public void A_number_that_another_host_has_got_since_is_not_replaced()
     {
         _host.Write("etc/cairn/cairn.conf", $"{Conf}[osd.7]\nosd_addr = 10.0.0.5:6814\n");

@@ -163,7 +163,14 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
     public override async Task<ListDisksReply> ListDisks(ListDisksRequest request, ServerCallContext context)
     {
         AdminCallers.Require(context, daemon.Maps.Newest, Access.All); // Listing wakes sleeping disks, and reveals all disks of the host.
-        return new ListDisksReply { Disks = { await Task.Run(() => DiskSurvey.OfThisHost(daemon.Fsid).List()) } };
+        try
+        {
+            return await Task.Run(() => DiskSurvey.AskOrLook(DiskSurvey.SocketPath, daemon.Fsid));
+        }
+        catch (IOException e)
+        {
+            throw new RpcException(new Status(StatusCode.Internal, $"see \"journalctl -u 'cairn-disks@*'\" there: {e.Message}"));
+        }
     }
 
     public override Task<OsdStatusReply> OsdStatus(OsdStatusRequest request, ServerCallContext context) =>

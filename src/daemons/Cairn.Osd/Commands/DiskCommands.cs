@@ -7,6 +7,7 @@ using Cairn.Messaging.Security;
 using Cairn.Messaging.Wire;
 using Cairn.Osd.Disks;
 using Cairn.Store.Tools;
+using Google.Protobuf;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Cairn.Osd.Commands;
@@ -21,11 +22,20 @@ internal static class DiskCommands
     public static Command List(Option<string> conf, Func<Func<Task<int>>, Task<int>> guard)
     {
         Option<bool> free = new("--free") { Description = "Only the paths of those that a new OSD could have." };
-        Command list = new("disks", "Lists the disks of this host, and what is on them.") { conf, free };
+        Option<bool> encoded = new("--encoded") { Description = "In the form that an OSD reads from cairn-disks.socket.", Hidden = true };
+        Command list = new("disks", "Lists the disks of this host, and what is on them.") { conf, free, encoded };
         list.SetAction((parsed, _) => guard(() =>
         {
             Guid fsid = CairnConfig.Load(parsed.GetValue(conf), Client).Fsid;
-            foreach (ListDisksReply.Types.Disk disk in DiskSurvey.OfThisHost(fsid).List())
+            List<ListDisksReply.Types.Disk> disks = DiskSurvey.OfThisHost(fsid).List();
+            if (parsed.GetValue(encoded))
+            {
+                using Stream output = Console.OpenStandardOutput();
+                new ListDisksReply { Disks = { disks } }.WriteDelimitedTo(output);
+                return Task.FromResult(0);
+            }
+
+            foreach (ListDisksReply.Types.Disk disk in disks)
             {
                 if (!parsed.GetValue(free))
                 {

@@ -1,4 +1,6 @@
 using System.Globalization;
+using System.Net.Sockets;
+using Cairn.Messaging.Wire;
 using Cairn.Store.Tools;
 using Disk = Cairn.Messaging.Wire.ListDisksReply.Types.Disk;
 
@@ -13,6 +15,9 @@ namespace Cairn.Osd.Disks;
 /// <param name="fsid">The id of our cluster.</param>
 internal sealed class DiskSurvey(string devices, Func<string, string?> findInSys, Guid fsid)
 {
+    /// <summary>The address of cairn-disks.socket.</summary>
+    public const string SocketPath = "/run/cairn-disks.sock";
+
     private const long SectorBytes = 512;
     private const long BytesMin = 1L << 30;
 
@@ -20,6 +25,26 @@ internal sealed class DiskSurvey(string devices, Func<string, string?> findInSys
     private static readonly string[] NoDisks = ["loop", "ram", "zram", "nbd", "rbd", "drbd", "ublk", "sr", "fd"];
 
     public static DiskSurvey OfThisHost(Guid fsid) => new("/dev", DeviceClass.FindInSys, fsid);
+
+    /// <summary>Lists the disks of this host for an OSD. Its unit opens only its own disk, so another unit looks for it.</summary>
+    /// <param name="socketPath">Where that unit answers. Without systemd there is none, and no need for it.</param>
+    /// <exception cref="IOException">The unit has failed.</exception>
+    public static ListDisksReply AskOrLook(string socketPath, Guid fsid)
+    {
+        using Socket socket = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
+        try
+        {
+            socket.Connect(new UnixDomainSocketEndPoint(socketPath));
+        }
+        catch (SocketException)
+        {
+            // Disks that this process may not open are listed as unreadable.
+            return new ListDisksReply { Disks = { OfThisHost(fsid).List() } };
+        }
+
+        using NetworkStream answer = new(socket);
+        return ListDisksReply.Parser.ParseDelimitedFrom(answer);
+    }
 
     /// <summary>Lists whole disks, and also partitions and composite devices that hold a store.</summary>
     public List<Disk> List()
