@@ -16,6 +16,15 @@ public sealed class SafetyTests
     /// The judge says yes exactly if the map without those OSDs gives every PG at least min_size of the copies that it has.
     /// </summary>
     [Fact]
+    public void A_host_is_known_by_its_name_in_CRUSH_and_by_its_own_unless_its_machine_plays_others_too()
+    {
+        OsdMap map = World.WithOsds(6, perHost: 2).Map;
+        Maps.Stats.OsdStat[] reports = [.. Enumerable.Range(0, 6).Select(
+            static osd => new Maps.Stats.OsdStat { Osd = osd, Host = osd < 2 ? "alpha" : "laptop" })];
+        Assert.Equal(["host0", "host1", "alpha"], HostNames.Of(map, [new OsdId(0), new OsdId(2)], reports));
+    }
+
+    [Fact]
     public void OSDs_may_stop_exactly_if_every_PG_keeps_min_size()
     {
         (from count in Gen.Int[2, 9]

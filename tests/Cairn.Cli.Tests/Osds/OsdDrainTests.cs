@@ -39,6 +39,15 @@ public sealed class OsdDrainTests : IAsyncDisposable
         Assert.Contains("full", OsdDrainCommand.Objection(map, [0], Space(all, used: 89)), StringComparison.Ordinal);
     }
 
+    [Fact]
+    public void Room_on_one_large_disk_does_not_help_the_small_ones_that_get_data_too()
+    {
+        OsdMap map = _world.Cluster.Map;
+        DfReply.Types.Osd[] space = [.. Space([.. Enumerable.Range(0, map.Osds.Length)], used: 89)];
+        space[^1].Stat.CapacityBytes = 10_000;
+        Assert.Matches(@"^osd\.\d would be \d+ % full", OsdDrainCommand.Objection(map, [0], space));
+    }
+
     private static IEnumerable<DfReply.Types.Osd> Space(int[] osds, ulong used) => osds.Select(osd => new DfReply.Types.Osd
     {
         Osd_ = osd, In = true, Stat = new OsdStat { CapacityBytes = 100, UsedBytes = used },

@@ -5,6 +5,7 @@ using Cairn.Crush;
 using Cairn.Crush.Editing;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
+using Cairn.Maps.Stats;
 using Cairn.Messaging.Wire;
 using Command = System.CommandLine.Command;
 using Change = Cairn.Maps.Commands.Command;
@@ -61,11 +62,7 @@ internal static class OsdDrainCommand
         }
 
         OsdMap after = map with { Crush = editor.ToMap() };
-        PgId[] poorer =
-        [
-            .. map.Pools.Values.SelectMany(static p => Enumerable.Range(0, (int)p.PgNum).Select(seed => new PgId(p.Id, (uint)seed)))
-                .Where(pg => after.MapPg(pg).Up.Length < map.MapPg(pg).Up.Length),
-        ];
+        PgId[] poorer = [.. RetirementJudge.PgsOf(map).Where(pg => after.MapPg(pg).Up.Length < map.MapPg(pg).Up.Length)];
         if (poorer.Length > 0)
         {
             return $"{poorer.Length} PGs, such as {poorer[0]}, would have fewer copies: CRUSH finds no other place for them";
@@ -80,10 +77,38 @@ internal static class OsdDrainCommand
         DfReply.Types.Osd[] known = [.. space.Where(static o => o.Stat is not null)];
         double used = known.Sum(static o => (double)o.Stat.UsedBytes);
         double left = known.Where(o => o.In && !drained.Contains(o.Osd_)).Sum(static o => (double)o.Stat.CapacityBytes);
-        return used > left * map.BackfillfullRatio
-            ? $"the others would be {100 * used / Math.Max(left, 1):0} % full, "
-                + $"over the limit of {map.BackfillfullRatio:0.##} (backfillfull_ratio)"
+        (string who, double full) = used > left * map.BackfillfullRatio
+            ? ("the others", used / Math.Max(left, 1))
+            : FullestHeir(map, drained, known.ToDictionary(static o => o.Osd_, static o => o.Stat));
+        return full > map.BackfillfullRatio
+            ? $"{who} would be {100 * full:0} % full, over the limit of {map.BackfillfullRatio:0.##} (backfillfull_ratio)"
             : null;
+    }
+
+    /// <summary>
+    /// Room in the cluster is of no use where a rule can't reach it: with three hosts, all data of a disk stays on its host. This is an
+    /// estimate, which takes the PGs of an OSD to be of one size.
+    /// </summary>
+    /// <returns>The fullest of the OSDs that get data, and the fraction of it that would be used.</returns>
+    private static (string Osd, double Full) FullestHeir(OsdMap map, IReadOnlyList<int> drained, Dictionary<int, OsdStat> stats)
+    {
+        OsdMap before = RetirementJudge.WithAllUp(map, leaving: []);
+        OsdMap after = RetirementJudge.WithAllUp(map, drained);
+        (int From, int To)[] moves =
+        [
+            .. RetirementJudge.PgsOf(map).SelectMany(pg =>
+            {
+                int[] now = [.. before.MapPg(pg).Up.Select(static o => o.Value)];
+                return now.Where(drained.Contains).Zip(after.MapPg(pg).Up.Select(static o => o.Value).Except(now));
+            }),
+        ];
+        Dictionary<int, int> pgsFrom = moves.CountBy(static m => m.From).ToDictionary();
+        double BytesOfPg(int from) => (double)(stats.GetValueOrDefault(from)?.UsedBytes ?? 0) / pgsFrom[from];
+        return moves.Where(m => stats.GetValueOrDefault(m.To)?.CapacityBytes > 0)
+            .GroupBy(static m => m.To, m => BytesOfPg(m.From))
+            .Select(gets => (Osd: $"osd.{gets.Key}", Full: (stats[gets.Key].UsedBytes + gets.Sum()) / stats[gets.Key].CapacityBytes))
+            .DefaultIfEmpty(("", 0))
+            .MaxBy(static heir => heir.Item2);
     }
 
     private static double FixedPoint(uint? weight) => (weight ?? 0) / 65536.0;

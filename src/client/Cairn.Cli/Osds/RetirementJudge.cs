@@ -13,13 +13,16 @@ internal static class RetirementJudge
     /// <returns>Null: they can.</returns>
     public static string? WhyNoPlace(OsdMap map, IReadOnlyList<int> leaving)
     {
-        OsdMap after = map with
-        {
-            Osds = [.. map.Osds.Select((o, id) => o is null ? null : o with { Up = true, Weight = leaving.Contains(id) ? 0 : o.Weight })],
-        };
+        OsdMap after = WithAllUp(map, leaving);
         PgId[] poor = [.. PgsOf(map).Where(pg => after.MapPg(pg).Up.Count(static o => o.IsReal) < map.Pools[pg.Pool].Size)];
         return poor.Length == 0 ? null : $"{poor.Length} PGs, such as {poor[0]}, would lack a copy: CRUSH finds no other place for it";
     }
+
+    /// <summary>The map in which all OSDs are up, and those that leave are out.</summary>
+    public static OsdMap WithAllUp(OsdMap map, IReadOnlyList<int> leaving) => map with
+    {
+        Osds = [.. map.Osds.Select((o, id) => o is null ? null : o with { Up = true, Weight = leaving.Contains(id) ? 0 : o.Weight })],
+    };
 
     /// <summary>
     /// Says why an OSD's disk can't be given up as it is. It can be when every PG is serving, and has at least min_size complete copies on
@@ -58,6 +61,6 @@ internal static class RetirementJudge
         return whole < min ? $"{pg}, which has {whole} whole copies elsewhere and a min_size of {min}" : null;
     }
 
-    private static IEnumerable<PgId> PgsOf(OsdMap map) =>
+    public static IEnumerable<PgId> PgsOf(OsdMap map) =>
         map.Pools.Values.SelectMany(static p => Enumerable.Range(0, (int)p.PgNum).Select(seed => new PgId(p.Id, (uint)seed)));
 }

@@ -122,7 +122,7 @@ internal sealed class MonitorParts(
         HealthSource health = new(node, memory, past, current, members, programs, joins, poll, clocks, words, history, time);
         StatusCalls status = new(node, feed, memory, current, monitors, health);
         told = new MetricsCalls(node, feed, memory, current, health, status, self, gateway, members);
-        SafetyCalls safety = new(status, monitors, poll, feed);
+        SafetyCalls safety = new(status, monitors, poll, feed, memory);
         CrashCalls crashCalls = new(node, proposer, gateway, feed, time);
         HealthRecorder recorder = new(proposer, feed, clock);
         HealthWatch healthWatch = new(node, events, status, gateway, history, words, recorder, time, _logger);

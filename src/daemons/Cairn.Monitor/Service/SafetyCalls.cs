@@ -11,7 +11,7 @@ using Grpc.Core;
 namespace Cairn.Monitor.Service;
 
 /// <summary>Whether daemons may be stopped or destroyed now, as the leader sees it.</summary>
-internal sealed class SafetyCalls(StatusCalls status, MonStatCalls monitors, MonitorPoll poll, StateFeed feed)
+internal sealed class SafetyCalls(StatusCalls status, MonStatCalls monitors, MonitorPoll poll, StateFeed feed, LeaderMemory memory)
 {
     private const int DetailMax = 1000;
 
@@ -30,7 +30,7 @@ internal sealed class SafetyCalls(StatusCalls status, MonStatCalls monitors, Mon
         hold.Counted.AddRange(away.Select(static osd => osd.Value));
         SafetyRequest request = new()
         {
-            Osds = { hold.Osds }, Buckets = { HostsOf(feed.State.Map!, hold.Osds.Select(static id => new OsdId(id))) },
+            Osds = { hold.Osds }, Buckets = { HostNames.InCrush(feed.State.Map!, hold.Osds.Select(static id => new OsdId(id))) },
         };
         return await AskAsync(request, away, cancellationToken) is { Safe: false } reply ? reply.Reason : null;
     }
@@ -48,7 +48,7 @@ internal sealed class SafetyCalls(StatusCalls status, MonStatCalls monitors, Mon
         (OsdMap map, PgView[] pgs) = await HeardPgsAsync(cancellationToken);
         MonStatReply stat = monitors.MonStat();
         OsdId[] osds = [.. OsdsOf(request, map).Distinct()];
-        string[] names = request.Question == SafetyQuestion.Stop ? [.. MonitorsOf(request, stat)] : [];
+        string[] names = request.Question == SafetyQuestion.Stop ? [.. MonitorsOf(request, map, stat)] : [];
         Verdict verdict = request.Question == SafetyQuestion.Destroy
             ? DestroyJudge.Judge(map, osds, pgs)
             : JudgeStop(map, pgs, stat, osds, names, away);
@@ -60,23 +60,20 @@ internal sealed class SafetyCalls(StatusCalls status, MonStatCalls monitors, Mon
 
     private Verdict JudgeStop(OsdMap map, PgView[] pgs, MonStatReply stat, OsdId[] osds, string[] names, OsdId[] away)
     {
-        string[] hosts = [.. HostsOf(map, away.Except(osds))];
+        string[] hosts = [.. HostNames.InCrush(map, away.Except(osds))];
         Verdict verdict = osds.Any(map.IsUp) ? StopJudge.Judge(map, [.. osds.Union(away)], pgs) : Verdict.Yes;
         if (verdict.Objection is null && names.Length > 0)
         {
             verdict = QuorumJudge.Judge(
                 [.. stat.Monitors.Where(static m => !m.Joining).Select(static m => m.Name)],
                 stat.Monitors.Where(m => m.InQuorum).Select(m => m.Name),
-                [.. names.Union(hosts.SelectMany(MonitorsOn))]);
+                [.. names.Union(MonitorsBeside(map, away.Except(osds)))]);
         }
 
         return verdict.Objection is null || hosts.Length == 0
             ? verdict
             : verdict with { Objection = $"{verdict.Objection} (in maintenance already: {string.Join(", ", hosts)})" };
     }
-
-    private static IEnumerable<string> HostsOf(OsdMap map, IEnumerable<OsdId> osds) =>
-        osds.SelectMany(osd => map.Crush.Tree.LocationOf(osd.Value).Take(1)).Select(static parent => parent.Name).Distinct();
 
     // OSDs report all their PGs to a new leader within seconds. Until then it gives no verdict.
     private async Task<(OsdMap Map, PgView[] Pgs)> HeardPgsAsync(CancellationToken cancellationToken)
@@ -91,15 +88,24 @@ internal sealed class SafetyCalls(StatusCalls status, MonStatCalls monitors, Mon
     /// The monitors that were asked about by name or host, plus those on the hosts whose OSDs were asked about, because they stop with the
     /// host.
     /// </summary>
-    private IEnumerable<string> MonitorsOf(SafetyRequest request, MonStatReply stat)
+    private IEnumerable<string> MonitorsOf(SafetyRequest request, OsdMap map, MonStatReply stat)
     {
+        if (request.Buckets.Count > 0 && status.IsHearsay && stat.Monitors.Any(m => m.InQuorum && !poll.Heard.ContainsKey(m.Name)))
+        {
+            throw new NotLeadingException("the new leader has not heard yet on which hosts the monitors are");
+        }
+
         string[] members = [.. stat.Monitors.Select(m => m.Name)];
         string[] byName = [.. request.Monitors.Where(members.Contains)];
         string[] byHost = [.. request.Monitors.Except(members).SelectMany(host => MonitorsOn(host) is { Length: > 0 } there
             ? there
             : throw Unknown($"there is no mon.{host}, and no monitor on a host of that name"))];
-        return byName.Concat(byHost).Concat(request.Buckets.SelectMany(MonitorsOn)).Intersect(members);
+        IEnumerable<string> inBuckets = MonitorsBeside(map, OsdsOf(new SafetyRequest { Buckets = { request.Buckets } }, map));
+        return byName.Concat(byHost).Concat(request.Buckets.SelectMany(MonitorsOn)).Concat(inBuckets).Intersect(members);
     }
+
+    private IEnumerable<string> MonitorsBeside(OsdMap map, IEnumerable<OsdId> osds) =>
+        HostNames.Of(map, osds, memory.Read(static (stats, _) => stats.Osds.ToArray())).SelectMany(MonitorsOn);
 
     private string[] MonitorsOn(string host) =>
         [.. poll.Heard.Where(m => string.Equals(m.Value.Host, host, StringComparison.OrdinalIgnoreCase)).Select(m => m.Key)];
