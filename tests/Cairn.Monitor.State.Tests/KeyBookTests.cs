@@ -47,6 +47,19 @@ public sealed class KeyBookTests
     }
 
     [Fact]
+    public void An_osd_that_is_removed_leaves_no_options_to_the_next_of_its_number()
+    {
+        foreach (string section in (string[])["osd", "osd.1", "osd.10"])
+        {
+            _world.Command(new Command { ConfigSet = new ConfigSet { Section = section, Name = "crush_location", Value = "host=a" } });
+        }
+
+        _world.MarkDown(1);
+        _world.Command(new Command { OsdRemove = new OsdRemove { Osd = 1, Confirm = true } });
+        Assert.Equal(["osd", "osd.10"], _world.State.Config.Keys.Select(static key => key.Section));
+    }
+
+    [Fact]
     public void Of_two_revocations_in_one_epoch_the_second_voids_what_was_issued_for_the_first()
     {
         IReadOnlyList<ChangeResult> results = _world.Apply(_world.Change(Revoke(Web)), _world.Change(Revoke(Web)));

@@ -44,6 +44,20 @@ public sealed class CrashKeeperTests : IDisposable
     }
 
     [Fact]
+    public async Task A_bug_at_the_start_is_told_although_the_next_run_was_killed()
+    {
+        using (CrashKeeper crashing = Begin())
+        {
+            crashing.Write(new InvalidOperationException("at the start"));
+        }
+
+        using CrashKeeper killed = Begin();
+        using CrashKeeper next = Begin();
+        CrashReport report = Assert.Single(await SendAsync(next));
+        Assert.Equal(("InvalidOperationException: at the start", 2u), (report.Reason, report.Times));
+    }
+
+    [Fact]
     public async Task Who_comes_to_its_end_has_nothing_to_tell_nor_has_one_whose_host_went_down()
     {
         Begin().Dispose();

@@ -59,6 +59,10 @@ public sealed class CrashKeeper : IDisposable
         return keeper;
     }
 
+    /// <summary>Records a bug that ended a daemon before <see cref="Begin"/>, or left the block in which it was watched.</summary>
+    public static void Write(string folder, EntityName daemon, Exception bug) =>
+        Task.Run(() => new CrashKeeper(folder, daemon, TimeProvider.System).Write(bug)).Wait(PatienceAtEnd);
+
     /// <summary>Records that the process is ending because of a bug.</summary>
     public void Write(Exception bug) => Try(() =>
     {
@@ -141,6 +145,13 @@ public sealed class CrashKeeper : IDisposable
             Times = 1 + (Read()?.Times ?? 0),
             Log = { log },
         };
+        if (stack.Length == 0 && Read() is { Stack.Length: > 0 } bug)
+        {
+            // A bug that nobody was told of yet says more than a kill.
+            bug.Times = report.Times;
+            report = bug;
+        }
+
         string made = $"{WaitingPath}.new"; // Use a temporary file: on a full disk only part may be written.
         File.WriteAllBytes(made, report.ToByteArray());
         File.Move(made, WaitingPath, overwrite: true);

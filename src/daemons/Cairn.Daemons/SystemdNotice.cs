@@ -19,4 +19,7 @@ public static class SystemdNotice
             services.AddSingleton<IHostLifetime, SystemdLifetime>();
         }
     }
+
+    /// <summary>Notifies systemd ahead of time, for a daemon that has to wait for other hosts. Without systemd it does nothing.</summary>
+    public static void SayStarted() => new SystemdNotifier().Notify(ServiceState.Ready);
 }

@@ -32,8 +32,8 @@ namespace Cairn.Osd;
 /// <summary>One OSD from its start to its end: opens the store, catches up with the maps, boots, serves, and stops in order.</summary>
 internal sealed class OsdDaemon : IAsyncDisposable
 {
-    /// <summary>The metrics port of osd.0. Every other OSD adds its id, because a host runs many OSDs.</summary>
-    private const int MetricsPort = 9300;
+    /// <summary>The metrics port of osd.0. Every other OSD adds its id. The other ports of 10,000 OSDs end just below.</summary>
+    private const int MetricsPort = 26800;
 
     /// <summary>Busy clients wait for memory all the time, but only briefly. Only a longer wait is reported.</summary>
     private const long ShortagePatienceMs = 5000;

@@ -87,6 +87,9 @@ internal static partial class OsdLog
     [LoggerMessage(3033, LogLevel.Warning, "the options that the monitors keep are left as they were: {Reason}")]
     public static partial void OptionsIgnored(this ILogger logger, string reason);
 
+    [LoggerMessage(3071, LogLevel.Warning, "the central option {Name} is left out: this version does not know it")]
+    public static partial void OptionUnknown(this ILogger logger, string name);
+
     public static void PgEvent(this ILogger logger, PgId pg, PgEvent note)
     {
         LogLevel level = note.Level switch

@@ -93,7 +93,7 @@ internal sealed record OsdOptions
         DataAddress = config.GetAddress("osd_addr"),
         AdminAddress = config.GetAddress("osd_admin_addr"),
         ClusterNetworks = OptionValue.Networks(config.GetText("cluster_network")),
-        CrushLocation = ParseLocation(config),
+        CrushLocation = OptionValue.Location(config.GetText("crush_location")),
         HeartbeatInterval = config.GetDuration("osd_heartbeat_interval"),
         HeartbeatGrace = Max(config.GetDuration("osd_heartbeat_grace"), 3 * config.GetDuration("osd_heartbeat_interval")),
         ReportInterval = config.GetDuration("osd_mon_report_interval"),
@@ -143,21 +143,4 @@ internal sealed record OsdOptions
         Math.Min(config.GetInt("osd_max_backfills"), config.GetInt("osd_recovery_max_active"));
 
     private static TimeSpan Max(TimeSpan a, TimeSpan b) => a > b ? a : b;
-
-    private static List<(string, string)> ParseLocation(CairnConfig config)
-    {
-        var location = new List<(string, string)>();
-        foreach (string pair in config.GetText("crush_location").Split([' ', '\t', ','], StringSplitOptions.RemoveEmptyEntries))
-        {
-            int equals = pair.IndexOf('=', StringComparison.Ordinal);
-            if (equals <= 0 || equals == pair.Length - 1)
-            {
-                throw new ConfigException($"{config.OriginOf("crush_location")}: option 'crush_location': '{pair}' is no TYPE=NAME");
-            }
-
-            location.Add((pair[..equals], pair[(equals + 1)..]));
-        }
-
-        return location;
-    }
 }

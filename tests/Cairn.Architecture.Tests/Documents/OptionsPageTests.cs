@@ -13,7 +13,7 @@ public sealed class OptionsPageTests
 
         An option stands in `/etc/cairn/cairn.conf`, in the section of those whom it is for: `[global]`, `[mon]`, `[osd]`, `[client]`,
         or that of one daemon, such as `[osd.3]`. The most special section counts. Environment variables (`CAIRN_LOG_LEVEL`) rule over
-        the file, the command line (`--set`) over these, and over everything what the monitors keep for all:
+        the file, the command line (`--set`) over these, and over everything what the monitors keep for daemons (not for clients):
         `cairn config set osd osd_max_backfills 2`. Daemons that run obey that within seconds, unless the option says where a daemon is, or
         what it is made of. `cairn config show osd.3` tells by what a daemon goes, from where that is, and what waits for a restart.
 

@@ -29,6 +29,20 @@ public sealed class ConfigInForceTests
     }
 
     [Fact]
+    public void An_option_of_a_newer_version_is_named_and_keeps_no_other_from_holding()
+    {
+        ConfigInForce now = AtStart.StartedWith([new("osd_from_the_future", "1"), new("osd_max_backfills", "5")]);
+        Assert.Equal(5, now.Config.GetInt("osd_max_backfills"));
+        Assert.Equal(["osd_from_the_future"], now.Unknown);
+    }
+
+    [Theory]
+    [InlineData("rack1")]
+    [InlineData("root=default host=")]
+    public void A_place_in_CRUSH_that_no_OSD_could_start_with_is_no_value(string text) =>
+        Assert.Throws<FormatException>(() => OptionValue.Check(KnownOptions.Find("crush_location")!, text));
+
+    [Fact]
     public void What_the_monitors_keep_no_more_is_that_of_the_file_again()
     {
         ConfigInForce now = AtStart.With([]);

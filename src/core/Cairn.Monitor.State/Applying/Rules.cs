@@ -49,7 +49,7 @@ public static class Rules
 
     /// <summary>
     /// Single OSDs have the flag noout, or are in maintenance. A pool says whether the autoscaler may give it more PGs, and a number that
-    /// is given by hand switches that off.
+    /// is given by hand switches that off. The central options of an OSD are removed with it.
     /// The map says which certificates count. Removing an OSD, a monitor or a client voids its certificates, and from then on no OSD
     /// comes up whose program would not mind that.
     /// </summary>

@@ -106,6 +106,12 @@ internal static class OsdLifecycle
 
         draft.SetOsd(osd, null);
         draft.Osds = draft.Osds.Remove(osd);
+        if (draft.Rules >= Rules.Operations)
+        {
+            // The next OSD with this number may be on another host, and must not take this one's place in CRUSH.
+            draft.Config = draft.Config.RemoveRange(draft.Config.Keys.Where(key => key.Section == osd.ToString()));
+        }
+
         return ChangeResult.Ok($"{osd} removed{Revocations.OfRemoved(draft, osd.ToString())}");
     }
 

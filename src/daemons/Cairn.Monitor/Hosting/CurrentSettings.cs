@@ -41,6 +41,11 @@ internal sealed class CurrentSettings(CairnConfig config, MonitorSettings atStar
             ConfigInForce options = before.Options.With(
                 CentralOptions.For(central, config.Entity.ToString()).Select(static o => KeyValuePair.Create(o.Key.Name, o.Value)));
             DaemonHost.SetMinimumLevel(options.Config);
+            foreach (string name in options.Unknown)
+            {
+                MonitorLog.CentralOptionUnknown(logger, name);
+            }
+
             return new Held(central, options, MonitorSettings.From(options.Config));
         }
         catch (ConfigException e)

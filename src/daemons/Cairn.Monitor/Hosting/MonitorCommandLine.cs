@@ -75,9 +75,7 @@ internal static class MonitorCommandLine
             await action();
             return Environment.ExitCode;
         }
-        catch (Exception e)
-            when (e is StartException or ConfigException or IdentityException or IOException
-                or SocketException or UnauthorizedAccessException)
+        catch (Exception e) when (IsNoBug(e))
         {
             await Console.Error.WriteLineAsync($"cairn-mon: {e.Message}");
             return MonitorExitCode.Failed;
@@ -88,4 +86,8 @@ internal static class MonitorCommandLine
             return MonitorExitCode.Final;
         }
     }
+
+    /// <summary>Whether the exception tells of the host or the cluster, and its sentence is all that an administrator needs.</summary>
+    public static bool IsNoBug(Exception e) =>
+        e is StartException or ConfigException or IdentityException or IOException or SocketException or UnauthorizedAccessException;
 }

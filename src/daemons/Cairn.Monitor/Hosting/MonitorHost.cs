@@ -38,6 +38,11 @@ internal static class MonitorHost
         catch (Exception e) when (e is not (OperationCanceledException or FolderInUseException))
         {
             await LastWords.SayAsync(settings.Members.Where(m => m.Name != settings.Name).Select(m => m.Address), identity, e.Message);
+            if (!MonitorCommandLine.IsNoBug(e) && e.GetBaseException() is not NewerProgramException)
+            {
+                CrashKeeper.Write(settings.DataDirectory, identity.Name, e);
+            }
+
             throw;
         }
     }

@@ -104,9 +104,14 @@ internal sealed class CommandCalls(
     // Validates an option before it enters the log. The state can't do that, because the table of options belongs to the daemons.
     private static string? Objection(ConfigSet set)
     {
-        if (set.Section is not ("global" or "mon" or "osd" or "client") && !EntityName.TryParse(set.Section, out _))
+        if (set.Section.Split('.')[0] == "client")
         {
-            return $"'{set.Section}' is no section: expected global, mon, osd, client or one daemon's, such as osd.0";
+            return "clients read no options from the monitors: write it under [client] in the file of the client's host";
+        }
+
+        if (set.Section is not ("global" or "mon" or "osd") && !EntityName.TryParse(set.Section, out _))
+        {
+            return $"'{set.Section}' is no section: expected global, mon, osd or one daemon's, such as osd.0";
         }
 
         if (KnownOptions.Find(set.Name) is not { } option)

@@ -1,3 +1,4 @@
+using Cairn.Daemons;
 using Cairn.Messaging.Configuration;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Hosting;
@@ -21,7 +22,7 @@ internal sealed class OptionsInForce(CairnConfig local, MonitorSession monitors,
     /// Waits for monitors with a quorum, without which the OSD could not boot anyway. It also keeps waiting if they don't know this OSD:
     /// they may have been restored from an older copy, and the right monitors will be back.
     /// </summary>
-    /// <exception cref="ConfigException">An option is unknown to this version.</exception>
+    /// <exception cref="ConfigException">A value is none that this version takes.</exception>
     public async Task StartAsync(CancellationToken stopping)
     {
         var reminder = new Reminder();
@@ -32,6 +33,7 @@ internal sealed class OptionsInForce(CairnConfig local, MonitorSession monitors,
                 GetConfigReply reply = await AskAsync(stopping);
                 _options = _options.StartedWith(Pairs(reply));
                 _digest = reply.Digest;
+                WarnOfUnknown();
                 return;
             }
             catch (MonitorException e) when (e.Status is StatusCode.Unavailable or StatusCode.PermissionDenied)
@@ -39,6 +41,7 @@ internal sealed class OptionsInForce(CairnConfig local, MonitorSession monitors,
                 if (reminder.IsDue())
                 {
                     logger.WaitingForMonitors(e.Message);
+                    SystemdNotice.SayStarted(); // The host's boot must not wait for a quorum.
                 }
 
                 await Task.Delay(RetryDelay, stopping);
@@ -61,6 +64,7 @@ internal sealed class OptionsInForce(CairnConfig local, MonitorSession monitors,
             GetConfigReply reply = await AskAsync(stopping);
             _digest = reply.Digest;
             _options = _options.With(Pairs(reply));
+            WarnOfUnknown();
             logger.OptionsTaken(string.Join(", ", reply.Options.Select(static o => $"{o.Name} = {o.Value}")));
             return true;
         }
@@ -74,6 +78,14 @@ internal sealed class OptionsInForce(CairnConfig local, MonitorSession monitors,
             // The monitors validate options before they accept them, so these must come from another version.
             logger.OptionsIgnored(e.Message);
             return false;
+        }
+    }
+
+    private void WarnOfUnknown()
+    {
+        foreach (string name in _options.Unknown)
+        {
+            logger.OptionUnknown(name);
         }
     }
 

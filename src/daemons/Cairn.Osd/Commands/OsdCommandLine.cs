@@ -67,8 +67,7 @@ internal static class OsdCommandLine
         {
             return await run();
         }
-        catch (Exception e) when (e is ConfigException or IdentityException or OsdStartException or MonitorException or IOException
-            or UnauthorizedAccessException)
+        catch (Exception e) when (IsNoBug(e))
         {
             await Console.Error.WriteLineAsync($"cairn-osd: {e.Message}");
             return 1;
@@ -78,4 +77,8 @@ internal static class OsdCommandLine
             return 0;
         }
     }
+
+    /// <summary>Whether the exception tells of the host or the cluster, and its sentence is all that an administrator needs.</summary>
+    public static bool IsNoBug(Exception e) =>
+        e is ConfigException or IdentityException or OsdStartException or MonitorException or IOException or UnauthorizedAccessException;
 }

@@ -35,6 +35,11 @@ internal static class RunCommand
         {
             // The filter skips the cases where no monitor would hear the reason, and where this OSD is already running.
             await SayWhyAsync(e.Message);
+            if (!OsdCommandLine.IsNoBug(e))
+            {
+                CrashKeeper.Write(config.GetText("osd_data"), identity.Name, e);
+            }
+
             throw;
         }
     }

@@ -21,6 +21,8 @@ public sealed class ConfigInForce
     {
         _local = local;
         _fixed = fixedOnes;
+        Unknown = [.. central.Select(static o => o.Key).Where(static name => KnownOptions.Find(name) is null)];
+        central = [.. central.Where(o => !Unknown.Contains(o.Key))];
         Config = local.WithCentral(fixedOnes.Concat(central.Where(static o => !TakesRestart(o))));
         AfterRestart = local.WithCentral(central);
     }
@@ -30,8 +32,13 @@ public sealed class ConfigInForce
     /// <summary>What would hold if the daemon was started again.</summary>
     public CairnConfig AfterRestart { get; }
 
+    /// <summary>
+    /// The central options that only a newer version knows. They are left out, so that in the middle of an upgrade the others hold.
+    /// </summary>
+    public IReadOnlyList<string> Unknown { get; }
+
     /// <summary>Applies the central options at startup, when all of them take effect.</summary>
-    /// <exception cref="ConfigException">An option is unknown to this version.</exception>
+    /// <exception cref="ConfigException">A value is none that this version takes.</exception>
     public ConfigInForce StartedWith(IEnumerable<KeyValuePair<string, string>> central)
     {
         KeyValuePair<string, string>[] all = [.. central];

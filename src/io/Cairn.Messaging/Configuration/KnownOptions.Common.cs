@@ -26,7 +26,7 @@ public static partial class KnownOptions
         new("metrics", OptionKind.Flag, "true",
             "Whether daemons tell Prometheus how they are: /metrics over plain HTTP, for everybody who can reach it."),
         new("metrics_addr", OptionKind.Address, null,
-            "Where a daemon serves metrics. Not set: where it serves gRPC, at port 9283 (monitors) or 9300 + N (osd.N); "
+            "Where a daemon serves metrics. Not set: where it serves gRPC, at port 9283 (monitors) or 26800 + N (osd.N); "
             + "on loopback, at any free port."),
         new("ms_connect_timeout", OptionKind.Duration, "5s",
             "Longest time to connect and authenticate a data-plane connection.")

@@ -24,7 +24,7 @@ public static partial class KnownOptions
         new("cluster_network", OptionKind.NetworkList, "",
             "Networks, such as 10.1.0.0/16, over which OSDs replicate and recover. Each OSD listens at its host's address there as well, "
             + "on the port of osd_addr. Empty: they use the network of the clients."),
-        new("crush_location", OptionKind.Text, "root=default host=$host",
+        new("crush_location", OptionKind.Location, "root=default host=$host",
             "Where in the CRUSH tree the OSD puts itself at each start: pairs TYPE=NAME. Empty: it stays where it was put."),
         new("osd_heartbeat_interval", OptionKind.Duration, "1s", "Time between heartbeats to a peer.") { Min = 0.05, Max = 60 },
         new("osd_heartbeat_grace", OptionKind.Duration, "5s",

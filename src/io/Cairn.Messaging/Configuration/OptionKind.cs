@@ -36,4 +36,7 @@ public enum OptionKind
 
     /// <summary><c>http://HOST:PORT</c> or <c>https://HOST:PORT</c>, with or without a path; or empty.</summary>
     Url,
+
+    /// <summary>A place in the CRUSH tree: <c>root=default host=node1</c>; it may be empty.</summary>
+    Location,
 }

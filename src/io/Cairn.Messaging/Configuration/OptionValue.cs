@@ -48,6 +48,9 @@ public static class OptionValue
             case OptionKind.NetworkList:
                 Networks(text);
                 break;
+            case OptionKind.Location:
+                Location(text);
+                break;
             case OptionKind.Url
                 when text.Length > 0 && !(Uri.TryCreate(text, UriKind.Absolute, out Uri? url) && url.Scheme is "http" or "https"):
                 throw new FormatException("expected a URL, such as http://10.0.0.9:4318");
@@ -88,6 +91,13 @@ public static class OptionValue
         .. text.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries).Select(static part =>
             IPNetwork.TryParse(part, out IPNetwork network) ? network
                 : throw new FormatException("expected networks such as 10.1.0.0/16, comma separated")),
+    ];
+
+    public static IReadOnlyList<(string Type, string Name)> Location(string text) =>
+    [
+        .. text.Split([' ', '\t', ','], StringSplitOptions.RemoveEmptyEntries).Select(static pair =>
+            pair.Split('=', 2) is [{ Length: > 0 } type, { Length: > 0 } name] ? (type, name)
+                : throw new FormatException($"'{pair}' is no TYPE=NAME")),
     ];
 
     public static TimeSpan Duration(string text) =>
