@@ -35,7 +35,7 @@ internal sealed class MapEncoding
         AddPart(map.Pools, wire => wire.Pools.AddRange(map.Pools.Values.Select(PoolCodec.ToWire)));
         Add(wire => wire.MaxPoolId = map.MaxPoolId);
         AddPart(map.Crush, wire => wire.Crush = CrushCodec.Encode(map.Crush));
-        AddPart(map.PgTemp, wire => wire.PgTemp.AddRange(map.PgTemp.Select(p => PoolCodec.ToWire(p.Key, p.Value))));
+        AddPart(map.PgTemp, () => EncodeTemps(map.PgTemp));
         AddPart(map.PrimaryTemp, wire => wire.PrimaryTemp.AddRange(map.PrimaryTemp.Select(p => PoolCodec.ToWire(p.Key, p.Value))));
         AddPart(map.PgUpmap, wire => wire.PgUpmap.AddRange(map.PgUpmap.Select(p => PoolCodec.ToWire(p.Key, p.Value))));
         AddPart(map.PgUpmapItems, wire => wire.PgUpmapItems.AddRange(map.PgUpmapItems.Select(p => PoolCodec.ToWire(p.Key, p.Value))));
@@ -122,6 +122,30 @@ internal sealed class MapEncoding
         var wire = new Wire.OsdMapFull();
         fill(wire);
         return wire.ToByteArray();
+    }
+
+    /// <summary>A backfill has tens of thousands of entries, and changes a few in each epoch. So one message serves for all.</summary>
+    private static byte[] EncodeTemps(ImmutableSortedDictionary<PgId, ImmutableArray<OsdId>> temps)
+    {
+        var bytes = new MemoryStream();
+        using (var output = new CodedOutputStream(bytes))
+        {
+            var entry = new Wire.PgOsds();
+            foreach ((PgId pg, ImmutableArray<OsdId> osds) in temps)
+            {
+                (entry.Pool, entry.Seed) = (pg.Pool, pg.Seed);
+                entry.Osds.Clear();
+                foreach (OsdId osd in osds)
+                {
+                    entry.Osds.Add(osd.Value);
+                }
+
+                output.WriteTag(Wire.OsdMapFull.PgTempFieldNumber, WireFormat.WireType.LengthDelimited);
+                output.WriteMessage(entry);
+            }
+        }
+
+        return bytes.ToArray();
     }
 
     private static byte[] Join(IEnumerable<byte[]> pieces)

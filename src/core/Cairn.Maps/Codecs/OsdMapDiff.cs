@@ -153,14 +153,27 @@ internal static class OsdMapDiff
     {
         if (ReferenceEquals(old, now))
         {
-            return [];
+            yield break;
         }
 
-        IEnumerable<Wire.PgOsds> changed = now.Where(p => !old.TryGetValue(p.Key, out T? before) || !same(before, p.Value))
-            .Select(p => encode(p.Key, p.Value));
-        IEnumerable<Wire.PgOsds> gone = old.Keys.Where(pg => !now.ContainsKey(pg))
-            .Select(pg => new Wire.PgOsds { Pool = pg.Pool, Seed = pg.Seed });
-        return changed.Concat(gone).OrderBy(PoolCodec.PgOf);
+        // Both are sorted, so they are walked side by side. A backfill has tens of thousands of entries, and changes a few in each epoch.
+        using IEnumerator<KeyValuePair<PgId, T>> before = old.GetEnumerator(), after = now.GetEnumerator();
+        (bool hasBefore, bool hasAfter) = (before.MoveNext(), after.MoveNext());
+        while (hasBefore || hasAfter)
+        {
+            int order = !hasAfter ? -1 : !hasBefore ? 1 : before.Current.Key.CompareTo(after.Current.Key);
+            if (order < 0)
+            {
+                yield return new Wire.PgOsds { Pool = before.Current.Key.Pool, Seed = before.Current.Key.Seed };
+            }
+            else if (order > 0 || !same(before.Current.Value, after.Current.Value))
+            {
+                yield return encode(after.Current.Key, after.Current.Value);
+            }
+
+            hasBefore = order > 0 ? hasBefore : before.MoveNext();
+            hasAfter = order < 0 ? hasAfter : after.MoveNext();
+        }
     }
 
     private static void AddBlocklist(

@@ -16,11 +16,18 @@ public sealed class ClusterStats
 
     private const string Peering = "peering";
 
+    /// <summary>
+    /// A PG that is mapped alone costs several times as much as one of a whole pool. After so many of them more are sure to follow, as
+    /// when a new leader hears of all PGs, or a large pool was made.
+    /// </summary>
+    private const int MappedAloneMax = 20_000;
+
     private readonly Dictionary<long, PoolReports> _pgs = [];
     private readonly SortedDictionary<OsdId, Reported> _osds = [];
     private readonly Dictionary<long, IoRates> _poolRates = [];
     private readonly PgStateNames _text = new();
     private ClusterMapping? _lastPlaces;
+    private int _mappedAlone;
 
     private sealed record Reported(OsdStat Stat, long AtMs, IReadOnlyList<ClientLoad> Load);
 
@@ -68,6 +75,11 @@ public sealed class ClusterStats
         }
 
         _osds[id] = new Reported(osd, nowMs, load ?? []);
+        if (_mappedAlone > MappedAloneMax)
+        {
+            (_lastPlaces, _mappedAlone) = (ClusterMapping.Of(map, _lastPlaces), 0);
+        }
+
         ClusterMapping? places = _lastPlaces is not null && map.HasCrushAnswersOf(_lastPlaces.Map) ? _lastPlaces : null;
         foreach (PgStat pg in pgs.Where(pg => pg.ActingPrimary == osd.Osd && pg.ReportedEpoch <= map.Epoch.Value))
         {
@@ -101,7 +113,7 @@ public sealed class ClusterStats
     /// <param name="staleAfterMs">If a primary is silent for this long, its PGs are shown as stale.</param>
     public PgView[] Pgs(ClusterMapping places, long nowMs, long staleAfterMs)
     {
-        _lastPlaces = places;
+        (_lastPlaces, _mappedAlone) = (places, 0);
         OsdMap map = places.Map;
         bool[] vouches = new bool[map.Osds.Length];
         foreach ((OsdId osd, Reported reported) in _osds.Where(o => o.Key.Value < vouches.Length))
@@ -186,6 +198,7 @@ public sealed class ClusterStats
             // Only who leads a PG speaks for it. Mapping takes too long for every report, so just the first one of an OSD is checked. Its
             // later epochs count for nothing here: a former primary must not keep the next one out by newer and newer ones.
             PgMapping mapping = places is null ? map.MapPg(id) : places[pg.Pool].In(map, pg.Seed);
+            _mappedAlone += places is null ? 1 : 0;
             if (mapping.ActingPrimary.Value != pg.ActingPrimary || reports.LedSince[pg.Seed] > pg.ReportedEpoch)
             {
                 return;
