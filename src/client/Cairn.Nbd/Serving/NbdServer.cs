@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using Cairn.Messaging.DataPlane.Loops;
+using Cairn.Messaging.DataPlane.Transport;
 using Cairn.Messaging.Security;
 using Microsoft.Extensions.Logging;
 
@@ -73,6 +74,10 @@ internal sealed class NbdServer(Exports exports, RequestBudget budget, EntityIde
         {
             socket.NoDelay = true;
             socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
+        }
+        else
+        {
+            LocalSocket.SetUp(socket); // With the default buffer, the answer to a large read leaves in many pieces.
         }
 
         NbdConnection connection = new(
