@@ -23,5 +23,7 @@ public static class RunningMark
 
     private static string PathIn(string folder) => Path.Combine(folder, "running");
 
-    private static string ReadBootId() => File.ReadAllText("/proc/sys/kernel/random/boot_id").Trim();
+    /// <summary>A container boots without the kernel. Its systemd writes a file then, whose time tells its boots apart.</summary>
+    private static string ReadBootId() => File.ReadAllText("/proc/sys/kernel/random/boot_id").Trim()
+        + (new FileInfo("/run/systemd/container") is { Exists: true } container ? $" {container.LastWriteTimeUtc.Ticks}" : "");
 }
