@@ -1,9 +1,13 @@
 using System.Collections;
 using System.Globalization;
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
 using Cairn.Maps;
 using Cairn.Maps.Codecs;
+using Cairn.Messaging;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Wire;
+using Cairn.Messaging.Security;
 using Cairn.Messaging.Wire;
 using Cairn.Pg.Messages;
 using Google.Protobuf;
@@ -52,11 +56,38 @@ public sealed class SpoiledInputTests
         ]),
         static bytes => OsdMap.Decode(bytes));
 
+    /// <summary>Anybody may send one, before any login. Each costs a check of its signature, so there are fewer of them.</summary>
+    [Fact]
+    public void Certificates()
+    {
+        DirectoryInfo folder = Directory.CreateTempSubdirectory("cairn-spoiled-");
+        try
+        {
+            using ClusterCa ca = ClusterCa.Create(folder.FullName, Guid.NewGuid(), TimeProvider.System);
+            Authorities trusted = Authorities.Read(folder.FullName);
+            Credential issued = new(EntityName.Osd(3), Generation: 7);
+            using ECDsa key = ClusterCa.NewKey();
+            Try<CryptographicException>(
+                Enumerable.Range(0, 10).Select(i => ca.Sign(issued, new PublicKey(key), [$"host{i}"], TimeProvider.System).RawData),
+                bytes =>
+                {
+                    using X509Certificate2 certificate = X509CertificateLoader.LoadCertificate(bytes);
+                    Assert.Null(Record.Exception(() =>
+                        Assert.True(!EntityIdentity.TryVerify(trusted, certificate, out Credential holder, out _) || holder == issued)));
+                },
+                Inputs / 10);
+        }
+        finally
+        {
+            folder.Delete(recursive: true);
+        }
+    }
+
     private static int NumberOf(string variable, int otherwise) =>
         Environment.GetEnvironmentVariable(variable) is { } text ? int.Parse(text, CultureInfo.InvariantCulture) : otherwise;
 
     /// <summary>Spoils inputs that the parser has taken. Those that it takes again are spoiled further.</summary>
-    private void Try<TMalformed>(IEnumerable<byte[]> seeds, Action<byte[]> parse)
+    private void Try<TMalformed>(IEnumerable<byte[]> seeds, Action<byte[]> parse, int? inputs = null)
         where TMalformed : Exception
     {
         bool IsTaken(byte[] input)
@@ -75,7 +106,7 @@ public sealed class SpoiledInputTests
         List<byte[]> corpus = [.. seeds.Where(IsTaken)];
         int sound = corpus.Count;
         Assert.True(sound >= 10, $"only {sound} inputs to begin with");
-        for (int i = 0; i < Inputs; i++)
+        for (int i = 0; i < (inputs ?? Inputs); i++)
         {
             byte[] input = Spoil(corpus[_random.Next(corpus.Count)], corpus[_random.Next(corpus.Count)]);
             if (IsTaken(input) && input.Length < 4096)

@@ -61,9 +61,18 @@ public sealed record Authorities(uint Version, IReadOnlyList<X509Certificate2> A
         chain.ChainPolicy.RevocationMode = X509RevocationMode.NoCheck;
         chain.ChainPolicy.DisableCertificateDownloads = true;
         chain.ChainPolicy.VerificationFlags = atAnyTime ? X509VerificationFlags.IgnoreNotTimeValid : X509VerificationFlags.NoFlag;
-        bool isIssued = chain.Build(certificate);
-        error = isIssued ? "" : string.Join(", ", chain.ChainStatus.Select(static s => s.StatusInformation.Trim()));
-        return isIssued;
+        try
+        {
+            bool isIssued = chain.Build(certificate);
+            error = isIssued ? "" : string.Join(", ", chain.ChainStatus.Select(static s => s.StatusInformation.Trim()));
+            return isIssued;
+        }
+        catch (CryptographicException e)
+        {
+            // A stranger's certificate can be loaded even if its key or its extensions are malformed.
+            error = e.Message;
+            return false;
+        }
     }
 
     /// <exception cref="CryptographicException">The text has no certificate.</exception>
