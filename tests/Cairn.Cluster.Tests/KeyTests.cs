@@ -47,7 +47,10 @@ public sealed class KeyTests
         HostPort peer = HostPort.Parse(web.Map.Osds[0]!.DataAddress);
         DataConnector connector = new(DataPlaneOptions.From(config, stolen));
         DataConnection open = await connector.ConnectAsync(peer, EntityName.Osd(0), new NoHandler(), default);
+        string keyFile = Path.Combine(config.TlsDirectory, "osd.1.key");
+        File.SetUnixFileMode(keyFile, UnixFileMode.UserRead | UnixFileMode.GroupRead); // As on a host, where the daemon is not its owner.
         await cluster.CairnAsync("auth", "issue", "osd.1", "--yes-i-really-mean-it");
+        Assert.Equal(UnixFileMode.UserRead | UnixFileMode.GroupRead, File.GetUnixFileMode(keyFile));
         await open.Closed.WaitAsync(Patience);
         HandshakeException refused =
             await Assert.ThrowsAsync<HandshakeException>(() => connector.ConnectAsync(peer, EntityName.Osd(0), new NoHandler(), default));

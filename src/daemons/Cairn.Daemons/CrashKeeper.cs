@@ -51,7 +51,9 @@ public sealed class CrashKeeper : IDisposable
             {
                 string since = started.UtcDateTime.ToString("yyyy-MM-dd HH:mm:ss", CultureInfo.InvariantCulture);
                 keeper.Write(
-                    $"it had run since {since} UTC and ended without a word: killed, for want of memory or because its disk hung", "", []);
+                    $"it had run since {since} UTC and ended without a word: by a signal, for want of memory, or because its disk hung",
+                    "",
+                    []);
             }
         });
         Try(() => RunningMark.Set(folder, time.GetUtcNow()));

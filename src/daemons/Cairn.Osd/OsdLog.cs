@@ -24,7 +24,7 @@ internal static partial class OsdLog
             3015,
             LogLevel.Warning,
             "not booting: we hear the other OSDs, but none of them can connect to us at {Address}; "
-            + "is a network down, or is there a firewall?"),
+            + "is a network down, is there a firewall, or is osd_addr missing from the configuration?"),
     ]
     public static partial void NotReached(this ILogger logger, string address);
 

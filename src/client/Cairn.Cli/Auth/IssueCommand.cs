@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.Security.Authentication;
 using System.Security.Cryptography.X509Certificates;
 using Cairn.Cli.Cluster;
 using Cairn.Cli.Shell;
@@ -133,6 +134,7 @@ internal sealed class IssueCommand
     private static async Task<ProbeReply[]> ProbeAsync(Monitors monitors, CancellationToken cancellationToken)
     {
         List<ProbeReply> replies = [];
+        bool isAnyDistrusted = false;
         CallOptions options = new(deadline: DateTime.UtcNow + ProbePatience, cancellationToken: cancellationToken);
         Task<ProbeReply>[] probes = [.. monitors.Each.Select(m => m.ProbeAsync(new ProbeRequest(), options).ResponseAsync)];
         await foreach (Task<ProbeReply> probe in Task.WhenEach(probes))
@@ -145,10 +147,19 @@ internal sealed class IssueCommand
                     break;
                 }
             }
+            else if (probe.Exception?.InnerException is RpcException { Status.DebugException: { } cause }
+                && cause.GetBaseException() is AuthenticationException)
+            {
+                isAnyDistrusted = true;
+            }
         }
 
         cancellationToken.ThrowIfCancellationRequested();
-        return [.. replies];
+        return replies.Count == 0 && isAnyDistrusted
+            ? throw new CliException(
+                "the monitors have certificates of another CA than this host's. If the CA was changed, join with a token: "
+                + "'cairn auth token'")
+            : [.. replies];
     }
 
     private static ClusterCa? TryOpen(string folder, X509Certificate2 authority)

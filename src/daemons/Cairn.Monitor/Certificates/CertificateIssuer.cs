@@ -167,7 +167,7 @@ internal sealed class CertificateIssuer(
             // Strangers are told no paths.
             throw Failure(
                 StatusCode.Unavailable,
-                $"mon.{settings.Name} can't read the CA's key: put ca.key into its host's tls, "
+                $"mon.{settings.Name} can't read the key of the CA that issues now: put the newest ca.key into its host's tls, "
                 + $"and run 'cairn-bootstrap-mon --id {settings.Name}' there");
         }
     }

@@ -192,6 +192,6 @@ internal sealed class MonitorRescue(CairnConfig config, RescueSources sources, T
         Ownership.GiveToOwnerOfParent(_folder);
         output.WriteLine($"mon.{_settings.Name} goes on from map {succession.Map.Epoch}, as the only monitor: start it"
             + (old is null ? "" : $" (its old folder is {old})")
-            + ". The others must not come back with what they have on their disks: remove their folders, and 'cairn mon add' them anew");
+            + ". The others must not come back with what they have on their disks: remove their folders, and run cairn-bootstrap-mon");
     }
 }

@@ -12,6 +12,7 @@ namespace Cairn.Osd.Commands;
 internal sealed class OptionsInForce(CairnConfig local, MonitorSession monitors, ILogger logger)
 {
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
 
     private volatile ConfigInForce _options = new(local);
     private ulong _digest;
@@ -30,7 +31,13 @@ internal sealed class OptionsInForce(CairnConfig local, MonitorSession monitors,
         {
             try
             {
-                GetConfigReply reply = await AskAsync(stopping);
+                Task<GetConfigReply> asked = AskAsync(stopping);
+                if (await Task.WhenAny(asked, Task.Delay(Patience, CancellationToken.None)) != asked)
+                {
+                    SayWaiting("none with a quorum has answered yet");
+                }
+
+                GetConfigReply reply = await asked;
                 _options = _options.StartedWith(Pairs(reply));
                 _digest = reply.Digest;
                 WarnOfUnknown();
@@ -40,12 +47,17 @@ internal sealed class OptionsInForce(CairnConfig local, MonitorSession monitors,
             {
                 if (reminder.IsDue())
                 {
-                    logger.WaitingForMonitors(e.Message);
-                    SystemdNotice.SayStarted(); // The host's boot must not wait for a quorum.
+                    SayWaiting(e.Message);
                 }
 
                 await Task.Delay(RetryDelay, stopping);
             }
+        }
+
+        void SayWaiting(string reason)
+        {
+            logger.WaitingForMonitors(reason);
+            SystemdNotice.SayStarted(); // The host's boot must not wait for a quorum.
         }
     }
 

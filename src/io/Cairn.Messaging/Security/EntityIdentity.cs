@@ -197,7 +197,9 @@ public sealed class EntityIdentity : IDisposable
         bool isUsable = TryVerify(authorities, certificate, out Credential holder, out string error)
             || (certificate.NotAfter <= now && now < authorities.Current.NotAfter
                 && authorities.HaveIssued(certificate, atAnyTime: true, out _) && Credential.TryRead(certificate, out holder));
-        return !isUsable ? throw new IdentityException($"{source}: {error}")
+        string advice = isUsable || authorities.HaveIssued(certificate, atAnyTime: true, out _) ? ""
+            : $". If the CA was changed, run 'cairn auth issue {name} --keep-old' where its key is, or join with a token";
+        return !isUsable ? throw new IdentityException($"{source}: {error}{advice}")
             : holder.Name != name ? throw new IdentityException($"{source} was issued to {holder.Name}, not to {name}")
             : holder;
     }

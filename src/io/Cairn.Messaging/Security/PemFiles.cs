@@ -31,13 +31,18 @@ public static class PemFiles
     }
 
     /// <summary>Writes a file so that a reader, or a power cut, finds either the old one or all of the new one.</summary>
-    /// <param name="isSecret">Only the owner may read it, from the moment it is made.</param>
+    /// <param name="isSecret">Only the owner may read it, or whoever could read the file that it replaces.</param>
     public static void Replace(string path, string text, bool isSecret)
     {
         string next = $"{path}.{RandomNumberGenerator.GetHexString(8, lowercase: true)}";
         try
         {
             Write(next, FileMode.CreateNew, text, isSecret);
+            if (isSecret)
+            {
+                FileOwners.Copy(from: path, to: next);
+            }
+
             File.Move(next, path, overwrite: true);
         }
         catch (IOException) when (File.Exists(next))
