@@ -34,6 +34,8 @@ public sealed class ConfigTests
         Assert.Contains("stands in the file of each monitor's host", tooLate.Error, StringComparison.Ordinal);
         ProgramRun cutsOff = await cluster.TryCairnAsync("config", "set", "global", "ms_mode", "crc");
         Assert.Contains("stands in the file of each host", cutsOff.Error, StringComparison.Ordinal);
+        ProgramRun unread = await cluster.TryCairnAsync("config", "set", "client", "rados_osd_op_timeout", "30s");
+        Assert.Contains("clients read no options from the monitors", unread.Error, StringComparison.Ordinal);
 
         await cluster.CairnAsync("config", "rm", "osd", "osd_max_write_size");
         await WaitForShownAsync(cluster, "osd.2", "osd_max_write_size", "90MiB", "default", "-");

@@ -193,7 +193,7 @@ public sealed class CrashTests
         {
             for (int i = 0; !stop.IsCancellationRequested; i++)
             {
-                string section = $"client.r{round}w{writer}i{i}";
+                string section = $"mon.r{round}w{writer}i{i}";
                 try
                 {
                     CommandResult result = await quorum.Client(quorum.Names[writer % 3]).SubmitCommandAsync(
