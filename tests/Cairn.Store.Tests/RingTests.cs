@@ -88,13 +88,14 @@ public sealed class RingTests
         using var held = new HeldCalls(disk, static (call, _) => call == DiskCall.Read);
         Task<StoreBuffer?> read = store.ReadStoredAsync(Pg, Id, 0, Data.Length, CancellationToken.None).AsTask();
         await held.ReachedAsync();
-        Task closed = store.DisposeAsync().AsTask();
-        Task first = await Task.WhenAny(closed, Task.Delay(500)); // Only time can show that something does not happen.
+        Task drained = store.View.StopAsync(); // Closing awaits this before it frees anything.
+        bool hasWaited = !drained.IsCompleted;
         held.LetGo();
-        Assert.NotSame(closed, first);
+        Assert.True(hasWaited);
         using StoreBuffer? buffer = await read.WaitAsync(Limit);
         Assert.Equal(Data, buffer!.Memory);
-        await closed.WaitAsync(Limit);
+        await drained.WaitAsync(Limit);
+        await store.DisposeAsync();
     }
 
     [Fact]

@@ -67,7 +67,7 @@ internal sealed class StoreView(EngineContext engine)
 
     public IReadOnlyList<KeyValuePair<Eversion, byte[]>> ListLog(PgId pg) => Look(pg, collection => engine.Catalog.ListLog(collection), []);
 
-    /// <summary>Completes when nothing is read ahead any more.</summary>
+    /// <summary>Completes when no read uses the store's memory or files any more.</summary>
     public Task StopAsync() => _reader.StopAsync();
 
     private T Look<T>(PgId pg, Func<Collection, T> look, T absent)
