@@ -6,26 +6,31 @@ internal static class Arrows
 {
     public static readonly SortedDictionary<string, string[]> Direct = new(StringComparer.Ordinal)
     {
+        ["Cairn.Common"] = [],
         ["Cairn.Crush"] = [],
-        ["Cairn.Maps"] = ["Cairn.Crush"],
+        ["Cairn.Maps"] = ["Cairn.Common", "Cairn.Crush"],
         ["Cairn.Metrics"] = [],
         ["Cairn.Objects"] = ["Cairn.Maps"],
         ["Cairn.Pg"] = ["Cairn.Objects"],
         ["Cairn.Monitor.State"] = ["Cairn.Maps", "Cairn.Metrics"],
-        ["Cairn.Store"] = ["Cairn.Objects"],
-        ["Cairn.Messaging"] = ["Cairn.Objects", "Cairn.Maps"],
-        ["Cairn.Daemons"] = ["Cairn.Messaging", "Cairn.Metrics"],
+        ["Cairn.Linux"] = [],
+        ["Cairn.Configuration"] = ["Cairn.Common"],
+        ["Cairn.Security"] = ["Cairn.Maps", "Cairn.Linux"],
+        ["Cairn.Store"] = ["Cairn.Objects", "Cairn.Linux"],
+        ["Cairn.Messaging"] = ["Cairn.Objects", "Cairn.Configuration", "Cairn.Security"],
+        ["Cairn.Hosting"] = ["Cairn.Messaging"],
+        ["Cairn.Daemons"] = ["Cairn.Hosting", "Cairn.Metrics"],
         ["Cairn.Osd"] = ["Cairn.Pg", "Cairn.Store", "Cairn.Messaging", "Cairn.Daemons"],
         ["Cairn.Monitor"] = ["Cairn.Monitor.State", "Cairn.Messaging", "Cairn.Daemons"],
         ["Cairn.Client"] = ["Cairn.Messaging"],
         ["Cairn.Volumes"] = ["Cairn.Client"],
         ["Cairn.Nbd"] = ["Cairn.Volumes", "Cairn.Daemons"],
-        ["Cairn.Cli"] = ["Cairn.Client", "Cairn.Volumes"],
+        ["Cairn.Cli"] = ["Cairn.Client", "Cairn.Volumes", "Cairn.Hosting", "Cairn.Monitor.State"],
     };
 
     /// <summary>The pure projects: all of <c>src/core</c>.</summary>
     public static readonly string[] Core =
-        ["Cairn.Crush", "Cairn.Maps", "Cairn.Metrics", "Cairn.Objects", "Cairn.Pg", "Cairn.Monitor.State"];
+        ["Cairn.Common", "Cairn.Crush", "Cairn.Maps", "Cairn.Metrics", "Cairn.Objects", "Cairn.Pg", "Cairn.Monitor.State"];
 
     /// <summary>Every project that <paramref name="project"/> may reference.</summary>
     public static SortedSet<string> Reach(string project)

@@ -26,6 +26,19 @@ public sealed class ArrowsTests
     public void Nothing_points_back() =>
         Assert.All(Arrows.Direct.Keys, project => Assert.DoesNotContain(project, Arrows.Reach(project)));
 
+    /// <summary>These are the NuGet packages that an application gets. Nothing that only daemons need may be added to them.</summary>
+    [Fact]
+    public void The_client_library_depends_only_on_client_projects() => Assert.Equal(
+        [
+            "Cairn.Common", "Cairn.Configuration", "Cairn.Crush", "Cairn.Linux", "Cairn.Maps", "Cairn.Messaging", "Cairn.Objects",
+            "Cairn.Security",
+        ],
+        Arrows.Reach("Cairn.Client").ToArray());
+
+    [Fact]
+    public void Only_the_Linux_project_has_native_imports() => Assert.Equal(
+        ["Cairn.Linux"], Arrows.Direct.Keys.Where(static p => CompiledAssembly.Load(Arrows.AssemblyOf(p)).NativeImports.Length > 0));
+
     [Fact]
     public void Crush_depends_on_the_runtime_alone() =>
         Assert.All(CompiledAssembly.Load("Cairn.Crush").Assemblies, name => Assert.StartsWith("System.", name, StringComparison.Ordinal));

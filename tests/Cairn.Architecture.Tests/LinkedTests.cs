@@ -7,7 +7,7 @@ namespace Cairn.Architecture.Tests;
 /// <summary>docs/linked.md names what the lock files say is linked into the programs, and nothing else.</summary>
 public sealed partial class LinkedTests
 {
-    private static readonly string[] Programs = ["client/Cairn.Cli", "client/Cairn.Nbd", "daemons/Cairn.Monitor", "daemons/Cairn.Osd"];
+    private static readonly string[] Programs = ["client/Cairn.Cli", "daemons/Cairn.Nbd", "daemons/Cairn.Monitor", "daemons/Cairn.Osd"];
     private static readonly string[] BuildTools = ["Microsoft.DotNet.ILCompiler", "Microsoft.NET.ILLink.Tasks"];
 
     private static string Page => File.ReadAllText(Path.Combine(ProjectFile.Root, "docs/linked.md"));

@@ -1,5 +1,5 @@
 using System.Text.RegularExpressions;
-using Cairn.Messaging.Configuration;
+using Cairn.Hosting.Options;
 
 namespace Cairn.Architecture.Tests;
 
@@ -10,6 +10,7 @@ public sealed partial class OptionsTests
     [
         .. Directory.EnumerateFiles(Path.Combine(ProjectFile.Root, "src"), "*.cs", SearchOption.AllDirectories)
             .Where(static f => !Path.GetFileName(f).StartsWith("KnownOptions", StringComparison.Ordinal)
+                && !Path.GetFileName(f).StartsWith("OptionCatalog", StringComparison.Ordinal)
                 && !f.Contains("/obj/", StringComparison.Ordinal))
             .Select(File.ReadAllText),
     ];

@@ -1,9 +1,10 @@
 using System.Diagnostics;
 using Cairn.Cli.Shell;
 using Cairn.Client.Tests.Fakes;
-using Cairn.Messaging;
-using Cairn.Messaging.Security;
+using Cairn.Common;
+using Cairn.Hosting.Certificates;
 using Cairn.Messaging.Tests.ControlPlane;
+using Cairn.Security;
 
 namespace Cairn.Cli.Tests;
 

@@ -1,13 +1,13 @@
 using Cairn.Client;
 using Cairn.Cluster.Tests.Harness;
+using Cairn.Common;
+using Cairn.Configuration;
 using Cairn.Maps;
-using Cairn.Messaging;
-using Cairn.Messaging.Configuration;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;
-using Cairn.Messaging.Security;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
+using Cairn.Security;
 
 namespace Cairn.Cluster.Tests;
 

@@ -1,7 +1,6 @@
 using System.Text.Json;
 using Cairn.Cluster.Tests.Harness;
-using Cairn.Messaging;
-using Cairn.Messaging.Security;
+using Cairn.Hosting.Certificates;
 
 namespace Cairn.Cluster.Tests;
 

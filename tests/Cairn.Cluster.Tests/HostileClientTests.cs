@@ -1,14 +1,15 @@
 using Cairn.Client;
 using Cairn.Cluster.Tests.Harness;
+using Cairn.Common;
+using Cairn.Configuration;
+using Cairn.Hosting.Wire;
 using Cairn.Maps;
-using Cairn.Messaging;
-using Cairn.Messaging.Configuration;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;
-using Cairn.Messaging.Security;
 using Cairn.Messaging.Wire;
 using Cairn.Objects.Operations;
+using Cairn.Security;
 using Grpc.Core;
 using Grpc.Net.Client;
 

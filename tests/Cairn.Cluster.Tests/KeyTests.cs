@@ -1,13 +1,15 @@
 using System.Security.Cryptography.X509Certificates;
 using Cairn.Client;
 using Cairn.Cluster.Tests.Harness;
-using Cairn.Messaging;
-using Cairn.Messaging.Configuration;
+using Cairn.Common;
+using Cairn.Configuration;
+using Cairn.Hosting;
+using Cairn.Hosting.Certificates;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;
-using Cairn.Messaging.Security;
 using Cairn.Messaging.Wire;
+using Cairn.Security;
 using Grpc.Core;
 using Grpc.Net.Client;
 

@@ -1,11 +1,11 @@
 using Cairn.Client;
 using Cairn.Cluster.Tests.Harness;
+using Cairn.Configuration;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
-using Cairn.Messaging.Configuration;
 using Cairn.Messaging.ControlPlane;
-using Cairn.Messaging.Security;
 using Cairn.Messaging.Wire;
+using Cairn.Security;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Cairn.Cluster.Tests;

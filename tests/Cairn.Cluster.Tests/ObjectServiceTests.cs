@@ -1,12 +1,12 @@
 using System.Diagnostics;
 using Cairn.Client;
 using Cairn.Cluster.Tests.Harness;
+using Cairn.Configuration;
+using Cairn.Hosting.Wire;
 using Cairn.Maps;
-using Cairn.Messaging.Configuration;
-using Cairn.Messaging.ControlPlane;
-using Cairn.Messaging.Security;
 using Cairn.Messaging.Wire;
 using Cairn.Objects.Operations;
+using Cairn.Security;
 using Grpc.Core;
 using static Cairn.Cluster.Tests.Harness.ObjectServices;
 

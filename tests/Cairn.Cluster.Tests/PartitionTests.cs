@@ -1,7 +1,7 @@
 using Cairn.Client;
 using Cairn.Cluster.Tests.Harness;
+using Cairn.Configuration;
 using Cairn.Maps;
-using Cairn.Messaging;
 
 namespace Cairn.Cluster.Tests;
 

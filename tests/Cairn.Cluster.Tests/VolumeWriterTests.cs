@@ -2,7 +2,6 @@ using System.Text;
 using Cairn.Client;
 using Cairn.Client.Namespaces;
 using Cairn.Cluster.Tests.Harness;
-using Cairn.Maps;
 using Cairn.Maps.Namespaces;
 
 namespace Cairn.Cluster.Tests;

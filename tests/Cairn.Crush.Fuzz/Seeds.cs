@@ -2,7 +2,6 @@ using System.IO.Compression;
 using System.Text;
 using Cairn.Crush.Binary;
 using Cairn.Crush.Text;
-using Cairn.Maps;
 using Cairn.Maps.Codecs;
 using Google.Protobuf;
 

@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Maps.History;
 using Cairn.Maps.Namespaces;
 using CsCheck;

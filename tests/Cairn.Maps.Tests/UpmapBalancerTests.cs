@@ -1,4 +1,4 @@
-using Cairn.Maps.Balancing;
+using Cairn.Monitor.State.Balancing;
 using CsCheck;
 
 namespace Cairn.Maps.Tests;

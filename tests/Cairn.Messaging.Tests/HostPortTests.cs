@@ -1,3 +1,5 @@
+using Cairn.Configuration;
+
 namespace Cairn.Messaging.Tests;
 
 public sealed class HostPortTests

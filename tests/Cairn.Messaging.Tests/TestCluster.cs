@@ -1,5 +1,7 @@
+using Cairn.Common;
+using Cairn.Hosting.Certificates;
 using Cairn.Messaging.DataPlane;
-using Cairn.Messaging.Security;
+using Cairn.Security;
 
 namespace Cairn.Messaging.Tests;
 

@@ -2,9 +2,9 @@ using System.Globalization;
 using System.Security.Cryptography;
 using System.Text;
 using Cairn.Maps;
-using Cairn.Maps.Balancing;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Balancing;
 using Cairn.Monitor.State.Wire;
 using Google.Protobuf;
 

@@ -1,8 +1,8 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
-using Cairn.Maps.Balancing;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Balancing;
 using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Tests;

@@ -1,6 +1,6 @@
+using Cairn.Common;
 using Cairn.Daemons;
 using Cairn.Maps.Records;
-using Cairn.Messaging;
 
 namespace Cairn.Monitor.Tests;
 

@@ -1,7 +1,7 @@
+using Cairn.Common;
+using Cairn.Hosting.Options;
 using Cairn.Maps;
 using Cairn.Maps.Monitors;
-using Cairn.Messaging;
-using Cairn.Messaging.Configuration;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Hosting;
 using Cairn.Monitor.Membership;
@@ -34,7 +34,7 @@ public sealed class LastWordsTests : IDisposable
             },
         });
         Clock clock = new();
-        LastWordsBook words = new(feed, new MemberDirectory(MonitorSettings.From(CairnConfig.Load(conf, "mon.a")), feed), clock);
+        LastWordsBook words = new(feed, new MemberDirectory(MonitorSettings.From(KnownOptions.LoadConfig(conf, "mon.a")), feed), clock);
 
         words.Add(EntityName.Monitor("b"), "its disk is full");
         words.ForgetMonitors(); // Nobody has noticed yet.

@@ -1,5 +1,4 @@
 using Cairn.Maps.Commands;
-using Cairn.Messaging.Wire;
 
 namespace Cairn.Monitor.Tests;
 

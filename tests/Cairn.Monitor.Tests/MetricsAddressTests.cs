@@ -1,6 +1,6 @@
+using Cairn.Configuration;
 using Cairn.Daemons.Metrics;
-using Cairn.Messaging;
-using Cairn.Messaging.Configuration;
+using Cairn.Hosting.Options;
 
 namespace Cairn.Monitor.Tests;
 
@@ -21,7 +21,7 @@ public sealed class MetricsAddressTests
     [InlineData("log_level", "info", "10.0.0.1:9283")]
     public void The_configuration_has_the_last_word(string option, string value, string metrics)
     {
-        CairnConfig config = CairnConfig.Load(path: null, "mon.a", [KeyValuePair.Create(option, value)]);
+        CairnConfig config = KnownOptions.LoadConfig(path: null, "mon.a", [KeyValuePair.Create(option, value)]);
         Assert.Equal(metrics, $"{MetricsEndpoint.AddressOf(config, HostPort.Parse("10.0.0.1:3300"), 9283)}");
     }
 

@@ -1,12 +1,14 @@
 using Cairn.Cli.Dev;
+using Cairn.Common;
+using Cairn.Configuration;
+using Cairn.Hosting.Certificates;
 using Cairn.Maps.Commands;
-using Cairn.Messaging;
-using Cairn.Messaging.Security;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Raft;
 using Cairn.Monitor.State;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Wire;
+using Cairn.Security;
 using DotNext.Net.Cluster.Consensus.Raft;
 using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
 using Microsoft.Extensions.Logging.Abstractions;

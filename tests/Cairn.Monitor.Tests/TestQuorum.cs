@@ -1,12 +1,14 @@
 using System.Net;
 using System.Net.NetworkInformation;
 using Cairn.Cli.Dev;
+using Cairn.Common;
+using Cairn.Configuration;
+using Cairn.Hosting.Certificates;
+using Cairn.Hosting.Options;
 using Cairn.Maps.Commands;
-using Cairn.Messaging;
-using Cairn.Messaging.Configuration;
 using Cairn.Messaging.ControlPlane;
-using Cairn.Messaging.Security;
 using Cairn.Messaging.Wire;
+using Cairn.Security;
 using Google.Protobuf;
 using Grpc.Core;
 using Grpc.Net.Client;
@@ -134,7 +136,7 @@ internal sealed class TestQuorum : IDisposable
 
     /// <summary>Where the configuration has a monitor.</summary>
     public MonitorMember Member(string name) =>
-        CairnConfig.Load(ConfPath, $"mon.{name}").InitialMembers.Single(m => m.Name == name);
+        KnownOptions.LoadConfig(ConfPath, $"mon.{name}").InitialMembers.Single(m => m.Name == name);
 
     public Task<CommandResult> AddAsync(string name, bool moves = false) => CommandAsync(new Command
     {

@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
-using Cairn.Maps;
-using Cairn.Maps.Checksums;
+using Cairn.Common;
+using Cairn.Common.Checksums;
 using Xunit;
 
 namespace Cairn.Objects.Tests;

@@ -1,7 +1,8 @@
 using System.Net;
+using Cairn.Common;
 using Cairn.Crush;
+using Cairn.Hosting.Listening;
 using Cairn.Maps;
-using Cairn.Messaging;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Messaging.Tests;

@@ -1,4 +1,4 @@
-using Cairn.Messaging.Configuration;
+using Cairn.Hosting.Options;
 using Cairn.Pg;
 
 namespace Cairn.Osd.Tests;
@@ -30,7 +30,7 @@ public sealed class OsdOptionsTests
     }
 
     private static OsdOptions From(params (string Name, string Value)[] set) => OsdOptions.From(
-        CairnConfig.Load(
+        KnownOptions.LoadConfig(
             null, "osd.0", [new("fsid", Guid.Empty.ToString()), .. set.Select(static s => KeyValuePair.Create(s.Name, s.Value))]),
         id: 0);
 }

@@ -1,9 +1,10 @@
 using System.Globalization;
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Pg;
 using Cairn.Pg.Info;
-using Cairn.Simulation.Checkers;
 using Cairn.Simulation.Chance;
+using Cairn.Simulation.Checkers;
 using Cairn.Simulation.Cluster;
 using Cairn.Simulation.Faults;
 using Cairn.Simulation.History;

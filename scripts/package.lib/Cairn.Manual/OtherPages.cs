@@ -1,5 +1,5 @@
 using Cairn.Cli.Config;
-using Cairn.Messaging.Configuration;
+using Cairn.Hosting.Options;
 
 namespace Cairn.Manual;
 

@@ -1,6 +1,6 @@
 using System.CommandLine;
+using Cairn.Hosting;
 using Cairn.Manual;
-using Cairn.Messaging.ControlPlane;
 
 // Cairn.Manual FOLDER SCRIPT...: writes the pages of all programs, and of these scripts, into FOLDER.
 string folder = args[0];

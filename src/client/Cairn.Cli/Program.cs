@@ -1,7 +1,6 @@
 using Cairn.Cli.Shell;
-using Cairn.Messaging.ControlPlane;
-using Cairn.Messaging.Hosting;
-using Cairn.Messaging.Security;
+using Cairn.Hosting;
+using Cairn.Hosting.Certificates;
 
 PrintableWriter.Protect();
 if (args is ["--version"])

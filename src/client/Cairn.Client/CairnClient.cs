@@ -4,7 +4,7 @@ using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.DataPlane;
-using Cairn.Messaging.Security;
+using Cairn.Security;
 using Grpc.Core;
 using Microsoft.Extensions.Logging;
 
@@ -51,7 +51,7 @@ public sealed partial class CairnClient : IMonitorCommands, IAsyncDisposable, ID
     /// <summary>The id of this client in the cluster's blocklist. It is random, and new for every instance.</summary>
     public ulong Id => _objecter.ClientId;
 
-    internal Messaging.Configuration.CairnConfig Config { get; }
+    internal Configuration.CairnConfig Config { get; }
 
     /// <summary>Who this client is. Its certificate is renewed as long as the client is connected.</summary>
     internal EntityIdentity Identity => _identity;

@@ -1,7 +1,7 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Security.Cryptography.X509Certificates;
-using Cairn.Messaging.Configuration;
-using Cairn.Messaging.Security;
+using Cairn.Configuration;
+using Cairn.Security;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 

@@ -1,5 +1,5 @@
+using Cairn.Configuration;
 using Cairn.Maps;
-using Cairn.Messaging;
 using Microsoft.Extensions.Logging;
 
 namespace Cairn.Client;

@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using Cairn.Linux;
 
 namespace Cairn.Client;
 
@@ -6,7 +7,7 @@ namespace Cairn.Client;
 /// Lets a thread sleep until another wakes it. It uses a semaphore of the C library, which costs two system calls. With .NET's own events a
 /// write took 50% more CPU, and a read twice as much.
 /// </summary>
-internal sealed unsafe partial class ThreadGate
+internal sealed unsafe class ThreadGate
 {
     private const int SemaphoreBytesMax = 64; // sem_t has 32 bytes on the platforms that we know.
 
@@ -17,7 +18,7 @@ internal sealed unsafe partial class ThreadGate
 
     private ThreadGate()
     {
-        _ = sem_init(_semaphore, 0, 0);
+        _ = Libc.sem_init(_semaphore, 0, 0);
         Open = Post;
     }
 
@@ -31,7 +32,7 @@ internal sealed unsafe partial class ThreadGate
     /// <summary>Blocks until the gate is opened. Only the gate's own thread calls this.</summary>
     public void Pass()
     {
-        while (sem_wait(_semaphore) != 0)
+        while (Libc.sem_wait(_semaphore) != 0)
         {
             // A signal interrupted the wait.
         }
@@ -39,16 +40,7 @@ internal sealed unsafe partial class ThreadGate
 
     private void Post()
     {
-        _ = sem_post(_semaphore);
+        _ = Libc.sem_post(_semaphore);
         GC.KeepAlive(this); // Its thread may have passed and ended.
     }
-
-    [LibraryImport("libc")]
-    private static partial int sem_init(void* semaphore, int isShared, uint value);
-
-    [LibraryImport("libc")]
-    private static partial int sem_post(void* semaphore);
-
-    [LibraryImport("libc")]
-    private static partial int sem_wait(void* semaphore);
 }

@@ -10,7 +10,7 @@ namespace Cairn.Maps;
 /// the up set. Primary affinity and the temp entries come last. A replicated pool closes the gaps. An erasure-coded pool keeps a hole,
 /// because each place is a shard there.
 /// </remarks>
-internal static class PgPlacement
+public static class PgPlacement
 {
     private const int Hole = CrushMap.NoItem;
 

@@ -95,7 +95,7 @@ public sealed class PoolMapping
     /// <summary>
     /// Applies CRUSH and upmaps only, to find where PGs belong regardless of which OSDs are down. It computes no primaries.
     /// </summary>
-    internal static PoolMapping ComputeRaw(OsdMap map, long pool) => Compute(map, pool, mustBeUp: false);
+    public static PoolMapping ComputeRaw(OsdMap map, long pool) => Compute(map, pool, mustBeUp: false);
 
     private static PoolMapping Compute(OsdMap map, long pool, bool mustBeUp)
     {

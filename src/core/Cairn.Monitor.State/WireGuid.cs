@@ -12,7 +12,7 @@ public static class WireGuid
     {
         byte[] bytes = new byte[16];
         bool written = id.TryWriteBytes(bytes, bigEndian: true, out _);
-        Maps.Invariant.Require(written);
+        Common.Invariant.Require(written);
         return UnsafeByteOperations.UnsafeWrap(bytes);
     }
 }

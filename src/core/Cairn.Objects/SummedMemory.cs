@@ -1,7 +1,7 @@
 using System.Buffers;
 using System.Runtime.InteropServices;
-using Cairn.Maps;
-using Cairn.Maps.Checksums;
+using Cairn.Common;
+using Cairn.Common.Checksums;
 
 namespace Cairn.Objects;
 

@@ -1,9 +1,11 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
-using Cairn.Messaging;
-using Cairn.Messaging.Configuration;
-using Cairn.Messaging.Hosting;
-using Cairn.Messaging.Security;
+using Cairn.Common;
+using Cairn.Configuration;
+using Cairn.Hosting.Listening;
+using Cairn.Linux;
+using Cairn.Messaging.DataPlane;
+using Cairn.Security;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Http;
 

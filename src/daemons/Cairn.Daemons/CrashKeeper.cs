@@ -1,8 +1,7 @@
 using System.Globalization;
+using Cairn.Common;
+using Cairn.Hosting;
 using Cairn.Maps.Records;
-using Cairn.Messaging;
-using Cairn.Messaging.ControlPlane;
-using Cairn.Messaging.Hosting;
 using Google.Protobuf;
 
 namespace Cairn.Daemons;

@@ -1,8 +1,7 @@
 using System.Net;
-using Cairn.Messaging;
-using Cairn.Messaging.Configuration;
+using Cairn.Configuration;
 using Cairn.Messaging.ControlPlane;
-using Cairn.Messaging.Security;
+using Cairn.Security;
 using Grpc.AspNetCore.Server;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;

@@ -1,6 +1,7 @@
 using System.Net;
-using Cairn.Messaging.Hosting;
-using Cairn.Messaging.Security;
+using Cairn.Hosting.Listening;
+using Cairn.Linux;
+using Cairn.Security;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Http.Features;
 

@@ -1,4 +1,4 @@
-using Cairn.Messaging.Security;
+using Cairn.Security;
 using Grpc.Core;
 using Grpc.Core.Interceptors;
 

@@ -3,8 +3,8 @@ using System.Buffers.Binary;
 using System.Collections.Concurrent;
 using System.IO.Pipelines;
 using Cairn.Messaging.ControlPlane;
-using Cairn.Messaging.Hosting;
-using Cairn.Messaging.Security;
+using Cairn.Messaging.DataPlane;
+using Cairn.Security;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 

@@ -1,4 +1,4 @@
-using System.Runtime.InteropServices;
+using Cairn.Linux;
 
 namespace Cairn.Daemons;
 
@@ -6,16 +6,13 @@ namespace Cairn.Daemons;
 /// Restarts the program as a crash and a restart would, but without a supervisor. It uses exec, so the process keeps its id, its service
 /// and its log.
 /// </summary>
-public static partial class StartOver
+public static class StartOver
 {
     /// <summary>Returns only if it can't be done.</summary>
     public static void Now()
     {
         string[] arguments = File.ReadAllText("/proc/self/cmdline").Split('\0');
         arguments[^1] = null!; // The empty string after the last argument becomes the null that ends the list.
-        _ = execv(Environment.ProcessPath!, arguments);
+        _ = Libc.execv(Environment.ProcessPath!, arguments);
     }
-
-    [LibraryImport("libc", StringMarshalling = StringMarshalling.Utf8)]
-    private static partial int execv(string path, string?[] arguments);
 }

@@ -1,5 +1,5 @@
+using Cairn.Common;
 using Cairn.Maps.Commands;
-using Cairn.Messaging;
 using Cairn.Monitor.State.Wire;
 using Microsoft.Extensions.Logging;
 

@@ -1,7 +1,6 @@
 using System.CommandLine;
-using Cairn.Messaging.ControlPlane;
-using Cairn.Messaging.Hosting;
-using Cairn.Messaging.Security;
+using Cairn.Hosting;
+using Cairn.Hosting.Certificates;
 using Cairn.Monitor.Hosting;
 
 PrintableWriter.Protect();

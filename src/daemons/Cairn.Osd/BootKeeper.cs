@@ -1,8 +1,7 @@
+using Cairn.Configuration;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
-using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
-using Cairn.Messaging.Hosting;
 using Cairn.Messaging.Wire;
 using Cairn.Osd.Heartbeats;
 using Cairn.Osd.Maps;

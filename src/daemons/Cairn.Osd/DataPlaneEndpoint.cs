@@ -2,7 +2,6 @@ using System.Globalization;
 using Cairn.Maps;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;
-using Cairn.Messaging.Security;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Osd.Heartbeats;
@@ -10,6 +9,7 @@ using Cairn.Osd.Maps;
 using Cairn.Osd.Shards;
 using Cairn.Osd.Tracing;
 using Cairn.Pg.Messages;
+using Cairn.Security;
 using Microsoft.Extensions.Logging;
 using Reach = Cairn.Messaging.Wire.Reach;
 

@@ -1,11 +1,11 @@
-using System.Runtime.InteropServices;
+using Cairn.Linux;
 
 namespace Cairn.Osd;
 
 /// <summary>
 /// Finds out which disk an OSD has, and of what kind it is. CRUSH uses that as its device class until an administrator sets another one.
 /// </summary>
-internal static partial class DeviceClass
+internal static class DeviceClass
 {
     private const int FromWorkingDirectory = -100; // AT_FDCWD
     private const uint DeviceFields = 0x1; // STATX_TYPE; the numbers of the devices always come.
@@ -35,7 +35,7 @@ internal static partial class DeviceClass
     /// <param name="orBelow">If the path is a file or folder, find the device that holds it.</param>
     private static DirectoryInfo? Find(string path, bool orBelow)
     {
-        if (statx(FromWorkingDirectory, path, 0, DeviceFields, out Status status) != 0)
+        if (Libc.statx(FromWorkingDirectory, path, 0, DeviceFields, out FileStatus status) != 0)
         {
             return null;
         }
@@ -53,28 +53,5 @@ internal static partial class DeviceClass
     {
         string path = Path.Combine(device, "queue/rotational");
         return !File.Exists(path) ? null : File.ReadAllText(path).Trim() == "0" ? "ssd" : "hdd";
-    }
-
-    [LibraryImport("libc", StringMarshalling = StringMarshalling.Utf8)]
-    private static partial int statx(int directory, string path, int flags, uint mask, out Status status);
-
-    /// <summary>The kernel's <c>struct statx</c>, the same on all architectures.</summary>
-    [StructLayout(LayoutKind.Explicit, Size = 256)]
-    private struct Status
-    {
-        [FieldOffset(28)]
-        public ushort Mode;
-
-        [FieldOffset(128)]
-        public uint OwnMajor;
-
-        [FieldOffset(132)]
-        public uint OwnMinor;
-
-        [FieldOffset(136)]
-        public uint Major;
-
-        [FieldOffset(140)]
-        public uint Minor;
     }
 }

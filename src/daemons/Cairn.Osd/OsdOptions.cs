@@ -1,7 +1,6 @@
 using System.Net;
+using Cairn.Configuration;
 using Cairn.Maps;
-using Cairn.Messaging;
-using Cairn.Messaging.Configuration;
 using Cairn.Osd.Scheduling;
 using Cairn.Osd.Tracing;
 using Cairn.Pg;

@@ -1,6 +1,5 @@
-using Cairn.Messaging.ControlPlane;
-using Cairn.Messaging.Hosting;
-using Cairn.Messaging.Security;
+using Cairn.Hosting;
+using Cairn.Hosting.Certificates;
 using Cairn.Osd.Commands;
 
 PrintableWriter.Protect();

@@ -1,5 +1,6 @@
 using System.Text;
-using Cairn.Messaging.Configuration;
+using Cairn.Configuration;
+using Cairn.Hosting.Options;
 
 namespace Cairn.Architecture.Tests.Documents;
 

@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using System.Runtime.Intrinsics.X86;
-using Cairn.Maps;
-using Cairn.Maps.Checksums;
+using Cairn.Common;
+using Cairn.Common.Checksums;
 
 namespace Cairn.Benchmarks.Checksums;
 

@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using Cairn.Maps;
 
 namespace Cairn.Benchmarks.Crush;
 

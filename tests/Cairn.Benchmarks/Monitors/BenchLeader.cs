@@ -1,5 +1,4 @@
 using Cairn.Maps;
-using Cairn.Maps.Balancing;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Stats;
 using Cairn.Metrics;

@@ -2,10 +2,10 @@ using System.Net;
 using System.Net.Sockets;
 using Cairn.Cli.Cluster;
 using Cairn.Cli.Shell;
-using Cairn.Messaging;
-using Cairn.Messaging.Configuration;
+using Cairn.Common;
+using Cairn.Configuration;
+using Cairn.Hosting.Certificates;
 using Cairn.Messaging.ControlPlane;
-using Cairn.Messaging.Security;
 
 namespace Cairn.Cli.Tests.Cluster;
 

@@ -1,10 +1,11 @@
 using System.Diagnostics;
 using Cairn.Cli.Dev;
 using Cairn.Cli.Shell;
-using Cairn.Messaging;
-using Cairn.Messaging.Configuration;
+using Cairn.Common;
+using Cairn.Configuration;
+using Cairn.Hosting.Certificates;
+using Cairn.Hosting.Options;
 using Cairn.Messaging.ControlPlane;
-using Cairn.Messaging.Security;
 
 namespace Cairn.Cli.Tests.Dev;
 
@@ -17,12 +18,12 @@ public sealed class DevTests
         DevCluster cluster = Cluster(folder);
         DevConf.Write(cluster, [new("mon_osd_down_out_interval", "10s")]);
 
-        CairnConfig monitor = CairnConfig.Load(cluster.ConfPath, "mon.a");
+        CairnConfig monitor = KnownOptions.LoadConfig(cluster.ConfPath, "mon.a");
         Assert.Equal(cluster.Fsid, monitor.Fsid);
         Assert.Equal(["a", "b", "c"], monitor.InitialMembers.Select(m => m.Name));
         Assert.Equal(monitor.InitialMembers.Select(m => m.Address), monitor.MonitorHosts);
         Assert.Equal(TimeSpan.FromSeconds(10), monitor.GetDuration("mon_osd_down_out_interval"));
-        Assert.Equal("root=default host=host1", CairnConfig.Load(cluster.ConfPath, "osd.1").GetText("crush_location"));
+        Assert.Equal("root=default host=host1", KnownOptions.LoadConfig(cluster.ConfPath, "osd.1").GetText("crush_location"));
     }
 
     [Fact]
@@ -32,7 +33,7 @@ public sealed class DevTests
         DevCluster cluster = Cluster(folder);
         DevConf.Write(cluster, []);
         File.AppendAllText(cluster.ConfPath, DevConf.OsdSection(new DevDaemon { Name = "osd.2" }));
-        Assert.Equal("root=default host=host2", CairnConfig.Load(cluster.ConfPath, "osd.2").GetText("crush_location"));
+        Assert.Equal("root=default host=host2", KnownOptions.LoadConfig(cluster.ConfPath, "osd.2").GetText("crush_location"));
     }
 
     [Fact]
@@ -42,7 +43,7 @@ public sealed class DevTests
         DevCluster cluster = Cluster(folder);
         DevConf.Write(cluster, [new("rados_mon_op_timeout", "100ms")]);
         string before = await File.ReadAllTextAsync(cluster.ConfPath);
-        string tls = CairnConfig.Load(cluster.ConfPath, "client.admin").TlsDirectory;
+        string tls = KnownOptions.LoadConfig(cluster.ConfPath, "client.admin").TlsDirectory;
         using (ClusterCa ca = ClusterCa.Create(tls, cluster.Fsid, TimeProvider.System))
         {
             ca.Issue(tls, EntityName.Client("admin"), TimeProvider.System);

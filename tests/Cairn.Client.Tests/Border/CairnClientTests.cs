@@ -1,6 +1,5 @@
 using System.Diagnostics.Metrics;
 using System.Security.Cryptography.X509Certificates;
-using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Namespaces;
 

@@ -1,7 +1,8 @@
 using Cairn.Client.Tests.Fakes;
-using Cairn.Messaging;
-using Cairn.Messaging.Security;
+using Cairn.Common;
+using Cairn.Hosting.Certificates;
 using Cairn.Messaging.Tests.ControlPlane;
+using Cairn.Security;
 
 namespace Cairn.Client.Tests.Border;
 

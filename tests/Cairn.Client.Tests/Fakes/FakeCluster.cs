@@ -1,9 +1,9 @@
 using System.Collections.Immutable;
 using Cairn.Client.Objecter;
+using Cairn.Common;
 using Cairn.Crush;
 using Cairn.Crush.Editing;
 using Cairn.Maps;
-using Cairn.Messaging;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.Tests;
 using Microsoft.Extensions.Logging.Abstractions;

@@ -1,6 +1,7 @@
 using System.Net;
+using Cairn.Configuration;
+using Cairn.Hosting.Listening;
 using Cairn.Maps;
-using Cairn.Messaging;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Objects;

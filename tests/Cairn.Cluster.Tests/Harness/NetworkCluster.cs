@@ -1,8 +1,8 @@
 using System.Diagnostics;
 using System.Globalization;
 using Cairn.Client;
-using Cairn.Messaging;
-using Cairn.Messaging.Security;
+using Cairn.Common;
+using Cairn.Hosting.Certificates;
 
 namespace Cairn.Cluster.Tests.Harness;
 

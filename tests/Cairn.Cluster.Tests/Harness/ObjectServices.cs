@@ -1,7 +1,9 @@
-using Cairn.Messaging;
+using Cairn.Common;
+using Cairn.Configuration;
+using Cairn.Hosting.Wire;
 using Cairn.Messaging.ControlPlane;
-using Cairn.Messaging.Security;
 using Cairn.Messaging.Wire;
+using Cairn.Security;
 using Google.Protobuf;
 using Grpc.Net.Client;
 

@@ -3,9 +3,8 @@ using System.Globalization;
 using System.Text.Json;
 using Cairn.Client;
 using Cairn.Cluster.Tests.Harness;
-using Cairn.Messaging;
-using Cairn.Messaging.Configuration;
-using Cairn.Messaging.Security;
+using Cairn.Configuration;
+using Cairn.Hosting.Certificates;
 
 namespace Cairn.Cluster.Tests.Hostile;
 

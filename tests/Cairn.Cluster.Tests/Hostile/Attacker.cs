@@ -1,19 +1,20 @@
 using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
+using Cairn.Common;
+using Cairn.Configuration;
+using Cairn.Hosting.Wire;
 using Cairn.Maps;
-using Cairn.Messaging;
-using Cairn.Messaging.Configuration;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Messaging.DataPlane.Handshake;
 using Cairn.Messaging.DataPlane.Transport;
 using Cairn.Messaging.DataPlane.Wire;
-using Cairn.Messaging.Security;
 using Cairn.Messaging.Wire;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
+using Cairn.Security;
 using Grpc.Core;
 using Grpc.Net.Client;
 

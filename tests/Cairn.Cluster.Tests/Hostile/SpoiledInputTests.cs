@@ -2,14 +2,15 @@ using System.Collections;
 using System.Globalization;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using Cairn.Common;
+using Cairn.Hosting.Certificates;
 using Cairn.Maps;
 using Cairn.Maps.Codecs;
-using Cairn.Messaging;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Wire;
-using Cairn.Messaging.Security;
 using Cairn.Messaging.Wire;
 using Cairn.Pg.Messages;
+using Cairn.Security;
 using Google.Protobuf;
 using Google.Protobuf.Reflection;
 

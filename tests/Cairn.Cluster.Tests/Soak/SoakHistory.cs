@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using System.Text;
-using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Simulation.Checkers;

@@ -1,5 +1,6 @@
 using Cairn.Client;
 using Cairn.Cluster.Tests.Harness;
+using Cairn.Hosting.Wire;
 using Cairn.Messaging.Wire;
 using Cairn.Objects.Operations;
 

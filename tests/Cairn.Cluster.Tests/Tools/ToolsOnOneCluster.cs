@@ -1,9 +1,9 @@
 using Cairn.Client;
 using Cairn.Cluster.Tests.Harness;
+using Cairn.Configuration;
 using Cairn.Maps;
-using Cairn.Messaging.Configuration;
-using Cairn.Messaging.Security;
 using Cairn.Objects;
+using Cairn.Security;
 
 namespace Cairn.Cluster.Tests.Tools;
 

@@ -1,6 +1,7 @@
 using System.Runtime.Intrinsics.X86;
 using System.Text;
-using Cairn.Maps.Checksums;
+using Cairn.Common;
+using Cairn.Common.Checksums;
 using Xunit;
 
 namespace Cairn.Maps.Tests.Checksums;

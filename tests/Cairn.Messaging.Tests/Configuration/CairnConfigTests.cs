@@ -1,4 +1,6 @@
-using Cairn.Messaging.Configuration;
+using Cairn.Common;
+using Cairn.Configuration;
+using Cairn.Hosting.Options;
 
 namespace Cairn.Messaging.Tests.Configuration;
 
@@ -29,6 +31,7 @@ public class CairnConfigTests
     public void Later_sources_rule_over_the_file()
     {
         CairnConfig config = CairnConfig.Parse(
+            KnownOptions.Catalog,
             "[global]\nosd_max_backfills = 2", Path, EntityName.Osd(0), [new("osd_max_backfills", "3")], [new("osd_max_backfills", "5")]);
         Assert.Equal(5, config.GetInt("osd_max_backfills"));
         Assert.Equal(7, config.WithCentral([new("osd_max_backfills", "7")]).GetInt("osd_max_backfills"));
@@ -104,5 +107,25 @@ public class CairnConfigTests
         Assert.Contains("'fsid' is not set for osd.0", e.Message, StringComparison.Ordinal);
     }
 
-    private static CairnConfig Parse(string text, string entity) => CairnConfig.Parse(text, Path, EntityName.Parse(entity), [], []);
+    [Fact]
+    public void The_client_library_accepts_the_options_of_all_daemons()
+    {
+        var daemonOptions = KnownOptions.All.Where(static o => OptionCatalog.ForClients.Find(o.Name) is null).ToList();
+        Assert.NotEmpty(daemonOptions);
+        string text = string.Concat(daemonOptions.Select(static o => $"{o.Name} = x\n"));
+        Assert.Equal(5, ParseAsClient($"[mon.a]\n{text}[global]\nobjecter_inflight_ops = 5").GetInt("objecter_inflight_ops"));
+    }
+
+    [Theory]
+    [InlineData("mon_hosts = a:1")]
+    [InlineData("colour = blue")]
+    [InlineData("objecter_inflight_ops = many")]
+    public void The_client_library_rejects_typos_and_malformed_values(string line) =>
+        Assert.Throws<ConfigException>(() => ParseAsClient($"[global]\n{line}"));
+
+    private static CairnConfig ParseAsClient(string text) =>
+        CairnConfig.Parse(OptionCatalog.ForClients, text, Path, EntityName.Client("web"), [], []);
+
+    private static CairnConfig Parse(string text, string entity) =>
+        CairnConfig.Parse(KnownOptions.Catalog, text, Path, EntityName.Parse(entity), [], []);
 }

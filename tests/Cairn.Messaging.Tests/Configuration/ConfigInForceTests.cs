@@ -1,4 +1,6 @@
-using Cairn.Messaging.Configuration;
+using Cairn.Common;
+using Cairn.Configuration;
+using Cairn.Hosting.Options;
 using Cairn.Messaging.Wire;
 
 namespace Cairn.Messaging.Tests.Configuration;
@@ -6,7 +8,7 @@ namespace Cairn.Messaging.Tests.Configuration;
 public sealed class ConfigInForceTests
 {
     private static readonly ConfigInForce AtStart = new ConfigInForce(
-        CairnConfig.Parse("[osd]\nosd_max_backfills = 2", "/etc/cairn/cairn.conf", EntityName.Osd(3), [], []))
+        CairnConfig.Parse(KnownOptions.Catalog, "[osd]\nosd_max_backfills = 2", "/etc/cairn/cairn.conf", EntityName.Osd(3), [], []))
         .StartedWith([new("osd_memory_target", "1GiB"), new("osd_max_backfills", "3")]);
 
     [Fact]

@@ -1,9 +1,11 @@
 using System.Net;
 using System.Net.Sockets;
+using Cairn.Common;
+using Cairn.Configuration;
 using Cairn.Maps.Commands;
 using Cairn.Messaging.ControlPlane;
-using Cairn.Messaging.Security;
 using Cairn.Messaging.Wire;
+using Cairn.Security;
 using Grpc.Core;
 using Grpc.Net.Client;
 

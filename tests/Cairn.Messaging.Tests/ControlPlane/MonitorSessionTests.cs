@@ -1,10 +1,10 @@
 using System.Threading.Channels;
+using Cairn.Common;
 using Cairn.Crush;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Monitors;
 using Cairn.Messaging.ControlPlane;
-using Cairn.Messaging.Security;
 using Grpc.Core;
 using Microsoft.Extensions.Logging.Abstractions;
 

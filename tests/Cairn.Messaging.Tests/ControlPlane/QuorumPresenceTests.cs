@@ -1,4 +1,4 @@
-using Cairn.Messaging.ControlPlane;
+using Cairn.Hosting;
 
 namespace Cairn.Messaging.Tests.ControlPlane;
 

@@ -1,5 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
+using Cairn.Common;
+using Cairn.Hosting.Listening;
 using Cairn.Maps;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;

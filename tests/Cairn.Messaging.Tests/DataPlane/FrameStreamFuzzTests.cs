@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;

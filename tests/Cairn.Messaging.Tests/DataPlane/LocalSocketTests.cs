@@ -1,5 +1,8 @@
 using System.Net;
 using System.Net.Sockets;
+using Cairn.Common;
+using Cairn.Configuration;
+using Cairn.Hosting.Listening;
 using Cairn.Maps;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;

@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Messaging.DataPlane;
 
 namespace Cairn.Messaging.Tests.DataPlane;

@@ -1,5 +1,7 @@
-using Cairn.Messaging.Hosting;
-using Cairn.Messaging.Security;
+using Cairn.Common;
+using Cairn.Hosting.Listening;
+using Cairn.Messaging.DataPlane;
+using Cairn.Security;
 
 namespace Cairn.Messaging.Tests.Hosting;
 

@@ -1,7 +1,7 @@
 using System.Text;
 using System.Text.Encodings.Web;
 using System.Text.Json;
-using Cairn.Messaging.Hosting;
+using Cairn.Hosting;
 
 namespace Cairn.Messaging.Tests.Hosting;
 

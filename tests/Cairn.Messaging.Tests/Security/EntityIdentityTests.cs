@@ -1,6 +1,8 @@
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
-using Cairn.Messaging.Security;
+using Cairn.Common;
+using Cairn.Hosting.Certificates;
+using Cairn.Security;
 
 namespace Cairn.Messaging.Tests.Security;
 

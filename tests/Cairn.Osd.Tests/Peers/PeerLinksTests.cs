@@ -1,13 +1,14 @@
 using System.Net;
 using System.Net.Sockets;
+using Cairn.Common;
 using Cairn.Crush;
+using Cairn.Hosting.Certificates;
 using Cairn.Maps;
-using Cairn.Messaging;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;
-using Cairn.Messaging.Security;
 using Cairn.Objects;
 using Cairn.Osd.Peers;
+using Cairn.Security;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Cairn.Osd.Tests.Peers;

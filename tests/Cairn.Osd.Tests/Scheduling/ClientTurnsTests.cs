@@ -1,4 +1,4 @@
-using Cairn.Messaging;
+using Cairn.Common;
 using Cairn.Osd.Scheduling;
 
 namespace Cairn.Osd.Tests.Scheduling;

@@ -1,5 +1,5 @@
+using Cairn.Common;
 using Cairn.Maps.Stats;
-using Cairn.Messaging;
 using Cairn.Osd.Shards;
 
 namespace Cairn.Osd.Tests.Shards;

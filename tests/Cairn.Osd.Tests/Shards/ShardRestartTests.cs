@@ -1,11 +1,10 @@
 using System.Collections.Concurrent;
 using System.Collections.Immutable;
+using Cairn.Common;
 using Cairn.Crush;
 using Cairn.Maps;
-using Cairn.Messaging;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;
-using Cairn.Messaging.Security;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Objects.Transactions;
@@ -19,6 +18,7 @@ using Cairn.Pg.Hosting;
 using Cairn.Pg.Info;
 using Cairn.Pg.Intervals;
 using Cairn.Pg.Messages;
+using Cairn.Security;
 using Cairn.Store;
 using Microsoft.Extensions.Logging.Abstractions;
 

@@ -1,11 +1,11 @@
+using Cairn.Common;
 using Cairn.Maps;
-using Cairn.Messaging;
 using Cairn.Messaging.DataPlane;
-using Cairn.Messaging.Security;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Osd.Gateway;
 using Cairn.Osd.Shards;
+using Cairn.Security;
 
 namespace Cairn.Osd.Tests.Shards;
 

@@ -1,4 +1,3 @@
-using Cairn.Maps;
 using Cairn.Pg.Info;
 using Cairn.Pg.Messages;
 

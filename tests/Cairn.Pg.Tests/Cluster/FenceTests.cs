@@ -1,5 +1,4 @@
 using System.Text;
-using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Objects.Operations;
 

@@ -1,5 +1,3 @@
-using Cairn.Maps;
-
 namespace Cairn.Pg.Tests.Cluster;
 
 /// <summary>Declared lost, and back with its disk.</summary>

@@ -1,4 +1,3 @@
-using Cairn.Maps;
 using Cairn.Objects.Operations;
 using Cairn.Objects.Transactions;
 using Cairn.Pg.Info;

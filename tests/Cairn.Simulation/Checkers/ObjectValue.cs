@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Maps;
 
 namespace Cairn.Simulation.Checkers;

@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Simulation.Cluster;
 using Cairn.Simulation.Stores;

@@ -1,5 +1,4 @@
 using System.Globalization;
-using Cairn.Maps;
 using Cairn.Simulation.Chance;
 using Cairn.Simulation.Cluster;
 using Cairn.Simulation.Workloads;

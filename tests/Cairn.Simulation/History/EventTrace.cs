@@ -1,5 +1,5 @@
 using System.Globalization;
-using Cairn.Maps;
+using Cairn.Common;
 
 namespace Cairn.Simulation.History;
 

@@ -19,7 +19,7 @@ public static class OperationText
     /// <summary>Short data as text; long data by length, beginning and checksum.</summary>
     public static string Of(ReadOnlyMemory<byte> data) => data.Length <= 96
         ? $"'{Encoding.Latin1.GetString(data.Span).Replace('\0', '.')}'"
-        : $"{data.Length} bytes '{Encoding.Latin1.GetString(data.Span[..12]).Replace('\0', '.')}...' {Maps.Crc32C.Compute(data.Span):x8}";
+        : $"{data.Length} bytes '{Encoding.Latin1.GetString(data.Span[..12]).Replace('\0', '.')}...' {Common.Crc32C.Compute(data.Span):x8}";
 
     private static string Of(ObjectOp step) => step switch
     {

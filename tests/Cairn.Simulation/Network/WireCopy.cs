@@ -1,5 +1,5 @@
 using System.Buffers;
-using Cairn.Maps;
+using Cairn.Common;
 using Cairn.Objects;
 using Cairn.Pg.Messages;
 

@@ -1,5 +1,5 @@
 using System.Collections.Immutable;
-using Cairn.Maps;
+using Cairn.Common;
 using Cairn.Objects;
 
 namespace Cairn.Simulation.Stores;

@@ -1,4 +1,4 @@
-using Cairn.Maps;
+using Cairn.Common;
 
 namespace Cairn.Simulation.Time;
 

@@ -1,4 +1,4 @@
-using Cairn.Maps;
+using Cairn.Common;
 using Cairn.Objects.Transactions;
 using Cairn.Store.Commit;
 

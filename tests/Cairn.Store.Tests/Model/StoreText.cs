@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Text;
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Store.Reading;

@@ -1,10 +1,11 @@
 using System.CommandLine;
 using Cairn.Cli.Cluster;
 using Cairn.Cli.Shell;
+using Cairn.Common;
+using Cairn.Hosting.Certificates;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
-using Cairn.Messaging;
-using Cairn.Messaging.Security;
+using Cairn.Security;
 using AuthRevoke = Cairn.Maps.Commands.AuthRevoke;
 using Change = Cairn.Maps.Commands.Command;
 

@@ -4,11 +4,13 @@ using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using Cairn.Cli.Shell;
 using Cairn.Client;
-using Cairn.Messaging;
-using Cairn.Messaging.Configuration;
+using Cairn.Common;
+using Cairn.Configuration;
+using Cairn.Hosting.Certificates;
+using Cairn.Hosting.Options;
 using Cairn.Messaging.ControlPlane;
-using Cairn.Messaging.Security;
 using Cairn.Messaging.Wire;
+using Cairn.Security;
 using Google.Protobuf;
 
 namespace Cairn.Cli.Auth;
@@ -51,7 +53,7 @@ internal static class TokenCommands
                 PemFiles.Replace(path, ConfigurationOf(token, fsid), isSecret: false);
             }
 
-            CairnConfig config = CairnConfig.Load(path, EntityOf(token).ToString());
+            CairnConfig config = KnownOptions.LoadConfig(path, EntityOf(token).ToString());
             if (config.Fsid != fsid)
             {
                 throw new CliException($"{path} is of cluster {config.Fsid}, the token of {fsid}: name another file with --conf");

@@ -2,7 +2,7 @@ using System.CommandLine;
 using Cairn.Cli.Cluster;
 using Cairn.Cli.Shell;
 using Cairn.Maps;
-using Cairn.Maps.Balancing;
+using Cairn.Monitor.State.Balancing;
 using Change = Cairn.Maps.Commands.Command;
 
 namespace Cairn.Cli.Balancing;

@@ -1,7 +1,7 @@
 using System.Collections.Immutable;
 using Cairn.Cli.Shell;
 using Cairn.Maps;
-using Cairn.Maps.Balancing;
+using Cairn.Monitor.State.Balancing;
 
 namespace Cairn.Cli.Balancing;
 

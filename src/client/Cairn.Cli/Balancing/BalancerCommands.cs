@@ -1,11 +1,11 @@
 using System.CommandLine;
 using Cairn.Cli.Cluster;
 using Cairn.Cli.Shell;
+using Cairn.Hosting.Options;
 using Cairn.Maps;
-using Cairn.Maps.Balancing;
 using Cairn.Maps.Commands;
-using Cairn.Messaging.Configuration;
 using Cairn.Messaging.Wire;
+using Cairn.Monitor.State.Balancing;
 using Change = Cairn.Maps.Commands.Command;
 using Command = System.CommandLine.Command;
 

@@ -1,8 +1,8 @@
 using Cairn.Cli.Cluster;
+using Cairn.Hosting;
+using Cairn.Hosting.Wire;
 using Cairn.Maps;
 using Cairn.Maps.Stats;
-using Cairn.Messaging;
-using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Grpc.Core;
 

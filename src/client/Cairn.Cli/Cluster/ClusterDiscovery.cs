@@ -1,7 +1,8 @@
 using Cairn.Cli.Dev;
 using Cairn.Cli.Shell;
 using Cairn.Client;
-using Cairn.Messaging.Configuration;
+using Cairn.Configuration;
+using Cairn.Hosting.Options;
 
 namespace Cairn.Cli.Cluster;
 
@@ -11,7 +12,7 @@ namespace Cairn.Cli.Cluster;
 internal static class ClusterDiscovery
 {
     public static CairnConfig LoadConfig(string? confOption, string entity, IReadOnlyList<KeyValuePair<string, string>> overrides) =>
-        CairnConfig.Load(FindConf(confOption), entity, overrides);
+        KnownOptions.LoadConfig(FindConf(confOption), entity, overrides);
 
     public static string FindConf(string? confOption)
     {

@@ -1,5 +1,5 @@
+using Cairn.Hosting.Wire;
 using Cairn.Maps;
-using Cairn.Messaging.Wire;
 using Grpc.Core;
 
 namespace Cairn.Cli.Cluster;

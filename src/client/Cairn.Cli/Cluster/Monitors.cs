@@ -1,10 +1,9 @@
 using Cairn.Cli.Shell;
+using Cairn.Configuration;
 using Cairn.Maps.Commands;
-using Cairn.Messaging;
-using Cairn.Messaging.Configuration;
 using Cairn.Messaging.ControlPlane;
-using Cairn.Messaging.Security;
 using Cairn.Messaging.Wire;
+using Cairn.Security;
 using Grpc.Core;
 using Microsoft.Extensions.Logging.Abstractions;
 

@@ -1,10 +1,10 @@
 using Cairn.Cli.Shell;
+using Cairn.Common;
+using Cairn.Configuration;
+using Cairn.Hosting.Wire;
 using Cairn.Maps;
-using Cairn.Messaging;
-using Cairn.Messaging.Configuration;
 using Cairn.Messaging.ControlPlane;
-using Cairn.Messaging.Security;
-using Cairn.Messaging.Wire;
+using Cairn.Security;
 using Grpc.Net.Client;
 
 namespace Cairn.Cli.Cluster;

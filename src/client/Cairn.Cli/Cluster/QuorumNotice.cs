@@ -1,7 +1,8 @@
 using Cairn.Client;
-using Cairn.Messaging.Configuration;
+using Cairn.Configuration;
+using Cairn.Hosting;
 using Cairn.Messaging.ControlPlane;
-using Cairn.Messaging.Security;
+using Cairn.Security;
 using Grpc.Core;
 
 namespace Cairn.Cli.Cluster;

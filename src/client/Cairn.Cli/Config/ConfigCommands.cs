@@ -1,7 +1,8 @@
 using System.CommandLine;
 using Cairn.Cli.Shell;
+using Cairn.Configuration;
+using Cairn.Hosting.Options;
 using Cairn.Maps.Commands;
-using Cairn.Messaging.Configuration;
 using Cairn.Messaging.Wire;
 using Command = System.CommandLine.Command;
 using Wire = Cairn.Maps.Commands.Command;
@@ -42,7 +43,7 @@ internal static class ConfigCommands
         Command show = new("show", "Shows by which options a daemon goes now, and where each comes from.") { daemon, part, all };
         return show.Runs(async (cli, cancellationToken) =>
         {
-            string wanted = KnownOptions.Normalize(cli.Get(part));
+            string wanted = OptionCatalog.Normalize(cli.Get(part));
             bool isAll = cli.Get(all) || wanted.Length > 0;
             ShowConfigReply reply = await DaemonOptions.AskAsync(cli, cli.Get(daemon), isAll, cancellationToken);
             IReadOnlyList<OptionInForceView> view =
@@ -91,7 +92,7 @@ internal static class ConfigCommands
         Command help = new("help", "Shows what options there are, in files and here: their defaults, ranges and meaning.") { part };
         return help.Runs((cli, _) =>
         {
-            string wanted = KnownOptions.Normalize(cli.Get(part));
+            string wanted = OptionCatalog.Normalize(cli.Get(part));
             IReadOnlyList<OptionView> found =
             [
                 .. KnownOptions.All.Where(o => o.Name.Contains(wanted, StringComparison.Ordinal)).Select(OptionView.Of),

@@ -1,6 +1,6 @@
 using Cairn.Cli.Shell;
+using Cairn.Common;
 using Cairn.Maps.Records;
-using Cairn.Messaging;
 
 namespace Cairn.Cli.Crashes;
 

@@ -1,6 +1,6 @@
 using System.Globalization;
 using System.Text;
-using Cairn.Messaging.Configuration;
+using Cairn.Hosting.Options;
 
 namespace Cairn.Cli.Dev;
 
@@ -41,7 +41,7 @@ internal static class DevConf
     /// <summary>Adds a monitor to the configuration. Programs that start from now on may ask it first.</summary>
     public static (string Address, string RaftAddress) AddMonitor(DevCluster cluster, DevDaemon monitor)
     {
-        if (CairnConfig.Load(cluster.ConfPath, "client.admin").InitialMembers.FirstOrDefault(m => m.Name == monitor.Id) is { } lost)
+        if (KnownOptions.LoadConfig(cluster.ConfPath, "client.admin").InitialMembers.FirstOrDefault(m => m.Name == monitor.Id) is { } lost)
         {
             return (lost.Address.ToString(), lost.RaftAddress.ToString());
         }

@@ -1,6 +1,6 @@
 using System.CommandLine;
 using Cairn.Cli.Shell;
-using Cairn.Messaging.Hosting;
+using Cairn.Hosting;
 
 namespace Cairn.Cli.Dev;
 

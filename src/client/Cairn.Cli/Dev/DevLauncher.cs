@@ -1,13 +1,15 @@
 using System.Globalization;
 using Cairn.Cli.Cluster;
 using Cairn.Cli.Shell;
+using Cairn.Common;
+using Cairn.Configuration;
+using Cairn.Hosting.Certificates;
+using Cairn.Hosting.Options;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
-using Cairn.Messaging;
-using Cairn.Messaging.Configuration;
 using Cairn.Messaging.ControlPlane;
-using Cairn.Messaging.Security;
 using Cairn.Messaging.Wire;
+using Cairn.Security;
 using Google.Protobuf;
 using Grpc.Core;
 
@@ -25,7 +27,7 @@ internal sealed class DevLauncher(TextWriter progress)
     {
         DevConf.Write(cluster, settings);
         // Checks the settings before anything starts.
-        CairnConfig config = CairnConfig.Load(cluster.ConfPath, "client.admin");
+        CairnConfig config = KnownOptions.LoadConfig(cluster.ConfPath, "client.admin");
         IssueCertificates(cluster, config.TlsDirectory);
         cluster.Save();
 
@@ -50,7 +52,7 @@ internal sealed class DevLauncher(TextWriter progress)
     {
         int id = cluster.Osds.Select(o => int.Parse(o.Id, CultureInfo.InvariantCulture)).DefaultIfEmpty(-1).Max() + 1;
         DevDaemon osd = new() { Name = $"osd.{id}" };
-        CairnConfig config = CairnConfig.Load(cluster.ConfPath, "client.admin");
+        CairnConfig config = KnownOptions.LoadConfig(cluster.ConfPath, "client.admin");
         Guid uuid = Guid.NewGuid();
         await using Monitors monitors = new(config);
         await IssueAsync(config, monitors, osd, cancellationToken);
@@ -68,7 +70,7 @@ internal sealed class DevLauncher(TextWriter progress)
     public async Task<DevCluster> AddMonitorAsync(DevCluster cluster, CancellationToken cancellationToken)
     {
         DevDaemon monitor = new() { Name = $"mon.{(char)(cluster.Monitors.Max(static m => m.Id[0]) + 1)}" };
-        CairnConfig config = CairnConfig.Load(cluster.ConfPath, "client.admin");
+        CairnConfig config = KnownOptions.LoadConfig(cluster.ConfPath, "client.admin");
         await using Monitors monitors = new(config);
         await IssueAsync(config, monitors, monitor, cancellationToken);
         SetAside(cluster.DataOf(monitor));
@@ -95,7 +97,7 @@ internal sealed class DevLauncher(TextWriter progress)
         DevDaemon[] dead = [.. daemons.Where(d => !d.IsAlive)];
         DevDaemon[] deadOsds = [.. dead.Where(d => !d.IsMonitor)];
         cluster = Start(cluster, dead.Where(d => d.IsMonitor));
-        await using Monitors monitors = new(CairnConfig.Load(cluster.ConfPath, "client.admin"));
+        await using Monitors monitors = new(KnownOptions.LoadConfig(cluster.ConfPath, "client.admin"));
         await WaitForLeaderAsync(cluster, dead.Where(d => d.IsMonitor), monitors, cancellationToken);
         cluster = await ForgetRemovedAsync(cluster, monitors, cancellationToken);
         if (deadOsds.Length == 0)

@@ -1,8 +1,8 @@
 using System.CommandLine;
 using Cairn.Cli.Cluster;
 using Cairn.Cli.Shell;
+using Cairn.Hosting.Wire;
 using Cairn.Maps;
-using Cairn.Messaging.Wire;
 using Grpc.Core;
 
 namespace Cairn.Cli.Hosts;

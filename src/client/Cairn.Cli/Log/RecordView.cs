@@ -2,9 +2,9 @@ using System.Globalization;
 using System.Text.Json.Serialization;
 using Cairn.Cli.Shell;
 using Cairn.Cli.Status;
+using Cairn.Common;
 using Cairn.Maps.Records;
 using Cairn.Maps.Stats;
-using Cairn.Messaging;
 
 namespace Cairn.Cli.Log;
 

@@ -1,12 +1,12 @@
 using System.Globalization;
-using System.Runtime.InteropServices;
 using System.Text;
+using Cairn.Linux;
 
 namespace Cairn.Cli.Objects;
 
 /// <summary>What a stored file was on disk: kind and permissions, as st_mode's octal digits in an xattr of its object.</summary>
 /// <remarks>A symbolic link is stored as its target, an empty directory as an empty object.</remarks>
-internal readonly partial record struct FileKind(uint Mode)
+internal readonly record struct FileKind(uint Mode)
 {
     public const string Xattr = "file.mode";
 
@@ -47,12 +47,11 @@ internal readonly partial record struct FileKind(uint Mode)
 
     /// <summary>The kind of file at a path, following links. Null if there is none, or it can't be determined.</summary>
     /// <remarks>.NET does not tell pipes, sockets and devices from files.</remarks>
-    public static unsafe FileKind? At(string path)
+    public static FileKind? At(string path)
     {
         const int WorkingDirectory = -100;
         const uint TypeAndMode = 3;
-        byte* status = stackalloc byte[256]; // struct statx: the same on all processors. The mode is its field at byte 28.
-        return statx(WorkingDirectory, path, 0, TypeAndMode, status) == 0 ? new FileKind(*(ushort*)(status + 28)) : null;
+        return Libc.statx(WorkingDirectory, path, 0, TypeAndMode, out FileStatus status) == 0 ? new FileKind(status.Mode) : null;
     }
 
     /// <summary>Reads the kind from an object's xattrs. Null if they don't record one, as when another program wrote the object.</summary>
@@ -67,7 +66,4 @@ internal readonly partial record struct FileKind(uint Mode)
     }
 
     public override string ToString() => Convert.ToString((int)Mode, 8).PadLeft(6, '0').ToString(CultureInfo.InvariantCulture);
-
-    [LibraryImport("libc", StringMarshalling = StringMarshalling.Utf8)]
-    private static unsafe partial int statx(int directory, string path, int flags, uint wanted, byte* status);
 }

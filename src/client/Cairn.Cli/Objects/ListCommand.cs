@@ -2,7 +2,7 @@ using System.CommandLine;
 using System.Globalization;
 using Cairn.Cli.Shell;
 using Cairn.Client;
-using Cairn.Messaging;
+using Cairn.Common;
 
 namespace Cairn.Cli.Objects;
 

@@ -1,8 +1,8 @@
 using System.Diagnostics;
 using System.Text;
 using Cairn.Cli.Shell;
-using Cairn.Messaging;
-using Cairn.Messaging.Hosting;
+using Cairn.Common;
+using Cairn.Hosting;
 using Spectre.Console;
 
 namespace Cairn.Cli.Objects;

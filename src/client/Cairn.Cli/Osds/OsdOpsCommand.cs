@@ -2,8 +2,8 @@ using System.CommandLine;
 using System.Globalization;
 using Cairn.Cli.Cluster;
 using Cairn.Cli.Shell;
+using Cairn.Hosting.Wire;
 using Cairn.Maps;
-using Cairn.Messaging.Wire;
 
 namespace Cairn.Cli.Osds;
 

@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using Cairn.Cli.Cluster;
 using Cairn.Cli.Shell;
+using Cairn.Hosting.Wire;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Stats;

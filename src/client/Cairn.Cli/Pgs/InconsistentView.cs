@@ -1,6 +1,6 @@
 using Cairn.Cli.Shell;
+using Cairn.Hosting.Wire;
 using Cairn.Maps;
-using Cairn.Messaging.Wire;
 
 namespace Cairn.Cli.Pgs;
 

@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Globalization;
 using Cairn.Cli.Cluster;
 using Cairn.Cli.Shell;
+using Cairn.Hosting.Wire;
 using Cairn.Maps;
 using Cairn.Maps.Stats;
 using Cairn.Messaging.Wire;

@@ -1,7 +1,7 @@
 using System.Net.Sockets;
-using Cairn.Messaging;
-using Cairn.Messaging.Configuration;
-using Cairn.Messaging.Security;
+using Cairn.Common;
+using Cairn.Configuration;
+using Cairn.Security;
 using Grpc.Core;
 
 namespace Cairn.Cli.Shell;

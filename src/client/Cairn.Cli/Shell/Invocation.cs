@@ -3,7 +3,7 @@ using System.Text.Encodings.Web;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using Cairn.Cli.Cluster;
-using Cairn.Messaging.Configuration;
+using Cairn.Configuration;
 
 namespace Cairn.Cli.Shell;
 

@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
-using Cairn.Messaging.Hosting;
+using Cairn.Hosting;
+using Cairn.Linux;
 
 namespace Cairn.Cli.Shell;
 
@@ -7,7 +8,7 @@ namespace Cairn.Cli.Shell;
 /// Standard output that reports a broken pipe. .NET's own stream ignores a reader that is gone, so an endless command would run for ever,
 /// and a listing of a pool to its end.
 /// </summary>
-internal sealed partial class StandardOutput : Stream
+internal sealed class StandardOutput : Stream
 {
     private const int Descriptor = 1;
     private const int Interrupted = 4;
@@ -41,14 +42,14 @@ internal sealed partial class StandardOutput : Stream
             nint written;
             fixed (byte* start = buffer)
             {
-                written = write(Descriptor, start, (nuint)buffer.Length);
+                written = Libc.write(Descriptor, start, buffer.Length);
             }
 
             int error = written < 0 ? Marshal.GetLastPInvokeError() : 0;
             if (error == Busy)
             {
-                var awaited = new Awaited(Descriptor, Writable);
-                _ = poll(ref awaited, 1, Timeout.Infinite);
+                var awaited = new PollRecord(Descriptor, Writable);
+                _ = Libc.poll(ref awaited, 1, Timeout.Infinite);
             }
             else if (error is not 0 and not Interrupted)
             {
@@ -70,14 +71,4 @@ internal sealed partial class StandardOutput : Stream
     public override long Seek(long offset, SeekOrigin origin) => throw new NotSupportedException();
 
     public override void SetLength(long value) => throw new NotSupportedException();
-
-    [LibraryImport("libc", SetLastError = true)]
-    private static unsafe partial nint write(int descriptor, byte* bytes, nuint count);
-
-    [LibraryImport("libc")]
-    private static partial int poll(ref Awaited awaited, nuint count, int milliseconds);
-
-    /// <summary><c>struct pollfd</c>.</summary>
-    [StructLayout(LayoutKind.Sequential)]
-    private record struct Awaited(int Descriptor, short Events, short Returned = 0);
 }

@@ -1,4 +1,4 @@
-using Cairn.Messaging;
+using Cairn.Common;
 
 namespace Cairn.Cli.Shell;
 

@@ -1,6 +1,6 @@
 using System.Globalization;
+using Cairn.Common;
 using Cairn.Maps.Stats;
-using Cairn.Messaging;
 
 namespace Cairn.Cli.Status;
 

@@ -1,7 +1,7 @@
 using System.CommandLine;
 using Cairn.Cli.Osds;
 using Cairn.Cli.Shell;
-using Cairn.Messaging.ControlPlane;
+using Cairn.Hosting;
 
 namespace Cairn.Cli.Status;
 

@@ -2,7 +2,7 @@ using System.CommandLine;
 using System.Globalization;
 using System.Net;
 using Cairn.Cli.Shell;
-using Cairn.Messaging;
+using Cairn.Configuration;
 using MonAdd = Cairn.Maps.Commands.MonAdd;
 using MonRemove = Cairn.Maps.Commands.MonRemove;
 

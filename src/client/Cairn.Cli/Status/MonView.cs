@@ -1,4 +1,4 @@
-using Cairn.Messaging.ControlPlane;
+using Cairn.Hosting;
 using Cairn.Messaging.Wire;
 
 namespace Cairn.Cli.Status;

@@ -2,8 +2,8 @@ using System.ComponentModel;
 using System.Diagnostics;
 using System.Runtime.InteropServices;
 using Cairn.Cli.Dev;
-using Cairn.Messaging.Configuration;
-using Cairn.Messaging.ControlPlane;
+using Cairn.Configuration;
+using Cairn.Hosting;
 
 namespace Cairn.Cli.Support;
 

@@ -1,5 +1,5 @@
 using Cairn.Cli.Shell;
-using Cairn.Messaging.Wire;
+using Cairn.Hosting.Wire;
 
 namespace Cairn.Cli.Volumes;
 

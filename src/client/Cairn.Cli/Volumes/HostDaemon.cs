@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using Cairn.Cli.Shell;
+using Cairn.Hosting.Wire;
 using Cairn.Messaging.ControlPlane;
-using Cairn.Messaging.Wire;
 using Grpc.Core;
 using Grpc.Net.Client;
 

@@ -1,6 +1,6 @@
-using System.Runtime.InteropServices;
 using Cairn.Cli.Objects;
 using Cairn.Cli.Shell;
+using Cairn.Linux;
 using Microsoft.Win32.SafeHandles;
 
 namespace Cairn.Cli.Volumes;
@@ -9,7 +9,7 @@ namespace Cairn.Cli.Volumes;
 /// The destination of a volume's export, written from first byte to last: a file, a disk, or standard output. Holes in the volume read as
 /// zeroes afterwards, whatever was there before.
 /// </summary>
-internal sealed partial class ImageTarget : IAsyncDisposable
+internal sealed class ImageTarget : IAsyncDisposable
 {
     private const nuint GetDiskBytes = 0x80081272; // BLKGETSIZE64
     private const int ZeroRange = 0x10; // FALLOC_FL_ZERO_RANGE
@@ -32,7 +32,7 @@ internal sealed partial class ImageTarget : IAsyncDisposable
         }
 
         FileStream file = new(path, FileMode.Create, FileAccess.Write, FileShare.None, bufferSize: 0);
-        bool isDisk = ioctl(file.SafeFileHandle, GetDiskBytes, out long room) == 0;
+        bool isDisk = Libc.ioctl(file.SafeFileHandle, GetDiskBytes, out long room) == 0;
         if (isDisk && room < size)
         {
             file.Dispose();
@@ -48,7 +48,7 @@ internal sealed partial class ImageTarget : IAsyncDisposable
     {
         // A new file has zeroes wherever nothing is written. A disk has to be zeroed, and may have a faster way than writing.
         if (data is null && _output.CanSeek
-            && (_disk is null || fallocate(_disk.SafeFileHandle, ZeroRange | KeepSize, _output.Position, length) == 0))
+            && (_disk is null || Libc.fallocate(_disk.SafeFileHandle, ZeroRange | KeepSize, _output.Position, length) == 0))
         {
             _output.Position += length;
             return;
@@ -73,10 +73,4 @@ internal sealed partial class ImageTarget : IAsyncDisposable
     }
 
     public ValueTask DisposeAsync() => _output.DisposeAsync();
-
-    [LibraryImport("libc", SetLastError = true)]
-    private static partial int ioctl(SafeFileHandle file, nuint request, out long value);
-
-    [LibraryImport("libc", SetLastError = true)]
-    private static partial int fallocate(SafeFileHandle file, int mode, long offset, long length);
 }

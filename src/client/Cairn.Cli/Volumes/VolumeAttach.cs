@@ -1,6 +1,6 @@
 using System.CommandLine;
 using Cairn.Cli.Shell;
-using Cairn.Messaging.Wire;
+using Cairn.Hosting.Wire;
 
 namespace Cairn.Cli.Volumes;
 

@@ -2,11 +2,12 @@ using System.CommandLine;
 using System.Runtime.InteropServices;
 using Cairn.Cli.Cluster;
 using Cairn.Cli.Shell;
+using Cairn.Linux;
 
 namespace Cairn.Cli.Volumes;
 
 /// <summary>`cairn volume serve`: replaces this process with `cairn-nbd`, for the selected cluster.</summary>
-internal static partial class VolumeServe
+internal static class VolumeServe
 {
     public static Command Create()
     {
@@ -44,11 +45,8 @@ internal static partial class VolumeServe
             ];
             cancellationToken.ThrowIfCancellationRequested();
             string program = Dev.DaemonPrograms.Find("cairn-nbd");
-            _ = execv(program, [.. arguments, null]);
+            _ = Libc.execv(program, [.. arguments, null]);
             throw new CliException($"can't run {program}: {Marshal.GetPInvokeErrorMessage(Marshal.GetLastPInvokeError())}");
         });
     }
-
-    [LibraryImport("libc", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
-    private static partial int execv(string path, string?[] arguments);
 }

@@ -1,6 +1,6 @@
 using Cairn.Maps;
-using Cairn.Messaging.Security;
 using Cairn.Objects.Operations;
+using Cairn.Security;
 
 namespace Cairn.Client.Objecter;
 

@@ -1,5 +1,6 @@
+using Cairn.Common;
+using Cairn.Configuration;
 using Cairn.Maps;
-using Cairn.Messaging;
 using Cairn.Messaging.DataPlane;
 using Cairn.Objects.Operations;
 using Microsoft.Extensions.Logging;

@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using Cairn.Linux;
 using Microsoft.Win32.SafeHandles;
 
 namespace Cairn.Volumes.Freezing;
@@ -8,7 +9,7 @@ namespace Cairn.Volumes.Freezing;
 /// that the file system is thawed again, even if the caller itself dies.
 /// </summary>
 /// <remarks>Source: Linux, <c>ioctl_fs.h</c>, FIFREEZE and FITHAW, as <c>fsfreeze(8)</c> uses them.</remarks>
-internal static partial class FileSystemPause
+internal static class FileSystemPause
 {
     private const uint Freeze = 0xC0045877;
     private const uint Thaw = 0xC0045878;
@@ -24,7 +25,7 @@ internal static partial class FileSystemPause
     public static void Write(string mountPoint)
     {
         using SafeFileHandle root = Open(mountPoint);
-        if (syncfs(root) != 0)
+        if (Libc.syncfs(root) != 0)
         {
             throw Failure($"can't write what is left for {mountPoint}", Marshal.GetLastPInvokeError());
         }
@@ -34,7 +35,7 @@ internal static partial class FileSystemPause
     public static void Begin(string mountPoint)
     {
         using SafeFileHandle root = Open(mountPoint);
-        if (ioctl(root, Freeze, 0) != 0)
+        if (Libc.ioctl(root, Freeze, 0) != 0)
         {
             int error = Marshal.GetLastPInvokeError();
             throw error == AlreadyFrozen
@@ -48,7 +49,7 @@ internal static partial class FileSystemPause
     public static bool End(string mountPoint)
     {
         using SafeFileHandle root = Open(mountPoint);
-        if (ioctl(root, Thaw, 0) == 0)
+        if (Libc.ioctl(root, Thaw, 0) == 0)
         {
             return true;
         }
@@ -59,20 +60,11 @@ internal static partial class FileSystemPause
 
     private static SafeFileHandle Open(string mountPoint)
     {
-        int descriptor = open(mountPoint, ReadOnlyDirectory);
+        int descriptor = Libc.open(mountPoint, ReadOnlyDirectory, 0);
         return descriptor >= 0
             ? new SafeFileHandle(descriptor, ownsHandle: true)
             : throw Failure($"can't open {mountPoint}", Marshal.GetLastPInvokeError());
     }
 
     private static IOException Failure(string what, int error) => new($"{what}: {Marshal.GetPInvokeErrorMessage(error)}", error);
-
-    [LibraryImport("libc", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
-    private static partial int open(string path, int flags);
-
-    [LibraryImport("libc", SetLastError = true)]
-    private static partial int syncfs(SafeFileHandle file);
-
-    [LibraryImport("libc", SetLastError = true)]
-    private static partial int ioctl(SafeFileHandle file, nuint request, nint argument);
 }

@@ -1,6 +1,7 @@
 using System.Collections.Immutable;
 using System.Globalization;
 using System.Text;
+using Cairn.Common;
 
 namespace Cairn.Maps.Auth;
 

@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using System.IO.Hashing;
+using Cairn.Common;
 using Cairn.Maps.Snapshots;
 using Google.Protobuf;
 

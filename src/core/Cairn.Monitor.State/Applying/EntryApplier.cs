@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Crush;
 using Cairn.Maps;
 using Cairn.Maps.Commands;

@@ -1,6 +1,6 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
-using Cairn.Maps.Balancing;
+using Cairn.Monitor.State.Balancing;
 
 namespace Cairn.Monitor.State.Applying;
 

@@ -1,5 +1,4 @@
 using Cairn.Maps;
-using Cairn.Maps.Balancing;
 using Cairn.Monitor.State.Stats;
 
 namespace Cairn.Monitor.State.Balancing;

@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using Cairn.Common;
 using Cairn.Maps;
 
 namespace Cairn.Monitor.State.History;

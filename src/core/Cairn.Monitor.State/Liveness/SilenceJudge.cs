@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Monitor.State.Stats;
 using Cairn.Monitor.State.Wire;

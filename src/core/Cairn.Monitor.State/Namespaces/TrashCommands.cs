@@ -1,4 +1,3 @@
-using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Namespaces;
 using Cairn.Monitor.State.Applying;

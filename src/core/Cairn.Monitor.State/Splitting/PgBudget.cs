@@ -1,6 +1,6 @@
 using System.Numerics;
 using Cairn.Maps;
-using Cairn.Maps.Balancing;
+using Cairn.Monitor.State.Balancing;
 using Cairn.Monitor.State.Commands;
 using Cairn.Monitor.State.Stats;
 

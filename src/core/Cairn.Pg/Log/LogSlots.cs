@@ -1,5 +1,5 @@
 using System.Numerics;
-using Cairn.Maps;
+using Cairn.Common;
 using Cairn.Objects;
 using Cairn.Objects.Binary;
 using Cairn.Pg.Storage;

@@ -1,6 +1,6 @@
 using System.Buffers;
 using System.Diagnostics.CodeAnalysis;
-using Cairn.Maps;
+using Cairn.Common;
 using Cairn.Objects;
 using Cairn.Objects.Binary;
 using Cairn.Pg.Storage;

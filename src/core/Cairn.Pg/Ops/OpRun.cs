@@ -102,7 +102,7 @@ internal sealed class OpRun(WorkingObject target, Func<OpLimits> limits, Func<Ob
             }
 
             storedBytes = _fetched.Extents[_taken++];
-            Maps.Invariant.Require((ulong)storedBytes.Length == stored.Length, "the store read fewer bytes than the object has");
+            Common.Invariant.Require((ulong)storedBytes.Length == stored.Length, "the store read fewer bytes than the object has");
         }
 
         bytes = target.Data.Compose(offset, (int)length, storedBytes);

@@ -1,4 +1,5 @@
 using System.Diagnostics.CodeAnalysis;
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Pg.Info;
 

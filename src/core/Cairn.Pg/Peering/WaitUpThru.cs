@@ -1,4 +1,3 @@
-using Cairn.Maps;
 using Cairn.Pg.Intervals;
 
 namespace Cairn.Pg.Peering;

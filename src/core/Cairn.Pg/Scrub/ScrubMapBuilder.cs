@@ -1,5 +1,5 @@
 using System.Text;
-using Cairn.Maps;
+using Cairn.Common;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
 using Cairn.Pg.Effects;

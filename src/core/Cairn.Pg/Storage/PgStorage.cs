@@ -1,4 +1,5 @@
 using System.Buffers;
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Binary;

@@ -1,7 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
-using Cairn.Messaging;
-using Cairn.Messaging.Configuration;
+using Cairn.Configuration;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;

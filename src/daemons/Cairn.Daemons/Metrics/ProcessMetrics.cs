@@ -1,6 +1,6 @@
 using System.Diagnostics;
+using Cairn.Hosting;
 using Cairn.Maps.Stats;
-using Cairn.Messaging.ControlPlane;
 using Cairn.Metrics;
 
 namespace Cairn.Daemons.Metrics;

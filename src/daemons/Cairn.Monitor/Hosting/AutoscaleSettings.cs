@@ -1,4 +1,4 @@
-using Cairn.Messaging.Configuration;
+using Cairn.Configuration;
 using Cairn.Monitor.State.Splitting;
 
 namespace Cairn.Monitor.Hosting;

@@ -1,4 +1,4 @@
-using Cairn.Messaging.Configuration;
+using Cairn.Configuration;
 using Cairn.Monitor.State.Balancing;
 
 namespace Cairn.Monitor.Hosting;

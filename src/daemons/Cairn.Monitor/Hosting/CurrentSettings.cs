@@ -1,6 +1,7 @@
 using System.Collections.Immutable;
+using Cairn.Configuration;
 using Cairn.Daemons;
-using Cairn.Messaging.Configuration;
+using Cairn.Hosting.Options;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.State;
 using Microsoft.Extensions.Logging;

@@ -1,10 +1,11 @@
 using System.CommandLine;
 using System.Net.Sockets;
-using Cairn.Messaging;
-using Cairn.Messaging.Configuration;
-using Cairn.Messaging.Security;
+using Cairn.Common;
+using Cairn.Configuration;
+using Cairn.Hosting.Options;
 using Cairn.Monitor.Rescue;
 using Cairn.Monitor.State.Applying;
+using Cairn.Security;
 
 namespace Cairn.Monitor.Hosting;
 
@@ -64,7 +65,7 @@ internal static class MonitorCommandLine
             overrides[option[..equals]] = option[(equals + 1)..];
         }
 
-        return CairnConfig.Load(conf, EntityName.Monitor(id).ToString(), overrides);
+        return KnownOptions.LoadConfig(conf, EntityName.Monitor(id).ToString(), overrides);
     }
 
     // Prints a problem that an operator can fix as one sentence. Anything else is a bug, and shows its stack trace.

@@ -1,4 +1,4 @@
-using Cairn.Messaging;
+using Cairn.Common;
 
 namespace Cairn.Monitor.Hosting;
 

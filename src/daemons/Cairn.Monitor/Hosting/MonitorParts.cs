@@ -1,9 +1,9 @@
+using Cairn.Common;
 using Cairn.Daemons;
 using Cairn.Daemons.Metrics;
+using Cairn.Hosting;
 using Cairn.Maps;
-using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
-using Cairn.Messaging.Security;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.Certificates;
 using Cairn.Monitor.Feeds;
@@ -14,6 +14,7 @@ using Cairn.Monitor.Service;
 using Cairn.Monitor.State;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Health;
+using Cairn.Security;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 

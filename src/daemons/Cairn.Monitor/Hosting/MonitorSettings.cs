@@ -1,5 +1,4 @@
-using Cairn.Messaging;
-using Cairn.Messaging.Configuration;
+using Cairn.Configuration;
 using Cairn.Monitor.Raft;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Commands;

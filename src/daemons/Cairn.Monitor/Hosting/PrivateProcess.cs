@@ -1,4 +1,4 @@
-using System.Runtime.InteropServices;
+using Cairn.Linux;
 using Microsoft.Extensions.Hosting.Systemd;
 
 namespace Cairn.Monitor.Hosting;
@@ -7,7 +7,7 @@ namespace Cairn.Monitor.Hosting;
 /// Keeps other processes of the same user out of this one. An OSD of this host runs as that user. Its unit hides the monitor's keys from
 /// it, but it could read them through the monitor's entries in /proc.
 /// </summary>
-internal static partial class PrivateProcess
+internal static class PrivateProcess
 {
     private const int SetDumpable = 4; // PR_SET_DUMPABLE
 
@@ -16,10 +16,7 @@ internal static partial class PrivateProcess
     {
         if (SystemdHelpers.IsSystemdService())
         {
-            _ = prctl(SetDumpable, 0, 0, 0, 0);
+            _ = Libc.prctl(SetDumpable, 0, 0, 0, 0);
         }
     }
-
-    [LibraryImport("libc")]
-    private static partial int prctl(int option, nuint value, nuint third, nuint fourth, nuint fifth);
 }

@@ -1,8 +1,8 @@
 using Cairn.Daemons.Metrics;
+using Cairn.Hosting;
 using Cairn.Maps.Stats;
-using Cairn.Messaging.ControlPlane;
-using Cairn.Messaging.Hosting;
-using Cairn.Messaging.Security;
+using Cairn.Messaging.DataPlane;
+using Cairn.Security;
 
 namespace Cairn.Monitor.Hosting;
 

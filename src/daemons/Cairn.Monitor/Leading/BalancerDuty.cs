@@ -1,5 +1,3 @@
-using Cairn.Maps;
-using Cairn.Maps.Balancing;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Hosting;

@@ -1,5 +1,5 @@
 using System.Collections.Immutable;
-using Cairn.Messaging.ControlPlane;
+using Cairn.Hosting;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.Membership;
 using Cairn.Monitor.Raft;

@@ -1,7 +1,7 @@
 using System.Collections.Concurrent;
 using System.Net.Sockets;
+using Cairn.Configuration;
 using Cairn.Maps;
-using Cairn.Messaging;
 using Cairn.Monitor.State.Liveness;
 
 namespace Cairn.Monitor.Leading;

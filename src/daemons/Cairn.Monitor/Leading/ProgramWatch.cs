@@ -1,6 +1,6 @@
 using System.Collections.Immutable;
+using Cairn.Hosting;
 using Cairn.Maps.Monitors;
-using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Hosting;

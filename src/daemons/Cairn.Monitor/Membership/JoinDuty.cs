@@ -1,9 +1,8 @@
 using System.Collections.Immutable;
 using System.Net;
 using System.Net.Sockets;
+using Cairn.Common;
 using Cairn.Maps.Monitors;
-using Cairn.Messaging;
-using Cairn.Messaging.Wire;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Hosting;
 using Cairn.Monitor.Raft;

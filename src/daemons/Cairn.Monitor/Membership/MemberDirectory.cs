@@ -1,10 +1,11 @@
+using Cairn.Common;
+using Cairn.Hosting.Certificates;
 using Cairn.Maps.Monitors;
-using Cairn.Messaging;
-using Cairn.Messaging.Security;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Hosting;
 using Cairn.Monitor.Raft;
+using Cairn.Security;
 
 namespace Cairn.Monitor.Membership;
 

@@ -1,5 +1,5 @@
 using Cairn.Maps.Monitors;
-using Cairn.Messaging.Hosting;
+using Cairn.Messaging.ControlPlane;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Raft;
 using Microsoft.Extensions.Logging;

@@ -1,6 +1,5 @@
 using Cairn.Daemons;
 using Cairn.Messaging.ControlPlane;
-using Cairn.Messaging.Hosting;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Hosting;

@@ -1,5 +1,5 @@
+using Cairn.Configuration;
 using Cairn.Maps.Monitors;
-using Cairn.Messaging;
 
 namespace Cairn.Monitor.Raft;
 

@@ -1,8 +1,8 @@
 using System.Collections.Immutable;
 using System.Net;
 using System.Net.Sockets;
-using Cairn.Messaging.Security;
 using Cairn.Monitor.State;
+using Cairn.Security;
 using DotNext.Net.Cluster;
 using DotNext.Net.Cluster.Consensus;
 using DotNext.Net.Cluster.Consensus.Raft;

@@ -1,5 +1,5 @@
-using Cairn.Messaging;
-using Cairn.Messaging.Security;
+using Cairn.Common;
+using Cairn.Security;
 
 namespace Cairn.Monitor.Raft;
 

@@ -1,9 +1,9 @@
 using System.Net.Security;
 using System.Security.Authentication;
 using System.Security.Cryptography.X509Certificates;
+using Cairn.Common;
 using Cairn.Maps;
-using Cairn.Messaging;
-using Cairn.Messaging.Security;
+using Cairn.Security;
 using DotNext.Net.Security;
 
 namespace Cairn.Monitor.Raft;

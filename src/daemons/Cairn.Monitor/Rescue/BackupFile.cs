@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Text;
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Maps.Codecs;
 using Cairn.Monitor.Hosting;

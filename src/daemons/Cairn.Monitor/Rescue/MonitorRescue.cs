@@ -1,14 +1,14 @@
+using Cairn.Common;
+using Cairn.Configuration;
 using Cairn.Maps;
 using Cairn.Maps.History;
-using Cairn.Messaging;
-using Cairn.Messaging.Configuration;
 using Cairn.Messaging.ControlPlane;
-using Cairn.Messaging.Security;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.Hosting;
 using Cairn.Monitor.Raft;
 using Cairn.Monitor.State;
 using Cairn.Monitor.State.Rescue;
+using Cairn.Security;
 using Grpc.Core;
 using Grpc.Net.Client;
 

@@ -1,14 +1,17 @@
 using System.Collections.Immutable;
+using Cairn.Common;
+using Cairn.Configuration;
+using Cairn.Hosting;
+using Cairn.Hosting.Options;
+using Cairn.Hosting.Wire;
 using Cairn.Maps;
 using Cairn.Maps.Codecs;
 using Cairn.Maps.History;
-using Cairn.Messaging;
-using Cairn.Messaging.Configuration;
 using Cairn.Messaging.ControlPlane;
-using Cairn.Messaging.Security;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.Hosting;
 using Cairn.Monitor.State.Rescue;
+using Cairn.Security;
 using Google.Protobuf;
 using Grpc.Core;
 using Grpc.Net.Client;
@@ -81,7 +84,7 @@ internal sealed class OsdSearch(CairnConfig config, EntityIdentity identity, IRe
     public async Task AskThisHostAsync(CancellationToken cancellationToken)
     {
         Dictionary<string, string> folders = config.Osds.Select(static o => o.ToString()).Where(o => !skipped.Contains(o))
-            .ToDictionary(static o => o, o => CairnConfig.Load(config.Path, o).GetText("osd_data"));
+            .ToDictionary(static o => o, o => KnownOptions.LoadConfig(config.Path, o).GetText("osd_data"));
         await AskAsync(
             from osd in folders let address = AdminAddressFile.Read(osd.Value) where address is not null select (osd.Key, address.Value),
             cancellationToken);

@@ -1,6 +1,6 @@
 using System.ComponentModel;
 using System.Diagnostics;
-using Cairn.Messaging;
+using Cairn.Common;
 
 namespace Cairn.Monitor.Rescue;
 

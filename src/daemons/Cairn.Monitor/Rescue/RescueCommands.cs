@@ -1,5 +1,5 @@
 using System.CommandLine;
-using Cairn.Messaging.Configuration;
+using Cairn.Configuration;
 using Cairn.Monitor.Hosting;
 using Cairn.Monitor.State;
 

@@ -1,12 +1,12 @@
 using System.Globalization;
+using Cairn.Common;
 using Cairn.Daemons;
+using Cairn.Hosting.Certificates;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Namespaces;
-using Cairn.Messaging;
-using Cairn.Messaging.ControlPlane;
-using Cairn.Messaging.Security;
+using Cairn.Security;
 using Grpc.Core;
 
 namespace Cairn.Monitor.Service;

@@ -1,8 +1,8 @@
+using Cairn.Common;
+using Cairn.Configuration;
+using Cairn.Hosting.Options;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
-using Cairn.Messaging;
-using Cairn.Messaging.Configuration;
-using Cairn.Messaging.Security;
 using Cairn.Monitor.Certificates;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Hosting;
@@ -10,6 +10,7 @@ using Cairn.Monitor.Raft;
 using Cairn.Monitor.State;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Wire;
+using Cairn.Security;
 using Microsoft.Extensions.Logging;
 
 namespace Cairn.Monitor.Service;
@@ -36,11 +37,11 @@ internal sealed class CommandCalls(
                 return ChangeResult.Invalid(why).ToWire();
             }
 
-            set.Name = KnownOptions.Normalize(set.Name); // Else one option could be kept under two names.
+            set.Name = OptionCatalog.Normalize(set.Name); // Else one option could be kept under two names.
         }
         else if (command.ConfigRemove is { } remove)
         {
-            remove.Name = KnownOptions.Normalize(remove.Name);
+            remove.Name = OptionCatalog.Normalize(remove.Name);
         }
 
         if (command.NamespaceTake is { } take && caller.Type == EntityType.Client)

@@ -1,7 +1,7 @@
 using System.Globalization;
+using Cairn.Common;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Records;
-using Cairn.Messaging;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Raft;

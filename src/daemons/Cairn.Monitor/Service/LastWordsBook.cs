@@ -1,7 +1,7 @@
 using System.Collections.Immutable;
 using System.Globalization;
+using Cairn.Common;
 using Cairn.Maps;
-using Cairn.Messaging;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Membership;
 using Cairn.Monitor.State.Health;

@@ -1,13 +1,14 @@
 using System.Collections.Concurrent;
 using System.Globalization;
+using Cairn.Common;
+using Cairn.Configuration;
 using Cairn.Daemons;
-using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
-using Cairn.Messaging.Security;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.Hosting;
 using Cairn.Monitor.Membership;
 using Cairn.Monitor.Raft;
+using Cairn.Security;
 using Grpc.Core;
 using Grpc.Net.Client;
 

@@ -1,10 +1,11 @@
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Messaging.ControlPlane;
-using Cairn.Messaging.Security;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Hosting;
 using Cairn.Monitor.State;
+using Cairn.Security;
 using Google.Protobuf;
 using Grpc.Core;
 

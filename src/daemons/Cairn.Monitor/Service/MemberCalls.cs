@@ -1,6 +1,7 @@
+using Cairn.Common;
+using Cairn.Configuration;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Monitors;
-using Cairn.Messaging;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.Hosting;
 using Cairn.Monitor.Membership;

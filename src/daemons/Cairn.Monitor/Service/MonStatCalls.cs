@@ -1,3 +1,4 @@
+using Cairn.Hosting;
 using Cairn.Maps.Monitors;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;

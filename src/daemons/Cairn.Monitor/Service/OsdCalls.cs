@@ -1,8 +1,9 @@
+using Cairn.Common;
+using Cairn.Configuration;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.History;
 using Cairn.Maps.Stats;
-using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.Feeds;

@@ -1,6 +1,6 @@
+using Cairn.Hosting;
 using Cairn.Maps;
 using Cairn.Maps.Monitors;
-using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Hosting;

@@ -1,8 +1,7 @@
+using Cairn.Common;
 using Cairn.Daemons;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
-using Cairn.Messaging;
-using Cairn.Messaging.ControlPlane;
 using Grpc.Core;
 
 namespace Cairn.Osd.Admin;

@@ -1,11 +1,13 @@
 using System.CommandLine;
 using System.Globalization;
+using Cairn.Configuration;
+using Cairn.Hosting.Options;
+using Cairn.Hosting.Wire;
 using Cairn.Maps;
-using Cairn.Messaging.Configuration;
 using Cairn.Messaging.ControlPlane;
-using Cairn.Messaging.Security;
 using Cairn.Messaging.Wire;
 using Cairn.Osd.Disks;
+using Cairn.Security;
 using Cairn.Store.Tools;
 using Google.Protobuf;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -26,7 +28,7 @@ internal static class DiskCommands
         Command list = new("disks", "Lists the disks of this host, and what is on them.") { conf, free, encoded };
         list.SetAction((parsed, _) => guard(() =>
         {
-            Guid fsid = CairnConfig.Load(parsed.GetValue(conf), Client).Fsid;
+            Guid fsid = KnownOptions.LoadConfig(parsed.GetValue(conf), Client).Fsid;
             List<ListDisksReply.Types.Disk> disks = DiskSurvey.OfThisHost(fsid).List();
             if (parsed.GetValue(encoded))
             {
@@ -74,7 +76,7 @@ internal static class DiskCommands
         using ClaimedDisk disk = DiskTool.Claim(path);
         if (!isConfirmed)
         {
-            CairnConfig config = CairnConfig.Load(conf, Client);
+            CairnConfig config = KnownOptions.LoadConfig(conf, Client);
             OsdMap? map = disk.Content.Owner?.Fsid == config.Fsid ? await FetchMapAsync(config, stopping) : null;
             if (ZapJudge.Objection(disk.Content, config.Fsid, map) is { } why)
             {

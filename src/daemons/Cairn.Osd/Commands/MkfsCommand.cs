@@ -1,4 +1,4 @@
-using Cairn.Messaging.Configuration;
+using Cairn.Configuration;
 using Cairn.Store;
 
 namespace Cairn.Osd.Commands;

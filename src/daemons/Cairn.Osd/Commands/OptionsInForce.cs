@@ -1,7 +1,7 @@
+using Cairn.Configuration;
 using Cairn.Daemons;
-using Cairn.Messaging.Configuration;
+using Cairn.Hosting.Options;
 using Cairn.Messaging.ControlPlane;
-using Cairn.Messaging.Hosting;
 using Cairn.Messaging.Wire;
 using Grpc.Core;
 using Microsoft.Extensions.Logging;

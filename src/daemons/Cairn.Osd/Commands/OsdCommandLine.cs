@@ -1,7 +1,8 @@
 using System.CommandLine;
-using Cairn.Messaging.Configuration;
+using Cairn.Configuration;
+using Cairn.Hosting.Options;
 using Cairn.Messaging.ControlPlane;
-using Cairn.Messaging.Security;
+using Cairn.Security;
 
 namespace Cairn.Osd.Commands;
 
@@ -47,7 +48,7 @@ internal static class OsdCommandLine
     }
 
     private static CairnConfig LoadConfig(ParseResult parsed) =>
-        CairnConfig.Load(
+        KnownOptions.LoadConfig(
             parsed.GetValue(ConfOption), $"osd.{parsed.GetRequiredValue(IdOption)}", Overrides(parsed.GetValue(SetOption) ?? []));
 
     private static IEnumerable<KeyValuePair<string, string>> Overrides(string[] pairs)

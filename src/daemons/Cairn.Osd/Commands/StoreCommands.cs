@@ -1,7 +1,7 @@
 using System.CommandLine;
 using System.Globalization;
+using Cairn.Configuration;
 using Cairn.Maps;
-using Cairn.Messaging.Configuration;
 using Cairn.Messaging.Wire;
 using Cairn.Objects;
 using Cairn.Osd.Maps;

@@ -1,8 +1,8 @@
 using System.Globalization;
 using System.Net.Sockets;
-using Cairn.Messaging.Wire;
+using Cairn.Hosting.Wire;
 using Cairn.Store.Tools;
-using Disk = Cairn.Messaging.Wire.ListDisksReply.Types.Disk;
+using Disk = Cairn.Hosting.Wire.ListDisksReply.Types.Disk;
 
 namespace Cairn.Osd.Disks;
 

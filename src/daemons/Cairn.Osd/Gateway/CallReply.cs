@@ -1,9 +1,9 @@
-using Cairn.Messaging;
-using Cairn.Messaging.ControlPlane;
+using Cairn.Common;
+using Cairn.Hosting;
+using Cairn.Hosting.Wire;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;
-using Cairn.Messaging.Security;
-using Cairn.Messaging.Wire;
+using Cairn.Security;
 
 namespace Cairn.Osd.Gateway;
 

@@ -1,6 +1,7 @@
 using Cairn.Daemons;
+using Cairn.Hosting;
+using Cairn.Hosting.Wire;
 using Cairn.Maps;
-using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Objects;

@@ -1,6 +1,7 @@
 using System.Net.Sockets;
+using Cairn.Common;
+using Cairn.Configuration;
 using Cairn.Maps;
-using Cairn.Messaging;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Messaging.Wire;

@@ -1,9 +1,9 @@
 using System.Collections.Concurrent;
 using System.Net.Sockets;
 using System.Threading.Channels;
+using Cairn.Configuration;
 using Cairn.Maps;
 using Cairn.Maps.Stats;
-using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;

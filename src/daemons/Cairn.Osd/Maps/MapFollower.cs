@@ -1,7 +1,6 @@
 using Cairn.Maps;
 using Cairn.Maps.History;
 using Cairn.Messaging.ControlPlane;
-using Cairn.Messaging.Hosting;
 using Cairn.Osd.Shards;
 using Cairn.Pg.Hosting;
 using Grpc.Core;

@@ -1,5 +1,6 @@
+using Cairn.Common;
+using Cairn.Configuration;
 using Cairn.Maps;
-using Cairn.Messaging;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;
 using Microsoft.Extensions.Logging;

@@ -1,8 +1,7 @@
 using System.Net;
 using System.Net.NetworkInformation;
+using Cairn.Configuration;
 using Cairn.Maps;
-using Cairn.Messaging;
-using Cairn.Messaging.Configuration;
 
 namespace Cairn.Osd.Peers;
 

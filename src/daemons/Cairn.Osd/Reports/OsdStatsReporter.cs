@@ -1,4 +1,5 @@
 using System.Threading.Channels;
+using Cairn.Hosting;
 using Cairn.Maps;
 using Cairn.Maps.Stats;
 using Cairn.Messaging.ControlPlane;

@@ -1,5 +1,5 @@
 using System.Diagnostics.CodeAnalysis;
-using Cairn.Messaging;
+using Cairn.Common;
 
 namespace Cairn.Osd.Scheduling;
 

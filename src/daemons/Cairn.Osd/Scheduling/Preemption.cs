@@ -1,5 +1,5 @@
 using System.Globalization;
-using System.Runtime.InteropServices;
+using Cairn.Linux;
 
 namespace Cairn.Osd.Scheduling;
 
@@ -9,7 +9,7 @@ namespace Cairn.Osd.Scheduling;
 /// in more and smaller pieces. So the threads get SCHED_BATCH, and let others finish. On a busy machine they would then wait for
 /// milliseconds behind other programs, so they go back to the standard policy.
 /// </summary>
-internal sealed partial class Preemption
+internal sealed class Preemption
 {
     // The numbers are those of sched(7).
     private const int SchedOther = 0;
@@ -77,17 +77,11 @@ internal sealed partial class Preemption
         foreach (string thread in Directory.EnumerateDirectories("/proc/self/task"))
         {
             int id = int.Parse(Path.GetFileName(thread), CultureInfo.InvariantCulture);
-            if (sched_getscheduler(id) == from)
+            if (Libc.sched_getscheduler(id) == from)
             {
                 // This fails for a thread that has just ended, and where it is forbidden. Both do no harm.
-                _ = sched_setscheduler(id, to, &priority);
+                _ = Libc.sched_setscheduler(id, to, &priority);
             }
         }
     }
-
-    [LibraryImport("libc")]
-    private static partial int sched_getscheduler(int thread);
-
-    [LibraryImport("libc")]
-    private static unsafe partial int sched_setscheduler(int thread, int policy, int* priority);
 }

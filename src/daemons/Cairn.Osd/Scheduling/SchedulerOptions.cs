@@ -1,4 +1,4 @@
-using Cairn.Messaging.Configuration;
+using Cairn.Configuration;
 
 namespace Cairn.Osd.Scheduling;
 

@@ -1,4 +1,3 @@
-using Cairn.Maps;
 using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Objects.Operations;
 using Cairn.Osd.Tracing;

@@ -1,7 +1,7 @@
 using System.Collections.Immutable;
 using System.Runtime.InteropServices;
+using Cairn.Common;
 using Cairn.Maps.Stats;
-using Cairn.Messaging;
 
 namespace Cairn.Osd.Shards;
 

@@ -1,6 +1,6 @@
 using System.Collections.Concurrent;
 using Cairn.Maps.Auth;
-using Cairn.Messaging.Security;
+using Cairn.Security;
 
 namespace Cairn.Osd.Shards;
 

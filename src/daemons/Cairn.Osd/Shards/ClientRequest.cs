@@ -2,7 +2,7 @@ using System.Diagnostics;
 using Cairn.Messaging.DataPlane;
 using Cairn.Objects.Operations;
 using Cairn.Pg.Hosting;
-using ListOpsReply = Cairn.Messaging.Wire.ListOpsReply;
+using ListOpsReply = Cairn.Hosting.Wire.ListOpsReply;
 
 namespace Cairn.Osd.Shards;
 

@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Objects.Transactions;
 using Cairn.Osd.Scheduling;

@@ -1,5 +1,5 @@
+using Cairn.Common;
 using Cairn.Maps.Auth;
-using Cairn.Messaging;
 using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Objects.Operations;
 using Cairn.Osd.Scheduling;

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Loops;

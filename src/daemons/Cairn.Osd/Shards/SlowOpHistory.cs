@@ -1,5 +1,5 @@
 using Cairn.Objects.Operations;
-using Op = Cairn.Messaging.Wire.ListOpsReply.Types.Op;
+using Op = Cairn.Hosting.Wire.ListOpsReply.Types.Op;
 
 namespace Cairn.Osd.Shards;
 

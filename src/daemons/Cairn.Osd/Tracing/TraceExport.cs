@@ -1,6 +1,6 @@
 using System.Diagnostics;
+using Cairn.Hosting;
 using Cairn.Maps;
-using Cairn.Messaging.ControlPlane;
 using Microsoft.Extensions.Logging;
 using OpenTelemetry;
 using OpenTelemetry.Exporter;

@@ -1,7 +1,8 @@
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
-using Cairn.Messaging.Security;
+using Cairn.Configuration;
 using Cairn.Messaging.Wire;
+using Cairn.Security;
 using Google.Protobuf;
 using Grpc.Core;
 using Grpc.Net.Client;

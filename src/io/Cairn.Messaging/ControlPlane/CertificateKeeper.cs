@@ -1,6 +1,5 @@
 using System.Threading.Channels;
-using Cairn.Messaging.Hosting;
-using Cairn.Messaging.Security;
+using Cairn.Security;
 using Microsoft.Extensions.Logging;
 
 namespace Cairn.Messaging.ControlPlane;

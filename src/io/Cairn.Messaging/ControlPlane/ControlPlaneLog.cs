@@ -1,3 +1,4 @@
+using Cairn.Configuration;
 using Microsoft.Extensions.Logging;
 
 namespace Cairn.Messaging.ControlPlane;

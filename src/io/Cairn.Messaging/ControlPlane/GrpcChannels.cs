@@ -2,7 +2,9 @@ using System.Net.Security;
 using System.Net.Sockets;
 using System.Security.Authentication;
 using System.Security.Cryptography.X509Certificates;
-using Cairn.Messaging.Security;
+using Cairn.Common;
+using Cairn.Configuration;
+using Cairn.Security;
 using Grpc.Net.Client;
 
 namespace Cairn.Messaging.ControlPlane;

@@ -1,6 +1,8 @@
+using Cairn.Common;
+using Cairn.Configuration;
 using Cairn.Maps.Monitors;
-using Cairn.Messaging.Security;
 using Cairn.Messaging.Wire;
+using Cairn.Security;
 using Grpc.Net.Client;
 
 namespace Cairn.Messaging.ControlPlane;

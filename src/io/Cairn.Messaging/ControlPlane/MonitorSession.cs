@@ -1,12 +1,12 @@
+using Cairn.Common;
+using Cairn.Configuration;
 using Cairn.Maps;
 using Cairn.Maps.Codecs;
 using Cairn.Maps.Commands;
 using Cairn.Maps.History;
 using Cairn.Maps.Monitors;
-using Cairn.Messaging.Configuration;
-using Cairn.Messaging.Hosting;
-using Cairn.Messaging.Security;
 using Cairn.Messaging.Wire;
+using Cairn.Security;
 using Google.Protobuf;
 using Grpc.Core;
 using Microsoft.Extensions.Logging;

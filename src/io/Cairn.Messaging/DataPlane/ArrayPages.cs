@@ -1,10 +1,11 @@
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
+using Cairn.Linux;
 
 namespace Cairn.Messaging.DataPlane;
 
 /// <summary>Advises the kernel about the memory of large pinned arrays.</summary>
-internal static partial class ArrayPages
+internal static class ArrayPages
 {
     /// <summary>The smallest array for which huge pages pay. Neighbouring arrays of this size share whole pages.</summary>
     public const int HugeBytesMin = 1 << 20;
@@ -34,9 +35,6 @@ internal static partial class ArrayPages
         nuint start = (nuint)Unsafe.AsPointer(ref MemoryMarshal.GetArrayDataReference(array));
         nuint from = (start + PageBytes - 1) & ~(nuint)(PageBytes - 1);
         nuint to = (start + (nuint)array.Length) & ~(nuint)(PageBytes - 1);
-        _ = madvise((void*)from, to - from, advice);
+        _ = Libc.madvise((void*)from, to - from, advice);
     }
-
-    [LibraryImport("libc")]
-    private static unsafe partial int madvise(void* address, nuint length, int advice);
 }

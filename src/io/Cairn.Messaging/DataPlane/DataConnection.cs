@@ -1,11 +1,12 @@
 using System.Runtime.CompilerServices;
 using System.Runtime.ExceptionServices;
-using Cairn.Maps;
+using Cairn.Common;
+using Cairn.Configuration;
 using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Messaging.DataPlane.Handshake;
 using Cairn.Messaging.DataPlane.Loops;
 using Cairn.Messaging.DataPlane.Transport;
-using Cairn.Messaging.Security;
+using Cairn.Security;
 
 namespace Cairn.Messaging.DataPlane;
 

@@ -1,5 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
+using Cairn.Common;
+using Cairn.Configuration;
 using Cairn.Messaging.DataPlane.Handshake;
 using Cairn.Messaging.DataPlane.Loops;
 using Cairn.Messaging.DataPlane.Transport;

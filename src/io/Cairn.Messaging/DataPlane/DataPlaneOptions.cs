@@ -1,6 +1,7 @@
-using Cairn.Messaging.Configuration;
-using Cairn.Messaging.Hosting;
-using Cairn.Messaging.Security;
+using Cairn.Common;
+using Cairn.Configuration;
+using Cairn.Linux;
+using Cairn.Security;
 
 namespace Cairn.Messaging.DataPlane;
 

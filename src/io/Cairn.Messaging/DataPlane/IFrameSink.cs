@@ -1,5 +1,6 @@
+using Cairn.Common;
 using Cairn.Messaging.DataPlane.Frames;
-using Cairn.Messaging.Security;
+using Cairn.Security;
 
 namespace Cairn.Messaging.DataPlane;
 

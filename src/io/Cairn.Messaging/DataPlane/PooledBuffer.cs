@@ -1,4 +1,4 @@
-using Cairn.Maps;
+using Cairn.Common;
 using Cairn.Objects;
 
 namespace Cairn.Messaging.DataPlane;

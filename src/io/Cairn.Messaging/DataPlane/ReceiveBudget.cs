@@ -1,4 +1,4 @@
-using Cairn.Messaging.Security;
+using Cairn.Security;
 
 namespace Cairn.Messaging.DataPlane;
 

@@ -1,4 +1,4 @@
-using Cairn.Maps;
+using Cairn.Common;
 using Cairn.Objects;
 using Cairn.Objects.Binary;
 using Cairn.Store.Index;

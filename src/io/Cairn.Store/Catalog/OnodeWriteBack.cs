@@ -67,7 +67,7 @@ internal sealed class OnodeWriteBack(IndexStore index)
     /// <summary>Freezes the dirty onodes at the start of a checkpoint.</summary>
     public void Freeze()
     {
-        Cairn.Maps.Invariant.Require(_frozen.First is null);
+        Cairn.Common.Invariant.Require(_frozen.First is null);
         (_dirty, _frozen) = (_frozen, _dirty);
     }
 

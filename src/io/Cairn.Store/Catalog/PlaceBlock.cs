@@ -1,7 +1,7 @@
 using System.Buffers.Binary;
 using System.Numerics;
 using System.Runtime.InteropServices;
-using Cairn.Maps;
+using Cairn.Common;
 
 namespace Cairn.Store.Catalog;
 

@@ -1,9 +1,10 @@
 using System.Runtime.InteropServices;
+using Cairn.Linux;
 
 namespace Cairn.Store.Devices;
 
 /// <summary>Wraps the kernel's asynchronous I/O (<c>io_submit</c>) for writes. Only one thread may use it at a time.</summary>
-internal sealed unsafe partial class AsyncWrites : IDisposable
+internal sealed unsafe class AsyncWrites : IDisposable
 {
     private const ushort GatheredWrite = 8; // IOCB_CMD_PWRITEV
 
@@ -20,7 +21,7 @@ internal sealed unsafe partial class AsyncWrites : IDisposable
     {
         nint context = 0;
         // The kernel has a system-wide limit. Without a context, Run starts no writes.
-        _context = syscall(SetUp, max, (nint)(&context), 0, 0, 0) == 0 ? context : 0;
+        _context = Libc.syscall(SetUp, max, (nint)(&context), 0, 0, 0, 0) == 0 ? context : 0;
     }
 
     /// <summary>Begins writes, and waits for all of them.</summary>
@@ -53,12 +54,12 @@ internal sealed unsafe partial class AsyncWrites : IDisposable
             pieces += count;
         }
 
-        int begun = (int)Math.Max(0, syscall(Submit, _context, writes.Length, (nint)list, 0, 0));
+        int begun = (int)Math.Max(0, Libc.syscall(Submit, _context, writes.Length, (nint)list, 0, 0, 0));
         Result* results = stackalloc Result[writes.Length];
         for (int ended = 0; ended < begun;)
         {
             // Negative if a signal interrupted the wait.
-            int some = (int)syscall(GetEvents, _context, begun - ended, begun - ended, (nint)results, 0);
+            int some = (int)Libc.syscall(GetEvents, _context, begun - ended, begun - ended, (nint)results, 0, 0);
             for (int i = 0; i < some; i++, ended++)
             {
                 written[(int)results[i].Index] = results[i].Value;
@@ -72,12 +73,9 @@ internal sealed unsafe partial class AsyncWrites : IDisposable
     {
         if (_context != 0)
         {
-            _ = syscall(Destroy, _context, 0, 0, 0, 0);
+            _ = Libc.syscall(Destroy, _context, 0, 0, 0, 0, 0);
         }
     }
-
-    [LibraryImport("libc")]
-    private static partial nint syscall(nint number, nint a, nint b, nint c, nint d, nint e);
 
     /// <summary><c>struct iocb</c>.</summary>
     [StructLayout(LayoutKind.Sequential, Size = 64)]

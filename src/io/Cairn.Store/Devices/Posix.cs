@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using Cairn.Linux;
 using Microsoft.Win32.SafeHandles;
 
 namespace Cairn.Store.Devices;
@@ -6,7 +7,7 @@ namespace Cairn.Store.Devices;
 /// <summary>
 /// The few system calls that .NET does not expose: direct I/O, fdatasync, fsync of a directory, flock, and page allocation.
 /// </summary>
-internal static partial class Posix
+internal static class Posix
 {
     public const int ReadWrite = 2;
     public const int Create = 0x40;
@@ -41,7 +42,7 @@ internal static partial class Posix
 
     public static SafeFileHandle? TryOpen(string path, int flags, out int error)
     {
-        int descriptor = open(path, flags | CloseOnExec, 0x1A4 /* rw-r--r-- */);
+        int descriptor = Libc.open(path, flags | CloseOnExec, 0x1A4 /* rw-r--r-- */);
         error = descriptor < 0 ? Marshal.GetLastPInvokeError() : 0;
         return descriptor < 0 ? null : new SafeFileHandle(descriptor, ownsHandle: true);
     }
@@ -66,7 +67,7 @@ internal static partial class Posix
     {
         fixed (BlockPiece* start = pieces)
         {
-            nint written = pwritev(file, start, pieces.Length, offset);
+            nint written = Libc.pwritev(file, (IoVector*)start, pieces.Length, offset);
             return written >= 0
                 || Marshal.GetLastPInvokeError() == Interrupted ? written == BlockPiece.LengthOf(pieces) : throw Failure("write", name);
         }
@@ -79,7 +80,7 @@ internal static partial class Posix
         fixed (byte* start = buffer)
         {
             var piece = new BlockPiece(start, buffer.Length);
-            return (int)Math.Max(0, preadv2(file, &piece, 1, offset, NoWait)); // A blocking read will report any error.
+            return (int)Math.Max(0, Libc.preadv2(file, (IoVector*)&piece, 1, offset, NoWait)); // A blocking read will report any error.
         }
     }
 
@@ -91,12 +92,12 @@ internal static partial class Posix
     {
         long start = offset & -HugePageBytes;
         long end = (offset + length + HugePageBytes - 1) & -HugePageBytes;
-        _ = posix_fadvise(file, start, end - start, AdviseDontNeed); // This is only advice.
+        _ = Libc.posix_fadvise(file, start, end - start, AdviseDontNeed); // This is only advice.
     }
 
     public static void DataSync(SafeFileHandle file, string name)
     {
-        if (fdatasync(file) != 0)
+        if (Libc.fdatasync(file) != 0)
         {
             throw Failure("fdatasync", name);
         }
@@ -105,7 +106,7 @@ internal static partial class Posix
     public static void SyncDirectory(string path)
     {
         using SafeFileHandle directory = TryOpen(path, 0, out int error) ?? throw Failure("open", path, error);
-        if (fsync(directory) != 0)
+        if (Libc.fsync(directory) != 0)
         {
             throw Failure("fsync", path);
         }
@@ -117,7 +118,7 @@ internal static partial class Posix
         int error;
         do
         {
-            error = posix_fallocate(file, offset, length);
+            error = Libc.posix_fallocate(file, offset, length);
         }
         while (error == Interrupted); // A completion on this thread's ring can interrupt it.
 
@@ -130,7 +131,7 @@ internal static partial class Posix
     /// <returns>False if another process holds the lock.</returns>
     public static bool TryLock(SafeFileHandle file, string name)
     {
-        if (flock(file, LockExclusiveNonBlocking) == 0)
+        if (Libc.flock(file, LockExclusiveNonBlocking) == 0)
         {
             return true;
         }
@@ -142,23 +143,23 @@ internal static partial class Posix
     /// <summary>Bytes of a file or a block device.</summary>
     public static long Length(SafeFileHandle file, string name)
     {
-        long length = lseek(file, 0, SeekEnd);
+        long length = Libc.lseek(file, 0, SeekEnd);
         return length >= 0 ? length : throw Failure("lseek", name);
     }
 
     /// <summary>The space that a possibly sparse file takes in its file system.</summary>
-    public static unsafe long AllocatedBytes(SafeFileHandle file, string name)
+    public static long AllocatedBytes(SafeFileHandle file, string name)
     {
         const int EmptyPath = 0x1000;
         const uint Blocks = 0x400;
-        const int BlocksAt = 48;
         const int BlockBytes = 512;
-        byte* status = stackalloc byte[256];
-        return statx(file, "", EmptyPath, Blocks, status) == 0 ? *(long*)(status + BlocksAt) * BlockBytes : throw Failure("statx", name);
+        return Libc.statx(file, "", EmptyPath, Blocks, out FileStatus status) == 0
+            ? status.Blocks * BlockBytes
+            : throw Failure("statx", name);
     }
 
     /// <returns>The block size that direct I/O to a block device must respect; null if the file is not a block device.</returns>
-    public static int? LogicalBlockSize(SafeFileHandle file) => ioctl(file, GetLogicalBlockSize, out int size) == 0 ? size : null;
+    public static int? LogicalBlockSize(SafeFileHandle file) => Libc.ioctl(file, GetLogicalBlockSize, out int size) == 0 ? size : null;
 
     /// <summary>
     /// Zeroed memory of whole pages, of its own: what is unmapped is the kernel's again at once, which the allocator does not promise.
@@ -168,7 +169,7 @@ internal static partial class Posix
     public static unsafe byte* Map(int length)
     {
         // The kernel only aligns to small pages, so map extra and unmap the excess at both ends.
-        nint mapped = mmap(0, (nuint)length + HugePageBytes, ReadableWritable, PrivateAnonymous, -1, 0);
+        nint mapped = Libc.mmap(0, (nuint)length + HugePageBytes, ReadableWritable, PrivateAnonymous, -1, 0);
         if (mapped == -1)
         {
             throw new OutOfMemoryException($"mmap of {length} bytes failed (errno {Marshal.GetLastPInvokeError()})");
@@ -182,11 +183,11 @@ internal static partial class Posix
 
         byte* start = (byte*)mapped + before;
         Unmap(start + length, HugePageBytes - before);
-        _ = madvise((nint)start, (nuint)length, MadviseHugePage); // This is only advice.
+        _ = Libc.madvise((void*)start, (nuint)length, MadviseHugePage); // This is only advice.
         return start;
     }
 
-    public static unsafe void Unmap(byte* start, int length) => _ = munmap((nint)start, (nuint)length);
+    public static unsafe void Unmap(byte* start, int length) => _ = Libc.munmap(start, (nuint)length);
 
     public static IOException Failure(string call, string name, int? error = null)
     {
@@ -195,46 +196,4 @@ internal static partial class Posix
             ? new DiskFullException($"{call} {name}: no space left on the device")
             : new IOException($"{call} {name}: {Marshal.GetPInvokeErrorMessage(code)} (errno {code})");
     }
-
-    [LibraryImport("libc", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
-    private static partial int open(string path, int flags, int mode);
-
-    [LibraryImport("libc", SetLastError = true)]
-    private static unsafe partial nint pwritev(SafeFileHandle file, BlockPiece* pieces, int count, long offset);
-
-    [LibraryImport("libc")]
-    private static unsafe partial nint preadv2(SafeFileHandle file, BlockPiece* pieces, int count, long offset, int flags);
-
-    [LibraryImport("libc", SetLastError = true)]
-    private static partial int fdatasync(SafeFileHandle file);
-
-    [LibraryImport("libc", SetLastError = true)]
-    private static partial int fsync(SafeFileHandle file);
-
-    [LibraryImport("libc")]
-    private static partial int posix_fadvise(SafeFileHandle file, long offset, long length, int advice);
-
-    [LibraryImport("libc")]
-    private static partial int posix_fallocate(SafeFileHandle file, long offset, long length);
-
-    [LibraryImport("libc", SetLastError = true)]
-    private static partial int flock(SafeFileHandle file, int operation);
-
-    [LibraryImport("libc", SetLastError = true)]
-    private static partial long lseek(SafeFileHandle file, long offset, int whence);
-
-    [LibraryImport("libc", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
-    private static unsafe partial int statx(SafeFileHandle directory, string path, int flags, uint mask, byte* status);
-
-    [LibraryImport("libc", SetLastError = true)]
-    private static partial nint mmap(nint address, nuint length, int protection, int flags, int file, long offset);
-
-    [LibraryImport("libc", SetLastError = true)]
-    private static partial int munmap(nint address, nuint length);
-
-    [LibraryImport("libc")]
-    private static partial int madvise(nint address, nuint length, int advice);
-
-    [LibraryImport("libc", SetLastError = true)]
-    private static partial int ioctl(SafeFileHandle file, nuint request, out int result);
 }

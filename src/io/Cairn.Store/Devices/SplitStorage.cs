@@ -1,4 +1,4 @@
-using Cairn.Maps;
+using Cairn.Common;
 using Cairn.Store.Segments;
 
 namespace Cairn.Store.Devices;

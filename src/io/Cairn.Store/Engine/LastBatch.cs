@@ -1,4 +1,3 @@
-using Cairn.Maps;
 using Cairn.Store.Devices;
 using Cairn.Store.Extents;
 using Cairn.Store.Wal;

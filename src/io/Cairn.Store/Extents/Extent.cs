@@ -1,5 +1,5 @@
 using System.Diagnostics.CodeAnalysis;
-using Cairn.Maps;
+using Cairn.Common;
 
 namespace Cairn.Store.Extents;
 

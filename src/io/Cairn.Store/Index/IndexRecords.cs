@@ -151,7 +151,7 @@ internal sealed unsafe class IndexRecords : IDisposable
             _session.CompletePendingWithOutputs(out var outputs, wait: true);
             using (outputs)
             {
-                Cairn.Maps.Invariant.Require(outputs.Next());
+                Cairn.Common.Invariant.Require(outputs.Next());
                 status = outputs.Current.Status;
                 output = outputs.Current.Output;
             }

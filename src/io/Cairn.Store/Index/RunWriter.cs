@@ -1,5 +1,5 @@
 using System.Buffers.Binary;
-using Cairn.Maps;
+using Cairn.Common;
 using Cairn.Store.Devices;
 
 namespace Cairn.Store.Index;

@@ -1,5 +1,3 @@
-using Cairn.Maps;
-
 namespace Cairn.Store.Index;
 
 /// <summary>

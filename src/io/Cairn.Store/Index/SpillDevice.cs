@@ -1,6 +1,6 @@
 using System.Collections.Concurrent;
 using System.Diagnostics.CodeAnalysis;
-using Cairn.Maps;
+using Cairn.Common;
 using Cairn.Store.Devices;
 using FASTER.core;
 

@@ -1,5 +1,5 @@
 using System.Diagnostics;
-using Cairn.Maps;
+using Cairn.Common;
 using Cairn.Objects;
 using Cairn.Store.Commit;
 using Cairn.Store.Devices;

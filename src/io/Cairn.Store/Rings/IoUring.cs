@@ -1,10 +1,11 @@
 using System.Runtime.InteropServices;
+using Cairn.Linux;
 
 namespace Cairn.Store.Rings;
 
 /// <summary>The two queues that a process shares with the kernel. One thread at a time may use them.</summary>
 /// <remarks>Source: io_uring(7), io_uring_setup(2) and io_uring_enter(2). The numbers are the same on x86-64 and ARM64.</remarks>
-internal sealed unsafe partial class IoUring : IDisposable
+internal sealed unsafe class IoUring : IDisposable
 {
     public const byte GatheredWrite = 2;
     public const byte Read = 22;
@@ -59,11 +60,11 @@ internal sealed unsafe partial class IoUring : IDisposable
     public static IoUring Create(int entries)
     {
         Parameters layout = new() { Flags = Cooperative };
-        int descriptor = (int)syscall(SetUp, entries, (nint)(&layout), 0, 0, 0, 0);
+        int descriptor = (int)Libc.syscall(SetUp, entries, (nint)(&layout), 0, 0, 0, 0);
         if (descriptor < 0)
         {
             layout = default;
-            descriptor = (int)syscall(SetUp, entries, (nint)(&layout), 0, 0, 0, 0);
+            descriptor = (int)Libc.syscall(SetUp, entries, (nint)(&layout), 0, 0, 0, 0);
         }
 
         if (descriptor < 0)
@@ -79,7 +80,7 @@ internal sealed unsafe partial class IoUring : IDisposable
         }
         catch (IOException)
         {
-            _ = close(descriptor);
+            _ = Libc.close(descriptor);
             throw;
         }
     }
@@ -95,7 +96,7 @@ internal sealed unsafe partial class IoUring : IDisposable
     {
         while (HasPrepared)
         {
-            if (syscall(Enter, Descriptor, (nint)(_prepared - Word(_layout.SubmissionHead)), 0, 0, 0, 0) < 0)
+            if (Libc.syscall(Enter, Descriptor, (nint)(_prepared - Word(_layout.SubmissionHead)), 0, 0, 0, 0) < 0)
             {
                 if (Marshal.GetLastPInvokeError() is not (Interrupted or TryAgain or Busy))
                 {
@@ -124,16 +125,15 @@ internal sealed unsafe partial class IoUring : IDisposable
     /// <summary>Returns when there is a completion, or after this time. Any thread may call it.</summary>
     public void Wait(int milliseconds)
     {
-        const long Readable = 1L << 32;
-        long asked = Readable | (uint)Descriptor; // struct pollfd.
-        _ = poll(&asked, 1, milliseconds);
+        PollRecord asked = new(Descriptor, (short)Epoll.Readable);
+        _ = Libc.poll(ref asked, 1, milliseconds);
     }
 
     public void Dispose()
     {
-        _ = munmap(_submissions, SubmissionBytes);
-        _ = munmap(_queues, QueueBytes);
-        _ = close(Descriptor);
+        _ = Libc.munmap(_submissions, (nuint)SubmissionBytes);
+        _ = Libc.munmap(_queues, (nuint)QueueBytes);
+        _ = Libc.close(Descriptor);
     }
 
     private ref uint Word(uint offset) => ref *(uint*)(_queues + offset);
@@ -142,26 +142,11 @@ internal sealed unsafe partial class IoUring : IDisposable
     {
         const int ReadWrite = 3;
         const int SharedAndPresent = 0x1 | 0x8000;
-        nint address = mmap(0, bytes, ReadWrite, SharedAndPresent, Descriptor, offset);
+        nint address = Libc.mmap(0, (nuint)bytes, ReadWrite, SharedAndPresent, Descriptor, offset);
         return address != -1 ? (byte*)address : throw Failure("mmap of an io_uring");
     }
 
     private static IOException Failure(string call) => new($"{call}: {Marshal.GetLastPInvokeErrorMessage()}");
-
-    [LibraryImport("libc", SetLastError = true)]
-    private static partial nint syscall(nint number, nint a, nint b, nint c, nint d, nint e, nint f);
-
-    [LibraryImport("libc", SetLastError = true)]
-    private static partial nint mmap(nint address, nint length, int protection, int flags, int descriptor, long offset);
-
-    [LibraryImport("libc")]
-    private static partial int munmap(void* address, nint length);
-
-    [LibraryImport("libc")]
-    private static partial int poll(long* records, nuint count, int timeoutMs);
-
-    [LibraryImport("libc")]
-    private static partial int close(int descriptor);
 
     /// <summary><c>struct io_uring_sqe</c>.</summary>
     [StructLayout(LayoutKind.Explicit, Size = 64)]

@@ -1,5 +1,5 @@
 using System.Globalization;
-using Cairn.Maps;
+using Cairn.Common;
 using Cairn.Store.Devices;
 using Cairn.Store.Extents;
 

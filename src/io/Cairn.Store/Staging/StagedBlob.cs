@@ -1,4 +1,4 @@
-using Cairn.Maps;
+using Cairn.Common;
 using Cairn.Store.Catalog;
 using Cairn.Store.Devices;
 using Cairn.Store.Extents;

@@ -1,6 +1,6 @@
 using System.Buffers;
 using System.Buffers.Binary;
-using Cairn.Maps;
+using Cairn.Common;
 using Cairn.Objects.Binary;
 using Cairn.Objects.Transactions;
 

@@ -74,7 +74,7 @@ internal sealed class Fsck(EngineContext engine)
             {
                 Check(collection, place);
             }
-            catch (Exception e) when (e is StoreFailedException or FormatException or Cairn.Maps.InvariantException)
+            catch (Exception e) when (e is StoreFailedException or FormatException or Cairn.Common.InvariantException)
             {
                 _errors.Add($"pg {collection.Pg}, object number {place.Uid}: {e.Message}");
             }

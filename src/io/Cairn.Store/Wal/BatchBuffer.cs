@@ -1,7 +1,7 @@
 using System.Numerics;
 using System.Runtime.InteropServices;
-using Cairn.Maps;
-using Cairn.Maps.Checksums;
+using Cairn.Common;
+using Cairn.Common.Checksums;
 using Cairn.Store.Devices;
 using Cairn.Store.Rings;
 

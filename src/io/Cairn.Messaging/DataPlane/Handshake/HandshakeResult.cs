@@ -1,5 +1,5 @@
 using Cairn.Messaging.DataPlane.Transport;
-using Cairn.Messaging.Security;
+using Cairn.Security;
 
 namespace Cairn.Messaging.DataPlane.Handshake;
 

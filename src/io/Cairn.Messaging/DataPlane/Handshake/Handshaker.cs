@@ -3,10 +3,12 @@ using System.Net.Sockets;
 using System.Security.Authentication;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using Cairn.Common;
+using Cairn.Configuration;
 using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Messaging.DataPlane.Transport;
-using Cairn.Messaging.Security;
 using Cairn.Messaging.Wire;
+using Cairn.Security;
 using Google.Protobuf;
 
 namespace Cairn.Messaging.DataPlane.Handshake;

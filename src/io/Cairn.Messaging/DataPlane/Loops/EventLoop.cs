@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Globalization;
+using Cairn.Linux;
 
 namespace Cairn.Messaging.DataPlane.Loops;
 

@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using Cairn.Linux;
 using Cairn.Messaging.DataPlane.Transport;
 using Cairn.Objects;
 

@@ -1,4 +1,5 @@
 using System.Net.Sockets;
+using Cairn.Linux;
 using Cairn.Messaging.DataPlane.Transport;
 
 namespace Cairn.Messaging.DataPlane.Loops;

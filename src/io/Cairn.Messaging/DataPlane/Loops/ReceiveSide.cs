@@ -1,3 +1,5 @@
+using Cairn.Linux;
+
 namespace Cairn.Messaging.DataPlane.Loops;
 
 /// <summary>The receiving half of a <see cref="LoopChannel"/>. One caller at a time uses it.</summary>

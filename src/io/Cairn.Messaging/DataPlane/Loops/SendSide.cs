@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using Cairn.Linux;
 using Cairn.Objects;
 
 namespace Cairn.Messaging.DataPlane.Loops;

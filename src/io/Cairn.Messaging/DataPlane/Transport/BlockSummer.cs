@@ -1,5 +1,5 @@
-using Cairn.Maps;
-using Cairn.Maps.Checksums;
+using Cairn.Common;
+using Cairn.Common.Checksums;
 
 namespace Cairn.Messaging.DataPlane.Transport;
 

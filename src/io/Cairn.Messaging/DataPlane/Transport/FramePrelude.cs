@@ -1,5 +1,5 @@
 using System.Buffers.Binary;
-using Cairn.Maps;
+using Cairn.Common;
 using Cairn.Objects;
 
 namespace Cairn.Messaging.DataPlane.Transport;

@@ -1,5 +1,6 @@
 using System.Net.Sockets;
 using System.Runtime.InteropServices;
+using Cairn.Linux;
 
 namespace Cairn.Messaging.DataPlane.Transport;
 
@@ -8,7 +9,7 @@ namespace Cairn.Messaging.DataPlane.Transport;
 /// pace what it sends, as BBR does, which only costs time there. 4 MiB over loopback: BBR 3,000 MiB/s and 1.17 ms of CPU, Reno 4,900 MiB/s
 /// and 0.78 ms. For connections to other machines the system's choice stands.
 /// </summary>
-internal static partial class LocalTraffic
+internal static class LocalTraffic
 {
     // Linux: IPPROTO_TCP / TCP_CONGESTION. Reno is always there, and anyone may choose it.
     private const int TcpLevel = 6;
@@ -33,7 +34,7 @@ internal static partial class LocalTraffic
         int ownLength = Room;
         int otherLength = Room;
         int descriptor = (int)socket.SafeHandle.DangerousGetHandle();
-        if (getsockname(descriptor, own, ref ownLength) != 0 || getpeername(descriptor, other, ref otherLength) != 0)
+        if (Libc.getsockname(descriptor, own, ref ownLength) != 0 || Libc.getpeername(descriptor, other, ref otherLength) != 0)
         {
             return false;
         }
@@ -55,10 +56,4 @@ internal static partial class LocalTraffic
             // tell.
         }
     }
-
-    [LibraryImport("libc")]
-    private static unsafe partial int getsockname(int socket, byte* address, ref int length);
-
-    [LibraryImport("libc")]
-    private static unsafe partial int getpeername(int socket, byte* address, ref int length);
 }

@@ -1,5 +1,5 @@
 using System.Net.Sockets;
-using Cairn.Messaging.DataPlane.Loops;
+using Cairn.Linux;
 
 namespace Cairn.Messaging.DataPlane.Transport;
 

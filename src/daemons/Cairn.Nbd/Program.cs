@@ -1,0 +1,13 @@
+using Cairn.Hosting;
+using Cairn.Hosting.Certificates;
+using Cairn.Nbd.Commands;
+
+PrintableWriter.Protect();
+if (args is ["--version"])
+{
+    Console.WriteLine(ProgramVersion.WithRuntime);
+    return 0;
+}
+
+SystemAuthorities.TrustNone();
+return await NbdCommandLine.RunAsync(args);

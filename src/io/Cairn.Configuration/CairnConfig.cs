@@ -1,0 +1,151 @@
+using System.Collections.Frozen;
+using Cairn.Common;
+
+namespace Cairn.Configuration;
+
+/// <summary>
+/// The options of one entity. In rising order: defaults, the file's [global], [TYPE] and [TYPE.ID], the environment
+/// (<c>CAIRN_OPTION_NAME</c>), the command line, central options. Everything is checked when loaded.
+/// </summary>
+public sealed class CairnConfig
+{
+    private readonly OptionCatalog _catalog;
+    private readonly FrozenDictionary<string, string> _values;
+    private readonly IReadOnlyDictionary<string, string> _origins;
+
+    private CairnConfig(
+        OptionCatalog catalog,
+        string? path,
+        EntityName entity,
+        IReadOnlyList<MonitorMember> members,
+        Dictionary<string, string> values,
+        Dictionary<string, string> origins)
+    {
+        _catalog = catalog;
+        Path = path;
+        Entity = entity;
+        InitialMembers = members;
+        _values = values.ToFrozenDictionary();
+        _origins = origins;
+    }
+
+    /// <summary>The file, absolute; null if there is none.</summary>
+    public string? Path { get; }
+
+    public EntityName Entity { get; }
+
+    /// <summary>The monitors of all [mon.X] sections, by name: the members of a new cluster.</summary>
+    /// <remarks>Empty in the client library, which does not validate the options of monitors.</remarks>
+    public IReadOnlyList<MonitorMember> InitialMembers { get; }
+
+    /// <summary>The OSDs that the file has sections of: those of its host.</summary>
+    public IReadOnlyList<EntityName> Osds { get; private init; } = [];
+
+    public Guid Fsid => Guid.Parse(GetText("fsid"));
+
+    public IReadOnlyList<HostPort> MonitorHosts => HostPort.ParseList(GetText("mon_host"));
+
+    public string TlsDirectory => GetText("tls_dir");
+
+    /// <param name="path">The INI file; null: no file, only overrides and defaults.</param>
+    /// <param name="entityName">Whose options: <c>osd.0</c>.</param>
+    /// <param name="overrides">Options that override those of the file.</param>
+    /// <param name="origin">Where they come from, for messages.</param>
+    /// <param name="catalog">The options to validate against; by default, those of the client library.</param>
+    /// <exception cref="ConfigException">The file can't be read, or something in it is unknown or malformed.</exception>
+    public static CairnConfig Load(
+        string? path,
+        string entityName,
+        IEnumerable<KeyValuePair<string, string>>? overrides = null,
+        string origin = "command line",
+        OptionCatalog? catalog = null)
+    {
+        catalog ??= OptionCatalog.ForClients;
+        if (!EntityName.TryParse(entityName, out EntityName entity))
+        {
+            throw new ConfigException($"'{entityName}' is no entity name: expected client.NAME, osd.NUMBER or mon.NAME");
+        }
+
+        string? fullPath = path is null ? null : System.IO.Path.GetFullPath(path);
+        string text = fullPath is null ? "" : ReadFile(fullPath);
+        return Parse(catalog, text, fullPath, entity, ConfigSources.FromEnvironment(catalog), overrides ?? [], origin);
+    }
+
+    internal static CairnConfig Parse(
+        OptionCatalog catalog,
+        string text,
+        string? path,
+        EntityName entity,
+        IEnumerable<KeyValuePair<string, string>> environment,
+        IEnumerable<KeyValuePair<string, string>> overrides,
+        string origin = "command line")
+    {
+        ConfigSources sources = new(catalog, path, entity);
+        IReadOnlyList<IniLine> lines = IniParser.Parse(text, path ?? "configuration");
+        sources.AddFile(lines);
+        sources.Add(environment, "environment");
+        sources.Add(overrides, origin);
+        IReadOnlyList<MonitorMember> members = catalog.Find("mon_addr") is null ? [] : sources.Members(lines);
+        return new CairnConfig(catalog, path, entity, members, sources.Values, sources.Origins)
+        {
+            Osds =
+            [
+                .. lines.Select(static l => l.Section).Where(static s => s.StartsWith("osd.", StringComparison.Ordinal))
+                    .Distinct().Select(EntityName.Parse),
+            ],
+        };
+    }
+
+    /// <summary>Returns a copy with the monitors' central options, which override all others.</summary>
+    /// <exception cref="ConfigException">An option is unknown or malformed.</exception>
+    public CairnConfig WithCentral(IEnumerable<KeyValuePair<string, string>> options)
+    {
+        ConfigSources sources = new(_catalog, Path, Entity, _values, _origins);
+        sources.Add(options, "monitors");
+        return new CairnConfig(_catalog, Path, Entity, InitialMembers, sources.Values, sources.Origins) { Osds = Osds };
+    }
+
+    /// <summary>Whether the option is set, rather than left at its default.</summary>
+    public bool IsSet(string name) => _values.ContainsKey(name);
+
+    /// <summary>
+    /// Where the value comes from: <c>FILE:LINE</c>, <c>environment</c>, <c>command line</c>, <c>monitors</c> or <c>default</c>.
+    /// </summary>
+    public string OriginOf(string name) => _origins.GetValueOrDefault(name, "default");
+
+    /// <summary>The value as text, with <c>$name</c> and its like expanded.</summary>
+    /// <exception cref="ConfigException">The option has no default and is not set.</exception>
+    public string GetText(string name)
+    {
+        ConfigOption option = _catalog.Find(name) ?? throw new ArgumentException($"no such option: {name}", nameof(name));
+        return _values.TryGetValue(option.Name, out string? value) ? value
+            : option.Default is { } text ? ConfigSources.Expand(text, Path, Entity)
+            : throw new ConfigException($"option '{option.Name}' is not set for {Entity}{(Path is null ? "" : $" in {Path}")}");
+    }
+
+    public long GetNumber(string name) => OptionValue.Number(GetText(name));
+
+    public int GetInt(string name) => checked((int)GetNumber(name));
+
+    public double GetRatio(string name) => OptionValue.Ratio(GetText(name));
+
+    public bool GetFlag(string name) => OptionValue.Flag(GetText(name));
+
+    public TimeSpan GetDuration(string name) => OptionValue.Duration(GetText(name));
+
+    public long GetBytes(string name) => OptionValue.Bytes(GetText(name));
+
+    public HostPort GetAddress(string name) => HostPort.Parse(GetText(name));
+
+    private static string ReadFile(string path)
+    {
+        try
+        {
+            return File.ReadAllText(path);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            throw new ConfigException($"can't read the configuration {path}: {e.Message}", e);
+        }
+    }
+}

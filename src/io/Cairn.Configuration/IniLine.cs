@@ -1,0 +1,4 @@
+namespace Cairn.Configuration;
+
+/// <summary>One <c>option = value</c> of the file.</summary>
+internal readonly record struct IniLine(string Section, string Name, string Value, int LineNumber);

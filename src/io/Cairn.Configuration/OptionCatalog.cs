@@ -1,0 +1,23 @@
+using System.Collections.Frozen;
+
+namespace Cairn.Configuration;
+
+/// <summary>The options that a program can validate and read. Daemons and the command line use <c>KnownOptions.Catalog</c>.</summary>
+/// <param name="foreignPrefixes">Prefixes of options that belong to other programs. They are accepted without validation.</param>
+public sealed partial class OptionCatalog(IEnumerable<ConfigOption> options, params string[] foreignPrefixes)
+{
+    private readonly FrozenDictionary<string, ConfigOption> _byName = options.ToFrozenDictionary(static o => o.Name);
+
+    /// <summary>The catalog of the client library, which shares its configuration file with the daemons but not their options.</summary>
+    public static OptionCatalog ForClients { get; } = new(
+        Common().Concat(Client()), "mon_", "osd_", "balancer_", "upmap_", "crush_", "cluster_network", "target_max_misplaced_ratio");
+
+    public IEnumerable<ConfigOption> All => _byName.Values.OrderBy(o => o.Name, StringComparer.Ordinal);
+
+    public ConfigOption? Find(string name) => _byName.GetValueOrDefault(Normalize(name));
+
+    /// <summary>As in Ceph, blanks, dashes and underscores in names are the same.</summary>
+    public static string Normalize(string name) => name.Trim().Replace(' ', '_').Replace('-', '_');
+
+    internal bool HasForeignPrefix(string name) => foreignPrefixes.Any(p => name.StartsWith(p, StringComparison.Ordinal));
+}

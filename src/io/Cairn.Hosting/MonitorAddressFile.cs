@@ -1,0 +1,43 @@
+using Cairn.Configuration;
+using Cairn.Maps.Monitors;
+
+namespace Cairn.Hosting;
+
+/// <summary>
+/// A file in an OSD's data directory with the monitors' last known addresses. All monitors may have been replaced since the configuration
+/// file was written, and a restarting OSD has to find the current ones.
+/// </summary>
+public static class MonitorAddressFile
+{
+    private const string Name = "mon_addrs";
+
+    public static void Write(string directory, MonitorMap monitors)
+    {
+        try
+        {
+            File.WriteAllLines(Path.Combine(directory, Name), monitors.Members.Select(static m => m.Address));
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            // The disk may be full. The configuration file's addresses may be enough.
+        }
+    }
+
+    /// <returns>None if there is no such file.</returns>
+    public static IReadOnlyList<HostPort> Read(string directory)
+    {
+        try
+        {
+            return
+            [
+                .. File.ReadAllLines(Path.Combine(directory, Name))
+                    .Select(static line => HostPort.TryParse(line, out HostPort address) ? address : default)
+                    .Where(static a => a != default),
+            ];
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            return [];
+        }
+    }
+}

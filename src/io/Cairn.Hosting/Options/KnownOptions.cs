@@ -1,0 +1,41 @@
+using System.Collections.Frozen;
+using Cairn.Configuration;
+
+namespace Cairn.Hosting.Options;
+
+/// <summary>
+/// Every option there is. Add yours to the file of its daemon: nothing else is needed to make it known, checked and documented.
+/// </summary>
+public static partial class KnownOptions
+{
+    /// <summary>The options that need a restart, such as a daemon's addresses and disks. All others take effect while it runs.</summary>
+    private static readonly FrozenSet<string> TakeRestart =
+    [
+        "fsid", "mon_host", "tls_dir", "ms_mode", "ms_local_sockets", "ms_connect_timeout", "ms_tcp_user_timeout", "ms_tcp_keepalive_idle",
+        "ms_max_connections", "ms_max_control_connections", "ms_send_queue_bytes",
+        "mon_data", "mon_addr", "mon_raft_addr", "mon_client_timeout", "mon_disk_timeout", "mon_data_avail_min", "mon_election_timeout",
+        "mon_debug_rules_max",
+        "osd_data", "osd_store_size", "osd_store_block", "osd_store_separate_files", "osd_memory_target", "osd_addr", "osd_admin_addr",
+        "crush_location", "osd_heartbeat_interval", "osd_heartbeat_grace", "osd_op_num_shards", "osd_disk_timeout", "cluster_network",
+        "osd_store_db", "osd_io_uring",
+    ];
+
+    /// <summary>Which cluster a daemon belongs to, how it is reached, and where its keys and its data are.</summary>
+    private static readonly FrozenSet<string> Local =
+    [
+        "fsid", "tls_dir", "ms_mode", "osd_data", "osd_store_block", "osd_store_db", "osd_store_separate_files",
+        "osd_addr", "osd_admin_addr", "ms_max_connections", "ms_max_control_connections", "ms_connect_timeout",
+    ];
+
+    public static OptionCatalog Catalog { get; } = new(OptionCatalog.Common().Concat(Monitor()).Concat(Osd()).Concat(OptionCatalog.Client())
+        .Select(static o => o with { TakesRestart = TakeRestart.Contains(o.Name), IsLocal = Local.Contains(o.Name) }));
+
+    public static IEnumerable<ConfigOption> All => Catalog.All;
+
+    public static ConfigOption? Find(string name) => Catalog.Find(name);
+
+    /// <summary>Loads a configuration and validates it against all options, including those of the daemons.</summary>
+    /// <inheritdoc cref="CairnConfig.Load"/>
+    public static CairnConfig LoadConfig(string? path, string entityName, IEnumerable<KeyValuePair<string, string>>? overrides = null) =>
+        CairnConfig.Load(path, entityName, overrides, catalog: Catalog);
+}
