@@ -1,31 +1,42 @@
-# Shared by the scripts of this folder; sourced, not run.
+# Functions shared by the scripts in this directory. Source this file.
 
 ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 BIN=$ROOT/artifacts/bin
+# The names of the links to the multi-call executable.
+DAEMONS=(cairn-mon cairn-osd cairn-nbd)
 
 export DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_NOLOGO=1 DOTNET_SKIP_FIRST_TIME_EXPERIENCE=1
 # MSBuild nodes that outlive a script keep its output pipe open, and CI waiting.
 export MSBUILDDISABLENODEREUSE=1
+# Scripts build with exactly the packages in the lock files. After changing packages, update those with 'dotnet restore'.
+export RestoreLockedMode=true
 
 fail() {
     echo "$(basename "$0"): $*" >&2
     exit 1
 }
 
-# install_packages PACKAGE...: Debian's.
+# install_packages PACKAGE...: installs Debian packages.
 install_packages() {
-    command -v apt-get >/dev/null || fail "there is no apt-get to install $* with"
-    local sudo=()
+    command -v apt-get >/dev/null || fail "cannot install $*: apt-get is not available"
+    local sudo=() install=(env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@")
     [ "$(id -u)" = 0 ] || sudo=(sudo)
     echo "installing $*"
-    { "${sudo[@]}" apt-get install -y -qq "$@" || { "${sudo[@]}" apt-get update -qq && "${sudo[@]}" apt-get install -y -qq "$@"; }; } >/dev/null ||
-        fail "could not install $*"
+    { "${sudo[@]}" "${install[@]}" 2>/dev/null || { "${sudo[@]}" apt-get update -qq && "${sudo[@]}" "${install[@]}"; }; } >/dev/null ||
+        fail "cannot install $*"
 }
 
-# need COMMAND PACKAGE: installs the Debian package unless the command is there.
-need() { command -v "$1" >/dev/null || install_packages "$2"; }
+# need COMMAND PACKAGE [COMMAND PACKAGE]...: installs the Debian packages of the commands that are missing.
+need() {
+    local missing=()
+    while [ $# -gt 0 ]; do
+        command -v "$1" >/dev/null || missing+=("$2")
+        shift 2
+    done
+    [ ${#missing[@]} = 0 ] || install_packages "${missing[@]}"
+}
 
-# Checks metrics and alerts. Debian's package would also leave a server running here: only the tool is taken out of it.
+# promtool checks metrics and alerts. Installing Debian's package would start a server, so only the tool is extracted.
 need_promtool() {
     command -v promtool >/dev/null && return
     local tools=$ROOT/artifacts/tools work sudo=()
@@ -39,25 +50,30 @@ need_promtool() {
             apt-get download -qq prometheus || { "${sudo[@]}" apt-get update -qq && apt-get download -qq prometheus; }
             dpkg-deb --fsys-tarfile prometheus_*.deb | tar -x ./usr/bin/promtool
             mv usr/bin/promtool "$tools"
-        ) >/dev/null 2>&1 || { rm -rf "$work"; fail "could not fetch promtool"; }
+        ) >/dev/null 2>&1 || { rm -rf "$work"; fail "cannot fetch promtool"; }
         rm -rf "$work"
     fi
     export PATH=$PATH:$tools
 }
 
-# What links machine code: gcc (or clang), its libraries, and objcopy.
+# Linking a native executable requires gcc (or clang), the C library's development files and objcopy.
 need_linker() {
     local compiler
     for compiler in clang gcc; do
-        if command -v objcopy >/dev/null && echo 'int main(void) { return 0; }' | "$compiler" -x c - -lm -o /dev/null 2>/dev/null; then return; fi
+        command -v objcopy >/dev/null || break
+        if echo 'int main(void) { return 0; }' | "$compiler" -x c - -lm -o /dev/null 2>/dev/null; then return; fi
     done
     install_packages gcc libc6-dev binutils
 }
 
-# A script builds with exactly the packages that the lock files name. After a change of packages, 'dotnet restore' writes them anew.
-export RestoreLockedMode=true
-
 need_dotnet() {
-    command -v dotnet >/dev/null || fail "the .NET SDK 10 is missing: see https://dotnet.microsoft.com/download"
-    dotnet --version >/dev/null 2>&1 || fail "no .NET SDK that global.json accepts: $(dotnet --list-sdks | tr '\n' ';')"
+    command -v dotnet >/dev/null || fail "the .NET 10 SDK is not installed: see https://dotnet.microsoft.com/download"
+    dotnet --version >/dev/null 2>&1 || fail "no installed .NET SDK matches global.json: $(dotnet --list-sdks | tr '\n' ';')"
+}
+
+# msbuild PROJECT [ARGUMENT]...: restores and builds the Release configuration.
+msbuild() {
+    # The compilers run too briefly to gain from profile-guided optimization, or from a background garbage collector.
+    DOTNET_TieredPGO=0 DOTNET_gcConcurrent=0 DOTNET_GCgen0size=4000000 \
+        dotnet msbuild -restore -p:Configuration=Release -m -v:quiet -nologo -tl:off "$@"
 }

@@ -1,7 +1,6 @@
 namespace Cairn.Architecture.Tests;
 
 /// <summary>Who may know whom. What a project may reference is what its arrows reach; nothing points back.</summary>
-/// <remarks>The programs' assemblies are named as their executables, the projects as their folders.</remarks>
 internal static class Arrows
 {
     public static readonly SortedDictionary<string, string[]> Direct = new(StringComparer.Ordinal)
@@ -26,6 +25,7 @@ internal static class Arrows
         ["Cairn.Volumes"] = ["Cairn.Client"],
         ["Cairn.Nbd"] = ["Cairn.Volumes", "Cairn.Daemons"],
         ["Cairn.Cli"] = ["Cairn.Client", "Cairn.Volumes", "Cairn.Hosting", "Cairn.Monitor.State"],
+        ["Cairn.App"] = ["Cairn.Cli", "Cairn.Monitor", "Cairn.Nbd", "Cairn.Osd"],
     };
 
     /// <summary>The pure projects: all of <c>src/core</c>.</summary>
@@ -45,12 +45,5 @@ internal static class Arrows
         return reached;
     }
 
-    public static string AssemblyOf(string project) => project switch
-    {
-        "Cairn.Osd" => "cairn-osd",
-        "Cairn.Monitor" => "cairn-mon",
-        "Cairn.Cli" => "cairn",
-        "Cairn.Nbd" => "cairn-nbd",
-        _ => project,
-    };
+    public static string AssemblyOf(string project) => project == "Cairn.App" ? "cairn" : project;
 }

@@ -7,7 +7,6 @@ namespace Cairn.Architecture.Tests;
 /// <summary>docs/linked.md names what the lock files say is linked into the programs, and nothing else.</summary>
 public sealed partial class LinkedTests
 {
-    private static readonly string[] Programs = ["client/Cairn.Cli", "daemons/Cairn.Nbd", "daemons/Cairn.Monitor", "daemons/Cairn.Osd"];
     private static readonly string[] BuildTools = ["Microsoft.DotNet.ILCompiler", "Microsoft.NET.ILLink.Tasks"];
 
     private static string Page => File.ReadAllText(Path.Combine(ProjectFile.Root, "docs/linked.md"));
@@ -30,9 +29,9 @@ public sealed partial class LinkedTests
         Page,
         StringComparison.Ordinal);
 
-    private static IEnumerable<(string Name, string Version)> Locked() => Programs
-        .Select(static p => JsonElement.Parse(File.ReadAllText(Path.Combine(ProjectFile.Root, "src", p, "packages.lock.json"))))
-        .SelectMany(static file => file.GetProperty("dependencies").GetProperty("net10.0").EnumerateObject())
+    private static IEnumerable<(string Name, string Version)> Locked() => JsonElement
+        .Parse(File.ReadAllText(Path.Combine(ProjectFile.Root, "src/app/Cairn.App/packages.lock.json")))
+        .GetProperty("dependencies").GetProperty("net10.0").EnumerateObject()
         .Where(static p => p.Value.GetProperty("type").GetString() != "Project")
         .Select(static p => (p.Name, p.Value.GetProperty("resolved").GetString()!))
         .Distinct();

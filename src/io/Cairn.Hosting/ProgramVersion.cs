@@ -10,7 +10,7 @@ public static class ProgramVersion
 
     /// <summary>"0.1.0+75f2b43": the version, and the commit where the build knew it.</summary>
     public static string Text { get; } = Shorten(
-        typeof(ProgramVersion).Assembly.GetCustomAttribute<AssemblyInformationalVersionAttribute>()?.InformationalVersion ?? "");
+        Assembly.GetEntryAssembly()?.GetCustomAttribute<AssemblyInformationalVersionAttribute>()?.InformationalVersion ?? "");
 
     /// <summary>"0.1.0+75f2b43 (.NET 10.0.16)". The programs contain their .NET, so a host's updates do not reach it.</summary>
     public static string WithRuntime => $"{Text} ({RuntimeInformation.FrameworkDescription})";

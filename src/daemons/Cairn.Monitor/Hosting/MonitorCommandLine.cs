@@ -43,6 +43,7 @@ internal static class MonitorCommandLine
 
         run.SetAction(Run);
         root.SetAction(Run);
+        root.HelpName = "cairn-mon";
         return root;
 
         Task<int> Run(ParseResult parsed, CancellationToken cancellationToken) =>

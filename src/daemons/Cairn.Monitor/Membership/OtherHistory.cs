@@ -1,4 +1,5 @@
 using Cairn.Daemons;
+using Cairn.Linux;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.Feeds;
@@ -50,7 +51,7 @@ internal sealed class OtherHistory(
         {
             string old = MonitorDirectory.BeginAnew(settings.DataDirectory, settings.Fsid, settings.Name, time.GetUtcNow());
             MonitorLog.BeginsAnew(logger, leader.Name, old);
-            StartOver.Now();
+            CurrentProcess.Reexecute();
             throw new IOException("the program could not be started anew");
         }
 

@@ -100,6 +100,7 @@ internal static class NbdCommandLine
                 return 1;
             }
         });
+        root.HelpName = "cairn-nbd";
         return root;
     }
 

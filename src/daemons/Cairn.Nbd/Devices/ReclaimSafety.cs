@@ -21,9 +21,7 @@ internal static class ReclaimSafety
     {
         if (Libc.prctl(GetFlusher, 0, 0, 0, 0) == 0 && Libc.prctl(SetFlusher, 1, 0, 0, 0) == 0)
         {
-            string[] arguments = File.ReadAllText("/proc/self/cmdline").Split('\0');
-            arguments[^1] = null!; // The empty string after the last argument becomes the null that ends the list.
-            _ = Libc.execv(Environment.ProcessPath!, arguments);
+            CurrentProcess.Reexecute();
         }
 
         bool isSafe = Libc.prctl(GetFlusher, 0, 0, 0, 0) == 1 && Libc.mlockall(LockAllAsUsed) == 0;

@@ -35,6 +35,7 @@ internal static class OsdCommandLine
         root.Subcommands.Add(DiskCommands.Zap(ConfOption, GuardAsync));
         root.Subcommands.Add(StoreCommands.Create(
             [IdOption, ConfOption, SetOption], parsed => LoadConfig(parsed).GetText("osd_data"), GuardAsync));
+        root.HelpName = "cairn-osd";
         return root;
     }
 

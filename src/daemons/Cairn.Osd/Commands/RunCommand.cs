@@ -2,6 +2,7 @@ using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Daemons;
 using Cairn.Hosting;
+using Cairn.Linux;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.DataPlane;
 using Cairn.Osd.Admin;
@@ -99,7 +100,7 @@ internal static class RunCommand
         {
             early.CreateLogger("Cairn.Osd").StartsOver(await daemon.Outdated);
             crashes.Dispose();
-            StartOver.Now();
+            CurrentProcess.Reexecute();
         }
 
         if (ended != serving)

@@ -1,0 +1,36 @@
+using System.Runtime.CompilerServices;
+using Cairn.Linux;
+
+namespace Cairn.App;
+
+/// <summary>
+/// Garbage collector settings that differ from those compiled into the executable. The runtime reads them only at startup, so a daemon
+/// puts them into its environment and re-executes itself. Variables that the administrator has set are kept. Numbers are hexadecimal.
+/// </summary>
+internal static class GcSettings
+{
+    /// <summary>Clients wait during a collection, so survivors are promoted in small steps. See docs/experiments/035.</summary>
+    public static void ApplyForOsd() => Apply(("DOTNET_GCgen0MaxBudget", "800000"), ("DOTNET_GCgen1MaxBudget", "100000"));
+
+    /// <summary>
+    /// The heap is rarely collected, so a background thread would only cost memory. With thousands of OSDs the PG statistics take
+    /// 300 MiB, and by default the heap would grow to three times that.
+    /// </summary>
+    public static void ApplyForMonitor() => Apply(("DOTNET_gcConcurrent", "0"), ("DOTNET_GCConserveMemory", "6"));
+
+    private static void Apply(params (string Name, string Value)[] settings)
+    {
+        // The managed build is for development, where starting the runtime twice costs more than the settings gain.
+        if (RuntimeFeature.IsDynamicCodeSupported || settings.All(static s => Environment.GetEnvironmentVariable(s.Name) is not null))
+        {
+            return;
+        }
+
+        if (settings.All(static s => Libc.setenv(s.Name, s.Value, overwrite: 0) == 0))
+        {
+            CurrentProcess.Reexecute();
+        }
+
+        Console.Error.WriteLine("warning: cannot re-execute the daemon; it runs with the default garbage collector settings");
+    }
+}
