@@ -35,7 +35,7 @@ public sealed class DataPlaneEndpointTests : IDisposable
             _cluster.Options(EntityName.Osd(3)) with { MayAsk = entity => !clients.Of(entity).MayNothing(maps.Newest) },
             new IPEndPoint(IPAddress.Loopback, 0),
             _ => endpoint,
-            _ => new ReceiveBudget(1 << 20, 100),
+            _ => new ReceiveBudget(1 << 20, 100, TimeProvider.System),
             NullLogger.Instance);
         RecordingHandler client = new();
         DataConnection connection = await new DataConnector(_cluster.Options(EntityName.Client("new")))

@@ -29,7 +29,7 @@ public sealed class StoreSpaceTests
                 FullRatio = 0.95,
                 BackfillfullRatio = 0.90,
             }]);
-        StoreSpace space = new(store, maps, NullLogger.Instance);
+        StoreSpace space = new(store, maps, TimeProvider.System, NullLogger.Instance);
         List<StoreRoom> seen = [];
         for (int i = 0; i < 10; i++)
         {

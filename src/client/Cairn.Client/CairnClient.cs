@@ -56,6 +56,8 @@ public sealed partial class CairnClient : IMonitorCommands, IAsyncDisposable, ID
     /// <summary>Who this client is. Its certificate is renewed as long as the client is connected.</summary>
     internal EntityIdentity Identity => _identity;
 
+    internal TimeProvider Time => _identity.Time;
+
     /// <summary>The newest map received, or null before the first one.</summary>
     internal OsdMap? NewestMap => _objecter.Map;
 
@@ -190,11 +192,11 @@ public sealed partial class CairnClient : IMonitorCommands, IAsyncDisposable, ID
         TimeSpan limit = Config.GetDuration("client_mount_timeout");
         using CancellationTokenSource giveUp = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         Task<OsdMap> first = WaitForMapAsync(new Epoch(1), giveUp.Token);
-        Stopwatch waited = Stopwatch.StartNew();
+        long started = Time.GetTimestamp();
         // Wait in short steps, to notice at once if the subscription is refused.
-        while (!first.IsCompleted && Monitors.Fault is null && waited.Elapsed < limit)
+        while (!first.IsCompleted && Monitors.Fault is null && Time.GetElapsedTime(started) < limit)
         {
-            await Task.WhenAny(first, Task.Delay(50, cancellationToken)).ConfigureAwait(false);
+            await Task.WhenAny(first, Task.Delay(TimeSpan.FromMilliseconds(50), Time, cancellationToken)).ConfigureAwait(false);
         }
 
         if (!first.IsCompleted)

@@ -68,6 +68,8 @@ public sealed record CairnClientOptions
     /// <summary>A configuration that is already loaded. Cairn's own programs use this.</summary>
     internal CairnConfig? Config { get; init; }
 
+    internal TimeProvider Time { get; init; } = TimeProvider.System;
+
     /// <summary>Options from a configuration file.</summary>
     /// <param name="configFile">Such as <c>/etc/cairn/cairn.conf</c>.</param>
     /// <param name="entity">Who the program is, such as <c>client.web</c>.</param>
@@ -104,8 +106,8 @@ public sealed record CairnClientOptions
         {
             return (Certificate, Authority) switch
             {
-                ({ } certificate, { } authority) => EntityIdentity.Of(config.Entity, certificate, authority),
-                (null, null) => EntityIdentity.Load(config.TlsDirectory, config.Entity),
+                ({ } certificate, { } authority) => EntityIdentity.Of(config.Entity, certificate, authority, Time),
+                (null, null) => EntityIdentity.Load(config.TlsDirectory, config.Entity, time: Time),
                 _ => throw new IdentityException($"{nameof(Certificate)} and {nameof(Authority)} belong together: one of them is not set"),
             };
         }

@@ -39,6 +39,8 @@ public sealed partial class PoolContext
         _describe = op => Describe(op.Object!.Name);
     }
 
+    internal TimeProvider Time => _objecter.Time;
+
     internal long PoolId { get; }
 
     /// <summary>Its name when it was opened.</summary>

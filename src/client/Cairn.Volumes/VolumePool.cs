@@ -68,7 +68,7 @@ public sealed class VolumePool
     internal static async Task<VolumePool> OpenAsync(CairnClient client, string pool, string place, CancellationToken cancellationToken)
     {
         PoolContext context = await client.OpenPoolAsync(pool, cancellationToken).ConfigureAwait(false);
-        return new VolumePool(context, new VolumeCluster(client, context, place), TimeProvider.System);
+        return new VolumePool(context, new VolumeCluster(client, context, place), client.Time);
     }
 
     /// <summary>Makes a volume. It takes no space until something is written.</summary>

@@ -1,5 +1,6 @@
 using System.Globalization;
 using Cairn.Client;
+using Cairn.Messaging;
 using Cairn.Volumes.Directory;
 using Cairn.Volumes.Format;
 using Cairn.Volumes.Snapshots;
@@ -173,8 +174,7 @@ public sealed partial class VolumeSnapshots
     /// </summary>
     private async Task WhenAllKnowAsync(StoredVolume volume, CancellationToken cancellationToken)
     {
-        using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        limit.CancelAfter(s_answerMax);
+        using TimeoutSource limit = new(s_answerMax, _pool.Time, cancellationToken);
         try
         {
             await _pool.DataOf(volume).FindObjectsAsync([], limit.Token).ConfigureAwait(false);

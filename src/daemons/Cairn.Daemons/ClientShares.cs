@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using System.Diagnostics;
 using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Hosting.Listening;
@@ -37,12 +36,16 @@ public sealed class ClientShares
     private readonly Places<HttpContext> _calls;
     private readonly Places<HttpContext> _streams;
     private readonly RequestSizes _sizes;
-    private readonly Strangers _strangers = new();
+    private readonly TimeProvider _time;
+    private readonly Strangers _strangers;
     private readonly ConcurrentDictionary<Credential, SemaphoreSlim> _costly = [];
 
     /// <summary>Makes the shares that the configuration and the process's limit of open files allow.</summary>
-    public ClientShares(CairnConfig config)
+    public ClientShares(CairnConfig config, TimeProvider time)
     {
+        _time = time;
+        _strangers = new(time);
+        KeptOut = new(time);
         int connections = Math.Min(config.GetInt("ms_max_control_connections"), OpenFiles.Max / 8);
         Connections = new(connections, "gRPC connections", c => MayAsk(c), KeptOut);
         _calls = new(CallsMax, "gRPC calls", c => MayAsk(c), KeptOut);
@@ -51,7 +54,7 @@ public sealed class ClientShares
     }
 
     /// <summary>The reasons why clients were recently turned away, on this port and on the daemon's others.</summary>
-    public KeptOut KeptOut { get; } = new(TimeProvider.System);
+    public KeptOut KeptOut { get; }
 
     /// <summary>Whether a peer has any rights here.</summary>
     public Func<Credential, bool> MayAsk { get; set; } = static _ => true;
@@ -112,7 +115,7 @@ public sealed class ClientShares
 
             if (IsPaced && _calls.CountOf(client) - UnpacedCallsMax is > 0 and int beyond)
             {
-                await Task.Delay(beyond * Pace, CancellationToken.None);
+                await Task.Delay(beyond * Pace, _time, CancellationToken.None);
             }
 
             if (IsOneOf(Streams, call))
@@ -141,19 +144,19 @@ public sealed class ClientShares
     {
         SemaphoreSlim turn = _costly.GetOrAdd(client, static _ => new SemaphoreSlim(1));
         await turn.WaitAsync(call.RequestAborted);
-        long began = Stopwatch.GetTimestamp();
+        long began = _time.GetTimestamp();
         try
         {
             await serve(call);
         }
         finally
         {
-            _ = RestAsync(Stopwatch.GetElapsedTime(began) * RestFactor);
+            _ = RestAsync(_time.GetElapsedTime(began) * RestFactor);
         }
 
         async Task RestAsync(TimeSpan rest)
         {
-            await Task.Delay(rest < RestMax ? rest : RestMax);
+            await Task.Delay(rest < RestMax ? rest : RestMax, _time);
             turn.Release();
         }
     }

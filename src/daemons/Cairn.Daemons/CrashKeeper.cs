@@ -61,8 +61,8 @@ public sealed class CrashKeeper : IDisposable
     }
 
     /// <summary>Records a bug that ended a daemon before <see cref="Begin"/>, or left the block in which it was watched.</summary>
-    public static void Write(string folder, EntityName daemon, Exception bug) =>
-        Task.Run(() => new CrashKeeper(folder, daemon, TimeProvider.System).Write(bug)).Wait(PatienceAtEnd);
+    public static void Write(string folder, EntityName daemon, Exception bug, TimeProvider time) =>
+        Task.Run(() => new CrashKeeper(folder, daemon, time).Write(bug)).Wait(PatienceAtEnd);
 
     /// <summary>Records that the process is ending because of a bug.</summary>
     public void Write(Exception bug) => Try(() =>

@@ -34,7 +34,7 @@ public static class DaemonHost
         builder.WebHost.ConfigureKestrel(kestrel =>
             kestrel.ListenGrpc(new IPEndPoint(IPAddress.Parse(grpcAddress.Host), grpcAddress.Port), identity, shares, admitsStrangers));
         builder.Services.AddSingleton(shares);
-        AddLogging(builder.Logging);
+        AddLogging(builder.Logging, identity.Time);
         builder.Services.AddRouting();
         builder.Services.AddSingleton(guard);
         builder.Services.AddGrpc(grpc =>
@@ -52,13 +52,13 @@ public static class DaemonHost
     /// <summary>
     /// Creates a host that serves gRPC to local programs through a Unix socket. The file's permissions control access.
     /// </summary>
-    public static WebApplicationBuilder CreateLocalBuilder(string socketPath)
+    public static WebApplicationBuilder CreateLocalBuilder(string socketPath, TimeProvider time)
     {
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions { ApplicationName = "cairn" });
         builder.WebHost.UseKestrelCore();
         builder.WebHost.ConfigureKestrel(
             kestrel => kestrel.ListenUnixSocket(socketPath, static listen => listen.Protocols = HttpProtocols.Http2));
-        AddLogging(builder.Logging);
+        AddLogging(builder.Logging, time);
         builder.Services.AddRouting();
         builder.Services.AddGrpc();
         return builder;
@@ -86,14 +86,14 @@ public static class DaemonHost
     };
 
     /// <summary>Sets up logging to stderr, in the journal's format.</summary>
-    public static void AddLogging(ILoggingBuilder logging)
+    public static void AddLogging(ILoggingBuilder logging, TimeProvider time)
     {
         logging.SetMinimumLevel(LogLevel.Trace);
         logging.AddFilter(static level => level >= MinimumLevel);
         logging.AddFilter("Microsoft", LogLevel.Warning);
         logging.AddFilter("Grpc", LogLevel.Warning);
         logging.AddFilter("System", LogLevel.Warning);
-        logging.AddProvider(new RecentLines());
+        logging.AddProvider(new RecentLines(time));
         logging.AddSystemdConsole(static options => options.TimestampFormat = "yyyy-MM-ddTHH:mm:ss.fff ");
         // stdout is for what a person asked a program to print.
         logging.Services.Configure<ConsoleLoggerOptions>(static options => options.LogToStandardErrorThreshold = LogLevel.Trace);

@@ -39,7 +39,7 @@ public static class GrpcEndpoint
         kestrel.Listen(endPoint, listen =>
         {
             listen.Protocols = HttpProtocols.Http2;
-            PeerConnections connections = new(shares);
+            PeerConnections connections = new(shares, identity.Time);
             listen.Use(next => connection => connections.BeginAsync(connection, next));
             RemoteCertificateValidationCallback isOfCluster = identity.ValidatePeer(static _ => true);
             // The options are made for each connection, since the certificate may have been renewed.

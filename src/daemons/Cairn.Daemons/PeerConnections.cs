@@ -12,7 +12,7 @@ namespace Cairn.Daemons;
 /// briefly. When those are all taken, the host that has most loses its oldest, so that nobody can hold them all.
 /// </summary>
 /// <param name="shares">Null: clients have as many connections as Kestrel allows.</param>
-internal sealed class PeerConnections(ClientShares? shares)
+internal sealed class PeerConnections(ClientShares? shares, TimeProvider time)
 {
     /// <summary>With this many handshakes in progress, each new connection ends one that has taken too long.</summary>
     private static readonly int HandshakesMax = Math.Min(1024, OpenFiles.Max / 16);
@@ -24,7 +24,7 @@ internal sealed class PeerConnections(ClientShares? shares)
 
     private readonly Lock _gate = new();
     private readonly LinkedList<ConnectionContext> _strangers = new();
-    private readonly Handshakes _handshakes = new();
+    private readonly Handshakes _handshakes = new(time);
 
     /// <summary>Serves a connection from its first byte on, before TLS.</summary>
     public async Task BeginAsync(ConnectionContext connection, ConnectionDelegate serve)
@@ -68,7 +68,7 @@ internal sealed class PeerConnections(ClientShares? shares)
 
         try
         {
-            using CancellationTokenSource over = new(StrangerTime);
+            using CancellationTokenSource over = new(StrangerTime, time);
             await using CancellationTokenRegistration hangUp = over.Token.Register(connection.Abort);
             await serve(connection);
         }

@@ -5,7 +5,7 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Daemons;
 
 /// <summary>Keeps the last lines of this process's log for a crash report.</summary>
-internal sealed class RecentLines : ILoggerProvider, ILogger
+internal sealed class RecentLines(TimeProvider time) : ILoggerProvider, ILogger
 {
     private const int LinesMax = 50;
 
@@ -24,7 +24,7 @@ internal sealed class RecentLines : ILoggerProvider, ILogger
         LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter)
     {
         s_lines.Enqueue(string.Create(
-            CultureInfo.InvariantCulture, $"{DateTime.UtcNow:yyyy-MM-ddTHH:mm:ss.fff}Z {logLevel}: {formatter(state, exception)}"));
+            CultureInfo.InvariantCulture, $"{time.GetUtcNow():yyyy-MM-ddTHH:mm:ss.fff}Z {logLevel}: {formatter(state, exception)}"));
         while (s_lines.Count > LinesMax)
         {
             s_lines.TryDequeue(out _);

@@ -1,3 +1,4 @@
+using Cairn.Messaging;
 using Microsoft.AspNetCore.Http;
 
 namespace Cairn.Daemons;
@@ -6,7 +7,7 @@ namespace Cairn.Daemons;
 /// Serves the calls of peers without a certificate, who come to get one. They share nothing with clients, so neither can keep the others
 /// out. A connection has one call at a time, and <see cref="PeerConnections"/> keeps the connections few.
 /// </summary>
-internal sealed class Strangers
+internal sealed class Strangers(TimeProvider time)
 {
     /// <summary>A certificate, or a token with a key, fits several times.</summary>
     private const int RequestBytesMax = 16 << 10;
@@ -30,7 +31,7 @@ internal sealed class Strangers
             }
 
             // Connections that come and go must not push the next turn ever further away.
-            long now = Environment.TickCount64;
+            long now = time.GetMonotonicMs();
             waitMs = Math.Clamp(_nextAtMs - now, 0, PeerConnections.StrangersMax * PaceMs);
             _nextAtMs = now + waitMs + PaceMs;
         }
@@ -38,7 +39,7 @@ internal sealed class Strangers
         try
         {
             RequestSizes.Limit(call, RequestBytesMax);
-            await Task.Delay(TimeSpan.FromMilliseconds(waitMs), CancellationToken.None);
+            await Task.Delay(TimeSpan.FromMilliseconds(waitMs), time, CancellationToken.None);
             await (call.RequestAborted.IsCancellationRequested ? Task.CompletedTask : serve(call));
         }
         finally

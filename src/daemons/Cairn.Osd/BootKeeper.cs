@@ -69,7 +69,7 @@ internal sealed class BootKeeper(
 
         try
         {
-            using var patience = new CancellationTokenSource(StopPatience);
+            using var patience = new CancellationTokenSource(StopPatience, monitors.Time);
             var request = new OsdMarkMeDownRequest { Osd = options.Id.Value, UpFrom = maps.Newest.Osd(options.Id)?.UpFrom.Value ?? 0 };
             await monitors.CallAsync((client, call) => client.OsdMarkMeDownAsync(request, call), patience.Token);
             await _shownDown.Task.WaitAsync(patience.Token);
@@ -91,7 +91,7 @@ internal sealed class BootKeeper(
                 if (_bootedIn > Epoch.None && !await heartbeats.IsReachedAsync(cancellationToken))
                 {
                     logger.NotReached(clusterAddress is null ? $"{dataAddress}" : $"both {dataAddress} and {clusterAddress}");
-                    await Task.Delay(RetryDelay, cancellationToken);
+                    await Task.Delay(RetryDelay, monitors.Time, cancellationToken);
                     continue;
                 }
 
@@ -106,12 +106,12 @@ internal sealed class BootKeeper(
                 }
                 catch (MonitorException e)
                 {
-                    if (_refused.IsDue())
+                    if (_refused.IsDue(monitors.Time))
                     {
                         logger.BootRefused(e.Message);
                     }
 
-                    await Task.Delay(RetryDelay, cancellationToken);
+                    await Task.Delay(RetryDelay, monitors.Time, cancellationToken);
                 }
             }
         }

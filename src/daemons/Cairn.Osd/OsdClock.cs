@@ -8,6 +8,8 @@ internal sealed class OsdClock(TimeProvider time)
 {
     private readonly long _start = time.GetTimestamp();
 
+    public TimeProvider Time => time;
+
     public long MonotonicMs => (long)time.GetElapsedTime(_start).TotalMilliseconds;
 
     public long MonotonicUs => (long)time.GetElapsedTime(_start).TotalMicroseconds;

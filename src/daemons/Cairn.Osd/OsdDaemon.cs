@@ -56,7 +56,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
     private readonly StoredMap _mapStore;
     private readonly MapFollower _follower;
     private uint _monitorsNoted;
-    private readonly OsdClock _clock = new(TimeProvider.System);
+    private readonly OsdClock _clock;
     private readonly ShardSet _shards = new();
     private readonly ClientDirectory _clients = new();
     private readonly StatsBoard _board = new();
@@ -94,6 +94,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
         ILoggerFactory loggers)
     {
         _identity = identity;
+        _clock = new OsdClock(identity.Time);
         _keptOut = dataPlane.KeptOut;
         _lastWords = lastWords;
         _options = options;
@@ -108,6 +109,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
             options.AdminAddress.Host,
             () => MetricsEndpoint.AddressOf(_central.Options.Config, options.AdminAddress, MetricsPort + options.Id.Value),
             new Dictionary<string, Func<CancellationToken, Task<MetricsReply>>> { ["/metrics"] = _ => Task.FromResult(Measure()) },
+            Time,
             _logger);
         _traces = new TraceExport(options.Id, options.Fsid, _logger);
         _traces.SendTo(options.Traces.Endpoint);
@@ -124,19 +126,19 @@ internal sealed class OsdDaemon : IAsyncDisposable
         _heartbeats = new HeartbeatService(
             options.Id, overNetwork, monitors, _maps, _clock, options.HeartbeatInterval, options.HeartbeatGrace, routes, _logger);
         _follower = new MapFollower(
-            options.Id, _maps, _mapStore, _shards, _fetcher, OnMap, reason => _outdated.TrySetResult(reason), _logger);
+            options.Id, _maps, _mapStore, _shards, _fetcher, OnMap, reason => _outdated.TrySetResult(reason), Time, _logger);
         _reports = new MonitorReports(options.Id, monitors, _maps, _logger);
         _statsReporter = new OsdStatsReporter(
             options.Id, _board, _shards, monitors, _maps, _clock, DescribeOsd, () => _options.ReportInterval, TakeOptionsAsync, _logger);
         _board.StateChanged = _statsReporter.ReportSoon;
         var endpoint = new DataPlaneEndpoint(
             options.Id, _shards, _maps, _clients, _clock, new DialBack(overNetwork, _maps, routes), _follower.Want, _logger);
-        RequestBudget = new ReceiveBudget(options.RequestBytesMax, options.RequestsMax);
+        RequestBudget = new ReceiveBudget(options.RequestBytesMax, options.RequestsMax, Time);
         _listener = Listen(options.DataAddress, dataPlane, endpoint);
         _clusterListener = clusterAddress is { } back ? Listen(back, dataPlane, endpoint) : null;
         _boot = new BootKeeper(
             options, store.Identity.OsdUuid, store, monitors, _heartbeats, _listener.Address, _clusterListener?.Address, _logger);
-        _space = new StoreSpace(store, _maps, _logger);
+        _space = new StoreSpace(store, _maps, Time, _logger);
         _reservations = new Reservations(_shards, options.BackfillsMax);
         ShardServices services = _services = new ShardServices
         {
@@ -176,6 +178,8 @@ internal sealed class OsdDaemon : IAsyncDisposable
     public Task<string> Outdated => _outdated.Task;
 
     public OsdId Id => _options.Id;
+
+    public TimeProvider Time => _clock.Time;
 
     /// <summary>The configuration that is currently in force.</summary>
     public ConfigInForce Config => _central.Options;
@@ -237,7 +241,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
     public async Task StartAsync(HostPort adminAddress, CancellationToken cancellationToken)
     {
         _servesMetrics = GuardAsync(_metrics.RunAsync(_stopping.Token));
-        var loader = new PgLoader(_store, _fetcher, stopping => _statsReporter.ReportMapAsync(_storedMap, stopping), _logger);
+        var loader = new PgLoader(_store, _fetcher, stopping => _statsReporter.ReportMapAsync(_storedMap, stopping), Time, _logger);
         (IReadOnlyList<OsdMap> maps, IReadOnlyList<(PgId Pg, OsdMap Map)> stored) = await loader.FindAsync(_storedMap, cancellationToken);
         OsdMap newest = maps[^1];
         RequireKnown(newest);
@@ -339,7 +343,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
 
     private async Task TickAsync(CancellationToken stopping)
     {
-        using var timer = new PeriodicTimer(TimeSpan.FromSeconds(1));
+        using var timer = new PeriodicTimer(TimeSpan.FromSeconds(1), Time);
         while (await timer.WaitForNextTickAsync(stopping))
         {
             _shards.PostAll(TickWork.Everyone);
@@ -353,7 +357,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
     private async Task WatchDiskAsync(CancellationToken stopping)
     {
         var disk = new DiskWatch((int)Math.Ceiling(_options.DiskTimeout.TotalSeconds));
-        using var timer = new PeriodicTimer(TimeSpan.FromSeconds(1));
+        using var timer = new PeriodicTimer(TimeSpan.FromSeconds(1), Time);
         while (await timer.WaitForNextTickAsync(stopping))
         {
             _store.Kick(); // Transactions held back by a long loop iteration would otherwise seem to wait for the disk.

@@ -1,4 +1,5 @@
 using Cairn.Maps;
+using Cairn.Messaging;
 using Cairn.Osd.Maps;
 using Cairn.Pg.Inputs;
 using Cairn.Store;
@@ -7,7 +8,7 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Osd;
 
 /// <summary>Decides what this OSD's store still has room for: clients' writes, data from other copies, backfill.</summary>
-internal sealed class StoreSpace(IObjectStore store, RecentMaps maps, ILogger logger)
+internal sealed class StoreSpace(IObjectStore store, RecentMaps maps, TimeProvider time, ILogger logger)
 {
     /// <summary>
     /// This much is kept free in addition to what the full ratio keeps. Writes that are under way, here and at other primaries, began while
@@ -92,7 +93,7 @@ internal sealed class StoreSpace(IObjectStore store, RecentMaps maps, ILogger lo
     private void Settle()
     {
         long since = Interlocked.Read(ref _takenSinceMs);
-        long now = Environment.TickCount64;
+        long now = time.GetMonotonicMs();
         if (now - since >= SettledAfterMs && Interlocked.CompareExchange(ref _takenSinceMs, now, since) == since)
         {
             long lately = Interlocked.Exchange(ref _takenLately, 0);

@@ -1,5 +1,6 @@
 using Cairn.Common;
 using Cairn.Configuration;
+using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Security;
@@ -20,7 +21,7 @@ public static class LastWords
     public static Task SayAsync(IEnumerable<HostPort> monitors, EntityIdentity identity, string reason)
     {
         Task all = Task.WhenAll(monitors.Select(monitor => SayAsync(monitor, identity, reason)));
-        return all.WaitAsync(2 * Patience).ContinueWith(static _ => { }, TaskScheduler.Default);
+        return all.WaitAsync(2 * Patience, identity.Time).ContinueWith(static _ => { }, TaskScheduler.Default);
     }
 
     private static async Task SayAsync(HostPort monitor, EntityIdentity identity, string reason)
@@ -29,7 +30,8 @@ public static class LastWords
         try
         {
             await new MonitorService.MonitorServiceClient(channel)
-                .LeaveLastWordsAsync(new LastWordsRequest { Reason = reason }, deadline: DateTime.UtcNow + Patience).ConfigureAwait(false);
+                .LeaveLastWordsAsync(new LastWordsRequest { Reason = reason }, deadline: identity.Time.GetDeadline(Patience))
+                .ConfigureAwait(false);
         }
         catch (RpcException)
         {

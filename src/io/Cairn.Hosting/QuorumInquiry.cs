@@ -1,5 +1,6 @@
 using Cairn.Common;
 using Cairn.Configuration;
+using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Security;
@@ -31,7 +32,7 @@ public static class QuorumInquiry
         return new QuorumPresence([.. known.Select(k => asked.Concat(others).First(m => m.Address == k.Address) with { Name = k.Name })]);
 
         Task<MonitorPresence[]> AskAllAsync(IEnumerable<HostPort> all) =>
-            Task.WhenAll(all.Select(m => AskAsync(m, identity, patience, DateTime.UtcNow + patience, cancellationToken)));
+            Task.WhenAll(all.Select(m => AskAsync(m, identity, patience, identity.Time.GetDeadline(patience), cancellationToken)));
     }
 
     private static async Task<MonitorPresence> AskAsync(

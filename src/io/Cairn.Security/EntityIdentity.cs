@@ -25,13 +25,18 @@ public sealed class EntityIdentity : IDisposable
     private volatile Authorities _authorities;
     private volatile OsdMap? _map;
 
-    private EntityIdentity(Credential credential, X509Certificate2 certificate, Authorities authorities, IdentityFiles? files)
+    private EntityIdentity(
+        Credential credential, X509Certificate2 certificate, Authorities authorities, IdentityFiles? files, TimeProvider time)
     {
+        Time = time;
         Credential = credential;
         _proof = new Proof(certificate);
         _authorities = authorities;
         _files = files;
     }
+
+    /// <summary>The clock of the program that holds this identity. Its sessions and connections use it too.</summary>
+    public TimeProvider Time { get; }
 
     /// <summary>Raised when the certificate or the authorities have changed.</summary>
     public event Action? Changed;
@@ -59,44 +64,49 @@ public sealed class EntityIdentity : IDisposable
     public long AuthorityEndsUnixMs => new DateTimeOffset(_authorities.Current.NotAfter).ToUnixTimeMilliseconds();
 
     /// <summary>Whether the certificate has expired, and must be renewed before any peer accepts us.</summary>
-    public bool HasEnded => Certificate.NotAfter <= DateTime.Now;
+    public bool HasEnded => Certificate.NotAfter <= Time.GetUtcNow().LocalDateTime;
 
     /// <summary>Whether the certificate was issued by the current CA.</summary>
     public bool IsOfCurrentAuthority => Certificate.Issuer == _authorities.Current.Subject;
 
     /// <summary>Whether the certificate expires soon, or comes from a CA that is being retired.</summary>
-    public bool IsRenewalDue => !IsForOneCommand && (Certificate.NotAfter <= DateTime.Now + RenewalAhead || !IsOfCurrentAuthority);
+    public bool IsRenewalDue =>
+        !IsForOneCommand && (Certificate.NotAfter <= Time.GetUtcNow().LocalDateTime + RenewalAhead || !IsOfCurrentAuthority);
 
     private bool IsForOneCommand => Credential.Generation == uint.MaxValue;
 
     /// <summary>Loads ca.crt, NAME.crt and NAME.key. An expired certificate is accepted, since the monitors renew it.</summary>
     /// <param name="dataDirectory">Where a daemon keeps its renewed certificate. A client has none, and writes beside its key.</param>
     /// <exception cref="IdentityException">A file is missing or unreadable, or they do not belong together.</exception>
-    public static EntityIdentity Load(string tlsDirectory, EntityName name, string? dataDirectory = null)
+    public static EntityIdentity Load(string tlsDirectory, EntityName name, string? dataDirectory = null, TimeProvider? time = null)
     {
+        time ??= TimeProvider.System;
         IdentityFiles files = new(tlsDirectory, name, dataDirectory);
         (X509Certificate2 certificate, Authorities authorities) = files.Read();
-        return new EntityIdentity(Check(name, certificate, authorities, files.CertificatePath), certificate, authorities, files);
+        Credential credential = Check(name, certificate, authorities, files.CertificatePath, time);
+        return new EntityIdentity(credential, certificate, authorities, files, time);
     }
 
     /// <summary>Creates an identity from certificates in memory. The caller keeps ownership of them.</summary>
     /// <param name="certificate">With its private key.</param>
     /// <exception cref="IdentityException">They do not belong together, or are not the entity's.</exception>
-    public static EntityIdentity Of(EntityName name, X509Certificate2 certificate, X509Certificate2 authority)
+    public static EntityIdentity Of(EntityName name, X509Certificate2 certificate, X509Certificate2 authority, TimeProvider? time = null)
     {
+        time ??= TimeProvider.System;
         Authorities authorities = new(0, [new X509Certificate2(authority)]);
-        Credential credential = Check(name, certificate, authorities, $"the certificate of {name}");
-        return new EntityIdentity(credential, new X509Certificate2(certificate), authorities, null);
+        Credential credential = Check(name, certificate, authorities, $"the certificate of {name}", time);
+        return new EntityIdentity(credential, new X509Certificate2(certificate), authorities, null, time);
     }
 
     /// <summary>Checks that one of the authorities issued the certificate and that it is valid today, and reads its holder.</summary>
-    public static bool TryVerify(Authorities authorities, X509Certificate2 certificate, out Credential holder, out string error)
+    public static bool TryVerify(
+        Authorities authorities, X509Certificate2 certificate, out Credential holder, out string error, TimeProvider? time = null)
     {
         holder = default;
         if (!authorities.HaveIssued(certificate, atAnyTime: false, out error))
         {
             error = authorities.HaveIssued(certificate, atAnyTime: true, out string wrong)
-                ? DescribeTime(certificate, authorities)
+                ? DescribeTime(certificate, authorities, time ?? TimeProvider.System)
                 : $"the certificate is not one of this cluster's CA: {wrong}";
             return false;
         }
@@ -107,7 +117,7 @@ public sealed class EntityIdentity : IDisposable
 
     /// <summary>Checks that the cluster CA issued the certificate and that it is valid today, and reads its holder.</summary>
     public bool TryVerify(X509Certificate2 certificate, out Credential holder, out string error) =>
-        TryVerify(_authorities, certificate, out holder, out error);
+        TryVerify(_authorities, certificate, out holder, out error, Time);
 
     /// <summary>Learns from a map which CAs there are, and which daemons' certificates are revoked.</summary>
     public void Follow(OsdMap map)
@@ -129,7 +139,7 @@ public sealed class EntityIdentity : IDisposable
             authorities = _authorities.Merge(authorities);
             if (renewed is not null)
             {
-                if (!TryVerify(authorities, renewed, out Credential holder, out string error)
+                if (!TryVerify(authorities, renewed, out Credential holder, out string error, Time)
                     || holder != Credential || !PemFiles.HaveSameKey(renewed, Certificate))
                 {
                     throw new IdentityException($"the renewed certificate is of no use: {(error.Length > 0 ? error : "it is another's")}");
@@ -162,8 +172,8 @@ public sealed class EntityIdentity : IDisposable
     public void Dispose() => Certificate.Dispose();
 
     /// <param name="certificate">Given. It need not be of a CA that is trusted here.</param>
-    internal static EntityIdentity ForOneCommand(EntityName name, X509Certificate2 certificate, Authorities trusted) =>
-        new(new Credential(name, uint.MaxValue), certificate, trusted, null);
+    internal static EntityIdentity ForOneCommand(EntityName name, X509Certificate2 certificate, Authorities trusted, TimeProvider time) =>
+        new(new Credential(name, uint.MaxValue), certificate, trusted, null, time);
 
     /// <summary>Signs with the entity's key: ECDSA P-256 over SHA-256, 64 bytes.</summary>
     internal byte[] Sign(ReadOnlySpan<byte> data)
@@ -179,10 +189,11 @@ public sealed class EntityIdentity : IDisposable
     }
 
     /// <summary>Describes our certificate's period of validity, and the current time.</summary>
-    internal string DescribeTime() => DescribeTime(Certificate, _authorities);
+    internal string DescribeTime() => DescribeTime(Certificate, _authorities, Time);
 
     /// <param name="source">Names the certificate in messages.</param>
-    private static Credential Check(EntityName name, X509Certificate2 certificate, Authorities authorities, string source)
+    private static Credential Check(
+        EntityName name, X509Certificate2 certificate, Authorities authorities, string source, TimeProvider time)
     {
         using (ECDsa? key = certificate.GetECDsaPrivateKey())
         {
@@ -194,8 +205,8 @@ public sealed class EntityIdentity : IDisposable
             }
         }
 
-        DateTime now = DateTime.Now;
-        bool isUsable = TryVerify(authorities, certificate, out Credential holder, out string error)
+        DateTime now = time.GetUtcNow().LocalDateTime;
+        bool isUsable = TryVerify(authorities, certificate, out Credential holder, out string error, time)
             || (certificate.NotAfter <= now && now < authorities.Current.NotAfter
                 && authorities.HaveIssued(certificate, atAnyTime: true, out _) && Credential.TryRead(certificate, out holder));
         string advice = isUsable || authorities.HaveIssued(certificate, atAnyTime: true, out _) ? ""
@@ -206,10 +217,10 @@ public sealed class EntityIdentity : IDisposable
     }
 
     // The certificate was really issued in the past. If it starts in the future, our clock is behind or the issuer's was ahead.
-    private static string DescribeTime(X509Certificate2 certificate, Authorities authorities)
+    private static string DescribeTime(X509Certificate2 certificate, Authorities authorities, TimeProvider time)
     {
         X509Certificate2 authority = authorities.All.FirstOrDefault(a => a.Subject == certificate.Issuer) ?? authorities.Current;
-        DateTime now = DateTime.UtcNow;
+        DateTime now = time.GetUtcNow().UtcDateTime;
         DateTime from = new[] { certificate.NotBefore, authority.NotBefore }.Max().ToUniversalTime();
         DateTime to = new[] { certificate.NotAfter, authority.NotAfter }.Min().ToUniversalTime();
         string times = string.Create(

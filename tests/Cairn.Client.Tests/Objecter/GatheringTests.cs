@@ -6,7 +6,7 @@ namespace Cairn.Client.Tests.Objecter;
 public sealed class GatheringTests
 {
     private static readonly long Ms = Stopwatch.Frequency / 1000;
-    private readonly Gathering _gathering = new();
+    private readonly Gathering _gathering = new(Stopwatch.Frequency);
     private readonly Random _random = new(5);
     private long _now = 77 * Ms;
 

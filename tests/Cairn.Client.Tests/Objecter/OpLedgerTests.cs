@@ -14,7 +14,7 @@ public sealed class OpLedgerTests
         PendingOp first = Write(80);
         PendingOp second = Write(80);
         Assert.True(ledger.TryEnter(first));
-        IDisposable frame = first.Lend();
+        IDisposable frame = first.Lend(TimeProvider.System);
         ledger.GiveUp(first);
         Assert.False(ledger.TryEnter(second));
         Assert.Null(ledger.TryAdmitNext());

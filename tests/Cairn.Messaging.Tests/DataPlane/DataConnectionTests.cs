@@ -109,7 +109,7 @@ public class DataConnectionTests : IDisposable
         OsdOp append = new(new RequestId(1, 1), new PgId(1, 0), new ObjectId(1, "", "o"), new Epoch(1), [new AppendOp(Bytes(1))]);
 
         clock.Later = TimeSpan.FromMilliseconds(UnderWayMs); // For the OSD all comes so much later than it leaves.
-        foreach (FirstSending? firstSent in new FirstSending?[] { null, FirstSending.Now })
+        foreach (FirstSending? firstSent in new FirstSending?[] { null, FirstSending.Now(TimeProvider.System) })
         {
             connection.Send(new OsdOpFrame(append) { FirstSent = firstSent });
             uint ageMs = Assert.IsType<OsdOpFrame>((await server.NextAsync()).Frame).Op.AgeMs;
@@ -312,7 +312,7 @@ public class DataConnectionTests : IDisposable
     public async Task Requests_beyond_the_budget_wait_until_earlier_ones_are_released()
     {
         System.Collections.Concurrent.ConcurrentQueue<PooledBuffer> held = [];
-        ReceiveBudget budget = new(2 * 4096, 100);
+        ReceiveBudget budget = new(2 * 4096, 100, TimeProvider.System);
         RecordingHandler server = new((_, _, payload) => held.Enqueue(payload.Retain()));
         await using DataListener listener = new(
             _cluster.Options(Osd), new IPEndPoint(IPAddress.Loopback, 0), _ => server, _ => budget, NullLogger.Instance);
@@ -342,7 +342,7 @@ public class DataConnectionTests : IDisposable
     public async Task A_request_whose_client_left_while_it_waited_for_room_is_dropped(DataPlaneMode mode)
     {
         System.Collections.Concurrent.ConcurrentQueue<PooledBuffer> held = [];
-        ReceiveBudget budget = new(2 * 4096, 100);
+        ReceiveBudget budget = new(2 * 4096, 100, TimeProvider.System);
         RecordingHandler server = new((_, _, payload) => held.Enqueue(payload.Retain()));
         await using DataListener listener = new(
             _cluster.Options(Osd, mode), new IPEndPoint(IPAddress.Loopback, 0), _ => server, _ => budget, NullLogger.Instance);
@@ -374,7 +374,7 @@ public class DataConnectionTests : IDisposable
     public async Task Requests_count_with_the_answers_they_ask_for()
     {
         System.Collections.Concurrent.ConcurrentQueue<PooledBuffer> held = [];
-        ReceiveBudget budget = new(100 << 10, 100);
+        ReceiveBudget budget = new(100 << 10, 100, TimeProvider.System);
         RecordingHandler server = new((_, _, payload) => held.Enqueue(payload.Retain()));
         await using DataListener listener = new(
             _cluster.Options(Osd), new IPEndPoint(IPAddress.Loopback, 0), _ => server, _ => budget, NullLogger.Instance);
@@ -399,7 +399,7 @@ public class DataConnectionTests : IDisposable
     [Fact]
     public async Task Requests_count_with_their_keys()
     {
-        ReceiveBudget budget = new(1 << 20, 100);
+        ReceiveBudget budget = new(1 << 20, 100, TimeProvider.System);
         RecordingHandler server = new(static (_, _, payload) => payload.Retain());
         await using DataListener listener = new(
             _cluster.Options(Osd), new IPEndPoint(IPAddress.Loopback, 0), _ => server, _ => budget, NullLogger.Instance);
@@ -415,7 +415,7 @@ public class DataConnectionTests : IDisposable
     [Fact]
     public async Task A_frame_that_closes_its_connection_gives_its_part_of_the_budget_back()
     {
-        ReceiveBudget budget = new(4096, 100);
+        ReceiveBudget budget = new(4096, 100, TimeProvider.System);
         RecordingHandler server = new();
         await using DataListener listener = new(
             _cluster.Options(Osd), new IPEndPoint(IPAddress.Loopback, 0), _ => server, _ => budget, NullLogger.Instance);
@@ -441,7 +441,7 @@ public class DataConnectionTests : IDisposable
     [Fact]
     public async Task A_client_that_stops_within_a_frame_is_hung_up_on_when_others_wait()
     {
-        ReceiveBudget budget = new(1 << 20, 100);
+        ReceiveBudget budget = new(1 << 20, 100, TimeProvider.System);
         RecordingHandler server = new();
         await using DataListener listener = new(
             _cluster.Options(Osd), new IPEndPoint(IPAddress.Loopback, 0), _ => server, _ => budget, NullLogger.Instance);
@@ -470,7 +470,7 @@ public class DataConnectionTests : IDisposable
     [Fact]
     public async Task What_a_client_announces_and_does_not_send_keeps_no_others_out()
     {
-        ReceiveBudget budget = new(1 << 20, 100);
+        ReceiveBudget budget = new(1 << 20, 100, TimeProvider.System);
         RecordingHandler server = new();
         await using DataListener listener = new(
             _cluster.Options(Osd), new IPEndPoint(IPAddress.Loopback, 0), _ => server, _ => budget, NullLogger.Instance);
@@ -489,7 +489,7 @@ public class DataConnectionTests : IDisposable
     [InlineData(true, ObjectLimits.OperationBytesMax + 1)]
     public async Task The_payload_of_who_may_nothing_and_one_too_large_are_passed_over(bool mayAsk, int length)
     {
-        ReceiveBudget budget = new(1 << 20, 100);
+        ReceiveBudget budget = new(1 << 20, 100, TimeProvider.System);
         // It has a place for its refusal, and no room for its bytes.
         RecordingHandler server = new((_, frame, _) => Assert.True(frame is PingFrame || budget is { Count: 1, Bytes: 0 }));
         await using DataListener listener = new(

@@ -10,7 +10,7 @@ public sealed class ReceiveBudgetTests
     [Fact]
     public void Who_holds_on_to_all_it_gets_leaves_room_for_others()
     {
-        ReceiveBudget budget = new(900, 900);
+        ReceiveBudget budget = new(900, 900, TimeProvider.System);
         int[] held = [.. Enumerable.Range(0, 5).Select(_ => TakeAll(budget.NewShare()))];
         Assert.Equal([600, 200, 67, 22, 8], held);
     }
@@ -18,7 +18,7 @@ public sealed class ReceiveBudgetTests
     [Fact]
     public async Task Who_waits_for_its_own_keeps_nobody_else_waiting()
     {
-        ReceiveBudget budget = new(100, 10);
+        ReceiveBudget budget = new(100, 10, TimeProvider.System);
         ReceiveShare greedy = budget.NewShare();
         Assert.True(greedy.TryAcquire(60));
         using CancellationTokenSource gone = new();
@@ -34,7 +34,7 @@ public sealed class ReceiveBudgetTests
     [Fact]
     public async Task Who_waits_for_room_gets_it_in_turn()
     {
-        ReceiveBudget budget = new(100, 10);
+        ReceiveBudget budget = new(100, 10, TimeProvider.System);
         ReceiveShare first = budget.NewShare();
         Assert.True(first.TryAcquire(100));
         Assert.True(budget.NewShare().TryAcquire(100));
@@ -49,7 +49,7 @@ public sealed class ReceiveBudgetTests
     [Fact]
     public void What_a_client_announces_takes_no_room_from_others_before_it_came()
     {
-        ReceiveBudget budget = new(900, 900);
+        ReceiveBudget budget = new(900, 900, TimeProvider.System);
         ReceiveShare silent = budget.NewShare();
         Assert.True(silent.TryAcquire(600, awaited: 600));
         Assert.False(silent.TryAcquire(600, awaited: 600)); // It can't have more under way than it could hold.
@@ -62,7 +62,7 @@ public sealed class ReceiveBudgetTests
     [Fact]
     public void However_large_the_one_request_of_a_client_is_others_have_room()
     {
-        ReceiveBudget budget = new(900, 900);
+        ReceiveBudget budget = new(900, 900, TimeProvider.System);
         ReceiveShare giant = budget.NewShare();
         Assert.True(giant.TryAcquire(5000));
         Assert.Equal(200, TakeAll(budget.NewShare()));
@@ -74,7 +74,7 @@ public sealed class ReceiveBudgetTests
     [Fact]
     public void All_connections_of_an_entity_have_one_share()
     {
-        ReceiveBudget budget = new(900, 900);
+        ReceiveBudget budget = new(900, 900, TimeProvider.System);
         Assert.Same(budget.ShareOf(new(EntityName.Client("a"))), budget.ShareOf(new(EntityName.Client("a"))));
         Assert.NotSame(budget.ShareOf(new(EntityName.Client("a"))), budget.ShareOf(new(EntityName.Client("b"))));
         Assert.NotSame(budget.ShareOf(new(EntityName.Client("a"))), budget.ShareOf(new(EntityName.Client("a"), Generation: 1)));
@@ -86,7 +86,7 @@ public sealed class ReceiveBudgetTests
     [Fact]
     public void A_large_request_needs_no_more_than_half_of_the_budget()
     {
-        ReceiveShare share = new ReceiveBudget(100, 10).NewShare();
+        ReceiveShare share = new ReceiveBudget(100, 10, TimeProvider.System).NewShare();
         Assert.True(share.TryAcquire(50));
         Assert.True(share.TryAcquire(90));
         Assert.False(share.TryAcquire(1));

@@ -139,7 +139,8 @@ public sealed class AttachedDeviceTests : IAsyncLifetime
         await _world.Cluster.Objecter.DisposeAsync(); // Else the volume would wait for them.
     }
 
-    private DeviceHosting Host => new(_driver, new RequestBudget(1 << 20), new LocalWriters(), NullLogger.Instance, _stopping.Token);
+    private DeviceHosting Host => new(
+        _driver, new RequestBudget(1 << 20), new LocalWriters(), TimeProvider.System, NullLogger.Instance, _stopping.Token);
 
     private Export Export() => new(_world.Pool, _volume!);
 

@@ -220,7 +220,7 @@ public sealed class AttachedDevicesTests : IAsyncLifetime
     /// <param name="cluster">Null: it does not answer.</param>
     private AttachedDevices Start(IHostCluster? cluster)
     {
-        DeviceHosting host = new(_driver, new RequestBudget(1 << 20), _writers, NullLogger.Instance, _stopping.Token);
+        DeviceHosting host = new(_driver, new RequestBudget(1 << 20), _writers, TimeProvider.System, NullLogger.Instance, _stopping.Token);
         Task<IHostCluster> answer = cluster is null ? new TaskCompletionSource<IHostCluster>().Task : Task.FromResult(cluster);
         DeviceMarks ended = new(Path.Combine(_folder, "ended"));
         DeviceMarks lost = new(Path.Combine(_folder, "lost"));

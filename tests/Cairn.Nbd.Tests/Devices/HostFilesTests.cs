@@ -57,7 +57,8 @@ public sealed class HostFilesTests : IDisposable
     public async Task Where_no_udev_runs_the_path_is_made_here_and_replaces_one_that_was_left()
     {
         using FakeDriver driver = new();
-        DeviceHosting host = new(driver, new RequestBudget(1), new LocalWriters(), NullLogger.Instance, CancellationToken.None);
+        DeviceHosting host = new(
+            driver, new RequestBudget(1), new LocalWriters(), TimeProvider.System, NullLogger.Instance, CancellationToken.None);
         DeviceLinks links = new(host, _folder, Path.Combine(_folder, "no-udev"));
         Directory.CreateDirectory(Path.Combine(_folder, "vms"));
         File.CreateSymbolicLink(links.PathOf(Backend), "/dev/nbd3");

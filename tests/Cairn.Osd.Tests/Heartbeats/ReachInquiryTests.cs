@@ -20,6 +20,6 @@ public sealed class ReachInquiryTests
             inquiry.Add(answer);
         }
 
-        Assert.Equal(isReached, await inquiry.IsReachedAsync(TimeSpan.FromMilliseconds(1), CancellationToken.None));
+        Assert.Equal(isReached, await inquiry.IsReachedAsync(TimeSpan.FromMilliseconds(1), TimeProvider.System, CancellationToken.None));
     }
 }

@@ -18,7 +18,8 @@ public sealed class MapFollowerTests : IDisposable
     public void An_OSD_that_has_no_map_yet_may_be_told_of_one()
     {
         var follower = new MapFollower(
-            new OsdId(0), new RecentMaps(), null!, new ShardSet(), null!, static _ => { }, Assert.Fail, NullLogger.Instance);
+            new OsdId(0), new RecentMaps(), null!, new ShardSet(), null!, static _ => { }, Assert.Fail,
+            TimeProvider.System, NullLogger.Instance);
         follower.Want(new Epoch(5));
     }
 
@@ -35,7 +36,8 @@ public sealed class MapFollowerTests : IDisposable
         List<string> gaps = [];
         List<OsdMap> taken = [];
         var follower = new MapFollower(
-            new OsdId(0), history, new StoredMap(store), new ShardSet(), null!, view => taken.Add(view.Map), gaps.Add, NullLogger.Instance);
+            new OsdId(0), history, new StoredMap(store), new ShardSet(), null!, view => taken.Add(view.Map), gaps.Add,
+            TimeProvider.System, NullLogger.Instance);
 
         follower.OnMap(other.Succeeding(other));
         Assert.Empty(taken);

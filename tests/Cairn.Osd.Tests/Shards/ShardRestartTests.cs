@@ -36,7 +36,7 @@ public sealed class ShardRestartTests : IDisposable
     private readonly string _directory = Directory.CreateTempSubdirectory("cairn-osd-").FullName;
     private readonly TaskCompletionSource _bug = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    private readonly ReceiveBudget _requests = new(1 << 20, 100);
+    private readonly ReceiveBudget _requests = new(1 << 20, 100, TimeProvider.System);
 
     private int _shardCount = 1;
     private RecentMaps _maps = new();
@@ -339,7 +339,7 @@ public sealed class ShardRestartTests : IDisposable
         {
             Whoami = Here,
             Store = store,
-            Space = new StoreSpace(store, maps, NullLogger.Instance),
+            Space = new StoreSpace(store, maps, TimeProvider.System, NullLogger.Instance),
             PgOptions = new PgOptions(),
             Maps = maps,
             Peers = new PeerLinks(Here, null!, NullLogger.Instance), // Never told a map, so it connects to nobody.

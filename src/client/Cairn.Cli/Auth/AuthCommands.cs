@@ -35,7 +35,7 @@ internal static class AuthCommands
         return new Command("init", "Makes the CA of a new cluster.") { fsid, Folder }.Runs((cli, _) =>
         {
             string folder = FolderOf(cli);
-            ClusterCa.Create(folder, cli.Get(fsid), TimeProvider.System).Dispose();
+            ClusterCa.Create(folder, cli.Get(fsid), cli.Time).Dispose();
             cli.Show(new AuthView("ca", folder), output => output.WriteLine(
                 $"made {folder}/ca.crt and ca.key: who has ca.key can become anyone in this cluster"));
             return Task.CompletedTask;
@@ -47,7 +47,7 @@ internal static class AuthCommands
         {
             string folder = FolderOf(cli);
             using ClusterCa ca = ClusterCa.Open(folder);
-            ca.Renew(folder, TimeProvider.System);
+            ca.Renew(folder, cli.Time);
             cli.Show(
                 new AuthView("ca", folder),
                 output => output.WriteLine($"made {folder}/ca.crt anew: copy it to every host, and restart the daemons one by one"));

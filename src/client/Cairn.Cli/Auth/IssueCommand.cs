@@ -7,6 +7,7 @@ using Cairn.Common;
 using Cairn.Hosting.Certificates;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
+using Cairn.Messaging;
 using Cairn.Messaging.Wire;
 using Cairn.Security;
 using Grpc.Core;
@@ -65,7 +66,8 @@ internal sealed class IssueCommand
 
         if (!await TryIssueHereAsync(cli, folder, target, cancellationToken))
         {
-            await TokenCommands.RedeemAsync(await _order.InviteAsync(cli, TokenTime, cancellationToken), target, cancellationToken);
+            await TokenCommands.RedeemAsync(
+                await _order.InviteAsync(cli, TokenTime, cancellationToken), target, cli.Time, cancellationToken);
         }
 
         cli.Show(view, output => output.WriteLine($"issued {target}/{entity}.crt and {entity}.key"));
@@ -85,7 +87,8 @@ internal sealed class IssueCommand
         uint generation = Math.Max(GenerationIn(folder, entity), GenerationIn(target, entity));
         if (!cli.Get(_offline))
         {
-            await using Monitors monitors = new(cli.Config, null, ca.Impersonate(EntityName.Client("admin"), known, TimeProvider.System));
+            await using Monitors monitors = new(
+            cli.Config, cli.Time, null, ca.Impersonate(EntityName.Client("admin"), known, cli.Time));
             ProbeReply[] replies = await ProbeAsync(monitors, cancellationToken);
             if (replies.Any(static r => r is { HasLeader: true, Epoch: > 0 }))
             {
@@ -107,7 +110,7 @@ internal sealed class IssueCommand
             }
         }
 
-        ca.Issue(target, new Credential(entity, generation), TimeProvider.System, cli.Get(_order.Hosts) ?? []);
+        ca.Issue(target, new Credential(entity, generation), cli.Time, cli.Get(_order.Hosts) ?? []);
         return true;
     }
 
@@ -136,7 +139,7 @@ internal sealed class IssueCommand
     {
         List<ProbeReply> replies = [];
         bool isAnyDistrusted = false;
-        CallOptions options = new(deadline: DateTime.UtcNow + ProbePatience, cancellationToken: cancellationToken);
+        CallOptions options = new(deadline: monitors.Time.GetDeadline(ProbePatience), cancellationToken: cancellationToken);
         Task<ProbeReply>[] probes = [.. monitors.Each.Select(m => m.ProbeAsync(new ProbeRequest(), options).ResponseAsync)];
         await foreach (Task<ProbeReply> probe in Task.WhenEach(probes))
         {

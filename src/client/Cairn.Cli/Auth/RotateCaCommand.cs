@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Diagnostics;
 using System.Security.Cryptography.X509Certificates;
 using Cairn.Cli.Cluster;
 using Cairn.Cli.Osds;
@@ -9,6 +8,7 @@ using Cairn.Configuration;
 using Cairn.Hosting.Certificates;
 using Cairn.Hosting.Wire;
 using Cairn.Maps;
+using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Security;
@@ -59,7 +59,7 @@ internal static class RotateCaCommand
     {
         X509Certificate2 current = cli.Monitors.Identity.Authorities.Current;
         ClusterCa.Open(cli.Config.TlsDirectory, current).Dispose(); // The new key is to be where monitors read the old one.
-        using ClusterCa next = ClusterCa.CreateNext(cli.Config.TlsDirectory, cli.Config.Fsid, now.Version + 1, TimeProvider.System);
+        using ClusterCa next = ClusterCa.CreateNext(cli.Config.TlsDirectory, cli.Config.Fsid, now.Version + 1, cli.Time);
         return (
             new AuthorityList { Current = ByteString.CopyFrom(current.RawData), Next = ByteString.CopyFrom(next.Certificate.RawData) },
             $"Step 1 of 3. Copy {cli.Config.TlsDirectory}/ca.key to your backup, and to the other monitors that have the old one. "
@@ -112,13 +112,13 @@ internal static class RotateCaCommand
 
         using X509Certificate2 authority = X509CertificateLoader.LoadCertificate(issuer.Span);
         using ClusterCa ca = ClusterCa.Open(cli.Config.TlsDirectory, authority);
-        using EntityIdentity asNew = ca.Impersonate(EntityName.Client("admin"), trusted, TimeProvider.System);
+        using EntityIdentity asNew = ca.Impersonate(EntityName.Client("admin"), trusted, cli.Time);
         List<(EntityName Name, string Address)> waiting =
         [
             .. map.Monitors.Members.Select(static m => (EntityName.Monitor(m.Name), m.Address)),
             .. osds.Select(o => (EntityName.Osd(o.Value), map.Osd(o)!.AdminAddress)),
         ];
-        for (Stopwatch waited = Stopwatch.StartNew(); ; await Task.Delay(Pause, cancellationToken))
+        for (long started = cli.Time.GetTimestamp(); ; await Task.Delay(Pause, cli.Time, cancellationToken))
         {
             bool[] answers = await Task.WhenAll(waiting.Select(d => AnswersAsync(d.Name, d.Address, asNew, cancellationToken)));
             waiting = [.. waiting.Where((_, i) => !answers[i])];
@@ -127,7 +127,7 @@ internal static class RotateCaCommand
                 return;
             }
 
-            if (waited.Elapsed > Patience)
+            if (cli.Time.GetElapsedTime(started) > Patience)
             {
                 throw new CliException(
                     $"{string.Join(", ", waiting.Select(static d => d.Name))} {fault}, or can't be reached: see their logs, {Otherwise}");
@@ -139,7 +139,7 @@ internal static class RotateCaCommand
         EntityName daemon, string address, EntityIdentity asWhom, CancellationToken cancellationToken)
     {
         using GrpcChannel channel = GrpcChannels.Create(HostPort.Parse(address), asWhom, daemon.Type);
-        CallOptions options = new(deadline: DateTime.UtcNow + CallPatience, cancellationToken: cancellationToken);
+        CallOptions options = new(deadline: asWhom.Time.GetDeadline(CallPatience), cancellationToken: cancellationToken);
         try
         {
             if (daemon.IsOsd)

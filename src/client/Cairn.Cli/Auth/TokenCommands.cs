@@ -59,7 +59,7 @@ internal static class TokenCommands
                 throw new CliException($"{path} is of cluster {config.Fsid}, the token of {fsid}: name another file with --conf");
             }
 
-            await RedeemAsync(token, config.TlsDirectory, ct);
+            await RedeemAsync(token, config.TlsDirectory, cli.Time, ct);
             cli.Show(
                 new AuthView(config.Entity.ToString(), config.TlsDirectory),
                 output => output.WriteLine($"this host is {config.Entity} now: see {path} and {config.TlsDirectory}"));
@@ -67,7 +67,7 @@ internal static class TokenCommands
     }
 
     /// <summary>Uses a token, and writes the key, its certificate and ca.crt into the folder.</summary>
-    public static async Task RedeemAsync(Token token, string folder, CancellationToken cancellationToken)
+    public static async Task RedeemAsync(Token token, string folder, TimeProvider time, CancellationToken cancellationToken)
     {
         EntityName entity = EntityOf(token);
         Directory.CreateDirectory(folder);
@@ -84,7 +84,8 @@ internal static class TokenCommands
             PemFiles.Replace(pending, key.ExportPkcs8PrivateKeyPem(), isSecret: true);
         }
 
-        (X509Certificate2 certificate, Authorities authorities) = await CertificateDesk.RedeemAsync(token, key, cancellationToken);
+        (X509Certificate2 certificate, Authorities authorities) =
+            await CertificateDesk.RedeemAsync(token, key, time, cancellationToken);
         PemFiles.WriteAuthorities(folder, authorities);
         PemFiles.WriteIdentity(folder, entity, key, certificate);
         File.Delete(pending);

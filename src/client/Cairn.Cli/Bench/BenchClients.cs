@@ -15,7 +15,7 @@ internal sealed class BenchClients : IAsyncDisposable
     private BenchClients(Invocation cli)
     {
         _cli = cli;
-        _osds = new OsdAdmins(cli.Config);
+        _osds = new OsdAdmins(cli.Config, cli.Time);
     }
 
     public IReadOnlyList<PoolContext> Pools => _pools;
@@ -26,7 +26,7 @@ internal sealed class BenchClients : IAsyncDisposable
         for (int i = 0; i < count; i++)
         {
             CairnClient client = await cli.Quorum.WatchAsync(
-                CairnClient.ConnectAsync(new CairnClientOptions(cli.Config), cancellationToken));
+                CairnClient.ConnectAsync(cli.ClientOptions, cancellationToken));
             clients._clients.Add(client);
             clients._pools.Add(await client.OpenPoolAsync(pool, cancellationToken));
         }

@@ -226,7 +226,7 @@ internal static class BenchCommands
         }
         catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
         {
-            using var patience = new CancellationTokenSource(PatienceWhenInterrupted);
+            using var patience = new CancellationTokenSource(PatienceWhenInterrupted, cli.Time);
             try
             {
                 await work.SaveAsync(Math.Max(work.Objects, old), patience.Token);

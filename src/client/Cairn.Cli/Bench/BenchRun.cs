@@ -1,10 +1,9 @@
-using System.Diagnostics;
 using System.Globalization;
 
 namespace Cairn.Cli.Bench;
 
 /// <summary>Keeps a number of operations in flight for a time, and measures each. There is one loop for each operation in flight.</summary>
-internal sealed class BenchRun(BenchOptions options)
+internal sealed class BenchRun(BenchOptions options, TimeProvider time)
 {
     private const int SecondsMax = 3600;
 
@@ -43,24 +42,24 @@ internal sealed class BenchRun(BenchOptions options)
         if (options.WarmUp > TimeSpan.Zero)
         {
             workers = Start(() => Volatile.Read(ref end), operation, cancellationToken);
-            await Task.Delay(options.WarmUp, cancellationToken);
+            await Task.Delay(options.WarmUp, time, cancellationToken);
         }
 
         await (meter?.BeginAsync(cancellationToken) ?? Task.CompletedTask);
-        long started = Stopwatch.GetTimestamp();
+        long started = time.GetTimestamp();
         Volatile.Write(ref _started, started);
         Volatile.Write(ref _lastDone, started);
-        Volatile.Write(ref end, options.Duration > TimeSpan.Zero ? started + (long)(options.Duration.TotalSeconds * Stopwatch.Frequency)
+        Volatile.Write(ref end, options.Duration > TimeSpan.Zero ? started + (long)(options.Duration.TotalSeconds * time.TimestampFrequency)
             : long.MaxValue);
         _measuring.SetResult();
         await Task.WhenAll(workers.Length > 0 ? workers : Start(() => Volatile.Read(ref end), operation, cancellationToken));
-        TimeSpan took = Stopwatch.GetElapsedTime(started);
+        TimeSpan took = time.GetElapsedTime(started);
         IReadOnlyList<ProcessCost> costs = meter is null ? [] : await meter.EndAsync(Done, cancellationToken);
         return BenchReport.Of(work, options, took, Done, _latencies, costs, _doneByThread) with
         {
             Errors = Failed.Count,
             FirstError = FirstError,
-            LongestStallMs = Math.Round(1000.0 * _longestStallTicks / Stopwatch.Frequency, 2),
+            LongestStallMs = Math.Round(1000.0 * _longestStallTicks / time.TimestampFrequency, 2),
             OpsBySecond = _doneBySecond[..(int)Math.Min(took.TotalSeconds, SecondsMax)],
         };
     }
@@ -77,7 +76,7 @@ internal sealed class BenchRun(BenchOptions options)
         long done = 0;
         while (true)
         {
-            long began = Stopwatch.GetTimestamp();
+            long began = time.GetTimestamp();
             if (began >= end())
             {
                 break;
@@ -97,7 +96,7 @@ internal sealed class BenchRun(BenchOptions options)
                 if (isMeasured)
                 {
                     NoteDone();
-                    latencies.Add(Stopwatch.GetElapsedTime(began));
+                    latencies.Add(time.GetElapsedTime(began));
                     done++;
                 }
             }
@@ -116,10 +115,10 @@ internal sealed class BenchRun(BenchOptions options)
 
     private void NoteDone()
     {
-        long now = Stopwatch.GetTimestamp();
+        long now = time.GetTimestamp();
         long before = Interlocked.Exchange(ref _lastDone, now);
         Interlocked.Increment(ref _done);
-        long second = (now - Volatile.Read(ref _started)) / Stopwatch.Frequency;
+        long second = (now - Volatile.Read(ref _started)) / time.TimestampFrequency;
         if (second < SecondsMax)
         {
             Interlocked.Increment(ref _doneBySecond[second]);

@@ -34,7 +34,7 @@ internal sealed class BenchWork(IReadOnlyList<PoolContext> pools, BenchOptions o
             await FillAsync(new BenchPayload(~seed, options.Size), options.Objects, static number => number, cancellationToken);
         }
 
-        BenchRun run = _writing = new(options);
+        BenchRun run = _writing = new(options, pools[0].Time);
         byte[][] buffers = NewBuffers(options.InFlight, options.OpSize, _payload);
         BenchReport report = await run.RunAsync(
             "write", Operations, (worker, operation) => WritePieceAsync(
@@ -45,7 +45,7 @@ internal sealed class BenchWork(IReadOnlyList<PoolContext> pools, BenchOptions o
     /// <summary>Reads pieces of the objects again and again until the time is up.</summary>
     public Task<BenchReport> ReadAsync(bool verify, CostMeter meter, CancellationToken cancellationToken)
     {
-        return new BenchRun(options).RunAsync(
+        return new BenchRun(options, pools[0].Time).RunAsync(
             "read",
             Operations,
             (worker, operation) => ReadPieceAsync(worker, _plan.PieceOf(operation), verify, cancellationToken),
@@ -58,7 +58,7 @@ internal sealed class BenchWork(IReadOnlyList<PoolContext> pools, BenchOptions o
     {
         await FillAsync(_payload, options.Objects, static number => number, cancellationToken);
         byte[][] buffers = NewBuffers(options.InFlight, options.OpSize, _payload);
-        return await new BenchRun(options).RunAsync(
+        return await new BenchRun(options, pools[0].Time).RunAsync(
             "mixed",
             Operations,
             (worker, operation) => _plan.IsRead(operation, readPercent)
@@ -71,7 +71,7 @@ internal sealed class BenchWork(IReadOnlyList<PoolContext> pools, BenchOptions o
     /// <summary>Reads each of these pieces once, and compares.</summary>
     public Task<BenchReport> VerifyAsync(IReadOnlyList<long> pieces, CancellationToken cancellationToken)
     {
-        return new BenchRun(AllOnce).RunAsync(
+        return new BenchRun(AllOnce, pools[0].Time).RunAsync(
             "verify",
             pieces.Count,
             (worker, operation) => ReadPieceAsync(worker, pieces[(int)operation], verify: true, cancellationToken),
@@ -97,7 +97,7 @@ internal sealed class BenchWork(IReadOnlyList<PoolContext> pools, BenchOptions o
 
     /// <param name="end">The number of the first object that stays.</param>
     public Task RemoveAsync(long from, long end, CancellationToken cancellationToken) =>
-        new BenchRun(AllOnce).RunAsync(
+        new BenchRun(AllOnce, pools[0].Time).RunAsync(
             "remove",
             Math.Max(0, end - from),
             async (worker, operation) =>
@@ -168,7 +168,7 @@ internal sealed class BenchWork(IReadOnlyList<PoolContext> pools, BenchOptions o
     {
         BenchOptions whole = AllOnce with { InFlight = (int)Math.Clamp(FillBytesInFlight / options.Size, 1, options.InFlight) };
         byte[][] buffers = NewBuffers(whole.InFlight, options.Size, payload);
-        BenchReport report = await new BenchRun(whole).RunAsync(
+        BenchReport report = await new BenchRun(whole, pools[0].Time).RunAsync(
             "fill",
             count,
             (worker, operation) =>

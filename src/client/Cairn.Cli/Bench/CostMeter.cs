@@ -37,7 +37,7 @@ internal sealed class CostMeter(OsdMap map, OsdAdmins osds, Monitors monitors)
             await TryAddAsync(usages, async () =>
             {
                 OsdStatusReply status = await osds.Of(map, osd).OsdStatusAsync(
-                    new OsdStatusRequest(), deadline: OsdAdmins.Deadline, cancellationToken: cancellationToken);
+                    new OsdStatusRequest(), deadline: osds.Deadline, cancellationToken: cancellationToken);
                 return (osd.ToString(), status.Usage);
             });
         }
@@ -47,7 +47,7 @@ internal sealed class CostMeter(OsdMap map, OsdAdmins osds, Monitors monitors)
             await TryAddAsync(usages, async () =>
             {
                 ProbeReply probe = await monitor.ProbeAsync(
-                    new ProbeRequest(), deadline: OsdAdmins.Deadline, cancellationToken: cancellationToken);
+                    new ProbeRequest(), deadline: osds.Deadline, cancellationToken: cancellationToken);
                 return ($"mon.{probe.Name}", probe.Usage);
             });
         }

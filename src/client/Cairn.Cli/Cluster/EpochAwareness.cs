@@ -1,5 +1,6 @@
 using Cairn.Hosting.Wire;
 using Cairn.Maps;
+using Cairn.Messaging;
 using Grpc.Core;
 
 namespace Cairn.Cli.Cluster;
@@ -15,7 +16,7 @@ internal sealed class EpochAwareness(Monitors monitors, OsdAdmins osds)
     /// <returns>The OSDs that did not confirm it in time.</returns>
     public async Task<IReadOnlyList<OsdId>> WaitAsync(Epoch epoch, CancellationToken cancellationToken)
     {
-        long start = Environment.TickCount64;
+        long start = monitors.Time.GetMonotonicMs();
         HashSet<OsdId> aware = [];
         while (true)
         {
@@ -25,12 +26,12 @@ internal sealed class EpochAwareness(Monitors monitors, OsdAdmins osds)
             bool[] answers = await Task.WhenAll(asked.Select(o => HasAsync(map, o, epoch, cancellationToken)));
             aware.UnionWith(asked.Where((_, i) => answers[i]));
             OsdId[] unaware = [.. asked.Where((_, i) => !answers[i])];
-            if (unaware.Length == 0 || Environment.TickCount64 - start > Patience.TotalMilliseconds)
+            if (unaware.Length == 0 || monitors.Time.GetMonotonicMs() - start > Patience.TotalMilliseconds)
             {
                 return unaware;
             }
 
-            await Task.Delay(Pause, cancellationToken);
+            await Task.Delay(Pause, monitors.Time, cancellationToken);
         }
     }
 
@@ -39,7 +40,7 @@ internal sealed class EpochAwareness(Monitors monitors, OsdAdmins osds)
         try
         {
             OsdStatusReply status = await osds.Of(map, osd).OsdStatusAsync(
-                new OsdStatusRequest(), deadline: DateTime.UtcNow + AnswerMax, cancellationToken: cancellationToken);
+                new OsdStatusRequest(), deadline: monitors.Time.GetDeadline(AnswerMax), cancellationToken: cancellationToken);
             return status.Epoch >= epoch.Value;
         }
         catch (RpcException) when (!cancellationToken.IsCancellationRequested)

@@ -1,5 +1,6 @@
 using Cairn.Cli.Shell;
 using Cairn.Maps;
+using Cairn.Messaging;
 using Cairn.Messaging.Wire;
 
 namespace Cairn.Cli.Cluster;
@@ -11,8 +12,7 @@ internal static class MapReader
     /// <summary>Fetches the cluster's newest map. Without a quorum it takes any monitor's map, and prints a warning.</summary>
     public static async Task<OsdMap> MapAsync(this Monitors monitors, CancellationToken cancellationToken)
     {
-        using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        limit.CancelAfter(ConfirmMax);
+        using TimeoutSource limit = new(ConfirmMax, monitors.Time, cancellationToken);
         MapUpdate update;
         try
         {

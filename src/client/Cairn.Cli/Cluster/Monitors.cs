@@ -1,6 +1,7 @@
 using Cairn.Cli.Shell;
 using Cairn.Configuration;
 using Cairn.Maps.Commands;
+using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Security;
@@ -19,15 +20,17 @@ internal sealed class Monitors : IAsyncDisposable
 
     /// <param name="notice">Tells the user which monitors a call is waiting for. It may be null.</param>
     /// <param name="identity">The identity, which this object disposes. With null it is loaded from the configuration.</param>
-    public Monitors(CairnConfig config, QuorumNotice? notice = null, EntityIdentity? identity = null)
+    public Monitors(CairnConfig config, TimeProvider time, QuorumNotice? notice = null, EntityIdentity? identity = null)
     {
         _notice = notice;
-        _identity = identity ?? EntityIdentity.Load(config.TlsDirectory, config.Entity);
+        _identity = identity ?? EntityIdentity.Load(config.TlsDirectory, config.Entity, time: time);
         _session = new MonitorSession(config, _identity, NullLogger.Instance);
     }
 
     /// <summary>The identity that calls are made with.</summary>
     public EntityIdentity Identity => _identity;
+
+    public TimeProvider Time => _identity.Time;
 
     /// <inheritdoc cref="MonitorSession.RenewAsync"/>
     public Task RenewAsync(CancellationToken cancellationToken) => _session.RenewAsync(cancellationToken);
@@ -56,7 +59,7 @@ internal sealed class Monitors : IAsyncDisposable
             try
             {
                 MonStatReply other = await monitor.MonStatAsync(
-                    new MonStatRequest(), deadline: DateTime.UtcNow.AddSeconds(1), cancellationToken: cancellationToken);
+                    new MonStatRequest(), deadline: Time.GetDeadline(TimeSpan.FromSeconds(1)), cancellationToken: cancellationToken);
                 if (other.Leader.Length > 0)
                 {
                     return other;

@@ -3,6 +3,7 @@ using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Hosting.Wire;
 using Cairn.Maps;
+using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Security;
 using Grpc.Net.Client;
@@ -10,12 +11,14 @@ using Grpc.Net.Client;
 namespace Cairn.Cli.Cluster;
 
 /// <summary>Connections to individual OSDs, for what the monitors don't know.</summary>
-internal sealed class OsdAdmins(CairnConfig config) : IDisposable
+internal sealed class OsdAdmins(CairnConfig config, TimeProvider time) : IDisposable
 {
-    private readonly EntityIdentity _identity = EntityIdentity.Load(config.TlsDirectory, config.Entity);
+    private readonly EntityIdentity _identity = EntityIdentity.Load(config.TlsDirectory, config.Entity, time: time);
     private readonly Dictionary<string, GrpcChannel> _channels = [];
 
-    public static DateTime Deadline => DateTime.UtcNow.AddSeconds(10);
+    public static TimeSpan CallTimeout { get; } = TimeSpan.FromSeconds(10);
+
+    public DateTime Deadline => time.GetDeadline(CallTimeout);
 
     /// <exception cref="CliException">The PG has no primary now.</exception>
     public OsdAdmin.OsdAdminClient PrimaryOf(OsdMap map, PgId pg)

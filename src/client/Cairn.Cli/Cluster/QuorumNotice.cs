@@ -11,7 +11,7 @@ namespace Cairn.Cli.Cluster;
 /// When a command has to wait for the monitors, this soon says which are missing, and keeps waiting. A user who starts them in time need
 /// not repeat the command.
 /// </summary>
-internal sealed class QuorumNotice(CairnConfig config, TextWriter error)
+internal sealed class QuorumNotice(CairnConfig config, TextWriter error, TimeProvider time)
 {
     private const int RoundsMax = 10;
 
@@ -24,7 +24,7 @@ internal sealed class QuorumNotice(CairnConfig config, TextWriter error)
     /// <summary>Asks each monitor directly, for when there is no leader to report on all of them.</summary>
     public async Task<QuorumPresence> AskAsync(CancellationToken cancellationToken)
     {
-        using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, config.Entity);
+        using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, config.Entity, time: time);
         return await QuorumInquiry.AskAsync(config.MonitorHosts, identity, AnswerPatience, cancellationToken);
     }
 
@@ -77,7 +77,7 @@ internal sealed class QuorumNotice(CairnConfig config, TextWriter error)
     {
         try
         {
-            await Task.Delay(Patience, answered);
+            await Task.Delay(Patience, time, answered);
             if (_missing is null && (await AskUntilSureAsync(answered)).WhyNone() is { } missing)
             {
                 _missing = missing;

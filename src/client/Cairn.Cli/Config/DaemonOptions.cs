@@ -3,6 +3,7 @@ using Cairn.Cli.Shell;
 using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Maps;
+using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Security;
@@ -19,8 +20,8 @@ internal static class DaemonOptions
         if (Arguments.TryParseOsd(daemon, out OsdId osd))
         {
             OsdMap map = await cli.Monitors.MapAsync(cancellationToken);
-            using OsdAdmins admins = new(cli.Config);
-            return await admins.Of(map, osd).ShowConfigAsync(request, deadline: OsdAdmins.Deadline, cancellationToken: cancellationToken);
+            using OsdAdmins admins = new(cli.Config, cli.Time);
+            return await admins.Of(map, osd).ShowConfigAsync(request, deadline: admins.Deadline, cancellationToken: cancellationToken);
         }
 
         string name = daemon.StartsWith("mon.", StringComparison.Ordinal) ? daemon[4..] : daemon;
@@ -28,9 +29,9 @@ internal static class DaemonOptions
             (m, options) => m.MonStatAsync(new MonStatRequest(), options), cancellationToken);
         MonitorInfo monitor = monitors.Monitors.FirstOrDefault(m => m.Name == name)
             ?? throw new CliException($"'{daemon}' is no daemon of this cluster: expected osd.3 or mon.a");
-        using EntityIdentity identity = EntityIdentity.Load(cli.Config.TlsDirectory, cli.Config.Entity);
+        using EntityIdentity identity = EntityIdentity.Load(cli.Config.TlsDirectory, cli.Config.Entity, time: cli.Time);
         using GrpcChannel channel = GrpcChannels.Create(HostPort.Parse(monitor.Address), identity, EntityType.Monitor);
         return await new MonitorService.MonitorServiceClient(channel).ShowConfigAsync(
-            request, deadline: OsdAdmins.Deadline, cancellationToken: cancellationToken);
+            request, deadline: cli.Time.GetDeadline(OsdAdmins.CallTimeout), cancellationToken: cancellationToken);
     }
 }

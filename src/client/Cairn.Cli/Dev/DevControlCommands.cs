@@ -28,7 +28,7 @@ internal static class DevControlCommands
             }
             else
             {
-                await new DevLauncher(TextWriter.Null).ResumeAsync(cluster, Chosen(cli, cluster), cancellationToken);
+                await new DevLauncher(TextWriter.Null, cli.Time).ResumeAsync(cluster, Chosen(cli, cluster), cancellationToken);
             }
         });
     }
@@ -38,7 +38,7 @@ internal static class DevControlCommands
         Names, DevCommands.Folder,
     }.Runs(async (cli, cancellationToken) =>
     {
-        IReadOnlyList<DevDaemon> killed = await DevStopper.StopAsync(Chosen(cli, DevCommands.Find(cli)), cancellationToken);
+        IReadOnlyList<DevDaemon> killed = await DevStopper.StopAsync(Chosen(cli, DevCommands.Find(cli)), cli.Time, cancellationToken);
         if (killed.Count > 0)
         {
             throw new CliException($"{string.Join(", ", killed.Select(d => d.Name))} did not stop in time and had to be killed");
@@ -52,7 +52,7 @@ internal static class DevControlCommands
     {
         DevCluster cluster = DevCommands.Find(cli);
         IReadOnlyList<DevDaemon> daemons = Chosen(cli, cluster);
-        await DevStopper.KillAsync(daemons, cancellationToken);
+        await DevStopper.KillAsync(daemons, cli.Time, cancellationToken);
         foreach (string folder in daemons.Select(cluster.DataOf).Where(Directory.Exists))
         {
             RunningMark.Clear(folder); // This was deliberate, so it is not reported as a crash.
@@ -71,7 +71,7 @@ internal static class DevControlCommands
         (DevCluster cluster, IDisposable turn) = DevCommands.Find(cli).TakeTurn();
         using (turn)
         {
-            cluster = await new DevLauncher(TextWriter.Null).AddOsdAsync(cluster, cancellationToken);
+            cluster = await new DevLauncher(TextWriter.Null, cli.Time).AddOsdAsync(cluster, cancellationToken);
         }
 
         cli.Show(DevView.Of(cluster), output => output.WriteLine(cluster.Osds.Last().Name));
@@ -85,7 +85,7 @@ internal static class DevControlCommands
             (DevCluster cluster, IDisposable turn) = DevCommands.Find(cli).TakeTurn();
             using (turn)
             {
-                cluster = await new DevLauncher(TextWriter.Null).AddMonitorAsync(cluster, cancellationToken);
+                cluster = await new DevLauncher(TextWriter.Null, cli.Time).AddMonitorAsync(cluster, cancellationToken);
             }
 
             cli.Show(DevView.Of(cluster), output => output.WriteLine(cluster.Monitors.Last().Name));

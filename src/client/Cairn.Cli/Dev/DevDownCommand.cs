@@ -17,8 +17,8 @@ internal static class DevDownCommand
             // OSDs stop first, because they need the monitors to mark them down.
             IReadOnlyList<DevDaemon> killed =
             [
-                .. await DevStopper.StopAsync([.. cluster.Osds], cancellationToken),
-                .. await DevStopper.StopAsync([.. cluster.Monitors], cancellationToken),
+                .. await DevStopper.StopAsync([.. cluster.Osds], cli.Time, cancellationToken),
+                .. await DevStopper.StopAsync([.. cluster.Monitors], cli.Time, cancellationToken),
             ];
             if (killed.Count > 0)
             {

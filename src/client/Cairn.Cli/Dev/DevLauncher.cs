@@ -7,6 +7,7 @@ using Cairn.Hosting.Certificates;
 using Cairn.Hosting.Options;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
+using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Security;
@@ -16,10 +17,12 @@ using Grpc.Core;
 namespace Cairn.Cli.Dev;
 
 /// <summary>Makes the folders of a dev cluster and starts its daemons, as much at once as their order allows.</summary>
-internal sealed class DevLauncher(TextWriter progress)
+internal sealed class DevLauncher(TextWriter progress, TimeProvider time)
 {
     private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan StartMax = TimeSpan.FromSeconds(60);
+
+    public TimeProvider Time => time;
 
     /// <summary>Creates a cluster, and returns when all OSDs are up.</summary>
     public async Task<DevCluster> CreateAsync(
@@ -38,7 +41,7 @@ internal sealed class DevLauncher(TextWriter progress)
             uuids.Select(o => DaemonPrograms.MkfsAsync(cluster, o.Key, ["--uuid", o.Value.ToString()], cancellationToken)));
         await Task.WhenAll(cluster.Monitors.Select(m => DaemonPrograms.MkfsAsync(cluster, m, ["--new-cluster"], cancellationToken)));
         cluster = Start(cluster, cluster.Monitors);
-        await using Monitors monitors = new(config);
+        await using Monitors monitors = new(config, time);
         await WaitForLeaderAsync(cluster, cluster.Monitors, monitors, cancellationToken);
         await Task.WhenAll(uuids.Select(o => CreateOsdAsync(monitors, o.Key, o.Value, cancellationToken)));
         await stores;
@@ -54,7 +57,7 @@ internal sealed class DevLauncher(TextWriter progress)
         DevDaemon osd = new() { Name = $"osd.{id}" };
         CairnConfig config = KnownOptions.LoadConfig(cluster.ConfPath, "client.admin");
         Guid uuid = Guid.NewGuid();
-        await using Monitors monitors = new(config);
+        await using Monitors monitors = new(config, time);
         await IssueAsync(config, monitors, osd, cancellationToken);
         await CreateOsdAsync(monitors, osd, uuid, cancellationToken);
         await DaemonPrograms.MkfsAsync(cluster, osd, ["--uuid", uuid.ToString()], cancellationToken);
@@ -71,7 +74,7 @@ internal sealed class DevLauncher(TextWriter progress)
     {
         DevDaemon monitor = new() { Name = $"mon.{(char)(cluster.Monitors.Max(static m => m.Id[0]) + 1)}" };
         CairnConfig config = KnownOptions.LoadConfig(cluster.ConfPath, "client.admin");
-        await using Monitors monitors = new(config);
+        await using Monitors monitors = new(config, time);
         await IssueAsync(config, monitors, monitor, cancellationToken);
         SetAside(cluster.DataOf(monitor));
         (string address, string raft) = DevConf.AddMonitor(cluster, monitor);
@@ -97,7 +100,7 @@ internal sealed class DevLauncher(TextWriter progress)
         DevDaemon[] dead = [.. daemons.Where(d => !d.IsAlive)];
         DevDaemon[] deadOsds = [.. dead.Where(d => !d.IsMonitor)];
         cluster = Start(cluster, dead.Where(d => d.IsMonitor));
-        await using Monitors monitors = new(KnownOptions.LoadConfig(cluster.ConfPath, "client.admin"));
+        await using Monitors monitors = new(KnownOptions.LoadConfig(cluster.ConfPath, "client.admin"), time);
         await WaitForLeaderAsync(cluster, dead.Where(d => d.IsMonitor), monitors, cancellationToken);
         cluster = await ForgetRemovedAsync(cluster, monitors, cancellationToken);
         if (deadOsds.Length == 0)
@@ -142,29 +145,29 @@ internal sealed class DevLauncher(TextWriter progress)
     }
 
     /// <summary>Moves away the folder of a removed monitor with the same name. A new monitor must not start with it.</summary>
-    private static void SetAside(string folder)
+    private void SetAside(string folder)
     {
         if (Directory.Exists(folder))
         {
-            Directory.Move(folder, $"{folder}.removed-{DateTime.UtcNow:yyyyMMddTHHmmssfff}");
+            Directory.Move(folder, $"{folder}.removed-{time.GetUtcNow():yyyyMMddTHHmmssfff}");
         }
     }
 
-    private static void IssueCertificates(DevCluster cluster, string tlsFolder)
+    private void IssueCertificates(DevCluster cluster, string tlsFolder)
     {
-        using ClusterCa ca = ClusterCa.Create(tlsFolder, cluster.Fsid, TimeProvider.System);
+        using ClusterCa ca = ClusterCa.Create(tlsFolder, cluster.Fsid, time);
         foreach (string name in cluster.Daemons.Select(d => d.Name).Append("client.admin"))
         {
-            ca.Issue(tlsFolder, EntityName.Parse(name), TimeProvider.System);
+            ca.Issue(tlsFolder, EntityName.Parse(name), time);
         }
     }
 
     /// <summary>The name may have been another daemon's, whose certificates were voided when it was removed.</summary>
-    private static async Task IssueAsync(CairnConfig config, Monitors monitors, DevDaemon daemon, CancellationToken cancellationToken)
+    private async Task IssueAsync(CairnConfig config, Monitors monitors, DevDaemon daemon, CancellationToken cancellationToken)
     {
         uint generation = (await monitors.MapAsync(cancellationToken)).GenerationFor(daemon.Name);
         using ClusterCa ca = ClusterCa.Open(config.TlsDirectory);
-        ca.Issue(config.TlsDirectory, new Credential(EntityName.Parse(daemon.Name), generation), TimeProvider.System);
+        ca.Issue(config.TlsDirectory, new Credential(EntityName.Parse(daemon.Name), generation), time);
     }
 
     private static Task CreateOsdAsync(Monitors monitors, DevDaemon osd, Guid uuid, CancellationToken cancellationToken) =>
@@ -263,12 +266,12 @@ internal sealed class DevLauncher(TextWriter progress)
     }
 
     /// <param name="started">The wait fails if one of these daemons ends.</param>
-    private static async Task WaitAsync(
+    private async Task WaitAsync(
         DevCluster cluster, IEnumerable<DevDaemon> started, string what,
         Func<DateTime, Task<bool>> isDone, CancellationToken cancellationToken)
     {
         DevDaemon[] awaited = [.. started.Select(d => cluster.Find(d.Name))];
-        DateTime end = DateTime.UtcNow + StartMax;
+        DateTime end = time.GetDeadline(StartMax);
         while (true)
         {
             try
@@ -288,12 +291,12 @@ internal sealed class DevLauncher(TextWriter progress)
                 throw new CliException($"{dead.Name} ended while waiting for {what}: {DevLog.LastLine(cluster, dead)}");
             }
 
-            if (DateTime.UtcNow > end)
+            if (time.GetUtcNow().UtcDateTime > end)
             {
                 throw new CliException($"waited {Units.Age(StartMax)} for {what}; the logs are in {Path.Combine(cluster.Folder, "log")}");
             }
 
-            await Task.Delay(Poll, cancellationToken);
+            await Task.Delay(Poll, time, cancellationToken);
         }
     }
 }

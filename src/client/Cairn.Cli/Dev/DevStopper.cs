@@ -1,3 +1,5 @@
+using Cairn.Messaging;
+
 namespace Cairn.Cli.Dev;
 
 /// <summary>Ends daemons: asks first, then kills.</summary>
@@ -9,7 +11,8 @@ internal static class DevStopper
     private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(20);
 
     /// <summary>Returns those that had to be killed.</summary>
-    public static async Task<IReadOnlyList<DevDaemon>> StopAsync(IReadOnlyList<DevDaemon> daemons, CancellationToken cancellationToken)
+    public static async Task<IReadOnlyList<DevDaemon>> StopAsync(
+        IReadOnlyList<DevDaemon> daemons, TimeProvider time, CancellationToken cancellationToken)
     {
         foreach (DevDaemon daemon in daemons)
         {
@@ -18,28 +21,29 @@ internal static class DevStopper
             Signal.Send(daemon, Signal.Continue);
         }
 
-        await WaitForEndAsync(daemons, StopMax, cancellationToken);
+        await WaitForEndAsync(daemons, StopMax, time, cancellationToken);
         DevDaemon[] stubborn = [.. daemons.Where(d => d.IsAlive)];
-        await KillAsync(stubborn, cancellationToken);
+        await KillAsync(stubborn, time, cancellationToken);
         return stubborn;
     }
 
-    public static async Task KillAsync(IReadOnlyList<DevDaemon> daemons, CancellationToken cancellationToken)
+    public static async Task KillAsync(IReadOnlyList<DevDaemon> daemons, TimeProvider time, CancellationToken cancellationToken)
     {
         foreach (DevDaemon daemon in daemons)
         {
             Signal.Send(daemon, Signal.Kill);
         }
 
-        await WaitForEndAsync(daemons, KillMax, cancellationToken);
+        await WaitForEndAsync(daemons, KillMax, time, cancellationToken);
     }
 
-    private static async Task WaitForEndAsync(IReadOnlyList<DevDaemon> daemons, TimeSpan max, CancellationToken cancellationToken)
+    private static async Task WaitForEndAsync(
+        IReadOnlyList<DevDaemon> daemons, TimeSpan max, TimeProvider time, CancellationToken cancellationToken)
     {
-        DateTime end = DateTime.UtcNow + max;
-        while (daemons.Any(d => d.IsAlive) && DateTime.UtcNow < end)
+        DateTime end = time.GetDeadline(max);
+        while (daemons.Any(d => d.IsAlive) && time.GetUtcNow().UtcDateTime < end)
         {
-            await Task.Delay(Poll, cancellationToken);
+            await Task.Delay(Poll, time, cancellationToken);
         }
     }
 }

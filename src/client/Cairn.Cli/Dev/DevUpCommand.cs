@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Diagnostics;
 using System.Globalization;
 using Cairn.Cli.Cluster;
 using Cairn.Cli.Shell;
@@ -26,8 +25,8 @@ internal static class DevUpCommand
         Command command = new("up", "Starts a dev cluster, and returns when all of it is up.") { mons, osds, DevCommands.Folder, settings };
         return command.Runs(async (cli, cancellationToken) =>
         {
-            long started = Stopwatch.GetTimestamp();
-            DevLauncher launcher = new(cli.IsJson ? TextWriter.Null : cli.Output);
+            long started = cli.Time.GetTimestamp();
+            DevLauncher launcher = new(cli.IsJson ? TextWriter.Null : cli.Output, cli.Time);
             DevCluster? old = FindStopped(cli);
             DevCluster cluster = old is null
                 ? await CreateAsync(
@@ -39,7 +38,7 @@ internal static class DevUpCommand
                 DevPointer.Write(cluster);
             }
 
-            TimeSpan took = Stopwatch.GetElapsedTime(started);
+            TimeSpan took = cli.Time.GetElapsedTime(started);
             cli.Show(
                 DevView.Of(cluster),
                 output =>
@@ -109,7 +108,7 @@ internal static class DevUpCommand
             // Kill the daemons that were started so far. The logs stay.
             if (DevCluster.TryLoad(cluster.Folder) is { } started)
             {
-                await DevStopper.KillAsync(started.Daemons, CancellationToken.None);
+                await DevStopper.KillAsync(started.Daemons, launcher.Time, CancellationToken.None);
                 File.Delete(Path.Combine(cluster.Folder, "dev.json"));
             }
 

@@ -20,7 +20,7 @@ internal static class HostDisksCommand
         return disks.Runs(async (cli, cancellationToken) =>
         {
             OsdMap map = await cli.Monitors.MapAsync(cancellationToken);
-            using OsdAdmins admins = new(cli.Config);
+            using OsdAdmins admins = new(cli.Config, cli.Time);
             List<DiskRow> rows = [];
             int code = ExitCode.Done;
             foreach (IGrouping<string, OsdId>[] some in Choose(map, cli.Get(hosts)).Chunk(HostsAtOnce))
@@ -63,7 +63,7 @@ internal static class HostDisksCommand
         try
         {
             ListDisksReply reply = await admins.Of(map, osd).ListDisksAsync(
-                new ListDisksRequest(), deadline: OsdAdmins.Deadline, cancellationToken: cancellationToken);
+                new ListDisksRequest(), deadline: admins.Deadline, cancellationToken: cancellationToken);
             return ([.. reply.Disks.Select(d => DiskRow.Of(host.Key, d))], null);
         }
         catch (RpcException e) when (!cancellationToken.IsCancellationRequested)

@@ -65,7 +65,7 @@ internal static class LogCommand
             try
             {
                 await ShowAsync(cli, filter, cancellationToken);
-                await Task.Delay(Pause, cancellationToken);
+                await Task.Delay(Pause, cli.Time, cancellationToken);
             }
             catch (Exception) when (cancellationToken.IsCancellationRequested)
             {
@@ -99,7 +99,7 @@ internal static class LogCommand
         CustomParser = static result =>
         {
             string text = result.Tokens[0].Value;
-            if (PastTime.ParseLoosely(text, DateTimeOffset.Now) is { } time)
+            if (PastTime.ParseLoosely(text, TimeProvider.System.GetLocalNow()) is { } time)
             {
                 return time;
             }

@@ -38,7 +38,7 @@ internal static class ObjectOptions
     public static async Task WithPoolAsync(Invocation cli, Func<PoolContext, Task> body, CancellationToken cancellationToken)
     {
         await using CairnClient client = await cli.Quorum.WatchAsync(
-            CairnClient.ConnectAsync(new CairnClientOptions(cli.Config), cancellationToken));
+            CairnClient.ConnectAsync(cli.ClientOptions, cancellationToken));
         PoolContext pool = await client.OpenPoolAsync(cli.Get(Pool)!, cancellationToken);
         string nspace = cli.Get(Namespace)!;
         await body(nspace.Length == 0 ? pool : pool.WithNamespace(nspace));

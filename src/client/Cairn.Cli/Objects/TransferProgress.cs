@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Text;
 using Cairn.Cli.Shell;
 using Cairn.Common;
@@ -17,19 +16,19 @@ internal static class TransferProgress
     public static async Task<TransferView> RunAsync(Invocation cli, string title, long? total, Func<TransferCount, Task> transfer)
     {
         TransferCount count = new();
-        long started = Stopwatch.GetTimestamp();
+        long started = cli.Time.GetTimestamp();
         Task running = transfer(count);
         if (!Console.IsErrorRedirected && !cli.IsJson)
         {
-            await ShowAsync(PrintableText.Of(title), total, count, running);
+            await ShowAsync(PrintableText.Of(title), total, count, running, cli.Time);
         }
 
         await running;
-        TimeSpan took = Stopwatch.GetElapsedTime(started);
+        TimeSpan took = cli.Time.GetElapsedTime(started);
         return new TransferView(count.Files, count.Bytes, Math.Round(took.TotalSeconds, 3));
     }
 
-    private static async Task ShowAsync(string title, long? total, TransferCount count, Task running)
+    private static async Task ShowAsync(string title, long? total, TransferCount count, Task running, TimeProvider time)
     {
         IAnsiConsole console = AnsiConsole.Create(new AnsiConsoleSettings { Out = new ErrorTerminal() });
         Progress progress = console.Progress()
@@ -49,7 +48,7 @@ internal static class TransferProgress
             {
                 bar.Value = count.Bytes;
                 bar.Description = count.Files > 0 ? $"{Markup.Escape(title)} ({count.Files} files)" : Markup.Escape(title);
-                await Task.WhenAny(running, Task.Delay(Refresh));
+                await Task.WhenAny(running, Task.Delay(Refresh, time, CancellationToken.None));
             }
 
             bar.Value = count.Bytes;

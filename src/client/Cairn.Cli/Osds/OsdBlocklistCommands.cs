@@ -27,7 +27,7 @@ internal static class OsdBlocklistCommands
         {
             BlocklistAdd ban = new() { Who = cli.Get(Who), DurationMs = (ulong)cli.Get(duration).TotalMilliseconds };
             CommandResult result = await cli.Monitors.ApplyAsync(new Change { BlocklistAdd = ban }, ct);
-            using OsdAdmins osds = new(cli.Config);
+            using OsdAdmins osds = new(cli.Config, cli.Time);
             IReadOnlyList<OsdId> unaware = await new EpochAwareness(cli.Monitors, osds).WaitAsync(new Epoch(result.Epoch), ct);
             if (unaware.Count > 0)
             {
@@ -49,7 +49,7 @@ internal static class OsdBlocklistCommands
         OsdMap map = await cli.Monitors.MapAsync(ct);
         // Bans expire by the monitors' own clock. An older monitor reports none, and uses Unix time.
         long clockMs = (await cli.Monitors.MonStatAsync(ct)).ClockMs;
-        DateTimeOffset zero = clockMs == 0 ? DateTimeOffset.UnixEpoch : DateTimeOffset.UtcNow - TimeSpan.FromMilliseconds(clockMs);
+        DateTimeOffset zero = clockMs == 0 ? DateTimeOffset.UnixEpoch : cli.Time.GetUtcNow() - TimeSpan.FromMilliseconds(clockMs);
         IReadOnlyDictionary<string, string> all = map.Blocklist.ToDictionary(
             b => b.Key, b => zero.AddMilliseconds(b.Value).ToString("yyyy-MM-ddTHH:mm:ssZ", null));
         cli.Show(all, output =>

@@ -21,9 +21,9 @@ internal static class OsdOpsCommand
         }.Runs(async (cli, cancellationToken) =>
         {
             OsdMap map = await cli.Monitors.MapAsync(cancellationToken);
-            using OsdAdmins admins = new(cli.Config);
+            using OsdAdmins admins = new(cli.Config, cli.Time);
             ListOpsReply reply = await admins.Of(map, cli.Get(osd)).ListOpsAsync(
-                new ListOpsRequest { Past = cli.Get(past) }, deadline: OsdAdmins.Deadline, cancellationToken: cancellationToken);
+                new ListOpsRequest { Past = cli.Get(past) }, deadline: admins.Deadline, cancellationToken: cancellationToken);
             if (cli.Get(past))
             {
                 PastOpsView answered = PastOpsView.Of(reply);

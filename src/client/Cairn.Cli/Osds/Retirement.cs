@@ -1,10 +1,10 @@
-using System.Diagnostics;
 using Cairn.Cli.Cluster;
 using Cairn.Cli.Shell;
 using Cairn.Hosting.Wire;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Stats;
+using Cairn.Messaging;
 using Cairn.Messaging.Wire;
 using Grpc.Core;
 
@@ -103,7 +103,7 @@ internal sealed class Retirement(Invocation cli, TimeSpan patience, Cancellation
 
     private async Task StopAsync(IReadOnlyList<int> osds)
     {
-        using OsdAdmins admins = new(cli.Config);
+        using OsdAdmins admins = new(cli.Config, cli.Time);
         Dictionary<OsdId, OsdAdmin.OsdAdminClient> told = [];
         await UntilAsync(async () =>
         {
@@ -115,7 +115,7 @@ internal sealed class Retirement(Invocation cli, TimeSpan patience, Cancellation
                 {
                     OsdAdmin.OsdAdminClient admin = admins.Of(map, osd);
                     await admin.StopOsdAsync(
-                        new StopOsdRequest { Osd = osd.Value }, deadline: OsdAdmins.Deadline, cancellationToken: cancellationToken);
+                        new StopOsdRequest { Osd = osd.Value }, deadline: admins.Deadline, cancellationToken: cancellationToken);
                     told.Add(osd, admin);
                 }
                 catch (RpcException e) when (e.StatusCode is StatusCode.Unimplemented or StatusCode.Unavailable)
@@ -138,7 +138,8 @@ internal sealed class Retirement(Invocation cli, TimeSpan patience, Cancellation
     {
         try
         {
-            await admin.OsdStatusAsync(new OsdStatusRequest(), deadline: OsdAdmins.Deadline, cancellationToken: cancellationToken);
+            await admin.OsdStatusAsync(
+                new OsdStatusRequest(), deadline: cli.Time.GetDeadline(OsdAdmins.CallTimeout), cancellationToken: cancellationToken);
             return true;
         }
         catch (RpcException) when (!cancellationToken.IsCancellationRequested)
@@ -150,11 +151,11 @@ internal sealed class Retirement(Invocation cli, TimeSpan patience, Cancellation
     /// <param name="missing">What is still missing; null when nothing is.</param>
     private async Task UntilAsync(Func<Task<string?>> missing)
     {
-        long started = Stopwatch.GetTimestamp();
+        long started = cli.Time.GetTimestamp();
         TimeSpan tellAt = TimeSpan.Zero;
         while (await missing() is { } what)
         {
-            TimeSpan waited = Stopwatch.GetElapsedTime(started);
+            TimeSpan waited = cli.Time.GetElapsedTime(started);
             if (patience > TimeSpan.Zero && waited > patience)
             {
                 throw new CliException($"waited {Units.Age(patience)}: {what}. The same command goes on from here");
@@ -167,7 +168,7 @@ internal sealed class Retirement(Invocation cli, TimeSpan patience, Cancellation
             }
 
             // Moving data takes hours, and each question has the leading monitor look at all PGs.
-            await Task.Delay(TimeSpan.FromTicks(Math.Clamp(waited.Ticks / 10, PollMin.Ticks, PollMax.Ticks)), cancellationToken);
+            await Task.Delay(TimeSpan.FromTicks(Math.Clamp(waited.Ticks / 10, PollMin.Ticks, PollMax.Ticks)), cli.Time, cancellationToken);
         }
     }
 }

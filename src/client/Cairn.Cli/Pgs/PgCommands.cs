@@ -72,9 +72,9 @@ internal static class PgCommands
         {
             OsdMap map = await cli.Monitors.MapAsync(cancellationToken);
             PgId id = map.RequirePg(cli.Get(pg));
-            using OsdAdmins admins = new(cli.Config);
+            using OsdAdmins admins = new(cli.Config, cli.Time);
             QueryPgReply reply = await admins.PrimaryOf(map, id).QueryPgAsync(
-                new QueryPgRequest { Pool = id.Pool, Seed = id.Seed }, deadline: OsdAdmins.Deadline, cancellationToken: cancellationToken);
+                new QueryPgRequest { Pool = id.Pool, Seed = id.Seed }, deadline: admins.Deadline, cancellationToken: cancellationToken);
             cli.Output.WriteLine(reply.Json);
         });
     }
@@ -90,10 +90,10 @@ internal static class PgCommands
         {
             OsdMap map = await cli.Monitors.MapAsync(cancellationToken);
             PgId id = map.RequirePg(cli.Get(pg));
-            using OsdAdmins admins = new(cli.Config);
+            using OsdAdmins admins = new(cli.Config, cli.Time);
             ListInconsistentReply reply = await admins.PrimaryOf(map, id).ListInconsistentAsync(
                 new ListInconsistentRequest { Pool = id.Pool, Seed = id.Seed },
-                deadline: OsdAdmins.Deadline, cancellationToken: cancellationToken);
+                deadline: admins.Deadline, cancellationToken: cancellationToken);
             InconsistentView view = InconsistentView.Of(id, reply);
             cli.Show(view, view.Write);
         });
@@ -113,10 +113,10 @@ internal static class PgCommands
         {
             OsdMap map = await cli.Monitors.MapAsync(cancellationToken);
             PgId id = map.RequirePg(cli.Get(pg));
-            using OsdAdmins admins = new(cli.Config);
+            using OsdAdmins admins = new(cli.Config, cli.Time);
             MarkUnfoundLostReply reply = await admins.PrimaryOf(map, id).MarkUnfoundLostAsync(
                 new MarkUnfoundLostRequest { Pool = id.Pool, Seed = id.Seed, Delete = cli.Get(how) == "delete" },
-                deadline: OsdAdmins.Deadline,
+                deadline: admins.Deadline,
                 cancellationToken: cancellationToken);
             GivenUpView view = new(id.ToString(), reply.Objects);
             cli.Show(

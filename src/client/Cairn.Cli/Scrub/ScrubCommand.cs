@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Diagnostics;
 using Cairn.Cli.Cluster;
 using Cairn.Cli.Shell;
 using Cairn.Maps;
@@ -26,15 +25,15 @@ internal static class ScrubCommand
             targets, deep, repair, timeout,
         }.Runs(async (cli, cancellationToken) =>
         {
-            long started = Stopwatch.GetTimestamp();
+            long started = cli.Time.GetTimestamp();
             bool isDeep = cli.Get(deep) || cli.Get(repair);
             OsdMap map = await cli.Monitors.MapAsync(cancellationToken);
             ScrubRound round = new(cli, isDeep, cli.Get(repair), [.. Chosen(map, cli.Get(targets))]);
             HeldBack heldBack = new(cli.Error);
-            using OsdAdmins admins = new(cli.Config);
+            using OsdAdmins admins = new(cli.Config, cli.Time);
             while (round.Waiting.Count > 0)
             {
-                if (Stopwatch.GetElapsedTime(started) > cli.Get(timeout))
+                if (cli.Time.GetElapsedTime(started) > cli.Get(timeout))
                 {
                     throw new CliException(
                         $"{round.Waiting.Count} PGs were not scrubbed within {Units.Age(cli.Get(timeout))}: "
@@ -42,12 +41,12 @@ internal static class ScrubCommand
                 }
 
                 await round.OrderAsync(admins, LookAgain, cancellationToken);
-                await Task.Delay(Poll, cancellationToken);
+                await Task.Delay(Poll, cli.Time, cancellationToken);
                 await round.CollectAsync(cancellationToken);
                 await heldBack.TellAsync(round.WaitingStats, () => cli.Monitors.MapAsync(cancellationToken));
             }
 
-            ScrubView view = new(isDeep, round.Done, round.Inconsistent, round.Errors, Stopwatch.GetElapsedTime(started).TotalSeconds);
+            ScrubView view = new(isDeep, round.Done, round.Inconsistent, round.Errors, cli.Time.GetElapsedTime(started).TotalSeconds);
             cli.Show(view, view.Write);
             return view.Errors == 0 ? ExitCode.Done : ExitCode.Failed;
         });

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Cairn.Cli.Cluster;
 using Cairn.Cli.Shell;
 using Cairn.Hosting.Wire;
@@ -35,7 +34,7 @@ internal sealed class ScrubRound(Invocation cli, bool deep, bool repair, IReadOn
     public async Task OrderAsync(OsdAdmins admins, TimeSpan lookAgain, CancellationToken cancellationToken)
     {
         PgId[] due =
-            [.. Waiting.Where(pg => !_ordered.TryGetValue(pg, out Order order) || Stopwatch.GetElapsedTime(order.LookedAt) >= lookAgain)];
+            [.. Waiting.Where(pg => !_ordered.TryGetValue(pg, out Order order) || cli.Time.GetElapsedTime(order.LookedAt) >= lookAgain)];
         if (due.Length == 0)
         {
             return;
@@ -74,7 +73,7 @@ internal sealed class ScrubRound(Invocation cli, bool deep, bool repair, IReadOn
         {
             if (_ordered.TryGetValue(pg, out Order given) && (given.Primary, given.UpFrom) == (primary, upFrom))
             {
-                _ordered[pg] = given with { LookedAt = Stopwatch.GetTimestamp() };
+                _ordered[pg] = given with { LookedAt = cli.Time.GetTimestamp() };
                 return;
             }
         }
@@ -83,13 +82,13 @@ internal sealed class ScrubRound(Invocation cli, bool deep, bool repair, IReadOn
         {
             ScrubPgReply reply = await admins.PrimaryOf(map, pg).ScrubPgAsync(
                 new ScrubPgRequest { Pool = pg.Pool, Seed = pg.Seed, Deep = deep, Repair = repair },
-                deadline: OsdAdmins.Deadline,
+                deadline: admins.Deadline,
                 cancellationToken: cancellationToken);
             lock (_ordered)
             {
                 // The first order counts: a scrub that an earlier one began may end any moment.
                 long since = _ordered.TryGetValue(pg, out Order earlier) ? earlier.OrderedUnixMs : reply.OrderedUnixMs;
-                _ordered[pg] = new Order(since, primary, upFrom, Stopwatch.GetTimestamp());
+                _ordered[pg] = new Order(since, primary, upFrom, cli.Time.GetTimestamp());
             }
         }
         catch (RpcException e)

@@ -3,6 +3,7 @@ using System.Text.Encodings.Web;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using Cairn.Cli.Cluster;
+using Cairn.Client;
 using Cairn.Configuration;
 
 namespace Cairn.Cli.Shell;
@@ -21,6 +22,8 @@ internal sealed class Invocation(ParseResult parsed) : IAsyncDisposable
     public TextWriter Output { get; } = parsed.InvocationConfiguration.Output;
 
     public TextWriter Error { get; } = parsed.InvocationConfiguration.Error;
+
+    public TimeProvider Time { get; } = TimeProvider.System;
 
     public bool IsJson { get; } = parsed.GetValue(GlobalOptions.Format) == OutputFormat.Json;
 
@@ -41,10 +44,12 @@ internal sealed class Invocation(ParseResult parsed) : IAsyncDisposable
         .. (parsed.GetValue(GlobalOptions.Set) ?? []).SelectMany(static setting => (string[])["--option", setting]),
     ];
 
-    public Monitors Monitors => _monitors ??= new Monitors(Config, Quorum);
+    public CairnClientOptions ClientOptions => new(Config) { Time = Time };
+
+    public Monitors Monitors => _monitors ??= new Monitors(Config, Time, Quorum);
 
     /// <summary>Says whom a command waits for.</summary>
-    public QuorumNotice Quorum => _quorum ??= new QuorumNotice(Config, Error);
+    public QuorumNotice Quorum => _quorum ??= new QuorumNotice(Config, Error, Time);
 
     public T Get<T>(Argument<T> argument) => parsed.GetValue(argument)!;
 

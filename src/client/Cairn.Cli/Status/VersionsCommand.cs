@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Globalization;
 using Cairn.Cli.Shell;
+using Cairn.Messaging;
 using Cairn.Messaging.Wire;
 using Grpc.Core;
 
@@ -55,7 +56,7 @@ internal static class VersionsCommand
             try
             {
                 return await monitor.VersionsAsync(
-                    new VersionsRequest(), deadline: DateTime.UtcNow.AddSeconds(5), cancellationToken: cancellationToken);
+                    new VersionsRequest(), deadline: cli.Time.GetDeadline(TimeSpan.FromSeconds(5)), cancellationToken: cancellationToken);
             }
             catch (RpcException e) when (e.StatusCode is StatusCode.Unimplemented or StatusCode.Unavailable or StatusCode.DeadlineExceeded)
             {

@@ -12,11 +12,11 @@ internal static class HostFiles
 {
     private const int LinesMax = 20_000;
 
-    public static async Task AddAsync(BundleFile bundle, CairnConfig config, CancellationToken cancellationToken)
+    public static async Task AddAsync(BundleFile bundle, CairnConfig config, TimeProvider time, CancellationToken cancellationToken)
     {
         bundle.Add(
             "host/about.txt",
-            $"made {DateTimeOffset.UtcNow:O} on {Environment.MachineName} by cairn {ProgramVersion.Text}\n"
+            $"made {time.GetUtcNow():O} on {Environment.MachineName} by cairn {ProgramVersion.Text}\n"
             + $"{RuntimeInformation.OSDescription}, kernel {Environment.OSVersion.Version}, {Environment.ProcessorCount} processors\n");
         if (config.Path is not null)
         {

@@ -44,7 +44,7 @@ internal static class SupportBundleCommand
         {
             string path = cli.Get(file) is { Length: > 0 } given
                 ? given
-                : string.Create(CultureInfo.InvariantCulture, $"cairn-support-{DateTime.UtcNow:yyyyMMdd-HHmmss}.tar.gz");
+                : string.Create(CultureInfo.InvariantCulture, $"cairn-support-{cli.Time.GetUtcNow():yyyyMMdd-HHmmss}.tar.gz");
             BundleView view = await WriteAsync(cli, path, cancellationToken);
             cli.Show(view, view.Write);
         });
@@ -60,7 +60,7 @@ internal static class SupportBundleCommand
             [
                 .. Questions.Select(question => AskAsync(cli, bundle, question)),
                 AskDaemonsAsync(cli, bundle, cancellationToken),
-                HostFiles.AddAsync(bundle, config, cancellationToken),
+                HostFiles.AddAsync(bundle, config, cli.Time, cancellationToken),
             ]);
             cancellationToken.ThrowIfCancellationRequested();
             bundle.Add("missing.txt", string.Concat(bundle.Missing.Select(static line => line + "\n")));
@@ -105,7 +105,7 @@ internal static class SupportBundleCommand
         Task monitors = Task.WhenAll(map.Monitors.Members.Select(m => AskAsync(cli, bundle, $"config show mon.{m.Name}")));
         foreach (int[] ids in Enumerable.Range(0, map.Osds.Length).Where(id => map.Osds[id] is not null).Chunk(OsdsAtOnce))
         {
-            using OsdAdmins admins = new(cli.Config);
+            using OsdAdmins admins = new(cli.Config, cli.Time);
             await Task.WhenAll(ids.Select(id => AskOsdAsync(admins, map, new OsdId(id), bundle, cancellationToken)));
         }
 
@@ -119,7 +119,7 @@ internal static class SupportBundleCommand
         try
         {
             OsdAdmin.OsdAdminClient osd = admins.Of(map, id);
-            CallOptions call = new(deadline: OsdAdmins.Deadline, cancellationToken: cancellationToken);
+            CallOptions call = new(deadline: admins.Deadline, cancellationToken: cancellationToken);
             OsdStatusReply status = await osd.OsdStatusAsync(new OsdStatusRequest(), call);
             text.WriteLine($"{status.State} at e{status.Epoch} with {status.Pgs} PGs, up for {status.UptimeMs / 1000} s");
             text.WriteLine($"{Units.Bytes(status.Usage?.MemoryBytes ?? 0)} of memory\n");

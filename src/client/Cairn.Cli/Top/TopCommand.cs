@@ -27,7 +27,7 @@ internal static class TopCommand
                     cli.Output.Write(isLive ? ClearScreen : "");
                     cli.Show(view, view.Write);
                     cli.Output.Flush();
-                    await Task.Delay(isLive ? Pause : TimeSpan.Zero, ct);
+                    await Task.Delay(isLive ? Pause : TimeSpan.Zero, cli.Time, ct);
                 }
                 while (isLive);
             }

@@ -31,7 +31,7 @@ internal static class VolumeArguments
     public static async Task WithPoolAsync(Invocation cli, string pool, Func<VolumePool, Task> body, CancellationToken cancellationToken)
     {
         await using CairnClient client = await cli.Quorum.WatchAsync(
-            CairnClient.ConnectAsync(new CairnClientOptions(cli.Config), cancellationToken));
+            CairnClient.ConnectAsync(cli.ClientOptions, cancellationToken));
         await body(await VolumePool.OpenAsync(client, pool, cancellationToken));
     }
 

@@ -41,7 +41,7 @@ internal static class VolumeAttach
             AttachRequest request = new() { Volume = name, ReadOnly = cli.Get(readOnly), Take = cli.Get(take) };
             Task<AttachedVolume> answer = HostDaemon.AskAsync(
                 daemon => daemon.AttachAsync(request, cancellationToken: cancellationToken), startsIt: true, cancellationToken);
-            if (await Task.WhenAny(answer, Task.Delay(s_patience, cancellationToken)) != answer)
+            if (await Task.WhenAny(answer, Task.Delay(s_patience, cli.Time, cancellationToken)) != answer)
             {
                 await cli.Error.WriteLineAsync("cairn: cairn-nbd waits for the cluster; its log says for what");
             }

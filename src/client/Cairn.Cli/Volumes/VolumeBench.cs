@@ -47,7 +47,7 @@ internal static class VolumeBench
     {
         VolumePath path = cli.Get(s_path);
         await using CairnClient client = await cli.Quorum.WatchAsync(
-            CairnClient.ConnectAsync(new CairnClientOptions(cli.Config), cancellationToken));
+            CairnClient.ConnectAsync(cli.ClientOptions, cancellationToken));
         VolumePool volumes = await VolumePool.OpenAsync(client, path.Pool, cancellationToken);
         await using Volume volume = await volumes.OpenAsync(path.Name, readOnly: !isWrite, cancellationToken);
         int opSize = (int)cli.Get(s_opSize);
@@ -70,8 +70,8 @@ internal static class VolumeBench
         BenchPlan plan = new(options, (ulong)Random.Shared.NextInt64());
         byte[][] buffers = [.. Enumerable.Range(0, options.InFlight).Select(_ => new byte[opSize])];
         Array.ForEach(buffers, Random.Shared.NextBytes);
-        using OsdAdmins osds = new(cli.Config);
-        BenchReport report = await new BenchRun(options).RunAsync(
+        using OsdAdmins osds = new(cli.Config, cli.Time);
+        BenchReport report = await new BenchRun(options, cli.Time).RunAsync(
             isWrite ? "write" : "read",
             long.MaxValue,
             (worker, operation) =>

@@ -52,7 +52,7 @@ internal static class VolumeCommands
         }.Runs(async (cli, cancellationToken) =>
         {
             await using CairnClient client = await cli.Quorum.WatchAsync(
-                CairnClient.ConnectAsync(new CairnClientOptions(cli.Config), cancellationToken));
+                CairnClient.ConnectAsync(cli.ClientOptions, cancellationToken));
             List<VolumeView> all = [];
             foreach (string name in cli.Get(pool) is { } one ? [one] : client.Map.Pools.Values.Select(static p => p.Name))
             {
@@ -61,7 +61,7 @@ internal static class VolumeCommands
                 try
                 {
                     List<VolumeInfo> found = await WithinOutageAsync(
-                        name, state, volumes.ListAsync(cancellationToken).ToListAsync(cancellationToken).AsTask(), cancellationToken);
+                        cli, name, state, volumes.ListAsync(cancellationToken).ToListAsync(cancellationToken).AsTask(), cancellationToken);
                     all.AddRange(found.Select(v => VolumeView.Of(v, state, volumes.WriterOf(v))));
                 }
                 catch (CairnException e) when (e.Status == CairnStatus.PermissionDenied && cli.Get(pool) is null)
@@ -89,15 +89,15 @@ internal static class VolumeCommands
         {
             VolumePath of = cli.Get(path);
             await using CairnClient client = await cli.Quorum.WatchAsync(
-                CairnClient.ConnectAsync(new CairnClientOptions(cli.Config), cancellationToken));
+                CairnClient.ConnectAsync(cli.ClientOptions, cancellationToken));
             VolumePool volumes = await VolumePool.OpenAsync(client, of.Pool, cancellationToken);
             string state = VolumeView.StateOf(client.Map, of.Pool);
             await using Volume volume = await WithinOutageAsync(
-                of.Pool, state, volumes.OpenAsync(of.Name, readOnly: true, cancellationToken), cancellationToken);
-            long written = await WithinOutageAsync(of.Pool, state, CountWrittenAsync(volume, cancellationToken), cancellationToken);
+                cli, of.Pool, state, volumes.OpenAsync(of.Name, readOnly: true, cancellationToken), cancellationToken);
+            long written = await WithinOutageAsync(cli, of.Pool, state, CountWrittenAsync(volume, cancellationToken), cancellationToken);
             VolumeView view = VolumeView.Of(volume.Info, state, volumes.WriterOf(volume.Info), written);
             view = await WithinOutageAsync(
-                of.Pool, state, AddSnapshotsAsync(view, volumes, volume.Info, cancellationToken), cancellationToken);
+                cli, of.Pool, state, AddSnapshotsAsync(view, volumes, volume.Info, cancellationToken), cancellationToken);
             cli.Show(view, view.Write);
         });
     }
@@ -127,11 +127,13 @@ internal static class VolumeCommands
 
     /// <summary>Awaits a read from a pool. In an outage the wait is limited, because the user then wants to know what is wrong.</summary>
     /// <param name="state">See <see cref="VolumeView.StateOf"/>.</param>
-    private static async Task<T> WithinOutageAsync<T>(string pool, string state, Task<T> reading, CancellationToken cancellationToken)
+    private static async Task<T> WithinOutageAsync<T>(
+        Invocation cli, string pool, string state, Task<T> reading, CancellationToken cancellationToken)
     {
         try
         {
-            return await reading.WaitAsync(state == VolumeView.Fine ? Timeout.InfiniteTimeSpan : s_outagePatience, cancellationToken);
+            return await reading.WaitAsync(
+                state == VolumeView.Fine ? Timeout.InfiniteTimeSpan : s_outagePatience, cli.Time, cancellationToken);
         }
         catch (TimeoutException)
         {

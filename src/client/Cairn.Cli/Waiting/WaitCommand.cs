@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Diagnostics;
 using Cairn.Cli.Cluster;
 using Cairn.Cli.Shell;
 using Cairn.Maps;
@@ -37,22 +36,22 @@ internal static class WaitCommand
     private static async Task UntilAsync(Invocation cli, string state, Func<Task<string?>> missing, CancellationToken cancellationToken)
     {
         TimeSpan timeout = cli.Get(Timeout);
-        long started = Stopwatch.GetTimestamp();
+        long started = cli.Time.GetTimestamp();
         while (true)
         {
             if (await missing() is not { } what)
             {
-                TimeSpan took = Stopwatch.GetElapsedTime(started);
+                TimeSpan took = cli.Time.GetElapsedTime(started);
                 cli.Show(new WaitView(took.TotalSeconds), output => output.WriteLine($"{state} after {Units.Age(took)}"));
                 return;
             }
 
-            if (Stopwatch.GetElapsedTime(started) > timeout)
+            if (cli.Time.GetElapsedTime(started) > timeout)
             {
                 throw new CliException($"waited {Units.Age(timeout)}: {what}");
             }
 
-            await Task.Delay(Poll, cancellationToken);
+            await Task.Delay(Poll, cli.Time, cancellationToken);
         }
     }
 

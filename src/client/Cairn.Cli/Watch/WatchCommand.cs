@@ -53,7 +53,7 @@ internal static class WatchCommand
 
                 // What happened meanwhile is among the last hundred.
                 missed = 100;
-                await Task.Delay(Pause, cancellationToken);
+                await Task.Delay(Pause, cli.Time, cancellationToken);
             }
         });
     }

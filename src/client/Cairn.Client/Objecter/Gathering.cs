@@ -1,5 +1,3 @@
-using System.Diagnostics;
-
 namespace Cairn.Client.Objecter;
 
 /// <summary>
@@ -7,7 +5,7 @@ namespace Cairn.Client.Objecter;
 /// everywhere. But a write that waits for others loses time, and more so with more OSDs. So now and then one time window tries the opposite
 /// setting. Batching stays on unless it makes writes a quarter slower.
 /// </summary>
-internal sealed class Gathering
+internal sealed class Gathering(long ticksPerSecond)
 {
     private const int TrialsMin = 3; // One trial proves little: any machine stalls now and then.
     // The number of windows between trials while the result is in doubt. It also delays the first trial, because connecting takes time.
@@ -16,7 +14,7 @@ internal sealed class Gathering
     private const int AnswersMin = 16;
     private const double SlowerMax = 1.25;
 
-    private static readonly long s_window = Stopwatch.Frequency / 20;
+    private readonly long _window = ticksPerSecond / 20;
 
     private long _began;
     private long _ticks;
@@ -32,7 +30,7 @@ internal sealed class Gathering
     public bool IsOn { get; private set; } = true;
 
     /// <summary>Records the answer to a small write. Call it for each one.</summary>
-    /// <param name="submitted">When the write was submitted, in ticks of <see cref="Stopwatch"/>.</param>
+    /// <param name="submitted">When the write was submitted, in ticks of <see cref="TimeProvider.GetTimestamp"/>.</param>
     public void OnAnswer(long submitted, long now)
     {
         // A write from the previous window may have been sent with the other setting.
@@ -43,7 +41,7 @@ internal sealed class Gathering
 
         _ticks += now - submitted;
         _answers++;
-        if (now - _began >= s_window && _answers >= AnswersMin)
+        if (now - _began >= _window && _answers >= AnswersMin)
         {
             EndWindow((double)_ticks / _answers);
             (_began, _ticks, _answers) = (now, 0, 0);

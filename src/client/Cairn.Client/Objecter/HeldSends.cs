@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Loops;
 
@@ -15,7 +14,7 @@ internal sealed class HeldSends(Lock gate, DataConnector connector, OpLedger ops
     /// <summary>A batch of this size gains nothing from growing further.</summary>
     private const int GatheredMax = 64;
 
-    private readonly Gathering _gathering = new();
+    private readonly Gathering _gathering = new(connector.Time.TimestampFrequency);
     private readonly List<OsdSession> _sessions = [];
     private bool _isHolding;
     private bool _mayWait;
@@ -84,7 +83,7 @@ internal sealed class HeldSends(Lock gate, DataConnector connector, OpLedger ops
     {
         if (op.IsSmallWrite)
         {
-            _gathering.OnAnswer(op.SubmittedAt, Stopwatch.GetTimestamp());
+            _gathering.OnAnswer(op.SubmittedAt, connector.Time.GetTimestamp());
         }
     }
 }

@@ -7,7 +7,7 @@ namespace Cairn.Client.Objecter;
 
 /// <summary>Puts operations on the wire, and holds back those that an OSD refuses for now (see <see cref="SessionBackoffs"/>).</summary>
 /// <remarks><see cref="OsdObjecter"/> decides when an operation is to be sent, and makes every call under its lock.</remarks>
-internal sealed class OpSender(ulong clientId, OpLedger ops, SessionTable sessions, HeldSends held)
+internal sealed class OpSender(ulong clientId, OpLedger ops, SessionTable sessions, HeldSends held, TimeProvider time)
 {
     private Epoch _snapshotEpoch;
 
@@ -44,11 +44,11 @@ internal sealed class OpSender(ulong clientId, OpLedger ops, SessionTable sessio
         {
             if (held.IsToWait(op))
             {
-                connection.Hold(MakeFrame(op), op.Lend());
+                connection.Hold(MakeFrame(op), op.Lend(time));
             }
             else
             {
-                connection.Send(MakeFrame(op), op.Lend());
+                connection.Send(MakeFrame(op), op.Lend(time));
             }
         }
     }

@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Security.Cryptography;
 using Cairn.Maps;
+using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;
@@ -33,7 +34,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
     private readonly OpSender _sender;
     private readonly StallWatch _stalls;
     private readonly RevocationWatch _revocation;
-    private readonly Timer _timer;
+    private readonly ITimer _timer;
     private TaskCompletionSource _nextMap = NewSignal();
     private OsdMap? _map;
     private PgTargets? _targets;
@@ -50,9 +51,13 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         _revocation = new RevocationWatch(connector.Options.Identity.Credential);
         _logger = logger;
         ClientId = BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(8));
-        _sender = new OpSender(ClientId, _ops, _sessions, _held);
-        _timer = new Timer(static state => ((OsdObjecter)state!).Tick(), this, TickMs, TickMs);
+        _sender = new OpSender(ClientId, _ops, _sessions, _held, connector.Time);
+        Time = connector.Time;
+        TimeSpan tick = TimeSpan.FromMilliseconds(TickMs);
+        _timer = Time.CreateTimer(static state => ((OsdObjecter)state!).Tick(), this, tick, tick);
     }
+
+    public TimeProvider Time { get; }
 
     /// <summary>Random, new for every start: names this client in request ids.</summary>
     public ulong ClientId { get; }
@@ -321,8 +326,8 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
             lock (_lock)
             {
                 ObjectDisposedException.ThrowIf(_isDisposed, typeof(CairnClient));
-                op.SubmittedAt = op.IsWrite ? Stopwatch.GetTimestamp() : 0;
-                op.SubmittedMs = Environment.TickCount64;
+                op.SubmittedAt = op.IsWrite ? Time.GetTimestamp() : 0;
+                op.SubmittedMs = Time.GetMonotonicMs();
                 op.BegunIn = op.BegunIn == Epoch.None && _map is { } map ? map.Epoch : op.BegunIn;
                 noSuchPool = _ops.TryEnter(op) && !TrySend(op);
             }
@@ -445,7 +450,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
                 return;
             }
 
-            long now = Environment.TickCount64;
+            long now = Time.GetMonotonicMs();
             if (_options.OpTimeout > TimeSpan.Zero)
             {
                 foreach (PendingOp op in _ops.All.Where(o => now - o.SubmittedMs >= _options.OpTimeout.TotalMilliseconds).ToList())

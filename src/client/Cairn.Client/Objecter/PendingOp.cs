@@ -70,10 +70,10 @@ internal sealed class PendingOp : IValueTaskSource<OpAnswer>, IDisposable, IThre
 
     public ulong Sequence { get; set; }
 
-    /// <summary>When a write was submitted, in ticks of <see cref="Stopwatch"/>.</summary>
+    /// <summary>When a write was submitted, in ticks of <see cref="TimeProvider.GetTimestamp"/>.</summary>
     public long SubmittedAt { get; set; }
 
-    /// <summary>When it was submitted, by <see cref="Environment.TickCount64"/>.</summary>
+    /// <summary>When it was submitted, by <see cref="Messaging.TimeProviderExtensions.GetMonotonicMs"/>.</summary>
     public long SubmittedMs { get; set; }
 
     public OpState State { get; set; }
@@ -120,12 +120,12 @@ internal sealed class PendingOp : IValueTaskSource<OpAnswer>, IDisposable, IThre
     public bool IsLent => Volatile.Read(ref _awaited) > 1;
 
     /// <summary>Lends the caller's buffers to one more frame, until the returned object is disposed.</summary>
-    public IDisposable Lend()
+    public IDisposable Lend(TimeProvider time)
     {
         _isSentAgain = IsSent;
         if (IsWrite && !IsSent)
         {
-            FirstSent = FirstSending.Now;
+            FirstSent = FirstSending.Now(time);
         }
 
         IsSent = true;

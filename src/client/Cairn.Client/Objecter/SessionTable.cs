@@ -106,7 +106,7 @@ internal sealed class SessionTable(OsdObjecter objecter, DataConnector connector
                 return;
             }
 
-            await Task.Delay(session.NextBackoffMs()).ConfigureAwait(false);
+            await Task.Delay(TimeSpan.FromMilliseconds(session.NextBackoffMs()), connector.Time).ConfigureAwait(false);
         }
     }
 }

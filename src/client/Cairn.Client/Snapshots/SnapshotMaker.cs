@@ -61,7 +61,7 @@ internal sealed class SnapshotMaker(IMonitorCommands monitors, OsdObjecter objec
         try
         {
             Task all = Task.WhenAll(paused);
-            await all.WaitAsync(s_gatherMax, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await all.WaitAsync(s_gatherMax, objecter.Time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             id = all.IsCompletedSuccessfully ? await CreateAsync(cancellationToken).ConfigureAwait(false) : 0;
         }
         finally

@@ -1,5 +1,6 @@
 using System.Runtime.CompilerServices;
 using System.Security.Cryptography;
+using Cairn.Messaging;
 using Cairn.Objects;
 
 namespace Cairn.Client.Striping;
@@ -178,8 +179,8 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext pieces, string
             return;
         }
 
-        using CancellationTokenSource limit = new(Patience);
-        Action? onRemoved = isCancelled ? null : () => limit.CancelAfter(Patience); // Keep going while there is progress.
+        using TimeoutSource limit = new(Patience, pool.Time);
+        Action? onRemoved = isCancelled ? null : () => limit.Restart(Patience); // Keep going while there is progress.
         try
         {
             await RemovePiecesAsync(pieces, name, _layout, onRemoved, limit.Token).ConfigureAwait(false);
@@ -216,7 +217,7 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext pieces, string
     /// <param name="held">The pieces that were read already, from the second on.</param>
     private async Task WritePiecesAsync(IEnumerable<Piece> held, PieceReader reader, CancellationToken cancellationToken)
     {
-        using CancellationTokenSource giveUp = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        using TimeoutSource giveUp = new(Timeout.InfiniteTimeSpan, pool.Time, cancellationToken);
         ParallelOptions options = new() { MaxDegreeOfParallelism = StripedObject.PiecesInFlight, CancellationToken = cancellationToken };
         await Parallel.ForEachAsync(NumberAsync(held, reader, giveUp, cancellationToken), options, async (numbered, _) =>
         {
@@ -235,11 +236,11 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext pieces, string
         }).ConfigureAwait(false);
     }
 
-    private void HaveOthersEnd(CancellationTokenSource giveUp)
+    private void HaveOthersEnd(TimeoutSource giveUp)
     {
         if (!Interlocked.Exchange(ref _hasFailed, true))
         {
-            giveUp.CancelAfter(Patience);
+            giveUp.Restart(Patience);
         }
     }
 
@@ -247,7 +248,7 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext pieces, string
     private async IAsyncEnumerable<(int Index, Piece Piece)> NumberAsync(
         IEnumerable<Piece> held,
         PieceReader reader,
-        CancellationTokenSource giveUp,
+        TimeoutSource giveUp,
         [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         Queue<Piece> ready = new(held);

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Cairn.Client;
 
 namespace Cairn.Volumes.Clones;
@@ -65,10 +64,10 @@ internal sealed class Independence(TimeProvider time, Func<CancellationToken, Ta
         {
             await foreach (long number in volume.Parent!.ListAsync(0, long.MaxValue, _ending.Token).ConfigureAwait(false))
             {
-                long begun = Stopwatch.GetTimestamp();
+                long begun = time.GetTimestamp();
                 if (await volume.CloneLayer.BringUpAsync(number).ConfigureAwait(false))
                 {
-                    TimeSpan rest = Stopwatch.GetElapsedTime(begun) * RestFactor;
+                    TimeSpan rest = time.GetElapsedTime(begun) * RestFactor;
                     await Task.Delay(rest > s_restMin ? rest : s_restMin, time, _ending.Token).ConfigureAwait(false);
                 }
             }

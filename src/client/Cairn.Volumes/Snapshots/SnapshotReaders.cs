@@ -22,7 +22,8 @@ internal sealed class SnapshotReaders(PoolContext data) : IVolumeWriters
 
     public Task ReleaseAsync(bool mayReturn) => Task.CompletedTask;
 
-    public Task WhenLostAsync(Epoch since, CancellationToken cancellationToken) => Task.Delay(Timeout.Infinite, cancellationToken);
+    public Task WhenLostAsync(Epoch since, CancellationToken cancellationToken) =>
+        new TaskCompletionSource().Task.WaitAsync(cancellationToken);
 
     public void LetGo()
     {

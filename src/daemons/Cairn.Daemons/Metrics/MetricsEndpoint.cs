@@ -22,6 +22,7 @@ public sealed class MetricsEndpoint(
     string host,
     Func<HostPort?> wanted,
     IReadOnlyDictionary<string, Func<CancellationToken, Task<MetricsReply>>> pages,
+    TimeProvider time,
     ILogger logger)
 {
     private const int ConnectionsMax = 64;
@@ -32,7 +33,7 @@ public sealed class MetricsEndpoint(
     private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(1);
 
     private readonly Dictionary<string, KeptReply> _pages =
-        pages.ToDictionary(static p => p.Key, static p => new KeptReply(p.Value, TimeProvider.System), StringComparer.Ordinal);
+        pages.ToDictionary(static p => p.Key, p => new KeptReply(p.Value, time), StringComparer.Ordinal);
     private CancellationToken _stopping;
     private WebApplication? _server;
 
@@ -70,7 +71,7 @@ public sealed class MetricsEndpoint(
     {
         _stopping = stop;
         HostPort? at = null;
-        using PeriodicTimer timer = new(Round);
+        using PeriodicTimer timer = new(Round, time);
         try
         {
             do
@@ -121,7 +122,7 @@ public sealed class MetricsEndpoint(
         {
             _server = null;
             Address = "";
-            using CancellationTokenSource limit = new(StopTimeout);
+            using CancellationTokenSource limit = new(StopTimeout, time);
             await server.StopAsync(limit.Token);
             await server.DisposeAsync();
         }

@@ -5,6 +5,7 @@ using Cairn.Configuration;
 using Cairn.Hosting.Certificates;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
+using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.Feeds;
@@ -113,8 +114,7 @@ internal sealed class CertificateIssuer(
 
     private async Task<CommandResult> UseUpAsync(RedeemRequest request, Claim claim, CancellationToken cancellationToken)
     {
-        using CancellationTokenSource patience = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        patience.CancelAfter(MapPatience);
+        using TimeoutSource patience = new(MapPatience, time, cancellationToken);
         try
         {
             MonitorState state = await feed.WaitForAsync(new Epoch(Math.Max(request.Epoch, 1)), patience.Token);

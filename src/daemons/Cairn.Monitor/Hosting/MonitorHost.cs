@@ -39,7 +39,7 @@ internal static class MonitorHost
             await LastWords.SayAsync(settings.Members.Where(m => m.Name != settings.Name).Select(m => m.Address), identity, e.Message);
             if (!MonitorCommandLine.IsNoBug(e) && e.GetBaseException() is not NewerProgramException)
             {
-                CrashKeeper.Write(settings.DataDirectory, identity.Name, e);
+                CrashKeeper.Write(settings.DataDirectory, identity.Name, e, identity.Time);
             }
 
             throw;
@@ -52,10 +52,10 @@ internal static class MonitorHost
         PrivateProcess.Become();
         MonitorDirectory.Check(settings.DataDirectory, settings.Fsid, settings.Name);
         using FolderLock folder = FolderLock.Take(settings.DataDirectory);
-        using CrashKeeper crashes = CrashKeeper.Begin(settings.DataDirectory, identity.Name, TimeProvider.System);
+        using CrashKeeper crashes = CrashKeeper.Begin(settings.DataDirectory, identity.Name, identity.Time);
         IPEndPoint address = await settings.Self.Address.ResolveAsync(cancellationToken);
 
-        ClientShares shares = new(config)
+        ClientShares shares = new(config, identity.Time)
         {
             IsPaced = true,
             Streams = [nameof(MonitorRpc.SubscribeMaps), nameof(MonitorRpc.Watch)],
@@ -77,7 +77,7 @@ internal static class MonitorHost
             level >= (DaemonHost.MinimumLevel <= LogLevel.Debug ? DaemonHost.MinimumLevel : LogLevel.Error));
         builder.Services.AddSystemdNotice();
         builder.Services.Configure<HostOptions>(o => o.ShutdownTimeout = StopTimeout);
-        builder.Services.AddSingleton(TimeProvider.System);
+        builder.Services.AddSingleton(identity.Time);
         builder.Services.AddSingleton(config);
         builder.Services.AddSingleton(settings);
         builder.Services.AddSingleton<CurrentSettings>();

@@ -112,6 +112,7 @@ internal sealed class MonitorParts(
                 ["/metrics"] = _ => Task.FromResult(told!.Describe()),
                 ["/sd"] = stop => told!.ListTargetsAsync(stop),
             },
+            time,
             _logger);
         SelfReport self = new(settings, identity, disk, metrics, shares.KeptOut);
         MonStatCalls monitors = new(node, feed, settings, members, leaders, clock, self, past);
@@ -122,7 +123,7 @@ internal sealed class MonitorParts(
         JoinDuty joins = new(node, proposer, members, gateway, feed, settings, time, _logger);
         HealthSource health = new(node, memory, past, current, members, programs, joins, poll, clocks, words, history, time);
         StatusCalls status = new(node, feed, memory, current, monitors, health);
-        told = new MetricsCalls(node, feed, memory, current, health, status, self, gateway, members);
+        told = new MetricsCalls(node, feed, memory, current, health, status, self, gateway, members, time);
         SafetyCalls safety = new(status, monitors, poll, feed, memory);
         CrashCalls crashCalls = new(node, proposer, gateway, feed, time);
         HealthRecorder recorder = new(proposer, feed, clock);

@@ -10,7 +10,7 @@ namespace Cairn.Monitor.Leading;
 /// Verifies an OSD's report that another OSD's process is gone. A host refuses a connection within one round trip, so this confirmation
 /// hardly delays a failover. If the leader can't reach the host, reports from two hosts are enough instead.
 /// </summary>
-internal sealed class GoneCheck(LeaderMemory memory, Action wake)
+internal sealed class GoneCheck(LeaderMemory memory, Action wake, TimeProvider time)
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(1);
 
@@ -27,7 +27,7 @@ internal sealed class GoneCheck(LeaderMemory memory, Action wake)
 
         try
         {
-            using CancellationTokenSource limit = new(Patience);
+            using CancellationTokenSource limit = new(Patience, time);
             using Socket socket = new(SocketType.Stream, ProtocolType.Tcp);
             await socket.ConnectAsync(address.Host, address.Port, limit.Token);
         }

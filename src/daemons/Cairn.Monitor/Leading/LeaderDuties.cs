@@ -1,5 +1,6 @@
 using Cairn.Maps;
 using Cairn.Maps.Commands;
+using Cairn.Messaging;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Hosting;
 using Cairn.Monitor.Raft;
@@ -97,8 +98,7 @@ internal sealed class LeaderDuties(
         {
             // What the last leader had committed must be applied before this one decides anything.
             long term = node.Term;
-            using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(stop);
-            limit.CancelAfter(settings.Current.ClientTimeout);
+            using TimeoutSource limit = new(settings.Current.ClientTimeout, clock.Time, stop);
             try
             {
                 await node.ConfirmLeadAsync(limit.Token);

@@ -101,7 +101,7 @@ internal sealed class PastWatch(
             return null;
         }
 
-        if (_told.IsDue())
+        if (_told.IsDue(time))
         {
             MonitorLog.PastLost(logger, lost.Objection);
         }
@@ -119,7 +119,7 @@ internal sealed class PastWatch(
             ? [.. Enumerable.Range(0, map.Osds.Length).Select(static i => new OsdId(i)).Where(map.IsUp)]
             : [];
         OsdId[] asked = [.. up.Where((_, i) => i % ((up.Length + AskedMax - 1) / AskedMax) == 0)];
-        using CancellationTokenSource enough = new(Patience);
+        using CancellationTokenSource enough = new(Patience, time);
         Task[] inquiries = [.. asked.Select(osd => AskAsync(osd, HostPort.Parse(feed.State.Map!.Osd(osd)!.AdminAddress), enough.Token))];
         while (CountHeard(asked) * 2 < asked.Length && !enough.IsCancellationRequested)
         {

@@ -3,6 +3,7 @@ using System.Net;
 using System.Net.Sockets;
 using Cairn.Common;
 using Cairn.Maps.Monitors;
+using Cairn.Messaging;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Hosting;
 using Cairn.Monitor.Raft;
@@ -106,10 +107,9 @@ internal sealed class JoinDuty(
     }
 
     /// <summary>Raft has a port of its own, which a firewall may close.</summary>
-    private static async Task<bool> IsReachedAsync(MonitorPeer joiner, CancellationToken stop)
+    private async Task<bool> IsReachedAsync(MonitorPeer joiner, CancellationToken stop)
     {
-        using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(stop);
-        limit.CancelAfter(ConnectMax);
+        using TimeoutSource limit = new(ConnectMax, time, stop);
         try
         {
             IPEndPoint address = await joiner.RaftAddress.ResolveAsync(limit.Token);

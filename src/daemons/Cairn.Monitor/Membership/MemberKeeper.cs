@@ -27,7 +27,7 @@ internal sealed class MemberKeeper(RaftNode node, MemberDirectory members, State
             }
             else if (node.Unresolved.Any())
             {
-                if (_unresolved.IsDue())
+                if (_unresolved.IsDue(time))
                 {
                     MonitorLog.MembersNotFound(logger, string.Join(", ", node.Unresolved.Select(static name => $"mon.{name}")));
                 }

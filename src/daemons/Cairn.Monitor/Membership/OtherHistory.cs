@@ -55,7 +55,7 @@ internal sealed class OtherHistory(
             throw new IOException("the program could not be started anew");
         }
 
-        if (_told.IsDue())
+        if (_told.IsDue(time))
         {
             MonitorLog.Refuted(logger, leader.Name, reply?.PastLost is { Length: > 0 } lost
                 ? $"This one keeps what it has, for {lost}"

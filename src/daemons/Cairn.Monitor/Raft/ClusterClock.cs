@@ -15,6 +15,8 @@ internal sealed class ClusterClock(StateFeed feed, TimeProvider time)
     /// <summary>The wall clock, for what people read: events, and when the map was modified.</summary>
     public long WallMs => time.GetUtcNow().ToUnixTimeMilliseconds();
 
+    public TimeProvider Time => time;
+
     public long NowMs
     {
         get

@@ -1,4 +1,5 @@
 using System.Threading.Channels;
+using Cairn.Messaging;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.State;
 using Cairn.Monitor.State.Applying;
@@ -131,8 +132,7 @@ internal sealed class Proposer(
 
     private async Task<bool> TrySettleAsync(List<Proposal> batch, CancellationToken stop)
     {
-        using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(stop);
-        limit.CancelAfter(timeout);
+        using TimeoutSource limit = new(timeout, clock.Time, stop);
         try
         {
             await SettleAsync(limit.Token);
@@ -168,8 +168,7 @@ internal sealed class Proposer(
             return;
         }
 
-        using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(stop);
-        limit.CancelAfter(timeout);
+        using TimeoutSource limit = new(timeout, clock.Time, stop);
         try
         {
             int? mark = entry.Changes.Any(MemberChanges.IsOne) ? FlushingWal.MembersChange : null;

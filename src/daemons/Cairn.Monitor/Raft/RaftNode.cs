@@ -1,6 +1,7 @@
 using System.Collections.Immutable;
 using System.Net;
 using System.Net.Sockets;
+using Cairn.Messaging;
 using Cairn.Monitor.State;
 using Cairn.Security;
 using DotNext.Net.Cluster;
@@ -25,6 +26,7 @@ internal sealed class RaftNode : IAsyncDisposable
     private static readonly TimeSpan LookUpMax = TimeSpan.FromSeconds(1);
 
     private readonly FlushingWal _log;
+    private readonly TimeProvider _time;
     private readonly RaftMembers _members;
     private volatile ImmutableDictionary<EndPoint, MonitorPeer> _peers;
     private CancellationTokenSource _reign = new();
@@ -37,9 +39,11 @@ internal sealed class RaftNode : IAsyncDisposable
         RaftCluster cluster,
         MonitorStateMachine machine,
         RaftMembers members,
-        ImmutableDictionary<EndPoint, MonitorPeer> peers)
+        ImmutableDictionary<EndPoint, MonitorPeer> peers,
+        TimeProvider time)
     {
         _log = log;
+        _time = time;
         _members = members;
         _peers = peers;
         _membersVersion = VersionOf(machine.State);
@@ -115,7 +119,7 @@ internal sealed class RaftNode : IAsyncDisposable
             ? [.. known.Members.Select(MonitorPeer.Of)]
             : settings.Members;
         IPEndPoint self = await settings.Self.RaftAddress.ResolveAsync(cancellationToken);
-        ImmutableDictionary<EndPoint, MonitorPeer> peers = await ResolveAsync(members, cancellationToken);
+        ImmutableDictionary<EndPoint, MonitorPeer> peers = await ResolveAsync(members, identity.Time, cancellationToken);
         if (peers.Count == 1 && peers.ContainsKey(self))
         {
             // A single monitor leads without an election. It needs a new term, or its entries could be mistaken for an earlier leader's.
@@ -144,7 +148,7 @@ internal sealed class RaftNode : IAsyncDisposable
             LoggerFactory = logs,
             SslOptions = tls.Options,
         };
-        return new RaftNode(log, new RaftCluster(configuration) { AuditTrail = log }, machine, storage, peers) { Tls = tls };
+        return new RaftNode(log, new RaftCluster(configuration) { AuditTrail = log }, machine, storage, peers, identity.Time) { Tls = tls };
     }
 
     public Task StartAsync(CancellationToken cancellationToken) => Cluster.StartAsync(cancellationToken);
@@ -173,7 +177,7 @@ internal sealed class RaftNode : IAsyncDisposable
     {
         while (true)
         {
-            await Task.Delay(HangUpInterval, stop);
+            await Task.Delay(HangUpInterval, _time, stop);
             if (Cluster.Leader is { IsRemote: true } leader)
             {
                 await HangUpAsync(leader);
@@ -222,14 +226,14 @@ internal sealed class RaftNode : IAsyncDisposable
     /// <summary>Has Raft count these members, and returns once it does.</summary>
     public async Task SetMembersAsync(IReadOnlyList<MonitorPeer> members, uint version, CancellationToken cancellationToken)
     {
-        ImmutableDictionary<EndPoint, MonitorPeer> peers = await ResolveAsync(members, cancellationToken);
+        ImmutableDictionary<EndPoint, MonitorPeer> peers = await ResolveAsync(members, _time, cancellationToken);
         if (!AreCounted(peers))
         {
             _peers = _peers.SetItems(peers); // Raft still talks to the old members.
             await _members.SetAsync(peers.Keys, cancellationToken);
             while (!AreCounted(peers))
             {
-                await Task.Delay(MembersPause, cancellationToken);
+                await Task.Delay(MembersPause, _time, cancellationToken);
             }
         }
 
@@ -253,7 +257,7 @@ internal sealed class RaftNode : IAsyncDisposable
             await ConfirmLeadAsync(cancellationToken);
             while (!HasMembersInForce)
             {
-                await Task.Delay(MembersPause, cancellationToken);
+                await Task.Delay(MembersPause, _time, cancellationToken);
             }
 
             // A round of replication that was in flight may still have gone to the previous members.
@@ -268,8 +272,7 @@ internal sealed class RaftNode : IAsyncDisposable
     /// </summary>
     public async Task HandOverAsync(CancellationToken cancellationToken)
     {
-        using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        limit.CancelAfter(HandOverMax);
+        using TimeoutSource limit = new(HandOverMax, _time, cancellationToken);
         _handsOver = true;
         try
         {
@@ -280,7 +283,7 @@ internal sealed class RaftNode : IAsyncDisposable
 
             while (Cluster.Leader is not { IsRemote: true })
             {
-                await Task.Delay(MembersPause, limit.Token);
+                await Task.Delay(MembersPause, _time, limit.Token);
             }
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
@@ -350,7 +353,7 @@ internal sealed class RaftNode : IAsyncDisposable
         Cluster.Members.Select(static m => m.EndPoint).ToHashSet().SetEquals(peers.Keys);
 
     private static async Task<ImmutableDictionary<EndPoint, MonitorPeer>> ResolveAsync(
-        IEnumerable<MonitorPeer> members, CancellationToken cancellationToken)
+        IEnumerable<MonitorPeer> members, TimeProvider time, CancellationToken cancellationToken)
     {
         Dictionary<EndPoint, MonitorPeer> peers = [];
         foreach (MonitorPeer peer in members)
@@ -358,7 +361,7 @@ internal sealed class RaftNode : IAsyncDisposable
             EndPoint at;
             try
             {
-                at = await peer.RaftAddress.ResolveAsync(cancellationToken).AsTask().WaitAsync(LookUpMax, cancellationToken);
+                at = await peer.RaftAddress.ResolveAsync(cancellationToken).AsTask().WaitAsync(LookUpMax, time, cancellationToken);
             }
             catch (Exception e) when (e is SocketException or TimeoutException)
             {

@@ -2,6 +2,7 @@ using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Maps;
 using Cairn.Maps.History;
+using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.Hosting;
@@ -91,7 +92,7 @@ internal sealed class MonitorRescue(CairnConfig config, RescueSources sources, T
     private async Task<Succession> FindAsync(MonitorState past, CancellationToken cancellationToken)
     {
         using EntityIdentity identity =
-            EntityIdentity.Load(config.TlsDirectory, EntityName.Monitor(_settings.Name), _settings.DataDirectory);
+            EntityIdentity.Load(config.TlsDirectory, EntityName.Monitor(_settings.Name), _settings.DataDirectory, time);
         OsdSearch search = new(config, identity, sources.Skipped);
         if (!sources.MayGoWithout)
         {
@@ -151,7 +152,7 @@ internal sealed class MonitorRescue(CairnConfig config, RescueSources sources, T
             try
             {
                 ProbeReply reply = await new MonitorService.MonitorServiceClient(channel).ProbeAsync(
-                    new ProbeRequest(), deadline: DateTime.UtcNow + ProbeTimeout, cancellationToken: cancellationToken);
+                    new ProbeRequest(), deadline: time.GetDeadline(ProbeTimeout), cancellationToken: cancellationToken);
                 if (reply.Epoch > 0)
                 {
                     throw new StartException($"mon.{member.Name} runs at {member.Address}, and knows map e{reply.Epoch}: "

@@ -7,6 +7,7 @@ using Cairn.Hosting.Wire;
 using Cairn.Maps;
 using Cairn.Maps.Codecs;
 using Cairn.Maps.History;
+using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.Hosting;
@@ -144,7 +145,7 @@ internal sealed class OsdSearch(CairnConfig config, EntityIdentity identity, IRe
         using GrpcChannel channel = GrpcChannels.Create(address, identity, EntityType.Osd);
         try
         {
-            CallOptions options = new(deadline: DateTime.UtcNow + Patience, cancellationToken: cancellationToken);
+            CallOptions options = new(deadline: identity.Time.GetDeadline(Patience), cancellationToken: cancellationToken);
             return await call(new OsdAdmin.OsdAdminClient(channel), options);
         }
         catch (RpcException) when (!cancellationToken.IsCancellationRequested)

@@ -3,6 +3,7 @@ using System.Globalization;
 using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Daemons;
+using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.Hosting;
@@ -71,9 +72,8 @@ internal sealed class LeaderGateway(
     {
         bool passedOn = context.RequestHeaders.GetValue(OnBehalfOf) is not null;
         DateTime deadline = Earlier(context.Deadline, time.GetUtcNow().UtcDateTime + settings.ClientTimeout);
-        using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(context.CancellationToken);
         TimeSpan remaining = deadline - time.GetUtcNow().UtcDateTime;
-        limit.CancelAfter(remaining > TimeSpan.Zero ? remaining : TimeSpan.Zero);
+        using TimeoutSource limit = new(remaining > TimeSpan.Zero ? remaining : TimeSpan.Zero, time, context.CancellationToken);
         string problem = "no leader";
         try
         {

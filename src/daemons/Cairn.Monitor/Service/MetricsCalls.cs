@@ -1,6 +1,7 @@
 using System.Text.Json;
 using Cairn.Daemons.Metrics;
 using Cairn.Maps.Stats;
+using Cairn.Messaging;
 using Cairn.Messaging.Wire;
 using Cairn.Metrics;
 using Cairn.Monitor.Feeds;
@@ -26,7 +27,8 @@ internal sealed class MetricsCalls(
     StatusCalls status,
     SelfReport self,
     LeaderGateway gateway,
-    MemberDirectory members)
+    MemberDirectory members,
+    TimeProvider time)
 {
     /// <summary>This is the port of Ceph's manager.</summary>
     public const int Port = 9283;
@@ -59,8 +61,7 @@ internal sealed class MetricsCalls(
     /// </summary>
     public async Task<MetricsReply> ListTargetsAsync(CancellationToken stop)
     {
-        using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(stop);
-        limit.CancelAfter(Patience);
+        using TimeoutSource limit = new(Patience, time, stop);
         try
         {
             Task<string[]> monitors = Task.WhenAll(members.Others.Select(other => AddressOfAsync(other, limit.Token)));

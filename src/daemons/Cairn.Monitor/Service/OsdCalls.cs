@@ -28,7 +28,7 @@ internal sealed class OsdCalls(
     MonitorSettings settings,
     TimeProvider time)
 {
-    private readonly GoneCheck _gone = new(memory, duties.Wake);
+    private readonly GoneCheck _gone = new(memory, duties.Wake, time);
 
     public async Task<OsdBootReply> BootAsync(OsdBootRequest request, uint generation, CancellationToken cancellationToken)
     {

@@ -22,6 +22,7 @@ internal static class ServeCommand
     public static async Task RunAsync(NbdOptions options, CancellationToken stopping)
     {
         string? danger = options.AttachesToHost ? ReclaimSafety.Ensure() : null;
+        TimeProvider time = TimeProvider.System;
         using ILoggerFactory logging = LoggerFactory.Create(AddLogging);
         ILogger logger = logging.CreateLogger("Cairn.Nbd");
         if (danger is not null)
@@ -49,14 +50,14 @@ internal static class ServeCommand
             TaskCompletionSource<IHostCluster> connected = new(TaskCreationOptions.RunContinuationsAsynchronously);
             // This starts before connecting, so that disks can be detached while the cluster is down. Their users may be waiting for that.
             await using DiskHost? disks = options.AttachesToHost
-                ? await DiskHost.StartAsync(connected.Task, budget, writers, logger, stopping)
+                ? await DiskHost.StartAsync(connected.Task, budget, writers, time, logger, stopping)
                 : null;
             if (disks is not null)
             {
                 systemd.Notify(ServiceState.Ready);
             }
 
-            CairnClientOptions cluster = new(options.Config) { LoggerFactory = logging };
+            CairnClientOptions cluster = new(options.Config) { LoggerFactory = logging, Time = time };
             await using CairnClient client = await ConnectAsync(cluster, isPatient: disks is not null, logger, stopping);
             systemd.Notify(ServiceState.Ready);
             Exports exports = new(client, options.Volumes, options.IsReadOnly, options.IsShared, place, writers, logger);

@@ -159,7 +159,7 @@ internal sealed class AttachedDevice
                 pause = s_pauseAfterTrouble;
             }
 
-            await Task.Delay(pause, over.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Task.Delay(pause, _host.Time, over.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 

@@ -150,7 +150,8 @@ internal sealed class AttachedDevices(
         if (!force && device is not null)
         {
             // Otherwise a host that is shutting down could be gone before the cluster learns that it no longer writes the volume.
-            await device.Closed.WaitAsync(s_stopMax, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await device.Closed.WaitAsync(s_stopMax, host.Time, CancellationToken.None)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
@@ -158,7 +159,7 @@ internal sealed class AttachedDevices(
     public async Task WhenStoppedAsync()
     {
         Task all = Task.WhenAll(_served.Values.Select(static d => d.Ended));
-        await all.WaitAsync(s_stopMax, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await all.WaitAsync(s_stopMax, host.Time, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     private AttachedDevice? Find(string id) => _served.Values.FirstOrDefault(d => d.Backend.Id == id);
@@ -188,7 +189,7 @@ internal sealed class AttachedDevices(
         {
             while (!await TryResumeAsync(number, backend).ConfigureAwait(false))
             {
-                await Task.Delay(s_retry, host.Stopping).ConfigureAwait(false);
+                await Task.Delay(s_retry, host.Time, host.Stopping).ConfigureAwait(false);
             }
 
             if (!ReferenceEquals(_served.GetValueOrDefault(number)?.Backend, backend))
@@ -292,7 +293,7 @@ internal sealed class AttachedDevices(
 
     private async Task WatchSizesAsync()
     {
-        using PeriodicTimer timer = new(s_interval);
+        using PeriodicTimer timer = new(s_interval, host.Time);
         try
         {
             while (await timer.WaitForNextTickAsync(host.Stopping).ConfigureAwait(false))

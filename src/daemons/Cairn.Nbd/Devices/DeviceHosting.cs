@@ -9,4 +9,4 @@ namespace Cairn.Nbd.Devices;
 /// Signals that the process is ending. Requests received by then are answered, and the devices stay for the next process.
 /// </param>
 internal sealed record DeviceHosting(
-    INbdDriver Driver, RequestBudget Budget, LocalWriters Writers, ILogger Logger, CancellationToken Stopping);
+    INbdDriver Driver, RequestBudget Budget, LocalWriters Writers, TimeProvider Time, ILogger Logger, CancellationToken Stopping);

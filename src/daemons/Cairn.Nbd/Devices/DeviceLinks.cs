@@ -19,10 +19,10 @@ internal sealed class DeviceLinks(DeviceHosting host, string folder, string udev
     public async Task AddAsync(int device, DeviceBackend backend)
     {
         host.Driver.Announce(device);
-        using CancellationTokenSource limit = new(File.Exists(udev) ? s_udevMax : TimeSpan.Zero);
+        using CancellationTokenSource limit = new(File.Exists(udev) ? s_udevMax : TimeSpan.Zero, host.Time);
         while (!LeadsTo(device, backend) && !limit.IsCancellationRequested)
         {
-            await Task.Delay(s_look, limit.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Task.Delay(s_look, host.Time, limit.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 
         string path = PathOf(backend);

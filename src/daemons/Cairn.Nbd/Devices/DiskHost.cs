@@ -1,4 +1,5 @@
 using Cairn.Daemons;
+using Cairn.Messaging;
 using Cairn.Nbd.Devices.Freezing;
 using Cairn.Nbd.Serving;
 using Microsoft.AspNetCore.Builder;
@@ -39,11 +40,16 @@ internal sealed class DiskHost : IAsyncDisposable
 
     /// <exception cref="IOException">Another process does it, or a folder can't be written.</exception>
     public static async Task<DiskHost> StartAsync(
-        Task<IHostCluster> cluster, RequestBudget budget, LocalWriters writers, ILogger logger, CancellationToken stopping)
+        Task<IHostCluster> cluster,
+        RequestBudget budget,
+        LocalWriters writers,
+        TimeProvider time,
+        ILogger logger,
+        CancellationToken stopping)
     {
         Directory.CreateDirectory(RunFolder, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
-        FileStream processLock = await LockAsync(Path.Combine(RunFolder, "lock"), stopping).ConfigureAwait(false);
-        DeviceHosting host = new(new KernelDriver(), budget, writers, logger, stopping);
+        FileStream processLock = await LockAsync(Path.Combine(RunFolder, "lock"), time, stopping).ConfigureAwait(false);
+        DeviceHosting host = new(new KernelDriver(), budget, writers, time, logger, stopping);
         FrozenFileSystems.Recover(FrozenPath);
         DeviceMarks ended = new(Path.Combine(RunFolder, "ended"));
         DeviceMarks lost = new(Path.Combine(RunFolder, "lost"));
@@ -51,8 +57,9 @@ internal sealed class DiskHost : IAsyncDisposable
         devices.Start();
         string socket = Path.Combine(RunFolder, "control");
         File.Delete(socket);
-        WebApplicationBuilder builder = DaemonHost.CreateLocalBuilder(socket);
+        WebApplicationBuilder builder = DaemonHost.CreateLocalBuilder(socket, time);
         builder.Services.AddSingleton(devices);
+        builder.Services.AddSingleton(time);
         WebApplication control = builder.Build();
         control.MapGrpcService<HostVolumesService>();
         await control.StartAsync(stopping).ConfigureAwait(false);
@@ -72,10 +79,9 @@ internal sealed class DiskHost : IAsyncDisposable
     /// Takes the host's lock, because two processes would take the volumes from each other. It waits a while, since a process that was just
     /// killed may not be gone yet.
     /// </summary>
-    private static async Task<FileStream> LockAsync(string path, CancellationToken cancellationToken)
+    private static async Task<FileStream> LockAsync(string path, TimeProvider time, CancellationToken cancellationToken)
     {
-        using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        limit.CancelAfter(s_lockMax);
+        using TimeoutSource limit = new(s_lockMax, time, cancellationToken);
         while (true)
         {
             try
@@ -88,7 +94,7 @@ internal sealed class DiskHost : IAsyncDisposable
             }
             catch (IOException)
             {
-                await Task.Delay(s_look, limit.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await Task.Delay(s_look, time, limit.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
     }

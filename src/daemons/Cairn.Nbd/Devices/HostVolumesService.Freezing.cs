@@ -24,7 +24,7 @@ internal sealed partial class HostVolumesService
         {
             List<string> mountPoints = await TellingWhyAsync(() => Task.FromResult(FindMountsOf(volumes)));
             using FrozenFileSystems frozen = await TellingWhyAsync(() => AttachedDevice.RunBlockingAsync(
-                () => FrozenFileSystems.Freeze(mountPoints, DiskHost.FrozenPath, TimeProvider.System)));
+                () => FrozenFileSystems.Freeze(mountPoints, DiskHost.FrozenPath, time)));
             await responseStream.WriteAsync(new FreezeReply { MountPoints = { mountPoints } });
             await requestStream.MoveNext(context.CancellationToken); // Ends when the caller is done, or gone.
             await responseStream.WriteAsync(new FreezeReply { Held = frozen.Thaw() });

@@ -7,7 +7,7 @@ using Grpc.Core;
 namespace Cairn.Nbd.Devices;
 
 /// <summary>Serves <c>cairn volume attach</c> and related commands.</summary>
-internal sealed partial class HostVolumesService(AttachedDevices devices) : HostVolumes.HostVolumesBase
+internal sealed partial class HostVolumesService(AttachedDevices devices, TimeProvider time) : HostVolumes.HostVolumesBase
 {
     public override Task<AttachedVolume> Attach(AttachRequest request, ServerCallContext context) => TellingWhyAsync(
         async () => ToWire(await devices.AttachAsync(request.Volume, request.ReadOnly, request.Take, context.CancellationToken)));

@@ -5,6 +5,7 @@ using System.Security.Authentication;
 using Cairn.Client;
 using Cairn.Common;
 using Cairn.Maps.Auth;
+using Cairn.Messaging;
 using Cairn.Messaging.DataPlane.Loops;
 using Cairn.Messaging.DataPlane.Transport;
 using Cairn.Nbd.Protocol;
@@ -19,7 +20,7 @@ namespace Cairn.Nbd.Serving;
 /// <param name="loop">The event loop that waits for the socket, and for the cluster's answers too.</param>
 /// <param name="identity">Our TLS identity, or null for a connection without TLS.</param>
 internal sealed class NbdConnection(
-    Socket socket, EventLoop loop, EntityIdentity? identity, Exports exports, RequestBudget budget, ILogger logger)
+    Socket socket, EventLoop loop, EntityIdentity? identity, Exports exports, RequestBudget budget, TimeProvider time, ILogger logger)
 {
     /// <summary>This is long because the client may be an interactive shell.</summary>
     private static readonly TimeSpan s_handshakeMax = TimeSpan.FromMinutes(5);
@@ -108,8 +109,7 @@ internal sealed class NbdConnection(
     /// <returns>Null: the client has left.</returns>
     private async Task<(Terms Terms, ClientInput Input)?> ShakeHandsAsync(CancellationToken stopping)
     {
-        using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(stopping);
-        limit.CancelAfter(s_handshakeMax);
+        using TimeoutSource limit = new(s_handshakeMax, time, stopping);
         ClientInput input = new(_channel);
         Handshake handshake = new(needsTls: identity is not null);
         await _channel.SendAsync(Handshake.Greeting, limit.Token).ConfigureAwait(false);

@@ -29,7 +29,7 @@ internal sealed class NbdServer(Exports exports, RequestBudget budget, EntityIde
         Task[] accepting = [.. listening.Select(socket => AcceptAsync(socket, stopping))];
         await Task.WhenAll(accepting).ConfigureAwait(false);
         // There may be no listening sockets at all, so wait for the stop explicitly.
-        await Task.Delay(Timeout.Infinite, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Task.Delay(Timeout.InfiniteTimeSpan, identity.Time, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         logger.Stopping();
         Task[] connections;
         lock (_lock)
@@ -37,7 +37,8 @@ internal sealed class NbdServer(Exports exports, RequestBudget budget, EntityIde
             connections = [.. _connections];
         }
 
-        await Task.WhenAll(connections).WaitAsync(s_stopMax, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Task.WhenAll(connections).WaitAsync(s_stopMax, identity.Time, CancellationToken.None)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         await report.ConfigureAwait(false);
     }
 
@@ -60,7 +61,7 @@ internal sealed class NbdServer(Exports exports, RequestBudget budget, EntityIde
                 {
                     // File descriptors ran out, or a client left at once. Keep accepting others.
                     logger.ClientRefused("a client", e.Message);
-                    await Task.Delay(s_reportInterval, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                    await Task.Delay(s_reportInterval, identity.Time, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 }
             }
         }
@@ -81,7 +82,7 @@ internal sealed class NbdServer(Exports exports, RequestBudget budget, EntityIde
         }
 
         NbdConnection connection = new(
-            socket, EventLoop.NextConnecting(), isLocal && !needsTlsEverywhere ? null : identity, exports, budget, logger);
+            socket, EventLoop.NextConnecting(), isLocal && !needsTlsEverywhere ? null : identity, exports, budget, identity.Time, logger);
         Task running = Task.Run(() => connection.RunAsync(stopping), CancellationToken.None);
         lock (_lock)
         {
@@ -102,7 +103,7 @@ internal sealed class NbdServer(Exports exports, RequestBudget budget, EntityIde
 
     private async Task ReportAsync(CancellationToken stopping)
     {
-        using PeriodicTimer timer = new(s_reportInterval);
+        using PeriodicTimer timer = new(s_reportInterval, identity.Time);
         try
         {
             while (await timer.WaitForNextTickAsync(stopping).ConfigureAwait(false))

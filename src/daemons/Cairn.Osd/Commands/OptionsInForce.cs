@@ -32,7 +32,7 @@ internal sealed class OptionsInForce(CairnConfig local, MonitorSession monitors,
             try
             {
                 Task<GetConfigReply> asked = AskAsync(stopping);
-                if (await Task.WhenAny(asked, Task.Delay(Patience, CancellationToken.None)) != asked)
+                if (await Task.WhenAny(asked, Task.Delay(Patience, monitors.Time, CancellationToken.None)) != asked)
                 {
                     SayWaiting("none with a quorum has answered yet");
                 }
@@ -45,12 +45,12 @@ internal sealed class OptionsInForce(CairnConfig local, MonitorSession monitors,
             }
             catch (MonitorException e) when (e.Status is StatusCode.Unavailable or StatusCode.PermissionDenied)
             {
-                if (reminder.IsDue())
+                if (reminder.IsDue(monitors.Time))
                 {
                     SayWaiting(e.Message);
                 }
 
-                await Task.Delay(RetryDelay, stopping);
+                await Task.Delay(RetryDelay, monitors.Time, stopping);
             }
         }
 

@@ -37,7 +37,7 @@ internal static class RunCommand
             await SayWhyAsync(e.Message);
             if (!OsdCommandLine.IsNoBug(e))
             {
-                CrashKeeper.Write(config.GetText("osd_data"), identity.Name, e);
+                CrashKeeper.Write(config.GetText("osd_data"), identity.Name, e, identity.Time);
             }
 
             throw;
@@ -47,7 +47,7 @@ internal static class RunCommand
     private static async Task<int> RunAsync(
         CairnConfig config, int id, EntityIdentity identity, Func<string, Task> lastWords, CancellationToken stopping)
     {
-        using ILoggerFactory early = LoggerFactory.Create(DaemonHost.AddLogging);
+        using ILoggerFactory early = LoggerFactory.Create(logging => DaemonHost.AddLogging(logging, identity.Time));
         var monitors = new MonitorSession(
             MonitorsOf(config), identity, config.Fsid, config.GetDuration("rados_mon_op_timeout"), early.CreateLogger<MonitorSession>());
         var central = new OptionsInForce(config, monitors, early.CreateLogger("Cairn.Osd"));
@@ -57,9 +57,9 @@ internal static class RunCommand
         PooledBuffer.PooledBytesMax = options.NetworkBytesMax;
         ObjectStore store = await ObjectStore.OpenAsync(options.DataDirectory, options.ToStoreOptions(), stopping);
         RequireOurs(store.Identity, options);
-        using CrashKeeper crashes = CrashKeeper.Begin(options.DataDirectory, identity.Name, TimeProvider.System);
+        using CrashKeeper crashes = CrashKeeper.Begin(options.DataDirectory, identity.Name, identity.Time);
 
-        ClientShares shares = new(config);
+        ClientShares shares = new(config, identity.Time);
         WebApplicationBuilder builder = DaemonHost.CreateBuilder(
             options.AdminAddress,
             identity,
@@ -75,7 +75,7 @@ internal static class RunCommand
             options,
             central,
             store,
-            new OsdMemory(store, options.MemoryTarget),
+            new OsdMemory(store, options.MemoryTarget, identity.Time),
             identity,
             monitors,
             DataPlaneOptions.From(config, identity) with { KeptOut = shares.KeptOut },
@@ -133,7 +133,7 @@ internal static class RunCommand
         try
         {
             await daemon.StartAsync(adminAddress, ending);
-            await Task.Delay(Timeout.Infinite, ending);
+            await Task.Delay(Timeout.InfiniteTimeSpan, daemon.Time, ending);
         }
         catch (OperationCanceledException) when (ending.IsCancellationRequested)
         {

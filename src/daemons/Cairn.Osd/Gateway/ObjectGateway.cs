@@ -59,7 +59,7 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
                 };
             }
 
-            await Task.Delay(MapPause, context.CancellationToken);
+            await Task.Delay(MapPause, daemon.Time, context.CancellationToken);
 
             // Meanwhile the client may have resent the operation to another OSD.
             request.Op.AgeMs = (uint)Math.Min(toldMs + (daemon.Clock.MonotonicMs - arrivedMs) + 1, uint.MaxValue);

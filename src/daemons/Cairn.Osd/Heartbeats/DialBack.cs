@@ -24,7 +24,7 @@ internal sealed class DialBack(DataConnector connector, RecentMaps maps, PeerRou
 
         try
         {
-            using var limit = new CancellationTokenSource(Patience);
+            using var limit = new CancellationTokenSource(Patience, connector.Time);
             foreach (HostPort address in addresses)
             {
                 (await connector.ConnectAsync(address, EntityName.Osd(osd.Value), this, limit.Token)).Close();

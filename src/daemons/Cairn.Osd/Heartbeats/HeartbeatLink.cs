@@ -96,7 +96,7 @@ internal sealed class HeartbeatLink(
 
             try
             {
-                await Task.Delay(RetryDelay, _stopping.Token);
+                await Task.Delay(RetryDelay, connector.Time, _stopping.Token);
             }
             catch (OperationCanceledException)
             {

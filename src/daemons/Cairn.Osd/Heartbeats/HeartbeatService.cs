@@ -4,6 +4,7 @@ using System.Threading.Channels;
 using Cairn.Configuration;
 using Cairn.Maps;
 using Cairn.Maps.Stats;
+using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;
@@ -104,8 +105,8 @@ internal sealed class HeartbeatService(
 
     private async Task PingLoopAsync(CancellationToken stopping)
     {
-        using var timer = new PeriodicTimer(interval);
-        using var failure = new Timer(_ => ReportSoon());
+        using var timer = new PeriodicTimer(interval, clock.Time);
+        using ITimer failure = clock.Time.CreateTimer(_ => ReportSoon(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
         while (await timer.WaitForNextTickAsync(stopping))
         {
             long untilFailure;
@@ -117,7 +118,8 @@ internal sealed class HeartbeatService(
 
             if (untilFailure < interval.TotalMilliseconds)
             {
-                failure.Change(untilFailure, Timeout.Infinite); // Clients wait for this report, so that it does not wait for the next ping.
+                // Clients wait for this report, so that it does not wait for the next ping.
+                failure.Change(TimeSpan.FromMilliseconds(untilFailure), Timeout.InfiniteTimeSpan);
             }
 
             var ping = new PingFrame(whoami, maps.Newest.Epoch, (ulong)clock.MonotonicMs * 1_000_000);
@@ -170,8 +172,7 @@ internal sealed class HeartbeatService(
             return;
         }
 
-        using var limit = CancellationTokenSource.CreateLinkedTokenSource(stopping);
-        limit.CancelAfter(timeout);
+        using TimeoutSource limit = new(timeout, clock.Time, stopping);
         try
         {
             await monitors.CallAsync((client, options) => client.OsdFailureAsync(request, options), limit.Token);
@@ -198,7 +199,7 @@ internal sealed class HeartbeatService(
             link.Send(ping);
         }
 
-        return inquiry.IsReachedAsync(DialBack.Patience + interval, cancellationToken);
+        return inquiry.IsReachedAsync(DialBack.Patience + interval, clock.Time, cancellationToken);
     }
 
     internal void Told(Reach reach) => Volatile.Read(ref _inquiry)?.Add(reach);

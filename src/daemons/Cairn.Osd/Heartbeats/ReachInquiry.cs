@@ -24,11 +24,11 @@ internal sealed class ReachInquiry(int asked)
     /// False only if some peers have tried, and all of these in vain. An OSD without peers, or one that has lost them, must not wait for an
     /// answer.
     /// </returns>
-    public async Task<bool> IsReachedAsync(TimeSpan patience, CancellationToken cancellationToken)
+    public async Task<bool> IsReachedAsync(TimeSpan patience, TimeProvider time, CancellationToken cancellationToken)
     {
         try
         {
-            return asked == 0 || await _isReached.Task.WaitAsync(patience, cancellationToken);
+            return asked == 0 || await _isReached.Task.WaitAsync(patience, time, cancellationToken);
         }
         catch (TimeoutException)
         {

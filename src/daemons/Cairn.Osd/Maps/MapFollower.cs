@@ -22,6 +22,7 @@ internal sealed class MapFollower(
     MapFetcher fetcher,
     Action<MapView> onMap,
     Action<string> onGap,
+    TimeProvider time,
     ILogger logger) : IMapSink
 {
     /// <summary>The subscription brings maps by itself. They are fetched from another monitor only if it hangs.</summary>
@@ -102,7 +103,7 @@ internal sealed class MapFollower(
             catch (Exception e) when (e is MonitorException or ForeignMapException)
             {
                 Tell(e);
-                await Task.Delay(PatienceWithSubscription);
+                await Task.Delay(PatienceWithSubscription, time);
             }
         }
 
@@ -145,7 +146,7 @@ internal sealed class MapFollower(
     {
         while (true)
         {
-            await Task.Delay(PatienceWithSubscription);
+            await Task.Delay(PatienceWithSubscription, time);
             OsdMap newest = history.Newest;
             lock (_lock)
             {
@@ -174,7 +175,7 @@ internal sealed class MapFollower(
 
     private void Tell(Exception failure)
     {
-        if (_failures.IsDue())
+        if (_failures.IsDue(time))
         {
             logger.MapFetchFailed(failure.Message);
         }

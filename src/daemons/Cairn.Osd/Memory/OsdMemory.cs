@@ -24,11 +24,11 @@ internal sealed class OsdMemory
     /// it is 150 MiB.
     /// </param>
     /// <param name="target">How many bytes the process may take, <c>osd_memory_target</c>.</param>
-    public OsdMemory(ObjectStore store, long target)
+    public OsdMemory(ObjectStore store, long target, TimeProvider time)
     {
         CollectAll();
         _store = store;
-        _balance = new MemoryBalance(target, TimeProvider.System);
+        _balance = new MemoryBalance(target, time);
         PooledBuffer.Grew = LookSoon;
     }
 

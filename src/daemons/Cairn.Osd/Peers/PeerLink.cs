@@ -101,7 +101,7 @@ internal sealed class PeerLink(OsdId peer, HostPort address, DataConnector conne
             catch (Exception e) when (e is IOException or TimeoutException)
             {
                 logger.PeerUnreachable(peer, e.Message);
-                await Task.Delay(RetryDelay, _stopping.Token).ContinueWith(static _ => { }, TaskScheduler.Default);
+                await Task.Delay(RetryDelay, connector.Time, _stopping.Token).ContinueWith(static _ => { }, TaskScheduler.Default);
             }
             catch (OperationCanceledException)
             {

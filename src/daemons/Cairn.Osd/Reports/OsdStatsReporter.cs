@@ -2,6 +2,7 @@ using System.Threading.Channels;
 using Cairn.Hosting;
 using Cairn.Maps;
 using Cairn.Maps.Stats;
+using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Osd.Maps;
@@ -56,13 +57,12 @@ internal sealed class OsdStatsReporter(
     {
         while (!stopping.IsCancellationRequested)
         {
-            using (var timeout = CancellationTokenSource.CreateLinkedTokenSource(stopping))
+            using (var timeout = new TimeoutSource(interval(), clock.Time, stopping))
             {
-                timeout.CancelAfter(interval());
                 try
                 {
                     await _wake.Reader.ReadAsync(timeout.Token);
-                    await Task.Delay(GatherFor, stopping);
+                    await Task.Delay(GatherFor, clock.Time, stopping);
                 }
                 catch (OperationCanceledException) when (!stopping.IsCancellationRequested)
                 {

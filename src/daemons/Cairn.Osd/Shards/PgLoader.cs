@@ -16,7 +16,8 @@ namespace Cairn.Osd.Shards;
 /// an OSD that was away could follow monitors restored from an older copy. Its history would then diverge from that of the other OSDs for
 /// good.
 /// </param>
-internal sealed class PgLoader(IObjectStore store, MapFetcher fetcher, Func<CancellationToken, Task<string>> askLeader, ILogger logger)
+internal sealed class PgLoader(
+    IObjectStore store, MapFetcher fetcher, Func<CancellationToken, Task<string>> askLeader, TimeProvider time, ILogger logger)
 {
     private static readonly TimeSpan BehindDelay = TimeSpan.FromMilliseconds(200);
 
@@ -47,14 +48,14 @@ internal sealed class PgLoader(IObjectStore store, MapFetcher fetcher, Func<Canc
                 }
 
                 // A monitor that has just started does not know yet how much of its log is committed. If it stays behind, it has lost data.
-                if (_waiting.IsDue())
+                if (_waiting.IsDue(time))
                 {
                     logger.MonitorsBehind(newest.Epoch, needed);
                 }
             }
             catch (ForeignMapException e)
             {
-                if (_waiting.IsDue())
+                if (_waiting.IsDue(time))
                 {
                     logger.MonitorsForeign(e.Message);
                 }
@@ -62,13 +63,13 @@ internal sealed class PgLoader(IObjectStore store, MapFetcher fetcher, Func<Canc
             catch (MonitorException e) when (e.Status is StatusCode.Unavailable or StatusCode.NotFound or StatusCode.PermissionDenied)
             {
                 // There is no leader, maps were trimmed just now, or the monitors have not heard of this OSD yet, or not any more.
-                if (_waiting.IsDue())
+                if (_waiting.IsDue(time))
                 {
                     logger.WaitingForMonitors(e.Message);
                 }
             }
 
-            await Task.Delay(BehindDelay, stopping);
+            await Task.Delay(BehindDelay, time, stopping);
         }
     }
 

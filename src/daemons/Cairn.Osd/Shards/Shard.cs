@@ -41,7 +41,7 @@ internal sealed class Shard : ITurnWork, ICommitSink
     private readonly ShardServices _services;
     private readonly EventLoop _loop;
     private readonly Action<Exception> _onBug;
-    private readonly Timer _wake;
+    private readonly ITimer _wake;
     private readonly EffectList _effects = new();
     private readonly CommitGathering _gathering = new();
     private readonly LentBuffers _buffers = new();
@@ -65,7 +65,7 @@ internal sealed class Shard : ITurnWork, ICommitSink
         _services = services;
         _loop = loop;
         _onBug = onBug;
-        _wake = new Timer(_ => Post(TickWork.Due), null, Timeout.Infinite, Timeout.Infinite);
+        _wake = services.Clock.Time.CreateTimer(_ => Post(TickWork.Due), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
         _environment = services.NewEnvironment();
         _pgs = new PgRoster<PgHost>(
             _environment, services.Shards.Progress, number, services.Maps.Find, static group => new PgHost(group));
@@ -132,7 +132,7 @@ internal sealed class Shard : ITurnWork, ICommitSink
         if (atMs < _wakeAtMs)
         {
             _wakeAtMs = atMs;
-            _wake.Change(Math.Max(0, atMs - _services.Clock.MonotonicMs), Timeout.Infinite);
+            _wake.Change(TimeSpan.FromMilliseconds(Math.Max(0, atMs - _services.Clock.MonotonicMs)), Timeout.InfiniteTimeSpan);
         }
     }
 

@@ -113,7 +113,7 @@ public sealed class ClusterCa : IDisposable
     {
         using ECDsa key = NewKey();
         using X509Certificate2 certificate = Sign(new Credential(entity, uint.MaxValue), new PublicKey(key), [], time);
-        return EntityIdentity.ForOneCommand(entity, certificate.CopyWithPrivateKey(key), trusted);
+        return EntityIdentity.ForOneCommand(entity, certificate.CopyWithPrivateKey(key), trusted, time);
     }
 
     /// <summary>Makes a certificate for a key that somebody else has.</summary>

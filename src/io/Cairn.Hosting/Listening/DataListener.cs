@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Sockets;
 using Cairn.Common;
 using Cairn.Configuration;
+using Cairn.Messaging;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Handshake;
 using Cairn.Messaging.DataPlane.Loops;
@@ -30,10 +31,10 @@ public sealed class DataListener : IAsyncDisposable
     private readonly Lock _lock = new();
     private readonly HashSet<DataConnection> _connections = [];
     private readonly Places<DataConnection> _clients;
-    private readonly Handshakes _handshakes = new();
+    private readonly Handshakes _handshakes;
     private readonly LogAllowance _lines = new();
     private readonly Task _accepting;
-    private readonly Timer _stallCheck;
+    private readonly ITimer _stallCheck;
     private int _open;
 
     /// <param name="endPoint">Where to listen; port 0: any free one, see <see cref="Address"/>.</param>
@@ -68,7 +69,9 @@ public sealed class DataListener : IAsyncDisposable
             throw;
         }
 
-        _stallCheck = new Timer(static listener => ((DataListener)listener!).CloseStalled(), this, StallCheck, StallCheck);
+        _handshakes = new(options.Time);
+        _stallCheck = options.Time.CreateTimer(
+            static listener => ((DataListener)listener!).CloseStalled(), this, StallCheck, StallCheck);
         Socket[] listening = options.HasLocalSockets ? [_socket, _local] : [_socket];
         _accepting = Task.WhenAll(listening.Select(socket => Task.Run(() => AcceptLoopAsync(socket))));
     }
@@ -182,7 +185,7 @@ public sealed class DataListener : IAsyncDisposable
                 // The process is out of file descriptors, or the peer has given up. Others may still be served, but this must not become a
                 // busy loop.
                 MessagingLog.AcceptFailed(_logger, Address, e);
-                await Task.Delay(50).ConfigureAwait(false);
+                await Task.Delay(TimeSpan.FromMilliseconds(50), _options.Time).ConfigureAwait(false);
             }
         }
     }
@@ -212,7 +215,7 @@ public sealed class DataListener : IAsyncDisposable
 
             await connection.Closed.ConfigureAwait(false);
             _clients.Leave(connection.Credential, connection);
-            if (connection.Reason is FrameFormatException fault && _lines.TryTake())
+            if (connection.Reason is FrameFormatException fault && _lines.TryTake(_options.Time))
             {
                 // People who write a client learn nowhere else what was wrong.
                 MessagingLog.HungUp(_logger, connection.Peer, remote, fault.Message);
@@ -226,7 +229,7 @@ public sealed class DataListener : IAsyncDisposable
         catch (Exception e)
             when (e is IOException or SocketException or OperationCanceledException or ObjectDisposedException or TimeoutException)
         {
-            if (!_stopping.IsCancellationRequested && _lines.TryTake())
+            if (!_stopping.IsCancellationRequested && _lines.TryTake(_options.Time))
             {
                 MessagingLog.HandshakeFailed(_logger, remote, e.Message);
             }
@@ -256,7 +259,7 @@ public sealed class DataListener : IAsyncDisposable
 
     private void NoteTooMany(HostPort remote)
     {
-        if (_lines.TryTake())
+        if (_lines.TryTake(_options.Time))
         {
             MessagingLog.TooManyConnections(_logger, remote, _options.ConnectionsMax);
         }
@@ -264,9 +267,8 @@ public sealed class DataListener : IAsyncDisposable
 
     private async Task<DataConnection> AuthenticateAsync(Socket socket, HostPort remote)
     {
-        using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(_stopping.Token);
-        limit.CancelAfter(_options.ConnectTimeout);
-        using IDisposable begun = _handshakes.Begin(() => limit.CancelAfter(0)); // By the timer: the caller holds a lock.
+        using TimeoutSource limit = new(_options.ConnectTimeout, _options.Time, _stopping.Token);
+        using IDisposable begun = _handshakes.Begin(() => limit.Restart(TimeSpan.Zero)); // By the timer: the caller holds a lock.
         if (socket.AddressFamily == AddressFamily.Unix)
         {
             LocalSocket.SetUp(socket);

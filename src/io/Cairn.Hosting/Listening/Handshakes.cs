@@ -1,10 +1,12 @@
+using Cairn.Messaging;
+
 namespace Cairn.Hosting.Listening;
 
 /// <summary>
 /// Tracks connections whose peers are not authenticated yet. When slots are short, the oldest is closed. Otherwise anybody could lock out
 /// even the daemons, by connecting and staying silent.
 /// </summary>
-public sealed class Handshakes
+public sealed class Handshakes(TimeProvider time)
 {
     /// <summary>A handshake takes milliseconds. One that is younger than this may only be waiting for a busy processor.</summary>
     private const long PatienceMs = 1000;
@@ -20,7 +22,7 @@ public sealed class Handshakes
     /// <returns>To be disposed when the handshake is over, one way or the other.</returns>
     public IDisposable Begin(Action hangUp)
     {
-        Begun begun = new(this, hangUp);
+        Begun begun = new(this, hangUp) { AtMs = time.GetMonotonicMs() };
         lock (_gate)
         {
             _open.AddLast(begun.Place);
@@ -34,7 +36,7 @@ public sealed class Handshakes
     {
         lock (_gate)
         {
-            if (_open.First?.Value is not { } oldest || Environment.TickCount64 - oldest.AtMs < PatienceMs)
+            if (_open.First?.Value is not { } oldest || time.GetMonotonicMs() - oldest.AtMs < PatienceMs)
             {
                 return false;
             }
@@ -55,7 +57,7 @@ public sealed class Handshakes
 
         public LinkedListNode<Begun> Place { get; }
 
-        public long AtMs { get; } = Environment.TickCount64;
+        public long AtMs { get; init; }
 
         public void Dispose()
         {

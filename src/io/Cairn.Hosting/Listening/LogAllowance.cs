@@ -1,3 +1,5 @@
+using Cairn.Messaging;
+
 namespace Cairn.Hosting.Listening;
 
 /// <summary>Bounds the log lines that strangers can cause, so that they neither fill a disk nor push all else out of the journal.</summary>
@@ -10,11 +12,11 @@ internal sealed class LogAllowance
     private long _minute;
     private int _written;
 
-    public bool TryTake()
+    public bool TryTake(TimeProvider time)
     {
         lock (_gate)
         {
-            long minute = Environment.TickCount64 / MinuteMs;
+            long minute = time.GetMonotonicMs() / MinuteMs;
             (_written, _minute) = (minute == _minute ? Math.Min(_written, LinesPerMinute) + 1 : 1, minute);
             return _written <= LinesPerMinute;
         }

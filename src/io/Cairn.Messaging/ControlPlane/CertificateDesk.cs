@@ -26,6 +26,7 @@ public static class CertificateDesk
             monitors,
             monitor => GrpcChannels.CreateAnonymous(monitor, identity.Authorities, identity),
             RenewalPatience,
+            identity.Time,
             (desk, options) => desk.RenewAsync(request, options),
             cancellationToken).ConfigureAwait(false);
         try
@@ -41,7 +42,7 @@ public static class CertificateDesk
     /// <summary>Gets the certificate that a token stands for. The private key does not leave this process.</summary>
     /// <exception cref="MonitorException">The monitors refuse, or none could do it.</exception>
     public static Task<(X509Certificate2 Certificate, Authorities Authorities)> RedeemAsync(
-        Token token, ECDsa key, CancellationToken cancellationToken)
+        Token token, ECDsa key, TimeProvider time, CancellationToken cancellationToken)
     {
         RedeemRequest request = new()
         {
@@ -51,6 +52,7 @@ public static class CertificateDesk
             token.Monitors.Select(HostPort.Parse),
             monitor => GrpcChannels.CreateAnonymous(monitor, Authorities.Of(0, token.Authorities)),
             TokenPatience,
+            time,
             (desk, options) => desk.RedeemAsync(request, options),
             cancellationToken);
     }
@@ -59,6 +61,7 @@ public static class CertificateDesk
         IEnumerable<HostPort> monitors,
         Func<HostPort, GrpcChannel> connect,
         TimeSpan patience,
+        TimeProvider time,
         Func<CertificateService.CertificateServiceClient, CallOptions, AsyncUnaryCall<CertificateReply>> call,
         CancellationToken cancellationToken)
     {
@@ -72,7 +75,7 @@ public static class CertificateDesk
             {
                 CertificateReply reply = await call(
                     new CertificateService.CertificateServiceClient(channel),
-                    new CallOptions(deadline: DateTime.UtcNow + patience, cancellationToken: cancellationToken)).ConfigureAwait(false);
+                    new CallOptions(deadline: time.GetDeadline(patience), cancellationToken: cancellationToken)).ConfigureAwait(false);
                 return (
                     X509CertificateLoader.LoadCertificate(reply.Certificate.Span),
                     Authorities.Of(reply.AuthoritiesVersion, reply.Authorities));

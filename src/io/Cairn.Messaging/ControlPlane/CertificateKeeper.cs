@@ -39,7 +39,7 @@ public sealed class CertificateKeeper(EntityIdentity identity, Func<Cancellation
         }
         catch (MonitorException e)
         {
-            if (_failing.IsDue())
+            if (_failing.IsDue(identity.Time))
             {
                 ControlPlaneLog.CertificateNotRenewed(logger, e.Message);
             }
@@ -93,10 +93,9 @@ public sealed class CertificateKeeper(EntityIdentity identity, Func<Cancellation
     }
 
     /// <returns>Whether the CAs have changed before the time was over.</returns>
-    private static async Task<bool> WaitAsync(ChannelReader<bool> changes, TimeSpan pause, CancellationToken stop)
+    private async Task<bool> WaitAsync(ChannelReader<bool> changes, TimeSpan pause, CancellationToken stop)
     {
-        using CancellationTokenSource over = CancellationTokenSource.CreateLinkedTokenSource(stop);
-        over.CancelAfter(pause);
+        using TimeoutSource over = new(pause, identity.Time, stop);
         try
         {
             return await changes.ReadAsync(over.Token).ConfigureAwait(false);

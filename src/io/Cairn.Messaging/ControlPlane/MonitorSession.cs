@@ -69,6 +69,8 @@ public sealed class MonitorSession : IAsyncDisposable
     /// </summary>
     public MonitorException? Fault { get; private set; }
 
+    public TimeProvider Time => _identity.Time;
+
     /// <summary>A client for each monitor, for questions that a monitor can only answer about itself.</summary>
     public IEnumerable<MonitorService.MonitorServiceClient> Each => _ring.All.Select(static m => m.Client);
 
@@ -256,7 +258,7 @@ public sealed class MonitorSession : IAsyncDisposable
             catch (ForeignMapException e)
             {
                 // Keep our map: the right monitors will continue from it.
-                if (_foreign.IsDue())
+                if (_foreign.IsDue(Time))
                 {
                     ControlPlaneLog.ForeignMonitors(_logger, monitor.Address, e.Message);
                 }
@@ -270,7 +272,7 @@ public sealed class MonitorSession : IAsyncDisposable
             }
 
             _ring.MoveOn(monitor);
-            await Task.Delay(backoff, CancellationToken.None).ConfigureAwait(false);
+            await Task.Delay(backoff, Time, CancellationToken.None).ConfigureAwait(false);
             backoff = Double(backoff);
         }
     }
@@ -282,8 +284,7 @@ public sealed class MonitorSession : IAsyncDisposable
     /// <returns>The leader's evidence from OSDs against its maps. Empty if there is none, and null if there is no leader to ask.</returns>
     private async Task<string?> PastLostAsync(CancellationToken cancellationToken)
     {
-        using CancellationTokenSource patience = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        patience.CancelAfter(LeaderPatience);
+        using TimeoutSource patience = new(LeaderPatience, Time, cancellationToken);
         try
         {
             ProbeReply leader = await CallAsync(
@@ -301,7 +302,7 @@ public sealed class MonitorSession : IAsyncDisposable
     private async Task<T> AskAsync<T>(
         Func<MonitorRing.Monitor, CallOptions, (IDisposable Call, Task<T> Answer)> ask, CancellationToken cancellationToken)
     {
-        DateTime deadline = DateTime.UtcNow + _callTimeout;
+        DateTime deadline = Time.GetDeadline(_callTimeout);
         await RenewFirstAsync(cancellationToken).ConfigureAwait(false);
         TimeSpan backoff = BackoffMin;
         RpcException? last = null;
@@ -342,7 +343,7 @@ public sealed class MonitorSession : IAsyncDisposable
                 _ring.MoveOn(ended);
                 if (attempt % _ring.All.Count == 0)
                 {
-                    await Task.Delay(backoff, cancellationToken).ConfigureAwait(false);
+                    await Task.Delay(backoff, Time, cancellationToken).ConfigureAwait(false);
                     backoff = Double(backoff);
                 }
             }
@@ -377,8 +378,8 @@ public sealed class MonitorSession : IAsyncDisposable
     /// <returns>The monitor whose call ended first, or null if none ended in time.</returns>
     private async Task<MonitorRing.Monitor?> FirstEndedAsync<T>(Dictionary<MonitorRing.Monitor, (IDisposable, Task<T> Answer)> asked)
     {
-        using CancellationTokenSource enough = new(_hasAnswer ? AnswerPatience : FirstPatience);
-        Task patience = Task.Delay(Timeout.Infinite, enough.Token);
+        using CancellationTokenSource enough = new(_hasAnswer ? AnswerPatience : FirstPatience, Time);
+        Task patience = Task.Delay(Timeout.InfiniteTimeSpan, Time, enough.Token);
         await Task.WhenAny([patience, .. asked.Values.Select(static a => a.Answer)]).ConfigureAwait(false);
         await enough.CancelAsync().ConfigureAwait(false);
         return asked.FirstOrDefault(static a => a.Value.Answer.IsCompleted).Key;
@@ -418,7 +419,7 @@ public sealed class MonitorSession : IAsyncDisposable
 
     private void ThrowIfOver(DateTime end, RpcException? last)
     {
-        if (DateTime.UtcNow >= end)
+        if (Time.GetUtcNow().UtcDateTime >= end)
         {
             throw new MonitorException(
                 StatusCode.Unavailable,

@@ -8,11 +8,11 @@ public sealed class Reminder
     private readonly Lock _gate = new();
     private long? _lastMs;
 
-    public bool IsDue()
+    public bool IsDue(TimeProvider time)
     {
         lock (_gate)
         {
-            long now = Environment.TickCount64;
+            long now = time.GetMonotonicMs();
             bool isDue = _lastMs is not { } last || now - last >= IntervalMs;
             _lastMs = isDue ? now : _lastMs;
             return isDue;

@@ -12,6 +12,8 @@ namespace Cairn.Messaging.DataPlane;
 /// <remarks>All its connections share one thread, in which their handlers are called.</remarks>
 public sealed class DataConnector(DataPlaneOptions options)
 {
+    public TimeProvider Time => options.Time;
+
     private readonly EventLoop _loop = EventLoop.NextConnecting();
 
     public DataPlaneOptions Options => options;
@@ -31,8 +33,7 @@ public sealed class DataConnector(DataPlaneOptions options)
     public async Task<DataConnection> ConnectAsync(
         HostPort address, EntityName? expected, IFrameHandler handler, CancellationToken cancellationToken)
     {
-        using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        limit.CancelAfter(options.ConnectTimeout);
+        using TimeoutSource limit = new(options.ConnectTimeout, Time, cancellationToken);
         Socket? socket = null;
         Handshaker? handshaker = null;
         try

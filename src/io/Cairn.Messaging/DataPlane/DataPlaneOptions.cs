@@ -34,6 +34,7 @@ public sealed record DataPlaneOptions
     public int ConnectionsMax { get; init; } = 16384;
 
     /// <summary>The clock by which both ends measure a connection's age.</summary>
+    /// <remarks>It also drives the timeouts.</remarks>
     public TimeProvider Time { get; init; } = TimeProvider.System;
 
     /// <summary>
@@ -57,6 +58,7 @@ public sealed record DataPlaneOptions
     {
         Fsid = config.Fsid,
         Identity = identity,
+        Time = identity.Time,
         Mode = config.GetText("ms_mode") == "secure" ? DataPlaneMode.Secure : DataPlaneMode.Crc,
         LocalSockets = config.GetFlag("ms_local_sockets"),
         ConnectTimeout = config.GetDuration("ms_connect_timeout"),

@@ -12,7 +12,7 @@ namespace Cairn.Messaging.DataPlane;
 /// Thresholds for Shared-Memory Packet Switches", 1998. A client is an entity, over any number of connections. Bytes that it has only
 /// announced count against itself, but not against others.
 /// </remarks>
-public sealed class ReceiveBudget(long bytesMax, int countMax)
+public sealed class ReceiveBudget(long bytesMax, int countMax, TimeProvider time)
 {
     private readonly Lock _lock = new();
     private readonly LinkedList<Waiter> _waiting = new();
@@ -54,7 +54,7 @@ public sealed class ReceiveBudget(long bytesMax, int countMax)
             }
 
             (Credential greedy, ReceiveShare most) = _shares.MaxBy(static s => s.Value.Bytes);
-            return _waiting.Any(w => w.Share != most && Environment.TickCount64 - w.SinceMs >= patienceMs)
+            return _waiting.Any(w => w.Share != most && time.GetMonotonicMs() - w.SinceMs >= patienceMs)
                 ? $"clients wait for memory for their requests, most of which is held by {greedy.Name}"
                 : null;
         }
@@ -116,7 +116,7 @@ public sealed class ReceiveBudget(long bytesMax, int countMax)
                 return ValueTask.CompletedTask;
             }
 
-            Waiter waiter = new(share, bytes, awaited);
+            Waiter waiter = new(share, bytes, awaited, time.GetMonotonicMs());
             return WaitAsync(_waiting.AddLast(waiter), cancellationToken);
         }
     }
@@ -206,10 +206,8 @@ public sealed class ReceiveBudget(long bytesMax, int countMax)
     // A client may always have one request, however large it or its answer is. Even so, a third of the budget is left to others.
     private long Counted(ReceiveShare share) => Math.Min(share.Bytes - share.Awaited, bytesMax / 3 * 2);
 
-    private sealed record Waiter(ReceiveShare Share, int Bytes, int Awaited)
+    private sealed record Waiter(ReceiveShare Share, int Bytes, int Awaited, long SinceMs)
     {
-        public long SinceMs { get; } = Environment.TickCount64;
-
         public TaskCompletionSource Admitted { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
     }
 }

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
@@ -21,7 +20,7 @@ internal static class StoreBench
     private static readonly PgId Pg = new(0, 0);
 
     public static async Task<StoreBenchResult> RunAsync(
-        ObjectStore store, int writeBytes, int writers, TimeSpan time, CancellationToken cancellationToken)
+        ObjectStore store, int writeBytes, int writers, TimeSpan time, TimeProvider clock, CancellationToken cancellationToken)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(writers, 1);
         ArgumentOutOfRangeException.ThrowIfLessThan(writeBytes, 1);
@@ -34,10 +33,10 @@ internal static class StoreBench
         await store.SubmitAsync(Pg, new StoreTransaction().Add(new CreateCollection()), cancellationToken);
         try
         {
-            long started = Stopwatch.GetTimestamp();
+            long started = clock.GetTimestamp();
             TimeSpan[][] taken = await Task.WhenAll(Enumerable.Range(0, writers).Select(writer =>
-                Task.Run(() => WriteAsync(store, writer, writeBytes, started, time, cancellationToken), cancellationToken)));
-            TimeSpan elapsed = Stopwatch.GetElapsedTime(started);
+                Task.Run(() => WriteAsync(store, writer, writeBytes, started, time, clock, cancellationToken), cancellationToken)));
+            TimeSpan elapsed = clock.GetElapsedTime(started);
             TimeSpan[] all = [.. taken.SelectMany(static t => t).Order()];
             return new StoreBenchResult(
                 all.Length, (long)all.Length * writeBytes, writers, elapsed, all[all.Length / 2], all[all.Length * 99 / 100]);
@@ -49,7 +48,7 @@ internal static class StoreBench
     }
 
     private static async Task<TimeSpan[]> WriteAsync(
-        ObjectStore store, int writer, int writeBytes, long started, TimeSpan time, CancellationToken cancellationToken)
+        ObjectStore store, int writer, int writeBytes, long started, TimeSpan time, TimeProvider clock, CancellationToken cancellationToken)
     {
         var random = new Random(writer);
         byte[] data = new byte[writeBytes];
@@ -59,11 +58,11 @@ internal static class StoreBench
         {
             var id = new ObjectId(Pg.Pool, "", $"bench.{random.Next(Objects)}");
             var write = new WriteData(id, (ulong)random.Next(ObjectBytes / writeBytes) * (ulong)writeBytes, data);
-            long submitted = Stopwatch.GetTimestamp();
+            long submitted = clock.GetTimestamp();
             await store.SubmitAsync(Pg, new StoreTransaction().Add(write), cancellationToken);
-            taken.Add(Stopwatch.GetElapsedTime(submitted));
+            taken.Add(clock.GetElapsedTime(submitted));
         }
-        while (Stopwatch.GetElapsedTime(started) < time);
+        while (clock.GetElapsedTime(started) < time);
         return [.. taken];
     }
 }

@@ -98,7 +98,7 @@ public static class StoreTool
         string directory, int writeBytes, int writers, TimeSpan time, CancellationToken cancellationToken)
     {
         await using ObjectStore store = await ObjectStore.OpenAsync(directory, Options, cancellationToken);
-        return await StoreBench.RunAsync(store, writeBytes, writers, time, cancellationToken);
+        return await StoreBench.RunAsync(store, writeBytes, writers, time, TimeProvider.System, cancellationToken);
     }
 
     /// <summary>Whether the WAL is damaged before its end, and what cutting it off would lose. Changes nothing.</summary>

@@ -27,7 +27,7 @@ internal static class OriginCommands
         {
             SnapshotPath of = cli.Get(path);
             DateTimeOffset? time = cli.Get(at) is { } text
-                ? PastTime.Parse(text, DateTimeOffset.Now)
+                ? PastTime.Parse(text, cli.Time.GetLocalNow())
                     ?? throw new CliException(
                         $"'{text}' is no time: expected \"yesterday 14:00\", \"2026-12-21 14:00\" or \"2h ago\"", ExitCode.Usage)
                 : null;
@@ -80,7 +80,7 @@ internal static class OriginCommands
         }.Runs(async (cli, ct) =>
         {
             (SnapshotPath from, VolumePath to) = (cli.Get(path), cli.Get(made));
-            await using CairnClient client = await cli.Quorum.WatchAsync(CairnClient.ConnectAsync(new CairnClientOptions(cli.Config), ct));
+            await using CairnClient client = await cli.Quorum.WatchAsync(CairnClient.ConnectAsync(cli.ClientOptions, ct));
             VolumePool volumes = await VolumePool.OpenAsync(client, from.Volume.Pool, ct);
             VolumePool into = to.Pool == from.Volume.Pool ? volumes : await VolumePool.OpenAsync(client, to.Pool, ct);
             VolumeInfo clone = await volumes.Clones.CreateAsync(from.Volume.Name, from.Snapshot!, to.Name, into, ct);

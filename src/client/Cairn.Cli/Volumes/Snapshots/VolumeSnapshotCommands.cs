@@ -37,7 +37,7 @@ internal static class VolumeSnapshotCommands
                 throw new CliException($"snapshots of one instant have one name: {other} has another", ExitCode.Usage);
             }
 
-            await using CairnClient client = await cli.Quorum.WatchAsync(CairnClient.ConnectAsync(new CairnClientOptions(cli.Config), ct));
+            await using CairnClient client = await cli.Quorum.WatchAsync(CairnClient.ConnectAsync(cli.ClientOptions, ct));
             Dictionary<string, VolumePool> pools = [];
             foreach (string pool in all.Select(static v => v.Volume.Pool).Distinct())
             {

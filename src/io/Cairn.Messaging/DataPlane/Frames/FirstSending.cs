@@ -1,16 +1,15 @@
-using System.Diagnostics;
-
 namespace Cairn.Messaging.DataPlane.Frames;
 
 /// <summary>When a request was sent for the first time, by the clocks of its sender.</summary>
 public readonly struct FirstSending
 {
+    private readonly TimeProvider _clock;
     private readonly long _timestamp;
-    private readonly DateTime _time;
+    private readonly DateTimeOffset _time;
 
-    private FirstSending(long timestamp, DateTime time) => (_timestamp, _time) = (timestamp, time);
+    private FirstSending(TimeProvider clock) => (_clock, _timestamp, _time) = (clock, clock.GetTimestamp(), clock.GetUtcNow());
 
-    public static FirstSending Now => new(Stopwatch.GetTimestamp(), DateTime.UtcNow);
+    public static FirstSending Now(TimeProvider time) => new(time);
 
     /// <summary>
     /// The request's age, at least 1. Two clocks are used, because one stops while the machine sleeps and the other may be set back. An OSD
@@ -18,5 +17,5 @@ public readonly struct FirstSending
     /// </summary>
     public uint AgeMs =>
         (uint)Math.Clamp(Math.Max(
-            Stopwatch.GetElapsedTime(_timestamp).TotalMilliseconds, (DateTime.UtcNow - _time).TotalMilliseconds) + 1, 1, uint.MaxValue);
+            _clock.GetElapsedTime(_timestamp).TotalMilliseconds, (_clock.GetUtcNow() - _time).TotalMilliseconds) + 1, 1, uint.MaxValue);
 }
