@@ -29,13 +29,13 @@ public sealed partial record OsdMap
 
     public required CrushMap Crush { get; init; }
 
-    public ImmutableSortedDictionary<PgId,
-    ImmutableArray<OsdId>> PgTemp { get; init; } = ImmutableSortedDictionary<PgId, ImmutableArray<OsdId>>.Empty;
+    public ImmutableSortedDictionary<PgId, ImmutableArray<OsdId>> PgTemp { get; init; } =
+        ImmutableSortedDictionary<PgId, ImmutableArray<OsdId>>.Empty;
 
     public ImmutableSortedDictionary<PgId, OsdId> PrimaryTemp { get; init; } = ImmutableSortedDictionary<PgId, OsdId>.Empty;
 
-    public ImmutableSortedDictionary<PgId,
-    ImmutableArray<OsdId>> PgUpmap { get; init; } = ImmutableSortedDictionary<PgId, ImmutableArray<OsdId>>.Empty;
+    public ImmutableSortedDictionary<PgId, ImmutableArray<OsdId>> PgUpmap { get; init; } =
+        ImmutableSortedDictionary<PgId, ImmutableArray<OsdId>>.Empty;
 
     public ImmutableSortedDictionary<PgId, ImmutableArray<(OsdId From, OsdId To)>> PgUpmapItems { get; init; } =
         ImmutableSortedDictionary<PgId, ImmutableArray<(OsdId From, OsdId To)>>.Empty;
@@ -43,12 +43,12 @@ public sealed partial record OsdMap
     /// <summary>
     /// Clients (by entity, or entity and incarnation) whose operations are refused, with the end of the ban, by the monitors' own time.
     /// </summary>
-    public ImmutableSortedDictionary<string,
-    long> Blocklist { get; init; } = ImmutableSortedDictionary.Create<string, long>(StringComparer.Ordinal);
+    public ImmutableSortedDictionary<string, long> Blocklist { get; init; } =
+        ImmutableSortedDictionary.Create<string, long>(StringComparer.Ordinal);
 
     /// <summary>What clients may do, by entity.</summary>
-    public ImmutableSortedDictionary<string,
-    ClientCaps> Auth { get; init; } = ImmutableSortedDictionary.Create<string, ClientCaps>(StringComparer.Ordinal);
+    public ImmutableSortedDictionary<string, ClientCaps> Auth { get; init; } =
+        ImmutableSortedDictionary.Create<string, ClientCaps>(StringComparer.Ordinal);
 
     /// <summary>Which certificates count.</summary>
     public KeyBook Keys { get; init; } = KeyBook.Empty;

@@ -48,8 +48,6 @@ public sealed class PoolMapping
 
     public Pool Pool { get; }
 
-    public uint PgCount => Pool.PgNum;
-
     /// <summary>How many PGs CRUSH was run for: all of them, or those that <see cref="Update"/> had to recompute.</summary>
     public int Recomputed { get; private init; }
 

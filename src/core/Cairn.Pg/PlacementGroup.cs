@@ -54,21 +54,12 @@ public sealed class PlacementGroup
     /// </summary>
     public bool IsOrphan { get; private set; }
 
-    /// <summary>After a restart the PG needs every map from this epoch on. Older maps may be trimmed.</summary>
-    public Epoch StoredEpoch => _core.StoredEpoch;
-
     public Interval Interval => _core.Interval;
 
     public PgInfo Info => _core.BuildInfo();
 
-    /// <summary>Builds the stats for <c>pg query</c>. This also works on a replica, which publishes none.</summary>
-    public PgStats QueryStats() => _core.Stats.Build();
-
     /// <summary>Bad copies that scrubs of this primary found and nobody repaired since, for <c>pg list-inconsistent</c>.</summary>
     public IReadOnlyList<InconsistentObject> Inconsistencies => _core.Scrub.Inconsistencies;
-
-    /// <summary>Lists the client operations in the PG and what each is waiting for, for <c>cairn osd ops</c>.</summary>
-    public IReadOnlyList<(Objects.RequestId Id, string WaitsFor)> DescribeWaiting() => [.. _core.Clients.Describe()];
 
     /// <summary>Whether this copy is the primary but can't serve clients at the moment.</summary>
     public bool LetsClientsWait => _core.Clients.MustWait;

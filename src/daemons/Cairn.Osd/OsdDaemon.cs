@@ -140,29 +140,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
             options, store.Identity.OsdUuid, store, monitors, _heartbeats, _listener.Address, _clusterListener?.Address, _logger);
         _space = new StoreSpace(store, _maps, Time, _logger);
         _reservations = new Reservations(_shards, options.BackfillsMax);
-        ShardServices services = _services = new ShardServices
-        {
-            Whoami = options.Id,
-            Store = store,
-            Space = _space,
-            PgOptions = options.Pg,
-            Maps = _maps,
-            Peers = _peers,
-            Monitors = _reports,
-            Stats = _board,
-            Scheduling = options.Scheduling,
-            OpComplaintMs = (long)options.OpComplaintTime.TotalMilliseconds,
-            RequestBudget = RequestBudget,
-            Clients = _clients,
-            TraceRatio = options.Traces.Ratio,
-            SlowOps = new SlowOpHistory { ThresholdUs = (long)options.OpHistoryThreshold.TotalMicroseconds },
-            Reservations = _reservations,
-            Shards = _shards,
-            Clock = _clock,
-            Logger = _logger,
-            FetchHistory = (pg, from) => _ = _follower.FetchHistoryAsync(pg, from),
-            WantMap = _follower.Want,
-        };
+        ShardServices services = _services = NewShardServices(options);
         _shards.Start(options.ShardCount, options.UsesIoUring, (loop, number) => new Shard(services, number, loop, OnBug));
     }
 
@@ -290,6 +268,30 @@ internal sealed class OsdDaemon : IAsyncDisposable
         await _store.DisposeAsync();
         _traces.Dispose();
     }
+
+    private ShardServices NewShardServices(OsdOptions options) => new()
+    {
+        Whoami = options.Id,
+        Store = _store,
+        Space = _space,
+        PgOptions = options.Pg,
+        Maps = _maps,
+        Peers = _peers,
+        Monitors = _reports,
+        Stats = _board,
+        Scheduling = options.Scheduling,
+        OpComplaintMs = (long)options.OpComplaintTime.TotalMilliseconds,
+        RequestBudget = RequestBudget,
+        Clients = _clients,
+        TraceRatio = options.Traces.Ratio,
+        SlowOps = new SlowOpHistory { ThresholdUs = (long)options.OpHistoryThreshold.TotalMicroseconds },
+        Reservations = _reservations,
+        Shards = _shards,
+        Clock = _clock,
+        Logger = _logger,
+        FetchHistory = (pg, from) => _ = _follower.FetchHistoryAsync(pg, from),
+        WantMap = _follower.Want,
+    };
 
     private DataListener Listen(HostPort address, DataPlaneOptions dataPlane, DataPlaneEndpoint endpoint) => new(
         dataPlane,

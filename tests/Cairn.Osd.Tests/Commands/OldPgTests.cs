@@ -58,8 +58,7 @@ public sealed class OldPgTests : IDisposable
             Fsid = Guid.Empty,
             Crush = new CrushMap(),
             Epoch = Stored,
-            Pools = ImmutableSortedDictionary<long,
-            Pool>.Empty.Add(Pg.Pool, pool),
+            Pools = ImmutableSortedDictionary<long, Pool>.Empty.Add(Pg.Pool, pool),
         };
         ImmutableArray<OsdId> osds = [new(0), new(1), new(2)];
         var environment = new PgEnvironment(new OsdId(2), store, (_, _) => new PgMapping(osds, osds[0], osds, osds[0]), new PgOptions());

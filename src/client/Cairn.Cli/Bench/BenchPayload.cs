@@ -21,8 +21,6 @@ internal sealed class BenchPayload
         new Random((int)(seed ^ (seed >> 32))).NextBytes(_noise);
     }
 
-    public int Size => _noise.Length;
-
     /// <summary>Fills a buffer with what the object has from an offset on.</summary>
     public void Fill(Span<byte> buffer, long number, int offset)
     {

@@ -65,8 +65,8 @@ internal static class PutCommand
     }
 
     private static Task PutStreamAsync(
-        Invocation cli, Stream source, long? length, string name, IReadOnlyDictionary<string,
-        byte[]> xattrs, CancellationToken cancellationToken) =>
+        Invocation cli, Stream source, long? length, string name, IReadOnlyDictionary<string, byte[]> xattrs,
+        CancellationToken cancellationToken) =>
         ObjectOptions.WithPoolAsync(
             cli,
             async pool =>

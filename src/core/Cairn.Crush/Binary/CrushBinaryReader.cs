@@ -195,8 +195,9 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
     }
 
     private static ImmutableSortedDictionary<int, CrushDevice> ReadDevices(
-        ImmutableSortedDictionary<int, string> names, ImmutableSortedDictionary<int,
-        int> deviceClasses, ImmutableSortedDictionary<int, string> classes)
+        ImmutableSortedDictionary<int, string> names,
+        ImmutableSortedDictionary<int, int> deviceClasses,
+        ImmutableSortedDictionary<int, string> classes)
     {
         var devices = ImmutableSortedDictionary.CreateBuilder<int, CrushDevice>();
         foreach ((int id, string name) in names.Where(n => n.Key >= 0))

@@ -29,80 +29,69 @@ public sealed partial class CrushMapper
     }
 
     private bool TryChooseOne(
-        scoped ref RuleRun run,
-        int start,
-        in FirstNChoice choice,
-        int replica,
-        int room,
-        scoped Span<int> chosen,
-        int place,
-        scoped Span<int> leaves)
+        scoped ref RuleRun run, int start, in FirstNChoice choice, int replica, int room,
+        scoped Span<int> chosen, int place, scoped Span<int> leaves)
     {
-        int failures = 0;
+        int failures = 0, localFailures = 0, at = start;
         while (true)
         {
-            int at = start;
-            int localFailures = 0;
-            while (true)
+            ref readonly CrushNode node = ref _buckets.Nodes[at];
+            if (!run.TrySpend(node.Size))
             {
-                ref readonly CrushNode node = ref _buckets.Nodes[at];
-                if (!run.TrySpend(node.Size))
+                return false;
+            }
+
+            bool collides = false;
+            bool rejected = node.Size == 0;
+            if (!rejected)
+            {
+                int r = replica + choice.ParentR + failures;
+                bool permute = run.FallbackTries > 0 && localFailures >= node.Size >> 1 && localFailures > run.FallbackTries;
+                int index = permute ? _buckets.Permute(node, run.X, r) : _buckets.Choose(node, run.X, r, run.Args, place);
+                int item = _buckets.Items[index];
+                int child = _buckets.Children[index];
+                if (item >= MaxDevices)
                 {
                     return false;
                 }
 
-                bool collides = false;
-                bool rejected = node.Size == 0;
-                if (!rejected)
+                if (TypeOf(child) != choice.Type)
                 {
-                    int r = replica + choice.ParentR + failures;
-                    bool permute = run.FallbackTries > 0 && localFailures >= node.Size >> 1 && localFailures > run.FallbackTries;
-                    int index = permute ? _buckets.Permute(node, run.X, r) : _buckets.Choose(node, run.X, r, run.Args, place);
-                    int item = _buckets.Items[index];
-                    int child = _buckets.Children[index];
-                    if (item >= MaxDevices)
+                    if (child < 0)
                     {
-                        return false;
+                        return false; // A device above the level asked for.
                     }
 
-                    if (TypeOf(child) != choice.Type)
-                    {
-                        if (child < 0)
-                        {
-                            return false; // A device above the level asked for.
-                        }
-
-                        at = child;
-                        continue;
-                    }
-
-                    collides = chosen[..place].Contains(item);
-                    rejected = !collides && ((choice.ToLeaf && !TryDescend(ref run, choice, item, child, r, room, place, leaves))
-                        || (choice.Type == 0 && run.IsOut(item)));
-                    if (!collides && !rejected)
-                    {
-                        chosen[place] = item;
-                        run.CountTries(failures);
-                        return true;
-                    }
-                }
-
-                failures++;
-                localFailures++;
-                bool sameBucket = (collides && localFailures <= run.LocalTries)
-                    || (run.FallbackTries > 0 && localFailures <= node.Size + run.FallbackTries);
-                if (sameBucket)
-                {
+                    at = child;
                     continue;
                 }
 
-                if (failures < choice.Tries)
+                collides = chosen[..place].Contains(item);
+                rejected = !collides && ((choice.ToLeaf && !TryDescend(ref run, choice, item, child, r, room, place, leaves))
+                    || (choice.Type == 0 && run.IsOut(item)));
+                if (!collides && !rejected)
                 {
-                    break; // Descend anew from the top.
+                    chosen[place] = item;
+                    run.CountTries(failures);
+                    return true;
                 }
+            }
 
+            failures++;
+            localFailures++;
+            bool sameBucket = (collides && localFailures <= run.LocalTries)
+                || (run.FallbackTries > 0 && localFailures <= node.Size + run.FallbackTries);
+            if (sameBucket)
+            {
+                continue;
+            }
+
+            if (failures >= choice.Tries)
+            {
                 return false;
             }
+
+            (at, localFailures) = (start, 0); // Descend anew from the top.
         }
     }
 

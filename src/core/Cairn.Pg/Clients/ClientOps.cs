@@ -169,38 +169,6 @@ internal sealed class ClientOps
         Array.ForEach(awaited, _gates.OnFree);
     }
 
-    /// <summary>Lists each operation in the PG and what it is waiting for.</summary>
-    public IEnumerable<(RequestId Id, string WaitsFor)> Describe()
-    {
-        foreach (WaitingOp op in _waitingForService)
-        {
-            yield return (op.Op.Id, "the PG to be active");
-        }
-
-        foreach (WaitingOp op in _pauses.Held)
-        {
-            yield return (op.Op.Id, "a snapshot that is being made");
-        }
-
-        foreach (var (id, gate) in _gates.All)
-        {
-            if (gate.Exclusive is { } exclusive)
-            {
-                yield return (exclusive.Op.Id, $"data of {id} to compare with");
-            }
-
-            foreach (WaitingOp op in gate.Waiting)
-            {
-                yield return (op.Op.Id, $"{id}: {ReasonAt(id, gate)}");
-            }
-        }
-
-        foreach (WaitingOp op in _reads.UnderWay)
-        {
-            yield return (op.Op.Id, $"data of {op.Op.Object}");
-        }
-    }
-
     /// <summary>
     /// What waits may wait for long: its client hears at once that it was banned or fenced off, or has lost a capability. Of what may
     /// have been applied before, the log has to tell when it has its turn.
@@ -221,14 +189,6 @@ internal sealed class ClientOps
         _gates.Refuse(TryRefuse);
         _reads.RefuseForbidden();
     }
-
-    private string ReasonAt(ObjectId id, ObjectGate gate) =>
-        _pg.Missing.Contains(id) ? "missing here"
-        : !_progress.CanWrite(id) ? "degraded, or being copied"
-        : gate.Exclusive is not null ? "a compare before it"
-        : gate.Readers > 0 ? $"{gate.Readers} readers"
-        : gate.WritesInFlight > 0 ? $"{gate.WritesInFlight} writes not committed"
-        : _reads.IsWaitingForLease(id) ? "the read lease" : "its turn";
 
     private void Admit(WaitingOp op)
     {

@@ -29,9 +29,6 @@ internal sealed class ClientReads(
 
     public bool AreAnyWaiting => _waitingForLease.Count + _listingsWaiting.Count > 0;
 
-    /// <summary>The operations that are waiting for data from the disk.</summary>
-    public IReadOnlyList<WaitingOp> UnderWay => _reading;
-
     public bool IsWaitingForLease(ObjectId id) => _waitingForLease.Contains(id);
 
     /// <returns>False if it must wait.</returns>

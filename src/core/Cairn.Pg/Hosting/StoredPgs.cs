@@ -10,8 +10,6 @@ public sealed class StoredPgs
 {
     private readonly SortedDictionary<PgId, Epoch> _epochs = [];
 
-    public int Count => _epochs.Count;
-
     /// <summary>
     /// The newest epoch that any of them has seen. Monitors that show less have lost their past, or have yet to catch up.
     /// </summary>

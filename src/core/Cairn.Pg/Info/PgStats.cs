@@ -44,8 +44,6 @@ public sealed record PgStats
     /// <summary>Objects of which no reachable copy has the newest version.</summary>
     public long Unfound { get; init; }
 
-    public long MissingOnPrimary { get; init; }
-
     public Epoch Created { get; init; }
 
     /// <summary>The oldest epoch whose map the PG would need if all its copies stopped now.</summary>

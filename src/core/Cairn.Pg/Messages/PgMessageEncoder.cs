@@ -168,6 +168,16 @@ internal static class PgMessageEncoder
                 }
 
                 break;
+            default:
+                EncodeBackfill(message, writer);
+                break;
+        }
+    }
+
+    private static void EncodeBackfill(PgMessage message, ByteWriter writer)
+    {
+        switch (message)
+        {
             case BackfillScan scan:
                 WriteOptional(writer, scan.After);
                 writer.VarUInt((ulong)scan.Max);

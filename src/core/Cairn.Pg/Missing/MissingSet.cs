@@ -69,10 +69,4 @@ internal sealed class MissingSet
             _items[id] = item with { Have = have };
         }
     }
-
-    public void Clear()
-    {
-        _items.Clear();
-        _byNeed.Clear();
-    }
 }

@@ -11,8 +11,6 @@ internal sealed class ValueOverlay
     /// <summary>Whether all stored entries were removed before these changes.</summary>
     public bool Cleared { get; private set; }
 
-    public bool IsEmpty => !Cleared && _changes is null;
-
     public void Reset()
     {
         Cleared = false;

@@ -16,8 +16,6 @@ internal sealed class Activating(PgCore pg, PriorSet prior, ActingChoice choice)
     private bool _isDurable;
     private Epoch _started;
 
-    public override string Name => "activating";
-
     public override IEnumerable<OsdId> BlockedBy => Unactivated();
 
     public override void Enter()

@@ -6,9 +6,6 @@ namespace Cairn.Pg.Peering;
 /// <summary>Serves clients if enough members act, and brings every copy up to date meanwhile.</summary>
 internal sealed class Active(PgCore pg) : PeeringState(pg)
 {
-    /// <summary>With fewer than min_size members it may only recover: Ceph calls that "peered".</summary>
-    public override string Name => Pg.HasMinSize ? "active" : "peered";
-
     public override void Enter()
     {
         Pg.Lease.WaitOut();

@@ -10,8 +10,6 @@ namespace Cairn.Pg.Peering;
 /// </summary>
 internal sealed class Down(PgCore pg, PriorSet prior) : PrimaryPeering(pg, prior)
 {
-    public override string Name => "down";
-
     public override IEnumerable<OsdId> BlockedBy => Prior.BlockedBy;
 
     public override void Enter() =>

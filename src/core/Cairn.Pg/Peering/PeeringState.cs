@@ -9,8 +9,6 @@ internal abstract class PeeringState(PgCore pg)
 {
     protected PgCore Pg { get; } = pg;
 
-    public abstract string Name { get; }
-
     public virtual IEnumerable<OsdId> BlockedBy => [];
 
     public virtual void Enter()

@@ -11,8 +11,6 @@ internal abstract class PrimaryPeering(PgCore pg, PriorSet prior) : PeeringState
 {
     private long _resendAtMs;
 
-    public override string Name => "peering";
-
     protected PriorSet Prior { get; set; } = prior;
 
     public override void OnActMap()

@@ -9,8 +9,6 @@ internal sealed class ReplicaActive(PgCore pg, Epoch started) : Stray(pg)
 {
     private bool _isDurable;
 
-    public override string Name => "replica";
-
     public override void Enter()
     {
     }

@@ -17,8 +17,6 @@ internal class Stray(PgCore pg) : PeeringState(pg)
 
     private long _notifyAtMs;
 
-    public override string Name => "stray";
-
     public override void Enter() => Notify();
 
     public override void OnActMap() => Notify();

@@ -16,10 +16,6 @@ public sealed class Reserver(int slotsMax)
     /// <summary>How many grants may be held at a time.</summary>
     public int SlotsMax { get; private set; } = slotsMax;
 
-    public int GrantedCount => _granted.Count;
-
-    public int WaitingCount => _waiting.Count;
-
     /// <returns>The grants and revocations, in order. The caller must tell each PG.</returns>
     public IReadOnlyList<ReservationChange> Request(PgId pg, int priority)
     {

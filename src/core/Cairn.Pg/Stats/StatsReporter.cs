@@ -83,7 +83,6 @@ internal sealed class StatsReporter(
             Degraded = lacking > 0 ? Math.Max(0, degraded - unfilled) : degraded,
             Misplaced = lacking > 0 ? 0 : toFill,
             Unfound = isActive && !pg.Missing.IsEmpty ? sources.Unfound.Count() : 0,
-            MissingOnPrimary = pg.Missing.Count,
             Created = pg.History.EpochCreated,
             LastEpochClean = pg.IsClean ? pg.StoredEpoch : pg.History.LastEpochClean,
             LastActiveUnixMs = _lastActiveUnixMs,

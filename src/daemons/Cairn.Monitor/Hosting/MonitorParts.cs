@@ -55,45 +55,13 @@ internal sealed class MonitorParts(
         MonitorDiskWatch.Check(settings);
         ClusterClock clock = new(feed, time);
         _clock = clock;
-        MonitorStateMachine machine = new(
-            Directory.CreateDirectory(MonitorStateMachine.SnapshotsOf(settings.DataDirectory)), OnApplied, OnBroken)
-        {
-            RulesKnown = settings.RulesKnown,
-        };
-        RaftNode node = await RaftNode.CreateAsync(
-            new RaftSettings(
-                settings.Self,
-                settings.DataDirectory,
-                settings.Members,
-                settings.ElectionTimeoutMs,
-                MonitorDirectory.IsNew(settings.DataDirectory))
-            {
-                IsPeer = peer => peer.Name.Type == EntityType.Monitor && members.ObjectionTo(peer) is null,
-            },
-            identity,
-            machine,
-            logs,
-            cancellationToken);
+        RaftNode node = await OpenNodeAsync(cancellationToken);
         _node = node;
         LeaderGateway gateway = new(node, identity, settings, members, time);
         _gateway = gateway;
         ProgramWatch programs = new(node, gateway, members, settings, feed, time);
         PastWatch past = new(node, feed, identity, current, time, _logger);
-        Proposer proposer = new(
-            node.Cluster,
-            () => node.LeadTerm,
-            feed,
-            () => current.Current.Limits,
-            () => programs.Agreed,
-            settings.ClientTimeout,
-            clock,
-            _logger)
-        {
-            ObjectionAsync = past.ObjectionAsync,
-            EndsObjection = past.IsGivenUpBy,
-            SettleAsync = node.SettleAsync,
-            Name = identity.Name.ToString(),
-        };
+        Proposer proposer = NewProposer(node, programs, past, clock);
         Founding founding = new(gateway, members, settings, feed, _logger);
         gateway.Advice = () => founding.Advice;
         LeaderDuties duties = new(node, proposer, feed, memory, programs, founding, current, clock, _logger);
@@ -104,16 +72,7 @@ internal sealed class MonitorParts(
         _leaders = leaders;
         MonitorDiskWatch disk = new(settings, SayWhyAsync, time);
         MetricsCalls? told = null;
-        MetricsEndpoint metrics = new(
-            settings.Self.Address.Host,
-            () => MetricsEndpoint.AddressOf(current.Options.Config, settings.Self.Address, MetricsCalls.Port),
-            new Dictionary<string, Func<CancellationToken, Task<MetricsReply>>>
-            {
-                ["/metrics"] = _ => Task.FromResult(told!.Describe()),
-                ["/sd"] = stop => told!.ListTargetsAsync(stop),
-            },
-            time,
-            _logger);
+        MetricsEndpoint metrics = NewMetricsEndpoint(() => told!);
         SelfReport self = new(settings, identity, disk, metrics, shares.KeptOut);
         MonStatCalls monitors = new(node, feed, settings, members, leaders, clock, self, past);
         ClockWatch clocks = new(node, gateway, members, time);
@@ -135,39 +94,21 @@ internal sealed class MonitorParts(
             new CommandCalls(proposer, feed, current, status, safety, memberCalls, identity, _logger),
             new OsdCalls(proposer, feed, memory, past, duties, settings, time),
             new MapCalls(feed, settings),
-            status,
-            monitors,
-            safety,
-            words,
-            crashCalls,
-            memberCalls,
+            status, monitors, safety, words, crashCalls, memberCalls,
             new VersionCalls(members, gateway, settings, feed),
             new BackupCalls(node, feed, time),
-            feed,
-            events,
-            leaders,
-            lifetime);
+            feed, events, leaders, lifetime);
         _work =
         [
-            disk.RunAsync,
-            node.WatchLogAsync,
-            node.KeepHungUpAsync,
+            disk.RunAsync, node.WatchLogAsync, node.KeepHungUpAsync,
             new MemberKeeper(node, members, feed, time, _logger).RunAsync,
             new Newcomer(node, gateway, members, founding, settings, time, _logger).RunAsync,
             founding.RunAsync,
             new Outsider(node, members, gateway, settings, time, _logger, End).RunAsync,
             joins.RunAsync,
             new OtherHistory(node, feed, gateway, leaders, settings, time, _logger).RunAsync,
-            programs.RunAsync,
-            clocks.RunAsync,
-            proposer.RunAsync,
-            duties.RunAsync,
-            balancer.RunAsync,
-            autoscaler.RunAsync,
-            poll.RunAsync,
-            healthWatch.RunAsync,
-            mutes.RunAsync,
-            metrics.RunAsync,
+            programs.RunAsync, clocks.RunAsync, proposer.RunAsync, duties.RunAsync, balancer.RunAsync, autoscaler.RunAsync,
+            poll.RunAsync, healthWatch.RunAsync, mutes.RunAsync, metrics.RunAsync,
             new CertificateKeeper(identity, issuer.RenewOwnAsync, _logger).RunAsync,
             FollowKeysAsync,
             stop => crashes.SendAsync(crashCalls.TellAsync, stop),
@@ -201,6 +142,59 @@ internal sealed class MonitorParts(
         _leaders?.Dispose();
         _stop.Dispose();
     }
+
+    private Task<RaftNode> OpenNodeAsync(CancellationToken cancellationToken)
+    {
+        MonitorStateMachine machine = new(
+            Directory.CreateDirectory(MonitorStateMachine.SnapshotsOf(settings.DataDirectory)), OnApplied, OnBroken)
+        {
+            RulesKnown = settings.RulesKnown,
+        };
+        return RaftNode.CreateAsync(
+            new RaftSettings(
+                settings.Self,
+                settings.DataDirectory,
+                settings.Members,
+                settings.ElectionTimeoutMs,
+                MonitorDirectory.IsNew(settings.DataDirectory))
+            {
+                IsPeer = peer => peer.Name.Type == EntityType.Monitor && members.ObjectionTo(peer) is null,
+            },
+            identity,
+            machine,
+            logs,
+            cancellationToken);
+    }
+
+    private Proposer NewProposer(RaftNode node, ProgramWatch programs, PastWatch past, ClusterClock clock) =>
+        new(
+            node.Cluster,
+            () => node.LeadTerm,
+            feed,
+            () => current.Current.Limits,
+            () => programs.Agreed,
+            settings.ClientTimeout,
+            clock,
+            _logger)
+        {
+            ObjectionAsync = past.ObjectionAsync,
+            EndsObjection = past.IsGivenUpBy,
+            SettleAsync = node.SettleAsync,
+            Name = identity.Name.ToString(),
+        };
+
+    /// <param name="calls">Resolved on each request, because it depends on the endpoint.</param>
+    private MetricsEndpoint NewMetricsEndpoint(Func<MetricsCalls> calls) =>
+        new(
+            settings.Self.Address.Host,
+            () => MetricsEndpoint.AddressOf(current.Options.Config, settings.Self.Address, MetricsCalls.Port),
+            new Dictionary<string, Func<CancellationToken, Task<MetricsReply>>>
+            {
+                ["/metrics"] = _ => Task.FromResult(calls().Describe()),
+                ["/sd"] = stop => calls().ListTargetsAsync(stop),
+            },
+            time,
+            _logger);
 
     /// <summary>Keeps this monitor's own connections in line with the keys and CAs of the newest map.</summary>
     private async Task FollowKeysAsync(CancellationToken stop)

@@ -20,8 +20,6 @@ internal sealed class Comebacks(string place, LocalWriters writers)
     /// </summary>
     private readonly HashSet<(string Volume, TimeSpan Start)> _outdated = [];
 
-    public string Place => place;
-
     /// <summary>Registers a client of a volume. Pass the result to <see cref="Leave"/> when it is done.</summary>
     /// <param name="findStart">When the client's process began; null: nobody knows.</param>
     public VolumeClient Enter(Volume volume, Func<TimeSpan?> findStart)

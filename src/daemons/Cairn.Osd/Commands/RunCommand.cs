@@ -60,17 +60,7 @@ internal static class RunCommand
         using CrashKeeper crashes = CrashKeeper.Begin(options.DataDirectory, identity.Name, identity.Time);
 
         ClientShares shares = new(config, identity.Time);
-        WebApplicationBuilder builder = DaemonHost.CreateBuilder(
-            options.AdminAddress,
-            identity,
-            shares,
-            static services => new PeerGuard(
-                services.GetRequiredService<OsdDaemon>().ObjectionToCall,
-                nameof(OsdAdminService.GetNewestMap),
-                nameof(OsdAdminService.GetKnownMaps)));
-        DaemonHost.SetMinimumLevel(config);
-        builder.Services.AddSystemdNotice();
-        builder.Services.Configure<HostOptions>(static o => o.ShutdownTimeout = StopTimeout);
+        WebApplicationBuilder builder = CreateBuilder(config, options, identity, shares);
         builder.Services.AddSingleton(services => new OsdDaemon(
             options,
             central,
@@ -123,6 +113,22 @@ internal static class RunCommand
         await daemon.DisposeAsync();
         await host.StopAsync(CancellationToken.None);
         return 0;
+    }
+
+    private static WebApplicationBuilder CreateBuilder(CairnConfig config, OsdOptions options, EntityIdentity identity, ClientShares shares)
+    {
+        WebApplicationBuilder builder = DaemonHost.CreateBuilder(
+            options.AdminAddress,
+            identity,
+            shares,
+            static services => new PeerGuard(
+                services.GetRequiredService<OsdDaemon>().ObjectionToCall,
+                nameof(OsdAdminService.GetNewestMap),
+                nameof(OsdAdminService.GetKnownMaps)));
+        DaemonHost.SetMinimumLevel(config);
+        builder.Services.AddSystemdNotice();
+        builder.Services.Configure<HostOptions>(static o => o.ShutdownTimeout = StopTimeout);
+        return builder;
     }
 
     /// <summary>

@@ -25,8 +25,6 @@ internal sealed class PeerLink(OsdId peer, HostPort address, DataConnector conne
     private bool _connecting;
     private bool _closed;
 
-    public HostPort Address => address;
-
     public void Send(Frame frame, IDisposable? release)
     {
         lock (_lock)

@@ -40,9 +40,6 @@ public sealed class ClusterCa : IDisposable
     public static ClusterCa CreateNext(string tlsDirectory, Guid fsid, uint number, TimeProvider time) =>
         Make(tlsDirectory, FileMode.Append, $"cairn cluster {fsid} {number}", time);
 
-    /// <summary>Checks whether the folder has a CA's key, readable or not.</summary>
-    public static bool IsIn(string tlsDirectory) => File.Exists(Path.Combine(tlsDirectory, KeyFile));
-
     /// <summary>Opens the CA that issues certificates, as ca.crt has it.</summary>
     /// <exception cref="IdentityException">The folder has no ca.crt and ca.key that belong together.</exception>
     public static ClusterCa Open(string tlsDirectory) => Open(tlsDirectory, Authorities.Read(tlsDirectory).Current);

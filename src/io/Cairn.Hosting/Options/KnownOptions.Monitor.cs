@@ -5,6 +5,9 @@ namespace Cairn.Hosting.Options;
 public static partial class KnownOptions
 {
     private static IEnumerable<ConfigOption> Monitor() =>
+        [.. MonitorBasicsAndOsdFailures(), .. MonitorLimitsAndTimeouts(), .. BalancerAndPools()];
+
+    private static IEnumerable<ConfigOption> MonitorBasicsAndOsdFailures() =>
     [
         new("mon_data", OptionKind.Text, "$cluster_dir/$name", "The monitor's folder: Raft log and snapshots."),
         new("mon_addr", OptionKind.Address, null, "Where this monitor serves gRPC.") { PerDaemon = true },
@@ -51,6 +54,10 @@ public static partial class KnownOptions
         {
             Min = 0.1, Max = 3600,
         },
+    ];
+
+    private static IEnumerable<ConfigOption> MonitorLimitsAndTimeouts() =>
+    [
         new("mon_max_pg_per_osd", OptionKind.Number, "250",
             "PG copies an OSD may have on average before new pools are refused. 0: no limit.")
         {
@@ -107,6 +114,10 @@ public static partial class KnownOptions
         {
             Min = 0, Max = 1000,
         },
+    ];
+
+    private static IEnumerable<ConfigOption> BalancerAndPools() =>
+    [
         new("balancer_mode", OptionKind.Choice, "upmap",
             "Whether the leading monitor evens out how many PGs OSDs have: upmap, or off.")
         {

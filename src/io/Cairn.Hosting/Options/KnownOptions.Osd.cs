@@ -5,6 +5,9 @@ namespace Cairn.Hosting.Options;
 public static partial class KnownOptions
 {
     private static IEnumerable<ConfigOption> Osd() =>
+        [.. OsdStoreAndNetwork(), .. OsdRecoveryAndScrub(), .. OsdOperations(), .. OsdScheduler()];
+
+    private static IEnumerable<ConfigOption> OsdStoreAndNetwork() =>
     [
         new("osd_data", OptionKind.Text, "$cluster_dir/$name", "The OSD's folder: its store."),
         new("osd_store_size", OptionKind.Bytes, "10GiB", "Bytes the store may use.") { Min = 64L << 20, Max = 1L << 50 },
@@ -46,6 +49,10 @@ public static partial class KnownOptions
             Min = 64, Max = 2048,
         },
         new("osd_max_write_size", OptionKind.Bytes, "90MiB", "Most data of one operation.") { Min = 4096, Max = 90L << 20 },
+    ];
+
+    private static IEnumerable<ConfigOption> OsdRecoveryAndScrub() =>
+    [
         new(
             "osd_recovery_max_active",
             OptionKind.Number,
@@ -96,6 +103,10 @@ public static partial class KnownOptions
         {
             Min = 0, Max = 60,
         },
+    ];
+
+    private static IEnumerable<ConfigOption> OsdOperations() =>
+    [
         new("osd_op_num_shards", OptionKind.Number, "0",
             "Loops that an OSD's PGs and connections are spread over, each a thread; 0: half the processors, at most 8.")
         {
@@ -138,6 +149,10 @@ public static partial class KnownOptions
         {
             Min = 1, Max = 65536,
         },
+    ];
+
+    private static IEnumerable<ConfigOption> OsdScheduler() =>
+    [
         new("osd_mclock_max_capacity_iops", OptionKind.Number, "20000",
             "Small operations a second that the OSD is taken to manage: what the shares below are shares of.")
         {

@@ -84,12 +84,7 @@ public sealed class MonitorSession : IAsyncDisposable
     public void Subscribe(OsdMap? have, IMapSink sink, bool holdsData = false)
     {
         Invariant.Require(_subscription.IsCompleted && Fault is null, "a session has one subscription");
-        _ring.Follow(have?.Monitors ?? MonitorMap.None);
-        if (have is not null)
-        {
-            _identity.Follow(have);
-        }
-
+        FollowMembersAndKeys(have);
         _hasTriedRenewal = true; // From now on no call has to wait for that.
         _renewals = Task.Run(() => _keeper.RunAsync(_stopping.Token));
         _subscription = Task.Run(() => FollowAsync(have, sink, holdsData));
@@ -196,12 +191,7 @@ public sealed class MonitorSession : IAsyncDisposable
             MonitorRing.Monitor monitor = _ring.Current;
             try
             {
-                SubscribeMapsRequest request = new()
-                {
-                    HaveEpoch = wantsFull ? 0 : map!.Epoch.Value,
-                    Fsid = ByteString.CopyFrom(_fsid.ToByteArray(bigEndian: true)),
-                    Newest = map.ToWire(),
-                };
+                SubscribeMapsRequest request = NewSubscription(map, wantsFull);
                 (monitor, AsyncServerStreamingCall<MapUpdate> opened) = await OpenWithAsync(
                     (client, options) => client.SubscribeMaps(request, options), _stopping.Token).ConfigureAwait(false);
                 using AsyncServerStreamingCall<MapUpdate> stream = opened;
@@ -216,12 +206,7 @@ public sealed class MonitorSession : IAsyncDisposable
                     isTrusted = true;
                     map = MapUpdates.Apply(map, update, sink);
                     wantsFull = map is null;
-                    _ring.Follow(map?.Monitors ?? MonitorMap.None);
-                    if (map is not null)
-                    {
-                        _identity.Follow(map);
-                    }
-
+                    FollowMembersAndKeys(map);
                     wasLetIn = true;
                     backoff = BackoffMin;
                 }
@@ -233,21 +218,14 @@ public sealed class MonitorSession : IAsyncDisposable
             catch (Exception e) when (e is RpcException or MonitorException)
             {
                 MonitorException lost = e as MonitorException ?? Of((RpcException)e);
-                if (IsTransient(lost.Status))
+                LogSubscriptionFailure(lost);
+                if (!IsTransient(lost.Status) && !wasLetIn)
                 {
-                    ControlPlaneLog.SubscriptionLost(_logger, lost.Message);
+                    Fault = lost;
+                    return;
                 }
-                else
-                {
-                    ControlPlaneLog.SubscriptionRefused(_logger, lost.Message);
-                    if (!wasLetIn)
-                    {
-                        Fault = lost;
-                        return;
-                    }
 
-                    backoff = BackoffMax; // An admin may let us in again.
-                }
+                backoff = IsTransient(lost.Status) ? backoff : BackoffMax; // An admin may let us in again.
             }
             catch (Exception e) when (e is OsdMapMismatchException or MapFormatException)
             {
@@ -258,11 +236,7 @@ public sealed class MonitorSession : IAsyncDisposable
             catch (ForeignMapException e)
             {
                 // Keep our map: the right monitors will continue from it.
-                if (_foreign.IsDue(Time))
-                {
-                    ControlPlaneLog.ForeignMonitors(_logger, monitor.Address, e.Message);
-                }
-
+                LogForeignMonitors(monitor, e);
                 backoff = BackoffMax;
                 if (!holdsData && await PastLostAsync(_stopping.Token).ConfigureAwait(false) is "")
                 {
@@ -274,6 +248,42 @@ public sealed class MonitorSession : IAsyncDisposable
             _ring.MoveOn(monitor);
             await Task.Delay(backoff, Time, CancellationToken.None).ConfigureAwait(false);
             backoff = Double(backoff);
+        }
+    }
+
+    private SubscribeMapsRequest NewSubscription(OsdMap? map, bool wantsFull) => new()
+    {
+        HaveEpoch = wantsFull ? 0 : map!.Epoch.Value,
+        Fsid = ByteString.CopyFrom(_fsid.ToByteArray(bigEndian: true)),
+        Newest = map.ToWire(),
+    };
+
+    private void FollowMembersAndKeys(OsdMap? map)
+    {
+        _ring.Follow(map?.Monitors ?? MonitorMap.None);
+        if (map is not null)
+        {
+            _identity.Follow(map);
+        }
+    }
+
+    private void LogSubscriptionFailure(MonitorException lost)
+    {
+        if (IsTransient(lost.Status))
+        {
+            ControlPlaneLog.SubscriptionLost(_logger, lost.Message);
+        }
+        else
+        {
+            ControlPlaneLog.SubscriptionRefused(_logger, lost.Message);
+        }
+    }
+
+    private void LogForeignMonitors(MonitorRing.Monitor monitor, ForeignMapException e)
+    {
+        if (_foreign.IsDue(Time))
+        {
+            ControlPlaneLog.ForeignMonitors(_logger, monitor.Address, e.Message);
         }
     }
 

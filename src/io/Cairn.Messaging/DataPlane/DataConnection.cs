@@ -60,7 +60,6 @@ public sealed class DataConnection : IFrameSink, ITurnWork
         _since = handshake.Since;
         Credential = handshake.Peer;
         Remote = remote;
-        IsAccepted = isAccepted;
         // Only clients are paused. Two OSDs that had both stopped reading would wait for each other for ever.
         _pausesForSlowReader = isAccepted && Peer.Type == EntityType.Client;
         // A client limits what it has in flight. If its connection were closed, it would only send all of it again.
@@ -76,9 +75,6 @@ public sealed class DataConnection : IFrameSink, ITurnWork
     public HostPort Remote { get; }
 
     string IFrameSink.Host => Remote.Host;
-
-    /// <summary>Whether the peer has connected to this process. Else it was the other way round.</summary>
-    public bool IsAccepted { get; }
 
     /// <inheritdoc/>
     public bool TakesFiles => _channel.TakesFiles;

@@ -33,10 +33,6 @@ internal sealed class IndexStore(IBlockStorage storage, long memoryBytes, long r
 
     public long Count => _records.Count;
 
-    public int Changed => _changed.Count;
-
-    public long SpilledBytes => _records.SpilledBytes;
-
     /// <summary>
     /// A checkpoint is due: soon what changed since the last would be read back from the disk, record by record, to be written to its run.
     /// </summary>

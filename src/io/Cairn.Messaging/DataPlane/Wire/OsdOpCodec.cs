@@ -106,11 +106,7 @@ internal static class OsdOpCodec
         return new OsdOp(
             new RequestId(client, sequence), new PgId(pool, seed), id, new Epoch(epoch), ReadSteps(bytes, stepCount, pool, payload))
         {
-            Backoff = backoff,
-            AgeMs = ageMs,
-            SnapshotEpoch = new Epoch(snapshotEpoch),
-            BegunIn = new Epoch(begunIn),
-            Trace = trace,
+            Backoff = backoff, AgeMs = ageMs, SnapshotEpoch = new Epoch(snapshotEpoch), BegunIn = new Epoch(begunIn), Trace = trace,
         };
     }
 

@@ -158,16 +158,20 @@ internal record struct StepForm(OpStep.Types.Code Code)
             }
         }
 
-        form.Keys = keys;
+        form.SetContent(keys, valueLengths, dataLength, ref payload);
+        return form;
+    }
+
+    private void SetContent(List<string>? keys, List<int>? valueLengths, int dataLength, ref PayloadCursor payload)
+    {
+        Keys = keys;
         if (valueLengths is not null)
         {
-            form.Entries = EntryWriter.Join(keys ?? [], valueLengths, dataLength, ref payload);
+            Entries = EntryWriter.Join(keys ?? [], valueLengths, dataLength, ref payload);
         }
         else
         {
-            form.Data = payload.Take(dataLength);
+            Data = payload.Take(dataLength);
         }
-
-        return form;
     }
 }
