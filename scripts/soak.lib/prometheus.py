@@ -121,7 +121,7 @@ def judge(prometheus, expressions):
 def configure(work, rule_files, node):
     """The job is the one of operations.md. Monitors on loopback take any free port, and say in their logs which."""
     def address_of(monitor):
-        return until(monitor, lambda: re.findall(r"metrics at http://([^/]+)/", (work / f"cluster/log/{monitor}.log").read_text()))[-1]
+        return until(monitor, lambda: re.findall(r"http://([^/]+)/metrics", (work / f"cluster/log/{monitor}.log").read_text()))[-1]
 
     discovery = [{"url": f"http://{address_of(monitor)}/sd", "refresh_interval": "2s"} for monitor in ("mon.a", "mon.b")]
     (work / "prometheus.yml").write_text(json.dumps({

@@ -6,7 +6,7 @@ internal static class Arrows
     public static readonly SortedDictionary<string, string[]> Direct = new(StringComparer.Ordinal)
     {
         ["Cairn.Common"] = [],
-        ["Cairn.Crush"] = [],
+        ["Cairn.Crush"] = ["Cairn.Common"],
         ["Cairn.Maps"] = ["Cairn.Common", "Cairn.Crush"],
         ["Cairn.Metrics"] = [],
         ["Cairn.Objects"] = ["Cairn.Maps"],

@@ -39,9 +39,11 @@ public sealed class ArrowsTests
     public void Only_the_Linux_project_has_native_imports() => Assert.Equal(
         ["Cairn.Linux"], Arrows.Direct.Keys.Where(static p => CompiledAssembly.Load(Arrows.AssemblyOf(p)).NativeImports.Length > 0));
 
+    /// <summary>CRUSH takes its error codes from Cairn.Common, so the same rule applies to that project.</summary>
     [Fact]
-    public void Crush_depends_on_the_runtime_alone() =>
-        Assert.All(CompiledAssembly.Load("Cairn.Crush").Assemblies, name => Assert.StartsWith("System.", name, StringComparison.Ordinal));
+    public void Crush_depends_on_the_runtime_alone() => Assert.All(
+        CompiledAssembly.Load("Cairn.Crush").Assemblies.Except(["Cairn.Common"]).Concat(CompiledAssembly.Load("Cairn.Common").Assemblies),
+        name => Assert.StartsWith("System.", name, StringComparison.Ordinal));
 
     /// <summary>Red for an arrow that is not in the table, and for one in the table that is no more.</summary>
     [Fact]

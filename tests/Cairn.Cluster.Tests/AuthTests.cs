@@ -21,7 +21,8 @@ public sealed class AuthTests
         await File.WriteAllTextAsync(file, "data");
         await cluster.CairnAsync("put", "-p", "private", file, "secret");
         await cluster.CairnAsync("auth", "issue", "client.backup");
-        Assert.Equal("cairn: client.backup has mon '': this needs 'allow r'", await RefusalAsync(cluster, "put", "-p", "backups", file));
+        ErrorAssert.Printed(
+            ErrorCode.PermissionDenied, await RefusalAsync(cluster, "put", "-p", "backups", file), "client.backup", "'allow r'");
 
         await cluster.CairnAsync("auth", "add", "client.backup", "mon", "allow r", "osd", "allow rw pool=backups");
         Assert.Equal(
@@ -29,12 +30,12 @@ public sealed class AuthTests
             (await cluster.CairnAsync("auth", "get", "client.backup")).Trim());
         await cluster.CairnAsync(["put", "-p", "backups", file, "copy", .. AsBackup]);
         Assert.Equal("copy", (await cluster.CairnAsync(["ls", "-p", "backups", .. AsBackup])).Trim());
-        Assert.Contains("client.backup may not read there", await RefusalAsync(
-            cluster, "get", "-p", "private", "secret", "-"), StringComparison.Ordinal);
-        Assert.Contains("client.backup may not read there", await RefusalAsync(cluster, "ls", "-p", "private"), StringComparison.Ordinal);
-        Assert.Contains("no permission for", await RefusalAsync(cluster, "put", "-p", "private", file), StringComparison.Ordinal);
-        Assert.Contains("this needs 'allow rw'", await RefusalAsync(cluster, "osd", "out", "0"), StringComparison.Ordinal);
-        Assert.Contains("this needs 'allow *'", await RefusalAsync(cluster, "scrub", "backups"), StringComparison.Ordinal);
+        ErrorAssert.Printed(
+            ErrorCode.PermissionDenied, await RefusalAsync(cluster, "get", "-p", "private", "secret", "-"), "client.backup");
+        ErrorAssert.Printed(ErrorCode.PermissionDenied, await RefusalAsync(cluster, "ls", "-p", "private"), "client.backup");
+        ErrorAssert.Printed(ErrorCode.PermissionDenied, await RefusalAsync(cluster, "put", "-p", "private", file), "private");
+        ErrorAssert.Printed(ErrorCode.PermissionDenied, await RefusalAsync(cluster, "osd", "out", "0"), "'allow rw'");
+        ErrorAssert.Printed(ErrorCode.PermissionDenied, await RefusalAsync(cluster, "scrub", "backups"), "'allow *'");
 
         await using CairnClient living = await CairnClient.ConnectAsync(CairnClientOptions.FromFile(cluster.ConfPath, "client.backup"));
         PoolContext pool = await living.OpenPoolAsync("backups");
@@ -52,7 +53,7 @@ public sealed class AuthTests
 
         await cluster.CairnAsync("osd", "blocklist", "add", "client.backup", "--for", "10m");
         Assert.Contains("client.backup until", await cluster.CairnAsync("osd", "blocklist", "ls"), StringComparison.Ordinal);
-        Assert.Equal("cairn: this client is on the blocklist", await RefusalAsync(cluster, "get", "-p", "backups", "copy", "-"));
+        ErrorAssert.Printed(ErrorCode.Blocklisted, await RefusalAsync(cluster, "get", "-p", "backups", "copy", "-"));
         await cluster.CairnAsync("osd", "blocklist", "rm", "client.backup");
         Assert.Equal("data", await cluster.CairnAsync(["get", "-p", "backups", "copy", "-", .. AsBackup]));
     }

@@ -23,12 +23,12 @@ public sealed class BadInputTests
         try
         {
             await File.WriteAllBytesAsync(file, new byte[100]);
-            await RefusedAsync(cluster, "no-such-pool", "put", "-p", "no-such-pool", file);
-            await RefusedAsync(cluster, "at most 202", "put", "-p", "data", file, new string('x', 2049));
-            await RefusedAsync(cluster, "place", "pool", "create", "wide", "--size", "5");
-            await RefusedAsync(cluster, "no-such-object", "get", "-p", "data", "no-such-object", "-");
-            await RefusedAsync(cluster, "no-such-pool", "pool", "rm", "no-such-pool", "no-such-pool");
-            await RefusedAsync(cluster, "99", "osd", "out", "99");
+            await RefusedAsync(cluster, ErrorCode.PoolNotFound, "no-such-pool", "put", "-p", "no-such-pool", file);
+            await RefusedAsync(cluster, ErrorCode.NameTooLong, "2049", "put", "-p", "data", file, new string('x', 2049));
+            await RefusedAsync(cluster, ErrorCode.PlacementImpossible, "wide", "pool", "create", "wide", "--size", "5");
+            await RefusedAsync(cluster, ErrorCode.ObjectNotFound, "no-such-object", "get", "-p", "data", "no-such-object", "-");
+            await RefusedAsync(cluster, ErrorCode.PoolNotFound, "no-such-pool", "pool", "rm", "no-such-pool", "no-such-pool");
+            await RefusedAsync(cluster, ErrorCode.OsdNotFound, "99", "osd", "out", "99");
         }
         finally
         {
@@ -58,14 +58,14 @@ public sealed class BadInputTests
         await File.WriteAllTextAsync(foreign, conf.Replace(fsid, Guid.NewGuid().ToString(), StringComparison.Ordinal));
         ProgramRun wrongFsid = await CairnProgram.RunAsync("cairn-osd", ["--id", "0", "--conf", foreign]);
         Assert.Equal(1, wrongFsid.ExitCode);
-        Assert.Contains(fsid, wrongFsid.Error, StringComparison.Ordinal);
+        ErrorAssert.Printed(ErrorCode.WrongCluster, wrongFsid.Error, fsid);
 
         // A line that is no option.
         string corrupt = Path.Combine(Path.GetDirectoryName(cluster.ConfPath)!, "corrupt.conf");
         await File.WriteAllTextAsync(corrupt, conf + "\n[osd]\nosd_heartbeat_graze = 6s\n");
         ProgramRun badLine = await CairnProgram.RunAsync("cairn-osd", ["--id", "0", "--conf", corrupt]);
         Assert.Equal(1, badLine.ExitCode);
-        Assert.Contains("osd_heartbeat_graze", badLine.Error, StringComparison.Ordinal);
+        ErrorAssert.Printed(ErrorCode.OptionUnknown, badLine.Error, "osd_heartbeat_graze");
         Assert.Contains("corrupt.conf:", badLine.Error, StringComparison.Ordinal);
 
         // None of it did harm.
@@ -103,7 +103,7 @@ public sealed class BadInputTests
                 Assert.True(stored < 20, "the disk never gets full");
             }
 
-            Assert.Contains("full", run.Error, StringComparison.OrdinalIgnoreCase);
+            ErrorAssert.Printed(ErrorCode.NoSpace, run.Error);
             await cluster.WaitForAsync("all up", static s => s.OsdsUp == 3);
             for (int i = 0; i < stored; i++)
             {
@@ -175,10 +175,10 @@ public sealed class BadInputTests
         }
     }
 
-    private static async Task RefusedAsync(TestCluster cluster, string names, params string[] arguments)
+    private static async Task RefusedAsync(TestCluster cluster, ErrorCode code, string names, params string[] arguments)
     {
         ProgramRun run = await cluster.TryCairnAsync(arguments);
         Assert.True(run.ExitCode != 0, $"cairn {string.Join(' ', arguments)} succeeded");
-        Assert.Contains(names, run.Error, StringComparison.OrdinalIgnoreCase);
+        ErrorAssert.Printed(code, run.Error, names);
     }
 }

@@ -31,11 +31,11 @@ public sealed class ConfigTests
         Assert.Contains("osd_max_write_size", refused.Error, StringComparison.Ordinal);
 
         ProgramRun tooLate = await cluster.TryCairnAsync("config", "set", "mon", "mon_election_timeout", "1s");
-        Assert.Contains("stands in the file of each monitor's host", tooLate.Error, StringComparison.Ordinal);
+        ErrorAssert.Printed(ErrorCode.OptionMisplaced, tooLate.Error, "mon_election_timeout");
         ProgramRun cutsOff = await cluster.TryCairnAsync("config", "set", "global", "ms_mode", "crc");
-        Assert.Contains("stands in the file of each host", cutsOff.Error, StringComparison.Ordinal);
+        ErrorAssert.Printed(ErrorCode.OptionMisplaced, cutsOff.Error, "ms_mode");
         ProgramRun unread = await cluster.TryCairnAsync("config", "set", "client", "rados_osd_op_timeout", "30s");
-        Assert.Contains("clients read no options from the monitors", unread.Error, StringComparison.Ordinal);
+        ErrorAssert.Printed(ErrorCode.OptionMisplaced, unread.Error, "[client]");
 
         await cluster.CairnAsync("config", "rm", "osd", "osd_max_write_size");
         await WaitForShownAsync(cluster, "osd.2", "osd_max_write_size", "90MiB", "default", "-");

@@ -37,7 +37,7 @@ public sealed class CrushTests
 
         ProgramRun refused = await cluster.TryCairnAsync("osd", "crush", "rm", "osd.2");
         Assert.Equal(1, refused.ExitCode);
-        Assert.Contains("pool 'data' wants 3 copies, but its CRUSH rule could then place 2", refused.Error, StringComparison.Ordinal);
+        ErrorAssert.Printed(ErrorCode.PlacementImpossible, refused.Error, "'data'", "3", "2");
         await cluster.CairnAsync("osd", "crush", "rm", "osd.2", "--force");
         Assert.DoesNotContain("osd.2", await cluster.CairnAsync("osd", "getcrushmap"), StringComparison.Ordinal);
     }

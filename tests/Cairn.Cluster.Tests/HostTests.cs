@@ -28,7 +28,7 @@ public sealed class HostTests
     {
         await cluster.CairnAsync("host", "maintenance", "enter", "host1");
         // Its OSD still runs, and is counted on no more.
-        await RefusedAsync(cluster, "in maintenance already: host1", "host", "maintenance", "enter", "host2");
+        await RefusedAsync(cluster, ErrorCode.UnsafeToStop, "host1", "host", "maintenance", "enter", "host2");
         await cluster.CairnAsync("osd", "set-group", "noout", "host3");
         Assert.Matches(@"(?s)host1 .* maintenance +1\nhost2 .*host3 .* noout +3\n", await cluster.CairnAsync("host", "ls"));
         Assert.Matches(
@@ -46,22 +46,22 @@ public sealed class HostTests
         Assert.Equal(drained, await UpSetsAsync(cluster));
         Assert.DoesNotContain("host3", await cluster.CairnAsync("osd", "tree"), StringComparison.Ordinal);
         await cluster.CairnAsync("wait", "health-ok", "--timeout", "30s");
-        Assert.Contains("which held osd.3", (await ZapAsync(cluster, 3)).Required().Output, StringComparison.Ordinal);
-        await RefusedAsync(cluster, "CRUSH finds no other place", "host", "rm", "host2");
+        Assert.Contains("osd_id=3", (await ZapAsync(cluster, 3)).Required().Output, StringComparison.Ordinal);
+        await RefusedAsync(cluster, ErrorCode.InsufficientCapacity, "CRUSH", "host", "rm", "host2");
     }
 
     private static async Task ReplaceDiskAsync(TestCluster cluster)
     {
-        await RefusedAsync(cluster, "--now", "osd", "replace", "2");
+        await RefusedAsync(cluster, ErrorCode.InsufficientCapacity, "--now", "osd", "replace", "2");
         await cluster.CairnAsync("osd", "replace", "2", "--now");
-        await RefusedAsync(cluster, "may need what osd.1 holds", "osd", "replace", "1", "--now");
+        await RefusedAsync(cluster, ErrorCode.UnsafeToStop, "osd.1", "osd", "replace", "1", "--now");
         (await ZapAsync(cluster, 2)).Required();
 
         string uuid = Guid.NewGuid().ToString();
         await cluster.CairnAsync("osd", "new", uuid, "--osd-id", "2");
         await cluster.CairnAsync("auth", "issue", "osd.2"); // The old disk's certificate went with it.
         (await CairnProgram.RunAsync("cairn-osd", ["mkfs", "--id", "2", "--uuid", uuid, "--conf", cluster.ConfPath])).Required();
-        Assert.Contains("still counts on", (await ZapAsync(cluster, 2)).Error, StringComparison.Ordinal);
+        ErrorAssert.Printed(ErrorCode.UnsafeToDestroy, (await ZapAsync(cluster, 2)).Error, "osd.2");
         await cluster.DevAsync("start", "osd.2");
         await cluster.CairnAsync("wait", "clean");
     }
@@ -76,10 +76,10 @@ public sealed class HostTests
         return [.. Enumerable.Range(0, 8).Select(seed => string.Join(',', client.Map.MapPg(new Maps.PgId(pool, (uint)seed)).Up))];
     }
 
-    private static async Task RefusedAsync(TestCluster cluster, string why, params string[] command)
+    private static async Task RefusedAsync(TestCluster cluster, ErrorCode code, string why, params string[] command)
     {
         ProgramRun run = await cluster.TryCairnAsync(command);
         Assert.Equal(1, run.ExitCode);
-        Assert.Contains(why, run.Error, StringComparison.Ordinal);
+        ErrorAssert.Printed(code, run.Error, why);
     }
 }

@@ -36,8 +36,8 @@ public sealed class HostileClientTests
         CairnConfig config = CairnConfig.Load(cluster.ConfPath, "client.admin");
         foreach ((EntityName entity, string why) in new[]
         {
-            (EntityName.Osd(1), "osd.1 was destroyed"),
-            (EntityName.Osd(7), "the cluster has no osd.7"),
+            (EntityName.Osd(1), "destroyed"),
+            (EntityName.Osd(7), "osd.7"),
             (EntityName.Monitor("z"), "mon.z"),
         })
         {

@@ -18,8 +18,6 @@ namespace Cairn.Cluster.Tests;
 /// <summary>Keys are taken back, given for tokens and renewed, and the CA changes, with real daemons.</summary>
 public sealed class KeyTests
 {
-    private const string TakenBack = "was taken back";
-
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
 
     [Fact]
@@ -37,7 +35,7 @@ public sealed class KeyTests
         string conf = Path.Combine(cluster.Folder, "host", "cairn.conf");
         await cluster.CairnAsync("auth", "join", token, "--conf", conf);
         ProgramRun again = await cluster.TryCairnAsync("auth", "join", token, "-c", Path.Combine(cluster.Folder, "thief", "cairn.conf"));
-        Assert.Contains("used already", again.Error, StringComparison.Ordinal);
+        ErrorAssert.Printed(ErrorCode.TokenInvalid, again.Error);
         await using CairnClient web = await CairnClient.ConnectAsync(CairnClientOptions.FromFile(conf, "client.web"));
         Assert.True(web.Identity.Certificate.MatchesHostname("web.example.org"));
         PoolContext pool = await web.OpenPoolAsync("p");
@@ -56,8 +54,8 @@ public sealed class KeyTests
         await open.Closed.WaitAsync(Patience);
         HandshakeException refused =
             await Assert.ThrowsAsync<HandshakeException>(() => connector.ConnectAsync(peer, EntityName.Osd(0), new NoHandler(), default));
-        Assert.Contains(TakenBack, refused.Message, StringComparison.Ordinal);
-        await ClusterWaiting.WaitForLogAsync(Path.Combine(cluster.Folder, "log", "osd.1.log"), "cairn-osd: this certificate of osd.1");
+        ErrorAssert.Mentions(refused.Message, "certificate", "osd.1");
+        await ClusterWaiting.WaitForLogAsync(Path.Combine(cluster.Folder, "log", "osd.1.log"), ErrorCode.CertificateRejected.Name());
 
         // So the PG does not serve, and a write waits in it while its client's key is taken back.
         Task late = pool.WriteFullAsync("late", "data"u8.ToArray());
@@ -73,9 +71,9 @@ public sealed class KeyTests
         // If it was slow on its way, only a PG that serves could tell that it is not a write that was sent again.
         CairnException failed = await Assert.ThrowsAsync<CairnException>(() => late.WaitAsync(Patience));
         Assert.Contains(failed.Status, (CairnStatus[])[CairnStatus.PermissionDenied, CairnStatus.OutcomeUnknown]);
-        Assert.Contains(TakenBack, (await EndOfAsync(maps)).Status.Detail, StringComparison.Ordinal);
+        Assert.Equal(ErrorCode.CertificateRejected, RpcErrors.CodeOf(await EndOfAsync(maps)));
         ProgramRun renewal = await cluster.TryCairnAsync("auth", "renew", "--conf", conf, "--id", "web");
-        Assert.Contains(TakenBack, renewal.Error, StringComparison.Ordinal);
+        ErrorAssert.Printed(ErrorCode.CertificateRejected, renewal.Error);
         await cluster.DevAsync("kill", "osd.1");
         await cluster.DevAsync("start", "osd.1");
         Assert.Equal("before", (await cluster.CairnAsync("ls", "-p", "p", "--id", "web")).Trim());
@@ -89,7 +87,7 @@ public sealed class KeyTests
         foreach (string other in (string[])["osd.0", "client.admin"])
         {
             ProgramRun run = await cluster.TryCairnAsync(["auth", "issue", other, "--keep-old", .. asHost]);
-            Assert.Contains("this needs 'allow *'", run.Error, StringComparison.Ordinal);
+            ErrorAssert.Printed(ErrorCode.PermissionDenied, run.Error, "'allow *'");
         }
 
         // A stream ends with the capability that it needs, too.
@@ -100,13 +98,13 @@ public sealed class KeyTests
         using AsyncServerStreamingCall<MapUpdate> watched = new MonitorService.MonitorServiceClient(watching).SubscribeMaps(new());
         await watched.ResponseStream.MoveNext();
         await cluster.CairnAsync("auth", "caps", "client.watcher", "osd", "allow r");
-        Assert.Contains("this needs 'allow r'", (await EndOfAsync(watched)).Status.Detail, StringComparison.Ordinal);
+        ErrorAssert.Mentions((await EndOfAsync(watched)).Status.Detail, "'allow r'");
 
         // A thief who takes the administrator's keys back does not lock out whoever has the CA's key.
-        Assert.Contains("shut out", (await cluster.TryCairnAsync("auth", "revoke", "client.admin")).Error, StringComparison.Ordinal);
-        Assert.Contains("no client.wbe", (await cluster.TryCairnAsync("auth", "revoke", "client.wbe")).Error, StringComparison.Ordinal);
+        ErrorAssert.Printed(ErrorCode.ConfirmationRequired, (await cluster.TryCairnAsync("auth", "revoke", "client.admin")).Error);
+        ErrorAssert.Mentions((await cluster.TryCairnAsync("auth", "revoke", "client.wbe")).Error, "client.wbe");
         await cluster.CairnAsync("auth", "revoke", "client.admin", "--yes-i-really-mean-it");
-        Assert.Contains(TakenBack, (await cluster.TryCairnAsync("status")).Error, StringComparison.Ordinal);
+        ErrorAssert.Printed(ErrorCode.CertificateRejected, (await cluster.TryCairnAsync("status")).Error);
         await cluster.CairnAsync("auth", "issue", "client.admin");
         await cluster.CairnAsync("status");
 
@@ -161,13 +159,13 @@ public sealed class KeyTests
         Assert.NotEqual(old.Subject, Assert.Single(Authorities.Read(tls).All).Subject);
         Assert.NotEqual(old.Subject, client.Identity.Certificate.Issuer);
         ProgramRun asleep = await cluster.TryCairnAsync("status", "--id", "asleep");
-        Assert.Contains("not one of this cluster's CA", asleep.Error, StringComparison.Ordinal);
+        ErrorAssert.Printed(ErrorCode.CertificateUntrusted, asleep.Error);
 
         // A host that has missed all steps is not told to start monitors that run.
         using EntityIdentity late = EntityIdentity.Load(away, EntityName.Client("admin"));
         CairnConfig config = CairnConfig.Load(cluster.ConfPath, "client.admin");
         QuorumPresence presence = await QuorumInquiry.AskAsync(config.MonitorHosts, late, Patience, default);
-        Assert.Contains("join again with a token", presence.WhyNone(), StringComparison.Ordinal);
+        ErrorAssert.Mentions(presence.WhyNone(), "token");
         await cluster.DevAsync("kill", "all");
         await cluster.DevAsync("start", "all");
         Assert.Equal([3], await pool.ReadAsync("o").WaitAsync(Patience));

@@ -34,7 +34,7 @@ public sealed class LostPastTests
             static h => h.Checks.Any(static c => c.Code == "MON_HISTORY_LOST"));
         ProgramRun refused = await cluster.TryCairnAsync("pool", "create", "bob", "--pg-num", "4");
         Assert.Equal(1, refused.ExitCode);
-        Assert.Contains("lost a part of their past", refused.Error, StringComparison.Ordinal);
+        ErrorAssert.Printed(ErrorCode.HistoryDiverged, refused.Error);
 
         // All serve by the map that they have. One that is restarted waits, and with it whoever needs it.
         await alice.WriteFullAsync("meanwhile", Secret).WaitAsync(TimeSpan.FromSeconds(30));
@@ -109,7 +109,7 @@ public sealed class LostPastTests
             await WaitForHealthAsync(client, "monitors of one history", static h => h.Checks.Count == 0);
             made = await cluster.TryCairnAsync("pool", "create", "later", "--pg-num", "4");
         }
-        while (made.ExitCode != 0 && made.Error.Contains("have lost a part of their past", StringComparison.Ordinal));
+        while (made.ExitCode != 0 && made.Error.Contains(ErrorCode.HistoryDiverged.Name(), StringComparison.Ordinal));
 
         Assert.True(made.ExitCode == 0, made.Error);
         await WaitForHealthAsync(client, "the new pool's PGs", static h => h.Checks.Count == 0);

@@ -68,8 +68,8 @@ public sealed class MembershipTests
         await cluster.DevAsync("start", "all");
         await cluster.DevAsync("add-osd");
         await cluster.WaitForAsync("all up", static s => s.OsdsUp == 3 && s.Osds == 3);
-        Assert.Contains("osd.2 was removed", (
-            await cluster.TryCairnAsync("dev", "start", "osd.2", "--dir", cluster.Folder)).Error, StringComparison.Ordinal);
+        ErrorAssert.Printed(
+            ErrorCode.OsdNotFound, (await cluster.TryCairnAsync("dev", "start", "osd.2", "--dir", cluster.Folder)).Error, "osd.2");
     }
 
     /// <summary>How many PGs the map wants on an OSD.</summary>

@@ -115,7 +115,7 @@ public sealed partial class MetricsTests
     private static async Task<string> AddressOfAsync(TestCluster cluster, string daemon)
     {
         string log = Path.Combine(cluster.Folder, "log", $"{daemon}.log");
-        await ClusterWaiting.WaitForLogAsync(log, "metrics at http://");
+        await ClusterWaiting.WaitForLogAsync(log, "/metrics");
         return Listens().Matches(await File.ReadAllTextAsync(log))[^1].Groups[1].Value;
     }
 
@@ -190,6 +190,6 @@ public sealed partial class MetricsTests
             ? double.Parse(sample.Groups[1].Value, System.Globalization.CultureInfo.InvariantCulture)
             : null;
 
-    [GeneratedRegex(@"metrics at http://([^/]+)/metrics")]
+    [GeneratedRegex(@"http://([^/]+)/metrics")]
     private static partial Regex Listens();
 }

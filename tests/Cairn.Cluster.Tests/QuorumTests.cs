@@ -21,7 +21,7 @@ public sealed class QuorumTests
         Task<string> output = status.StandardOutput.ReadToEndAsync();
         string? notice = await status.StandardError.ReadLineAsync();
         Assert.Matches(
-            @"^cairn: no quorum: mon.a answers, no answer from mon.b \(127.0.0.1:\d+, .*\), mon.c \(.*\): start one of them; waiting$",
+            @"^cairn: .*quorum.*mon\.a.*mon\.b \(127.0.0.1:\d+, .*\), mon\.c \(.*\)",
             notice);
         Assert.InRange(clock.Elapsed.TotalSeconds, 0, 10); // 3 on a machine that has nothing else to do.
 
@@ -34,6 +34,6 @@ public sealed class QuorumTests
         await cluster.DevAsync("kill", "mon.b");
         ProgramRun failed = await cluster.TryCairnAsync("status", "-o", "rados_mon_op_timeout=4s");
         Assert.Equal(1, failed.ExitCode);
-        Assert.Contains("cairn: no quorum: mon.a answers, no answer from", failed.Error.Split('\n')[^2], StringComparison.Ordinal);
+        ErrorAssert.Printed(ErrorCode.MonitorUnreachable, failed.Error.Split('\n')[^2], "mon.a", "mon.b");
     }
 }

@@ -26,7 +26,7 @@ public sealed class RescueTests
                 byte[] damaged = await File.ReadAllBytesAsync(backup);
                 damaged[^1] ^= 1;
                 await File.WriteAllBytesAsync(backup + ".damaged", damaged);
-                Assert.Contains("is damaged", (await RescueAsync(cluster, "restore", backup + ".damaged")).Error, StringComparison.Ordinal);
+                ErrorAssert.Printed(ErrorCode.FileCorrupt, (await RescueAsync(cluster, "restore", backup + ".damaged")).Error);
                 (await RescueAsync(cluster, "restore", backup)).Required();
             });
         Assert.Contains("osd_max_backfills", await cluster.CairnAsync("config", "dump"), StringComparison.Ordinal);
@@ -42,7 +42,7 @@ public sealed class RescueTests
             kill: "mons",
             async () =>
             {
-                Assert.Contains("would be lost", (await RescueAsync(cluster, "promote")).Error, StringComparison.Ordinal);
+                ErrorAssert.Printed(ErrorCode.ConfirmationRequired, (await RescueAsync(cluster, "promote")).Error);
                 (await RescueAsync(cluster, "promote", Sure)).Required();
             });
     }

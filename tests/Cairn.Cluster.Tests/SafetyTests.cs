@@ -17,16 +17,15 @@ public sealed class SafetyTests
         await cluster.WaitForAsync(
             "osd.0 down, and all PGs active", static s => s.OsdsUp == 3 && s.PgStates.All(static p => IsActive(p.State)));
 
-        (int code, string answer) = await AskAsync(cluster, "osd", "ok-to-stop", "host1");
+        (int code, string answer) = await AskAsync(cluster, "osd", "ok-to-stop", "host1", "-f", "json");
         Assert.Equal(1, code);
-        Assert.Matches(@"^no: \d+ PGs would stop serving, such as ", answer);
+        ErrorAssert.Mentions(answer, ErrorCode.UnsafeToStop.Name());
         await cluster.DevAsync("stop", "osd.1");
         await cluster.WaitForAsync("PGs that do not serve", static s => s.OsdsUp == 2 && s.PgStates.Any(static p => !IsActive(p.State)));
 
         Assert.Equal((0, "yes: mon.a\n"), await AskAsync(cluster, "mon", "ok-to-stop", "a"));
         await cluster.DevAsync("stop", "mon.a");
-        Assert.StartsWith(
-            "no: there would be no quorum", (await AskAsync(cluster, "mon", "ok-to-stop", "mon.b")).Output, StringComparison.Ordinal);
+        ErrorAssert.Mentions((await AskAsync(cluster, "mon", "ok-to-stop", "mon.b", "-f", "json")).Output, ErrorCode.QuorumAtRisk.Name());
     }
 
     private static bool IsActive(string state) => state.StartsWith("active", StringComparison.Ordinal);

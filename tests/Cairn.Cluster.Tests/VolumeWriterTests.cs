@@ -92,7 +92,7 @@ public sealed class VolumeWriterTests
         Assert.Equal(CairnStatus.PermissionDenied, refused.Status);
         ProgramRun run = await cluster.TryCairnAsync("--id", "h1", "pool", "create", "mine");
         Assert.Equal(1, run.ExitCode);
-        Assert.Contains("client.h1 has mon 'profile volumes pool=vms'", run.Error, StringComparison.Ordinal);
+        ErrorAssert.Printed(ErrorCode.PermissionDenied, run.Error, "client.h1", "'profile volumes pool=vms'");
     }
 
     private static async Task<CairnClient> ConnectHostAsync(TestCluster cluster, string name)

@@ -31,10 +31,9 @@ public sealed class ChooseArgsTextTests
     [Fact]
     public void Ids_that_are_fewer_than_the_items_are_refused_and_none_at_all_too()
     {
-        Assert.Contains("exactly 2 ids but got 1", Assert.Throws<CrushTextException>(
-            () => WithArgs("{ bucket_id -1 ids [ 5 ] }")).Message, StringComparison.Ordinal);
-        Assert.Contains("exactly 2 ids but got 0", Assert.Throws<CrushTextException>(
-            () => WithArgs("{ bucket_id -1 ids [ ] }")).Message, StringComparison.Ordinal);
+        ErrorAssert.Is(
+            ErrorCode.CrushMapInvalid, Assert.Throws<CrushTextException>(() => WithArgs("{ bucket_id -1 ids [ 5 ] }")), "2", "1");
+        ErrorAssert.Is(ErrorCode.CrushMapInvalid, Assert.Throws<CrushTextException>(() => WithArgs("{ bucket_id -1 ids [ ] }")), "2", "0");
     }
 
     private static CrushMap WithArgs(string entries) => CrushText.Read(

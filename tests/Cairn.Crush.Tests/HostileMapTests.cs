@@ -17,8 +17,10 @@ public sealed class HostileMapTests
             text.Append($"box b{i} {{\n alg straw2\n hash 0\n item b{i - 1} weight 1.0\n item b{i - 1} weight 1.0\n}}\n");
         }
 
-        Assert.Contains(
-            "ways down", Assert.Throws<CrushTextException>(() => CrushText.Read(text.ToString())).Message, StringComparison.Ordinal);
+        ErrorAssert.Is(
+            ErrorCode.CrushMapTooComplex,
+            Assert.Throws<CrushTextException>(() => CrushText.Read(text.ToString())),
+            $"{CrushMap.PathLimit}");
     }
 
     [Fact]
@@ -31,8 +33,10 @@ public sealed class HostileMapTests
             text.Append($"box b{i} {{\n alg straw2\n hash 0\n item b{i - 1} weight 1.0\n}}\n");
         }
 
-        Assert.Contains(
-            "levels", Assert.Throws<CrushTextException>(() => CrushText.Read(text.ToString())).Message, StringComparison.Ordinal);
+        ErrorAssert.Is(
+            ErrorCode.CrushMapTooComplex,
+            Assert.Throws<CrushTextException>(() => CrushText.Read(text.ToString())),
+            $"{CrushMap.LevelLimit}");
     }
 
     [Theory]
@@ -122,8 +126,7 @@ public sealed class HostileMapTests
             text.Append($"host h{i} {{\n alg straw2\n hash 0\n}}\n");
         }
 
-        Assert.Contains(
-            "device classes", Assert.ThrowsAny<CrushException>(() => CrushText.Read(text.ToString())).Message, StringComparison.Ordinal);
+        ErrorAssert.Is(ErrorCode.CrushMapTooComplex, Assert.ThrowsAny<CrushException>(() => CrushText.Read(text.ToString())));
     }
 
     [Fact]
@@ -139,6 +142,6 @@ public sealed class HostileMapTests
         {
             Buckets = map.Buckets.SetItem(other.Id, other with { Items = [new CrushItem(map.Tree.FindItem("a~ssd")!.Value, 0x10000)] }),
         };
-        Assert.Contains("'other' holds", Assert.Throws<CrushException>(map.Validate).Message, StringComparison.Ordinal);
+        ErrorAssert.Is(ErrorCode.CrushMapInvalid, Assert.Throws<CrushException>(map.Validate), "'other'");
     }
 }

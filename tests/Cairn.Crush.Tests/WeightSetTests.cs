@@ -81,17 +81,14 @@ public sealed class WeightSetTests
     {
         _editor.WeightSets.Create(7, positions: 2);
 
-        Assert.Contains(
-            "2 positions", Assert.Throws<CrushException>(() => _editor.WeightSets.Reweight(7, "osd.2", [1])).Message,
-            StringComparison.Ordinal);
+        ErrorAssert.Is(
+            ErrorCode.InvalidArgument, Assert.Throws<CrushException>(() => _editor.WeightSets.Reweight(7, "osd.2", [1])), "2", "1");
         Assert.Contains(
             "osd.9", Assert.Throws<CrushException>(() => _editor.WeightSets.Reweight(7, "osd.9", [1, 1])).Message,
             StringComparison.Ordinal);
-        Assert.Contains(
-            "create it", Assert.Throws<CrushException>(() => _editor.WeightSets.Reweight(8, "osd.2", [1])).Message,
-            StringComparison.Ordinal);
-        Assert.Contains("is in no bucket", Assert.Throws<CrushException>(
-            () => _editor.WeightSets.Reweight(7, "default", [1, 1])).Message, StringComparison.Ordinal);
+        ErrorAssert.Is(ErrorCode.WeightSetNotFound, Assert.Throws<CrushException>(() => _editor.WeightSets.Reweight(8, "osd.2", [1])));
+        ErrorAssert.Is(
+            ErrorCode.InvalidArgument, Assert.Throws<CrushException>(() => _editor.WeightSets.Reweight(7, "default", [1, 1])), "'default'");
     }
 
     [Fact]

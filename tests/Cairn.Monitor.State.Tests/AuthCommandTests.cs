@@ -26,18 +26,19 @@ public sealed class AuthCommandTests
     }
 
     [Theory]
-    [InlineData("backup", "", "", "is no client")]
-    [InlineData("osd.3", "", "", "is no client")]
-    [InlineData("client.", "", "", "is no client")]
-    [InlineData("client.a/b", "", "", "is no client")]
-    [InlineData("client.a\n", "", "", "is no client")]
-    [InlineData("client.a", "allow q", "", "mon 'allow q': expected r, w, x or *, found 'q'")]
-    [InlineData("client.a", "", "allow rw where=x", "osd 'allow rw where=x': expected pool=NAME")]
-    public void A_name_or_capability_that_makes_no_sense_is_refused(string entity, string mon, string osd, string reason)
+    [InlineData("backup", "", "", ErrorCode.InvalidName)]
+    [InlineData("osd.3", "", "", ErrorCode.InvalidName)]
+    [InlineData("client.", "", "", ErrorCode.InvalidName)]
+    [InlineData("client.a/b", "", "", ErrorCode.InvalidName)]
+    [InlineData("client.a\n", "", "", ErrorCode.InvalidName)]
+    [InlineData("client.a", "allow q", "", ErrorCode.CapsInvalid, "mon 'allow q'", "'q'")]
+    [InlineData("client.a", "", "allow rw where=x", ErrorCode.CapsInvalid, "osd 'allow rw where=x'", "pool=NAME")]
+    public void A_name_or_capability_that_makes_no_sense_is_refused(
+        string entity, string mon, string osd, ErrorCode code, params string[] mentions)
     {
         ChangeResult result = _world.Command(Add(entity, mon, osd));
         Assert.Equal(CommandStatus.Invalid, result.Status);
-        Assert.Contains(reason, result.Message, StringComparison.Ordinal);
+        ResultAssert.Is(code, result, mentions);
         Assert.Empty(_world.Map.Auth);
     }
 

@@ -20,7 +20,7 @@ public sealed class CrushCommandTests
         Epoch before = _world.Map.Epoch;
         ChangeResult result = Run(new Command { CrushRemove = new CrushRemove { Item = "osd.3" } });
         Assert.Equal(CommandStatus.Refused, result.Status);
-        Assert.Equal("pool 'data' wants 4 copies, but its CRUSH rule could then place 3; force it if that is meant", result.Message);
+        ResultAssert.Is(ErrorCode.PlacementImpossible, result, "'data'", "4", "3");
         Assert.Equal(before, _world.Map.Epoch);
     }
 
@@ -38,8 +38,10 @@ public sealed class CrushCommandTests
     [Fact]
     public void A_bucket_weighs_what_it_holds()
     {
-        Assert.Contains("reweight-subtree host0", Run(
-            new Command { CrushReweight = new CrushReweight { Item = "host0", Weight = 0 } }).Message, StringComparison.Ordinal);
+        ResultAssert.Is(
+            ErrorCode.InvalidArgument,
+            Run(new Command { CrushReweight = new CrushReweight { Item = "host0", Weight = 0 } }),
+            "reweight-subtree host0");
         Ok(new Command { CrushReweightSubtree = new CrushReweightSubtree { Bucket = "host0", Weight = 0 } });
     }
 
@@ -58,7 +60,7 @@ public sealed class CrushCommandTests
         Ok(new Command { CrushRuleCreate = new CrushRuleCreate { Name = "racks", Root = "default", FailureDomain = "rack" } });
         Ok(new Command { PoolCreate = new PoolCreate { Name = "data", Size = 3, PgNum = 8, CrushRule = "racks" } });
         CrushMove move = new() { Item = "host2", Location = { At("root", "default"), At("rack", "rack1") } };
-        Assert.Contains("could then place 2", Run(new Command { CrushMove = move }).Message, StringComparison.Ordinal);
+        ResultAssert.Is(ErrorCode.PlacementImpossible, Run(new Command { CrushMove = move }), "2");
         move.Force = true;
         Ok(new Command { CrushMove = move });
     }
@@ -68,9 +70,9 @@ public sealed class CrushCommandTests
     {
         Ok(new Command { CrushAddBucket = new CrushAddBucket { Name = "r1", Type = "rack" } });
         CrushMove move = new() { Item = "host0", Location = { At("root", "default"), At("rack", "r1") } };
-        Assert.Contains("would not be in root=default", Run(new Command { CrushMove = move }).Message, StringComparison.Ordinal);
+        ResultAssert.Is(ErrorCode.CrushLocationInvalid, Run(new Command { CrushMove = move }), "root=default");
         CrushMove nowhere = new() { Item = "host0", Location = { At("root", "new"), At("rack", "r1") } };
-        Assert.Contains("would not be in root=new", Run(new Command { CrushMove = nowhere }).Message, StringComparison.Ordinal);
+        ResultAssert.Is(ErrorCode.CrushLocationInvalid, Run(new Command { CrushMove = nowhere }), "root=new");
         Ok(new Command { CrushMove = new CrushMove { Item = "r1", Location = { At("root", "default") } } });
         Ok(new Command { CrushMove = move });
     }
@@ -79,10 +81,8 @@ public sealed class CrushCommandTests
     public void A_rule_in_use_and_a_bucket_that_is_not_empty_stay()
     {
         _world.CreatePool("data");
-        Assert.Contains("is used by pool 'data'", Run(
-            new Command { CrushRuleRemove = new CrushRuleRemove { Name = "replicated_rule" } }).Message, StringComparison.Ordinal);
-        Assert.Contains("not empty", Run(
-            new Command { CrushRemove = new CrushRemove { Item = "host1", Force = true } }).Message, StringComparison.Ordinal);
+        ResultAssert.Is(ErrorCode.InUse, Run(new Command { CrushRuleRemove = new CrushRuleRemove { Name = "replicated_rule" } }), "'data'");
+        ResultAssert.Is(ErrorCode.NotEmpty, Run(new Command { CrushRemove = new CrushRemove { Item = "host1", Force = true } }), "'host1'");
     }
 
     [Theory]
@@ -126,7 +126,7 @@ public sealed class CrushCommandTests
         LogEntry older = new() { StampUnixMs = _world.NowMs, Limits = World.Limits, Rules = Rules.KeptWeights };
         older.Changes.Add(_world.Change(set));
         MonitorState then = _world.State with { Rules = Rules.KeptWeights };
-        Assert.Contains("limited to 100", then.Apply(older).Results[0].Message, StringComparison.Ordinal);
+        ResultAssert.Is(ErrorCode.CrushMapInvalid, then.Apply(older).Results[0], "100");
         Ok(set);
     }
 
@@ -195,13 +195,17 @@ public sealed class CrushCommandTests
     [Fact]
     public void What_does_not_exist_is_answered_with_a_sentence()
     {
-        Assert.Equal("there is no bucket 'x'", Run(
-            new Command { CrushRenameBucket = new CrushRenameBucket { Bucket = "x", NewName = "y" } }).Message);
-        Assert.Equal("osd.9 does not exist", Run(
-            new Command { CrushSetDeviceClass = new CrushSetDeviceClass { Osds = { 9 }, DeviceClass = "ssd" } }).Message);
-        Assert.Contains("no profile 'kraken'", Run(
-            new Command { CrushSetTunables = new CrushSetTunables { Profile = "kraken" } }).Message, StringComparison.Ordinal);
-        Assert.Equal("'osd.9' is not in the CRUSH map", Run(new Command { CrushLink = new CrushLink { Item = "osd.9" } }).Message);
+        ResultAssert.Is(
+            ErrorCode.CrushItemNotFound,
+            Run(new Command { CrushRenameBucket = new CrushRenameBucket { Bucket = "x", NewName = "y" } }),
+            "'x'");
+        ResultAssert.Is(
+            ErrorCode.OsdNotFound,
+            Run(new Command { CrushSetDeviceClass = new CrushSetDeviceClass { Osds = { 9 }, DeviceClass = "ssd" } }),
+            "osd.9");
+        ResultAssert.Is(
+            ErrorCode.NotFound, Run(new Command { CrushSetTunables = new CrushSetTunables { Profile = "kraken" } }), "'kraken'");
+        ResultAssert.Is(ErrorCode.CrushItemNotFound, Run(new Command { CrushLink = new CrushLink { Item = "osd.9" } }), "osd.9");
     }
 
     [Fact]
@@ -225,14 +229,14 @@ public sealed class CrushCommandTests
         CrushEditor editor = new(_world.Map.Crush);
         editor.Rules.Remove("replicated_rule");
         ChangeResult result = Run(new Command { CrushSetMap = new CrushSetMap { Text = CrushText.Write(editor.ToMap()), Force = true } });
-        Assert.Equal("the map has no rule 0, which pool 'data' uses", result.Message);
+        ResultAssert.Is(ErrorCode.InUse, result, "0", "'data'");
     }
 
     /// <summary>It would be worked out again by every monitor that starts.</summary>
     [Theory]
-    [InlineData(101, "at most 100 are allowed")]
-    [InlineData(98, "takes too long")]
-    public void A_whole_map_with_a_rule_that_takes_for_ever_is_refused_at_once(int steps, string why)
+    [InlineData(101, "100")]
+    [InlineData(98, "'slow'")]
+    public void A_whole_map_with_a_rule_that_takes_for_ever_is_refused_at_once(int steps, string mention)
     {
         CrushEditor editor = new(_world.Map.Crush);
         CrushMap crush = editor.ToMap();
@@ -251,7 +255,7 @@ public sealed class CrushCommandTests
         };
         crush = crush with { Rules = crush.Rules.Add(1, slow) };
         ChangeResult result = Run(new Command { CrushSetMap = new CrushSetMap { Text = CrushText.Write(crush), Force = true } });
-        Assert.Contains(why, result.Message, StringComparison.Ordinal);
+        ResultAssert.Is(ErrorCode.CrushMapTooComplex, result, mention);
     }
 
     [Fact]
@@ -276,7 +280,7 @@ public sealed class CrushCommandTests
         CrushEditor editor = new(_world.Map.Crush);
         editor.Remove("osd.3");
         CrushSetMap set = new() { Text = CrushText.Write(editor.ToMap()) };
-        Assert.Contains("the map has no osd.3", Run(new Command { CrushSetMap = set }).Message, StringComparison.Ordinal);
+        ResultAssert.Is(ErrorCode.InUse, Run(new Command { CrushSetMap = set }), "osd.3");
         set.Force = true;
         Ok(new Command { CrushSetMap = set });
     }
@@ -296,7 +300,7 @@ public sealed class CrushCommandTests
         Assert.Empty(_world.Map.PgUpmapItems);
         Ok(new Command { UpmapPlan = plan });
         Assert.Contains(new OsdId(to), _world.Map.MapPg(new PgId(pool, 0)).Up);
-        Assert.Contains("the map has changed since", Run(new Command { UpmapPlan = plan }).Message, StringComparison.Ordinal);
+        ResultAssert.Is(ErrorCode.ConcurrentChange, Run(new Command { UpmapPlan = plan }));
         UpmapPlan undo = new() { Epoch = _world.Map.Epoch.Value, Changes = { new UpmapItemsSet { Pg = $"{pool}.0" } } };
         Ok(new Command { UpmapPlan = undo });
         Assert.Empty(_world.Map.PgUpmapItems);

@@ -73,7 +73,7 @@ public sealed class KeyBookTests
         Assert.Equal(CommandStatus.Refused, _world.Command(Revoke("osd.1")).Status);
         uint generation = _world.Command(Revoke("osd.1", confirm: true)).Generation;
         Assert.False(_world.Osd(1).Up);
-        Assert.Contains("taken back", Boot(1, Rules.Newest, generation - 1).Message, StringComparison.Ordinal);
+        ResultAssert.Is(ErrorCode.CertificateRejected, Boot(1, Rules.Newest, generation - 1));
         Assert.Equal(CommandStatus.Ok, Boot(1, Rules.Newest, generation).Status);
     }
 
@@ -84,11 +84,11 @@ public sealed class KeyBookTests
         Assert.Equal(CommandStatus.Invalid, older.Command(Revoke(Web)).Status);
         _world.MarkDown(1);
         Boot(1, Rules.Operations - 1);
-        Assert.Contains("osd.1 run(s) an older program", _world.Command(Revoke(Web)).Message, StringComparison.Ordinal);
+        ResultAssert.Is(ErrorCode.UpgradeRequired, _world.Command(Revoke(Web)), "osd.1");
 
         _world.MarkDown(1);
         Assert.Equal(CommandStatus.Ok, _world.Command(Revoke(Web)).Status);
-        Assert.Contains("older program", Boot(1, Rules.Operations - 1).Message, StringComparison.Ordinal);
+        ResultAssert.Is(ErrorCode.UpgradeRequired, Boot(1, Rules.Operations - 1));
 
         // Meanwhile its older program has followed the maps, and stored them without what it does not know.
         OsdMap before = _world.Map;

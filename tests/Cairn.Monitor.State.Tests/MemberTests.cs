@@ -55,7 +55,7 @@ public sealed class MemberTests
     public void As_long_as_not_all_monitors_know_better_the_files_count()
     {
         World world = new();
-        Assert.Contains("configuration files", world.Command(Add("d")).Message, StringComparison.Ordinal);
+        ResultAssert.Is(ErrorCode.UpgradeRequired, world.Command(Add("d")));
         world.Apply(new Change { MonitorsFound = new MonitorsFound { Monitors = Three.ToWire() } });
         world.Apply(new Change { MonitorsFound = new MonitorsFound { Monitors = MonitorMap.Of([Entry("x")]).ToWire() } });
         Assert.Equal("abc", Names(world));
@@ -65,7 +65,7 @@ public sealed class MemberTests
     public void No_change_leaves_less_than_a_quorum_in_reach()
     {
         Assert.Null(MemberJudge.ObjectionToRemoval(Three, "c", ["a", "b"]));
-        Assert.Contains("no answer from mon.c", MemberJudge.ObjectionToRemoval(Three, "b", ["a", "b"])!, StringComparison.Ordinal);
+        ErrorAssert.Mentions(MemberJudge.ObjectionToRemoval(Three, "b", ["a", "b"])!, "mon.c");
         Assert.NotNull(MemberJudge.ObjectionToRemoval(MonitorMap.Of([Entry("a")]), "a", ["a"]));
         Assert.Null(MemberJudge.ObjectionToJoining(Three, ["a", "b"]));
     }

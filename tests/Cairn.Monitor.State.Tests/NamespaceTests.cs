@@ -33,7 +33,7 @@ public sealed class NamespaceTests
         uint seen = Seen;
         IReadOnlyList<ChangeResult> results = _world.Apply(_world.Change(TakeCommand(2, seen)), _world.Change(TakeCommand(3, seen)));
         Assert.Equal([CommandStatus.Ok, CommandStatus.Exists], results.Select(static r => r.Status));
-        Assert.Contains("client.h2:2 on h2", results[1].Message, StringComparison.Ordinal);
+        ResultAssert.Is(ErrorCode.ConcurrentChange, results[1], "client.h2:2");
         Assert.Equal(CommandStatus.Exists, Take(4, seen).Status);
         Assert.Equal(2ul, Assert.Single(Now!.Writers).Incarnation);
     }
@@ -173,7 +173,7 @@ public sealed class NamespaceTests
         world.Apply(new Change { OsdBooted = World.Boot(1, incarnation: 2) });
         ChangeResult refused = world.Command(TakeCommand(1, world.Map.Epoch.Value));
         Assert.Equal(CommandStatus.Refused, refused.Status);
-        Assert.StartsWith("osd.1 run(s) an older program", refused.Message, StringComparison.Ordinal);
+        ResultAssert.Is(ErrorCode.UpgradeRequired, refused, "osd.1");
 
         world.MarkDown(1);
         Assert.Equal(CommandStatus.Ok, world.Command(TakeCommand(1, world.Map.Epoch.Value)).Status);

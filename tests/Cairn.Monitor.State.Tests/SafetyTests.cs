@@ -64,7 +64,7 @@ public sealed class SafetyTests
         ReportAll(world, "active+recovering+degraded", whole: [0, 1]);
         Assert.Null(Stop(world, 2));
         Assert.Contains("would have 1 whole copy left", string.Join('\n', StopVerdict(world, 1).Detail), StringComparison.Ordinal);
-        Assert.StartsWith("8 PGs would stop serving, such as ", Stop(world, 1), StringComparison.Ordinal);
+        ErrorAssert.Is(ErrorCode.UnsafeToStop, StopVerdict(world, 1).Code, Stop(world, 1), "8");
     }
 
     [Fact]
@@ -73,7 +73,7 @@ public sealed class SafetyTests
         World world = World.WithOsds(4);
         world.CreatePool("p");
         ReportAll(world, "down");
-        Assert.StartsWith("8 PGs do not serve now", Stop(world, 3), StringComparison.Ordinal);
+        ErrorAssert.Is(ErrorCode.PgUnavailable, StopVerdict(world, 3).Code, Stop(world, 3), "8");
         world.MarkDown(3);
         Assert.Null(Stop(world, 3)); // It serves nothing.
     }
@@ -84,10 +84,10 @@ public sealed class SafetyTests
         World world = World.WithOsds(4);
         world.CreatePool("p");
         ReportAll(world);
-        Assert.Contains("'cairn osd out 3'", Destroy(world, 3), StringComparison.Ordinal);
+        ErrorAssert.Is(ErrorCode.OsdHasPgs, DestroyVerdict(world, 3).Code, Destroy(world, 3), "cairn osd out 3");
         world.Command(new Command { OsdOut = new OsdOut { Osds = { 3 } } });
         ReportAll(world, "active+remapped+backfilling", sequence: 2);
-        Assert.Contains("may need what only osd.3 holds", Destroy(world, 3), StringComparison.Ordinal);
+        ErrorAssert.Is(ErrorCode.UnsafeToDestroy, DestroyVerdict(world, 3).Code, Destroy(world, 3), "osd.3");
         ReportAll(world, sequence: 3);
         Assert.Null(Destroy(world, 3));
     }
@@ -107,7 +107,9 @@ public sealed class SafetyTests
 
     private Verdict StopVerdict(World world, int osd) => StopJudge.Judge(world.Map, [new OsdId(osd)], Views(world));
 
-    private string? Destroy(World world, int osd) => DestroyJudge.Judge(world.Map, [new OsdId(osd)], Views(world)).Objection;
+    private string? Destroy(World world, int osd) => DestroyVerdict(world, osd).Objection;
+
+    private Verdict DestroyVerdict(World world, int osd) => DestroyJudge.Judge(world.Map, [new OsdId(osd)], Views(world));
 
     private PgView[] Views(World world) => [.. _stats.Pgs(ClusterMapping.Of(world.Map, before: null), world.NowMs, staleAfterMs: 60_000)];
 

@@ -116,7 +116,7 @@ public sealed class SnapshotTests
         world.Apply(new Change { OsdBooted = World.Boot(1, incarnation: 2, rules: Rules.NamespaceWriters) });
         ChangeResult refused = world.Command(Ask("a"));
         Assert.Equal(CommandStatus.Refused, refused.Status);
-        Assert.StartsWith("osd.1 run(s) an older program", refused.Message, StringComparison.Ordinal);
+        ResultAssert.Is(ErrorCode.UpgradeRequired, refused, "osd.1");
 
         world.MarkDown(1);
         ulong id = world.Command(Ask("a")).Snapshot;

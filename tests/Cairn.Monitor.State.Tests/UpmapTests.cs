@@ -54,12 +54,12 @@ public sealed class UpmapTests
     }
 
     [Theory]
-    [InlineData(new[] { 3 }, "has 3 copies, not 1")]
-    [InlineData(new[] { -5, 9999, 0 }, "osd.-5 does not exist")]
-    public void An_upmap_of_a_whole_PG_names_as_many_OSDs_as_it_has_copies_and_only_such_that_exist(int[] osds, string why)
+    [InlineData(new[] { 3 }, "3", "1")]
+    [InlineData(new[] { -5, 9999, 0 }, "osd.-5")]
+    public void An_upmap_of_a_whole_PG_names_as_many_OSDs_as_it_has_copies_and_only_such_that_exist(int[] osds, params string[] mentions)
     {
         ChangeResult result = _world.Command(new Command { UpmapSet = new UpmapSet { Pg = "1.0", Osds = { osds } } });
-        Assert.Contains(why, result.Message, StringComparison.Ordinal);
+        ResultAssert.Is(ErrorCode.InvalidArgument, result, mentions);
         Assert.Equal(CommandStatus.Invalid, result.Status);
     }
 

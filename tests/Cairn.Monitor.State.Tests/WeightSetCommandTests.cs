@@ -1,4 +1,5 @@
 using Cairn.Crush;
+using Cairn.Crush.Text;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
@@ -51,7 +52,7 @@ public sealed class WeightSetCommandTests
 
         ChangeResult refused = _world.Command(new Command { CrushWeightSetReweight = none });
         Assert.Equal(CommandStatus.Refused, refused.Status);
-        Assert.Contains("could then place 3", refused.Message, StringComparison.Ordinal);
+        ResultAssert.Is(ErrorCode.PlacementImpossible, refused, "3");
 
         none.Force = true;
         Run(new Command { CrushWeightSetReweight = none });
@@ -61,14 +62,17 @@ public sealed class WeightSetCommandTests
     public void What_makes_no_sense_is_refused_with_a_sentence()
     {
         _world.CreatePool("data");
-        Assert.Equal("there is no pool 'none'", Refusal(new Command { CrushWeightSetCreate = new CrushWeightSetCreate { Pool = "none" } }));
-        Assert.Contains("not positional", Refusal(
-            new Command { CrushWeightSetCreate = new CrushWeightSetCreate { Positional = true } }), StringComparison.Ordinal);
-        Assert.Contains("create it first", Refusal(Reweight("osd.1", 1)), StringComparison.Ordinal);
+        ResultAssert.Is(
+            ErrorCode.PoolNotFound, Refusal(new Command { CrushWeightSetCreate = new CrushWeightSetCreate { Pool = "none" } }), "'none'");
+        ResultAssert.Is(
+            ErrorCode.InvalidArgument,
+            Refusal(new Command { CrushWeightSetCreate = new CrushWeightSetCreate { Positional = true } }),
+            "compat");
+        ResultAssert.Is(ErrorCode.WeightSetNotFound, Refusal(Reweight("osd.1", 1)));
         Run(new Command { CrushWeightSetCreate = new CrushWeightSetCreate { Pool = "data" } });
-        Assert.Contains("'osd.9'", Refusal(Reweight("osd.9", 1)), StringComparison.Ordinal);
-        Assert.Contains("between 0 and", Refusal(Reweight("osd.1", -1)), StringComparison.Ordinal);
-        Assert.Contains("1 positions", Refusal(Reweight("osd.1", 1, 1)), StringComparison.Ordinal);
+        ResultAssert.Is(ErrorCode.CrushItemNotFound, Refusal(Reweight("osd.9", 1)), "osd.9");
+        ResultAssert.Is(ErrorCode.InvalidArgument, Refusal(Reweight("osd.1", -1)), "0", $"{CrushText.DeviceWeightMax}");
+        ResultAssert.Is(ErrorCode.InvalidArgument, Refusal(Reweight("osd.1", 1, 1)), "1", "2");
 
         static Command Reweight(string item, params double[] weights) =>
             new() { CrushWeightSetReweight = new CrushWeightSetReweight { Pool = "data", Item = item, Weights = { weights } } };
@@ -80,10 +84,10 @@ public sealed class WeightSetCommandTests
         Assert.True(result.Status == CommandStatus.Ok, result.Message);
     }
 
-    private string Refusal(Command command)
+    private ChangeResult Refusal(Command command)
     {
         ChangeResult result = _world.Command(command);
         Assert.NotEqual(CommandStatus.Ok, result.Status);
-        return result.Message;
+        return result;
     }
 }

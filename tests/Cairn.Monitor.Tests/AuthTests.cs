@@ -16,7 +16,7 @@ public sealed class AuthTests
         string follower = quorum.Names.First(n => n != leader);
 
         string refused = await RefusalAsync(() => quorum.Client(follower, "client.ops").StatusAsync(new StatusRequest()));
-        Assert.Equal("client.ops has mon '': this needs 'allow r'", refused);
+        ErrorAssert.Mentions(refused, "client.ops", "''", "'allow r'");
         using AsyncServerStreamingCall<MapUpdate> maps = quorum.Client(leader, "client.ops").SubscribeMaps(new SubscribeMapsRequest());
         RpcException noMaps = await Assert.ThrowsAsync<RpcException>(() => maps.ResponseStream.MoveNext(CancellationToken.None));
         Assert.Equal(StatusCode.PermissionDenied, noMaps.StatusCode);
@@ -30,7 +30,7 @@ public sealed class AuthTests
         }
 
         refused = await RefusalAsync(() => quorum.Client(follower, "client.ops").SubmitCommandAsync(TestQuorum.WithId(NoOut)));
-        Assert.Equal("client.ops has mon 'allow r': this needs 'allow rw'", refused);
+        ErrorAssert.Mentions(refused, "client.ops", "'allow r'", "'allow rw'");
 
         await RunAsync(
             quorum,
@@ -39,7 +39,7 @@ public sealed class AuthTests
         await RunAsync(quorum, follower, NoOut, "client.ops");
         Command grab = new() { AuthCaps = new AuthCaps { Entity = "client.ops", Caps = new Capabilities { Mon = "allow *" } } };
         refused = await RefusalAsync(() => quorum.Client(follower, "client.ops").SubmitCommandAsync(TestQuorum.WithId(grab)));
-        Assert.Equal("client.ops has mon 'allow rw': this needs 'allow *'", refused);
+        ErrorAssert.Mentions(refused, "client.ops", "'allow rw'", "'allow *'");
     }
 
     private static async Task RunAsync(TestQuorum quorum, string monitor, Command command, string entity = "client.admin")

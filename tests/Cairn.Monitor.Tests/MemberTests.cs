@@ -26,19 +26,15 @@ public sealed class MemberTests
         {
             string leader = await quorum.LeaderAsync();
             CommandResult removed = await quorum.RemoveAsync(leader);
-            Assert.Equal(
-                (CommandStatus.Ok, $"mon.{leader} is no monitor any more: its process ends by itself"),
-                (removed.Status, removed.Message));
+            Assert.Equal(CommandStatus.Ok, removed.Status);
+            ErrorAssert.Mentions(removed.Message, $"mon.{leader}");
             members = [.. members.Where(m => m != leader)];
             await quorum.MembersAreAsync(members);
             Assert.Equal(osds++, (await quorum.CommandAsync(TestQuorum.CreateOsd(Guid.NewGuid()))).Osd);
 
             MonitorProcess gone = quorum.ProcessOf(leader);
             Assert.Equal(NotStartedAgain, await gone.WaitForExitAsync(TestQuorum.Patience));
-            Assert.Contains(
-                $"mon.{leader} was removed from the cluster, whose monitors are {string.Join(", ", members)}",
-                gone.Errors,
-                StringComparison.Ordinal);
+            ErrorAssert.Printed(ErrorCode.MonitorRemoved, gone.Errors, $"mon.{leader}", string.Join(", ", members));
             quorum.Kill(leader);
             quorum.Start(leader);
             Assert.Equal(NotStartedAgain, await quorum.ProcessOf(leader).WaitForExitAsync(TestQuorum.Patience));
@@ -74,7 +70,7 @@ public sealed class MemberTests
         quorum.Kill(others[0]);
 
         CommandResult refused = await quorum.RemoveAsync(others[1]);
-        while (refused.Status == CommandStatus.Ok || !refused.Message.Contains("there would be no quorum", StringComparison.Ordinal))
+        while (refused.Status == CommandStatus.Ok || refused.Code != ErrorCode.QuorumAtRisk)
         {
             Assert.NotEqual(CommandStatus.Ok, refused.Status);
             refused = await quorum.RemoveAsync(others[1]);

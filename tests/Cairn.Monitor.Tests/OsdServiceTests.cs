@@ -149,7 +149,7 @@ public sealed class OsdServiceTests
 
         CommandResult refused = await quorum.CommandAsync(remove);
         Assert.Equal(CommandStatus.Refused, refused.Status);
-        Assert.Contains("may need what only osd.1 holds", refused.Message, StringComparison.Ordinal);
+        ErrorAssert.Is(ErrorCode.UnsafeToDestroy, refused.Code, refused.Message, "osd.1");
 
         pg.ReportedSequence = 2;
         pg.State = "active+clean";

@@ -19,7 +19,7 @@ public sealed class StartTests
         (int exitCode, string errors) = await quorum.MkfsAsync("a");
 
         Assert.Equal(1, exitCode);
-        Assert.Equal($"cairn-mon: {quorum.FolderOf("a")} is in use: it is not empty. Nothing was changed.", errors);
+        ErrorAssert.Printed(ErrorCode.NotEmpty, errors, quorum.FolderOf("a"));
         Assert.Equal([other], Directory.GetFileSystemEntries(quorum.FolderOf("a")));
     }
 
@@ -94,16 +94,14 @@ public sealed class StartTests
         await quorum.MakeFoldersAsync();
         Guid other = Guid.NewGuid();
         await File.WriteAllTextAsync(Path.Combine(quorum.FolderOf("a"), "fsid"), $"{other}\n");
-        Assert.Equal(
-            $"cairn-mon: {quorum.FolderOf("a")} belongs to cluster {other}, the configuration is of cluster {quorum.Fsid}",
-            await StartErrorAsync(quorum));
+        ErrorAssert.Printed(ErrorCode.WrongCluster, await StartErrorAsync(quorum), quorum.FolderOf("a"), $"{other}", $"{quorum.Fsid}");
     }
 
     [Fact]
     public async Task Without_mkfs_it_says_what_to_do()
     {
         using TestQuorum quorum = TestQuorum.Create(1);
-        Assert.Contains("by cairn-mon mkfs --id a", await StartErrorAsync(quorum), StringComparison.Ordinal);
+        ErrorAssert.Printed(ErrorCode.StoreNotFound, await StartErrorAsync(quorum), "cairn-mon mkfs --id a");
     }
 
     [Fact]
@@ -120,7 +118,7 @@ public sealed class StartTests
     public async Task A_second_process_on_the_same_folder_is_refused()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(1);
-        Assert.Contains("in use by another process", await StartErrorAsync(quorum), StringComparison.Ordinal);
+        ErrorAssert.Printed(ErrorCode.StoreInUse, await StartErrorAsync(quorum));
     }
 
     [Fact]
@@ -149,7 +147,7 @@ public sealed class StartTests
     {
         using TestQuorum quorum = TestQuorum.Create(1, "mon_data_avail_min = 1000TiB");
         await quorum.MakeFoldersAsync();
-        Assert.StartsWith($"cairn-mon: {quorum.FolderOf("a")} has room for ", await StartErrorAsync(quorum), StringComparison.Ordinal);
+        ErrorAssert.Printed(ErrorCode.NoSpace, await StartErrorAsync(quorum), quorum.FolderOf("a"));
     }
 
     private static async Task<string> StartErrorAsync(TestQuorum quorum)

@@ -78,8 +78,8 @@ public sealed class UpgradeTests
 
         Assert.True(code == NotStartedAgain, $"{code}: {old.Errors}");
         IEnumerable<string> own = old.Errors.Split('\n').Where(static line => !line.Contains(" DotNext.", StringComparison.Ordinal));
-        string reason = Assert.Single(own, static line => line.Contains("install the newer one here", StringComparison.Ordinal));
-        Assert.Contains($"this program knows {ProgramRules.Unannounced}", reason, StringComparison.Ordinal);
+        string reason = Assert.Single(own, static line => line.Contains(ErrorCode.UpgradeRequired.Name(), StringComparison.Ordinal));
+        ErrorAssert.Mentions(reason, $"{ProgramRules.Unannounced}");
         Assert.DoesNotContain(own, static line => line.Contains("Exception", StringComparison.Ordinal));
     }
 }

@@ -104,7 +104,7 @@ public sealed class DeviceStorageTests
 
         StoreFormatException refused = Assert.Throws<StoreFormatException>(
             () => ObjectStore.Create(place.Directory, TemporaryStore.Identity, place.Options));
-        Assert.Contains("not empty", refused.Message, StringComparison.Ordinal);
+        ErrorAssert.Is(ErrorCode.NotEmpty, refused);
     }
 
     [Fact]

@@ -27,12 +27,13 @@ public sealed class FastDeviceTests : IDisposable
     }
 
     [Theory]
-    [InlineData("no link", "should link to")]
-    [InlineData("no device", "cairn osd replace 3")]
-    [InlineData("empty device", "is missing or is another disk")]
-    [InlineData("of another OSD", "has the log and index of osd.4")]
-    [InlineData("exchanged", "not its data")]
-    public async Task A_store_without_its_own_fast_device_does_not_open_and_is_whole_once_that_is_back(string mishap, string said)
+    [InlineData("no link", ErrorCode.FastDeviceMissing, "block.db")]
+    [InlineData("no device", ErrorCode.FastDeviceMissing, "cairn osd replace 3")]
+    [InlineData("empty device", ErrorCode.FastDeviceMissing)]
+    [InlineData("of another OSD", ErrorCode.StoreMismatch, "osd.4")]
+    [InlineData("exchanged", ErrorCode.StoreMismatch)]
+    public async Task A_store_without_its_own_fast_device_does_not_open_and_is_whole_once_that_is_back(
+        string mishap, ErrorCode code, params string[] mentions)
     {
         await MakeAsync();
         using DevicePlace other = new(1 << 30);
@@ -45,7 +46,7 @@ public sealed class FastDeviceTests : IDisposable
 
         Relink(block, mishap == "exchanged" ? _fast.Device : _slow.Device);
         Relink(Link, mishap switch { "no link" => null, "no device" => "/dev/gone", "exchanged" => _slow.Device, _ => other.Device });
-        Assert.Contains(said, (await Assert.ThrowsAsync<StoreFormatException>(OpenAsync)).Message, StringComparison.Ordinal);
+        ErrorAssert.Is(code, (await Assert.ThrowsAsync<StoreFormatException>(OpenAsync)), mentions);
         Assert.Throws<StoreFormatException>(() => StoreTool.Fsck(_slow.Directory));
         Assert.Throws<StoreFormatException>(() => ObjectStore.Create(_slow.Directory, TemporaryStore.Identity, Options));
 
@@ -65,8 +66,7 @@ public sealed class FastDeviceTests : IDisposable
         FaultInode older = disks.Names[device].Copy();
         await ObjectStore.Open(FaultDevice.OpenPair(disks), TemporaryStore.Small).DisposeAsync();
         disks.Put(device, older);
-        Assert.Contains(
-            "older copy", Assert.Throws<StoreFormatException>(() => FaultDevice.OpenPair(disks)).Message, StringComparison.Ordinal);
+        ErrorAssert.Is(ErrorCode.StoreMismatch, Assert.Throws<StoreFormatException>(() => FaultDevice.OpenPair(disks)));
     }
 
     [Fact]

@@ -179,7 +179,7 @@ public sealed class MeanwhileTests
         await Assert.ThrowsAsync<CairnException>(() => world.Pool.Snapshots.RemoveAsync("v", ["unknown"]).WaitAsync(Limit));
         VolumeException refusal = await Assert.ThrowsAsync<VolumeException>(
             () => world.Pool.Clones.CreateAsync("v", "unknown", "d").WaitAsync(Limit));
-        Assert.Contains("cairn volume snapshot rm", refusal.Message, StringComparison.Ordinal);
+        ErrorAssert.Is(ErrorCode.SnapshotRemoving, refusal, "cairn volume snapshot rm");
 
         world.Cluster.Treat = static (_, carryOut) => Task.FromResult(carryOut());
         await world.Pool.Snapshots.RemoveAsync("v", ["unknown"]).WaitAsync(Limit);

@@ -112,7 +112,7 @@ public sealed class SnapshotTests
         await using VolumeWorld world = new(looksForObjects: true);
         await RestoreByHalfAsync(world);
         VolumeException refusal = await Assert.ThrowsAsync<VolumeException>(() => world.Pool.Snapshots.CreateAsync("v").WaitAsync(Limit));
-        Assert.Contains("being restored", refusal.Message, StringComparison.Ordinal);
+        ErrorAssert.Is(ErrorCode.VolumeRestoring, refusal);
 
         VolumeInfo info = await world.Pool.GetAsync("v").WaitAsync(Limit);
         SnapshotInfo scheduled = await world.Cluster.Pool.WithNamespace($"volume:{info.Id}").CreateSnapshotAsync().WaitAsync(Limit);
@@ -170,7 +170,7 @@ public sealed class SnapshotTests
         await using VolumeWorld world = new(looksForObjects: true);
         await RestoreByHalfAsync(world);
         VolumeException refusal = await Assert.ThrowsAsync<VolumeException>(() => world.Pool.OpenAsync("v").WaitAsync(Limit));
-        Assert.Contains("cairn volume restore", refusal.Message, StringComparison.Ordinal);
+        ErrorAssert.Is(ErrorCode.VolumeRestoring, refusal, "cairn volume restore");
         world.DecideAll(static _ => Fate.Answer);
         VolumeSnapshot before = await world.Pool.Snapshots.RestoreAsync("v", "s").WaitAsync(Limit);
         world.Time.Advance(TimeSpan.FromSeconds(1));

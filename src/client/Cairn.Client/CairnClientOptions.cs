@@ -108,7 +108,8 @@ public sealed record CairnClientOptions
             {
                 ({ } certificate, { } authority) => EntityIdentity.Of(config.Entity, certificate, authority, Time),
                 (null, null) => EntityIdentity.Load(config.TlsDirectory, config.Entity, time: Time),
-                _ => throw new IdentityException($"{nameof(Certificate)} and {nameof(Authority)} belong together: one of them is not set"),
+                _ => throw new IdentityException(
+                    ErrorCode.CertificateInvalid, $"{nameof(Certificate)} and {nameof(Authority)} belong together: one of them is not set"),
             };
         }
         catch (IdentityException e)

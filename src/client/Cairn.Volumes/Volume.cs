@@ -226,7 +226,7 @@ public sealed partial class Volume : IAsyncDisposable
 
         if (IsReadOnly)
         {
-            throw new VolumeException($"volume {Info} was opened only to read");
+            throw new VolumeException(ErrorCode.VolumeReadOnly, $"volume {Info} was opened only to read");
         }
     }
 

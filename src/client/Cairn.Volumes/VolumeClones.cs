@@ -152,7 +152,8 @@ public sealed class VolumeClones
 
         VolumePool pool = _pool.InPool(parent.Pool);
         StoredVolume stored = await pool.Directory.FindAsync(parent.Id, cancellationToken).ConfigureAwait(false)
-            ?? throw new VolumeException($"volume '{record.Name}' is a clone, and its parent {parent.Id} is no more in pool '{pool.Name}'");
+            ?? throw new VolumeException(
+                ErrorCode.DataCorrupt, $"volume '{record.Name}' is a clone, and its parent {parent.Id} is no more in pool '{pool.Name}'");
         VolumeSnapshot snapshot = await pool.Snapshots.FindAsync(stored, $"{parent.Snapshot}", cancellationToken).ConfigureAwait(false);
         return new ParentLayer(await pool.Snapshots.OpenAtAsync(stored, snapshot, cancellationToken).ConfigureAwait(false), (long)size);
     }
@@ -237,6 +238,7 @@ public sealed class VolumeClones
         if (clones.Count > 0)
         {
             throw new VolumeException(
+                ErrorCode.VolumeHasClones,
                 $"'{volume.Record.Name}@{(snapshot.Name.Length > 0 ? snapshot.Name : snapshot.Snapshot)}' can't be {what}: "
                 + $"{string.Join(", ", clones)} began as it, and need(s) it. 'cairn volume flatten' makes a clone independent; "
                 + "the snapshots that it had before have to be removed");

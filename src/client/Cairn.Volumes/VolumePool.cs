@@ -84,7 +84,8 @@ public sealed class VolumePool
         objectSize = objectSize == 0 ? ObjectBytesUsual : objectSize;
         if (objectSize is < ObjectBytesMin or > ObjectBytesMax || !int.IsPow2(objectSize))
         {
-            throw new VolumeException($"a volume's objects have 64 KiB to 32 MiB, a power of two, not {objectSize} bytes");
+            throw new VolumeException(
+                ErrorCode.InvalidArgument, $"a volume's objects have 64 KiB to 32 MiB, a power of two, not {objectSize} bytes");
         }
 
         VolumeRecord record = new()
@@ -146,6 +147,7 @@ public sealed class VolumePool
         if (parent is not null && isShared)
         {
             throw new VolumeException(
+                ErrorCode.InvalidArgument,
                 $"volume '{name}' is a clone, and can be shared once it is independent: 'cairn volume flatten {Name}/{name}' makes it so");
         }
 
@@ -209,6 +211,7 @@ public sealed class VolumePool
         if (size < (long)now.Size && !allowShrink)
         {
             throw new VolumeException(
+                ErrorCode.ConfirmationRequired,
                 $"volume '{name}' has {now.Size} bytes: what lies behind the first {size} would be lost. "
                 + "If that is meant, allow it to shrink (--allow-shrink)");
         }
@@ -321,7 +324,7 @@ public sealed class VolumePool
     {
         if (FindUse(name, id, what) is { } why)
         {
-            throw new VolumeException(why);
+            throw new VolumeException(ErrorCode.VolumeInUse, why);
         }
     }
 
@@ -332,5 +335,5 @@ public sealed class VolumePool
 
     private static long RoundSize(long size) => size is > 0 and <= SizeMax
         ? (size + BlockBytes - 1) & -BlockBytes
-        : throw new VolumeException($"a volume has 1 byte to 1 EiB, not {size} bytes");
+        : throw new VolumeException(ErrorCode.InvalidArgument, $"a volume has 1 byte to 1 EiB, not {size} bytes");
 }

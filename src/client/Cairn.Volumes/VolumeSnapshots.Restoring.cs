@@ -36,7 +36,9 @@ public sealed partial class VolumeSnapshots
         VolumeSnapshot before = await KeepBeforeAsync(stored, cancellationToken).ConfigureAwait(false);
         if (target.Id > before.Id)
         {
-            throw new VolumeException($"snapshot {target} was made while the volume was being restored: a part of it is of another time");
+            throw new VolumeException(
+                ErrorCode.VolumeRestoring,
+                $"snapshot {target} was made while the volume was being restored: a part of it is of another time");
         }
 
         // From here on nobody opens the volume or removes the snapshot. A remover first marks the snapshot, and then looks here.
@@ -89,7 +91,8 @@ public sealed partial class VolumeSnapshots
         IReadOnlyList<VolumeSnapshot> all = await ListAsync(volume, cancellationToken).ConfigureAwait(false);
         return all.LastOrDefault(s => s.Created <= at) ?? throw new VolumeNotFoundException(
             $"volume '{volume}' has no snapshot from before {at.ToLocalTime():yyyy-MM-dd HH:mm:ss}"
-            + (all.Count > 0 ? $": the oldest is of {all[0].Created.ToLocalTime():yyyy-MM-dd HH:mm:ss}" : ""));
+            + (all.Count > 0 ? $": the oldest is of {all[0].Created.ToLocalTime():yyyy-MM-dd HH:mm:ss}" : ""),
+            ErrorCode.SnapshotNotFound);
     }
 
     /// <summary>Removes the snapshots that the schedule made during the restore. They mix the old data with the restored data.</summary>
@@ -129,7 +132,7 @@ public sealed partial class VolumeSnapshots
         }
         catch (CommandRefusedException e) when (e.Status == CairnStatus.NotFound)
         {
-            throw new VolumeNotFoundException($"snapshot {snapshot} was removed a moment ago");
+            throw new VolumeNotFoundException($"snapshot {snapshot} was removed a moment ago", ErrorCode.SnapshotNotFound);
         }
     }
 

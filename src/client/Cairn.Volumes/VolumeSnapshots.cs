@@ -44,7 +44,8 @@ public sealed partial class VolumeSnapshots
             StoredVolume stored = await pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false);
             if (stored.Record.Restoring > 0 && name?.StartsWith(BeforeRestore, StringComparison.Ordinal) != true)
             {
-                throw new VolumeException($"volume '{volume}' is being restored: until that is done, a part of it is of another time");
+                throw new VolumeException(
+                    ErrorCode.VolumeRestoring, $"volume '{volume}' is being restored: until that is done, a part of it is of another time");
             }
 
             await pool.Snapshots.RequireFreeAsync(stored, name, cancellationToken).ConfigureAwait(false);
@@ -63,7 +64,8 @@ public sealed partial class VolumeSnapshots
                     volume.Record.Id, (ulong)made.Id, name, cancellationToken).ConfigureAwait(false))
             {
                 throw new VolumeExistsException(
-                    $"somebody has just made another snapshot '{name}' of volume '{volume.Record.Name}': this one is there as {made.Id}");
+                    $"somebody has just made another snapshot '{name}' of volume '{volume.Record.Name}': this one is there as {made.Id}",
+                    ErrorCode.SnapshotExists);
             }
         }
 
@@ -139,7 +141,8 @@ public sealed partial class VolumeSnapshots
             StoredVolume now = await _pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false);
             if (now.Record.Restoring > 0 && all.Any(s => (ulong)s.Id == now.Record.Restoring))
             {
-                throw new VolumeException($"volume '{volume}' is being restored to snapshot {now.Record.Restoring}");
+                throw new VolumeException(
+                    ErrorCode.VolumeRestoring, $"volume '{volume}' is being restored to snapshot {now.Record.Restoring}");
             }
 
             isSent = true;
@@ -211,7 +214,7 @@ public sealed partial class VolumeSnapshots
         }
 
         return found is null
-            ? throw new VolumeNotFoundException($"volume '{volume.Record.Name}' has no snapshot '{snapshot}'")
+            ? throw new VolumeNotFoundException($"volume '{volume.Record.Name}' has no snapshot '{snapshot}'", ErrorCode.SnapshotNotFound)
             : Describe(
                 volume,
                 found,
@@ -231,7 +234,7 @@ public sealed partial class VolumeSnapshots
         await _pool.Directory.Pool.RefreshAsync(cancellationToken).ConfigureAwait(false);
         if (_pool.SnapshotsOf(volume.Record.Id).Contains(taken))
         {
-            throw new VolumeExistsException($"volume '{volume.Record.Name}' has a snapshot '{name}' already");
+            throw new VolumeExistsException($"volume '{volume.Record.Name}' has a snapshot '{name}' already", ErrorCode.SnapshotExists);
         }
 
         // An earlier removal of that snapshot was interrupted, and left its name behind.
@@ -279,6 +282,7 @@ public sealed partial class VolumeSnapshots
     }
 
     internal static VolumeException BeingRemoved(VolumeSnapshot snapshot) => new(
+        ErrorCode.SnapshotRemoving,
         $"snapshot {snapshot} is being removed. If nobody does it any more, 'cairn volume snapshot rm' brings it to its end");
 
     /// <summary>Marks a snapshot, so that nothing new can come to depend on it.</summary>

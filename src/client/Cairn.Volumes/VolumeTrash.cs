@@ -116,6 +116,7 @@ public sealed class VolumeTrash
             [var one] => one,
             [] => throw new VolumeNotFoundException($"the trash of pool '{_pool.Name}' has no volume '{nameOrId}'"),
             _ => throw new VolumeException(
+                ErrorCode.InvalidArgument,
                 $"several volumes in the trash were called '{nameOrId}': "
                 + $"name one by its id ({string.Join(", ", found.Select(static r => r.Id))})"),
         };

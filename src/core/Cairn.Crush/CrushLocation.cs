@@ -15,13 +15,14 @@ public readonly record struct CrushLocation(string Type, string Name)
             int equals = part.IndexOf('=', StringComparison.Ordinal);
             if (equals <= 0 || equals == part.Length - 1)
             {
-                throw new CrushException($"'{part}' is not a location: expected type=name, as in root=default host=a");
+                throw new CrushException(
+                    ErrorCode.CrushLocationInvalid, $"'{part}' is not a location: expected type=name, as in root=default host=a");
             }
 
             var location = new CrushLocation(part[..equals], part[(equals + 1)..]);
             if (parts.Any(p => p.Type == location.Type))
             {
-                throw new CrushException($"the location names type '{location.Type}' twice");
+                throw new CrushException(ErrorCode.CrushLocationInvalid, $"the location names type '{location.Type}' twice");
             }
 
             parts.Add(location);

@@ -172,18 +172,20 @@ public sealed partial record CrushMap
             (int itemLevels, long itemPaths) = item.Id < 0 ? below[item.Id] : (0, 1);
             levels = Math.Max(levels, itemLevels + 1);
             paths += itemPaths;
-            Require(paths <= PathLimit, $"from bucket '{bucket.Name}' there are more than {PathLimit} ways down");
+            Require(
+                paths <= PathLimit, $"from bucket '{bucket.Name}' there are more than {PathLimit} ways down", ErrorCode.CrushMapTooComplex);
         }
 
-        Require(levels <= LevelLimit, $"below bucket '{bucket.Name}' there are more than {LevelLimit} levels");
+        Require(
+            levels <= LevelLimit, $"below bucket '{bucket.Name}' there are more than {LevelLimit} levels", ErrorCode.CrushMapTooComplex);
         return (levels, paths);
     }
 
-    private static void Require(bool condition, string message)
+    private static void Require(bool condition, string message, ErrorCode code = ErrorCode.CrushMapInvalid)
     {
         if (!condition)
         {
-            throw new CrushException(message);
+            throw new CrushException(code, message);
         }
     }
 }

@@ -4,6 +4,7 @@ using System.Security.Authentication;
 using System.Security.Cryptography.X509Certificates;
 using Cairn.Common;
 using Cairn.Linux;
+using Cairn.Messaging.ControlPlane;
 using Cairn.Security;
 using Grpc.Core;
 using Microsoft.AspNetCore.Builder;
@@ -80,7 +81,8 @@ public static class GrpcEndpoint
     /// <exception cref="RpcException">Unauthenticated.</exception>
     public static Credential GetPeerCredential(this ServerCallContext context) =>
         context.GetHttpContext().Features.Get<PeerFeature>()?.Credential
-            ?? throw new RpcException(new Status(StatusCode.Unauthenticated, "no certificate of this cluster"));
+            ?? throw new RpcException(
+                new Status(StatusCode.Unauthenticated, "no certificate of this cluster"), ErrorCode.CertificateUntrusted.ToTrailers());
 
     /// <summary>The caller's IP address, such as "10.0.0.5". Empty if it is not known.</summary>
     public static string GetPeerAddress(this ServerCallContext context) =>

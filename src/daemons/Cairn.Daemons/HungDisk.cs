@@ -11,7 +11,8 @@ public static class HungDisk
     /// <param name="lastWords">Tells the monitors.</param>
     public static void End(string program, string reason, Func<string, Task> lastWords)
     {
-        Task.WaitAll([Task.Run(() => Console.Error.WriteLine($"{program}: {reason}")), Task.Run(() => lastWords(reason))], Patience);
+        string line = ErrorCode.StoreFailed.Format($"{program}: {reason}");
+        Task.WaitAll([Task.Run(() => Console.Error.WriteLine(line)), Task.Run(() => lastWords(reason))], Patience);
         using Process self = Process.GetCurrentProcess();
         self.Kill();
     }

@@ -1,3 +1,4 @@
+using Cairn.Messaging.ControlPlane;
 using Cairn.Security;
 using Grpc.Core;
 using Grpc.Core.Interceptors;
@@ -38,7 +39,9 @@ public sealed class PeerGuard(Func<Credential, string?> objection, params string
         bool isOpen = Array.Exists(open, name => context.Method.EndsWith($"/{name}", StringComparison.Ordinal));
         if (!isOpen && objection(context.GetPeerCredential()) is { } why)
         {
-            throw new RpcException(new Status(StatusCode.PermissionDenied, why), new Metadata { { RefusesPeer, "1" } });
+            Metadata trailers = ErrorCode.CertificateRejected.ToTrailers();
+            trailers.Add(RefusesPeer, "1");
+            throw new RpcException(new Status(StatusCode.PermissionDenied, why), trailers);
         }
     }
 

@@ -314,13 +314,15 @@ internal sealed class OsdDaemon : IAsyncDisposable
 
         if (view.Map.Osd(_options.Id) is not { } self || self.Uuid != _store.Identity.OsdUuid)
         {
-            StopWith($"map {view.Map.Epoch} no longer has osd.{_options.Id.Value} with our uuid: it was removed or replaced");
+            StopWith(
+                ErrorCode.OsdNotFound,
+                $"map {view.Map.Epoch} no longer has osd.{_options.Id.Value} with our uuid: it was removed or replaced");
             return;
         }
 
         if (_identity.Credential.RevocationIn(view.Map) is { } revocation)
         {
-            StopWith(revocation);
+            StopWith(ErrorCode.CertificateRejected, revocation);
             return;
         }
 
@@ -332,13 +334,14 @@ internal sealed class OsdDaemon : IAsyncDisposable
         int id = _options.Id.Value;
         if (Roster.Objection(EntityName.Osd(id), map) is { } why)
         {
-            throw new OsdStartException(why);
+            throw new OsdStartException(ErrorCode.OsdNotFound, why);
         }
 
         OsdState self = map.Osd(_options.Id)!;
         if (self.Uuid != _store.Identity.OsdUuid)
         {
             throw new OsdStartException(
+                ErrorCode.StoreMismatch,
                 $"the cluster's osd.{id} has uuid {self.Uuid}, the store in {_options.DataDirectory} is that of {_store.Identity.OsdUuid}");
         }
     }
@@ -377,7 +380,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
     private async Task WatchStoreAsync(CancellationToken stopping)
     {
         StoreFailedException failure = await _store.Failed.WaitAsync(stopping);
-        StopWith($"the store failed: {failure.Message}");
+        StopWith(ErrorCode.StoreFailed, $"the store failed: {failure.Message}");
     }
 
     /// <summary>Applies the options that can change at run time. Each shard picks them up when it reaches the posted work.</summary>
@@ -456,18 +459,18 @@ internal sealed class OsdDaemon : IAsyncDisposable
     {
         if (e is StoreFailedException)
         {
-            StopWith($"the store failed: {e.Message}");
+            StopWith(ErrorCode.StoreFailed, $"the store failed: {e.Message}");
             return;
         }
 
         _logger.Fatal(e.Message, e);
         Bug ??= e;
-        _fatal.TrySetResult(e.Message);
+        _fatal.TrySetResult(ErrorCode.Internal.Format(e.Message));
     }
 
-    private void StopWith(string reason)
+    private void StopWith(ErrorCode code, string reason)
     {
-        if (_fatal.TrySetResult(reason))
+        if (_fatal.TrySetResult(code.Format(reason)))
         {
             _logger.Fatal(reason, null);
         }
@@ -491,4 +494,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
 }
 
 /// <summary>The OSD can't start; the message says why.</summary>
-internal sealed class OsdStartException(string message, Exception? inner = null) : Exception(message, inner);
+internal sealed class OsdStartException(ErrorCode code, string message, Exception? inner = null) : Exception(message, inner), IHasErrorCode
+{
+    public ErrorCode Code { get; } = code;
+}

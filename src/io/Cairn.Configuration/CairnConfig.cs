@@ -63,7 +63,8 @@ public sealed class CairnConfig
         catalog ??= OptionCatalog.ForClients;
         if (!EntityName.TryParse(entityName, out EntityName entity))
         {
-            throw new ConfigException($"'{entityName}' is no entity name: expected client.NAME, osd.NUMBER or mon.NAME");
+            throw new ConfigException(
+                ErrorCode.InvalidName, $"'{entityName}' is no entity name: expected client.NAME, osd.NUMBER or mon.NAME");
         }
 
         string? fullPath = path is null ? null : System.IO.Path.GetFullPath(path);
@@ -120,7 +121,8 @@ public sealed class CairnConfig
         ConfigOption option = _catalog.Find(name) ?? throw new ArgumentException($"no such option: {name}", nameof(name));
         return _values.TryGetValue(option.Name, out string? value) ? value
             : option.Default is { } text ? ConfigSources.Expand(text, Path, Entity)
-            : throw new ConfigException($"option '{option.Name}' is not set for {Entity}{(Path is null ? "" : $" in {Path}")}");
+            : throw new ConfigException(
+                ErrorCode.OptionMissing, $"option '{option.Name}' is not set for {Entity}{(Path is null ? "" : $" in {Path}")}");
     }
 
     public long GetNumber(string name) => OptionValue.Number(GetText(name));
@@ -145,7 +147,7 @@ public sealed class CairnConfig
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            throw new ConfigException($"can't read the configuration {path}: {e.Message}", e);
+            throw new ConfigException(ErrorCode.ConfigUnreadable, $"can't read the configuration {path}: {e.Message}", e);
         }
     }
 }

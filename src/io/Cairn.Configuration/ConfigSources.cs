@@ -39,12 +39,14 @@ internal sealed class ConfigSources(OptionCatalog catalog, string? path, EntityN
             if (option.PerDaemon && !line.Section.Contains('.', StringComparison.Ordinal))
             {
                 throw new ConfigException(
+                    ErrorCode.OptionMisplaced,
                     $"{where}: option '{option.Name}' belongs in the section of one daemon, such as [mon.a], not in [{line.Section}]");
             }
 
             if (!seen.TryAdd((line.Section, option.Name), line.LineNumber))
             {
                 throw new ConfigException(
+                    ErrorCode.ConfigSyntax,
                     $"{where}: option '{option.Name}' stands twice in [{line.Section}], first in line {seen[(line.Section, option.Name)]}");
             }
         }
@@ -93,7 +95,7 @@ internal sealed class ConfigSources(OptionCatalog catalog, string? path, EntityN
             HostPort Address(string option) => HostPort.Parse(Expand(
                 section.FirstOrDefault(l => l.Name == option) is { Name: not null } line
                     ? line.Value
-                    : throw new ConfigException($"{path}: section [{section.Key}] lacks the option '{option}'"),
+                    : throw new ConfigException(ErrorCode.OptionMissing, $"{path}: section [{section.Key}] lacks the option '{option}'"),
                 path,
                 monitor));
             members.Add(new MonitorMember(monitor.Id, Address("mon_addr"), Address("mon_raft_addr")));
@@ -128,7 +130,8 @@ internal sealed class ConfigSources(OptionCatalog catalog, string? path, EntityN
             return null;
         }
 
-        ConfigOption option = catalog.Find(name) ?? throw new ConfigException($"{where}: unknown option '{name}'{Nearest(name)}");
+        ConfigOption option = catalog.Find(name)
+            ?? throw new ConfigException(ErrorCode.OptionUnknown, $"{where}: unknown option '{name}'{Nearest(name)}");
         try
         {
             OptionValue.Check(option, Expand(value, path, entity));
@@ -136,7 +139,7 @@ internal sealed class ConfigSources(OptionCatalog catalog, string? path, EntityN
         }
         catch (FormatException e)
         {
-            throw new ConfigException($"{where}: option '{name}' = '{value}': {e.Message}", e);
+            throw new ConfigException(ErrorCode.OptionInvalid, $"{where}: option '{name}' = '{value}': {e.Message}", e);
         }
     }
 

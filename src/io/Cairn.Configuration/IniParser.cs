@@ -27,6 +27,7 @@ internal static class IniParser
                 section = line.Length > 2 && line[^1] == ']' && IsSection(line[1..^1].Trim())
                     ? line[1..^1].Trim()
                     : throw new ConfigException(
+                        ErrorCode.ConfigSyntax,
                         $"{path}:{number}: '{line}' is no section: expected [global], [mon], [osd], [client] or one daemon's, such as "
                         + "[osd.0]");
                 continue;
@@ -35,12 +36,14 @@ internal static class IniParser
             int equals = line.IndexOf('=', StringComparison.Ordinal);
             if (equals <= 0)
             {
-                throw new ConfigException($"{path}:{number}: expected 'option = value', found '{line}'");
+                throw new ConfigException(ErrorCode.ConfigSyntax, $"{path}:{number}: expected 'option = value', found '{line}'");
             }
 
             if (section is null)
             {
-                throw new ConfigException($"{path}:{number}: option '{line[..equals].Trim()}' stands before any section, such as [global]");
+                throw new ConfigException(
+                    ErrorCode.ConfigSyntax,
+                    $"{path}:{number}: option '{line[..equals].Trim()}' stands before any section, such as [global]");
             }
 
             lines.Add(new IniLine(section, OptionCatalog.Normalize(line[..equals]), Unquote(line[(equals + 1)..].Trim()), number));

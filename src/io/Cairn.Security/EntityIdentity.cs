@@ -115,6 +115,11 @@ public sealed class EntityIdentity : IDisposable
         return error.Length == 0;
     }
 
+    private static ErrorCode CodeOfUnusable(Authorities authorities, X509Certificate2 certificate) =>
+        !authorities.HaveIssued(certificate, atAnyTime: true, out _) ? ErrorCode.CertificateUntrusted
+        : !authorities.HaveIssued(certificate, atAnyTime: false, out _) ? ErrorCode.CertificateExpired
+        : ErrorCode.CertificateInvalid;
+
     /// <summary>Checks that the cluster CA issued the certificate and that it is valid today, and reads its holder.</summary>
     public bool TryVerify(X509Certificate2 certificate, out Credential holder, out string error) =>
         TryVerify(_authorities, certificate, out holder, out error, Time);
@@ -142,7 +147,9 @@ public sealed class EntityIdentity : IDisposable
                 if (!TryVerify(authorities, renewed, out Credential holder, out string error, Time)
                     || holder != Credential || !PemFiles.HaveSameKey(renewed, Certificate))
                 {
-                    throw new IdentityException($"the renewed certificate is of no use: {(error.Length > 0 ? error : "it is another's")}");
+                    throw new IdentityException(
+                        ErrorCode.CertificateInvalid,
+                        $"the renewed certificate is of no use: {(error.Length > 0 ? error : "it is another's")}");
                 }
 
                 using ECDsa key = Certificate.GetECDsaPrivateKey()!;
@@ -178,7 +185,8 @@ public sealed class EntityIdentity : IDisposable
     /// <summary>Signs with the entity's key: ECDSA P-256 over SHA-256, 64 bytes.</summary>
     internal byte[] Sign(ReadOnlySpan<byte> data)
     {
-        using ECDsa key = Certificate.GetECDsaPrivateKey() ?? throw new IdentityException($"the certificate of {Name} has no ECDSA key");
+        using ECDsa key = Certificate.GetECDsaPrivateKey()
+            ?? throw new IdentityException(ErrorCode.CertificateInvalid, $"the certificate of {Name} has no ECDSA key");
         return key.SignData(data, HashAlgorithmName.SHA256);
     }
 
@@ -200,6 +208,7 @@ public sealed class EntityIdentity : IDisposable
             if (key?.KeySize != KeyBits)
             {
                 throw new IdentityException(
+                    ErrorCode.CertificateInvalid,
                     $"{source}: its key is {(key is null ? "no" : $"an {key.KeySize} bit")} ECDSA key; "
                     + $"{KeyBits} bits are due, as 'cairn auth issue' makes them");
             }
@@ -211,8 +220,9 @@ public sealed class EntityIdentity : IDisposable
                 && authorities.HaveIssued(certificate, atAnyTime: true, out _) && Credential.TryRead(certificate, out holder));
         string advice = isUsable || authorities.HaveIssued(certificate, atAnyTime: true, out _) ? ""
             : $". If the CA was changed, run 'cairn auth issue {name} --keep-old' where its key is, or join with a token";
-        return !isUsable ? throw new IdentityException($"{source}: {error}{advice}")
-            : holder.Name != name ? throw new IdentityException($"{source} was issued to {holder.Name}, not to {name}")
+        return !isUsable ? throw new IdentityException(CodeOfUnusable(authorities, certificate), $"{source}: {error}{advice}")
+            : holder.Name != name ? throw new IdentityException(
+                ErrorCode.CertificateInvalid, $"{source} was issued to {holder.Name}, not to {name}")
             : holder;
     }
 

@@ -76,7 +76,7 @@ public static class PemFiles
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or CryptographicException or ArgumentException)
         {
-            throw new IdentityException($"can't load the identity {path}: {e.Message}", e);
+            throw new IdentityException(ErrorCode.CertificateInvalid, $"can't load the identity {path}: {e.Message}", e);
         }
     }
 

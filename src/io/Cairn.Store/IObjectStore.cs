@@ -143,10 +143,19 @@ public sealed class StoreBuffer(byte[] array, int start, int length, Action<byte
 }
 
 /// <summary>The store has no room left. Removing objects still works.</summary>
-public sealed class StoreFullException(string message) : IOException(message);
+public sealed class StoreFullException(string message) : IOException(message), IHasErrorCode
+{
+    public ErrorCode Code => ErrorCode.NoSpace;
+}
 
 /// <summary>The disk failed a write or the files are damaged beyond what the WAL can heal. The daemon must stop.</summary>
-public sealed class StoreFailedException(string message, Exception? inner = null) : IOException(message, inner);
+public sealed class StoreFailedException(string message, Exception? inner = null) : IOException(message, inner), IHasErrorCode
+{
+    public ErrorCode Code => ErrorCode.StoreFailed;
+}
 
 /// <summary>The bytes on disk are not those that were written.</summary>
-public sealed class ObjectCorruptException(string message, Exception? inner = null) : IOException(message, inner);
+public sealed class ObjectCorruptException(string message, Exception? inner = null) : IOException(message, inner), IHasErrorCode
+{
+    public ErrorCode Code => ErrorCode.DataCorrupt;
+}

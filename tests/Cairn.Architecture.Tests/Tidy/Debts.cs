@@ -6,6 +6,7 @@ internal static class Debts
     /// <summary>Folders whose files are in the namespace of a folder above.</summary>
     public static readonly HashSet<string> FoldersOfOneNamespace = new(StringComparer.Ordinal)
     {
+        "Cairn.Common/Errors", // Intentional: every project uses error codes.
         "Cairn.Client/Errors", // No debt: an application gets along with one namespace.
     };
 }

@@ -140,6 +140,7 @@ public sealed class BenchCommandsTests
     public async Task More_at_a_time_than_memory_holds_is_refused()
     {
         await using CommandWorld world = new();
-        Assert.Contains("at most 4.0 GiB together", (await world.RunAsync("bench", "write", "-p", "data", "--in-flight", "4096")).Error);
+        ErrorAssert.Printed(
+            ErrorCode.LimitExceeded, (await world.RunAsync("bench", "write", "-p", "data", "--in-flight", "4096")).Error, "4.0 GiB");
     }
 }

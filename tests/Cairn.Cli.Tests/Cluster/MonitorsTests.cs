@@ -28,6 +28,6 @@ public sealed class MonitorsTests
             $"[global]\nfsid = {fsid}\nmon_host = {hung.LocalEndpoint}\ntls_dir = {folder.Path}\nrados_mon_op_timeout = 2500ms\n");
         await using Monitors monitors = new(CairnConfig.Load(conf, "client.admin"), TimeProvider.System);
         MonitorException e = await Assert.ThrowsAsync<MonitorException>(() => monitors.MonStatAsync(CancellationToken.None));
-        Assert.StartsWith("no monitor could answer", e.Message, StringComparison.Ordinal);
+        ErrorAssert.Is(ErrorCode.MonitorUnreachable, e);
     }
 }

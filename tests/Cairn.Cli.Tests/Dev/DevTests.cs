@@ -51,7 +51,7 @@ public sealed class DevTests
 
         MonitorException e = await Assert.ThrowsAsync<MonitorException>(
             () => new DevLauncher(TextWriter.Null, TimeProvider.System).AddOsdAsync(cluster, CancellationToken.None));
-        Assert.StartsWith("no monitor could answer", e.Message, StringComparison.Ordinal);
+        ErrorAssert.Is(ErrorCode.MonitorUnreachable, e);
         // Tried again it would have the section twice, which nobody accepts.
         Assert.Equal(before, await File.ReadAllTextAsync(cluster.ConfPath));
     }

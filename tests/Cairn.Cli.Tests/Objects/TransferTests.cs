@@ -46,11 +46,11 @@ public sealed class TransferTests : IAsyncDisposable
     public async Task A_pool_that_the_monitors_may_have_forgotten_is_not_said_not_to_exist()
     {
         _world.Monitor.PastLost = "";
-        Assert.Contains("pool 'later' does not exist", (await _world.RunAsync("stat", "o", "-p", "later")).Error, StringComparison.Ordinal);
+        ErrorAssert.Printed(ErrorCode.PoolNotFound, (await _world.RunAsync("stat", "o", "-p", "later")).Error, "'later'");
         _world.Monitor.PastLost = "the monitors have lost a part of their past";
         string error = (await _world.RunAsync("stat", "o", "-p", "later")).Error;
-        Assert.Contains("have lost a part of their past", error, StringComparison.Ordinal);
-        Assert.DoesNotContain("does not exist", error, StringComparison.Ordinal);
+        ErrorAssert.Printed(ErrorCode.HistoryDiverged, error, _world.Monitor.PastLost);
+        Assert.DoesNotContain(ErrorCode.PoolNotFound.Name(), error, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -122,7 +122,7 @@ public sealed class TransferTests : IAsyncDisposable
         (_, string all, _) = await _world.RunAsync("ls", "-p", "data", "--all");
         Assert.Equal(["\tn/A", "n\tA"], all.TrimEnd('\n').Split('\n').Order(StringComparer.Ordinal));
         Assert.Equal("", await RunAsync("rm", "-N", "n", output.Trim()));
-        Assert.Contains("'A' in pool 'data', namespace 'n'", await RunAsync("rm", "-N", "n", "A"), StringComparison.Ordinal);
+        ErrorAssert.Printed(ErrorCode.ObjectNotFound, await RunAsync("rm", "-N", "n", "A"), "'A'", "'data'", "'n'");
     }
 
     [Fact]
@@ -162,8 +162,7 @@ public sealed class TransferTests : IAsyncDisposable
     public async Task A_tree_with_a_pipe_is_refused_instead_of_waited_for()
     {
         string pipe = MakePipe("pipe");
-        Assert.Contains(
-            $"{pipe} is a pipe, socket or device", await RunAsync("put", "-r", Folder).WaitAsync(Patience), StringComparison.Ordinal);
+        ErrorAssert.Printed(ErrorCode.WrongFileType, await RunAsync("put", "-r", Folder).WaitAsync(Patience), pipe);
         Assert.Equal(0, _world.Cluster.Objects.Count);
     }
 
@@ -260,7 +259,7 @@ public sealed class TransferTests : IAsyncDisposable
         }
 
         string back = Path.Combine(Folder, "back");
-        Assert.Contains("'no//file' can't be a file", await RunAsync("get", "-r", back), StringComparison.Ordinal);
+        ErrorAssert.Printed(ErrorCode.UnsafePath, await RunAsync("get", "-r", back), "'no//file'");
         Assert.Equal(["a"], Directory.EnumerateFileSystemEntries(back).Select(Path.GetFileName));
     }
 

@@ -22,7 +22,7 @@ public sealed class OsdChoiceTests : IAsyncDisposable
     {
         (int code, _, string error) = await _world.RunAsync("osd", "out", "h99");
         Assert.Equal(ExitCode.Failed, code);
-        Assert.Contains("neither an OSD nor a host or other bucket 'h99'", error, StringComparison.Ordinal);
+        ErrorAssert.Printed(ErrorCode.HostNotFound, error, "'h99'");
         Assert.Empty(_world.Monitor.Commands);
     }
 }

@@ -50,7 +50,8 @@ public sealed class OsdReplaceTests : IAsyncDisposable
             ? new SafetyReply { Reason = Reason }
             : new SafetyReply { Safe = true };
         (int code, _, string error) = await _world.RunAsync("osd", "replace", "1", "--now");
-        Assert.Equal((ExitCode.Failed, $"cairn: {Reason}. Nothing was changed\n"), (code, error));
+        Assert.Equal(ExitCode.Failed, code);
+        ErrorAssert.Printed(ErrorCode.UnsafeToStop, error, Reason);
         Assert.Empty(_world.Monitor.Commands);
     }
 

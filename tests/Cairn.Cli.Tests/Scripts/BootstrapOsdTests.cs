@@ -159,7 +159,7 @@ public sealed class BootstrapOsdTests : IDisposable
     public void The_osd_of_a_disk_that_is_zapped_is_forgotten_but_not_its_successor_on_another_disk()
     {
         Assert.Equal((0, ""), Run("--data", _data));
-        Program("bin/cairn-osd", "echo wiped it, which held osd.7");
+        Program("bin/cairn-osd", "echo wiped it; echo osd_id=7");
         Assert.Equal((0, ""), RunScript("cairn-zap-disk", Directory.CreateDirectory(At("srv/older")).FullName));
         Assert.Contains("[osd.7]", File.ReadAllText(At("etc/cairn/cairn.conf")), StringComparison.Ordinal);
 

@@ -28,21 +28,21 @@ public sealed partial class CephWordsTests
     /// <summary>Ceph would refuse the first, and take the others in another sense.</summary>
     [Theory]
     [InlineData("osd pool delete a a", "cairn pool rm NAME NAME")]
-    [InlineData("osd pool create a 64 erasure", "no erasure coding")]
-    [InlineData("osd pool create a 64 64 erasure", "no erasure coding")]
+    [InlineData("osd pool create a 64 erasure", "erasure")]
+    [InlineData("osd pool create a 64 64 erasure", "erasure")]
     [InlineData("tell osd.3 config set log_level debug", "cairn config set")]
-    [InlineData("rados put name file -p a", "the file first")]
+    [InlineData("rados put name file -p a", "cairn put")]
     [InlineData("rbd create a/b --size 1024", "cairn volume create")]
-    [InlineData("rbd trash mv a/b", "for a week")]
-    [InlineData("rbd export a/b file", "overwrites")]
+    [InlineData("rbd trash mv a/b", "--keep")]
+    [InlineData("rbd export a/b file", "cairn volume export")]
     [InlineData("orch host rm a", "cairn host rm")]
-    [InlineData("orch host maintenance enter a --force", "PGs or the quorum will stop")]
+    [InlineData("orch host maintenance enter a --force", "cairn host maintenance enter HOST --force")]
     [InlineData("orch osd rm status", "cairn osd retire")]
     public async Task What_would_mean_something_else_is_not_done_and_the_answer_names_our_words(string typed, string said)
     {
         StringWriter error = new();
         Assert.Equal(ExitCode.Usage, await CommandLine.RunAsync(typed.Split(' '), TextWriter.Null, error));
-        Assert.Contains(said, error.ToString(), StringComparison.Ordinal);
+        ErrorAssert.Printed(ErrorCode.Usage, error.ToString(), said);
     }
 
     [Fact]

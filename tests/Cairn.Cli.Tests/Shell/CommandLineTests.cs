@@ -1,3 +1,4 @@
+using System.Text.Json;
 using Cairn.Cli.Shell;
 
 namespace Cairn.Cli.Tests.Shell;
@@ -8,32 +9,45 @@ public sealed class CommandLineTests
     [InlineData("", "Required command was not provided.")]
     [InlineData("nonsense", "'nonsense'")]
     [InlineData("osd out", "'osd'")]
-    [InlineData("telemetry ls", "cairn: there is no command 'telemetry'")]
-    [InlineData("statsu", "did you mean 'cairn status'")]
-    [InlineData("osd crush mvoe osd.3 host=a", "there is no command 'osd crush mvoe': did you mean 'cairn osd crush move'?")]
-    [InlineData("reweight-subtree default 1", "did you mean 'cairn osd crush reweight-subtree'?")]
-    [InlineData("osd lost seven", "'seven' is no OSD: expected 3 or osd.3.")]
+    [InlineData("telemetry ls", "'telemetry'")]
+    [InlineData("statsu", "'cairn status'")]
+    [InlineData("osd crush mvoe osd.3 host=a", "'osd crush mvoe'", "'cairn osd crush move'")]
+    [InlineData("reweight-subtree default 1", "'cairn osd crush reweight-subtree'")]
+    [InlineData("osd lost seven", "'seven'", "osd.3")]
     [InlineData("status --format xml", "'xml'")]
     [InlineData("put file", "'--pool'")]
-    [InlineData("bench write -p x --size 4parsecs", "'4parsecs' is no size")]
-    [InlineData("bench write -p x --size 0", "--size is 1 to")]
-    [InlineData("bench write -p x -t 0", "--in-flight is 1 to")]
-    [InlineData("bench write -p x -t many", "--in-flight is 1 to")]
-    [InlineData("dev up --mons 2", "--mons is 1, 3 or 5")]
-    [InlineData("dev up --osds none", "--osds is 0 to")]
+    [InlineData("bench write -p x --size 4parsecs", "'4parsecs'")]
+    [InlineData("bench write -p x --size 0", "--size", "1")]
+    [InlineData("bench write -p x -t 0", "--in-flight", "1")]
+    [InlineData("bench write -p x -t many", "--in-flight", "1")]
+    [InlineData("dev up --mons 2", "--mons", "1", "3", "5")]
+    [InlineData("dev up --osds none", "--osds", "0")]
     [InlineData("wait osd 3 sideways", "'sideways'")]
-    [InlineData("wait clean --timeout soon", "'soon' is no time")]
-    [InlineData("wait clean --timeout 999999999999d", "'999999999999d' is no time")]
-    [InlineData("osd crush move osd.3 rack1", "'rack1' is not of the form NAME=VALUE")]
-    [InlineData("osd crush reweight osd.3 1,5", "'1,5' is no number: expected 1 or 0.5")]
-    [InlineData("osd crush weight-set reweight p osd.3 0.5 0,9", "'0,9' is no number")]
-    [InlineData("osd balance --max-deviation 1,5", "'1,5' is no number")]
-    public async Task A_wrong_command_line_ends_with_2_and_a_sentence_on_stderr(string line, string part)
+    [InlineData("wait clean --timeout soon", "'soon'")]
+    [InlineData("wait clean --timeout 999999999999d", "'999999999999d'")]
+    [InlineData("osd crush move osd.3 rack1", "'rack1'", "NAME=VALUE")]
+    [InlineData("osd crush reweight osd.3 1,5", "'1,5'", "0.5")]
+    [InlineData("osd crush weight-set reweight p osd.3 0.5 0,9", "'0,9'")]
+    [InlineData("osd balance --max-deviation 1,5", "'1,5'")]
+    public async Task A_wrong_command_line_ends_with_2_and_a_sentence_on_stderr(string line, params string[] mentions)
     {
         (int code, string output, string error) = await RunAsync(line);
         Assert.Equal(ExitCode.Usage, code);
-        Assert.Contains(part, error, StringComparison.Ordinal);
+        ErrorAssert.Printed(ErrorCode.Usage, error, mentions);
         Assert.Contains("--help'", error, StringComparison.Ordinal);
+        Assert.Empty(output);
+    }
+
+    [Theory]
+    [InlineData("-f json --conf /nowhere/cairn.conf status", "CONFIG_UNREADABLE", "/nowhere/cairn.conf")]
+    [InlineData("-f json osd lost seven", "USAGE", "'seven'")]
+    [InlineData("-f json statsu", "USAGE", "'statsu'")]
+    public async Task With_JSON_format_an_error_is_one_JSON_object_on_stderr(string line, string code, string mention)
+    {
+        (_, string output, string error) = await RunAsync(line);
+        using JsonDocument json = JsonDocument.Parse(error);
+        Assert.Equal(code, json.RootElement.GetProperty("code").GetString());
+        ErrorAssert.Mentions(json.RootElement.GetProperty("message").GetString(), mention);
         Assert.Empty(output);
     }
 
@@ -42,7 +56,7 @@ public sealed class CommandLineTests
     {
         (int code, _, string error) = await RunAsync("--conf /nowhere/cairn.conf status");
         Assert.Equal(ExitCode.Failed, code);
-        Assert.StartsWith("cairn: can't read the configuration /nowhere/cairn.conf", error, StringComparison.Ordinal);
+        ErrorAssert.Printed(ErrorCode.ConfigUnreadable, error, "/nowhere/cairn.conf");
         Assert.Single(error.Trim().Split('\n'));
     }
 
@@ -53,7 +67,7 @@ public sealed class CommandLineTests
         string conf = folder.Write("cairn.conf", "[global]\nfsid = 00000000-0000-0000-0000-000000000001\nmon_hots = 127.0.0.1:1\n");
         (int code, _, string error) = await RunAsync($"--conf {conf} status");
         Assert.Equal(ExitCode.Failed, code);
-        Assert.Contains($"{conf}:3: unknown option 'mon_hots'", error, StringComparison.Ordinal);
+        ErrorAssert.Printed(ErrorCode.OptionUnknown, error, $"{conf}:3:", "'mon_hots'");
     }
 
     [Fact]
@@ -67,7 +81,7 @@ public sealed class CommandLineTests
         Assert.Equal(ExitCode.Done, (await RunAsync($"--conf {conf} auth issue client.admin")).Code);
         (int code, _, string error) = await RunAsync($"--conf {conf} status");
         Assert.Equal(ExitCode.Failed, code);
-        Assert.StartsWith("cairn: no monitor could answer within 0.3s (asked 127.0.0.1:1)", error, StringComparison.Ordinal);
+        ErrorAssert.Printed(ErrorCode.MonitorUnreachable, error, "0.3", "127.0.0.1:1");
     }
 
     [Fact]

@@ -20,7 +20,7 @@ public sealed class MistakeTests : IAsyncDisposable
     {
         (int code, _, string error) = await _world.RunAsync("mon", "add", "x", address);
         Assert.Equal(isAddress ? (ExitCode.Done, 1) : (ExitCode.Usage, 0), (code, _world.Monitor.Commands.Count));
-        Assert.Equal(!isAddress, error.Contains($"'{address}' is no address", StringComparison.Ordinal));
+        Assert.Equal(!isAddress, error.Contains($"'{address}'", StringComparison.Ordinal));
     }
 
     [Fact]
@@ -28,17 +28,17 @@ public sealed class MistakeTests : IAsyncDisposable
     {
         (int code, _, string error) = await _world.RunAsync("volume", "import", _world.Folder.Path, "data/v");
         Assert.Equal(ExitCode.Usage, code);
-        Assert.StartsWith($"cairn: {_world.Folder.Path} is a folder", error, StringComparison.Ordinal);
+        ErrorAssert.Printed(ErrorCode.Usage, error, _world.Folder.Path);
     }
 
     [Theory]
-    [InlineData("", "names no file")]
-    [InlineData("new/", "names no file")]
-    [InlineData("missing/backup", "there is no folder")]
-    public async Task A_backup_needs_a_file_in_a_folder_that_is_there(string path, string expected)
+    [InlineData("", ErrorCode.Usage)]
+    [InlineData("new/", ErrorCode.Usage)]
+    [InlineData("missing/backup", ErrorCode.FileNotFound)]
+    public async Task A_backup_needs_a_file_in_a_folder_that_is_there(string path, ErrorCode expected)
     {
         (int code, _, string error) = await _world.RunAsync("mon", "backup", Path.Combine(_world.Folder.Path, path));
         Assert.NotEqual(ExitCode.Done, code);
-        Assert.Contains(expected, error, StringComparison.Ordinal);
+        ErrorAssert.Printed(expected, error);
     }
 }

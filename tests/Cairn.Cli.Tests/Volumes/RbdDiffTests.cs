@@ -42,7 +42,7 @@ public sealed class RbdDiffTests
         for (int length = RbdDiff.Magic.Length; length < Sample.Length; length++)
         {
             CliException refusal = await Assert.ThrowsAsync<CliException>(() => ReadAsync(Sample[..length]));
-            Assert.Contains("end early", refusal.Message, StringComparison.Ordinal);
+            ErrorAssert.Is(ErrorCode.FileTruncated, refusal);
         }
 
         await Gen.Select(Gen.Int[RbdDiff.Magic.Length, Sample.Length - 1], Gen.Byte).SampleAsync(async (at, value) =>
@@ -55,7 +55,7 @@ public sealed class RbdDiffTests
             }
             catch (CliException e)
             {
-                Assert.Contains("byte", e.Message, StringComparison.Ordinal);
+                Assert.Contains(e.Code, (ErrorCode[])[ErrorCode.FileCorrupt, ErrorCode.FileTruncated]);
             }
         });
     }
@@ -80,6 +80,12 @@ public sealed class RbdDiffTests
         Assert.True(stream.TrySkip(RbdDiff.Magic.Span));
         RbdDiffReader reader = new(stream);
         DiffHeader header = await reader.ReadHeaderAsync(CancellationToken.None);
-        return (header, await reader.ReadRecordsAsync(CancellationToken.None).ToListAsync());
+        List<DiffRecord> records = [];
+        await foreach (var record in reader.ReadRecordsAsync(CancellationToken.None))
+        {
+            records.Add(record);
+        }
+
+        return (header, records);
     }
 }

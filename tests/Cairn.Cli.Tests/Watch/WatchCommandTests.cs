@@ -26,7 +26,7 @@ public sealed class WatchCommandTests
         (int code, string output, string error) = await world.RunAsync("watch");
         Assert.Equal(["osd.9 down", "osd.10 down", "osd.11 down", "health", "osd.9 up"], output.Trim().Split('\n').Select(
             static l => l[l.IndexOf("   ", StringComparison.Ordinal)..].Trim()));
-        Assert.Contains("not allowed: enough", error, StringComparison.Ordinal);
+        ErrorAssert.Printed(ErrorCode.PermissionDenied, error, "enough");
         Assert.Equal(ExitCode.Failed, code);
     }
 

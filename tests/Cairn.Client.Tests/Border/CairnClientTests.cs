@@ -36,8 +36,13 @@ public sealed class CairnClientTests
             {
                 Entity = "client.web", Settings = new Dictionary<string, string> { ["objecter_inflight_op"] = "7" },
             }));
-        Assert.Contains(
-            "CairnClientOptions: unknown option 'objecter_inflight_op' (did you mean", unknown.Message, StringComparison.Ordinal);
+        ErrorAssert.Is(
+            ErrorCode.OptionUnknown,
+            unknown.ErrorCode,
+            unknown.Message,
+            "CairnClientOptions",
+            "'objecter_inflight_op'",
+            "'objecter_inflight_ops'");
         Assert.Throws<CairnException>(() => new CairnClient(CairnClientOptions.FromFile("/nowhere/cairn.conf", "client.web")));
     }
 
@@ -66,6 +71,7 @@ public sealed class CairnClientTests
         world.Monitor.Answer = static () => new CommandResult { Status = CommandStatus.Exists, Message = "there is a pool 'data'" };
         CairnException e = await Assert.ThrowsAsync<CommandRefusedException>(() => client.CreatePoolAsync("data").WaitAsync(Patience));
         Assert.Equal((CairnStatus.Exists, "there is a pool 'data'", false), (e.Status, e.Message, e.MayBeApplied));
+        Assert.Equal("ALREADY_EXISTS", e.Code); // The reply has no code, like that of an older monitor.
         Assert.Equal("data", Assert.Single(world.Monitor.Commands).Command.PoolCreate.Name);
     }
 

@@ -35,7 +35,7 @@ public class OsdObjecterTests
         await using FakeCluster cluster = new();
         ObjectNotFoundException e = await Assert.ThrowsAsync<ObjectNotFoundException>(
             () => cluster.Pool.ReadAsync("ghost").WaitAsync(Patience));
-        Assert.Equal("object 'ghost' in pool 'data' does not exist", e.Message);
+        ErrorAssert.Is(ErrorCode.ObjectNotFound, e.ErrorCode, e.Message, "'ghost'", "'data'");
     }
 
     [Fact]
@@ -221,7 +221,7 @@ public class OsdObjecterTests
         cluster.Osds[0].Decide = _ => Fate.Swallow;
         OperationTimeoutException e = await Assert.ThrowsAsync<OperationTimeoutException>(
             () => cluster.Pool.WriteFullAsync("o", new byte[] { 1 }).WaitAsync(Patience));
-        Assert.Contains("no answer from osd.0", e.Message, StringComparison.Ordinal);
+        ErrorAssert.Is(ErrorCode.TimedOut, e.ErrorCode, e.Message, "osd.0");
         Assert.Equal(0, cluster.Objecter.InFlight);
     }
 

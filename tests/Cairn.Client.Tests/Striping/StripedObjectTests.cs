@@ -110,7 +110,7 @@ public class StripedObjectTests
         await using Stream stream = await striped.OpenReadAsync();
         await striped.UploadAsync(new MemoryStream(Bytes(size, 2)));
         CairnException e = await Assert.ThrowsAsync<CairnException>(() => stream.ReadExactlyAsync(new byte[10]).AsTask());
-        Assert.Contains("was changed or removed", e.Message, StringComparison.Ordinal);
+        Assert.Equal(ErrorCode.ObjectChanged, e.ErrorCode);
     }
 
     /// <summary>A small file would be stored, and could never grow.</summary>
@@ -180,7 +180,7 @@ public class StripedObjectTests
         });
         CairnException e = await Assert.ThrowsAsync<CairnException>(() => striped.DownloadToAsync(destination));
         Assert.Equal(CairnStatus.NotFound, e.Status);
-        Assert.Contains("was changed or removed", e.Message, StringComparison.Ordinal);
+        Assert.Equal(ErrorCode.ObjectChanged, e.ErrorCode);
     }
 
     [Fact]
@@ -302,7 +302,7 @@ public class StripedObjectTests
         CairnException e = await Assert.ThrowsAsync<CairnException>(
             () => new StripedObject(cluster.Pool, "file").DownloadToAsync(replaced));
         Assert.Equal(CairnStatus.VersionMismatch, e.Status);
-        Assert.Contains("was changed", e.Message, StringComparison.Ordinal);
+        Assert.Equal(ErrorCode.ObjectChanged, e.ErrorCode);
     }
 
     [Fact]
@@ -362,7 +362,7 @@ public class StripedObjectTests
             "file", new ObjectOperation().WriteFull(new byte[ObjectSize]).SetXattr(
                 "striper.layout", "1 4194305 4194304 00000000000000AB"u8.ToArray()));
         CairnException e = await Assert.ThrowsAsync<CairnException>(() => new StripedObject(cluster.Pool, "file").RemoveAsync());
-        Assert.Contains("does not know", e.Message, StringComparison.Ordinal);
+        Assert.Equal(ErrorCode.UpgradeRequired, e.ErrorCode);
     }
 
     [Fact]

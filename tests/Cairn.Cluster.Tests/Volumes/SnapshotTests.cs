@@ -108,7 +108,7 @@ public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeC
             await Cluster.CairnAsync("volume", "import", file, "vms/copy");
         }
 
-        Assert.Contains("already", (await Cluster.TryCairnAsync("volume", "import", file, "vms/copy")).Error, StringComparison.Ordinal);
+        ErrorAssert.Printed(ErrorCode.SnapshotExists, (await Cluster.TryCairnAsync("volume", "import", file, "vms/copy")).Error);
         for (int i = 0; i < 4; i++)
         {
             await VolumeCluster.RunAsync(
@@ -120,7 +120,7 @@ public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeC
         await Cluster.CairnAsync("volume", "snapshot", "create", "vms/source@s4");
         await Cluster.CairnAsync("volume", "export", "vms/source@s4", "--from", "s3", file);
         ProgramRun refused = await Cluster.TryCairnAsync("volume", "import", file, "vms/copy");
-        Assert.Contains("cairn volume restore vms/copy@s3", refused.Error, StringComparison.Ordinal);
+        ErrorAssert.Printed(ErrorCode.DiffMismatch, refused.Error, "cairn volume restore vms/copy@s3");
         await Cluster.CairnAsync("volume", "restore", "vms/copy@s3");
         await Cluster.CairnAsync("volume", "import", file, "vms/copy");
     }
@@ -212,7 +212,7 @@ public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeC
         await VolumeCluster.RunAsync(
             "qemu-io", "-f", "raw", test, "-c", "read -P 5 0 64M", "-c", "write -P 7 1M 4k", "-c", "discard 8M 8M", "-c", "read -P 0 8M 8M",
             "-c", "read -P 7 1M 4k", "-c", "read -P 5 16M 48M", "-c", "read -P 6 200M 4M");
-        Assert.Contains("flatten", (await Cluster.TryCairnAsync("volume", "rm", "vms/golden")).Error, StringComparison.Ordinal);
+        ErrorAssert.Printed(ErrorCode.VolumeHasClones, (await Cluster.TryCairnAsync("volume", "rm", "vms/golden")).Error, "flatten");
         await Cluster.CairnAsync("volume", "flatten", "vms/test");
         await Cluster.CairnAsync("volume", "rm", "vms/golden", "--keep", "0s");
         await VolumeCluster.RunAsync(

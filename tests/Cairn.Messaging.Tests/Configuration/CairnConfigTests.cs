@@ -56,28 +56,25 @@ public class CairnConfigTests
     }
 
     [Theory]
-    [InlineData("[global]\nosd_hartbeat_grace = 3s", ":2: unknown option 'osd_hartbeat_grace' (did you mean 'osd_heartbeat_grace'?)")]
-    [InlineData("[global]\n\nosd_heartbeat_grace = 3 parsecs", ":3: option 'osd_heartbeat_grace' = '3 parsecs': expected a duration")]
-    [InlineData("[osd.9]\nosd_heartbeat_grace = 0s", ":2: option 'osd_heartbeat_grace' = '0s': must be between 0.2 and 3600 seconds")]
-    [InlineData("[osd]\nosd_store_size = 10 apples", "expected a size with a unit")]
-    [InlineData("[osd]\nosd_max_backfills = many", "expected a whole number")]
-    [InlineData("[global]\nms_mode = none", "expected one of crc, secure")]
-    [InlineData("[global]\nfsid = 12", "expected a UUID")]
-    [InlineData("[global]\nmon_host = a:1,b", "'b' is no HOST:PORT")]
-    [InlineData("[globl]\n", ":1: '[globl]' is no section")]
-    [InlineData("osd_max_backfills = 1", "stands before any section")]
-    [InlineData("[global]\nosd_max_backfills", ":2: expected 'option = value'")]
-    [
-        InlineData(
-            "[osd]\nosd_max_backfills = 1\nosd_max_backfills = 2", ":3: option 'osd_max_backfills' stands twice in [osd], first in line 2"),
-    ]
-    [InlineData("[global]\nmon_addr = a:1", "belongs in the section of one daemon")]
-    [InlineData("[mon.a]\nmon_addr = a:1", "section [mon.a] lacks the option 'mon_raft_addr'")]
-    public void A_mistake_is_named_with_its_place(string text, string expected)
+    [InlineData("[global]\nosd_hartbeat_grace = 3s", ErrorCode.OptionUnknown, ":2:", "'osd_hartbeat_grace'", "'osd_heartbeat_grace'")]
+    [InlineData("[global]\n\nosd_heartbeat_grace = 3 parsecs", ErrorCode.OptionInvalid, ":3:", "osd_heartbeat_grace", "3 parsecs")]
+    [InlineData("[osd.9]\nosd_heartbeat_grace = 0s", ErrorCode.OptionInvalid, ":2:", "osd_heartbeat_grace", "0s", "0.2", "3600")]
+    [InlineData("[osd]\nosd_store_size = 10 apples", ErrorCode.OptionInvalid, "osd_store_size", "10 apples")]
+    [InlineData("[osd]\nosd_max_backfills = many", ErrorCode.OptionInvalid, "osd_max_backfills", "many")]
+    [InlineData("[global]\nms_mode = none", ErrorCode.OptionInvalid, "crc, secure")]
+    [InlineData("[global]\nfsid = 12", ErrorCode.OptionInvalid, "UUID")]
+    [InlineData("[global]\nmon_host = a:1,b", ErrorCode.OptionInvalid, "'b'", "HOST:PORT")]
+    [InlineData("[globl]\n", ErrorCode.ConfigSyntax, ":1:", "[globl]")]
+    [InlineData("osd_max_backfills = 1", ErrorCode.ConfigSyntax, ":1:", "osd_max_backfills", "[global]")]
+    [InlineData("[global]\nosd_max_backfills", ErrorCode.ConfigSyntax, ":2:", "option = value")]
+    [InlineData("[osd]\nosd_max_backfills = 1\nosd_max_backfills = 2", ErrorCode.ConfigSyntax, ":3:", "osd_max_backfills", "[osd]", "2")]
+    [InlineData("[global]\nmon_addr = a:1", ErrorCode.OptionMisplaced, "mon_addr")]
+    [InlineData("[mon.a]\nmon_addr = a:1", ErrorCode.OptionMissing, "[mon.a]", "mon_raft_addr")]
+    public void A_mistake_is_named_with_its_place(string text, ErrorCode code, params string[] mentions)
     {
         ConfigException e = Assert.Throws<ConfigException>(() => Parse(text, "osd.0"));
         Assert.StartsWith(Path, e.Message, StringComparison.Ordinal);
-        Assert.Contains(expected, e.Message, StringComparison.Ordinal);
+        ErrorAssert.Is(code, e, mentions);
     }
 
     [Fact]
@@ -104,7 +101,7 @@ public class CairnConfigTests
     public void An_option_without_default_must_be_set()
     {
         ConfigException e = Assert.Throws<ConfigException>(() => _ = Parse("[global]", "osd.0").Fsid);
-        Assert.Contains("'fsid' is not set for osd.0", e.Message, StringComparison.Ordinal);
+        ErrorAssert.Is(ErrorCode.OptionMissing, e, "fsid", "osd.0");
     }
 
     [Fact]

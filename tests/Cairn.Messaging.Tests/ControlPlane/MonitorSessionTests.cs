@@ -204,7 +204,7 @@ public sealed class MonitorSessionTests : IMapSink, IDisposable
         MonitorException e = await Assert.ThrowsAsync<MonitorException>(
             () => session.SubmitAsync(new Command(), CancellationToken.None).WaitAsync(Patience));
         Assert.Equal(StatusCode.Unavailable, e.Status);
-        Assert.Contains($"no monitor could answer within 3s (asked {gone.Address})", e.Message, StringComparison.Ordinal);
+        ErrorAssert.Is(ErrorCode.MonitorUnreachable, e, "3", $"{gone.Address}");
     }
 
     [Fact]

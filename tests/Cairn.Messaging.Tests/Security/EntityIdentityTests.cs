@@ -41,8 +41,7 @@ public sealed class EntityIdentityTests : IDisposable
         }
 
         IdentityException e = Assert.Throws<IdentityException>(() => EntityIdentity.Load(_cluster.Directory, EntityName.Osd(3)));
-        Assert.Contains("the clock is probably wrong ('timedatectl'", e.Message, StringComparison.Ordinal);
-        Assert.DoesNotContain("not one of this cluster's CA", e.Message, StringComparison.Ordinal);
+        ErrorAssert.Is(ErrorCode.CertificateExpired, e, "timedatectl");
     }
 
     private sealed class InAYear : TimeProvider
@@ -74,7 +73,7 @@ public sealed class EntityIdentityTests : IDisposable
         File.Copy(Path.Combine(_cluster.Directory, "osd.1.crt"), Path.Combine(_cluster.Directory, "osd.2.crt"));
         File.Copy(Path.Combine(_cluster.Directory, "osd.1.key"), Path.Combine(_cluster.Directory, "osd.2.key"));
         IdentityException e = Assert.Throws<IdentityException>(() => EntityIdentity.Load(_cluster.Directory, EntityName.Osd(2)));
-        Assert.Contains("was issued to osd.1, not to osd.2", e.Message, StringComparison.Ordinal);
+        ErrorAssert.Is(ErrorCode.CertificateInvalid, e, "osd.1", "osd.2");
     }
 
     /// <summary>TLS would take it, and the data plane could not sign with it.</summary>

@@ -101,7 +101,7 @@ public sealed class AttachedDeviceTests : IAsyncLifetime
         _world.Writers.Lose();
         await _volume!.Lost.WaitAsync(Limit);
         Assert.Equal(NbdError.NotPermitted, (await _driver.AskAsync(CommandCode.Read, 0, Block).WaitAsync(Limit)).Error);
-        Assert.Contains("taken over", device.Trouble, StringComparison.Ordinal);
+        Assert.Equal(ErrorCode.VolumeFenced, device.Code);
     }
 
     [Fact]

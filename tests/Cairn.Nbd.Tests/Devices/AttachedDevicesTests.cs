@@ -47,7 +47,7 @@ public sealed class AttachedDevicesTests : IAsyncLifetime
         Assert.Equal([first], devices.List());
         Assert.Equal(1, _driver.Offered);
         AttachException refused = await Assert.ThrowsAsync<AttachException>(() => AttachAsync(devices, isReadOnly: true));
-        Assert.Contains("attached already, to be written", refused.Message, StringComparison.Ordinal);
+        ErrorAssert.Is(ErrorCode.VolumeAttached, refused);
         Assert.Equal(2, _cluster!.Closed); // Opened three times, and one of them is the disk's.
     }
 
@@ -57,7 +57,7 @@ public sealed class AttachedDevicesTests : IAsyncLifetime
         AttachedDevices devices = Start(_cluster!);
         _cluster!.Other = "is written by client.b on b";
         AttachException refused = await Assert.ThrowsAsync<AttachException>(() => AttachAsync(devices));
-        Assert.Equal($"{Name} is written by client.b on b: detach it there, or take it with --take", refused.Message);
+        ErrorAssert.Is(ErrorCode.VolumeInUse, refused, $"{Name}", "client.b", "--take");
         Assert.Equal((0, 1), (_driver.Offered, _cluster.Closed));
         await AttachAsync(devices, take: true);
         Assert.Equal(1, _driver.Offered);
@@ -70,17 +70,17 @@ public sealed class AttachedDevicesTests : IAsyncLifetime
         await AttachAsync(devices);
         _driver.IsUsed = true;
         AttachException refused = await Assert.ThrowsAsync<AttachException>(() => devices.DetachAsync(Name, force: false).WaitAsync(Limit));
-        Assert.Contains("is in use: unmount", refused.Message, StringComparison.Ordinal);
+        ErrorAssert.Is(ErrorCode.VolumeMounted, refused);
         Assert.False(_driver.IsEnded);
 
         await devices.DetachAsync(Name, force: true).WaitAsync(Limit);
         Assert.True(_driver.IsEnded);
-        Assert.Contains("unmount it", Assert.Single(devices.List()).Trouble, StringComparison.Ordinal);
+        Assert.Equal(ErrorCode.VolumeMounted, Assert.Single(devices.List()).Code);
         await Assert.ThrowsAsync<AttachException>(() => devices.DetachAsync(Name, force: true).WaitAsync(Limit));
 
         // The next process does not bring it back to life.
         AttachedDevices next = Start(_cluster!);
-        Assert.Contains("unmount it", Assert.Single(next.List()).Trouble, StringComparison.Ordinal);
+        Assert.Equal(ErrorCode.VolumeMounted, Assert.Single(next.List()).Code);
         Assert.Equal(1, _driver.Offered);
     }
 
@@ -89,7 +89,7 @@ public sealed class AttachedDevicesTests : IAsyncLifetime
     {
         _driver.Begin(Backend().ToString(), left: null);
         AttachedDevices devices = Start(cluster: null);
-        Assert.Equal("waits for the cluster", Assert.Single(devices.List()).Trouble);
+        Assert.Equal(ErrorCode.Unavailable, Assert.Single(devices.List()).Code);
         await devices.DetachAsync(Name, force: true).WaitAsync(Limit);
         Assert.True(_driver.IsEnded);
         Assert.Empty(devices.List());
@@ -103,7 +103,7 @@ public sealed class AttachedDevicesTests : IAsyncLifetime
         VolumeClient client = new(_volume!, static () => null);
         Assert.True(_writers.TryAddClient(client));
         AttachException refused = await Assert.ThrowsAsync<AttachException>(() => AttachAsync(devices, take: true));
-        Assert.Contains("over NBD", refused.Message, StringComparison.Ordinal);
+        ErrorAssert.Is(ErrorCode.VolumeInUse, refused, "NBD");
         await AttachAsync(devices, isReadOnly: true);
         await devices.DetachAsync(Name, force: false).WaitAsync(Limit);
 
@@ -152,7 +152,7 @@ public sealed class AttachedDevicesTests : IAsyncLifetime
             await Task.Yield();
         }
 
-        Assert.Contains("unmount it", Assert.Single(devices.List()).Trouble, StringComparison.Ordinal);
+        Assert.Equal(ErrorCode.VolumeMounted, Assert.Single(devices.List()).Code);
     }
 
     [Fact]
@@ -181,9 +181,10 @@ public sealed class AttachedDevicesTests : IAsyncLifetime
         _cluster!.Other = "is written by client.b on b";
         AttachedDevices devices = Start(_cluster);
         Assert.Equal(NbdError.NotPermitted, (await _driver.AskAsync(CommandCode.Read, 0, 4096).WaitAsync(Limit)).Error);
-        Assert.StartsWith("is written by client.b on b", Assert.Single(devices.List()).Trouble, StringComparison.Ordinal);
+        AttachedState state = Assert.Single(devices.List());
+        ErrorAssert.Is(ErrorCode.VolumeFenced, state.Code, state.Trouble, "client.b");
         AttachException refused = await Assert.ThrowsAsync<AttachException>(() => AttachAsync(devices, take: true));
-        Assert.Contains("unmount it, and detach it", refused.Message, StringComparison.Ordinal);
+        ErrorAssert.Is(ErrorCode.VolumeFenced, refused);
         Assert.NotNull(_cluster.Other); // Nor was it taken back.
     }
 
@@ -207,7 +208,7 @@ public sealed class AttachedDevicesTests : IAsyncLifetime
 
         Volume anew = await _world.Pool.OpenAsync("v").WaitAsync(Limit);
         AttachedDevices next = Start(new FakeHostCluster(_world.Pool, anew));
-        Assert.StartsWith("was taken over", Assert.Single(next.List()).Trouble, StringComparison.Ordinal);
+        Assert.Equal(ErrorCode.VolumeFenced, Assert.Single(next.List()).Code);
         await anew.DisposeAsync();
     }
 

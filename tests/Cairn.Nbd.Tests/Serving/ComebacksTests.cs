@@ -78,7 +78,7 @@ public sealed class ComebacksTests
         object disk = new();
         Assert.True(writers.TryAddDisk(disk, volume.Info.Id));
         VolumeTakenException refused = await Assert.ThrowsAsync<VolumeTakenException>(() => comebacks.AdmitAsync(client).WaitAsync(Limit));
-        Assert.Contains("cairn volume detach", refused.Message, StringComparison.Ordinal);
+        ErrorAssert.Is(ErrorCode.VolumeAttached, refused, "cairn volume detach");
         writers.RemoveDisk(disk);
         await comebacks.AdmitAsync(client).WaitAsync(Limit);
         Assert.False(writers.TryAddDisk(disk, volume.Info.Id));

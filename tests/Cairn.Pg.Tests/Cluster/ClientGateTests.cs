@@ -33,7 +33,7 @@ public sealed class ClientGateTests
     {
         OsdOpReply? refusal = ClientGate.Refusal(_map, Backup, Read(1, "o"));
         Assert.Equal(OpStatus.PermissionDenied, refusal!.Status);
-        Assert.Equal("client.backup may not read there: its capability is osd ''", refusal.Message);
+        ErrorAssert.Mentions(refusal.Message, "client.backup", "osd ''");
     }
 
     [Fact]

@@ -18,7 +18,7 @@ public sealed class CompareStepTests
             new WriteFullOp(Bytes("new")), new SetXattrOp("a", Bytes("1")), new CompareXattrOp("a", Comparison.Equal, Bytes("2")));
 
         Assert.Equal(OpStatus.CompareFailed, outcome.Status);
-        Assert.StartsWith("step 3 of 3 (compare-xattr): xattr 'a'", outcome.Message, StringComparison.Ordinal);
+        ErrorAssert.Mentions(outcome.Message, "3", "compare-xattr", "'a'");
         Assert.Empty(outcome.Results);
         Assert.Equal("old", _pg.Data());
         Assert.Empty(_pg.Store.GetXattrs(ThePg, Id));

@@ -85,8 +85,7 @@ public sealed class GoldenImageTests
         inode.Write(8, version);
         inode.Write((inode.Length / 2) + 8, version);
         StoreFormatException refused = Assert.Throws<StoreFormatException>(() => ObjectStore.Open(storage, GoldenImage.Options));
-        Assert.Contains($"{file} has format version {Newer}", refused.Message, StringComparison.Ordinal);
-        Assert.Contains("newer", refused.Message, StringComparison.Ordinal);
+        ErrorAssert.Is(ErrorCode.UpgradeRequired, refused, file, $"{Newer}");
     }
 
     [Fact]

@@ -67,6 +67,7 @@ internal static class AuthCommands
             if (name == cli.Config.Entity && !cli.Get(confirm))
             {
                 throw new CliException(
+                    ErrorCode.ConfirmationRequired,
                     $"you are {name}, and would be shut out: confirm that with --yes-i-really-mean-it, "
                     + $"or get a new certificate in place of the old ones ('cairn auth issue {name}')");
             }
@@ -98,7 +99,7 @@ internal static class AuthCommands
                 EntityIdentity own = cli.Monitors.Identity;
                 if (own.WhyNotKept is { } why)
                 {
-                    throw new CliException($"the renewed certificate can't be written: {why}");
+                    throw new CliException(ErrorCode.IoError, $"the renewed certificate can't be written: {why}");
                 }
 
                 cli.Show(

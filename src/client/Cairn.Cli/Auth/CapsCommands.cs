@@ -66,7 +66,7 @@ internal static class CapsCommands
         string entity = cli.Get(Entity);
         if (!map.Auth.ContainsKey(entity) && entity != ClientCaps.Administrator)
         {
-            throw new CliException($"there is no {entity}");
+            throw new CliException(ErrorCode.ClientNotFound, $"there is no {entity}");
         }
 
         CapsView caps = CapsView.Of(map, entity);

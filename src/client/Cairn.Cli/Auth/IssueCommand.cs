@@ -131,7 +131,7 @@ internal sealed class IssueCommand
             return null;
         }
 
-        return result.Status == CommandStatus.Ok ? result.Generation : throw new CliException(result.Message);
+        return result.Status == CommandStatus.Ok ? result.Generation : throw new CliException(result.Code, result.Message);
     }
 
     /// <summary>Asks all monitors at once, and waits no longer when one of them knows a leader.</summary>
@@ -161,6 +161,7 @@ internal sealed class IssueCommand
         cancellationToken.ThrowIfCancellationRequested();
         return replies.Count == 0 && isAnyDistrusted
             ? throw new CliException(
+                ErrorCode.CertificateUntrusted,
                 "the monitors have certificates of another CA than this host's. If the CA was changed, join with a token: "
                 + "'cairn auth token'")
             : [.. replies];

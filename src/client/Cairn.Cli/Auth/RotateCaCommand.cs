@@ -107,7 +107,8 @@ internal static class RotateCaCommand
             [.. Enumerable.Range(0, map.Osds.Length).Select(static i => new OsdId(i)).Where(o => map.Osd(o) is { Destroyed: false })];
         if (osds.Where(o => !map.IsUp(o)).ToArray() is { Length: > 0 } down)
         {
-            throw new CliException($"{string.Join(", ", down)} is/are down, and would be shut out: start or remove them, {Otherwise}");
+            throw new CliException(
+                ErrorCode.OsdDown, $"{string.Join(", ", down)} is/are down, and would be shut out: start or remove them, {Otherwise}");
         }
 
         using X509Certificate2 authority = X509CertificateLoader.LoadCertificate(issuer.Span);
@@ -130,6 +131,7 @@ internal static class RotateCaCommand
             if (cli.Time.GetElapsedTime(started) > Patience)
             {
                 throw new CliException(
+                    ErrorCode.Unavailable,
                     $"{string.Join(", ", waiting.Select(static d => d.Name))} {fault}, or can't be reached: see their logs, {Otherwise}");
             }
         }

@@ -56,7 +56,8 @@ internal static class TokenCommands
             CairnConfig config = KnownOptions.LoadConfig(path, EntityOf(token).ToString());
             if (config.Fsid != fsid)
             {
-                throw new CliException($"{path} is of cluster {config.Fsid}, the token of {fsid}: name another file with --conf");
+                throw new CliException(
+                    ErrorCode.WrongCluster, $"{path} is of cluster {config.Fsid}, the token of {fsid}: name another file with --conf");
             }
 
             await RedeemAsync(token, config.TlsDirectory, cli.Time, ct);
@@ -108,7 +109,7 @@ internal static class TokenCommands
         }
         catch (Exception e) when (e is FormatException or InvalidProtocolBufferException or CryptographicException)
         {
-            throw new CliException($"that is no token, or only a part of one: it is one word that begins with '{Prefix}'", ExitCode.Usage);
+            throw new CliException(ErrorCode.Usage, $"that is no token, or only a part of one: it is one word that begins with '{Prefix}'");
         }
     }
 

@@ -26,7 +26,7 @@ internal static class BalanceCommand
         {
             if (!(cli.Get(Deviation) >= 1))
             {
-                throw new CliException("--max-deviation is at least 1: PGs are whole", ExitCode.Usage);
+                throw new CliException(ErrorCode.Usage, "--max-deviation is at least 1: PGs are whole");
             }
 
             OsdMap map = await cli.Monitors.MapAsync(ct);

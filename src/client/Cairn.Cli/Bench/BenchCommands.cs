@@ -68,7 +68,7 @@ internal static class BenchCommands
                 cli, (int)cli.Get(Size), cli.Get(objects), cli.Get(pattern), cli.Get(Namespaces)) with { Name = name };
             if (options.Objects == 0 && (options.Pattern != BenchPattern.Sequential || options.Duration == TimeSpan.Zero))
             {
-                throw new CliException("--objects is needed: how many there are to choose from");
+                throw new CliException(ErrorCode.InvalidArgument, "--objects is needed: how many there are to choose from");
             }
 
             await using BenchClients clients = await BenchClients.ConnectAsync(cli, options.Threads, cli.Get(PoolName)!, cancellationToken);
@@ -118,7 +118,8 @@ internal static class BenchCommands
                 cli, cli.Get(Threads), cli.Get(PoolName)!, cancellationToken);
             (long objects, int size, ulong seed, int namespaces) = await BenchWork.LoadAsync(
                 clients.Pools[0], cli.Get(Name)!, cancellationToken)
-                ?? throw new CliException($"nothing to read: run 'cairn bench write --keep --name {cli.Get(Name)}' first");
+                ?? throw new CliException(
+                    ErrorCode.ObjectNotFound, $"nothing to read: run 'cairn bench write --keep --name {cli.Get(Name)}' first");
             BenchOptions options = Parse(cli, size, objects, cli.Get(pattern), namespaces);
             return Show(
                 cli, await new BenchWork(clients.Pools, options, seed).ReadAsync(cli.Get(Verify), clients.NewMeter(), cancellationToken));
@@ -170,7 +171,8 @@ internal static class BenchCommands
 
             if (!isAny)
             {
-                throw new CliException($"nothing is left in pool '{cli.Get(PoolName)}' under the name '{cli.Get(Name)}'");
+                throw new CliException(
+                    ErrorCode.ObjectNotFound, $"nothing is left in pool '{cli.Get(PoolName)}' under the name '{cli.Get(Name)}'");
             }
         });
 
@@ -234,11 +236,13 @@ internal static class BenchCommands
             catch (OperationCanceledException)
             {
                 throw new CliException(
-                    $"interrupted, and the pool takes nothing now: what was written ('{name}.0' and so on) stays", ExitCode.Interrupted);
+                    ErrorCode.Interrupted,
+                    $"interrupted, and the pool takes nothing now: what was written ('{name}.0' and so on) stays");
             }
 
             throw new CliException(
-                $"interrupted: 'cairn bench clean -p {cli.Get(PoolName)} --name {name}' removes what was written", ExitCode.Interrupted);
+                ErrorCode.Interrupted,
+                $"interrupted: 'cairn bench clean -p {cli.Get(PoolName)} --name {name}' removes what was written");
         }
     }
 
@@ -247,12 +251,12 @@ internal static class BenchCommands
         long opSize = cli.IsGiven(OpSize) ? cli.Get(OpSize) : size;
         if (opSize < 1 || opSize > size || size % opSize != 0)
         {
-            throw new CliException($"--op-size must divide the object's {Units.Bytes(size)}");
+            throw new CliException(ErrorCode.InvalidArgument, $"--op-size must divide the object's {Units.Bytes(size)}");
         }
 
         if (cli.Get(WarmUp) > TimeSpan.Zero && cli.Get(Seconds) == TimeSpan.Zero)
         {
-            throw new CliException("--warm-up needs --seconds: else it does what is to be measured");
+            throw new CliException(ErrorCode.InvalidArgument, "--warm-up needs --seconds: else it does what is to be measured");
         }
 
         // A client without an operation would measure nothing.
@@ -260,6 +264,7 @@ internal static class BenchCommands
         if (inFlight * opSize > BytesInFlightMax)
         {
             throw new CliException(
+                ErrorCode.LimitExceeded,
                 $"{inFlight} operations of {Units.Bytes(opSize)} at a time: at most {Units.Bytes(BytesInFlightMax)} together, since each "
                 + "has its data in memory");
         }

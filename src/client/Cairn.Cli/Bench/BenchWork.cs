@@ -181,7 +181,7 @@ internal sealed class BenchWork(IReadOnlyList<PoolContext> pools, BenchOptions o
             cancellationToken);
         if (report.Errors > 0)
         {
-            throw new CliException($"could not write all objects whole: {report.FirstError}");
+            throw new CliException(ErrorCode.IoError, $"could not write all objects whole: {report.FirstError}");
         }
     }
 

@@ -34,6 +34,7 @@ internal static class ClusterDiscovery
         return File.Exists(ConfigFiles.System)
             ? ConfigFiles.System
             : throw new CliException(
+                ErrorCode.ConfigUnreadable,
                 "no cluster found: no --conf, no $CAIRN_CONF, no running dev cluster ('cairn dev up' starts one), "
                 + $"and no {ConfigFiles.System}");
     }

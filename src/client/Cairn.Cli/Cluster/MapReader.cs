@@ -34,21 +34,25 @@ internal static class MapReader
     public static Pool RequirePool(this OsdMap map, string name)
     {
         string others = map.Pools.Count == 0 ? "" : $": there are {string.Join(", ", map.Pools.Values.Select(static p => p.Name))}";
-        return map.FindPool(name) ?? throw new CliException($"there is no pool '{name}'{others}");
+        return map.FindPool(name) ?? throw new CliException(ErrorCode.PoolNotFound, $"there is no pool '{name}'{others}");
     }
 
     /// <exception cref="CliException">The map has no such OSD.</exception>
     public static OsdId RequireOsd(this OsdMap map, string text) =>
-        Arguments.TryParseOsd(text, out OsdId osd) && map.Osd(osd) is not null ? osd : throw new CliException($"there is no OSD '{text}'");
+        Arguments.TryParseOsd(text, out OsdId osd) && map.Osd(osd) is not null
+            ? osd
+            : throw new CliException(ErrorCode.OsdNotFound, $"there is no OSD '{text}'");
 
     /// <exception cref="CliException">It is no PG id, or the map has no such PG.</exception>
     public static PgId RequirePg(this OsdMap map, string text)
     {
         if (!PgId.TryParse(text, out PgId pg))
         {
-            throw new CliException($"'{text}' is no PG: expected POOL-ID.SEED, such as 1.2f", ExitCode.Usage);
+            throw new CliException(ErrorCode.Usage, $"'{text}' is no PG: expected POOL-ID.SEED, such as 1.2f");
         }
 
-        return map.Pools.TryGetValue(pg.Pool, out Pool? pool) && pg.Seed < pool.PgNum ? pg : throw new CliException($"there is no PG {pg}");
+        return map.Pools.TryGetValue(pg.Pool, out Pool? pool) && pg.Seed < pool.PgNum
+            ? pg
+            : throw new CliException(ErrorCode.PgNotFound, $"there is no PG {pg}");
     }
 }

@@ -82,7 +82,7 @@ internal sealed class Monitors : IAsyncDisposable
     public async Task<CommandResult> ApplyAsync(Command command, CancellationToken cancellationToken)
     {
         CommandResult result = await SubmitAsync(command, cancellationToken);
-        return result.Status == CommandStatus.Ok ? result : throw new CliException(result.Message);
+        return result.Status == CommandStatus.Ok ? result : throw new CliException(result.Code, result.Message);
     }
 
     /// <inheritdoc cref="MonitorSession.CallAsync"/>

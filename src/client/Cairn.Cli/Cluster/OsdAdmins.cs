@@ -26,15 +26,15 @@ internal sealed class OsdAdmins(CairnConfig config, TimeProvider time) : IDispos
         OsdId primary = map.MapPg(pg).ActingPrimary;
         return map.Osd(primary) is { Up: true, AdminAddress.Length: > 0 } osd
             ? new OsdAdmin.OsdAdminClient(Channel(osd.AdminAddress))
-            : throw new CliException($"pg {pg} has no primary that is up");
+            : throw new CliException(ErrorCode.PgUnavailable, $"pg {pg} has no primary that is up");
     }
 
     /// <exception cref="CliException">There is no such OSD, or it is down.</exception>
     public OsdAdmin.OsdAdminClient Of(OsdMap map, OsdId osd) => map.Osd(osd) switch
     {
-        null => throw new CliException($"there is no osd.{osd.Value}"),
+        null => throw new CliException(ErrorCode.OsdNotFound, $"there is no osd.{osd.Value}"),
         { Up: true, AdminAddress.Length: > 0 } state => new OsdAdmin.OsdAdminClient(Channel(state.AdminAddress)),
-        _ => throw new CliException($"osd.{osd.Value} is down"),
+        _ => throw new CliException(ErrorCode.OsdDown, $"osd.{osd.Value} is down"),
     };
 
     public void Dispose()

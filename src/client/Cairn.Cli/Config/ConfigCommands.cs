@@ -53,7 +53,7 @@ internal static class ConfigCommands
             ];
             if (view.Count == 0 && wanted.Length > 0)
             {
-                throw new CliException($"there is no option '{wanted}'");
+                throw new CliException(ErrorCode.OptionUnknown, $"there is no option '{wanted}'");
             }
 
             cli.Show(view, output =>
@@ -99,7 +99,7 @@ internal static class ConfigCommands
             ];
             if (found.Count == 0)
             {
-                throw new CliException($"there is no option '{wanted}'");
+                throw new CliException(ErrorCode.OptionUnknown, $"there is no option '{wanted}'");
             }
 
             cli.Show(found, output =>

@@ -28,7 +28,7 @@ internal static class DaemonOptions
         MonStatReply monitors = await cli.Monitors.CallAsync(
             (m, options) => m.MonStatAsync(new MonStatRequest(), options), cancellationToken);
         MonitorInfo monitor = monitors.Monitors.FirstOrDefault(m => m.Name == name)
-            ?? throw new CliException($"'{daemon}' is no daemon of this cluster: expected osd.3 or mon.a");
+            ?? throw new CliException(ErrorCode.InvalidArgument, $"'{daemon}' is no daemon of this cluster: expected osd.3 or mon.a");
         using EntityIdentity identity = EntityIdentity.Load(cli.Config.TlsDirectory, cli.Config.Entity, time: cli.Time);
         using GrpcChannel channel = GrpcChannels.Create(HostPort.Parse(monitor.Address), identity, EntityType.Monitor);
         return await new MonitorService.MonitorServiceClient(channel).ShowConfigAsync(

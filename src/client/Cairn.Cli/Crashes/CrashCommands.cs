@@ -32,7 +32,7 @@ internal static class CrashCommands
         return new Command("info", "Shows all that is known of a crash.") { id }.Runs(async (cli, ct) =>
         {
             CrashView crash = (await ReadAsync(cli, ct)).FirstOrDefault(c => c.Id == cli.Get(id))
-                ?? throw new CliException($"there is no crash '{cli.Get(id)}': 'cairn crash ls' lists them");
+                ?? throw new CliException(ErrorCode.NotFound, $"there is no crash '{cli.Get(id)}': 'cairn crash ls' lists them");
             cli.Show(crash, crash.Write);
         });
     }
@@ -45,7 +45,7 @@ internal static class CrashCommands
         {
             ids, all,
         }.Runs((cli, ct) => cli.Get(all) == cli.Get(ids).Length > 0
-            ? throw new CliException("say either which crashes, or --all", ExitCode.Usage)
+            ? throw new CliException(ErrorCode.Usage, "say either which crashes, or --all")
             : cli.ApplyAsync(new Maps.Commands.Command { CrashArchive = new CrashArchive { Ids = { cli.Get(ids) } } }, ct));
     }
 

@@ -50,12 +50,12 @@ internal static class CrushCompareCommand
         (int rule, int numRep, int pgs) = (cli.Get(Rule), cli.Get(NumRep), cli.Get(Pgs));
         if (!before.Rules.ContainsKey(rule) || !after.Rules.ContainsKey(rule))
         {
-            throw new CliException($"rule {rule} is not in both maps");
+            throw new CliException(ErrorCode.CrushRuleNotFound, $"rule {rule} is not in both maps");
         }
 
         if (numRep is <= 0 or > 1000 || pgs is <= 0 or > 10_000_000)
         {
-            throw new CliException("--num-rep is between 1 and 1000, --pgs between 1 and 10000000", ExitCode.Usage);
+            throw new CliException(ErrorCode.Usage, "--num-rep is between 1 and 1000, --pgs between 1 and 10000000");
         }
 
         uint[] inputs =

@@ -23,7 +23,7 @@ internal static class CrushFiles
         }
         catch (CrushTextException e)
         {
-            throw new CliException($"{file}:{e.Line}:{e.Column}: {e.Problem}");
+            throw new CliException(e.Code, $"{file}:{e.Line}:{e.Column}: {e.Problem}");
         }
     }
 
@@ -71,7 +71,7 @@ internal static class CrushFiles
         }
         catch (CrushException e)
         {
-            throw new CliException(e.Message);
+            throw new CliException(e.Code, e.Message);
         }
     }
 
@@ -85,7 +85,7 @@ internal static class CrushFiles
                 || !Arguments.TryParseDecimal(pair[1], out double weight))
             {
                 throw new CliException(
-                    $"--weight takes an OSD and its weight, as in --weight 3 0.5; not '{string.Join(' ', pair)}'", ExitCode.Usage);
+                    ErrorCode.Usage, $"--weight takes an OSD and its weight, as in --weight 3 0.5; not '{string.Join(' ', pair)}'");
             }
 
             weights[osd.Value] = (uint)(Math.Clamp(weight, 0, 1) * 0x10000);

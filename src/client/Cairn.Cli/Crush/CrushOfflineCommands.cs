@@ -68,7 +68,7 @@ internal static class CrushOfflineCommands
     {
         if (words.Length % 3 != 0)
         {
-            throw new CliException("layers are given as triples: TYPE ALGORITHM SIZE", ExitCode.Usage);
+            throw new CliException(ErrorCode.Usage, "layers are given as triples: TYPE ALGORITHM SIZE");
         }
 
         var layers = new List<CrushLayer>();
@@ -76,10 +76,10 @@ internal static class CrushOfflineCommands
         {
             BucketAlgorithm algorithm = BucketAlgorithmNames.Find(layer[1])
                 ?? throw new CliException(
-                    $"'{layer[1]}' is no bucket algorithm: expected uniform, list, tree, straw or straw2", ExitCode.Usage);
+                    ErrorCode.Usage, $"'{layer[1]}' is no bucket algorithm: expected uniform, list, tree, straw or straw2");
             if (!int.TryParse(layer[2], out int size))
             {
-                throw new CliException($"'{layer[2]}' is no size", ExitCode.Usage);
+                throw new CliException(ErrorCode.Usage, $"'{layer[2]}' is no size");
             }
 
             layers.Add(new CrushLayer(layer[0], algorithm, size));

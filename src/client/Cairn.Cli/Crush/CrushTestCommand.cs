@@ -73,7 +73,7 @@ internal static class CrushTestCommand
     {
         if (cli.IsJson)
         {
-            throw new CliException("what this prints is crushtool's text: there is no JSON of it", ExitCode.Usage);
+            throw new CliException(ErrorCode.Usage, "what this prints is crushtool's text: there is no JSON of it");
         }
 
         CrushMap map = CrushFiles.Read(cli.Get(Input)!);

@@ -21,7 +21,7 @@ internal static class DaemonPrograms
             WorkingDirectory = cluster.Folder,
         };
         start.Environment.Remove("NOTIFY_SOCKET");
-        using Process process = Process.Start(start) ?? throw new CliException($"can't start {daemon.Name}");
+        using Process process = Process.Start(start) ?? throw new CliException(ErrorCode.ProgramFailed, $"can't start {daemon.Name}");
         return daemon with { Pid = process.Id, StartTicks = ProcFs.Read(process.Id)?.StartTicks ?? 0 };
     }
 
@@ -37,14 +37,14 @@ internal static class DaemonPrograms
             RedirectStandardOutput = true,
             WorkingDirectory = cluster.Folder,
         };
-        using Process process = Process.Start(start) ?? throw new CliException($"can't run mkfs of {daemon.Name}");
+        using Process process = Process.Start(start) ?? throw new CliException(ErrorCode.ProgramFailed, $"can't run mkfs of {daemon.Name}");
         Task<string> output = process.StandardOutput.ReadToEndAsync(cancellationToken);
         string error = await process.StandardError.ReadToEndAsync(cancellationToken);
         await output;
         await process.WaitForExitAsync(cancellationToken);
         if (process.ExitCode != 0)
         {
-            throw new CliException($"mkfs of {daemon.Name} failed: {error.Trim()}");
+            throw new CliException(ErrorCode.ProgramFailed, $"mkfs of {daemon.Name} failed: {error.Trim()}");
         }
     }
 
@@ -55,6 +55,7 @@ internal static class DaemonPrograms
         return File.Exists(beside)
             ? beside
             : (Environment.GetEnvironmentVariable("PATH") ?? "").Split(':').Select(f => Path.Combine(f, name)).FirstOrDefault(File.Exists)
-                ?? throw new CliException($"{name} is neither beside this program ({AppContext.BaseDirectory}) nor in the PATH");
+                ?? throw new CliException(
+                    ErrorCode.ProgramFailed, $"{name} is neither beside this program ({AppContext.BaseDirectory}) nor in the PATH");
     }
 }

@@ -29,7 +29,8 @@ internal sealed record DevCluster
     public string DataOf(DevDaemon daemon) => Path.Combine(Folder, daemon.Name);
 
     public DevDaemon Find(string name) => Daemons.FirstOrDefault(d => d.Name == name)
-        ?? throw new CliException($"the dev cluster in {Folder} has no '{name}': it has {string.Join(", ", Daemons.Select(d => d.Name))}");
+        ?? throw new CliException(
+            ErrorCode.NotFound, $"the dev cluster in {Folder} has no '{name}': it has {string.Join(", ", Daemons.Select(d => d.Name))}");
 
     public DevCluster With(IEnumerable<DevDaemon> changed)
     {
@@ -55,12 +56,13 @@ internal sealed record DevCluster
         }
         catch (JsonException e)
         {
-            throw new CliException($"{path} is damaged: {e.Message}");
+            throw new CliException(ErrorCode.FileCorrupt, $"{path} is damaged: {e.Message}");
         }
 
         return cluster is null || RealPath(cluster.Folder) == RealPath(folder)
             ? cluster
             : throw new CliException(
+                ErrorCode.InvalidArgument,
                 $"{folder} is a copy of the dev cluster in {cluster.Folder}, or was moved from there: its files name that folder");
     }
 
@@ -80,7 +82,9 @@ internal sealed record DevCluster
         }
         catch (IOException e) when (e is not FileNotFoundException and not DirectoryNotFoundException)
         {
-            throw new CliException($"another command is adding a daemon to the dev cluster in {Folder}: try again when it is done");
+            throw new CliException(
+                ErrorCode.ConcurrentChange,
+                $"another command is adding a daemon to the dev cluster in {Folder}: try again when it is done");
         }
 
         return (TryLoad(Folder) ?? this, turn);

@@ -37,7 +37,8 @@ internal static class DevCommands
         }
 
         return folder is null
-            ? DevPointer.Find() ?? throw new CliException("no dev cluster here: 'cairn dev up' starts one")
-            : DevCluster.TryLoad(Path.GetFullPath(folder)) ?? throw new CliException($"there is no dev cluster in {folder}");
+            ? DevPointer.Find() ?? throw new CliException(ErrorCode.DevClusterNotFound, "no dev cluster here: 'cairn dev up' starts one")
+            : DevCluster.TryLoad(Path.GetFullPath(folder)) ?? throw new CliException(
+                ErrorCode.DevClusterNotFound, $"there is no dev cluster in {folder}");
     }
 }

@@ -41,7 +41,8 @@ internal static class DevControlCommands
         IReadOnlyList<DevDaemon> killed = await DevStopper.StopAsync(Chosen(cli, DevCommands.Find(cli)), cli.Time, cancellationToken);
         if (killed.Count > 0)
         {
-            throw new CliException($"{string.Join(", ", killed.Select(d => d.Name))} did not stop in time and had to be killed");
+            throw new CliException(
+                ErrorCode.TimedOut, $"{string.Join(", ", killed.Select(d => d.Name))} did not stop in time and had to be killed");
         }
     });
 
@@ -99,7 +100,7 @@ internal static class DevControlCommands
             {
                 if (!Signal.Send(daemon, signal))
                 {
-                    throw new CliException($"{daemon.Name} does not run");
+                    throw new CliException(ErrorCode.Unavailable, $"{daemon.Name} does not run");
                 }
             }
 

@@ -114,6 +114,7 @@ internal sealed class DevLauncher(TextWriter progress, TimeProvider time)
         if (osds.Length == 0)
         {
             throw new CliException(
+                ErrorCode.OsdNotFound,
                 $"{string.Join(", ", deadOsds.Select(o => o.Name))} was removed from the cluster: 'cairn dev add-osd' adds another");
         }
 
@@ -211,7 +212,9 @@ internal sealed class DevLauncher(TextWriter progress, TimeProvider time)
                     // Count the members that the monitor knows, not those in the cluster's folder: a promoted monitor needs no others.
                     if (reply?.Monitors is { Members.Count: > 0 } known && alive * 2 <= known.Members.Count)
                     {
-                        throw new CliException($"{alive} of {known.Members.Count} monitors run: they have no leader before most do");
+                        throw new CliException(
+                            ErrorCode.MonitorUnreachable,
+                            $"{alive} of {known.Members.Count} monitors run: they have no leader before most do");
                     }
                 }
 
@@ -288,12 +291,14 @@ internal sealed class DevLauncher(TextWriter progress, TimeProvider time)
 
             if (awaited.FirstOrDefault(d => !d.IsAlive && !DevLog.SaysItWasRemoved(cluster, d)) is { } dead)
             {
-                throw new CliException($"{dead.Name} ended while waiting for {what}: {DevLog.LastLine(cluster, dead)}");
+                throw new CliException(
+                    ErrorCode.ProgramFailed, $"{dead.Name} ended while waiting for {what}: {DevLog.LastLine(cluster, dead)}");
             }
 
             if (time.GetUtcNow().UtcDateTime > end)
             {
-                throw new CliException($"waited {Units.Age(StartMax)} for {what}; the logs are in {Path.Combine(cluster.Folder, "log")}");
+                throw new CliException(
+                    ErrorCode.TimedOut, $"waited {Units.Age(StartMax)} for {what}; the logs are in {Path.Combine(cluster.Folder, "log")}");
             }
 
             await Task.Delay(Poll, time, cancellationToken);

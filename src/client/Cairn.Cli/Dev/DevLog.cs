@@ -8,7 +8,7 @@ internal static class DevLog
         daemon.IsMonitor
         && File.Exists(cluster.LogOf(daemon))
         && File.ReadLines(cluster.LogOf(daemon)).TakeLast(5)
-            .Any(static l => l.Contains("was removed from the cluster", StringComparison.Ordinal));
+            .Any(static l => l.Contains(ErrorCode.MonitorRemoved.Name(), StringComparison.Ordinal));
 
     public static string LastLine(DevCluster cluster, DevDaemon daemon)
     {

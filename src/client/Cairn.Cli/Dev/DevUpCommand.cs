@@ -61,7 +61,9 @@ internal static class DevUpCommand
         DevCluster? old = cli.Get(DevCommands.Folder) is { } folder ? DevCluster.TryLoad(Path.GetFullPath(folder)) : DevPointer.Find();
         if (old is not null && old.Daemons.All(d => d.IsAlive))
         {
-            throw new CliException($"a dev cluster already runs in {old.Folder}: 'cairn dev down' stops it, --dir makes another beside it");
+            throw new CliException(
+                ErrorCode.DevClusterRunning,
+                $"a dev cluster already runs in {old.Folder}: 'cairn dev down' stops it, --dir makes another beside it");
         }
 
         return old;
@@ -76,7 +78,7 @@ internal static class DevUpCommand
             : Path.GetFullPath(given);
         if (Directory.Exists(folder) && Directory.EnumerateFileSystemEntries(folder).Any())
         {
-            throw new CliException($"{folder} is not empty, and no dev cluster: choose another folder");
+            throw new CliException(ErrorCode.NotEmpty, $"{folder} is not empty, and no dev cluster: choose another folder");
         }
 
         Directory.CreateDirectory(folder, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);

@@ -62,6 +62,7 @@ internal static class HostCommands
             if (down.Length > 0 && !cli.Get(force))
             {
                 throw new CliException(
+                    ErrorCode.OsdDown,
                     $"still down, and would be marked out: {string.Join(", ", down.Select(static id => $"osd.{id}"))}. "
                     + $"'cairn wait osd {down[0]} up' waits; --force ends the maintenance all the same");
             }
@@ -85,7 +86,7 @@ internal static class HostCommands
             OsdMap map = await cli.Monitors.MapAsync(cancellationToken);
             CrushBucket bucket = map.Crush.Tree.FindBucket(name) is { } found && map.Crush.Tree.TypeNameOf(found.Id) == "host"
                 ? found
-                : throw new CliException($"there is no host '{name}': see 'cairn host ls'");
+                : throw new CliException(ErrorCode.HostNotFound, $"there is no host '{name}': see 'cairn host ls'");
             await RequireNoMonitorAsync(cli, name, cancellationToken);
             int[] osds = [.. map.Crush.Tree.DevicesUnder(bucket.Id).Where(id => map.Osd(new OsdId(id)) is not null)];
             if (osds.Length > 0)
@@ -109,6 +110,7 @@ internal static class HostCommands
         if (reply.Daemons.FirstOrDefault(static d => d.StartsWith("mon.", StringComparison.Ordinal)) is { } monitor)
         {
             throw new CliException(
+                ErrorCode.InUse,
                 $"{monitor} runs on {host}: first add a monitor elsewhere, and 'cairn mon rm {monitor["mon.".Length..]}'. "
                 + $"Nothing was changed; 'cairn osd retire {host}' takes only the OSDs away");
         }

@@ -48,7 +48,7 @@ internal static class HostDisksCommand
             .Where(id => map.Osds[id] is not null && HostRow.NameOf(map, id) is not null)
             .ToLookup(id => HostRow.NameOf(map, id)!, static id => new OsdId(id));
         return wanted.FirstOrDefault(name => !all.Contains(name)) is { } unknown
-            ? throw new CliException($"no OSD is on a host '{unknown}'. There, 'cairn-osd disks' lists its disks")
+            ? throw new CliException(ErrorCode.HostNotFound, $"no OSD is on a host '{unknown}'. There, 'cairn-osd disks' lists its disks")
             : all.Where(host => wanted.Length == 0 || wanted.Contains(host.Key)).OrderBy(static host => host.Key, StringComparer.Ordinal);
     }
 

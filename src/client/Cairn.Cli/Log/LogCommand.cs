@@ -42,7 +42,7 @@ internal static class LogCommand
         {
             if (cli.Get(follow) && cli.Get(until) is not null)
             {
-                throw new CliException("say either --follow or --until", ExitCode.Usage);
+                throw new CliException(ErrorCode.Usage, "say either --follow or --until");
             }
 
             RecordFilter filter = new()

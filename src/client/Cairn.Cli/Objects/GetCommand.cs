@@ -27,7 +27,7 @@ internal static class GetCommand
                 {
                     return cli.Get(target) is null
                         ? GetTreeAsync(cli, pool, cli.Get(name), prefix, cancellationToken)
-                        : throw new CliException("with -r there is one argument: the directory to fill", ExitCode.Usage);
+                        : throw new CliException(ErrorCode.Usage, "with -r there is one argument: the directory to fill");
                 }
 
                 string wanted = prefix + cli.Get(name);
@@ -48,7 +48,7 @@ internal static class GetCommand
     {
         if (path.Length == 0 || Directory.Exists(path))
         {
-            throw new CliException($"'{path}' is a directory: name the file");
+            throw new CliException(ErrorCode.WrongFileType, $"'{path}' is a directory: name the file");
         }
 
         StripedInfo info = await new StripedObject(pool, name).StatAsync(cancellationToken);

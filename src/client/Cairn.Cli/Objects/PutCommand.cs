@@ -25,13 +25,14 @@ internal static class PutCommand
             {
                 return given is null
                     ? PutTreeAsync(cli, from, cancellationToken)
-                    : throw new CliException("with -r objects are named after their files; --prefix puts something before", ExitCode.Usage);
+                    : throw new CliException(
+                        ErrorCode.Usage, "with -r objects are named after their files; --prefix puts something before");
             }
 
             string prefix = cli.Get(ObjectOptions.Prefix)!;
             return from == "-"
                 ? PutInputAsync(cli, prefix + (
-                    given ?? throw new CliException("standard input needs a name for the object", ExitCode.Usage)), cancellationToken)
+                    given ?? throw new CliException(ErrorCode.Usage, "standard input needs a name for the object")), cancellationToken)
                 : PutFileAsync(cli, from, prefix + (given ?? Path.GetFileName(from)), cancellationToken);
         });
     }
@@ -46,7 +47,7 @@ internal static class PutCommand
     {
         if (Directory.Exists(path))
         {
-            throw new CliException($"{path} is a directory: -r stores whole trees");
+            throw new CliException(ErrorCode.WrongFileType, $"{path} is a directory: -r stores whole trees");
         }
 
         // Open the file first, so that a missing one is reported without contacting the cluster.
@@ -84,7 +85,9 @@ internal static class PutCommand
     {
         if (!Directory.Exists(folder))
         {
-            throw new CliException(File.Exists(folder) ? $"{folder} is no directory: leave -r away" : $"there is no directory {folder}");
+            throw new CliException(
+                File.Exists(folder) ? ErrorCode.WrongFileType : ErrorCode.FileNotFound,
+                File.Exists(folder) ? $"{folder} is no directory: leave -r away" : $"there is no directory {folder}");
         }
 
         return ObjectOptions.WithPoolAsync(

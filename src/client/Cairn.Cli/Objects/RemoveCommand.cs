@@ -22,7 +22,7 @@ internal static class RemoveCommand
             bool isTree = cli.Get(recursive);
             if (isTree ? prefix.Length == 0 || cli.Get(names).Length > 0 : cli.Get(names).Length == 0)
             {
-                throw new CliException("name the objects, or give -r with a --prefix that is not empty", ExitCode.Usage);
+                throw new CliException(ErrorCode.Usage, "name the objects, or give -r with a --prefix that is not empty");
             }
 
             return ObjectOptions.WithPoolAsync(
@@ -58,7 +58,7 @@ internal static class RemoveCommand
                     cli.Show(view, output => output.WriteLine(removed == 1 ? "removed 1 object" : $"removed {removed} objects"));
                     if (!isTree && !missing.IsEmpty)
                     {
-                        throw new CliException(string.Join("; ", missing));
+                        throw new CliException(ErrorCode.ObjectNotFound, string.Join("; ", missing));
                     }
                 },
                 cancellationToken);

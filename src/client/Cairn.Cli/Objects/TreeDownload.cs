@@ -46,13 +46,13 @@ internal sealed class TreeDownload(PoolContext pool, string root, string prefix,
             catch (Exception e) when (e is IOException or UnauthorizedAccessException)
             {
                 // The pool may have a link, and objects below its name too.
-                _refused.Add(new CliException($"can't make {special.Path}: {e.Message}"));
+                _refused.Add(new CliException(ErrorCode.IoError, $"can't make {special.Path}: {e.Message}"));
             }
         }
 
         if (_refused.TryPeek(out CliException? refused))
         {
-            throw new CliException($"{refused.Message} ({_refused.Count} such: all else is there)");
+            throw new CliException(refused.Code, $"{refused.Message} ({_refused.Count} such: all else is there)");
         }
     }
 
@@ -74,7 +74,7 @@ internal sealed class TreeDownload(PoolContext pool, string root, string prefix,
         bool isSafe = name.Length > 0 && !name.Contains('\0', StringComparison.Ordinal)
             && name.Split('/').All(part => part is not ("" or "." or ".."));
         return isSafe ? Path.Combine(root, name)
-            : throw new CliException($"object '{name}' can't be a file below {root}: fetch it by its name");
+            : throw new CliException(ErrorCode.UnsafePath, $"object '{name}' can't be a file below {root}: fetch it by its name");
     }
 
     private async IAsyncEnumerable<string> WantedAsync(

@@ -28,7 +28,7 @@ internal sealed class TreeFolders(string root)
         bool isNew = !Directory.Exists(folder) || (File.GetUnixFileMode(folder) & ~UnixFileMode.SetGroup) == Unfinished;
         if (Directory.CreateDirectory(folder, Unfinished).LinkTarget is not null)
         {
-            throw new CliException($"{folder} is a symbolic link: nothing is written through it");
+            throw new CliException(ErrorCode.UnsafePath, $"{folder} is a symbolic link: nothing is written through it");
         }
 
         // Register it only after the check, because other tasks write into it as soon as they find it here.

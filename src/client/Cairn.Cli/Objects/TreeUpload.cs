@@ -79,7 +79,8 @@ internal sealed class TreeUpload(Func<string, StripedObject> toStore, string roo
     private static FileSystemInfo RequireStorable(FileSystemInfo entry) =>
         entry is DirectoryInfo || entry.LinkTarget is not null || FileKind.At(entry.FullName) is not { IsPlain: false }
             ? entry
-            : throw new CliException($"{entry.FullName} is a pipe, socket or device: only files, links and directories can be stored");
+            : throw new CliException(
+                ErrorCode.WrongFileType, $"{entry.FullName} is a pipe, socket or device: only files, links and directories can be stored");
 
     private async Task StoreAsync(FileSystemInfo entry, TransferCount count, CancellationToken cancellationToken)
     {

@@ -33,6 +33,7 @@ internal static class OsdBlocklistCommands
             {
                 string names = string.Join(", ", unaware.Select(static o => $"osd.{o.Value}"));
                 throw new CliException(
+                    ErrorCode.OutcomeUnknown,
                     $"{result.Message}, but {names} did not confirm it and may still carry out its operations: "
                     + "run this again, or mark them down");
             }

@@ -30,8 +30,9 @@ internal static class OsdChoice
             map ??= await cli.Monitors.MapAsync(cancellationToken);
             int[] below = map.Crush.Tree.FindItem(name) is { } bucket
                 ? [.. map.Crush.Tree.DevicesUnder(bucket).Where(o => map.Osd(new OsdId(o)) is not null)]
-                : throw new CliException($"there is neither an OSD nor a host or other bucket '{name}': see 'cairn osd tree'");
-            chosen.AddRange(below.Length > 0 ? below : throw new CliException($"there is no OSD in '{name}'"));
+                : throw new CliException(
+                    ErrorCode.HostNotFound, $"there is neither an OSD nor a host or other bucket '{name}': see 'cairn osd tree'");
+            chosen.AddRange(below.Length > 0 ? below : throw new CliException(ErrorCode.HostNotFound, $"there is no OSD in '{name}'"));
         }
 
         return [.. chosen.Distinct()];

@@ -32,7 +32,7 @@ internal static class OsdDrainCommand
             OsdMap map = await cli.Monitors.MapAsync(ct);
             if (!cli.Get(force) && Objection(map, drained, (await cli.Monitors.DfAsync(ct)).Osds) is { } why)
             {
-                throw new CliException($"{why}. Nothing was changed; --force does it all the same");
+                throw new CliException(ErrorCode.InsufficientCapacity, $"{why}. Nothing was changed; --force does it all the same");
             }
 
             await Task.WhenAll(drained.Select(osd => cli.Monitors.ApplyAsync(

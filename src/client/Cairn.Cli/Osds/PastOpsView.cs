@@ -13,7 +13,7 @@ internal sealed record PastOpsView(ulong ThresholdMs, IReadOnlyList<PastOpsView.
 
     /// <exception cref="CliException">The OSD keeps no such list.</exception>
     public static PastOpsView Of(ListOpsReply reply) => reply.HistoryThresholdMs == 0
-        ? throw new CliException("this OSD runs an older program, which keeps no past operations")
+        ? throw new CliException(ErrorCode.UpgradeRequired, "this OSD runs an older program, which keeps no past operations")
         : new(
             reply.HistoryThresholdMs,
             [

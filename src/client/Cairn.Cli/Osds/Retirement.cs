@@ -26,7 +26,7 @@ internal sealed class Retirement(Invocation cli, TimeSpan patience, Cancellation
     public async Task ReplaceAsync(OsdId osd, bool now)
     {
         OsdMap map = await cli.Monitors.MapAsync(cancellationToken);
-        OsdState state = map.Osd(osd) ?? throw new CliException($"there is no {osd}");
+        OsdState state = map.Osd(osd) ?? throw new CliException(ErrorCode.OsdNotFound, $"there is no {osd}");
         if (state.Destroyed)
         {
             return;
@@ -42,7 +42,7 @@ internal sealed class Retirement(Invocation cli, TimeSpan patience, Cancellation
         else if (state.Up && (await WhyNeededAsync(osd) ?? await AskAsync(SafetyQuestion.Stop, ids)) is { } why)
         {
             // The second question counts hosts in maintenance as gone: they may be switched off at any moment.
-            throw new CliException($"{why}. Nothing was changed");
+            throw new CliException(ErrorCode.UnsafeToStop, $"{why}. Nothing was changed");
         }
 
         await StopAsync(ids);
@@ -57,7 +57,7 @@ internal sealed class Retirement(Invocation cli, TimeSpan patience, Cancellation
         OsdMap map = await cli.Monitors.MapAsync(cancellationToken);
         if (osds.Where(id => map.Osd(new OsdId(id)) is null).ToArray() is [int unknown, ..])
         {
-            throw new CliException($"there is no osd.{unknown}");
+            throw new CliException(ErrorCode.OsdNotFound, $"there is no osd.{unknown}");
         }
 
         await RequireRoomAsync(map, osds, "add disks first");
@@ -83,7 +83,7 @@ internal sealed class Retirement(Invocation cli, TimeSpan patience, Cancellation
         DfReply space = await cli.Monitors.DfAsync(cancellationToken);
         if ((RetirementJudge.WhyNoPlace(map, osds) ?? OsdDrainCommand.WhyNoRoom(map, osds, space.Osds)) is { } why)
         {
-            throw new CliException($"{why}. Nothing was changed; {otherwise}");
+            throw new CliException(ErrorCode.InsufficientCapacity, $"{why}. Nothing was changed; {otherwise}");
         }
     }
 
@@ -91,7 +91,10 @@ internal sealed class Retirement(Invocation cli, TimeSpan patience, Cancellation
     {
         SafetyRequest request = new() { Question = question, Osds = { osds } };
         SafetyReply reply = await cli.Monitors.CallAsync((m, options) => m.AskSafetyAsync(request, options), cancellationToken);
-        return reply.Safe ? null : reply.Reason.Split(": 'cairn osd out")[0]; // That advice has been followed.
+        // For this code the monitor's message recommends marking the OSDs out, which has already been done.
+        return reply.Safe ? null
+            : reply.ErrorNumber == (uint)ErrorCode.OsdHasPgs ? $"{reply.DetailCount} PGs to move off {string.Join(", ", reply.Daemons)}"
+            : reply.Reason;
     }
 
     private async Task<string?> WhyNeededAsync(OsdId osd)
@@ -158,7 +161,7 @@ internal sealed class Retirement(Invocation cli, TimeSpan patience, Cancellation
             TimeSpan waited = cli.Time.GetElapsedTime(started);
             if (patience > TimeSpan.Zero && waited > patience)
             {
-                throw new CliException($"waited {Units.Age(patience)}: {what}. The same command goes on from here");
+                throw new CliException(ErrorCode.TimedOut, $"waited {Units.Age(patience)}: {what}. The same command goes on from here");
             }
 
             if (waited >= tellAt)

@@ -58,10 +58,11 @@ internal static class SafetyCommands
     private static async Task<int> AskAsync(Invocation cli, SafetyRequest request, CancellationToken cancellationToken)
     {
         SafetyReply reply = await cli.Monitors.CallAsync((m, options) => m.AskSafetyAsync(request, options), cancellationToken);
-        SafetyView view = new(reply.Safe, reply.Reason, [.. reply.Daemons], [.. reply.Detail]);
+        string? code = reply.Safe ? null : (ErrorCodes.FromNumber(reply.ErrorNumber) ?? ErrorCode.Refused).Name();
+        SafetyView view = new(reply.Safe, code, reply.Reason, [.. reply.Daemons], [.. reply.Detail]);
         cli.Show(view, output => output.WriteLine(view.Safe ? $"yes: {string.Join(", ", view.Daemons)}" : $"no: {view.Reason}"));
         return view.Safe ? ExitCode.Done : ExitCode.Failed;
     }
 }
 
-internal sealed record SafetyView(bool Safe, string Reason, IReadOnlyList<string> Daemons, IReadOnlyList<string> Detail);
+internal sealed record SafetyView(bool Safe, string? Code, string Reason, IReadOnlyList<string> Daemons, IReadOnlyList<string> Detail);

@@ -113,7 +113,8 @@ internal static class PoolCommands
             KeyValuePair<string, string>[] shown = [.. all.Where(v => wanted == "all" || v.Key == wanted)];
             if (shown.Length == 0)
             {
-                throw new CliException($"a pool has no variable '{wanted}': it has {string.Join(", ", all.Select(v => v.Key))}");
+                throw new CliException(
+                    ErrorCode.OptionUnknown, $"a pool has no variable '{wanted}': it has {string.Join(", ", all.Select(v => v.Key))}");
             }
 
             cli.Show<IReadOnlyDictionary<string, string>>(

@@ -36,6 +36,7 @@ internal static class ScrubCommand
                 if (cli.Time.GetElapsedTime(started) > cli.Get(timeout))
                 {
                     throw new CliException(
+                        ErrorCode.TimedOut,
                         $"{round.Waiting.Count} PGs were not scrubbed within {Units.Age(cli.Get(timeout))}: "
                         + $"{string.Join(", ", round.Waiting.Take(8))}");
                 }

@@ -1,7 +1,7 @@
 namespace Cairn.Cli.Shell;
 
 /// <summary>Ends the command. The message is the sentence that the user reads.</summary>
-internal sealed class CliException(string message, int exitCode = ExitCode.Failed) : Exception(message)
+internal sealed class CliException(ErrorCode code, string message) : Exception(message), IHasErrorCode
 {
-    public int ExitCode { get; } = exitCode;
+    public ErrorCode Code { get; } = code;
 }

@@ -42,6 +42,7 @@ namespace Cairn.Cli.Shell;
 [JsonSerializable(typeof(RetiredView))]
 [JsonSerializable(typeof(IReadOnlyList<HostRow>))]
 [JsonSerializable(typeof(IReadOnlyList<DiskRow>))]
+[JsonSerializable(typeof(ErrorView))]
 [JsonSerializable(typeof(EventView))]
 [JsonSerializable(typeof(GivenUpView))]
 [JsonSerializable(typeof(HealthView))]

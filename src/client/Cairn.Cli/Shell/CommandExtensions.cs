@@ -24,7 +24,7 @@ internal static class CommandExtensions
             }
             catch (Exception e)
             {
-                return ErrorReport.Write(e, cli.Error, cancellationToken);
+                return ErrorReport.Write(e, cli.Error, cli.IsJson, cancellationToken);
             }
         });
         return command;

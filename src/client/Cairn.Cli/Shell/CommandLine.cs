@@ -8,19 +8,21 @@ internal static class CommandLine
 {
     public static async Task<int> RunAsync(string[] args, TextWriter output, TextWriter error)
     {
-        if (CephWords.Advise(args) is { } advice)
+        string? advice = CephWords.Advise(args);
+        args = advice is null ? CephWords.Translate(args) ?? args : args;
+        ParseResult parsed = Root().Parse(args, new ParserConfiguration { ResponseFileTokenReplacer = null });
+        // The token is read directly, because reading the option's value throws if it is invalid.
+        bool isJson = parsed.GetResult(GlobalOptions.Format)?.Tokens is [{ Value: "json" or "json-pretty" }];
+        if (advice is not null)
         {
-            await error.WriteLineAsync($"cairn: {advice}");
-            return ExitCode.Usage;
+            return ErrorReport.Write(ErrorCode.Usage, advice, error, isJson);
         }
 
-        args = CephWords.Translate(args) ?? args;
-        ParseResult parsed = Root().Parse(args, new ParserConfiguration { ResponseFileTokenReplacer = null });
         if (parsed.Action is ParseErrorAction && Suggestions.OfUnknown(parsed, args) is var (message, group))
         {
             // All other errors follow from this one, because the rest was parsed as another command.
-            await error.WriteLineAsync($"cairn: {message}");
-            await error.WriteLineAsync($"Try '{group} --help'.");
+            ErrorReport.Write(ErrorCode.Usage, message, error, isJson);
+            await (isJson ? TextWriter.Null : error).WriteLineAsync($"Try '{group} --help'.");
             return ExitCode.Usage;
         }
 
@@ -28,10 +30,10 @@ internal static class CommandLine
         {
             foreach (string wrong in parsed.Errors.Select(e => e.Message).Distinct())
             {
-                await error.WriteLineAsync($"cairn: {wrong}");
+                ErrorReport.Write(ErrorCode.Usage, wrong, error, isJson);
             }
 
-            await error.WriteLineAsync($"Try '{PathOf(parsed)} --help'.");
+            await (isJson ? TextWriter.Null : error).WriteLineAsync($"Try '{PathOf(parsed)} --help'.");
             return ExitCode.Usage;
         }
 

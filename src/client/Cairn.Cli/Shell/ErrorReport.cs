@@ -1,4 +1,5 @@
 using System.Net.Sockets;
+using Cairn.Client;
 using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Security;
@@ -9,13 +10,12 @@ namespace Cairn.Cli.Shell;
 /// <summary>Prints an error for people. With $CAIRN_DEBUG it adds the stack trace.</summary>
 internal static class ErrorReport
 {
-    public static int Write(Exception exception, TextWriter error, CancellationToken interrupted)
+    public static int Write(Exception exception, TextWriter error, bool isJson, CancellationToken interrupted)
     {
         Exception cause = exception is AggregateException { InnerExceptions: [var only] } ? only : exception;
         if (interrupted.IsCancellationRequested && cause is OperationCanceledException or RpcException { StatusCode: StatusCode.Cancelled })
         {
-            error.WriteLine("cairn: interrupted");
-            return ExitCode.Interrupted;
+            return Write(ErrorCode.Interrupted, "interrupted", error, isJson);
         }
 
         if (StandardOutput.HasNoReader(cause))
@@ -23,18 +23,26 @@ internal static class ErrorReport
             return ExitCode.Unread;
         }
 
-        error.WriteLine($"cairn: {string.Join(Environment.NewLine, Sentence(cause).Split(Environment.NewLine).Select(PrintableText.Of))}");
+        int exitCode = Write(CairnException.CodeOf(cause), Sentence(cause), error, isJson);
         if (Environment.GetEnvironmentVariable("CAIRN_DEBUG") is { Length: > 0 })
         {
             error.WriteLine(exception);
         }
 
-        return cause is CliException known ? known.ExitCode : ExitCode.Failed;
+        return exitCode;
+    }
+
+    /// <summary>Prints an error with its code, and returns the exit status for it.</summary>
+    public static int Write(ErrorCode code, string message, TextWriter error, bool isJson)
+    {
+        string text = string.Join(Environment.NewLine, message.Split(Environment.NewLine).Select(PrintableText.Of));
+        error.WriteLine(isJson ? Invocation.ToJson(new ErrorView(code.Name(), text)) : code.Format($"cairn: {text}"));
+        return ExitCode.Of(code);
     }
 
     internal static string Sentence(Exception cause) => cause switch
     {
-        CliException or ConfigException or IdentityException => cause.Message,
+        IHasErrorCode => cause.Message,
         RpcException rpc => OfRpc(rpc),
         IOException or UnauthorizedAccessException or SocketException or TimeoutException => cause.Message,
         // The client library's own exceptions speak in sentences.
@@ -51,3 +59,5 @@ internal static class ErrorReport
         _ => rpc.Status.Detail,
     };
 }
+
+internal sealed record ErrorView(string Code, string Message);

@@ -13,4 +13,11 @@ internal static class ExitCode
 
     /// <summary>The code for a program ended by SIGPIPE: nobody reads its output any more.</summary>
     public const int Unread = 141;
+
+    public static int Of(ErrorCode code) => code switch
+    {
+        ErrorCode.Usage => Usage,
+        ErrorCode.Interrupted => Interrupted,
+        _ => Failed,
+    };
 }

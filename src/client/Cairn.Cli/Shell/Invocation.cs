@@ -78,7 +78,9 @@ internal sealed class Invocation(ParseResult parsed) : IAsyncDisposable
     }
 
     /// <summary>One line of JSON.</summary>
-    public void ShowJson<T>(T result) => Output.WriteLine(JsonSerializer.Serialize(result, (JsonTypeInfo<T>)Json.GetTypeInfo(typeof(T))!));
+    public void ShowJson<T>(T result) => Output.WriteLine(ToJson(result));
+
+    public static string ToJson<T>(T result) => JsonSerializer.Serialize(result, (JsonTypeInfo<T>)Json.GetTypeInfo(typeof(T))!);
 
     public ValueTask DisposeAsync() => _monitors?.DisposeAsync() ?? ValueTask.CompletedTask;
 }

@@ -10,6 +10,6 @@ internal static class Settings
         int equals = pair.IndexOf('=', StringComparison.Ordinal);
         return equals > 0
             ? new(pair[..equals].Trim(), pair[(equals + 1)..].Trim())
-            : throw new CliException($"'{pair}' is not of the form NAME=VALUE", ExitCode.Usage);
+            : throw new CliException(ErrorCode.Usage, $"'{pair}' is not of the form NAME=VALUE");
     }
 }

@@ -41,12 +41,12 @@ internal static class MonBackupCommand
     {
         if (path.Length == 0 || Path.EndsInDirectorySeparator(path) || Directory.Exists(path))
         {
-            throw new CliException($"'{path}' names no file: say which, as in {Path.Join(path, "monitors.backup")}", ExitCode.Usage);
+            throw new CliException(ErrorCode.Usage, $"'{path}' names no file: say which, as in {Path.Join(path, "monitors.backup")}");
         }
 
         if (Path.GetDirectoryName(Path.GetFullPath(path)) is var folder && !Directory.Exists(folder))
         {
-            throw new CliException($"can't write {path}: there is no folder {folder}");
+            throw new CliException(ErrorCode.FileNotFound, $"can't write {path}: there is no folder {folder}");
         }
     }
 
@@ -68,7 +68,7 @@ internal static class MonBackupCommand
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
             // The message names the temporary file, of which nobody has heard.
-            throw new CliException($"can't write the backup: {e.Message.Replace(part, path, StringComparison.Ordinal)}");
+            throw new CliException(ErrorCode.IoError, $"can't write the backup: {e.Message.Replace(part, path, StringComparison.Ordinal)}");
         }
         finally
         {

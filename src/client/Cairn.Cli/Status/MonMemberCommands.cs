@@ -64,7 +64,7 @@ internal static class MonMemberCommands
         && !IsMistypedNumber(address.Host)
             ? address
             : throw new CliException(
-                $"'{text}' is no address: expected HOST or HOST:PORT (an IPv6 host stands in brackets)", ExitCode.Usage);
+                ErrorCode.Usage, $"'{text}' is no address: expected HOST or HOST:PORT (an IPv6 host stands in brackets)");
 
     /// <summary>
     /// No host's name has only digits and dots. 999.1.1.1 would pass for a name all the same, and 10.0.1 would be taken for 10.0.0.1.

@@ -64,9 +64,11 @@ internal static class VersionsCommand
             }
         }
 
-        throw new CliException(last?.StatusCode == StatusCode.Unimplemented
-            ? "the monitors run an older program, which can't tell: upgrade one of them first"
-            : $"no monitor answers: {last?.Status.Detail}");
+        throw new CliException(
+            last?.StatusCode == StatusCode.Unimplemented ? ErrorCode.UpgradeRequired : ErrorCode.MonitorUnreachable,
+            last?.StatusCode == StatusCode.Unimplemented
+                ? "the monitors run an older program, which can't tell: upgrade one of them first"
+                : $"no monitor answers: {last?.Status.Detail}");
     }
 }
 

@@ -8,13 +8,16 @@ namespace Cairn.Cli.Volumes;
 /// <param name="Device">/dev/nbdN</param>
 /// <param name="Shared">Other hosts may write it at the same time.</param>
 /// <param name="State">"ok", or what is wrong.</param>
-internal sealed record AttachedView(string Volume, string Path, string Device, long Size, bool ReadOnly, bool Shared, string State)
+/// <param name="Code">The error code for the state, or null if there is none.</param>
+internal sealed record AttachedView(
+    string Volume, string Path, string Device, long Size, bool ReadOnly, bool Shared, string State, string? Code)
 {
     public static AttachedView Of(AttachedVolume attached)
     {
         string state = attached.Trouble.Length > 0 ? attached.Trouble : "ok";
+        string? code = ErrorCodes.FromNumber(attached.ErrorNumber)?.Name();
         return new AttachedView(
-            attached.Volume, attached.Path, attached.Device, (long)attached.Size, attached.ReadOnly, attached.Shared, state);
+            attached.Volume, attached.Path, attached.Device, (long)attached.Size, attached.ReadOnly, attached.Shared, state, code);
     }
 
     public static void WriteTable(TextWriter output, IReadOnlyList<AttachedView> volumes)

@@ -25,7 +25,7 @@ internal static class HostDaemon
     {
         if (!Environment.IsPrivilegedProcess)
         {
-            throw new CliException("the disks of this host are root's matter: run this as root");
+            throw new CliException(ErrorCode.FileAccessDenied, "the disks of this host are root's matter: run this as root");
         }
 
         using GrpcChannel channel = GrpcChannels.CreateLocal(ControlSocket);
@@ -39,6 +39,7 @@ internal static class HostDaemon
             if (!startsIt || !await TryStartAsync(cancellationToken))
             {
                 throw new CliException(
+                    ErrorCode.Unavailable,
                     $"no cairn-nbd attaches volumes to this host: 'systemctl start {Unit}' or 'cairn-nbd --attach' starts one");
             }
         }

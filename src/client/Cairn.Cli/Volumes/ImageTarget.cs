@@ -36,7 +36,7 @@ internal sealed class ImageTarget : IAsyncDisposable
         if (isDisk && room < size)
         {
             file.Dispose();
-            throw new CliException($"{path} has {room} bytes, and the volume {size}");
+            throw new CliException(ErrorCode.InvalidArgument, $"{path} has {room} bytes, and the volume {size}");
         }
 
         return new ImageTarget(file, isDisk ? file : null, size);

@@ -40,7 +40,7 @@ internal static class VolumeBench
         return new Command("write", "Overwrites the volume.") { s_path, s_opSize, s_inFlight, s_seconds, s_warmUp, s_pattern, sure }
             .Runs((cli, ct) => cli.Get(sure)
                 ? RunAsync(cli, isWrite: true, ct)
-                : throw new CliException("that would overwrite the volume", ExitCode.Usage));
+                : throw new CliException(ErrorCode.Usage, "that would overwrite the volume"));
     }
 
     private static async Task RunAsync(Invocation cli, bool isWrite, CancellationToken cancellationToken)
@@ -53,7 +53,8 @@ internal static class VolumeBench
         int opSize = (int)cli.Get(s_opSize);
         if (volume.Info.ObjectSize % opSize != 0 || volume.Size < opSize)
         {
-            throw new CliException($"--op-size must divide the {Units.Bytes(volume.Info.ObjectSize)} of the volume's objects");
+            throw new CliException(
+                ErrorCode.InvalidArgument, $"--op-size must divide the {Units.Bytes(volume.Info.ObjectSize)} of the volume's objects");
         }
 
         BenchOptions options = new()

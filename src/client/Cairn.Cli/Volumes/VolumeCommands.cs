@@ -137,7 +137,7 @@ internal static class VolumeCommands
         }
         catch (TimeoutException)
         {
-            throw new CliException($"the volumes of pool '{pool}' can't be looked at now: the pool {state}");
+            throw new CliException(ErrorCode.PgUnavailable, $"the volumes of pool '{pool}' can't be looked at now: the pool {state}");
         }
     }
 
@@ -176,7 +176,8 @@ internal static class VolumeCommands
                     {
                         null => cli.Get(newName),
                         { } whole when whole.Pool == volumes.Name => whole.Name,
-                        _ => throw new CliException("a volume stays in its pool: 'cairn volume export' and 'import' copy it to another"),
+                        _ => throw new CliException(
+                            ErrorCode.InvalidArgument, "a volume stays in its pool: 'cairn volume export' and 'import' copy it to another"),
                     };
                     await volumes.RenameAsync(name, next, ct);
                     VolumeInfo changed = await volumes.GetAsync(next, ct);
@@ -200,7 +201,7 @@ internal static class VolumeCommands
                 async (volumes, name) =>
                 {
                     long limit = Quantity.ParseBytes(cli.Get(value))
-                        ?? throw new CliException($"'{cli.Get(value)}' is no number: expected 1000 or 100MiB", ExitCode.Usage);
+                        ?? throw new CliException(ErrorCode.Usage, $"'{cli.Get(value)}' is no number: expected 1000 or 100MiB");
                     VolumeLimits now = (await volumes.GetAsync(name, ct)).Limits;
                     VolumeInfo changed = await volumes.SetLimitsAsync(
                         name,
@@ -209,7 +210,7 @@ internal static class VolumeCommands
                             "iops" => now with { OperationsPerSecond = limit },
                             "bps" => now with { BytesPerSecond = limit },
                             _ => throw new CliException(
-                                $"a volume has no variable '{cli.Get(variable)}': it has iops and bps", ExitCode.Usage),
+                                ErrorCode.Usage, $"a volume has no variable '{cli.Get(variable)}': it has iops and bps"),
                         },
                         ct);
                     Show(cli, changed, $"set {cli.Get(variable)} of volume {changed} to {cli.Get(value)}");

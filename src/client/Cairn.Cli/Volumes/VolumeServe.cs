@@ -46,7 +46,8 @@ internal static class VolumeServe
             cancellationToken.ThrowIfCancellationRequested();
             string program = Dev.DaemonPrograms.Find("cairn-nbd");
             _ = Libc.execv(program, [.. arguments, null]);
-            throw new CliException($"can't run {program}: {Marshal.GetPInvokeErrorMessage(Marshal.GetLastPInvokeError())}");
+            throw new CliException(
+                ErrorCode.ProgramFailed, $"can't run {program}: {Marshal.GetPInvokeErrorMessage(Marshal.GetLastPInvokeError())}");
         });
     }
 }

@@ -39,7 +39,7 @@ internal static class VolumeTransfer
                     VolumeSnapshot? since = cli.Get(from) is { } earlier ? await volumes.Snapshots.GetAsync(name, earlier, ct) : null;
                     if (since is not null && since.Id >= (at?.Id ?? long.MaxValue))
                     {
-                        throw new CliException($"snapshot {since} is not before {at}", ExitCode.Usage);
+                        throw new CliException(ErrorCode.Usage, $"snapshot {since} is not before {at}");
                     }
 
                     await using Volume volume = await OriginCommands.OpenAsync(volumes, name, at?.Label, ct);
@@ -98,12 +98,12 @@ internal static class VolumeTransfer
 
                     long? length = input.KnownLength;
                     long bytes = cli.Get(size) is { } given
-                        ? Quantity.ParseBytes(given) ?? throw new CliException($"--size {given} is no size: expected 100G", ExitCode.Usage)
+                        ? Quantity.ParseBytes(given) ?? throw new CliException(ErrorCode.Usage, $"--size {given} is no size: expected 100G")
                         : length ?? throw new CliException(
-                            "what comes through a pipe has no size that could be known: give --size", ExitCode.Usage);
+                            ErrorCode.Usage, "what comes through a pipe has no size that could be known: give --size");
                     if (bytes < length)
                     {
-                        throw new CliException($"{from} has {length} bytes, and would not fit into {bytes}");
+                        throw new CliException(ErrorCode.InvalidArgument, $"{from} has {length} bytes, and would not fit into {bytes}");
                     }
 
                     await volumes.CreateAsync(name, bytes, cancellationToken: ct);
@@ -158,7 +158,8 @@ internal static class VolumeTransfer
         {
             if (piece.Offset + piece.Data.Length > volume.Size)
             {
-                throw new CliException($"more than the volume's {volume.Size} bytes came: it has the first of them");
+                throw new CliException(
+                    ErrorCode.InvalidArgument, $"more than the volume's {volume.Size} bytes came: it has the first of them");
             }
 
             // A new volume is zero already: what is zero at either end need not be stored.

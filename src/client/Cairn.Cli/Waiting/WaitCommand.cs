@@ -48,7 +48,7 @@ internal static class WaitCommand
 
             if (cli.Time.GetElapsedTime(started) > timeout)
             {
-                throw new CliException($"waited {Units.Age(timeout)}: {what}");
+                throw new CliException(ErrorCode.TimedOut, $"waited {Units.Age(timeout)}: {what}");
             }
 
             await Task.Delay(Poll, cli.Time, cancellationToken);
@@ -60,7 +60,7 @@ internal static class WaitCommand
         OsdState? osd = (await cli.Monitors.MapAsync(cancellationToken)).Osd(id);
         if (osd is null)
         {
-            throw new CliException($"there is no {id}");
+            throw new CliException(ErrorCode.OsdNotFound, $"there is no {id}");
         }
 
         bool holds = state switch

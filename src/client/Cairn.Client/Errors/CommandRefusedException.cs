@@ -6,9 +6,7 @@ namespace Cairn.Client;
 public sealed class CommandRefusedException : CairnException
 {
     internal CommandRefusedException(CommandResult result)
-        : base(StatusOf(result.Status), result.Message)
-    {
-    }
+        : base(StatusOf(result.Status), result.Message) => ErrorCode = result.Code;
 
     private static CairnStatus StatusOf(CommandStatus status) => status switch
     {

@@ -36,4 +36,33 @@ internal static class StatusErrors
             _ => new CairnException(status, $"{what}: {status}{detail}"),
         };
     }
+
+    public static ErrorCode CodeOf(CairnStatus status) => status switch
+    {
+        CairnStatus.NotFound => ErrorCode.ObjectNotFound,
+        CairnStatus.Exists => ErrorCode.ObjectExists,
+        CairnStatus.InvalidArgument => ErrorCode.InvalidArgument,
+        CairnStatus.NoData => ErrorCode.AttributeNotFound,
+        CairnStatus.CompareFailed => ErrorCode.CompareFailed,
+        CairnStatus.VersionMismatch => ErrorCode.VersionMismatch,
+        CairnStatus.TooLarge => ErrorCode.TooLarge,
+        CairnStatus.NameTooLong => ErrorCode.NameTooLong,
+        CairnStatus.NoSpace => ErrorCode.NoSpace,
+        CairnStatus.QuotaExceeded => ErrorCode.QuotaExceeded,
+        CairnStatus.NoSuchPool => ErrorCode.PoolNotFound,
+        CairnStatus.IoError => ErrorCode.DataCorrupt,
+        CairnStatus.Blocklisted => ErrorCode.Blocklisted,
+        CairnStatus.PermissionDenied => ErrorCode.PermissionDenied,
+        CairnStatus.NotSupported => ErrorCode.NotSupported,
+        CairnStatus.TimedOut => ErrorCode.TimedOut,
+        CairnStatus.ResultsLost => ErrorCode.ResultsLost,
+        CairnStatus.OutcomeUnknown => ErrorCode.OutcomeUnknown,
+        CairnStatus.Striped => ErrorCode.StripedObject,
+        CairnStatus.Fenced => ErrorCode.VolumeFenced,
+        CairnStatus.NoSuchSnapshot => ErrorCode.SnapshotNotFound,
+        CairnStatus.Unreachable => ErrorCode.MonitorUnreachable,
+        CairnStatus.Misconfigured => ErrorCode.OptionInvalid,
+        CairnStatus.Refused => ErrorCode.Refused,
+        _ => ErrorCode.Failed,
+    };
 }

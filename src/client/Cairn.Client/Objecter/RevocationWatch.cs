@@ -27,5 +27,8 @@ internal sealed class RevocationWatch(Credential own)
     }
 
     public Exception ErrorOf(PendingOp op) => new CairnException(
-        op.MayBeApplied ? OpStatus.OutcomeUnknown : OpStatus.PermissionDenied, $"the certificate of {own.Name} was taken back");
+        op.MayBeApplied ? OpStatus.OutcomeUnknown : OpStatus.PermissionDenied, $"the certificate of {own.Name} was taken back")
+    {
+        ErrorCode = op.MayBeApplied ? ErrorCode.OutcomeUnknown : ErrorCode.CertificateRejected,
+    };
 }

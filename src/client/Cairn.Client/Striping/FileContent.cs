@@ -22,7 +22,10 @@ internal sealed class FileContent(PoolContext pool, PoolContext pieces, string n
         }
         catch (CairnException e) when (e is ObjectNotFoundException or ConditionFailedException)
         {
-            throw new CairnException(e.Status, $"'{name}' was changed or removed while it was read", e);
+            throw new CairnException(e.Status, $"'{name}' was changed or removed while it was read", e)
+            {
+                ErrorCode = ErrorCode.ObjectChanged,
+            };
         }
 
         if (read.Memory.Length != length)

@@ -64,6 +64,9 @@ internal sealed record StripeLayout(long Size, int ObjectSize, ulong Generation)
                 ? layout
                 : throw new CairnException(
                     CairnStatus.InvalidArgument,
-                    $"'{name}' has the striping layout '{text}', which this version does not know");
+                    $"'{name}' has the striping layout '{text}', which this version does not know")
+                {
+                    ErrorCode = ErrorCode.UpgradeRequired,
+                };
     }
 }

@@ -45,6 +45,7 @@ internal sealed class StoredVolume(byte[] bytes)
         if (!isAtSnapshot && Record.Needs.Contains(NeedsRestore))
         {
             throw new VolumeException(
+                ErrorCode.VolumeRestoring,
                 $"volume '{Record.Name}' is being restored, and can't be used before that is done. "
                 + $"If nobody does it any more, begin it again: 'cairn volume restore POOL/{Record.Name}@{Record.Restoring}'");
         }
@@ -53,12 +54,14 @@ internal sealed class StoredVolume(byte[] bytes)
         if (unknown.Length > 0)
         {
             throw new VolumeException(
+                ErrorCode.UpgradeRequired,
                 $"volume '{Record.Name}' needs a newer version of this program (for: {string.Join(", ", unknown)})");
         }
 
         if (Record.ObjectSize < SectorBytes || !uint.IsPow2(Record.ObjectSize))
         {
-            throw new VolumeException($"the record of volume '{Record.Name}' is damaged: its objects have {Record.ObjectSize} bytes");
+            throw new VolumeException(
+                ErrorCode.DataCorrupt, $"the record of volume '{Record.Name}' is damaged: its objects have {Record.ObjectSize} bytes");
         }
     }
 }

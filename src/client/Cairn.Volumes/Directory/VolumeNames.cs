@@ -18,6 +18,7 @@ internal static class VolumeNames
             || !name.All(static c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_' or '.'))
         {
             throw new VolumeException(
+                ErrorCode.InvalidName,
                 $"'{name}' can't be a volume's name: it begins with a letter or digit, "
                 + $"and has letters, digits, '-', '_' and '.', {CharsMax} at most");
         }
@@ -34,6 +35,7 @@ internal static class VolumeNames
             || !name.All(static c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_' or '.' or '+' or ':'))
         {
             throw new VolumeException(
+                ErrorCode.InvalidName,
                 $"'{name}' can't be a snapshot's name: "
                 + $"it has letters, digits, '-', '_', '.', '+' and ':', {CharsMax} at most, and not only digits");
         }

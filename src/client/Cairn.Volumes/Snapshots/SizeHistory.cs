@@ -33,6 +33,7 @@ internal static class SizeHistory
         if (record.PastSizes.Count > EntriesMax)
         {
             throw new VolumeException(
+                ErrorCode.LimitExceeded,
                 $"volume '{record.Name}' was resized {EntriesMax} times, each time with new snapshots since: remove the oldest first");
         }
     }

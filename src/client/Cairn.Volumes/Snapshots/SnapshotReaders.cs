@@ -14,7 +14,7 @@ internal sealed class SnapshotReaders(PoolContext data) : IVolumeWriters
     public NamespaceState State => new(new NamespaceId(data.PoolId, data.Namespace));
 
     public Task<(Epoch Since, BitArray Exist)> TakeAsync(IReadOnlyList<string> names, Func<NamespaceState, string?>? objection) =>
-        throw new VolumeException("what a volume was can't be written");
+        throw new VolumeException(ErrorCode.VolumeReadOnly, "what a volume was can't be written");
 
     public Task<BitArray> FindAsync(IReadOnlyList<string> names) => data.FindObjectsAsync(names, CancellationToken.None);
 

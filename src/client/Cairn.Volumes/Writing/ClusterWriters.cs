@@ -24,7 +24,8 @@ internal sealed class ClusterWriters(CairnClient client, PoolContext data, strin
     {
         if (!ReferenceEquals(_book.Held.GetOrAdd(id, this), this))
         {
-            throw new VolumeException("this program has the volume open to write already: share that, or close it first");
+            throw new VolumeException(
+                ErrorCode.VolumeInUse, "this program has the volume open to write already: share that, or close it first");
         }
 
         try

@@ -32,6 +32,7 @@ internal sealed class VolumeCluster(CairnClient client, PoolContext pool, string
             if (control.State is { Writers.IsEmpty: false } used)
             {
                 throw new VolumeException(
+                    ErrorCode.VolumeInUse,
                     $"volume '{volume.Record.Name}' is in use by {string.Join(", ", used.Writers)}: "
                     + "'cairn volume release' takes it from there");
             }

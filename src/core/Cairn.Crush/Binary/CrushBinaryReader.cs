@@ -20,7 +20,7 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
     {
         if (U32() != CrushBinary.Magic)
         {
-            throw new CrushException("these bytes are no compiled CRUSH map: they do not begin as one");
+            throw new CrushException(ErrorCode.CrushMapInvalid, "these bytes are no compiled CRUSH map: they do not begin as one");
         }
 
         int slots = Count(sizeof(uint), "buckets");
@@ -84,7 +84,9 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
         U32(); // Its weight: the sum of its items'.
         if (id != slot || algorithm != sameAlgorithm)
         {
-            throw new CrushException($"bucket {id} of algorithm {algorithm} stands in the place of {slot}, algorithm {sameAlgorithm}");
+            throw new CrushException(
+                ErrorCode.CrushMapInvalid,
+                $"bucket {id} of algorithm {algorithm} stands in the place of {slot}, algorithm {sameAlgorithm}");
         }
 
         int size = Count(sizeof(int), "items");
@@ -117,7 +119,7 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
                 (uint[] weights, uint[] sums) = Pairs(size);
                 return sums.AsSpan().SequenceEqual(CrushBinaryWriter.ListSums(weights))
                     ? weights
-                    : throw new CrushException($"the sums of list bucket {id} are not those of its weights");
+                    : throw new CrushException(ErrorCode.CrushMapInvalid, $"the sums of list bucket {id} are not those of its weights");
             case BucketAlgorithm.Tree:
                 uint[] nodes = U32s(U8());
                 return FromTree(id, nodes, size);
@@ -128,7 +130,7 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
             case BucketAlgorithm.Straw2:
                 return U32s(size);
             default:
-                throw new CrushException($"bucket {id} has the unknown algorithm {(byte)algorithm}");
+                throw new CrushException(ErrorCode.CrushMapInvalid, $"bucket {id} has the unknown algorithm {(byte)algorithm}");
         }
     }
 
@@ -136,13 +138,14 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
     {
         if (size > 0 && TreeNodes.LeafOf(size - 1) >= nodes.Length)
         {
-            throw new CrushException($"the tree of bucket {id} has {nodes.Length} nodes, too few for {size} items");
+            throw new CrushException(
+                ErrorCode.CrushMapInvalid, $"the tree of bucket {id} has {nodes.Length} nodes, too few for {size} items");
         }
 
         uint[] weights = [.. Enumerable.Range(0, size).Select(i => nodes[TreeNodes.LeafOf(i)])];
         return nodes.AsSpan().SequenceEqual(TreeNodes.Weights([.. weights.Select(w => new CrushItem(0, w))]))
             ? weights
-            : throw new CrushException($"the tree of bucket {id} does not follow from its items' weights");
+            : throw new CrushException(ErrorCode.CrushMapInvalid, $"the tree of bucket {id} does not follow from its items' weights");
     }
 
     /// <summary>Rejects straw lengths from another calculation than the tunables name. Recomputing them would move data.</summary>
@@ -153,6 +156,7 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
             if (!lengths.AsSpan().SequenceEqual(StrawLengths.Compute(tunables.StrawCalcVersion, weights)))
             {
                 throw new CrushException(
+                    ErrorCode.CrushMapInvalid,
                     $"the straws of bucket {bucket} are not those of straw_calc_version {tunables.StrawCalcVersion}: have Ceph calculate "
                     + "them (ceph osd crush reweight-all)");
             }
@@ -203,7 +207,8 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
         foreach ((int id, string name) in names.Where(n => n.Key >= 0))
         {
             string? deviceClass = !deviceClasses.TryGetValue(id, out int number) ? null
-                : classes.GetValueOrDefault(number) ?? throw new CrushException($"device {id} is of class {number}, which has no name");
+                : classes.GetValueOrDefault(number) ?? throw new CrushException(
+                    ErrorCode.CrushMapInvalid, $"device {id} is of class {number}, which has no name");
             devices.Add(id, new CrushDevice(id, name, deviceClass));
         }
 
@@ -305,7 +310,7 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
     {
         uint count = U32();
         return (long)count * bytesEach <= _bytes.Length - _at ? (int)count
-            : throw new CrushException($"the compiled map ends before its {count} {what}");
+            : throw new CrushException(ErrorCode.CrushMapInvalid, $"the compiled map ends before its {count} {what}");
     }
 
     private readonly bool AtEnd => _at == _bytes.Length;
@@ -320,7 +325,7 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
     {
         if (count > _bytes.Length - _at)
         {
-            throw new CrushException($"the compiled map ends early: {_bytes.Length} bytes are not all of it");
+            throw new CrushException(ErrorCode.CrushMapInvalid, $"the compiled map ends early: {_bytes.Length} bytes are not all of it");
         }
 
         ReadOnlySpan<byte> taken = _bytes.Slice(_at, (int)count);

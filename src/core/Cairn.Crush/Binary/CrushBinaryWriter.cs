@@ -21,6 +21,7 @@ internal sealed class CrushBinaryWriter(CrushMap map)
         if (slots > SlotsMax)
         {
             throw new CrushException(
+                ErrorCode.CrushMapTooComplex,
                 $"bucket id {map.Buckets.Keys.First()} is too low for the compiled form: its table would have {slots} entries");
         }
 
@@ -81,6 +82,7 @@ internal sealed class CrushBinaryWriter(CrushMap map)
                 if (nodes.Length > byte.MaxValue)
                 {
                     throw new CrushException(
+                        ErrorCode.CrushMapTooComplex,
                         $"Ceph's compiled form has no room for tree bucket '{bucket.Name}' of {bucket.Items.Length} items: 64 at most");
                 }
 

@@ -66,12 +66,13 @@ internal sealed class CrushDraft(CrushMap map)
         (_index, Devices) = (_index?.Without(Devices, next, id), next);
     }
 
-    public int RequireItem(string name) => Tree.FindItem(name) ?? throw new CrushException($"no device or bucket is called '{name}'");
+    public int RequireItem(string name) => Tree.FindItem(name)
+        ?? throw new CrushException(ErrorCode.CrushItemNotFound, $"no device or bucket is called '{name}'");
 
     public int RequireBucket(string name)
     {
         int id = RequireItem(name);
-        return id < 0 ? id : throw new CrushException($"'{name}' is a device, not a bucket");
+        return id < 0 ? id : throw new CrushException(ErrorCode.InvalidArgument, $"'{name}' is a device, not a bucket");
     }
 
     public int RequireType(string type)
@@ -84,7 +85,7 @@ internal sealed class CrushDraft(CrushMap map)
             }
         }
 
-        throw new CrushException($"unknown type '{type}'; the map has {string.Join(", ", Types.Values)}");
+        throw new CrushException(ErrorCode.CrushItemNotFound, $"unknown type '{type}'; the map has {string.Join(", ", Types.Values)}");
     }
 
     public string ShadowName(string name, int classId) => $"{name}~{Classes[classId]}";

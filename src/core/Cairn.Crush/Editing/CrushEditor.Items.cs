@@ -130,7 +130,7 @@ public sealed partial class CrushEditor
         int parent = _draft.RequireBucket(ancestor);
         if (_draft.Buckets[parent].IndexOf(id) < 0)
         {
-            throw new CrushException($"'{ancestor}' does not hold '{name}'");
+            throw new CrushException(ErrorCode.CrushLocationInvalid, $"'{ancestor}' does not hold '{name}'");
         }
 
         Detach(parent, id);
@@ -149,7 +149,7 @@ public sealed partial class CrushEditor
         int b = _draft.RequireBucket(target);
         if (_draft.Tree.IsInSubtree(a, b) || _draft.Tree.IsInSubtree(b, a))
         {
-            throw new CrushException($"'{source}' and '{target}' cannot be swapped: one is inside the other");
+            throw new CrushException(ErrorCode.InvalidArgument, $"'{source}' and '{target}' cannot be swapped: one is inside the other");
         }
 
         ImmutableArray<CrushItem> ofA = _draft.Buckets[a].Items;
@@ -184,12 +184,12 @@ public sealed partial class CrushEditor
     {
         if (_draft.Tree.IsShadow(id))
         {
-            throw new CrushException($"'{name}' is a shadow of a device class: it goes when the class does");
+            throw new CrushException(ErrorCode.InvalidArgument, $"'{name}' is a shadow of a device class: it goes when the class does");
         }
 
         if (!_draft.Buckets[id].Items.IsEmpty)
         {
-            throw new CrushException($"bucket '{name}' is not empty");
+            throw new CrushException(ErrorCode.NotEmpty, $"bucket '{name}' is not empty");
         }
 
         foreach (CrushRule rule in _draft.Rules.Values)
@@ -197,7 +197,7 @@ public sealed partial class CrushEditor
             if (rule.Steps.Any(s => s.Op == CrushOp.Take
                 && (s.Arg1 == id || _draft.Shadows.Any(p => p.Key.Bucket == id && p.Value == s.Arg1))))
             {
-                throw new CrushException($"bucket '{name}' is in use by rule '{rule.Name}'");
+                throw new CrushException(ErrorCode.InUse, $"bucket '{name}' is in use by rule '{rule.Name}'");
             }
         }
     }
@@ -267,14 +267,16 @@ public sealed partial class CrushEditor
             // A bucket created for one level would be found again for the next, and would contain itself.
             if (!below.Add(name))
             {
-                throw new CrushException($"'{name}' cannot be put under '{name}': every bucket and device has a name of its own");
+                throw new CrushException(
+                    ErrorCode.CrushLocationInvalid,
+                    $"'{name}' cannot be put under '{name}': every bucket and device has a name of its own");
             }
 
             if (_draft.Tree.FindItem(name) is not int id)
             {
                 if (!IsValidName(name))
                 {
-                    throw new CrushException($"'{name}' is not a valid name: use letters, digits, '-', '_' and '.'");
+                    throw new CrushException(ErrorCode.InvalidName, $"'{name}' is not a valid name: use letters, digits, '-', '_' and '.'");
                 }
 
                 continue;
@@ -282,18 +284,20 @@ public sealed partial class CrushEditor
 
             if (id >= 0 || _draft.Buckets[id].Type != type)
             {
-                throw new CrushException($"'{name}' is of type '{_draft.Tree.TypeNameOf(id)}', not '{_draft.Types[type]}'");
+                throw new CrushException(
+                    ErrorCode.InvalidArgument, $"'{name}' is of type '{_draft.Tree.TypeNameOf(id)}', not '{_draft.Types[type]}'");
             }
 
             if (_draft.Tree.IsInSubtree(item, id))
             {
-                throw new CrushException($"'{_draft.Tree.NameOf(item)}' cannot be put under '{name}': '{name}' is in it");
+                throw new CrushException(
+                    ErrorCode.CrushLocationInvalid, $"'{_draft.Tree.NameOf(item)}' cannot be put under '{name}': '{name}' is in it");
             }
 
             // A host that moves into a new rack below the root it is in leaves that root first.
             if (!moving && _draft.Buckets[id].IndexOf(item) >= 0)
             {
-                throw new CrushException($"'{_draft.Tree.NameOf(item)}' is already in '{name}'");
+                throw new CrushException(ErrorCode.CrushLocationInvalid, $"'{_draft.Tree.NameOf(item)}' is already in '{name}'");
             }
 
             break;
@@ -301,7 +305,7 @@ public sealed partial class CrushEditor
 
         if (!any)
         {
-            throw new CrushException("the location names no bucket: give one, as in root=default host=a");
+            throw new CrushException(ErrorCode.CrushLocationInvalid, "the location names no bucket: give one, as in root=default host=a");
         }
     }
 }

@@ -94,7 +94,7 @@ public sealed partial class CrushEditor
 
         if (sum > uint.MaxValue)
         {
-            throw new CrushException($"the weights in '{bucket.Name}' would add up to more than 65535.99998");
+            throw new CrushException(ErrorCode.LimitExceeded, $"the weights in '{bucket.Name}' would add up to more than 65535.99998");
         }
 
         _draft.Put(bucket with { Items = items.DrainToImmutable() });

@@ -57,7 +57,7 @@ public sealed partial class CrushEditor
         int typeId = _draft.RequireType(type);
         if (typeId == 0)
         {
-            throw new CrushException($"'{name}' cannot be of type '{type}': that is the type of devices");
+            throw new CrushException(ErrorCode.InvalidArgument, $"'{name}' cannot be of type '{type}': that is the type of devices");
         }
 
         return CreateBucket(name, typeId, algorithm);
@@ -111,12 +111,12 @@ public sealed partial class CrushEditor
     {
         if (!IsValidName(name))
         {
-            throw new CrushException($"'{name}' is not a valid name: use letters, digits, '-', '_' and '.'");
+            throw new CrushException(ErrorCode.InvalidName, $"'{name}' is not a valid name: use letters, digits, '-', '_' and '.'");
         }
 
         if (_draft.Tree.FindItem(name) is not null)
         {
-            throw new CrushException($"the name '{name}' is taken");
+            throw new CrushException(ErrorCode.AlreadyExists, $"the name '{name}' is taken");
         }
     }
 }

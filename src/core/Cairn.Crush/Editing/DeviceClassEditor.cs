@@ -16,12 +16,14 @@ public sealed class DeviceClassEditor
         CrushDevice device = RequireDevice(osd);
         if (!CrushEditor.IsValidName(deviceClass))
         {
-            throw new CrushException($"'{deviceClass}' is not a valid class name: use letters, digits, '-', '_' and '.'");
+            throw new CrushException(
+                ErrorCode.InvalidName, $"'{deviceClass}' is not a valid class name: use letters, digits, '-', '_' and '.'");
         }
 
         if (device.Class is not null && device.Class != deviceClass)
         {
             throw new CrushException(
+                ErrorCode.InvalidArgument,
                 $"{device.Name} is of class '{device.Class}', which 'cairn osd crush rm-device-class {device.Name}' must take away first");
         }
 
@@ -47,7 +49,7 @@ public sealed class DeviceClassEditor
         if (_draft.Devices.Values.Count(d => d.Class == device.Class) == 1 && _draft.FindClass(device.Class) is int id
             && _draft.RuleTaking(id) is CrushRule rule)
         {
-            throw new CrushException($"class '{device.Class}' still has rule '{rule.Name}'");
+            throw new CrushException(ErrorCode.InUse, $"class '{device.Class}' still has rule '{rule.Name}'");
         }
 
         _draft.Put(device with { Class = null });
@@ -57,10 +59,10 @@ public sealed class DeviceClassEditor
     /// <summary>Gives a class another name; devices and rules follow. <c>osd crush class rename</c>.</summary>
     public void Rename(string from, string to)
     {
-        int id = _draft.FindClass(from) ?? throw new CrushException($"device class '{from}' does not exist");
+        int id = _draft.FindClass(from) ?? throw new CrushException(ErrorCode.CrushItemNotFound, $"device class '{from}' does not exist");
         if (!CrushEditor.IsValidName(to) || _draft.FindClass(to) is not null)
         {
-            throw new CrushException($"'{to}' is not a valid class name, or is taken");
+            throw new CrushException(ErrorCode.InvalidName, $"'{to}' is not a valid class name, or is taken");
         }
 
         _draft.Classes = _draft.Classes.SetItem(id, to);
@@ -76,5 +78,7 @@ public sealed class DeviceClassEditor
     }
 
     private CrushDevice RequireDevice(int osd) =>
-        _draft.Devices.TryGetValue(osd, out CrushDevice? device) ? device : throw new CrushException($"osd.{osd} is not in the CRUSH map");
+        _draft.Devices.TryGetValue(osd, out CrushDevice? device)
+            ? device
+            : throw new CrushException(ErrorCode.CrushItemNotFound, $"osd.{osd} is not in the CRUSH map");
 }

@@ -72,18 +72,19 @@ public sealed class RuleEditor
         _draft.Rules = _draft.Rules.SetItem(rule.Id, rule with { Name = to });
     }
 
-    private CrushRule RequireRule(string name) => _draft.ToMap().FindRule(name) ?? throw new CrushException($"there is no rule '{name}'");
+    private CrushRule RequireRule(string name) => _draft.ToMap().FindRule(name)
+        ?? throw new CrushException(ErrorCode.CrushRuleNotFound, $"there is no rule '{name}'");
 
     private void RequireFreeRuleName(string name)
     {
         if (!CrushEditor.IsValidName(name))
         {
-            throw new CrushException($"'{name}' is not a valid rule name: use letters, digits, '-', '_' and '.'");
+            throw new CrushException(ErrorCode.InvalidName, $"'{name}' is not a valid rule name: use letters, digits, '-', '_' and '.'");
         }
 
         if (_draft.ToMap().FindRule(name) is not null)
         {
-            throw new CrushException($"there is a rule '{name}' already");
+            throw new CrushException(ErrorCode.AlreadyExists, $"there is a rule '{name}' already");
         }
     }
 
@@ -95,9 +96,10 @@ public sealed class RuleEditor
             return id;
         }
 
-        int classId = _draft.FindClass(deviceClass) ?? throw new CrushException($"device class '{deviceClass}' does not exist");
+        int classId = _draft.FindClass(deviceClass)
+            ?? throw new CrushException(ErrorCode.CrushItemNotFound, $"device class '{deviceClass}' does not exist");
         return _draft.Shadows.TryGetValue(new ShadowKey(id, classId), out int shadow)
             ? shadow
-            : throw new CrushException($"root '{root}' has no devices of class '{deviceClass}'");
+            : throw new CrushException(ErrorCode.CrushItemNotFound, $"root '{root}' has no devices of class '{deviceClass}'");
     }
 }

@@ -26,6 +26,7 @@ internal sealed class ShadowTrees
         if ((long)map.Classes.Count * map.Buckets.Count > CrushMap.ShadowLimit)
         {
             throw new CrushException(
+                ErrorCode.CrushMapTooComplex,
                 $"{map.Classes.Count} device classes over {map.Buckets.Count} buckets are too many: each has a tree of its own");
         }
 
@@ -158,13 +159,16 @@ internal sealed class ShadowTrees
         if (original.Algorithm == BucketAlgorithm.Uniform && items.Count > 0 && items.Any(i => i.Weight != items[0].Weight))
         {
             throw new CrushException(
+                ErrorCode.CrushMapInvalid,
                 $"uniform bucket '{original.Name}' cannot have a tree for class '{className}': its items' weights in the class differ");
         }
 
         int id = _had.TryGetValue(key, out int had) ? had : FreeId();
         if (_buckets.ContainsKey(id))
         {
-            throw new CrushException($"id {id} of the tree of '{original.Name}' for class '{className}' is taken by '{_buckets[id].Name}'");
+            throw new CrushException(
+                ErrorCode.CrushMapInvalid,
+                $"id {id} of the tree of '{original.Name}' for class '{className}' is taken by '{_buckets[id].Name}'");
         }
 
         var shadow = original with { Id = id, Name = $"{original.Name}~{className}", Items = items.ToImmutable() };

@@ -54,19 +54,20 @@ public sealed class WeightSetEditor
     {
         if (!_draft.ChooseArgs.TryGetValue(id, out ChooseArgs? set))
         {
-            throw new CrushException("there is no such weight set: create it first");
+            throw new CrushException(ErrorCode.WeightSetNotFound, "there is no such weight set: create it first");
         }
 
         int positions = Math.Max(1, PositionsOf(set));
         if (weights.Count != positions)
         {
-            throw new CrushException($"the weight set has {positions} positions: give as many weights, not {weights.Count}");
+            throw new CrushException(
+                ErrorCode.InvalidArgument, $"the weight set has {positions} positions: give as many weights, not {weights.Count}");
         }
 
         int found = _draft.RequireItem(item);
         if (_draft.Tree.RealParentsOf(found).IsEmpty)
         {
-            throw new CrushException($"'{item}' is in no bucket: no weight set holds a weight of it");
+            throw new CrushException(ErrorCode.InvalidArgument, $"'{item}' is in no bucket: no weight set holds a weight of it");
         }
 
         StoreInSet(id, found, weights);
@@ -100,7 +101,8 @@ public sealed class WeightSetEditor
         ulong sum = weights.Aggregate(0UL, (total, weight) => total + weight);
         return sum <= uint.MaxValue
             ? (uint)sum
-            : throw new CrushException($"the weights of the set in '{bucket.Name}' would add up to more than 65535.99998");
+            : throw new CrushException(
+                ErrorCode.LimitExceeded, $"the weights of the set in '{bucket.Name}' would add up to more than 65535.99998");
     }
 
     private static ChooseArg OwnWeights(CrushBucket bucket, int positions) => new()

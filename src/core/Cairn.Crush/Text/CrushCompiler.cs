@@ -64,7 +64,7 @@ internal sealed partial class CrushCompiler
         }
         catch (CrushException e)
         {
-            throw _syntax.Buckets[^1].Name.Error(e.Message);
+            throw _syntax.Buckets[^1].Name.Error(e.Message, e.Code);
         }
 
         map = ShadowTrees.Populate(map);

@@ -17,6 +17,7 @@ public sealed record CrushLayer(string Type, BucketAlgorithm Algorithm, int Size
         if (devices <= 0 || layers.Count == 0 || layers.Any(l => l.Size < 0) || layers.DistinctBy(l => l.Type).Count() != layers.Count)
         {
             throw new CrushException(
+                ErrorCode.InvalidArgument,
                 "building a map takes at least one device and one layer; sizes are not negative, and each layer has a type of its own");
         }
 

@@ -63,6 +63,7 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
         if (map.Mapper.MaxDevices > DeviceLimit)
         {
             throw new CrushException(
+                ErrorCode.CrushMapTooComplex,
                 $"the map has a device id of {map.Mapper.MaxDevices - 1}; mappings can be tested up to {DeviceLimit - 1}");
         }
 

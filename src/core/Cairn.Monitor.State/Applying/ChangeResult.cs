@@ -5,6 +5,9 @@ namespace Cairn.Monitor.State.Applying;
 /// <summary>The result of one change in a log entry.</summary>
 public sealed record ChangeResult(CommandStatus Status, string Message)
 {
+    /// <summary>The reason for a failure, or null on success.</summary>
+    public ErrorCode? Code { get; init; }
+
     public int Osd { get; init; } = -1;
 
     public long Pool { get; init; } = -1;
@@ -31,26 +34,32 @@ public sealed record ChangeResult(CommandStatus Status, string Message)
 
     public static ChangeResult Ok(string message = "") => new(CommandStatus.Ok, message);
 
-    public static ChangeResult Invalid(string message) => new(CommandStatus.Invalid, message);
+    public static ChangeResult Invalid(string message) => Invalid(ErrorCode.InvalidArgument, message);
 
-    public static ChangeResult NotFound(string message) => new(CommandStatus.NotFound, message);
+    public static ChangeResult Invalid(ErrorCode code, string message) => new(CommandStatus.Invalid, message) { Code = code };
 
-    public static ChangeResult Exists(string message) => new(CommandStatus.Exists, message);
+    public static ChangeResult NotFound(ErrorCode code, string message) => new(CommandStatus.NotFound, message) { Code = code };
 
-    public static ChangeResult Refused(string message) => new(CommandStatus.Refused, message);
+    public static ChangeResult Exists(string message) => Exists(ErrorCode.AlreadyExists, message);
 
-    public static ChangeResult Later(string message, long afterMs = 0) =>
-        new(CommandStatus.Refused, message) { Retry = true, RetryAfterMs = afterMs };
+    public static ChangeResult Exists(ErrorCode code, string message) => new(CommandStatus.Exists, message) { Code = code };
+
+    public static ChangeResult Refused(ErrorCode code, string message) => new(CommandStatus.Refused, message) { Code = code };
+
+    public static ChangeResult Later(string message, long afterMs = 0) => Later(ErrorCode.Unavailable, message, afterMs);
+
+    public static ChangeResult Later(ErrorCode code, string message, long afterMs = 0) =>
+        Refused(code, message) with { Retry = true, RetryAfterMs = afterMs };
 
     public CommandResult ToWire() => new()
     {
         Status = Status, Message = Message, Epoch = Epoch, Osd = Osd, Pool = Pool, Snapshot = Snapshot,
-        Generation = Generation, Redeemed = Redeemed,
+        Generation = Generation, Redeemed = Redeemed, ErrorNumber = (uint)(Code ?? 0),
     };
 
     public static ChangeResult FromWire(CommandResult result) => new(result.Status, result.Message)
     {
         Osd = result.Osd, Pool = result.Pool, Snapshot = result.Snapshot, Epoch = result.Epoch,
-        Generation = result.Generation, Redeemed = result.Redeemed,
+        Generation = result.Generation, Redeemed = result.Redeemed, Code = ErrorCodes.FromNumber(result.ErrorNumber),
     };
 }

@@ -35,7 +35,7 @@ internal static class EntryApplier
 
     private static AppliedEntry ApplyBeforeGenesis(MonitorState state, LogEntry entry, uint rules)
     {
-        var results = entry.Changes.Select(_ => ChangeResult.Refused("the cluster has no map yet")).ToArray();
+        var results = entry.Changes.Select(_ => ChangeResult.Refused(ErrorCode.Unavailable, "the cluster has no map yet")).ToArray();
         // Commands may arrive before the first leader has created the cluster.
         int genesis = Enumerable.Range(0, entry.Changes.Count).FirstOrDefault(i => entry.Changes[i].Genesis is not null, -1);
         if (genesis < 0)
@@ -137,7 +137,7 @@ internal static class EntryApplier
         Change.KindOneofCase.TrimMaps => Trim(draft, change.TrimMaps),
         Change.KindOneofCase.Genesis => ChangeResult.Exists("the cluster has been made before"),
         Change.KindOneofCase.Expire => ChangeResult.Ok(),
-        _ => ChangeResult.Invalid("the change is of a kind that this version does not know"),
+        _ => ChangeResult.Invalid(ErrorCode.UpgradeRequired, "the change is of a kind that this version does not know"),
     };
 
     /// <returns>
@@ -186,7 +186,7 @@ internal static class EntryApplier
         {
             // The CRUSH map does not allow this edit. Handlers store their result last, so nothing has changed yet.
             Invariant.Require(ReferenceEquals(map, draft.Map), "a refused command changed the map");
-            return ChangeResult.Refused(refused.Message);
+            return ChangeResult.Refused(refused.Code, refused.Message);
         }
     }
 

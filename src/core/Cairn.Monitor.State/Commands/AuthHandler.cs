@@ -30,7 +30,7 @@ internal static partial class AuthHandler
                 : ChangeResult.Exists($"{command.Entity} exists with other capabilities: change them with auth caps");
         }
 
-        return draft.Map.Auth.Count >= ClientsMax ? ChangeResult.Refused($"there are {ClientsMax} clients already")
+        return draft.Map.Auth.Count >= ClientsMax ? ChangeResult.Refused(ErrorCode.LimitExceeded, $"there are {ClientsMax} clients already")
             : Store(draft, command.Entity, wanted, "added");
     }
 
@@ -40,14 +40,14 @@ internal static partial class AuthHandler
         return Objection(draft, command.Entity, wanted)
             ?? (draft.Map.Auth.ContainsKey(command.Entity) || command.Entity == ClientCaps.Administrator
                 ? Store(draft, command.Entity, wanted, "has new capabilities")
-                : ChangeResult.NotFound($"there is no {command.Entity}: add it first"));
+                : ChangeResult.NotFound(ErrorCode.ClientNotFound, $"there is no {command.Entity}: add it first"));
     }
 
     public static ChangeResult Remove(Draft draft, AuthRemove command)
     {
         if (command.Entity == ClientCaps.Administrator)
         {
-            return ChangeResult.Refused($"{command.Entity} can't be removed: nobody could give capabilities any more");
+            return ChangeResult.Refused(ErrorCode.Refused, $"{command.Entity} can't be removed: nobody could give capabilities any more");
         }
 
         bool found = draft.Map.Auth.ContainsKey(command.Entity);
@@ -60,38 +60,41 @@ internal static partial class AuthHandler
     {
         if (!ClientName().IsMatch(entity))
         {
-            return ChangeResult.Invalid($"'{entity}' is no client: expected client.NAME, with letters, digits, '-' and '_'");
+            return ChangeResult.Invalid(
+                ErrorCode.InvalidName, $"'{entity}' is no client: expected client.NAME, with letters, digits, '-' and '_'");
         }
 
         if (caps.Mon.Length > CapsCharsMax || caps.Osd.Length > CapsCharsMax)
         {
-            return ChangeResult.Invalid($"capabilities have at most {CapsCharsMax} characters");
+            return ChangeResult.Invalid(ErrorCode.CapsInvalid, $"capabilities have at most {CapsCharsMax} characters");
         }
 
         if (!MonCaps.TryParse(caps.Mon, out MonCaps mon, out string error))
         {
-            return ChangeResult.Invalid($"mon '{caps.Mon}': {error}");
+            return ChangeResult.Invalid(ErrorCode.CapsInvalid, $"mon '{caps.Mon}': {error}");
         }
 
         if (!OsdCaps.TryParse(caps.Osd, out _, out error))
         {
-            return ChangeResult.Invalid($"osd '{caps.Osd}': {error}");
+            return ChangeResult.Invalid(ErrorCode.CapsInvalid, $"osd '{caps.Osd}': {error}");
         }
 
         if (draft.Rules < Rules.NamespaceWriters && (caps.Mon + caps.Osd).Contains("profile", StringComparison.Ordinal))
         {
             return ChangeResult.Invalid(
+                ErrorCode.UpgradeRequired,
                 "a monitor runs an older program, which knows no profiles: bring the upgrade to its end ('cairn versions')");
         }
 
         if (draft.Rules < Rules.Operations && mon.MayAddOsds)
         {
             return ChangeResult.Invalid(
+                ErrorCode.UpgradeRequired,
                 "a monitor runs an older program, which does not know this profile: bring the upgrade to its end ('cairn versions')");
         }
 
         return entity == ClientCaps.Administrator && !mon.Allows(Access.All)
-            ? ChangeResult.Refused($"{entity} needs mon 'allow *': nobody could give capabilities any more")
+            ? ChangeResult.Refused(ErrorCode.Refused, $"{entity} needs mon 'allow *': nobody could give capabilities any more")
             : null;
     }
 

@@ -46,7 +46,8 @@ internal static partial class ClusterHandler
         // OSDs match the name exactly, so any other form would block nobody. Someone who fences a client must learn that now.
         if (draft.Rules >= Rules.SoundPlaces ? !Bannable().IsMatch(command.Who) : command.Who.Length is 0 or > 200)
         {
-            return ChangeResult.Invalid($"'{command.Who}' is no client: expected client.NAME, or client.NAME:NUMBER for one process of it");
+            return ChangeResult.Invalid(
+                ErrorCode.InvalidName, $"'{command.Who}' is no client: expected client.NAME, or client.NAME:NUMBER for one process of it");
         }
 
         long until = draft.ClockMs + (command.DurationMs == 0 ? BanDefaultMs : (long)Math.Min(command.DurationMs, long.MaxValue / 4));
@@ -58,7 +59,7 @@ internal static partial class ClusterHandler
     {
         if (!draft.Map.Blocklist.ContainsKey(command.Who))
         {
-            return ChangeResult.NotFound($"{command.Who} is not banned");
+            return ChangeResult.NotFound(ErrorCode.NotFound, $"{command.Who} is not banned");
         }
 
         draft.Map = draft.Map with { Blocklist = draft.Map.Blocklist.Remove(command.Who) };
@@ -81,7 +82,7 @@ internal static partial class ClusterHandler
     {
         if (!draft.Mutes.ContainsKey(command.Code))
         {
-            return ChangeResult.NotFound($"{command.Code} is not muted");
+            return ChangeResult.NotFound(ErrorCode.NotFound, $"{command.Code} is not muted");
         }
 
         draft.Mutes = draft.Mutes.Remove(command.Code);

@@ -92,6 +92,6 @@ internal static class CommandDispatcher
         Command.ActionOneofCase.CrushWeightSetRemove => CrushWeightSetHandler.Remove(draft, command.CrushWeightSetRemove),
         Command.ActionOneofCase.CrushWeightSetReweight => CrushWeightSetHandler.Reweight(draft, command.CrushWeightSetReweight),
         Command.ActionOneofCase.CrushSetMap => CrushMapReplacement.Set(draft, command.CrushSetMap),
-        _ => ChangeResult.Invalid("the command is of a kind that this version of the monitor does not know"),
+        _ => ChangeResult.Invalid(ErrorCode.UpgradeRequired, "the command is of a kind that this version of the monitor does not know"),
     };
 }

@@ -27,7 +27,7 @@ internal static class ConfigHandler
         ConfigKey key = new(command.Section, command.Name);
         if (!draft.Config.ContainsKey(key))
         {
-            return ChangeResult.NotFound($"{command.Name} is not set for {command.Section}");
+            return ChangeResult.NotFound(ErrorCode.NotFound, $"{command.Name} is not set for {command.Section}");
         }
 
         draft.Config = draft.Config.Remove(key);

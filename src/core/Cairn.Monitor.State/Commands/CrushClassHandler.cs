@@ -38,7 +38,7 @@ internal static class CrushClassHandler
         }
 
         int missing = osds.FirstOrDefault(osd => draft.Map.Osd(new OsdId(osd)) is null, -1);
-        return missing < 0 ? null : ChangeResult.NotFound($"osd.{missing} does not exist");
+        return missing < 0 ? null : ChangeResult.NotFound(ErrorCode.OsdNotFound, $"osd.{missing} does not exist");
     }
 
     private static string Name(IEnumerable<int> osds) => string.Join(", ", osds.Select(osd => $"osd.{osd}"));

@@ -36,13 +36,14 @@ internal static class CrushEdit
             // Too few places can be forced. Too much work can't: it would stop the monitors.
             if (FewerPlaces(draft, next, pool, ref spent) is { } why && !force)
             {
-                return ChangeResult.Refused(why) with { WasCostly = spent > CrushMapper.WorkMax };
+                return ChangeResult.Refused(ErrorCode.PlacementImpossible, why) with { WasCostly = spent > CrushMapper.WorkMax };
             }
 
             if (spent > WorkMax && draft.Rules >= Rules.Operations)
             {
                 string slow = $"the CRUSH rules take too long to find the places of all pools, as far as '{pool.Name}'";
-                return ChangeResult.Refused($"{slow}: they have too many tries or steps") with { WasCostly = true };
+                return ChangeResult.Refused(
+                    ErrorCode.CrushMapTooComplex, $"{slow}: they have too many tries or steps") with { WasCostly = true };
             }
         }
 

@@ -63,6 +63,7 @@ internal static class CrushHandler
         !IsWeight(command.Weight) ? BadWeight()
         : draft.Rules >= Rules.KeptWeights && draft.Map.Crush.Tree.FindItem(command.Item) < 0
             ? ChangeResult.Refused(
+                ErrorCode.InvalidArgument,
                 $"'{command.Item}' is a bucket, which weighs what it holds: cairn osd crush reweight-subtree {command.Item} gives all of "
                 + "its OSDs a weight")
         : Missing(draft, command.Item)
@@ -97,13 +98,15 @@ internal static class CrushHandler
         {
             // If the new name exists, the command was resent after a lost reply or repeated by a script, and nothing is left to do.
             return draft.Map.Crush.Tree.FindBucket(command.NewName) is null
-                ? ChangeResult.NotFound($"there is no bucket '{command.Bucket}'")
+                ? ChangeResult.NotFound(ErrorCode.CrushItemNotFound, $"there is no bucket '{command.Bucket}'")
                 : ChangeResult.Ok($"bucket is already called '{command.NewName}'");
         }
 
         if (draft.Rules >= Rules.CheckedEdits && draft.Map.Crush.Tree.IsShadow(draft.Map.Crush.Tree.FindItem(command.Bucket)!.Value))
         {
-            return ChangeResult.Refused($"'{command.Bucket}' is the tree of a device class: it is called as its bucket and the class are");
+            return ChangeResult.Refused(
+                ErrorCode.InvalidArgument,
+                $"'{command.Bucket}' is the tree of a device class: it is called as its bucket and the class are");
         }
 
         return CrushEdit.Apply(draft, force: false, $"bucket '{command.Bucket}' is now '{command.NewName}'", editor => editor.Rename(
@@ -123,18 +126,20 @@ internal static class CrushHandler
         foreach (CrushLocation level in location.Where(l => tree.FindItem(l.Name) is not int bucket || !tree.IsInSubtree(bucket, id)))
         {
             throw new CrushException(
+                ErrorCode.CrushLocationInvalid,
                 $"{item} would not be in {level}: what is named below that exists, and is elsewhere; move it there first");
         }
     }
 
     private static ChangeResult? Objection(Draft draft, int osd, double weight, int levels) =>
-        draft.Map.Osd(new OsdId(osd)) is null ? ChangeResult.NotFound($"osd.{osd} does not exist")
+        draft.Map.Osd(new OsdId(osd)) is null ? ChangeResult.NotFound(ErrorCode.OsdNotFound, $"osd.{osd} does not exist")
         : !IsWeight(weight) ? BadWeight()
-        : levels == 0 ? ChangeResult.Invalid("say where, as in root=default host=a")
+        : levels == 0 ? ChangeResult.Invalid(ErrorCode.CrushLocationInvalid, "say where, as in root=default host=a")
         : null;
 
     private static ChangeResult? Missing(Draft draft, string item) =>
-        draft.Map.Crush.Tree.FindItem(item) is null ? ChangeResult.NotFound($"'{item}' is not in the CRUSH map") : null;
+        draft.Map.Crush.Tree.FindItem(item) is null ? ChangeResult.NotFound(
+            ErrorCode.CrushItemNotFound, $"'{item}' is not in the CRUSH map") : null;
 
     public static bool IsWeight(double weight) => weight is >= 0 and <= WeightMax;
 

@@ -22,7 +22,7 @@ internal static class CrushMapReplacement
     {
         if (command.Text.Length > TextCharsMax)
         {
-            return ChangeResult.Invalid($"a CRUSH map has at most {TextCharsMax} characters of text");
+            return ChangeResult.Invalid(ErrorCode.CrushMapTooComplex, $"a CRUSH map has at most {TextCharsMax} characters of text");
         }
 
         CrushMap crush;
@@ -33,30 +33,33 @@ internal static class CrushMapReplacement
         }
         catch (CrushTextException wrong)
         {
-            return ChangeResult.Invalid($"the CRUSH map can't be read: {wrong.Message}");
+            return ChangeResult.Invalid(wrong.Code, $"the CRUSH map can't be read: {wrong.Message}");
         }
 
         bool hasLargeDevices = crush.Buckets.Values.Any(static b => b.Items.Any(static i => i.Id >= 0 && i.Weight > OldWeightMax));
         if (draft.Rules < Rules.OneHistory && hasLargeDevices)
         {
-            return ChangeResult.Invalid($"the CRUSH map can't be read: device weight limited to {CrushText.PacificDeviceWeightMax}");
+            return ChangeResult.Invalid(
+                ErrorCode.CrushMapInvalid, $"the CRUSH map can't be read: device weight limited to {CrushText.PacificDeviceWeightMax}");
         }
 
         if (MostTries(crush) is > TriesMax and int tries)
         {
-            return ChangeResult.Invalid($"the CRUSH map asks for {tries} tries: more than {TriesMax} only cost time, in every client");
+            return ChangeResult.Invalid(
+                ErrorCode.CrushMapTooComplex,
+                $"the CRUSH map asks for {tries} tries: more than {TriesMax} only cost time, in every client");
         }
 
         if (draft.Rules >= Rules.OneHistory && FindSlowRule(crush) is { } slow)
         {
-            return ChangeResult.Invalid(slow);
+            return ChangeResult.Invalid(ErrorCode.CrushMapTooComplex, slow);
         }
 
         foreach (Pool pool in draft.Map.Pools.Values)
         {
             if (!crush.Rules.ContainsKey(pool.CrushRule))
             {
-                return ChangeResult.Refused($"the map has no rule {pool.CrushRule}, which pool '{pool.Name}' uses");
+                return ChangeResult.Refused(ErrorCode.InUse, $"the map has no rule {pool.CrushRule}, which pool '{pool.Name}' uses");
             }
         }
 
@@ -65,7 +68,7 @@ internal static class CrushMapReplacement
             bool placed = draft.Map.Crush.Devices.ContainsKey(i);
             if (draft.Map.Osds[i] is not null && placed && !crush.Devices.ContainsKey(i))
             {
-                return ChangeResult.Refused($"the map has no osd.{i}, which exists: remove the OSD first");
+                return ChangeResult.Refused(ErrorCode.InUse, $"the map has no osd.{i}, which exists: remove the OSD first");
             }
         }
 

@@ -27,11 +27,11 @@ internal static class CrushRuleHandler
     {
         if (draft.Map.Crush.FindRule(command.Name) is not { } rule)
         {
-            return ChangeResult.NotFound($"there is no CRUSH rule '{command.Name}'");
+            return ChangeResult.NotFound(ErrorCode.CrushRuleNotFound, $"there is no CRUSH rule '{command.Name}'");
         }
 
         return draft.Map.Pools.Values.FirstOrDefault(p => p.CrushRule == rule.Id) is { } user
-            ? ChangeResult.Refused($"CRUSH rule '{command.Name}' is used by pool '{user.Name}'")
+            ? ChangeResult.Refused(ErrorCode.InUse, $"CRUSH rule '{command.Name}' is used by pool '{user.Name}'")
             : CrushEdit.Apply(draft, force: false, $"CRUSH rule '{command.Name}' removed", editor => editor.Rules.Remove(command.Name));
     }
 

@@ -19,6 +19,7 @@ internal static class CrushTunableHandler
             if (CrushTunables.FindProfile(command.Profile) is not { } profile)
             {
                 return ChangeResult.NotFound(
+                    ErrorCode.NotFound,
                     $"there is no profile '{command.Profile}': there are legacy, argonaut, bobtail, firefly, hammer, jewel, optimal and "
                     + "default");
             }
@@ -36,6 +37,7 @@ internal static class CrushTunableHandler
             if (CrushTunableNames.With(tunables, tunable.Name, tunable.Value) is not { } changed)
             {
                 return ChangeResult.NotFound(
+                    ErrorCode.OptionUnknown,
                     $"there is no tunable '{tunable.Name}': there are "
                     + $"{string.Join(", ", CrushTunableNames.All(tunables).Select(t => t.Name))}");
             }

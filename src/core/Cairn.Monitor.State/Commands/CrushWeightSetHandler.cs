@@ -26,8 +26,9 @@ internal static class CrushWeightSetHandler
 
     public static ChangeResult Reweight(Draft draft, CrushWeightSetReweight command) =>
         Find(draft, command.Pool) is not { } set ? NoPool(command.Pool)
-        : !set.Exists ? ChangeResult.NotFound($"{set.Name} does not exist: create it first")
-        : draft.Map.Crush.Tree.FindItem(command.Item) is null ? ChangeResult.NotFound($"'{command.Item}' is not in the CRUSH map")
+        : !set.Exists ? ChangeResult.NotFound(ErrorCode.WeightSetNotFound, $"{set.Name} does not exist: create it first")
+        : draft.Map.Crush.Tree.FindItem(command.Item) is null ? ChangeResult.NotFound(
+            ErrorCode.CrushItemNotFound, $"'{command.Item}' is not in the CRUSH map")
         : !command.Weights.All(CrushHandler.IsWeight) ? CrushHandler.BadWeight()
         : CrushEdit.Apply(
             draft,
@@ -50,7 +51,7 @@ internal static class CrushWeightSetHandler
                 : $"the weight set of pool '{pool.Name}'", draft.Map.Crush.ChooseArgs.ContainsKey(id));
     }
 
-    private static ChangeResult NoPool(string name) => ChangeResult.NotFound($"there is no pool '{name}'");
+    private static ChangeResult NoPool(string name) => ChangeResult.NotFound(ErrorCode.PoolNotFound, $"there is no pool '{name}'");
 
     private sealed record WeightSet(long Id, Pool? Pool, string Name, bool Exists);
 }

@@ -45,7 +45,8 @@ internal static class OsdHolds
     {
         if (draft.Rules < Rules.Operations)
         {
-            return ChangeResult.Refused("a monitor runs an older program, which knows noout only for all OSDs: 'cairn osd set noout'");
+            return ChangeResult.Refused(
+                ErrorCode.UpgradeRequired, "a monitor runs an older program, which knows noout only for all OSDs: 'cairn osd set noout'");
         }
 
         if (command.Osds.Count == 0)
@@ -55,13 +56,13 @@ internal static class OsdHolds
 
         if (command.Osds.Where(id => draft.Map.Osd(new OsdId(id)) is null).ToArray() is [int unknown, ..])
         {
-            return ChangeResult.NotFound($"osd.{unknown} does not exist");
+            return ChangeResult.NotFound(ErrorCode.OsdNotFound, $"osd.{unknown} does not exist");
         }
 
         // Two admins who ask at the same time may both be told yes, each for a host that the other is counting on.
         return command is { Maintenance: true, Release: false, Force: false }
             && draft.Osds.Any(o => o.Value.InMaintenance && !command.Counted.Contains(o.Key.Value) && !command.Osds.Contains(o.Key.Value))
-            ? ChangeResult.Refused("another host went into maintenance just now: ask again")
+            ? ChangeResult.Refused(ErrorCode.ConcurrentChange, "another host went into maintenance just now: ask again")
             : null;
     }
 }

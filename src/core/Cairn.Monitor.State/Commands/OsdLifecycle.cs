@@ -83,17 +83,18 @@ internal static class OsdLifecycle
         OsdId osd = new(command.Osd);
         if (draft.Map.Osd(osd) is not { } state)
         {
-            return ChangeResult.NotFound($"osd.{command.Osd} does not exist");
+            return ChangeResult.NotFound(ErrorCode.OsdNotFound, $"osd.{command.Osd} does not exist");
         }
 
         if (state.Up)
         {
-            return ChangeResult.Refused($"{osd} is up: stop it first");
+            return ChangeResult.Refused(ErrorCode.OsdUp, $"{osd} is up: stop it first");
         }
 
         if (state.In && !command.Confirm)
         {
             return ChangeResult.Refused(
+                ErrorCode.UnsafeToDestroy,
                 $"{osd} is in, and may hold data that nothing else holds: mark it out and wait, or confirm with --yes-i-really-mean-it");
         }
 
@@ -117,9 +118,9 @@ internal static class OsdLifecycle
 
     private static ChangeResult? Unusable(Draft draft, OsdId osd, bool confirmed, string consequence) => draft.Map.Osd(osd) switch
     {
-        null => ChangeResult.NotFound($"osd.{osd.Value} does not exist"),
-        { Up: true } => ChangeResult.Refused($"{osd} is up: stop it first"),
-        _ when !confirmed => ChangeResult.Refused($"{consequence}: confirm it with --yes-i-really-mean-it"),
+        null => ChangeResult.NotFound(ErrorCode.OsdNotFound, $"osd.{osd.Value} does not exist"),
+        { Up: true } => ChangeResult.Refused(ErrorCode.OsdUp, $"{osd} is up: stop it first"),
+        _ when !confirmed => ChangeResult.Refused(ErrorCode.ConfirmationRequired, $"{consequence}: confirm it with --yes-i-really-mean-it"),
         _ => null,
     };
 

@@ -82,12 +82,12 @@ internal static class OsdMarks
         {
             if (draft.Map.Osd(new OsdId(id)) is not { } state)
             {
-                return ChangeResult.NotFound($"osd.{id} does not exist");
+                return ChangeResult.NotFound(ErrorCode.OsdNotFound, $"osd.{id} does not exist");
             }
 
             if (objection?.Invoke(state) is { } why)
             {
-                return ChangeResult.Refused($"osd.{id} {why}");
+                return ChangeResult.Refused(ErrorCode.Refused, $"osd.{id} {why}");
             }
         }
 

@@ -31,7 +31,7 @@ internal static class PgOverrides
         OsdId primary = new(command.Primary);
         if (command.Primary >= 0 && draft.Map.Osd(primary) is null)
         {
-            return ChangeResult.NotFound($"osd.{command.Primary} does not exist");
+            return ChangeResult.NotFound(ErrorCode.OsdNotFound, $"osd.{command.Primary} does not exist");
         }
 
         draft.Map = draft.Map with
@@ -100,7 +100,7 @@ internal static class PgOverrides
 
         return draft.Map.Pools.TryGetValue(pg.Pool, out Pool? pool) && pg.Seed < pool.PgNum
             ? change(pg, pool)
-            : ChangeResult.NotFound($"there is no pg {pg}");
+            : ChangeResult.NotFound(ErrorCode.PgNotFound, $"there is no pg {pg}");
     }
 
     private static string? Objection(Draft draft, Pool pool, ImmutableArray<OsdId> osds, bool mustBeIn) =>

@@ -16,17 +16,18 @@ internal static class PoolCreation
         if (!IsValidName(command.Name))
         {
             return ChangeResult.Invalid(
+                ErrorCode.InvalidName,
                 $"'{command.Name}' is no pool name: 1 to {NameCharsMax} letters, digits, '.', '_' or '-', not beginning with '-'");
         }
 
         if (map.FindPool(command.Name) is not null)
         {
-            return ChangeResult.Exists($"pool '{command.Name}' exists");
+            return ChangeResult.Exists(ErrorCode.PoolExists, $"pool '{command.Name}' exists");
         }
 
         if (command.Kind != PoolKind.Replicated)
         {
-            return ChangeResult.Invalid("erasure-coded pools are not supported by this version");
+            return ChangeResult.Invalid(ErrorCode.NotSupported, "erasure-coded pools are not supported by this version");
         }
 
         uint pgNum = command.PgNum;
@@ -39,14 +40,16 @@ internal static class PoolCreation
 
         if (FindRule(map, command.CrushRule) is not { } rule)
         {
-            return ChangeResult.NotFound(command.CrushRule.Length == 0
-                ? "the CRUSH map has no rule for replicated pools"
-                : $"there is no CRUSH rule '{command.CrushRule}'");
+            return ChangeResult.NotFound(
+                ErrorCode.CrushRuleNotFound,
+                command.CrushRule.Length == 0
+                    ? "the CRUSH map has no rule for replicated pools"
+                    : $"there is no CRUSH rule '{command.CrushRule}'");
         }
 
         if (!command.Force && PoolLimits.CheckFit(draft, command.Name, command.Size, pgNum, rule) is { } tooLarge)
         {
-            return ChangeResult.Refused(tooLarge);
+            return ChangeResult.Refused(ErrorCode.PlacementImpossible, tooLarge);
         }
 
         long id = map.MaxPoolId + 1;

@@ -13,17 +13,18 @@ internal static class PoolHandler
     {
         if (draft.Map.FindPool(command.Name) is not { } pool)
         {
-            return ChangeResult.NotFound($"there is no pool '{command.Name}'");
+            return ChangeResult.NotFound(ErrorCode.PoolNotFound, $"there is no pool '{command.Name}'");
         }
 
         if (command.ConfirmName != command.Name)
         {
-            return ChangeResult.Refused($"removing pool '{command.Name}' deletes all its data: confirm it with the pool's name");
+            return ChangeResult.Refused(
+                ErrorCode.ConfirmationRequired, $"removing pool '{command.Name}' deletes all its data: confirm it with the pool's name");
         }
 
         if (pool.Flags.HasFlag(PoolFlags.NoDelete))
         {
-            return ChangeResult.Refused($"pool '{command.Name}' has the flag nodelete");
+            return ChangeResult.Refused(ErrorCode.PoolProtected, $"pool '{command.Name}' has the flag nodelete");
         }
 
         draft.Map = draft.Map with { Pools = draft.Map.Pools.Remove(pool.Id) };
@@ -45,17 +46,17 @@ internal static class PoolHandler
     {
         if (draft.Map.FindPool(command.Name) is not { } pool)
         {
-            return ChangeResult.NotFound($"there is no pool '{command.Name}'");
+            return ChangeResult.NotFound(ErrorCode.PoolNotFound, $"there is no pool '{command.Name}'");
         }
 
         if (!PoolCreation.IsValidName(command.NewName))
         {
-            return ChangeResult.Invalid($"'{command.NewName}' is no pool name");
+            return ChangeResult.Invalid(ErrorCode.InvalidName, $"'{command.NewName}' is no pool name");
         }
 
         if (draft.Map.FindPool(command.NewName) is { } other && other.Id != pool.Id)
         {
-            return ChangeResult.Exists($"pool '{command.NewName}' exists");
+            return ChangeResult.Exists(ErrorCode.PoolExists, $"pool '{command.NewName}' exists");
         }
 
         draft.SetPool(pool with { Name = command.NewName, LastChange = draft.Next });

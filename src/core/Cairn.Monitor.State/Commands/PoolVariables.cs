@@ -17,7 +17,7 @@ internal static class PoolVariables
     {
         if (draft.Map.FindPool(command.Pool) is not { } pool)
         {
-            return ChangeResult.NotFound($"there is no pool '{command.Pool}'");
+            return ChangeResult.NotFound(ErrorCode.PoolNotFound, $"there is no pool '{command.Pool}'");
         }
 
         (Pool? changed, ChangeResult? problem) = Change(draft, pool, command);
@@ -62,7 +62,7 @@ internal static class PoolVariables
 
         if (pool.Flags.HasFlag(PoolFlags.NoSizeChange))
         {
-            return (null, ChangeResult.Refused($"pool '{pool.Name}' has the flag nosizechange"));
+            return (null, ChangeResult.Refused(ErrorCode.PoolProtected, $"pool '{pool.Name}' has the flag nosizechange"));
         }
 
         // As in Ceph, min_size follows the size unless it was set by hand.
@@ -74,13 +74,14 @@ internal static class PoolVariables
 
         if (size == 1 && pool.Size != 1 && !command.Force)
         {
-            return (null, ChangeResult.Refused("with one copy the loss of any OSD loses data: force it if that is meant"));
+            return (null, ChangeResult.Refused(
+                ErrorCode.ConfirmationRequired, "with one copy the loss of any OSD loses data: force it if that is meant"));
         }
 
         if (size > pool.Size && !command.Force
             && PoolLimits.CheckFit(draft, pool.Name, (int)size, pool.PgNum, draft.Map.Crush.Rules[pool.CrushRule], pool.Id) is { } tooLarge)
         {
-            return (null, ChangeResult.Refused(tooLarge));
+            return (null, ChangeResult.Refused(ErrorCode.PlacementImpossible, tooLarge));
         }
 
         return (pool with { Size = (int)size, MinSize = minSize }, null);
@@ -105,12 +106,13 @@ internal static class PoolVariables
 
         if (pool.Flags.HasFlag(PoolFlags.NoPgChange))
         {
-            return (null, ChangeResult.Refused($"pool '{pool.Name}' has the flag nopgchange"));
+            return (null, ChangeResult.Refused(ErrorCode.PoolProtected, $"pool '{pool.Name}' has the flag nopgchange"));
         }
 
         if (pgNum < pool.PgNum)
         {
             return (null, ChangeResult.Refused(
+                ErrorCode.InvalidArgument,
                 $"pg_num is {pool.PgNum} and can't be lowered: this version splits PGs but does not merge them"));
         }
 
@@ -119,7 +121,8 @@ internal static class PoolVariables
             bool isByHand = command.AutoscalerReason.Length == 0;
             if (!isByHand && !PoolOptions.IsAutoscaled(pool))
             {
-                return (null, ChangeResult.Refused($"pool '{pool.Name}' was taken from the autoscaler meanwhile"));
+                return (null, ChangeResult.Refused(
+                    ErrorCode.ConcurrentChange, $"pool '{pool.Name}' was taken from the autoscaler meanwhile"));
             }
 
             pool = isByHand ? PoolOptions.WithAutoscale(pool, isOn: false) : pool;
@@ -127,7 +130,7 @@ internal static class PoolVariables
 
         return PoolLimits.CheckFit(draft, pool.Name, pool.Size, pgNum, draft.Map.Crush.Rules[pool.CrushRule], pool.Id) is { } tooLarge
             && !command.Force
-            ? (null, ChangeResult.Refused(tooLarge))
+            ? (null, ChangeResult.Refused(ErrorCode.PlacementImpossible, tooLarge))
             : (pool with { PgNum = pgNum }, null);
     }
 
@@ -135,16 +138,18 @@ internal static class PoolVariables
         !TryNumber(command.Value, out uint pgpNum) ? Bad(command, "a number of PGs")
         : PoolLimits.CheckPgs(pool.PgNum, pgpNum) is { } wrong ? (null, ChangeResult.Invalid(wrong))
         : draft.Rules < Rules.CheckedEdits ? (pool with { PgpNum = pgpNum }, null)
-        : pool.Flags.HasFlag(PoolFlags.NoPgChange) ? (null, ChangeResult.Refused($"pool '{pool.Name}' has the flag nopgchange"))
-        : pgpNum < pool.PgpNum ? (null, ChangeResult.Refused($"pgp_num is {pool.PgpNum} and can't be lowered: it follows pg_num"))
+        : pool.Flags.HasFlag(PoolFlags.NoPgChange) ? (null, ChangeResult.Refused(
+            ErrorCode.PoolProtected, $"pool '{pool.Name}' has the flag nopgchange"))
+        : pgpNum < pool.PgpNum ? (null, ChangeResult.Refused(
+            ErrorCode.InvalidArgument, $"pgp_num is {pool.PgpNum} and can't be lowered: it follows pg_num"))
         : (pool with { PgpNum = pgpNum }, null);
 
     private static (Pool?, ChangeResult?) Rule(Draft draft, Pool pool, PoolSet command)
     {
         CrushRule? rule = draft.Map.Crush.FindRule(command.Value);
-        return rule is null ? (null, ChangeResult.NotFound($"there is no CRUSH rule '{command.Value}'"))
+        return rule is null ? (null, ChangeResult.NotFound(ErrorCode.CrushRuleNotFound, $"there is no CRUSH rule '{command.Value}'"))
             : !command.Force && PoolLimits.CheckFit(draft, pool.Name, pool.Size, pool.PgNum, rule, pool.Id) is { } tooLarge
-                ? (null, ChangeResult.Refused(tooLarge))
+                ? (null, ChangeResult.Refused(ErrorCode.PlacementImpossible, tooLarge))
             : (pool with { CrushRule = rule.Id }, null);
     }
 

@@ -11,7 +11,8 @@ internal static class UpmapPlans
         // A failure domain, a weight or a pool may have changed since the plan was made. Then it could do harm.
         if (draft.Start.Epoch.Value != command.Epoch || !ReferenceEquals(draft.Map, draft.Start))
         {
-            return ChangeResult.Refused($"the plan was made on epoch {command.Epoch}, and the map has changed since: make it anew");
+            return ChangeResult.Refused(
+                ErrorCode.ConcurrentChange, $"the plan was made on epoch {command.Epoch}, and the map has changed since: make it anew");
         }
 
         foreach (UpmapItemsSet change in command.Changes)

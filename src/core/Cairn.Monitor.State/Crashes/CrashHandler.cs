@@ -7,7 +7,8 @@ namespace Cairn.Monitor.State.Crashes;
 /// <summary>Records the crashes that daemons report, and that an administrator has dealt with them.</summary>
 internal static class CrashHandler
 {
-    private static ChangeResult Older => ChangeResult.Refused("a monitor runs an older program, which knows no reports of crashes");
+    private static ChangeResult Older => ChangeResult.Refused(
+        ErrorCode.UpgradeRequired, "a monitor runs an older program, which knows no reports of crashes");
 
     public static ChangeResult Note(Draft draft, CrashReport report)
     {
@@ -29,7 +30,7 @@ internal static class CrashHandler
 
         if (command.Ids.FirstOrDefault(id => !draft.Crashes.Reports.Exists(r => r.Id == id)) is { } unknown)
         {
-            return ChangeResult.NotFound($"there is no crash '{unknown}': 'cairn crash ls' lists them");
+            return ChangeResult.NotFound(ErrorCode.NotFound, $"there is no crash '{unknown}': 'cairn crash ls' lists them");
         }
 
         int before = draft.Crashes.Reports.Count(static r => !r.Archived);

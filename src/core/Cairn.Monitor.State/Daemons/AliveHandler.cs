@@ -14,7 +14,7 @@ internal static class AliveHandler
         OsdId osd = new(alive.Osd);
         if (draft.OsdOf(osd) is not { Up: true } state || state.UpFrom.Value != alive.UpFrom)
         {
-            return ChangeResult.Refused($"{osd} is not up, or of a later incarnation");
+            return ChangeResult.Refused(ErrorCode.OsdDown, $"{osd} is not up, or of a later incarnation");
         }
 
         if (alive.UpThru > draft.Start.Epoch.Value)

@@ -18,14 +18,16 @@ internal static class BootHandler
         OsdId osd = new(boot.Osd);
         if (draft.Map.Osd(osd) is not { } state)
         {
-            return ChangeResult.NotFound($"osd.{boot.Osd} does not exist: create it first");
+            return ChangeResult.NotFound(ErrorCode.OsdNotFound, $"osd.{boot.Osd} does not exist: create it first");
         }
 
         if (state.Destroyed || state.Uuid != WireGuid.Read(boot.Uuid))
         {
-            return ChangeResult.Refused(state.Destroyed
-                ? $"{osd} was destroyed: create it again for a new disk"
-                : $"{osd} is another disk: the map has uuid {state.Uuid}, the booting one {WireGuid.Read(boot.Uuid)}");
+            return ChangeResult.Refused(
+                ErrorCode.StoreMismatch,
+                state.Destroyed
+                    ? $"{osd} was destroyed: create it again for a new disk"
+                    : $"{osd} is another disk: the map has uuid {state.Uuid}, the booting one {WireGuid.Read(boot.Uuid)}");
         }
 
         OsdRecord record = draft.RecordOf(osd);
@@ -47,12 +49,13 @@ internal static class BootHandler
 
         if ((NamespaceChecks.ObjectionToBoot(draft, osd, boot.Rules) ?? Revocations.ObjectionToBoot(draft, osd, boot.Rules)) is { } older)
         {
-            return ChangeResult.Later(older, afterMs: 1000);
+            return ChangeResult.Later(ErrorCode.UpgradeRequired, older, afterMs: 1000);
         }
 
         if (draft.Map.Keys.ObjectionTo(osd.ToString(), boot.Generation) is { } revocation)
         {
-            return ChangeResult.Refused(revocation); // The key was revoked while the boot waited to be proposed.
+            return ChangeResult.Refused(
+                ErrorCode.CertificateRejected, revocation); // The key was revoked while the boot waited to be proposed.
         }
 
         if (draft.Map.Flags.HasFlag(OsdMapFlags.NoUp))

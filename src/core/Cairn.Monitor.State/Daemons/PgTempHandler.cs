@@ -13,7 +13,7 @@ internal static class PgTempHandler
         OsdId osd = new(request.Osd);
         if (draft.Map.Osd(osd) is not { Up: true } state || state.UpFrom.Value != request.UpFrom)
         {
-            return ChangeResult.Refused($"{osd} is not up, or of a later incarnation");
+            return ChangeResult.Refused(ErrorCode.OsdDown, $"{osd} is not up, or of a later incarnation");
         }
 
         foreach (PgTempRequest.Types.Entry entry in request.Entries)

@@ -14,7 +14,7 @@ internal static class ProgramHandler
         OsdId osd = new(program.Osd);
         if (draft.Map.Osd(osd) is not { Up: true } state || state.UpFrom.Value != program.UpFrom)
         {
-            return ChangeResult.Refused($"{osd} is not up, or of a later incarnation");
+            return ChangeResult.Refused(ErrorCode.OsdDown, $"{osd} is not up, or of a later incarnation");
         }
 
         draft.SetRecord(osd, draft.RecordOf(osd) with { Rules = program.Rules });

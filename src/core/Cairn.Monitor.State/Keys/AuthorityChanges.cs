@@ -27,7 +27,7 @@ internal static class AuthorityChanges
         AuthorityList now = draft.Map.Keys.Authorities ?? new AuthorityList();
         if (wanted.Version != now.Version + 1)
         {
-            return ChangeResult.Refused("somebody else has changed the CA meanwhile");
+            return ChangeResult.Refused(ErrorCode.ConcurrentChange, "somebody else has changed the CA meanwhile");
         }
 
         (bool isNextStep, string done) = now switch
@@ -40,7 +40,7 @@ internal static class AuthorityChanges
         };
         if (!isNextStep)
         {
-            return ChangeResult.Refused("that is not the next step in changing the CA: 'cairn auth rotate-ca' takes it");
+            return ChangeResult.Refused(ErrorCode.Refused, "that is not the next step in changing the CA: 'cairn auth rotate-ca' takes it");
         }
 
         draft.Map = draft.Map with { Keys = draft.Map.Keys with { Authorities = wanted.Clone() } };

@@ -44,7 +44,8 @@ internal static class Invitations
 
         if (draft.Map.Keys.Invitations.Length >= OpenMax)
         {
-            return ChangeResult.Refused($"{OpenMax} tokens have not been used yet: wait until some are, or have ended");
+            return ChangeResult.Refused(
+                ErrorCode.LimitExceeded, $"{OpenMax} tokens have not been used yet: wait until some are, or have ended");
         }
 
         if (draft.Map.Keys.Invitations.Any(i => i.TokenHash == wanted.TokenHash))
@@ -71,7 +72,8 @@ internal static class Invitations
             i.TokenHash == command.TokenHash && i.Entity == command.Entity && i.Hosts.Equals(command.Hosts) && i.UntilMs > draft.ClockMs);
         if (found is null || !IsStillAllowed(draft.Map, found))
         {
-            return ChangeResult.NotFound("the token was used already, has ended, or was taken back: 'cairn auth token' makes another");
+            return ChangeResult.NotFound(
+                ErrorCode.TokenInvalid, "the token was used already, has ended, or was taken back: 'cairn auth token' makes another");
         }
 
         draft.Map = draft.Map with { Keys = draft.Map.Keys with { Invitations = draft.Map.Keys.Invitations.Remove(found) } };

@@ -68,11 +68,11 @@ internal static partial class Revocations
 
     public static ChangeResult? ObjectionToName(string entity) => EntityName().IsMatch(entity)
         ? null
-        : ChangeResult.Invalid($"'{entity}' is no entity: expected mon.NAME, osd.NUMBER or client.NAME");
+        : ChangeResult.Invalid(ErrorCode.InvalidName, $"'{entity}' is no entity: expected mon.NAME, osd.NUMBER or client.NAME");
 
     public static ChangeResult? ObjectionToPrograms(Draft draft) =>
         NamespaceChecks.ObjectionToPrograms(draft, Rules.Operations, "keys that are taken back", "let every certificate in") is { } older
-            ? ChangeResult.Invalid(older.Message)
+            ? ChangeResult.Invalid(ErrorCode.UpgradeRequired, older.Message)
             : null;
 
     /// <summary>
@@ -82,12 +82,13 @@ internal static partial class Revocations
     {
         if (draft.Map.Keys.Generations.Count >= EntitiesMax && !draft.Map.Keys.Generations.ContainsKey(entity))
         {
-            return ChangeResult.Refused($"the keys of {EntitiesMax} entities were taken back already");
+            return ChangeResult.Refused(ErrorCode.LimitExceeded, $"the keys of {EntitiesMax} entities were taken back already");
         }
 
         bool serves = OsdOf(entity) is { } osd ? draft.Map.IsUp(osd) : draft.Map.Monitors.Members.Any(m => $"mon.{m.Name}" == entity);
         return serves && !isConfirmed
             ? ChangeResult.Refused(
+                ErrorCode.ConfirmationRequired,
                 $"{entity} would drop out at once, until it is started with a new certificate: confirm that with --yes-i-really-mean-it, "
                 + $"or have a new one beside the old ('cairn auth issue {entity} --keep-old')")
             : null;

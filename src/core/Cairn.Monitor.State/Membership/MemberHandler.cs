@@ -49,7 +49,7 @@ internal static class MemberHandler
         if (there is not null != add.Moves)
         {
             return there is null
-                ? ChangeResult.NotFound($"there is no mon.{add.Name}: 'cairn mon add' lets one join")
+                ? ChangeResult.NotFound(ErrorCode.MonitorNotFound, $"there is no mon.{add.Name}: 'cairn mon add' lets one join")
                 : ChangeResult.Exists(
                     $"mon.{add.Name} is a monitor already, at {there.Address}: 'cairn mon replace' gives it another address");
         }
@@ -61,7 +61,8 @@ internal static class MemberHandler
 
         if (monitors.Members.Length + monitors.Joining.Length >= MonitorsMax)
         {
-            return ChangeResult.Refused($"there are {MonitorsMax} monitors: more would only make the quorum slower");
+            return ChangeResult.Refused(
+                ErrorCode.LimitExceeded, $"there are {MonitorsMax} monitors: more would only make the quorum slower");
         }
 
         draft.Map = draft.Map with { Monitors = monitors.WithJoiner(entry) };
@@ -93,7 +94,7 @@ internal static class MemberHandler
 
         if (monitors.Members.Length == 1)
         {
-            return ChangeResult.Refused($"mon.{remove.Name} is the only monitor");
+            return ChangeResult.Refused(ErrorCode.QuorumAtRisk, $"mon.{remove.Name} is the only monitor");
         }
 
         draft.Map = draft.Map with { Monitors = monitors.WithoutMember(remove.Name).WithoutJoiner(remove.Name) };
@@ -112,7 +113,8 @@ internal static class MemberHandler
         bool moves = monitors.Member(ready.Name) is not null;
         if (moves && monitors.Members.Length == 1)
         {
-            return ChangeResult.Refused($"mon.{ready.Name} is the only monitor: another one has to join before it can move");
+            return ChangeResult.Refused(
+                ErrorCode.QuorumAtRisk, $"mon.{ready.Name} is the only monitor: another one has to join before it can move");
         }
 
         draft.Map = draft.Map with { Monitors = moves ? monitors.WithoutMember(ready.Name) : monitors.WithMember(joiner) };
@@ -121,6 +123,7 @@ internal static class MemberHandler
 
     private static ChangeResult? NotYet(MonitorMap monitors) => monitors.Version > 0 ? null
         : ChangeResult.Refused(
+            ErrorCode.UpgradeRequired,
             "the monitors still are those of their configuration files: not all of them run a program that knows better, "
             + "or the files differ ('cairn versions' shows)");
 

@@ -27,7 +27,7 @@ internal static class NamespaceChecks
 
         bool isOneTooMany = draft.Map.Namespaces.Count >= NamespacesMax && draft.Map.FindNamespace(pool, name) is null;
         return ObjectionToName(draft, pool, name, charsMin: 1) ?? (isOneTooMany
-            ? ChangeResult.Refused($"{NamespacesMax} namespaces are written by somebody, or in the trash, already")
+            ? ChangeResult.Refused(ErrorCode.LimitExceeded, $"{NamespacesMax} namespaces are written by somebody, or in the trash, already")
             : null);
     }
 
@@ -35,7 +35,7 @@ internal static class NamespaceChecks
     public static ChangeResult? ObjectionToSnapshots(Draft draft, NamespaceId id) =>
         ObjectionToPrograms(draft, Rules.Snapshots, "snapshots", "keep nothing") ?? ObjectionToName(draft, id.Pool, id.Name, charsMin: 0)
         ?? (draft.Map.Namespaces.GetValueOrDefault(id) is { Removal: not null }
-            ? ChangeResult.Refused($"{Describe(draft.Map, id)} is in the trash: restore it first")
+            ? ChangeResult.Refused(ErrorCode.VolumeInTrash, $"{Describe(draft.Map, id)} is in the trash: restore it first")
             : null);
 
     /// <param name="since">The version of the rules that all daemons must know.</param>
@@ -46,6 +46,7 @@ internal static class NamespaceChecks
         if (draft.Rules < since)
         {
             return ChangeResult.Refused(
+                ErrorCode.UpgradeRequired,
                 $"a monitor runs an older program, which knows no {brought}: bring the upgrade to its end ('cairn versions')");
         }
 
@@ -66,12 +67,13 @@ internal static class NamespaceChecks
         string more = old.Length > OsdsNamedMax ? $" and {old.Length - OsdsNamedMax} more" : "";
         string names = string.Join(", ", old.Take(OsdsNamedMax)) + more;
         return ChangeResult.Refused(
+            ErrorCode.UpgradeRequired,
             $"{names} run(s) an older program, which would {fault}: bring the upgrade to its end ('cairn versions')");
     }
 
     /// <param name="charsMin">Pass 0 to allow the default namespace, which has an empty name and which every client may write.</param>
     private static ChangeResult? ObjectionToName(Draft draft, long pool, string name, int charsMin) =>
-        !draft.Map.Pools.ContainsKey(pool) ? ChangeResult.NotFound($"there is no pool {pool}")
+        !draft.Map.Pools.ContainsKey(pool) ? ChangeResult.NotFound(ErrorCode.PoolNotFound, $"there is no pool {pool}")
         : name.Length < charsMin || name.Length > NameCharsMax
             ? ChangeResult.Invalid($"a namespace's name has {charsMin} to {NameCharsMax} characters, not {name.Length}")
         : null;
@@ -100,7 +102,7 @@ internal static class NamespaceChecks
             null or { Writers.IsEmpty: true } => "nobody writes it now",
             var now => $"it is written by {string.Join(", ", now.Writers)}",
         };
-        return ChangeResult.Exists($"{Describe(draft.Map, id)} may have changed since epoch {seen}: {what}");
+        return ChangeResult.Exists(ErrorCode.ConcurrentChange, $"{Describe(draft.Map, id)} may have changed since epoch {seen}: {what}");
     }
 
     /// <summary>The namespace's name for messages, such as "vms/volume:3f2a".</summary>

@@ -61,7 +61,7 @@ internal static class ScheduleCommands
         string label = NamespaceChecks.Describe(draft.Map, id);
         if (!draft.Map.SnapshotsOf(id.Pool, id.Name).Contains(command.Snapshot))
         {
-            return ChangeResult.NotFound($"{label} has no snapshot {command.Snapshot}");
+            return ChangeResult.NotFound(ErrorCode.SnapshotNotFound, $"{label} has no snapshot {command.Snapshot}");
         }
 
         if (draft.Map.SnapshotSchedules.GetValueOrDefault(id) is { } schedule && schedule.Made.Contains(command.Snapshot))

@@ -38,7 +38,7 @@ internal static class SnapshotCommands
 
         if (draft.Map.Snapshots.Values.Sum(static s => (long)s.Count) + ids.Length > SnapshotsMax)
         {
-            return ChangeResult.Refused($"there would be more than {SnapshotsMax} snapshots: remove some first");
+            return ChangeResult.Refused(ErrorCode.LimitExceeded, $"there would be more than {SnapshotsMax} snapshots: remove some first");
         }
 
         var snapshot = new Snapshot(draft.Map.NewestSnapshot + 1, draft.StampUnixMs);
@@ -63,7 +63,7 @@ internal static class SnapshotCommands
         var id = new NamespaceId(name.Pool, name.Namespace);
         if (!draft.Map.Pools.ContainsKey(id.Pool))
         {
-            return ChangeResult.NotFound($"there is no pool {id.Pool}");
+            return ChangeResult.NotFound(ErrorCode.PoolNotFound, $"there is no pool {id.Pool}");
         }
 
         SnapshotSet before = draft.Map.Snapshots.GetValueOrDefault(id, SnapshotSet.Empty);

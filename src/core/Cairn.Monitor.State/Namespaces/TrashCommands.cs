@@ -53,12 +53,12 @@ internal static class TrashCommands
         string name = NamespaceChecks.Describe(draft.Map, id);
         if (draft.Map.Namespaces.GetValueOrDefault(id) is not { Removal: { } removal } state)
         {
-            return ChangeResult.NotFound($"{name} is not in the trash");
+            return ChangeResult.NotFound(ErrorCode.NotFound, $"{name} is not in the trash");
         }
 
         if (removal.IsGoing || removal.DueMs <= draft.ClockMs)
         {
-            return ChangeResult.Refused($"{name} is being removed: its time in the trash is over");
+            return ChangeResult.Refused(ErrorCode.Refused, $"{name} is being removed: its time in the trash is over");
         }
 
         draft.SetNamespace(state with { Removal = null });

@@ -37,7 +37,8 @@ internal static class WriterCommands
         NamespaceState state = draft.Map.Namespaces.GetValueOrDefault(id) ?? new NamespaceState(id);
         if (state.Removal is not null)
         {
-            return ChangeResult.Refused($"{NamespaceChecks.Describe(draft.Map, id)} is in the trash: restore it first");
+            return ChangeResult.Refused(
+                ErrorCode.VolumeInTrash, $"{NamespaceChecks.Describe(draft.Map, id)} is in the trash: restore it first");
         }
 
         var writer = new NamespaceWriter(command.Entity, command.Incarnation, command.Host, draft.StampUnixMs, draft.Next)
@@ -50,7 +51,8 @@ internal static class WriterCommands
             : [];
         if (others.Length >= WritersMax)
         {
-            return ChangeResult.Refused($"{NamespaceChecks.Describe(draft.Map, id)} has {WritersMax} writers already");
+            return ChangeResult.Refused(
+                ErrorCode.LimitExceeded, $"{NamespaceChecks.Describe(draft.Map, id)} has {WritersMax} writers already");
         }
 
         draft.SetNamespace(state with { Writers = others.Add(writer), Former = FormerPlace.AfterTake(state, writer, others) });

@@ -11,7 +11,7 @@ internal static class PoolFullHandler
     {
         if (!draft.Map.Pools.TryGetValue(change.Pool, out Pool? pool))
         {
-            return ChangeResult.NotFound($"there is no pool {change.Pool}");
+            return ChangeResult.NotFound(ErrorCode.PoolNotFound, $"there is no pool {change.Pool}");
         }
 
         PoolFlags flags = change.Full ? pool.Flags | PoolFlags.Full : pool.Flags & ~PoolFlags.Full;

@@ -38,7 +38,7 @@ internal static class RecordKeeper
     {
         if (draft.Rules < Rules.ClusterLog)
         {
-            return ChangeResult.Refused("a monitor runs an older program, which keeps no log of the cluster");
+            return ChangeResult.Refused(ErrorCode.UpgradeRequired, "a monitor runs an older program, which keeps no log of the cluster");
         }
 
         foreach (HealthRecord change in noted.Changes)

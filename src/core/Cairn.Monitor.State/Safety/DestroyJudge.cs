@@ -26,6 +26,7 @@ public static class DestroyJudge
         {
             OsdId[] inUse = [.. holding.Where(o => served.Any(v => v.Mapping.Acting.Contains(o) || v.Mapping.Up.Contains(o)))];
             return Verdict.No(
+                ErrorCode.OsdHasPgs,
                 $"{served.Length} PGs have a copy on {string.Join(", ", inUse)}: "
                 + $"'cairn osd out {string.Join(' ', inUse.Select(o => o.Value))}' moves them away",
                 [.. served.Select(v => $"pg {v.Pg} is {v.State}, acting [{string.Join(",", v.Mapping.Acting.Select(o => o.Value))}]")]);
@@ -35,6 +36,7 @@ public static class DestroyJudge
         return open.Length == 0
             ? Verdict.Yes
             : Verdict.No(
+                ErrorCode.UnsafeToDestroy,
                 $"{open.Length} PGs are not clean, such as {open[0].Pg} ({open[0].State}), "
                 + $"and may need what only {string.Join(", ", holding)} {(holding.Length == 1 ? "holds" : "hold")}",
                 [.. open.Select(v => $"pg {v.Pg} is {v.State}")]);

@@ -13,6 +13,7 @@ public static class QuorumJudge
         return left.Length >= needed || left.Length == present.Length
             ? Verdict.Yes
             : Verdict.No(
+                ErrorCode.QuorumAtRisk,
                 $"there would be no quorum: {Names(left)} of {members.Count} monitors would be left, {needed} are needed",
                 [.. members.Except(present).Order(StringComparer.Ordinal).Select(m => $"mon.{m} is out of the quorum already")]);
     }

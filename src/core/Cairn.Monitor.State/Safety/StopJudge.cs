@@ -33,9 +33,13 @@ public static class StopJudge
             }
         }
 
-        return ending.Count > 0 ? Verdict.No($"{ending.Count} PGs would stop serving, such as {First(ending)}", [.. ending, .. idle])
-            : idle.Count > 0 ? Verdict.No(
-                $"{idle.Count} PGs do not serve now, and may need any OSD to serve again: {First(idle)}", [.. idle])
+        return ending.Count > 0
+            ? Verdict.No(ErrorCode.UnsafeToStop, $"{ending.Count} PGs would stop serving, such as {First(ending)}", [.. ending, .. idle])
+            : idle.Count > 0
+            ? Verdict.No(
+                ErrorCode.PgUnavailable,
+                $"{idle.Count} PGs do not serve now, and may need any OSD to serve again: {First(idle)}",
+                [.. idle])
             : Verdict.Yes;
     }
 

@@ -37,12 +37,12 @@ internal sealed class CertificateIssuer(
         using X509Certificate2 old = Parse("certificate", () => X509CertificateLoader.LoadCertificate(request.Certificate.Span));
         if (!identity.Authorities.HaveIssued(old, atAnyTime: true, out _) || !Credential.TryRead(old, out Credential holder))
         {
-            throw Failure(StatusCode.PermissionDenied, "the certificate is not one of this cluster's CA");
+            throw Denied(ErrorCode.CertificateUntrusted, "the certificate is not one of this cluster's CA");
         }
 
         if (holder.RevocationIn(feed.State.Map) is { } revocation)
         {
-            throw Failure(StatusCode.PermissionDenied, revocation);
+            throw Denied(ErrorCode.CertificateRejected, revocation);
         }
 
         // The new certificate has the same generation, so it does no harm if this monitor has not heard of a revocation yet. But a
@@ -72,7 +72,7 @@ internal sealed class CertificateIssuer(
             if (result.Status != CommandStatus.Ok || result.Redeemed != claim.Entity
                 || !EntityName.TryParse(claim.Entity, out EntityName name))
             {
-                throw Failure(StatusCode.PermissionDenied, result.Status == CommandStatus.Ok ? "the token is not known" : result.Message);
+                throw Denied(ErrorCode.TokenInvalid, result.Status == CommandStatus.Ok ? "the token is not known" : result.Message);
             }
 
             return Reply(ca.Sign(new Credential(name, result.Generation), key, claim.Hosts, time), authorities);
@@ -129,8 +129,8 @@ internal sealed class CertificateIssuer(
             // Strangers must not be able to fill the log.
             if (!state.Map!.Keys.Invitations.Any(i => i.TokenHash == hash && i.Entity == claim.Entity && i.Hosts.Equals(claim.Hosts)))
             {
-                throw Failure(
-                    StatusCode.PermissionDenied,
+                throw Denied(
+                    ErrorCode.TokenInvalid,
                     "the token was used already, has ended, or was taken back: 'cairn auth token' makes another");
             }
 
@@ -208,4 +208,7 @@ internal sealed class CertificateIssuer(
     }
 
     private static RpcException Failure(StatusCode code, string message) => new(new Status(code, message));
+
+    private static RpcException Denied(ErrorCode code, string message) =>
+        new(new Status(StatusCode.PermissionDenied, message), code.ToTrailers());
 }

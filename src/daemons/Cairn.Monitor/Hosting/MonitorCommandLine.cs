@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Hosting.Options;
+using Cairn.Messaging;
 using Cairn.Monitor.Rescue;
 using Cairn.Monitor.State.Applying;
 using Cairn.Security;
@@ -60,7 +61,7 @@ internal static class MonitorCommandLine
             int equals = option.IndexOf('=', StringComparison.Ordinal);
             if (equals <= 0)
             {
-                throw new ConfigException($"--set {option}: expected NAME=VALUE");
+                throw new ConfigException(ErrorCode.ConfigSyntax, $"--set {option}: expected NAME=VALUE");
             }
 
             overrides[option[..equals]] = option[(equals + 1)..];
@@ -79,12 +80,12 @@ internal static class MonitorCommandLine
         }
         catch (Exception e) when (IsNoBug(e))
         {
-            await Console.Error.WriteLineAsync($"cairn-mon: {e.Message}");
+            await Console.Error.WriteLineAsync(ExceptionCodes.Of(e).Format($"cairn-mon: {e.Message}"));
             return MonitorExitCode.Failed;
         }
         catch (Exception e) when (e.GetBaseException() is NewerProgramException newer)
         {
-            await Console.Error.WriteLineAsync($"cairn-mon: {newer.Message}");
+            await Console.Error.WriteLineAsync(newer.Code.Format($"cairn-mon: {newer.Message}"));
             return MonitorExitCode.Final;
         }
     }

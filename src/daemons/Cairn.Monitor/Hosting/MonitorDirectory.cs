@@ -31,7 +31,7 @@ internal static class MonitorDirectory
             // An interrupted attempt leaves only these files, and is simply started again.
             if (!isThere && files.Any(static f => f is not (NameFile or NewFile or FounderFile or LostAndFound)))
             {
-                throw new StartException($"{path} is in use: it is not empty. Nothing was changed.");
+                throw new StartException(ErrorCode.NotEmpty, $"{path} is in use: it is not empty. Nothing was changed.");
             }
 
             Directory.CreateDirectory(path);
@@ -52,7 +52,7 @@ internal static class MonitorDirectory
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            throw new StartException($"can't make {path}: {e.Message}");
+            throw new StartException(ErrorCode.IoError, $"can't make {path}: {e.Message}");
         }
     }
 
@@ -85,24 +85,26 @@ internal static class MonitorDirectory
             if (!File.Exists(fsidPath))
             {
                 throw new StartException(
+                    ErrorCode.StoreNotFound,
                     $"{path} is no monitor's folder: is its disk mounted? Only a new monitor's is made, by cairn-mon mkfs --id {name}");
             }
 
             string foundFsid = File.ReadAllText(fsidPath).Trim();
             if (foundFsid != fsid.ToString())
             {
-                throw new StartException($"{path} belongs to cluster {foundFsid}, the configuration is of cluster {fsid}");
+                throw new StartException(
+                    ErrorCode.WrongCluster, $"{path} belongs to cluster {foundFsid}, the configuration is of cluster {fsid}");
             }
 
             string foundName = File.ReadAllText(Path.Combine(path, NameFile)).Trim();
             if (foundName != EntityName.Monitor(name).ToString())
             {
-                throw new StartException($"{path} belongs to {foundName}, not to mon.{name}");
+                throw new StartException(ErrorCode.StoreMismatch, $"{path} belongs to {foundName}, not to mon.{name}");
             }
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            throw new StartException($"can't read {path}: {e.Message}");
+            throw new StartException(ErrorCode.IoError, $"can't read {path}: {e.Message}");
         }
     }
 

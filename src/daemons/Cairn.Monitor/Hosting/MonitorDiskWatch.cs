@@ -49,7 +49,7 @@ internal sealed class MonitorDiskWatch(MonitorSettings settings, Func<string, Ta
         if (avail < settings.DataAvailMin)
         {
             // The log is memory-mapped, so the kernel kills the process if it runs out of space.
-            throw new IOException(
+            throw new LowDiskSpaceException(
                 $"{settings.DataDirectory} has room for {avail >> 20} MiB only, mon_data_avail_min is {settings.DataAvailMin >> 20} MiB");
         }
 
@@ -62,3 +62,8 @@ internal sealed class MonitorDiskWatch(MonitorSettings settings, Func<string, Ta
 
 /// <summary>Bytes of a file system.</summary>
 internal sealed record DiskRoom(long Available, long Total);
+
+internal sealed class LowDiskSpaceException(string message) : IOException(message), IHasErrorCode
+{
+    public ErrorCode Code => ErrorCode.NoSpace;
+}

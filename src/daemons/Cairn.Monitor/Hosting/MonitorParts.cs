@@ -3,6 +3,7 @@ using Cairn.Daemons;
 using Cairn.Daemons.Metrics;
 using Cairn.Hosting;
 using Cairn.Maps;
+using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.Certificates;
@@ -274,7 +275,7 @@ internal sealed class MonitorParts(
         }
         else if (_started)
         {
-            End(bug.Message);
+            End(ExceptionCodes.Of(bug), bug.Message);
         }
     }
 
@@ -282,9 +283,9 @@ internal sealed class MonitorParts(
     private Task SayWhyAsync(string reason) => LastWords.SayAsync(members.Advisers.Select(static m => m.Address), identity, reason);
 
     /// <summary>Stops the monitor for good: somebody has to intervene before it can run again.</summary>
-    private void End(string reason)
+    private void End(ErrorCode code, string reason)
     {
-        MonitorLog.Ended(_logger, reason);
+        MonitorLog.Ended(_logger, code.Format(reason));
         Fail(MonitorExitCode.Final);
     }
 

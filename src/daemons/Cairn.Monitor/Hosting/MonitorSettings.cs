@@ -48,7 +48,7 @@ internal sealed record MonitorSettings(
     {
         MonitorPeer[] members = [.. config.InitialMembers.Select(m => new MonitorPeer(m.Name, m.Address, m.RaftAddress))];
         MonitorPeer self = Array.Find(members, m => m.Name == config.Entity.Id)
-            ?? throw new ConfigException($"{config.Path}: there is no section [{config.Entity}]");
+            ?? throw new ConfigException(ErrorCode.OptionMissing, $"{config.Path}: there is no section [{config.Entity}]");
         return new MonitorSettings(
             self.Name,
             config.Fsid,

@@ -1,7 +1,10 @@
 namespace Cairn.Monitor.Hosting;
 
 /// <summary>The monitor can't start; the message is one sentence for the operator.</summary>
-internal class StartException(string message) : Exception(message);
+internal class StartException(ErrorCode code, string message) : Exception(message), IHasErrorCode
+{
+    public ErrorCode Code { get; } = code;
+}
 
 /// <summary>The monitor runs already.</summary>
-internal sealed class FolderInUseException(string message) : StartException(message);
+internal sealed class FolderInUseException(string message) : StartException(ErrorCode.StoreInUse, message);

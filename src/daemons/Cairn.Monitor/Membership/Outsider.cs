@@ -19,7 +19,7 @@ internal sealed class Outsider(
     MonitorSettings settings,
     TimeProvider time,
     ILogger logger,
-    Action<string> end)
+    Action<ErrorCode, string> end)
 {
     /// <summary>A joining monitor may be admitted when it is at most this many entries behind.</summary>
     public const ulong LagMax = 1000;
@@ -73,7 +73,9 @@ internal sealed class Outsider(
         }
         else if (!node.IsNew || _wasToJoin)
         {
-            end($"mon.{settings.Name} was removed from the cluster, "
+            end(
+                ErrorCode.MonitorRemoved,
+                $"mon.{settings.Name} was removed from the cluster, "
                 + $"whose monitors are {string.Join(", ", newest.Members.Select(static m => m.Name))}: "
                 + $"its folder {settings.DataDirectory} can go, or 'cairn auth issue mon.{settings.Name}' "
                 + $"and 'cairn mon add {settings.Name} {self.Address}' take it back");

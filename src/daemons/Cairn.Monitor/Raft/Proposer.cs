@@ -75,7 +75,7 @@ internal sealed class Proposer(
             if (leadTerm() != 0 && await ObjectionAsync(stop) is { } why)
             {
                 Proposal[] refused = [.. batch.Where(p => !EndsObjection(p.Change))]; // Ask once: the answer may change.
-                Array.ForEach(refused, p => p.Complete(ChangeResult.Refused(why)));
+                Array.ForEach(refused, p => p.Complete(ChangeResult.Refused(ErrorCode.HistoryDiverged, why)));
                 batch.RemoveAll(refused.Contains);
                 if (batch.Count == 0)
                 {
@@ -114,7 +114,7 @@ internal sealed class Proposer(
         catch (Exception bug) when (batch.Count == 1)
         {
             MonitorLog.ChangeBroken(logger, entry.Changes[0].KindCase, bug);
-            batch[0].Complete(ChangeResult.Refused($"the monitors can't apply this, which is a bug: {bug.Message}"));
+            batch[0].Complete(ChangeResult.Refused(ErrorCode.Internal, $"the monitors can't apply this, which is a bug: {bug.Message}"));
             return;
         }
         catch (Exception)

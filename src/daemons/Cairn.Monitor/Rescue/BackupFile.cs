@@ -39,18 +39,19 @@ internal static class BackupFile
         string[] words = end < 0 ? [] : Encoding.ASCII.GetString(file[..end]).Split(' ');
         if (words is not [Kind, var version, var crc, ..])
         {
-            throw new StartException($"{name} is no backup of monitors: 'cairn mon backup FILE' makes one");
+            throw new StartException(ErrorCode.FileCorrupt, $"{name} is no backup of monitors: 'cairn mon backup FILE' makes one");
         }
 
         if (version != Version)
         {
-            throw new StartException($"{name} was written by a newer program (format {version}): install that one here");
+            throw new StartException(
+                ErrorCode.UpgradeRequired, $"{name} was written by a newer program (format {version}): install that one here");
         }
 
         ReadOnlySpan<byte> snapshot = file[(end + 1)..];
         if (crc != Crc32C.Compute(snapshot).ToString("x8", CultureInfo.InvariantCulture))
         {
-            throw new StartException($"{name} is damaged or cut off: its checksum is wrong");
+            throw new StartException(ErrorCode.FileCorrupt, $"{name} is damaged or cut off: its checksum is wrong");
         }
 
         try
@@ -59,7 +60,7 @@ internal static class BackupFile
         }
         catch (Exception e) when (e is InvalidProtocolBufferException or MapFormatException)
         {
-            throw new StartException($"{name} is no backup of monitors: {e.Message}");
+            throw new StartException(ErrorCode.FileCorrupt, $"{name} is no backup of monitors: {e.Message}");
         }
     }
 }

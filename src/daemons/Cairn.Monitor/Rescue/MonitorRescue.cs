@@ -35,6 +35,7 @@ internal sealed class MonitorRescue(CairnConfig config, RescueSources sources, T
         if (there.State.Map is { } map)
         {
             throw new StartException(
+                ErrorCode.StoreExists,
                 $"mon.{_settings.Name} is not lost: {_folder} knows map {map.Epoch}. "
                 + $"'cairn-mon promote --id {_settings.Name}' has it go on alone");
         }
@@ -46,11 +47,13 @@ internal sealed class MonitorRescue(CairnConfig config, RescueSources sources, T
     /// <summary>Lets a monitor that still has its folder continue without the others.</summary>
     public async Task PromoteAsync(bool isConfirmed, CancellationToken cancellationToken)
     {
-        using FolderLock folder = Lock() ?? throw new StartException($"there is no {_folder}: 'cairn-mon restore' and 'rebuild' make one");
+        using FolderLock folder = Lock()
+            ?? throw new StartException(ErrorCode.StoreNotFound, $"there is no {_folder}: 'cairn-mon restore' and 'rebuild' make one");
         StoppedMonitor there = await StoppedMonitor.ReadAsync(_folder, cancellationToken);
         if (there.State.Map is null)
         {
             throw new StartException(
+                ErrorCode.StoreNotFound,
                 $"{_folder} knows no map: 'cairn-mon rebuild --id {_settings.Name}' makes it anew of what the OSDs know");
         }
 
@@ -58,6 +61,7 @@ internal sealed class MonitorRescue(CairnConfig config, RescueSources sources, T
         if (!isConfirmed)
         {
             throw new StartException(
+                ErrorCode.ConfirmationRequired,
                 $"mon.{_settings.Name} would go on alone from map {succession.Map.Epoch}. Changes that the others have acknowledged, and "
                 + "neither it nor any OSD has seen, would be lost, and the others could never come back with what is on their disks. "
                 + "Nothing was changed; to go on, add --yes-i-really-mean-it");
@@ -85,7 +89,8 @@ internal sealed class MonitorRescue(CairnConfig config, RescueSources sources, T
     {
         if (past.Map is { } map && map.Fsid != _settings.Fsid)
         {
-            throw new StartException($"the backup is of cluster {map.Fsid}, the configuration of cluster {_settings.Fsid}");
+            throw new StartException(
+                ErrorCode.WrongCluster, $"the backup is of cluster {map.Fsid}, the configuration of cluster {_settings.Fsid}");
         }
     }
 
@@ -110,7 +115,7 @@ internal sealed class MonitorRescue(CairnConfig config, RescueSources sources, T
         search.Failures.ForEach(output.WriteLine);
         if (search.Newest is null && !(sources.MayGoWithout && past.Map is not null))
         {
-            throw new StartException(NothingFound(past.Map));
+            throw new StartException(ErrorCode.NotFound, NothingFound(past.Map));
         }
 
         Succession succession = Choose(past, search);
@@ -120,7 +125,9 @@ internal sealed class MonitorRescue(CairnConfig config, RescueSources sources, T
     }
 
     private static HostPort AddressOf(string osd) =>
-        HostPort.TryParse(osd, out HostPort address) ? address : throw new StartException($"--osd {osd}: expected HOST:PORT");
+        HostPort.TryParse(osd, out HostPort address)
+            ? address
+            : throw new StartException(ErrorCode.InvalidArgument, $"--osd {osd}: expected HOST:PORT");
 
     private static Succession Choose(MonitorState past, OsdSearch search)
     {
@@ -131,6 +138,7 @@ internal sealed class MonitorRescue(CairnConfig config, RescueSources sources, T
         catch (ForeignMapException e)
         {
             throw new StartException(
+                ErrorCode.HistoryDiverged,
                 $"the OSDs went on by different monitors: {e.Message}. Choose whose data is right, and name the others by --skip: "
                 + "they will have to be made anew");
         }
@@ -155,8 +163,10 @@ internal sealed class MonitorRescue(CairnConfig config, RescueSources sources, T
                     new ProbeRequest(), deadline: time.GetDeadline(ProbeTimeout), cancellationToken: cancellationToken);
                 if (reply.Epoch > 0)
                 {
-                    throw new StartException($"mon.{member.Name} runs at {member.Address}, and knows map e{reply.Epoch}: "
-                        + (reply.HasLeader ? "the cluster has monitors" : "stop it first, or promote it instead"));
+                    throw new StartException(
+                        ErrorCode.MonitorRunning,
+                        $"mon.{member.Name} runs at {member.Address}, and knows map e{reply.Epoch}: "
+                            + (reply.HasLeader ? "the cluster has monitors" : "stop it first, or promote it instead"));
                 }
             }
             catch (RpcException) when (!cancellationToken.IsCancellationRequested)

@@ -114,7 +114,7 @@ internal sealed class OsdSearch(CairnConfig config, EntityIdentity identity, IRe
         catch (Exception e) when (
             e is InvalidProtocolBufferException or MapFormatException or OsdMapMismatchException or ForeignMapException)
         {
-            throw new StartException($"{name} has no maps as 'cairn-osd store get-osdmap' writes them: {e.Message}");
+            throw new StartException(ErrorCode.FileCorrupt, $"{name} has no maps as 'cairn-osd store get-osdmap' writes them: {e.Message}");
         }
     }
 
@@ -123,7 +123,7 @@ internal sealed class OsdSearch(CairnConfig config, EntityIdentity identity, IRe
         Collector maps = new();
         if (MapUpdates.Apply(null, update, maps) is not { } newest || newest.Fsid != config.Fsid)
         {
-            throw new StartException($"{name} has no map of cluster {config.Fsid}");
+            throw new StartException(ErrorCode.WrongCluster, $"{name} has no map of cluster {config.Fsid}");
         }
 
         _found[name] = newest.Point;

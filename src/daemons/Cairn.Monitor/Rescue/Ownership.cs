@@ -29,6 +29,6 @@ internal static class Ownership
         string output = process.StandardOutput.ReadToEnd();
         string errors = process.StandardError.ReadToEnd();
         process.WaitForExit();
-        return process.ExitCode == 0 ? output.Trim() : throw new StartException($"{program}: {errors.Trim()}");
+        return process.ExitCode == 0 ? output.Trim() : throw new StartException(ErrorCode.ProgramFailed, $"{program}: {errors.Trim()}");
     }
 }

@@ -6,6 +6,7 @@ using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Namespaces;
+using Cairn.Messaging.ControlPlane;
 using Cairn.Security;
 using Grpc.Core;
 
@@ -23,6 +24,11 @@ internal static class Callers
             throw new RpcException(new Status(StatusCode.PermissionDenied, $"{caller} can't speak for osd.{osd}"));
         }
     }
+
+    /// <summary>Creates the error for a denied call. Its code distinguishes a revoked certificate from missing capabilities.</summary>
+    public static RpcException Denied(Credential caller, OsdMap? map, string why) => new(
+        new Status(StatusCode.PermissionDenied, why),
+        (caller.RevocationIn(map) is null ? ErrorCode.PermissionDenied : ErrorCode.CertificateRejected).ToTrailers());
 
     /// <summary>Only monitors may fetch the whole state, because it contains data that no client may see.</summary>
     public static void RequireMonitor(ServerCallContext context)
@@ -124,7 +130,7 @@ internal static class Callers
             : caller.RevocationIn(map);
         if (objection is { } why)
         {
-            throw new RpcException(new Status(StatusCode.PermissionDenied, why));
+            throw Denied(caller, map, why);
         }
     }
 
@@ -139,8 +145,10 @@ internal static class Callers
     {
         if (theirs.Length > 0 && State.WireGuid.Read(theirs) != ours)
         {
-            throw new RpcException(new Status(
-                StatusCode.FailedPrecondition, $"wrong cluster: this is {ours}, the caller belongs to {State.WireGuid.Read(theirs)}"));
+            throw new RpcException(
+                new Status(
+                    StatusCode.FailedPrecondition, $"wrong cluster: this is {ours}, the caller belongs to {State.WireGuid.Read(theirs)}"),
+                ErrorCode.WrongCluster.ToTrailers());
         }
     }
 }

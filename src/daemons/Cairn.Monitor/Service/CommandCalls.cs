@@ -34,7 +34,7 @@ internal sealed class CommandCalls(
         {
             if (Objection(set) is { } why)
             {
-                return ChangeResult.Invalid(why).ToWire();
+                return ChangeResult.Invalid(why.Code, why.Message).ToWire();
             }
 
             set.Name = OptionCatalog.Normalize(set.Name); // Else one option could be kept under two names.
@@ -61,6 +61,7 @@ internal sealed class CommandCalls(
         if (!isKnown && command.HealthMute is { Sticky: false } mute && !await IsRaisedAsync(mute.Code, cancellationToken))
         {
             return ChangeResult.Refused(
+                ErrorCode.Refused,
                 $"{mute.Code} is not raised now, and the mute would end at once: a sticky one holds for when it is").ToWire();
         }
 
@@ -69,23 +70,24 @@ internal sealed class CommandCalls(
             : null;
         if (!isKnown && givenUp is { } osd && await safety.ObjectionToRemovalAsync(new OsdId(osd), cancellationToken) is { } needed)
         {
-            return ChangeResult.Refused($"{needed}: wait until nothing needs it, or confirm with --yes-i-really-mean-it").ToWire();
+            return ChangeResult.Refused(
+                ErrorCode.UnsafeToDestroy, $"{needed}: wait until nothing needs it, or confirm with --yes-i-really-mean-it").ToWire();
         }
 
         if (!isKnown && command.OsdHold is { Maintenance: true, Release: false, Force: false } hold
             && await safety.ObjectionToMaintenanceAsync(hold, cancellationToken) is { } harm)
         {
-            return ChangeResult.Refused($"{harm}. Nothing was changed; --force does it all the same").ToWire();
+            return ChangeResult.Refused(ErrorCode.UnsafeToStop, $"{harm}. Nothing was changed; --force does it all the same").ToWire();
         }
 
         if (!isKnown && await members.PrepareAsync(command, cancellationToken) is { } objection)
         {
-            return ChangeResult.Refused(objection).ToWire();
+            return ChangeResult.Refused(objection.Code, objection.Message).ToWire();
         }
 
         if (!isKnown && command.AuthSetAuthorities?.Authorities is { } cas && CertificateIssuer.ObjectionTo(cas, identity) is { } unfit)
         {
-            return ChangeResult.Refused(unfit).ToWire();
+            return ChangeResult.Refused(ErrorCode.CertificateInvalid, unfit).ToWire();
         }
 
         Sender sender = new() { Who = caller.ToString(), Address = address };
@@ -103,31 +105,37 @@ internal sealed class CommandCalls(
         (await status.HealthAsync(detail: false, cancellationToken)).Checks.Any(c => c.Code == code);
 
     // Validates an option before it enters the log. The state can't do that, because the table of options belongs to the daemons.
-    private static string? Objection(ConfigSet set)
+    private static (ErrorCode Code, string Message)? Objection(ConfigSet set)
     {
         if (set.Section.Split('.')[0] == "client")
         {
-            return "clients read no options from the monitors: write it under [client] in the file of the client's host";
+            return (
+                ErrorCode.OptionMisplaced,
+                "clients read no options from the monitors: write it under [client] in the file of the client's host");
         }
 
         if (set.Section is not ("global" or "mon" or "osd") && !EntityName.TryParse(set.Section, out _))
         {
-            return $"'{set.Section}' is no section: expected global, mon, osd or one daemon's, such as osd.0";
+            return (ErrorCode.InvalidArgument, $"'{set.Section}' is no section: expected global, mon, osd or one daemon's, such as osd.0");
         }
 
         if (KnownOptions.Find(set.Name) is not { } option)
         {
-            return $"there is no option '{set.Name}'";
+            return (ErrorCode.OptionUnknown, $"there is no option '{set.Name}'");
         }
 
         if (option.TakesRestart && option.Name.StartsWith("mon_", StringComparison.Ordinal))
         {
-            return $"{option.Name} stands in the file of each monitor's host: monitors need it before they know what they keep for all";
+            return (
+                ErrorCode.OptionMisplaced,
+                $"{option.Name} stands in the file of each monitor's host: monitors need it before they know what they keep for all");
         }
 
         if (option.IsLocal)
         {
-            return $"{option.Name} stands in the file of each host: set for all at once, it could cut daemons off from the cluster";
+            return (
+                ErrorCode.OptionMisplaced,
+                $"{option.Name} stands in the file of each host: set for all at once, it could cut daemons off from the cluster");
         }
 
         try
@@ -137,7 +145,7 @@ internal sealed class CommandCalls(
         }
         catch (FormatException e)
         {
-            return $"{option.Name} = '{set.Value}': {e.Message}";
+            return (ErrorCode.OptionInvalid, $"{option.Name} = '{set.Value}': {e.Message}");
         }
     }
 }

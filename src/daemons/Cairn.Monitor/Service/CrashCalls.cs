@@ -2,6 +2,7 @@ using System.Globalization;
 using Cairn.Common;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Records;
+using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Raft;
@@ -32,7 +33,9 @@ internal sealed class CrashCalls(RaftNode node, Proposer proposer, LeaderGateway
         if (feed.State.Rules < Rules.ClusterLog)
         {
             // Refuse early: the daemon keeps retrying, and each log entry would cost a sync on all monitors.
-            throw new RpcException(new Status(StatusCode.FailedPrecondition, "a monitor runs an older program, which keeps no reports"));
+            throw new RpcException(
+                new Status(StatusCode.FailedPrecondition, "a monitor runs an older program, which keeps no reports"),
+                ErrorCode.UpgradeRequired.ToTrailers());
         }
 
         // People have to type the id, and all monitors rely on the time. So neither is trusted from a daemon that may be damaged.

@@ -23,14 +23,15 @@ internal sealed class MemberCalls(
     /// <summary>Makes a command ready to be proposed.</summary>
     /// <returns>Why the command is refused, or null if it may be proposed.</returns>
     /// <exception cref="NotLeadingException">This monitor itself is to go: it has handed the lead over.</exception>
-    public async Task<string?> PrepareAsync(Command command, CancellationToken cancellationToken)
+    public async Task<(ErrorCode Code, string Message)?> PrepareAsync(Command command, CancellationToken cancellationToken)
     {
         if (command.MonAdd is { } add)
         {
             string? wrong = new[] { add.Address, add.RaftAddress }
                 .FirstOrDefault(static a => !HostPort.TryParse(a, out HostPort at) || at.Port == 0);
-            return !EntityName.TryParse($"mon.{add.Name}", out _) ? $"'{add.Name}' is no name for a monitor: letters, digits, '-' and '_'"
-                : wrong is not null ? $"'{wrong}' is no HOST:PORT"
+            return !EntityName.TryParse($"mon.{add.Name}", out _)
+                ? (ErrorCode.InvalidName, $"'{add.Name}' is no name for a monitor: letters, digits, '-' and '_'")
+                : wrong is not null ? (ErrorCode.InvalidArgument, $"'{wrong}' is no HOST:PORT")
                 : null;
         }
 
@@ -43,7 +44,7 @@ internal sealed class MemberCalls(
         MonitorMap monitors = members.Own;
         if (MemberJudge.ObjectionToRemoval(monitors, remove.Name, await InReachAsync(cancellationToken)) is { } why)
         {
-            return why;
+            return (ErrorCode.QuorumAtRisk, why);
         }
 
         if (remove.Name == settings.Name)

@@ -5,6 +5,7 @@ using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Records;
 using Cairn.Maps.Stats;
+using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Raft;
@@ -295,14 +296,16 @@ internal sealed class MonitorRpc(
         await feed.WaitForAsync(new Epoch(newest.Epoch), context.CancellationToken);
         if (Callers.Objection(LeaderGateway.CredentialOf(context), feed.State.Map, needed, orElse) is { } why)
         {
-            throw new RpcException(new Status(StatusCode.PermissionDenied, why));
+            throw Callers.Denied(LeaderGateway.CredentialOf(context), feed.State.Map, why);
         }
     }
 
     private IReadOnlyList<ClusterRecord> FindRecords(RecordFilter filter) => feed.State is { Rules: >= Rules.ClusterLog } state
         ? state.Log.Find(filter)
-        : throw new RpcException(new Status(
-            StatusCode.FailedPrecondition, "the monitors keep a log once all of them run this version: see 'cairn versions'"));
+        : throw new RpcException(
+            new Status(
+                StatusCode.FailedPrecondition, "the monitors keep a log once all of them run this version: see 'cairn versions'"),
+            ErrorCode.UpgradeRequired.ToTrailers());
 
     private Task RequireMapsAsync(ServerCallContext context) => RequireAsync(context, Access.Read, static (caps, _) => caps.MayReadMaps);
 

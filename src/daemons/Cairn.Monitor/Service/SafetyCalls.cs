@@ -1,5 +1,6 @@
 using Cairn.Maps;
 using Cairn.Maps.Commands;
+using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Leading;
@@ -53,6 +54,7 @@ internal sealed class SafetyCalls(StatusCalls status, MonStatCalls monitors, Mon
             ? DestroyJudge.Judge(map, osds, pgs)
             : JudgeStop(map, pgs, stat, osds, names, away);
         SafetyReply reply = new() { Safe = verdict.Objection is null, Reason = verdict.Objection ?? "" };
+        (reply.ErrorNumber, reply.DetailCount) = ((uint)(verdict.Code ?? 0), (uint)verdict.Detail.Length);
         reply.Detail.AddRange(verdict.Detail.Take(DetailMax));
         reply.Daemons.AddRange([.. osds.Select(o => o.ToString()), .. names.Select(n => $"mon.{n}")]);
         return reply;
@@ -99,7 +101,7 @@ internal sealed class SafetyCalls(StatusCalls status, MonStatCalls monitors, Mon
         string[] byName = [.. request.Monitors.Where(members.Contains)];
         string[] byHost = [.. request.Monitors.Except(members).SelectMany(host => MonitorsOn(host) is { Length: > 0 } there
             ? there
-            : throw Unknown($"there is no mon.{host}, and no monitor on a host of that name"))];
+            : throw Unknown(ErrorCode.MonitorNotFound, $"there is no mon.{host}, and no monitor on a host of that name"))];
         IEnumerable<string> inBuckets = MonitorsBeside(map, OsdsOf(new SafetyRequest { Buckets = { request.Buckets } }, map));
         return byName.Concat(byHost).Concat(request.Buckets.SelectMany(MonitorsOn)).Concat(inBuckets).Intersect(members);
     }
@@ -114,13 +116,13 @@ internal sealed class SafetyCalls(StatusCalls status, MonStatCalls monitors, Mon
     {
         foreach (int osd in request.Osds)
         {
-            yield return map.Osd(new OsdId(osd)) is null ? throw Unknown($"there is no osd.{osd}") : new OsdId(osd);
+            yield return map.Osd(new OsdId(osd)) is null ? throw Unknown(ErrorCode.OsdNotFound, $"there is no osd.{osd}") : new OsdId(osd);
         }
 
         foreach (string name in request.Buckets)
         {
             int bucket = map.Crush.Tree.FindBucket(name)?.Id
-                ?? throw Unknown($"there is no OSD, and no host or other bucket of the CRUSH map, '{name}'");
+                ?? throw Unknown(ErrorCode.HostNotFound, $"there is no OSD, and no host or other bucket of the CRUSH map, '{name}'");
             foreach (int osd in map.Crush.Tree.DevicesUnder(bucket).Where(o => map.Osd(new OsdId(o)) is not null))
             {
                 yield return new OsdId(osd);
@@ -128,5 +130,5 @@ internal sealed class SafetyCalls(StatusCalls status, MonStatCalls monitors, Mon
         }
     }
 
-    private static RpcException Unknown(string what) => new(new Status(StatusCode.NotFound, what));
+    private static RpcException Unknown(ErrorCode code, string what) => new(new Status(StatusCode.NotFound, what), code.ToTrailers());
 }

@@ -96,7 +96,7 @@ internal static class NbdCommandLine
             catch (Exception e) when (e is ConfigException or IdentityException or MonitorException
                 or IOException or FormatException or UnauthorizedAccessException)
             {
-                await Console.Error.WriteLineAsync($"cairn-nbd: {e.Message}");
+                await Console.Error.WriteLineAsync(CairnException.CodeOf(e).Format($"cairn-nbd: {e.Message}"));
                 return 1;
             }
         });

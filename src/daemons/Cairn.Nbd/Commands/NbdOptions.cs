@@ -38,5 +38,5 @@ internal sealed record NbdOptions
     public static IEnumerable<KeyValuePair<string, string>> Overrides(IEnumerable<string> pairs) =>
         pairs.Select(static pair => pair.Split('=', 2) is [var name, var value]
             ? new KeyValuePair<string, string>(name, value)
-            : throw new ConfigException($"--set {pair}: expected NAME=VALUE")).Concat(s_always);
+            : throw new ConfigException(ErrorCode.ConfigSyntax, $"--set {pair}: expected NAME=VALUE")).Concat(s_always);
 }

@@ -53,6 +53,9 @@ internal sealed class AttachedDevice
         : Export.Volume.WaitsFor is { } reason ? $"waits: {reason}"
         : "";
 
+    /// <summary>The error code for <see cref="Trouble"/>, or null if the device works.</summary>
+    public ErrorCode? Code => IsLost ? ErrorCode.VolumeFenced : Export.Volume.WaitsFor is null ? null : ErrorCode.Unavailable;
+
     /// <summary>Completes when serving has stopped: the device was ended or is gone, or this process is stopping.</summary>
     public Task Ended { get; private set; } = Task.CompletedTask;
 

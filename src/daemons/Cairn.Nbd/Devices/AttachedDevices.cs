@@ -61,17 +61,18 @@ internal sealed class AttachedDevices(
             await resumed.WaitAsync(cancellationToken).ConfigureAwait(false);
             if (Find(export.Volume.Info.Id) is { IsLost: true } before)
             {
-                throw new AttachException($"{volume} {before.Trouble}");
+                throw new AttachException(ErrorCode.VolumeFenced, $"{volume} {before.Trouble}");
             }
 
             if (backend.WritesAlone && !host.Writers.TryAddDisk(backend, backend.Id))
             {
-                throw new AttachException($"{volume} is written by a program of this host, over NBD: end that first");
+                throw new AttachException(
+                    ErrorCode.VolumeInUse, $"{volume} is written by a program of this host, over NBD: end that first");
             }
 
             if (!isReadOnly && await volumes.TryTakeAsync(export, take, cancellationToken).ConfigureAwait(false) is { } other)
             {
-                throw new AttachException($"{volume} {other}: detach it there, or take it with --take");
+                throw new AttachException(ErrorCode.VolumeInUse, $"{volume} {other}: detach it there, or take it with --take");
             }
 
             await _making.WaitAsync(cancellationToken).ConfigureAwait(false);
@@ -91,7 +92,7 @@ internal sealed class AttachedDevices(
                 else if (device.Backend.IsReadOnly != isReadOnly)
                 {
                     string known = isReadOnly ? "to be written" : "read-only";
-                    throw new AttachException($"{volume} is attached already, {known}: detach it first");
+                    throw new AttachException(ErrorCode.VolumeAttached, $"{volume} is attached already, {known}: detach it first");
                 }
 
                 await links.AddAsync(device.Number, device.Backend).ConfigureAwait(false);
@@ -126,14 +127,14 @@ internal sealed class AttachedDevices(
             : Array.Find(all, d => _served.GetValueOrDefault(d.Number)?.Volume == volume);
         if (backend is null)
         {
-            throw new AttachException($"{volume} is not attached to this host");
+            throw new AttachException(ErrorCode.VolumeNotAttached, $"{volume} is not attached to this host");
         }
 
         AttachedDevice? device;
         // If another process has taken the volume, pending data can't be written any more.
         bool writesRest = _served.GetValueOrDefault(number) is not { IsLost: true };
         using (force ? null : await AttachedDevice.RunBlockingAsync(() => host.Driver.Claim(number, writesRest)).ConfigureAwait(false)
-            ?? throw new AttachException($"{volume} is in use: unmount {links.PathOf(backend)} first"))
+            ?? throw new AttachException(ErrorCode.VolumeMounted, $"{volume} is in use: unmount {links.PathOf(backend)} first"))
         {
             ended.Add(number);
             // Close our end of the socket first. The kernel may be waiting for room in it, and would wait for ever.
@@ -168,7 +169,8 @@ internal sealed class AttachedDevices(
     {
         AttachedDevice? device = _served.GetValueOrDefault(number);
         string unserved = ended.Contains(number) ? "ended by force, and still in use: unmount it" : "waits for the cluster";
-        return new AttachedState(number, backend, links.PathOf(backend), device?.Size ?? 0, device?.Trouble ?? unserved);
+        ErrorCode? code = device is not null ? device.Code : ended.Contains(number) ? ErrorCode.VolumeMounted : ErrorCode.Unavailable;
+        return new AttachedState(number, backend, links.PathOf(backend), device?.Size ?? 0, device?.Trouble ?? unserved, code);
     }
 
     private IEnumerable<(int Number, DeviceBackend Backend)> FindAll()
@@ -311,4 +313,4 @@ internal sealed class AttachedDevices(
 /// <summary>A disk as it is now.</summary>
 /// <param name="Size">0: not known yet.</param>
 /// <param name="Trouble">Empty: it works.</param>
-internal sealed record AttachedState(int Number, DeviceBackend Backend, string Path, long Size, string Trouble);
+internal sealed record AttachedState(int Number, DeviceBackend Backend, string Path, long Size, string Trouble, ErrorCode? Code);

@@ -11,6 +11,7 @@ internal sealed class HostCluster(Exports exports, OwnProcesses own) : IHostClus
     /// <exception cref="AttachException">It is a snapshot, which the kernel's record of a disk can't describe.</exception>
     public Task<Export> OpenAsync(string volume, CancellationToken cancellationToken) => volume.Contains('@')
         ? throw new AttachException(
+            ErrorCode.InvalidArgument,
             $"{volume} is a snapshot, which can't be a disk of this host: 'cairn volume clone' makes a volume of it")
         : exports.OpenAsync(volume, by: null, cancellationToken);
 

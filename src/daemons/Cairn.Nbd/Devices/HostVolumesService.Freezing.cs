@@ -43,10 +43,13 @@ internal sealed partial class HostVolumesService
         {
             AttachedState state = devices.List().FirstOrDefault(d => d.Backend.Volume == volume)
                 ?? throw new AttachException(
+                    ErrorCode.VolumeNotAttached,
                     $"{volume} is no disk of this host, so nothing of it can be frozen from here: "
                     + "what uses it may do it, as a virtual machine's agent does");
             IReadOnlyList<string> mounts = table.FindMountsOf(Path.GetFileName(DeviceLinks.TargetOf(state.Number)));
-            all.AddRange(mounts.Count > 0 ? mounts : throw new AttachException($"no file system of {volume} is mounted on this host"));
+            all.AddRange(mounts.Count > 0
+                ? mounts
+                : throw new AttachException(ErrorCode.VolumeNotMounted, $"no file system of {volume} is mounted on this host"));
         }
 
         return all;

@@ -1,5 +1,6 @@
 using Cairn.Client;
 using Cairn.Hosting.Wire;
+using Cairn.Messaging.ControlPlane;
 using Cairn.Nbd.Serving;
 using Cairn.Volumes;
 using Grpc.Core;
@@ -29,7 +30,7 @@ internal sealed partial class HostVolumesService(AttachedDevices devices, TimePr
         }
         catch (Exception e) when (e is AttachException or ExportException or VolumeException or CairnException or IOException)
         {
-            throw new RpcException(new Status(StatusCode.FailedPrecondition, e.Message));
+            throw new RpcException(new Status(StatusCode.FailedPrecondition, e.Message), CairnException.CodeOf(e).ToTrailers());
         }
     }
 
@@ -42,5 +43,6 @@ internal sealed partial class HostVolumesService(AttachedDevices devices, TimePr
         ReadOnly = state.Backend.IsReadOnly,
         Shared = state.Backend.IsShared,
         Trouble = state.Trouble,
+        ErrorNumber = (uint)(state.Code ?? 0),
     };
 }

@@ -39,7 +39,8 @@ internal sealed class Comebacks(string place, LocalWriters writers)
     {
         if (!writers.TryAddClient(client))
         {
-            throw new VolumeTakenException($"{client.Volume.Info} is a disk of this host: 'cairn volume detach' ends that");
+            throw new VolumeTakenException(
+                $"{client.Volume.Info} is a disk of this host: 'cairn volume detach' ends that", code: ErrorCode.VolumeAttached);
         }
 
         await client.Volume.TakeAsync(state => Objection(client, state)).ConfigureAwait(false);

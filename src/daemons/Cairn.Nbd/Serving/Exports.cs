@@ -66,7 +66,7 @@ internal sealed class Exports(
     public async Task<Export> OpenAsync(long poolId, string id, bool shares, CancellationToken cancellationToken)
     {
         string name = client.Map.Pools.GetValueOrDefault(poolId)?.Name
-            ?? throw new VolumeNotFoundException($"pool {poolId} of volume {id} is no more");
+            ?? throw new VolumeNotFoundException($"pool {poolId} of volume {id} is no more", ErrorCode.PoolNotFound);
         VolumePool pool = await PoolAsync(name, cancellationToken).ConfigureAwait(false);
         return await OpenAsync(pool, () => pool.GetByIdAsync(id, cancellationToken), shares, by: null, cancellationToken)
             .ConfigureAwait(false);

@@ -6,6 +6,7 @@ using Cairn.Hosting;
 using Cairn.Hosting.Wire;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
+using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Osd.Disks;
 using Cairn.Osd.Shards;
@@ -98,7 +99,9 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
         IReadOnlyList<InconsistentObject>? found = await AskAsync(
             daemon.Shards.Of(pg), s => s.Groups.FirstOrDefault(g => g.Id == pg && g.IsPrimary)?.Inconsistencies);
         return found is null
-            ? throw new RpcException(new Status(StatusCode.FailedPrecondition, $"osd.{daemon.Id.Value} is not the primary of {pg}"))
+            ? throw new RpcException(
+                new Status(StatusCode.FailedPrecondition, $"osd.{daemon.Id.Value} is not the primary of {pg}"),
+                ErrorCode.PgUnavailable.ToTrailers())
             : new ListInconsistentReply { Objects = { found.Select(Describe) }, Errors = (uint)(daemon.Stats.Find(pg)?.ScrubErrors ?? 0) };
     }
 
@@ -114,7 +117,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
             daemon.Shards.Of(pg), s => s.Groups.Where(g => g.Id == pg).Select(PeeringView.Of).FirstOrDefault());
         if (unfound is null || peering is null)
         {
-            throw new RpcException(new Status(StatusCode.NotFound, $"this OSD has no copy of {pg}"));
+            throw new RpcException(new Status(StatusCode.NotFound, $"this OSD has no copy of {pg}"), ErrorCode.PgNotFound.ToTrailers());
         }
 
         return new QueryPgReply
@@ -214,13 +217,14 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
         OsdMap map = daemon.Maps.Newest;
         if (!map.Pools.TryGetValue(pg.Pool, out Pool? pool) || pg.Seed >= pool.PgNum)
         {
-            throw new RpcException(new Status(StatusCode.NotFound, $"there is no pg {pg}"));
+            throw new RpcException(new Status(StatusCode.NotFound, $"there is no pg {pg}"), ErrorCode.PgNotFound.ToTrailers());
         }
 
         if (map.MapPg(pg).ActingPrimary != daemon.Id)
         {
             throw new RpcException(
-                new Status(StatusCode.FailedPrecondition, $"osd.{daemon.Id.Value} is not the primary of {pg} in {map.Epoch}"));
+                new Status(StatusCode.FailedPrecondition, $"osd.{daemon.Id.Value} is not the primary of {pg} in {map.Epoch}"),
+                ErrorCode.PgUnavailable.ToTrailers());
         }
 
         Shard shard = daemon.Shards.Of(pg);
@@ -230,7 +234,8 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
         if (!isReady)
         {
             throw new RpcException(
-                new Status(StatusCode.FailedPrecondition, $"{pg} is only being made here, or is not active yet: try again"));
+                new Status(StatusCode.FailedPrecondition, $"{pg} is only being made here, or is not active yet: try again"),
+                ErrorCode.PgUnavailable.ToTrailers());
         }
 
         shard.Post(new InputWork(pg, command));
@@ -252,7 +257,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
         bool isMonitor = caller.Name.Type == EntityType.Monitor;
         if ((isMonitor ? caller.RevocationIn(map) : daemon.ObjectionToCall(caller)) is { } why)
         {
-            throw new RpcException(new Status(StatusCode.PermissionDenied, why));
+            throw new RpcException(new Status(StatusCode.PermissionDenied, why), ErrorCode.CertificateRejected.ToTrailers());
         }
 
         if (!isMonitor)

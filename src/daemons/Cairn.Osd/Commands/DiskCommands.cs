@@ -80,13 +80,18 @@ internal static class DiskCommands
             OsdMap? map = disk.Content.Owner?.Fsid == config.Fsid ? await FetchMapAsync(config, stopping) : null;
             if (ZapJudge.Objection(disk.Content, config.Fsid, map) is { } why)
             {
-                throw new OsdStartException($"{path} {why}. Nothing was changed; --yes-i-really-mean-it wipes it all the same");
+                throw new OsdStartException(
+                    ErrorCode.UnsafeToDestroy, $"{path} {why}. Nothing was changed; --yes-i-really-mean-it wipes it all the same");
             }
         }
 
         disk.Wipe();
-        // cairn-zap-disk reads the OSD's name from this line.
         Console.WriteLine(disk.Content.Owner is null ? $"wiped {path}" : $"wiped {path}, which held {disk.Content}");
+        if (disk.Content.Owner is { } owner)
+        {
+            Console.WriteLine($"osd_id={owner.OsdId}"); // cairn-zap-disk parses this line.
+        }
+
         return 0;
     }
 

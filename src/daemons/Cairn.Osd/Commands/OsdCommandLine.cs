@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Cairn.Configuration;
 using Cairn.Hosting.Options;
+using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Security;
 
@@ -59,7 +60,7 @@ internal static class OsdCommandLine
             int equals = pair.IndexOf('=', StringComparison.Ordinal);
             yield return equals > 0
                 ? new KeyValuePair<string, string>(pair[..equals], pair[(equals + 1)..])
-                : throw new ConfigException($"--set {pair}: expected NAME=VALUE");
+                : throw new ConfigException(ErrorCode.ConfigSyntax, $"--set {pair}: expected NAME=VALUE");
         }
     }
 
@@ -71,7 +72,7 @@ internal static class OsdCommandLine
         }
         catch (Exception e) when (IsNoBug(e))
         {
-            await Console.Error.WriteLineAsync($"cairn-osd: {e.Message}");
+            await Console.Error.WriteLineAsync(ExceptionCodes.Of(e).Format($"cairn-osd: {e.Message}"));
             return 1;
         }
         catch (OperationCanceledException)

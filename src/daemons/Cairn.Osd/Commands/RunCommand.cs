@@ -156,12 +156,14 @@ internal static class RunCommand
         if (identity.Fsid != options.Fsid)
         {
             throw new OsdStartException(
+                ErrorCode.WrongCluster,
                 $"the store in {options.DataDirectory} belongs to cluster {identity.Fsid}, the configuration is of {options.Fsid}");
         }
 
         if (identity.OsdId != options.Id.Value)
         {
             throw new OsdStartException(
+                ErrorCode.StoreMismatch,
                 $"the store in {options.DataDirectory} is that of osd.{identity.OsdId}, not of osd.{options.Id.Value}");
         }
     }

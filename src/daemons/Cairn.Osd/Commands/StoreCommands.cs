@@ -115,11 +115,12 @@ internal static class StoreCommands
             return 0;
         }
 
-        PgId pg = ParsePg(pgText ?? throw new ConfigException("dump what? --pg PG, --pg PG --object NAME, or --wal"));
+        PgId pg = ParsePg(pgText
+            ?? throw new ConfigException(ErrorCode.InvalidArgument, "dump what? --pg PG, --pg PG --object NAME, or --wal"));
         if (objectName is null)
         {
             return await StoreTool.DumpPgAsync(directory, pg, output, PgDump.Write, stopping) ? 0
-                : throw new OsdStartException($"the store in {directory} has no pg {pg}");
+                : throw new OsdStartException(ErrorCode.PgNotFound, $"the store in {directory} has no pg {pg}");
         }
 
         int slash = objectName.IndexOf('/', StringComparison.Ordinal);
@@ -127,13 +128,13 @@ internal static class StoreCommands
             ? new ObjectId(pg.Pool, "", objectName)
             : new ObjectId(pg.Pool, objectName[..slash], objectName[(slash + 1)..]);
         return StoreTool.DumpObject(directory, pg, id, output) ? 0
-            : throw new OsdStartException($"pg {pg} in {directory} has no object {id}");
+            : throw new OsdStartException(ErrorCode.ObjectNotFound, $"pg {pg} in {directory} has no object {id}");
     }
 
     private static async Task<int> GetMapAsync(string directory, string file, CancellationToken stopping)
     {
         MapUpdate maps = await StoreTool.ReadAsync(directory, StoredMap.ReadAll, stopping)
-            ?? throw new OsdStartException($"the store in {directory} has no map");
+            ?? throw new OsdStartException(ErrorCode.NotFound, $"the store in {directory} has no map");
         await using Stream output = file == "-" ? Console.OpenStandardOutput() : new FileStream(file, FileMode.CreateNew);
         await output.WriteAsync(maps.ToByteArray(), stopping);
         await Console.Error.WriteLineAsync($"the newest map is e{maps.LastEpoch}");
@@ -161,13 +162,14 @@ internal static class StoreCommands
         if (!confirmed)
         {
             throw new OsdStartException(
+                ErrorCode.ConfirmationRequired,
                 $"writes to pg {pg} that only this OSD has would be lost, and nobody would be told. See that the PG is active without this "
                 + "OSD, or export it first; to go on, add --yes-i-really-mean-it");
         }
 
         if (pg == StoredMap.Place || !await StoreTool.RemovePgAsync(directory, pg, stopping))
         {
-            throw new OsdStartException($"the store in {directory} has no pg {pg}");
+            throw new OsdStartException(ErrorCode.PgNotFound, $"the store in {directory} has no pg {pg}");
         }
 
         Console.WriteLine($"pg {pg} removed");
@@ -178,7 +180,8 @@ internal static class StoreCommands
     {
         if (bytes is < 1 or > 4 << 20 || writers is < 1 or > 1024 || seconds is < 1 or > 3600)
         {
-            throw new ConfigException("--bytes is within 1 and 4194304, --writers within 1 and 1024, --seconds within 1 and 3600");
+            throw new ConfigException(
+                ErrorCode.InvalidArgument, "--bytes is within 1 and 4194304, --writers within 1 and 1024, --seconds within 1 and 3600");
         }
 
         StoreBenchResult result = await StoreTool.BenchAsync(directory, bytes, writers, TimeSpan.FromSeconds(seconds), stopping);
@@ -194,7 +197,7 @@ internal static class StoreCommands
     {
         if (!truncate)
         {
-            throw new ConfigException("repair what? --truncate-wal");
+            throw new ConfigException(ErrorCode.InvalidArgument, "repair what? --truncate-wal");
         }
 
         WalDamage damage = StoreTool.FindWalDamage(directory);
@@ -210,14 +213,17 @@ internal static class StoreCommands
         if (!confirmed)
         {
             throw new OsdStartException(
+                ErrorCode.ConfirmationRequired,
                 $"{loss}. Better remove this OSD and let the cluster copy its data anew; to go on, add --yes-i-really-mean-it");
         }
 
         StoreTool.TruncateWal(directory);
-        Console.WriteLine($"cut off: {loss.Replace("would be", "are", StringComparison.Ordinal)}");
+        Console.WriteLine($"truncated the WAL ({damage.Damage}): discarded transactions {damage.FirstLost} to {damage.LastLost}");
         return 0;
     }
 
     private static PgId ParsePg(string text) =>
-        PgId.TryParse(text, out PgId pg) ? pg : throw new ConfigException($"'{text}' is no PG: expected POOL.SEED, as 1.2f");
+        PgId.TryParse(text, out PgId pg)
+            ? pg
+            : throw new ConfigException(ErrorCode.InvalidArgument, $"'{text}' is no PG: expected POOL.SEED, as 1.2f");
 }

@@ -2,6 +2,7 @@ using Cairn.Daemons;
 using Cairn.Hosting;
 using Cairn.Hosting.Wire;
 using Cairn.Maps;
+using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Objects;
@@ -25,7 +26,8 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
     {
         OsdMap map = daemon.Maps.Newest;
         Pool pool = map.FindPool(request.Name)
-            ?? throw new RpcException(new Status(StatusCode.NotFound, $"there is no pool '{request.Name}'"));
+            ?? throw new RpcException(
+                new Status(StatusCode.NotFound, $"there is no pool '{request.Name}'"), ErrorCode.PoolNotFound.ToTrailers());
         return Task.FromResult(new DescribePoolReply { Pool = pool.Id, PgNum = pool.PgNum, Epoch = map.Epoch.Value });
     }
 
@@ -104,7 +106,7 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
     {
         if (!map.Pools.TryGetValue(op.Pool, out Pool? pool))
         {
-            throw new RpcException(new Status(StatusCode.NotFound, $"there is no pool {op.Pool}"));
+            throw new RpcException(new Status(StatusCode.NotFound, $"there is no pool {op.Pool}"), ErrorCode.PoolNotFound.ToTrailers());
         }
 
         if (op.Object is { } name)
@@ -115,6 +117,7 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
         return op.PgSeed < pool.PgNum
             ? new PgId(op.Pool, op.PgSeed)
             : throw new RpcException(
-                new Status(StatusCode.InvalidArgument, $"pool {op.Pool} has {pool.PgNum} PGs: there is no {op.PgSeed}"));
+                new Status(StatusCode.InvalidArgument, $"pool {op.Pool} has {pool.PgNum} PGs: there is no {op.PgSeed}"),
+                ErrorCode.PgNotFound.ToTrailers());
     }
 }

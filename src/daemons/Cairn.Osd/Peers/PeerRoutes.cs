@@ -28,7 +28,8 @@ internal readonly record struct PeerRoutes(bool HasClusterNetwork)
         IPAddress[] there = [.. networks.SelectMany(network => own.Where(network.Contains))];
         if (there.Length == 0)
         {
-            throw new ConfigException($"cluster_network is {string.Join(',', networks)}, and this host has no address there");
+            throw new ConfigException(
+                ErrorCode.OptionInvalid, $"cluster_network is {string.Join(',', networks)}, and this host has no address there");
         }
 
         return there.Contains(IPAddress.Parse(publicAddress.Host)) ? null : HostPort.From(new IPEndPoint(there[0], publicAddress.Port));

@@ -67,7 +67,7 @@ public sealed class ClusterCa : IDisposable
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or CryptographicException or ArgumentException)
         {
-            throw new IdentityException($"can't open the cluster's CA in {tlsDirectory}: {e.Message}", e);
+            throw new IdentityException(ErrorCode.CertificateInvalid, $"can't open the cluster's CA in {tlsDirectory}: {e.Message}", e);
         }
     }
 
@@ -156,7 +156,8 @@ public sealed class ClusterCa : IDisposable
         DateTimeOffset now = time.GetUtcNow();
         if (now >= Certificate.NotAfter)
         {
-            throw new IdentityException("the CA's certificate has ended: 'cairn auth renew-ca' makes it last longer");
+            throw new IdentityException(
+                ErrorCode.CertificateExpired, "the CA's certificate has ended: 'cairn auth renew-ca' makes it last longer");
         }
 
         DateTimeOffset end = now + EntityLifetime;

@@ -155,7 +155,7 @@ public sealed class MonitorSession : IAsyncDisposable
         MonStatReply stat = await CallAsync(
             static (client, options) => client.MonStatAsync(new MonStatRequest(), options), cancellationToken).ConfigureAwait(false);
         return await PastLostAsync(cancellationToken).ConfigureAwait(false) is { Length: > 0 } lost
-            ? throw new MonitorException(StatusCode.FailedPrecondition, lost)
+            ? throw new MonitorException(StatusCode.FailedPrecondition, lost) { Code = ErrorCode.HistoryDiverged }
             : new Epoch(stat.Epoch);
     }
 

@@ -54,7 +54,8 @@ internal sealed record DeviceLayout(int UnitBytes, int Units, int SlotBytes)
         uint version = BinaryPrimitives.ReadUInt32LittleEndian(label[8..]);
         if (version != FormatVersion)
         {
-            throw new StoreFormatException($"{device.Name} has label version {version}; this program reads version {FormatVersion}");
+            throw new StoreFormatException(
+                ErrorCode.UpgradeRequired, $"{device.Name} has label version {version}; this program reads version {FormatVersion}");
         }
 
         var layout = new DeviceLayout(

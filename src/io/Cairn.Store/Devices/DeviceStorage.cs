@@ -27,6 +27,7 @@ internal sealed class DeviceStorage : IBlockStorage
     {
         Device = device;
         _layout = DeviceLayout.Read(device) ?? throw new StoreFormatException(
+            ErrorCode.StoreNotFound,
             $"there is no store on {device.Name}: is it the right disk? Only a new OSD's is made, by cairn-osd mkfs");
         _directory = new DeviceDirectory(device, _layout);
         _files = _directory.Read();

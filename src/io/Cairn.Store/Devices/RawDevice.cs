@@ -109,7 +109,8 @@ internal sealed class RawDevice : IBlockFile
     {
         if (logicalBlock > IBlockFile.BlockSize || IBlockFile.BlockSize % logicalBlock != 0)
         {
-            throw new StoreFormatException($"{path} has logical blocks of {logicalBlock} bytes; the store writes {IBlockFile.BlockSize}");
+            throw new StoreFormatException(
+                ErrorCode.InvalidArgument, $"{path} has logical blocks of {logicalBlock} bytes; the store writes {IBlockFile.BlockSize}");
         }
     }
 

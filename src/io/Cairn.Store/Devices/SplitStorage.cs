@@ -43,7 +43,7 @@ internal sealed class SplitStorage : IBlockStorage
     {
         PairLabel? ours = PairLabel.Read(data);
         return Objection(data.DeviceName, ours, fast.DeviceName, PairLabel.Read(fast)) is { } why
-            ? throw new StoreFormatException(why)
+            ? throw new StoreFormatException(ErrorCode.StoreMismatch, why)
             : new SplitStorage(data, fast, ours!);
     }
 

@@ -32,7 +32,7 @@ internal static class StorageLocation
         Directory.CreateDirectory(directory);
         if (File.Exists(Path.Combine(directory, Superblock.Name)) || IsThere(Path.Combine(directory, BlockName)))
         {
-            throw new StoreFormatException($"{directory} has a store already; mkfs will not overwrite it");
+            throw new StoreFormatException(ErrorCode.StoreExists, $"{directory} has a store already; mkfs will not overwrite it");
         }
 
         if (new FileInfo(Path.Combine(directory, FastName)) is { LinkTarget: not null } left)
@@ -83,6 +83,7 @@ internal static class StorageLocation
         return File.Exists(Path.Combine(directory, Superblock.Name))
             ? new DirectoryStorage(directory)
             : throw new StoreFormatException(
+                ErrorCode.StoreNotFound,
                 $"there is no store in {directory}: is its disk mounted? Only a new OSD's is made, by cairn-osd mkfs");
     }
 
@@ -120,6 +121,7 @@ internal static class StorageLocation
         {
             int osd = label.Identity.OsdId;
             throw new StoreFormatException(
+                ErrorCode.FastDeviceMissing,
                 $"osd.{osd} has its log and index on the fast device {new FileInfo(link).LinkTarget ?? $"that {link} should link to"}, "
                 + $"which is missing or is another disk ({e.Message}). If it is lost, so is this OSD: cairn osd replace {osd}",
                 e);
@@ -145,7 +147,7 @@ internal static class StorageLocation
     {
         if (options is { BlockDevice: null, SeparateFiles: true })
         {
-            throw new StoreFormatException("a store of separate files can't have a fast device");
+            throw new StoreFormatException(ErrorCode.InvalidArgument, "a store of separate files can't have a fast device");
         }
 
         var raw = new RawDevice(fastDevice);
@@ -154,7 +156,8 @@ internal static class StorageLocation
         {
             if (raw.Length < FastBytesMin)
             {
-                throw new StoreFormatException($"{fastDevice} has {raw.Length} bytes; log and index need at least 1 GiB");
+                throw new StoreFormatException(
+                    ErrorCode.InvalidArgument, $"{fastDevice} has {raw.Length} bytes; log and index need at least 1 GiB");
             }
 
             RequireEmpty(raw);
@@ -221,7 +224,7 @@ internal static class StorageLocation
         if (front.Span.ContainsAnyExcept((byte)0))
         {
             throw new StoreFormatException(
-                $"{device.Name} is not empty: a store, a file system or a partition table. cairn-zap-disk wipes it");
+                ErrorCode.NotEmpty, $"{device.Name} is not empty: a store, a file system or a partition table. cairn-zap-disk wipes it");
         }
     }
 }

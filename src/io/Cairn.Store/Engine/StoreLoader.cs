@@ -25,7 +25,7 @@ internal static class StoreLoader
     {
         if (!storage.Exists(Superblock.Name))
         {
-            throw new StoreFormatException("there is no store here: its superblock is missing (mkfs makes one)");
+            throw new StoreFormatException(ErrorCode.StoreNotFound, "there is no store here: its superblock is missing (mkfs makes one)");
         }
 
         Superblock superblock = Superblock.Read(storage);

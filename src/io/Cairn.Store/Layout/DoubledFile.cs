@@ -98,6 +98,7 @@ internal static class DoubledFile
     }
 
     private static StoreFormatException OtherVersion(string name, uint found, uint version) => new(
+        found > version ? ErrorCode.UpgradeRequired : ErrorCode.NotSupported,
         $"{name} has format version {found}, which is {(found > version ? "newer" : "older")} than the version {version} that this "
         + "program writes");
 }

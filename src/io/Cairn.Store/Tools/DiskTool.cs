@@ -29,7 +29,7 @@ public static class DiskTool
         FileInfo block = new(Path.Combine(path, StorageLocation.BlockName));
         if (block.LinkTarget is { } target)
         {
-            throw new StoreFormatException($"the store of {path} is on {target}: name that");
+            throw new StoreFormatException(ErrorCode.InvalidArgument, $"the store of {path} is on {target}: name that");
         }
 
         if (block.Exists)

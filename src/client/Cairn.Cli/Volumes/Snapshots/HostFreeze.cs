@@ -48,6 +48,7 @@ internal static class HostFreeze
         if (!held)
         {
             throw new CliException(
+                ErrorCode.TimedOut,
                 "the snapshot is made, but file systems went on before: it took longer than they may pause. "
                 + "It is as good as one without --freeze");
         }

@@ -29,11 +29,11 @@ internal static class OriginCommands
             DateTimeOffset? time = cli.Get(at) is { } text
                 ? PastTime.Parse(text, cli.Time.GetLocalNow())
                     ?? throw new CliException(
-                        $"'{text}' is no time: expected \"yesterday 14:00\", \"2026-12-21 14:00\" or \"2h ago\"", ExitCode.Usage)
+                        ErrorCode.Usage, $"'{text}' is no time: expected \"yesterday 14:00\", \"2026-12-21 14:00\" or \"2h ago\"")
                 : null;
             if (time is null == of.Snapshot is null)
             {
-                throw new CliException("say either which snapshot (POOL/NAME@SNAPSHOT), or a time (--at)", ExitCode.Usage);
+                throw new CliException(ErrorCode.Usage, "say either which snapshot (POOL/NAME@SNAPSHOT), or a time (--at)");
             }
 
             return VolumeCommands.WithVolumesAsync(
@@ -127,7 +127,7 @@ internal static class OriginCommands
             SnapshotPath second = cli.Get(to) ?? new SnapshotPath(first.Volume, null);
             if (first.Volume != second.Volume)
             {
-                throw new CliException("both are to be of one volume", ExitCode.Usage);
+                throw new CliException(ErrorCode.Usage, "both are to be of one volume");
             }
 
             return VolumeCommands.WithVolumesAsync(
@@ -140,9 +140,9 @@ internal static class OriginCommands
                     if (since.Id > until?.Id)
                     {
                         throw new CliException(
+                            ErrorCode.Usage,
                             $"snapshot {since} was made after {until}, and the earlier one comes first: "
-                            + $"'cairn volume diff {until} {since}'",
-                            ExitCode.Usage);
+                            + $"'cairn volume diff {until} {since}'");
                     }
 
                     await using Volume volume = await OpenAsync(volumes, name, second.Snapshot, ct);

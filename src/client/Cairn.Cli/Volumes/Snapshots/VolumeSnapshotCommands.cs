@@ -34,7 +34,7 @@ internal static class VolumeSnapshotCommands
             SnapshotPath[] all = cli.Get(volumes);
             if (all.Skip(1).FirstOrDefault(v => v.Snapshot is not null && v.Snapshot != all[0].Snapshot) is { } other)
             {
-                throw new CliException($"snapshots of one instant have one name: {other} has another", ExitCode.Usage);
+                throw new CliException(ErrorCode.Usage, $"snapshots of one instant have one name: {other} has another");
             }
 
             await using CairnClient client = await cli.Quorum.WatchAsync(CairnClient.ConnectAsync(cli.ClientOptions, ct));
@@ -136,7 +136,7 @@ internal static class VolumeSnapshotCommands
         }
         catch (FormatException e)
         {
-            throw new CliException(e.Message, ExitCode.Usage);
+            throw new CliException(ErrorCode.Usage, e.Message);
         }
     }
 }

@@ -96,23 +96,27 @@ internal static class ChangeTransfer
         IReadOnlyList<VolumeSnapshot> snapshots = await volumes.Snapshots.ListAsync(name, cancellationToken);
         if (header.To is { } to && snapshots.Any(s => s.Name == to))
         {
-            throw new CliException($"volume {there} has a snapshot '{to}' already: these changes were applied before");
+            throw new CliException(
+                ErrorCode.SnapshotExists, $"volume {there} has a snapshot '{to}' already: these changes were applied before");
         }
 
         VolumeSnapshot? from = snapshots.FirstOrDefault(s => s.Name == header.From);
         if (header.From is not null && from is null)
         {
             throw new CliException(
+                ErrorCode.DiffMismatch,
                 $"the changes begin at snapshot '{header.From}', which volume {there} does not have: import those before it first. "
                 + "A chain begins with 'cairn volume export --diff'");
         }
 
         if (!await IsUnchangedAsync(volumes, name, from, cancellationToken))
         {
-            throw new CliException(from is null
-                ? $"this is a whole volume, and {there} holds data already: name a new one"
-                : $"volume {there} was changed since snapshot '{from.Name}', at which the changes begin: "
-                    + $"'cairn volume restore {from}' undoes that");
+            throw new CliException(
+                ErrorCode.DiffMismatch,
+                from is null
+                    ? $"this is a whole volume, and {there} holds data already: name a new one"
+                    : $"volume {there} was changed since snapshot '{from.Name}', at which the changes begin: "
+                        + $"'cairn volume restore {from}' undoes that");
         }
 
         if (header.Size > there.Size)

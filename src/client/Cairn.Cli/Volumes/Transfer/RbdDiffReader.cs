@@ -104,9 +104,10 @@ internal sealed class RbdDiffReader(Stream input)
         _position += read;
         if (read < bytes.Length)
         {
-            throw new CliException($"the changes end early, after {_position} bytes: whoever sent them was interrupted");
+            throw new CliException(
+                ErrorCode.FileTruncated, $"the changes end early, after {_position} bytes: whoever sent them was interrupted");
         }
     }
 
-    private CliException Damaged(string why) => new($"the changes are damaged before byte {_position}: {why}");
+    private CliException Damaged(string why) => new(ErrorCode.FileCorrupt, $"the changes are damaged before byte {_position}: {why}");
 }
