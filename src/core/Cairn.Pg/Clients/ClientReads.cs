@@ -29,8 +29,6 @@ internal sealed class ClientReads(
 
     public bool AreAnyWaiting => _waitingForLease.Count + _listingsWaiting.Count > 0;
 
-    public bool IsWaitingForLease(ObjectId id) => _waitingForLease.Contains(id);
-
     /// <returns>False if it must wait.</returns>
     public bool TryRead(WaitingOp op, ObjectId id, ObjectGate gate, FetchedData? fetched)
     {
