@@ -9,8 +9,11 @@ public sealed class SeedTests(SeedTests.Histories histories) : IClassFixture<See
     public void Many_short_histories_break_no_promise() => Assert.True(histories.Failed.Count == 0, string.Join('\n', histories.Failed));
 
     [Fact]
-    public void The_same_histories_enter_every_common_state_and_path() =>
-        Assert.Empty(ExpectedPaths.NeverEntered(histories.Coverage, fewHistories: true));
+    public void The_same_histories_enter_every_common_state_and_path()
+    {
+        TestContext.Current.TestOutputHelper?.WriteLine($"{histories.Count} histories");
+        Assert.Empty(histories.Uncovered);
+    }
 
     [Fact]
     public void The_same_seed_gives_the_same_history()
@@ -31,27 +34,39 @@ public sealed class SeedTests(SeedTests.Histories histories) : IClassFixture<See
         /// <summary>Other seeds than a soak from 1 sees.</summary>
         private const ulong FirstSeed = 900_000;
 
-        private const int Count = 150;
+        /// <summary>Further batches run only while a common path is not covered. Long campaigns: <c>scripts/soak sim</c>.</summary>
+        private const int CountMin = 40;
+        private const int CountMax = 150;
+        private const int Batch = 10;
 
         public Histories()
         {
             var failed = new ConcurrentBag<string>();
-            Parallel.For(0, Count, i =>
+            ParallelOptions options = new() { MaxDegreeOfParallelism = Environment.ProcessorCount };
+            for (; Count < CountMin || (Count < CountMax && Uncovered.Count > 0); Count += Batch)
             {
-                ulong seed = FirstSeed + (ulong)i;
-                SimulationResult result = Simulation.Run(seed, Scenario.FromSeed(seed));
-                if (result.Violations.Count > 0)
+                Parallel.For(Count, Count + Batch, options, i =>
                 {
-                    failed.Add($"scripts/soak sim --seed {seed}: {result.Violations[0]}");
-                }
+                    ulong seed = FirstSeed + (ulong)i;
+                    SimulationResult result = Simulation.Run(seed, Scenario.FromSeed(seed));
+                    if (result.Violations.Count > 0)
+                    {
+                        failed.Add($"scripts/soak sim --seed {seed}: {result.Violations[0]}");
+                    }
 
-                lock (Coverage)
-                {
-                    Coverage.Add(result.Coverage);
-                }
-            });
+                    lock (Coverage)
+                    {
+                        Coverage.Add(result.Coverage);
+                    }
+                });
+            }
+
             Failed = [.. failed.Order(StringComparer.Ordinal)];
         }
+
+        public int Count { get; }
+
+        public IReadOnlyList<string> Uncovered => ExpectedPaths.NeverEntered(Coverage, fewHistories: true);
 
         public IReadOnlyList<string> Failed { get; }
 

@@ -216,7 +216,7 @@ public sealed class DeviceStorageTests
         var shorter = new Thread(() => file.Allocate(0, 1 << 19));
         shorter.Start();
         // For the storage's lock.
-        SpinWait.SpinUntil(() => shorter.ThreadState.HasFlag(ThreadState.WaitSleepJoin), TimeSpan.FromSeconds(10));
+        SpinWait.SpinUntil(() => shorter.ThreadState.HasFlag(ThreadState.WaitSleepJoin), Hang.Limit);
         allocating.LetGo();
         await longer;
         shorter.Join();

@@ -76,10 +76,10 @@ public sealed class FastDeviceTests : IDisposable
         ObjectStore.Create(FaultDevice.MakePair(disks), TemporaryStore.Identity, TemporaryStore.Small);
         await using ObjectStore store = ObjectStore.Open(FaultDevice.OpenPair(disks), TemporaryStore.Small);
         using ManualResetEventSlim spins = new();
-        disks.Fault = (_, name) => spins.Wait(name == FaultDevice.Name ? TimeSpan.FromMinutes(1) : TimeSpan.Zero);
+        disks.Fault = (_, name) => spins.Wait(name == FaultDevice.Name ? Timeout.Infinite : 0);
         try
         {
-            await WriteAsync(store, Large, 4096).WaitAsync(TimeSpan.FromSeconds(30), TestContext.Current.CancellationToken);
+            await WriteAsync(store, Large, 4096).WaitAsync(Hang.Limit, TestContext.Current.CancellationToken);
         }
         finally
         {

@@ -180,7 +180,7 @@ public sealed class IndexCompactionTests
                 }
             },
             TestContext.Current.CancellationToken);
-        await Task.WhenAll(compacting, writing).WaitAsync(TimeSpan.FromMinutes(1));
+        await Task.WhenAll(compacting, writing).WaitAsync(Hang.Limit);
         Assert.DoesNotContain(Enumerable.Range(0, Keys), key => !records.TryGet(Twin(key, item: 0), out _));
         Assert.DoesNotContain(others, key => !records.TryGet(Twin(key, item: 1), out _));
     }

@@ -10,7 +10,7 @@ public sealed class IndexSpillTests
 {
     private const long MemoryBytes = 8 << 20;
     private const long SpillFileBytes = 32 << 20;
-    private static readonly TimeSpan Longest = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan Longest = Hang.Limit;
     private readonly FaultStorage _storage = new();
 
     [Fact]

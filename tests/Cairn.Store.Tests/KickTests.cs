@@ -72,7 +72,7 @@ public sealed class KickTests
             await store.SubmitAsync(Pg, new StoreTransaction().Add(new CreateCollection()), CancellationToken.None);
             using var isDurable = new ManualResetEventSlim();
             store.Submit(Pg, new StoreTransaction().Add(new SetMeta("n", new byte[1])), new SettingSink(isDurable), 0);
-            Assert.True(isDurable.Wait(TimeSpan.FromMinutes(1)));
+            Assert.True(isDurable.Wait(Hang.Limit));
         });
     }
 

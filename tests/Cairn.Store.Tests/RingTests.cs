@@ -11,7 +11,7 @@ public sealed class RingTests
 {
     private static readonly PgId Pg = new(1, 0);
     private static readonly ObjectId Id = new(1, "", "a");
-    private static readonly TimeSpan Limit = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan Limit = Hang.Limit;
     private static readonly StoreOptions Options = TemporaryStore.Small with { CacheBytesMax = 0, InFlightTransactionsMax = 3 };
     private static readonly byte[] Data = [.. Enumerable.Range(0, 256 << 10).Select(static i => (byte)(i * 31 / 7))];
 
@@ -85,17 +85,27 @@ public sealed class RingTests
     {
         var disk = new FaultStorage();
         ObjectStore store = await OpenAsync(disk);
-        using var held = new HeldCalls(disk, static (call, _) => call == DiskCall.Read);
+        using var held = new HeldCalls(
+            disk, static (call, name) => call == DiskCall.Read && name.StartsWith("data/", StringComparison.Ordinal));
         Task<StoreBuffer?> read = store.ReadStoredAsync(Pg, Id, 0, Data.Length, CancellationToken.None).AsTask();
         await held.ReachedAsync();
-        Task drained = store.View.StopAsync(); // Closing awaits this before it frees anything.
-        bool hasWaited = !drained.IsCompleted;
+
+        // Closing makes a checkpoint, waits for reads, and then stops maintenance. This scheduler runs continuations in order, so closing
+        // is past its checkpoint when ours completes. Unless it is waiting for the read, it has stopped maintenance, and the next fails.
+        TaskFactory inOrder = new(new ConcurrentExclusiveSchedulerPair().ExclusiveScheduler);
+        Task closed = await inOrder.StartNew(() => store.DisposeAsync().AsTask());
+        Exception? failure = await Record.ExceptionAsync(() => inOrder.StartNew(async () =>
+        {
+            await store.CheckpointAsync();
+            await store.CheckpointAsync();
+            await store.CheckpointAsync(); // A request may still join the round that was running when maintenance was stopped.
+        }).Unwrap().WaitAsync(Limit));
+        bool hasWaited = failure is null && !closed.IsCompleted;
         held.LetGo();
-        Assert.True(hasWaited);
+        Assert.True(hasWaited, "the store shut down while a read was in progress");
         using StoreBuffer? buffer = await read.WaitAsync(Limit);
         Assert.Equal(Data, buffer!.Memory);
-        await drained.WaitAsync(Limit);
-        await store.DisposeAsync();
+        await closed.WaitAsync(Limit);
     }
 
     [Fact]

@@ -272,9 +272,9 @@ public sealed class SegmentReuseTests
         await Write(store, Object(0), new Random(4));
         long planned = store.Usage.TotalBytes;
         storage.FreeBytes = 0;
-        Assert.True(SpinWait.SpinUntil(() => store.Usage.TotalBytes < planned, TimeSpan.FromSeconds(30)));
+        Assert.True(SpinWait.SpinUntil(() => store.Usage.TotalBytes < planned, Hang.Limit));
         storage.FreeBytes = long.MaxValue;
-        Assert.True(SpinWait.SpinUntil(() => store.Usage.TotalBytes == planned, TimeSpan.FromSeconds(30)));
+        Assert.True(SpinWait.SpinUntil(() => store.Usage.TotalBytes == planned, Hang.Limit));
         await store.DisposeAsync();
     }
 
@@ -293,7 +293,7 @@ public sealed class SegmentReuseTests
         ObjectStore store = await Create(storage, TemporaryStore.Small with { IdleAfter = TimeSpan.FromMilliseconds(1) });
         for (int i = 0; i < 8; i++)
         {
-            Assert.True(await ready.WaitAsync(TimeSpan.FromSeconds(30)), $"{i} segments were made ready, and no more");
+            Assert.True(await ready.WaitAsync(Hang.Limit), $"{i} segments were made ready, and no more");
         }
 
         await store.DisposeAsync();
@@ -312,10 +312,13 @@ public sealed class SegmentReuseTests
         await held.ReachedAsync();
         storage.Fault += (call, name) =>
             Interlocked.Add(ref ready, call == DiskCall.Sync && name.StartsWith("data/", StringComparison.Ordinal) ? 1 : 0);
-        bool wasWritten = SpinWait.SpinUntil(() => Volatile.Read(ref ready) > 2, TimeSpan.FromSeconds(1)); // Some may have begun before.
+        int queries = storage.FreeBytesQueries;
+        bool hasIdled = SpinWait.SpinUntil(() => storage.FreeBytesQueries > queries + 10 || Volatile.Read(ref ready) > 2, Hang.Limit);
+        bool wasWritten = Volatile.Read(ref ready) > 2; // Some may have begun before.
         held.LetGo();
         (await read)!.Dispose();
         await store.DisposeAsync();
+        Assert.True(hasIdled);
         Assert.False(wasWritten);
     }
 
@@ -339,7 +342,7 @@ public sealed class SegmentReuseTests
         }
 
         Assert.True(
-            await checkpoint.WaitAsync(TimeSpan.FromSeconds(60)), "ten segments' worth was written over, and no checkpoint gave one back");
+            await checkpoint.WaitAsync(Hang.Limit), "ten segments' worth was written over, and no checkpoint gave one back");
         await store.DisposeAsync();
     }
 

@@ -18,12 +18,16 @@ internal sealed class TemporaryStore : IDisposable
         OnodesCached = 8,
     };
 
+    /// <summary>Memory, unless it is as small as in a container. Tests of the disk itself use <see cref="DiskFolder"/>.</summary>
+    private static readonly string Parent =
+        System.IO.Directory.Exists("/dev/shm") && new DriveInfo("/dev/shm").AvailableFreeSpace > 2L << 30 ? "/dev/shm" : Path.GetTempPath();
+
     public string Directory { get; }
 
     /// <param name="directory">Given.</param>
     public TemporaryStore(StoreOptions? options = null, string? directory = null)
     {
-        Directory = directory ?? System.IO.Directory.CreateTempSubdirectory("cairn-store-").FullName;
+        Directory = directory ?? System.IO.Directory.CreateDirectory(Path.Combine(Parent, $"cairn-store-{Guid.NewGuid():n}")).FullName;
         ObjectStore.Create(Directory, Identity, options ?? Small);
     }
 

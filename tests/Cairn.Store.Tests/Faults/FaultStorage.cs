@@ -14,6 +14,7 @@ internal sealed class FaultStorage : IBlockStorage
     private readonly Dictionary<string, FaultInode> _names = [];
     private readonly object _lock = new();
     private readonly List<DiskEvent> _events;
+    private int _freeBytesQueries;
 
     public FaultStorage(List<DiskEvent>? events = null) => _events = events ?? [];
 
@@ -24,7 +25,19 @@ internal sealed class FaultStorage : IBlockStorage
     public bool NotesFirstWrites { get; init; } = true;
 
     /// <summary>Of the file system below.</summary>
-    public long FreeBytes { get; set; } = long.MaxValue;
+    public long FreeBytes
+    {
+        get
+        {
+            Interlocked.Increment(ref _freeBytesQueries);
+            return field;
+        }
+
+        set;
+    } = long.MaxValue;
+
+    /// <summary>An idle store queries free space once per maintenance round.</summary>
+    public int FreeBytesQueries => Volatile.Read(ref _freeBytesQueries);
 
     /// <summary>
     /// The machine after its process was killed at some place in a history: all that was written is there, but what was not synced can

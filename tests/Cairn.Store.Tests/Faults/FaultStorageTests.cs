@@ -17,7 +17,7 @@ public sealed class FaultStorageTests
                 disk.Delete($"{i - 100:d9}");
             }
         });
-        disk.AwaitEvents(1000, TimeSpan.FromMinutes(1));
+        disk.AwaitEvents(1000, Hang.Limit);
         try
         {
             for (int copy = 0; copy < 1000; copy++)

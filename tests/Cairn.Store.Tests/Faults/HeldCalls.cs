@@ -7,7 +7,7 @@ namespace Cairn.Store.Tests.Faults;
 /// </summary>
 internal sealed class HeldCalls : IDisposable
 {
-    private static readonly TimeSpan Longest = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan Longest = Hang.Limit;
     private readonly SemaphoreSlim _reached = new(0);
     private readonly ManualResetEventSlim _mayGoOn = new();
 

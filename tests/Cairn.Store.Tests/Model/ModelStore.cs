@@ -239,8 +239,8 @@ internal sealed class ModelObject
 
     private void Resize(ulong size)
     {
-        byte[] data = new byte[size];
-        Data.AsSpan(0, Math.Min(Data.Length, data.Length)).CopyTo(data);
+        byte[] data = Data;
+        Array.Resize(ref data, (int)size);
         Data = data;
     }
 }

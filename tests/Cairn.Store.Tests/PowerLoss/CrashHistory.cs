@@ -97,7 +97,7 @@ internal sealed class CrashHistory
     /// <summary>Runs the whole history on a new disk.</summary>
     public async Task<FaultStorage> Record(bool honest)
     {
-        var storage = new FaultStorage { Honest = honest, NotesFirstWrites = !_onDevice || _seed % 4 == 0 };
+        var storage = new FaultStorage { NotesFirstWrites = !_onDevice || _seed % 4 == 0 };
         if (_split)
         {
             FaultDevice.MakePair(storage).Dispose();
@@ -108,6 +108,7 @@ internal sealed class CrashHistory
         }
 
         ObjectStore.Create(StorageOf(storage), TemporaryStore.Identity, _options);
+        storage.Honest = honest;
         storage.Record(new AcknowledgedEvent(0));
         if (_churn)
         {
@@ -252,7 +253,7 @@ internal sealed class CrashHistory
             {
                 while (_count < count)
                 {
-                    Assert.True(Monitor.Wait(_lock, 60_000), "no acknowledgement within a minute");
+                    Assert.True(Monitor.Wait(_lock, Hang.Limit), "no acknowledgement within the time limit");
                 }
             }
         });

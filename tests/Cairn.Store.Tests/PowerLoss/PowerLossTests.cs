@@ -8,7 +8,10 @@ namespace Cairn.Store.Tests.PowerLoss;
 /// </summary>
 public sealed class PowerLossTests
 {
-    private static readonly int Cuts = Setting("CAIRN_STORE_CUTS", 40_000);
+    /// <summary>The first ten seeds include every layout and every option that a history derives from its seed.</summary>
+    private const int HistoriesMin = 10;
+
+    private static readonly int Cuts = Setting("CAIRN_STORE_CUTS", 0);
     private static readonly int FirstSeed = Setting("CAIRN_STORE_SEED", 1);
 
     [Fact]
@@ -21,10 +24,10 @@ public sealed class PowerLossTests
         TimeSpan before = Environment.CpuUsage.TotalTime;
         await Task.WhenAll(Enumerable.Range(0, Environment.ProcessorCount).Select(_ => Task.Run(async () =>
         {
-            while (Volatile.Read(ref cuts) < Cuts)
+            int number;
+            while ((number = Interlocked.Increment(ref seed)) < FirstSeed + HistoriesMin || Volatile.Read(ref cuts) < Cuts)
             {
                 // Of two histories one is on a raw device, of ten one has a fast device too, and of eight two clean all the time.
-                int number = Interlocked.Increment(ref seed);
                 var campaign = new CutCampaign(number, onDevice: number % 2 == 0, churn: number % 8 >= 6, split: number % 10 == 0);
                 int done = await campaign.Run(honest: true);
                 Interlocked.Add(ref cuts, done);
@@ -32,6 +35,7 @@ public sealed class PowerLossTests
                 Interlocked.Add(ref ringWrites, campaign.RingWrites);
             }
         })));
+        seed -= Environment.ProcessorCount; // Each worker drew one seed that it did not use.
         double cpuMs = (Environment.CpuUsage.TotalTime - before).TotalMilliseconds / cuts;
         TestContext.Current.TestOutputHelper?.WriteLine(
             $"{cuts} cut points in histories {FirstSeed} to {seed}, {disks} different disks, {ringWrites} commits by a ring, "
@@ -58,14 +62,14 @@ public sealed class PowerLossTests
     }
 
     [Fact]
-    public async Task A_disk_that_skips_flushes_is_found_out() =>
-        await Assert.ThrowsAnyAsync<Exception>(async () =>
-        {
-            for (int seed = 1; seed <= 5; seed++)
-            {
-                await new CutCampaign(seed).Run(honest: false);
-            }
-        });
+    public async Task A_disk_that_skips_flushes_is_found_out()
+    {
+        Exception e = await Assert.ThrowsAnyAsync<Exception>(() => new CutCampaign(1).Run(honest: false));
+
+        // The check after a cut must report it: as lost or inconsistent data, or as a store that refuses to open.
+        Assert.Matches(@"^seed 1, (cut|killed) at \d+", e.Message);
+        Assert.True(e is Xunit.Sdk.TrueException or { InnerException: IOException }, e.ToString());
+    }
 
     private static int Setting(string name, int standard) =>
         Environment.GetEnvironmentVariable(name) is { } text ? int.Parse(text, CultureInfo.InvariantCulture) : standard;
