@@ -23,7 +23,9 @@ internal sealed class CommandWorld : IAsyncDisposable
         _identity = EntityIdentity.Load(Cluster.TlsDirectory, EntityName.Monitor("a"));
         Monitor = new FakeMonitor(_identity) { Map = Cluster.Map };
         ConfPath = Folder.Write(
-            "cairn.conf", $"[global]\nfsid = {Cluster.Map.Fsid}\nmon_host = {Monitor.Address}\ntls_dir = {Cluster.TlsDirectory}\n");
+            "cairn.conf",
+            $"[global]\nfsid = {Cluster.Map.Fsid}\nmon_host = {Monitor.Address}\ntls_dir = {Cluster.TlsDirectory}\n"
+            + string.Concat(FakeCluster.Timeouts.Select(static option => $"{option.Key} = {option.Value}\n")));
     }
 
     public TempFolder Folder { get; } = new();

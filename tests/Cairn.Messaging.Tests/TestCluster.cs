@@ -29,8 +29,15 @@ internal sealed class TestCluster : IDisposable
         return EntityIdentity.Load(Directory, name);
     }
 
-    public DataPlaneOptions Options(EntityName name, DataPlaneMode mode = DataPlaneMode.Crc) =>
-        new() { Fsid = Fsid, Identity = Identity(name), Mode = mode, LocalSockets = _localSockets };
+    public DataPlaneOptions Options(EntityName name, DataPlaneMode mode = DataPlaneMode.Crc) => new()
+    {
+        Fsid = Fsid,
+        Identity = Identity(name),
+        Mode = mode,
+        LocalSockets = _localSockets,
+        ConnectTimeout = Hang.Limit,
+        UserTimeout = Hang.Limit,
+    };
 
     public void Dispose() => System.IO.Directory.Delete(Directory, recursive: true);
 }

@@ -26,7 +26,7 @@ public sealed class SnapshotTests
             Story story = new(world, new Random(seed));
             try
             {
-                await story.RunAsync(steps: 40).WaitAsync(TimeSpan.FromSeconds(60));
+                await story.RunAsync(steps: 40).WaitAsync(Hang.Limit);
             }
             catch (Exception e)
             {

@@ -120,7 +120,8 @@ public sealed class VolumePoolTests
                 await Task.Yield();
             }
         });
-        await world.AdvanceUntilAsync(grown);
+        world.Time.Advance(TimeSpan.FromSeconds(1));
+        await grown.WaitAsync(Limit);
         await volume.WriteAsync(ObjectSize, new byte[] { 1 }).AsTask().WaitAsync(Limit);
     }
 }

@@ -200,6 +200,7 @@ public sealed class VolumeTests
         await world.Pool.UpdateAsync().WaitAsync(Limit);
         await volume.WriteAsync(0, new byte[] { 1 }).AsTask().WaitAsync(Limit);
         Task second = volume.WriteAsync(0, new byte[] { 2 }).AsTask();
+        await world.Time.Delays.ReadAsync().AsTask().WaitAsync(Limit); // The write is throttled.
         Assert.False(second.IsCompleted);
         await world.Pool.SetLimitsAsync("v", VolumeLimits.None).WaitAsync(Limit);
         await world.Pool.UpdateAsync().WaitAsync(Limit);

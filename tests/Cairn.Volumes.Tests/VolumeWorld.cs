@@ -1,4 +1,5 @@
 using System.Collections;
+using System.Threading.Channels;
 using Cairn.Client;
 using Cairn.Client.Tests.Fakes;
 using Cairn.Maps;
@@ -12,7 +13,7 @@ namespace Cairn.Volumes.Tests;
 /// <summary>Volumes on fake OSDs, with a clock that the test moves. Every volume is the test's own.</summary>
 internal sealed class VolumeWorld : IAsyncDisposable
 {
-    public static readonly TimeSpan Limit = TimeSpan.FromSeconds(30);
+    public static readonly TimeSpan Limit = Hang.Limit;
 
     /// <param name="looksForObjects">Writers find what there is, rather than what the test says.</param>
     public VolumeWorld(bool looksForObjects = false)
@@ -24,7 +25,7 @@ internal sealed class VolumeWorld : IAsyncDisposable
 
     public FakeCluster Cluster { get; } = new();
 
-    public FakeTimeProvider Time { get; } = new(new DateTimeOffset(2026, 1, 1, 0, 0, 0, TimeSpan.Zero));
+    public VolumeClock Time { get; } = new();
 
     public FakeWriters Writers { get; } = new();
 
@@ -53,17 +54,34 @@ internal sealed class VolumeWorld : IAsyncDisposable
     public async Task AdvanceUntilAsync(Task happened)
     {
         using CancellationTokenSource limit = new(Limit);
-        while (!happened.IsCompleted)
+        while (await Task.WhenAny(happened, Time.Delays.WaitToReadAsync(limit.Token).AsTask()) != happened)
         {
-            limit.Token.ThrowIfCancellationRequested();
-            Time.Advance(TimeSpan.FromMilliseconds(100));
-            await Task.Yield();
+            Time.Advance(await Time.Delays.ReadAsync(limit.Token));
         }
 
         await happened;
     }
 
     public ValueTask DisposeAsync() => Cluster.DisposeAsync();
+}
+
+/// <summary>A fake clock that reports each delay that is started on it.</summary>
+internal sealed class VolumeClock() : FakeTimeProvider(new DateTimeOffset(2026, 1, 1, 0, 0, 0, TimeSpan.Zero))
+{
+    private readonly Channel<TimeSpan> _delays = Channel.CreateUnbounded<TimeSpan>();
+
+    public ChannelReader<TimeSpan> Delays => _delays.Reader;
+
+    public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
+    {
+        ITimer timer = base.CreateTimer(callback, state, dueTime, period);
+        if (dueTime > TimeSpan.Zero && period <= TimeSpan.Zero)
+        {
+            _delays.Writer.TryWrite(dueTime);
+        }
+
+        return timer;
+    }
 }
 
 /// <summary>A trash that keeps all.</summary>

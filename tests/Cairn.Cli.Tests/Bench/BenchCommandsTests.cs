@@ -8,7 +8,7 @@ namespace Cairn.Cli.Tests.Bench;
 
 public sealed class BenchCommandsTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan Patience = Hang.Limit;
 
     [Fact]
     public async Task What_an_interrupted_run_left_can_be_cleaned_away()
@@ -24,7 +24,7 @@ public sealed class BenchCommandsTests
             };
         }
 
-        using Process bench = world.Start("exec \"$0\" bench write -p data --size 4KiB --seconds 60s --conf \"$1\"");
+        using Process bench = world.Start("exec \"$0\" bench write -p data --size 4KiB --seconds 600s --conf \"$1\"");
         await written.Task.WaitAsync(Patience);
         using Process kill = Process.Start("kill", [bench.Id.ToString(CultureInfo.InvariantCulture)]);
         await bench.WaitForExitAsync().WaitAsync(Patience);

@@ -81,11 +81,11 @@ public sealed class DevTests
     {
         // Its parent, the sleeping shell, never asks for its child's end.
         using Process parent = Process.Start(
-            new ProcessStartInfo("/bin/sh", ["-c", "sh -c 'echo $$' & exec sleep 60"]) { RedirectStandardOutput = true })!;
+            new ProcessStartInfo("/bin/sh", ["-c", "sh -c 'echo $$' & exec sleep 600"]) { RedirectStandardOutput = true })!;
         try
         {
             int child = int.Parse(parent.StandardOutput.ReadLine()!, System.Globalization.CultureInfo.InvariantCulture);
-            SpinWait.SpinUntil(() => ProcFs.Read(child) is not { IsRunning: true }, TimeSpan.FromSeconds(20));
+            SpinWait.SpinUntil(() => ProcFs.Read(child) is not { IsRunning: true }, Hang.Limit);
             Assert.False(ProcFs.Read(child) is { IsRunning: true });
         }
         finally
@@ -100,13 +100,13 @@ public sealed class DevTests
     {
         const string Script = """
             import ctypes, os, threading, time
-            threading.Thread(target=time.sleep, args=(60,)).start()
+            threading.Thread(target=time.sleep, args=(600,)).start()
             ctypes.CDLL(None).syscall({"x86_64": 60, "aarch64": 93}[os.uname().machine], 0)
             """;
         using Process process = Process.Start("python3", ["-c", Script]);
         try
         {
-            SpinWait.SpinUntil(() => ProcFs.Read(process.Id) is { State: 'Z' }, TimeSpan.FromSeconds(20));
+            SpinWait.SpinUntil(() => ProcFs.Read(process.Id) is { State: 'Z' }, Hang.Limit);
             Assert.True(ProcFs.Read(process.Id) is { State: 'Z', IsRunning: true });
         }
         finally

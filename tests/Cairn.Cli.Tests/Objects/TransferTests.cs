@@ -13,7 +13,7 @@ namespace Cairn.Cli.Tests.Objects;
 /// <summary>`cairn put` and `cairn get`, where one end is no plain file.</summary>
 public sealed class TransferTests : IAsyncDisposable
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan Patience = Hang.Limit;
 
     private readonly CommandWorld _world = new();
 

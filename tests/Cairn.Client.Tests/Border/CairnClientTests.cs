@@ -7,7 +7,7 @@ namespace Cairn.Client.Tests.Border;
 
 public sealed class CairnClientTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan Patience = Hang.Limit;
 
     /// <summary>A web server starts also while its cluster is down, and its container disposes of singletons either way.</summary>
     [Fact]
@@ -80,7 +80,7 @@ public sealed class CairnClientTests
     public async Task Who_writes_a_volume_is_not_settled_without_monitors()
     {
         await using ClientWorld world = new();
-        Dictionary<string, string> settings = new() { ["rados_mon_op_timeout"] = "300ms" };
+        Dictionary<string, string> settings = new(world.Options.Settings) { ["rados_mon_op_timeout"] = "300ms" };
         await using CairnClient client = new(world.Options with { Settings = settings });
         PoolContext pool = await OpenAsync(client).WaitAsync(Patience);
         await world.StopMonitorAsync();

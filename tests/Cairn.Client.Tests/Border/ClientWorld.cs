@@ -33,7 +33,7 @@ internal sealed class ClientWorld : IAsyncDisposable
         Monitors = [Monitor.Address.ToString()],
         Fsid = Cluster.Map.Fsid,
         TlsDirectory = Cluster.TlsDirectory,
-        ConnectTimeout = TimeSpan.FromSeconds(20),
+        Settings = FakeCluster.Timeouts,
     };
 
     /// <summary>The monitor is not there, and will be at the same address.</summary>

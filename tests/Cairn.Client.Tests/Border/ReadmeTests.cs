@@ -33,7 +33,7 @@ public sealed partial class ReadmeTests
             Task run = (Task)Compile(program).EntryPoint!.DeclaringType!
                 .GetMethod("<Main>$", BindingFlags.Static | BindingFlags.NonPublic)!
                 .Invoke(null, [Array.Empty<string>()])!;
-            await run.WaitAsync(TimeSpan.FromSeconds(60));
+            await run.WaitAsync(Hang.Limit);
             Assert.Equal(greeting, Encoding.UTF8.GetString(await world.Cluster.Pool.ReadAsync("greeting")));
         }
         finally

@@ -19,15 +19,23 @@ internal sealed partial class FakeCluster : IAsyncDisposable
     public FakeCluster(
         int osds = 3, ObjecterOptions? options = null, DataPlaneMode mode = DataPlaneMode.Crc, DataPlaneMode? clientMode = null)
     {
-        Osds = [.. Enumerable.Range(0, osds).Select(i => new FakeOsd(i, Objects, _identities.Options(EntityName.Osd(i), mode)))];
+        Osds = [.. Enumerable.Range(0, osds).Select(i => new FakeOsd(i, Objects, OptionsOf(EntityName.Osd(i), mode)))];
         Objecter = new OsdObjecter(
             options ?? new ObjecterOptions(),
-            new DataConnector(_identities.Options(EntityName.Client("admin"), clientMode ?? mode)),
+            new DataConnector(OptionsOf(EntityName.Client("admin"), clientMode ?? mode)),
             NullLogger.Instance);
         Pool = new PoolContext(Objecter, PoolId, "data", "", this);
         Map = FirstMap();
         Publish(Map);
     }
+
+    /// <summary>Settings for a client that is configured by options, so that it does not time out on a slow machine.</summary>
+    public static IReadOnlyDictionary<string, string> Timeouts { get; } =
+        new[] { "client_mount_timeout", "rados_mon_op_timeout", "ms_connect_timeout", "ms_tcp_user_timeout" }
+            .ToDictionary(static name => name, static _ => $"{Hang.Limit.TotalSeconds}s");
+
+    /// <summary>The clock of the client and the OSDs.</summary>
+    public LaterClock Clock { get; } = new();
 
     public FakeObjects Objects { get; } = new();
 
@@ -62,7 +70,7 @@ internal sealed partial class FakeCluster : IAsyncDisposable
     public async Task StartAnewAsync(int osd, DataPlaneMode mode)
     {
         await Osds[osd].DisposeAsync();
-        Osds = Osds.SetItem(osd, new FakeOsd(osd, Objects, _identities.Options(EntityName.Osd(osd), mode)));
+        Osds = Osds.SetItem(osd, new FakeOsd(osd, Objects, OptionsOf(EntityName.Osd(osd), mode)));
         Publish(Change(map => With(map, osd, s => s with { UpFrom = map.Epoch.Next, DataAddress = Osds[osd].Address.ToString() })));
     }
 
@@ -79,6 +87,8 @@ internal sealed partial class FakeCluster : IAsyncDisposable
 
         _identities.Dispose();
     }
+
+    private DataPlaneOptions OptionsOf(EntityName name, DataPlaneMode mode) => _identities.Options(name, mode) with { Time = Clock };
 
     private OsdMap FirstMap()
     {

@@ -8,7 +8,7 @@ namespace Cairn.Client.Tests.Objecter;
 /// <summary>An OSD that has no room for requests that must wait refuses them: they come again later, and in order.</summary>
 public sealed class BackoffTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan Patience = Hang.Limit;
     private static readonly ObjectId Log = new(FakeCluster.PoolId, "", "log");
 
     [Fact]

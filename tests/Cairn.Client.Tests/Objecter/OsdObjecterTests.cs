@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Cairn.Client.Objecter;
 using Cairn.Client.Tests.Fakes;
 using Cairn.Maps;
@@ -10,7 +9,7 @@ namespace Cairn.Client.Tests.Objecter;
 
 public class OsdObjecterTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan Patience = Hang.Limit;
 
     [Fact]
     public async Task What_was_written_reads_back()
@@ -64,28 +63,30 @@ public class OsdObjecterTests
     public async Task A_request_that_is_sent_again_tells_how_long_ago_it_was_first_sent()
     {
         await using FakeCluster cluster = new(options: new ObjecterOptions { InFlightOpsMax = 1 });
-        Stopwatch sinceFirst = new();
-        (uint AgeMs, long ElapsedMs) again = default;
+        TimeSpan queued = 5 * Hang.Limit;
+        using ManualResetEventSlim submitted = new();
+        uint ageMs = 0;
         int seen = 0;
         cluster.Osds[cluster.PrimaryOf("log")].Decide = op =>
         {
             switch (++seen)
             {
                 case 1:
-                    Thread.Sleep(300); // An OSD that is slow; the second request waits in the client.
-                    sinceFirst.Start();
+                    submitted.Wait(Patience);
+                    cluster.Clock.Later = queued; // An OSD that is slow; the second request waits in the client.
                     return Fate.Answer;
                 case 2:
                     return Fate.Break;
                 default:
-                    again = (op.AgeMs, sinceFirst.ElapsedMilliseconds);
+                    ageMs = op.AgeMs;
                     return Fate.Answer;
             }
         };
 
-        await Task.WhenAll(cluster.Pool.AppendAsync("log", new byte[1]), cluster.Pool.AppendAsync("log", new byte[1])).WaitAsync(Patience);
-        const int ClockStepMs = 10; // Of the clock that the client reads, on some kernels. Each of two readings may be one step off.
-        Assert.InRange(again.AgeMs, 1u, (uint)again.ElapsedMs + (2 * ClockStepMs));
+        Task both = Task.WhenAll(cluster.Pool.AppendAsync("log", new byte[1]), cluster.Pool.AppendAsync("log", new byte[1]));
+        submitted.Set();
+        await both.WaitAsync(Patience);
+        Assert.InRange(ageMs, 1, queued.TotalMilliseconds / 2);
     }
 
     [Fact]
@@ -217,10 +218,12 @@ public class OsdObjecterTests
     [Fact]
     public async Task A_request_without_an_answer_times_out_when_asked_to()
     {
-        await using FakeCluster cluster = new(1, new ObjecterOptions { OpTimeout = TimeSpan.FromMilliseconds(300) });
+        await using FakeCluster cluster = new(1, new ObjecterOptions { OpTimeout = TimeSpan.FromHours(1) });
         cluster.Osds[0].Decide = _ => Fate.Swallow;
-        OperationTimeoutException e = await Assert.ThrowsAsync<OperationTimeoutException>(
-            () => cluster.Pool.WriteFullAsync("o", new byte[] { 1 }).WaitAsync(Patience));
+        Task write = cluster.Pool.WriteFullAsync("o", new byte[] { 1 });
+        await cluster.Osds[0].ReceivedAsync(1).WaitAsync(Patience);
+        cluster.Clock.Later = TimeSpan.FromHours(1);
+        OperationTimeoutException e = await Assert.ThrowsAsync<OperationTimeoutException>(() => write.WaitAsync(Patience));
         ErrorAssert.Is(ErrorCode.TimedOut, e.ErrorCode, e.Message, "osd.0");
         Assert.Equal(0, cluster.Objecter.InFlight);
     }
@@ -234,6 +237,7 @@ public class OsdObjecterTests
         Task stuck = cluster.Pool.WriteFullAsync("stuck", new byte[] { 1 }, cancel.Token);
         Task waiting = cluster.Pool.WriteFullAsync("next", new byte[] { 1 });
         await cluster.Osds[0].ReceivedAsync(1).WaitAsync(Patience);
+        Assert.Equal((1, 1), (cluster.Objecter.InFlight, cluster.Osds[0].Received));
         Assert.False(waiting.IsCompleted);
         await cancel.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => stuck.WaitAsync(Patience));
@@ -429,10 +433,10 @@ public class OsdObjecterTests
     [Fact]
     public async Task What_waits_for_room_says_so_when_its_time_is_over()
     {
-        await using FakeCluster cluster = new(1, new ObjecterOptions { InFlightOpsMax = 1, OpTimeout = TimeSpan.FromMilliseconds(300) });
+        await using FakeCluster cluster = new(1, new ObjecterOptions { InFlightOpsMax = 1, OpTimeout = TimeSpan.FromHours(1) });
         cluster.Osds[0].Decide = _ => Fate.Swallow;
-        // Time may be over for the first before it is for the second, which is then sent, but not for the third as well.
         Task[] writes = [.. Enumerable.Range(0, 3).Select(i => cluster.Pool.WriteFullAsync($"o{i}", new byte[] { 1 }))];
+        cluster.Clock.Later = TimeSpan.FromHours(1);
         await Assert.ThrowsAsync<OperationTimeoutException>(() => Task.WhenAll(writes).WaitAsync(Patience));
         Assert.Contains(
             writes, static w => w.Exception!.InnerException!.Message.Contains("objecter_inflight_ops", StringComparison.Ordinal));

@@ -128,7 +128,7 @@ class Connection:
 
     def __init__(self, address, options, target):
         host, port = address.rsplit(":", 1)
-        self.socket = socket.create_connection((host, int(port)), timeout=10)
+        self.socket = socket.create_connection((host, int(port)), timeout=120)
         mode = self.MODES[options.mode]
         banner = b"CAIRN" + bytes([1, mode]) + b"\n"
         self.socket.sendall(banner)

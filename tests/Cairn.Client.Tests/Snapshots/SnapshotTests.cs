@@ -5,7 +5,7 @@ namespace Cairn.Client.Tests.Snapshots;
 
 public sealed class SnapshotTests
 {
-    private static readonly TimeSpan Limit = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan Limit = Hang.Limit;
 
     [Fact]
     public async Task A_snapshot_is_read_listed_and_gone_back_to()

@@ -210,7 +210,7 @@ public class StripedObjectTests
         }
 
         Task<long> write = new StripedObject(cluster.Pool, "file").UploadAsync(new MemoryStream(Bytes(4 * ObjectSize, 1)));
-        await Assert.ThrowsAsync<ConditionFailedException>(() => write.WaitAsync(TimeSpan.FromSeconds(20)));
+        await Assert.ThrowsAsync<ConditionFailedException>(() => write.WaitAsync(Hang.Limit));
         Assert.Equal(0, cluster.Objects.Count);
     }
 
@@ -405,7 +405,7 @@ public class StripedObjectTests
         }
 
         // What was on its way comes, and goes.
-        using CancellationTokenSource limit = new(TimeSpan.FromSeconds(20));
+        using CancellationTokenSource limit = new(Hang.Limit);
         while (BufferPool.Shared.MemoryBytes > 2 * BufferPool.Shared.BytesMax)
         {
             limit.Token.ThrowIfCancellationRequested();

@@ -30,33 +30,42 @@ public sealed class GrpcChannelsTests : IDisposable
                 .. Enumerable.Range(0, 20).Select(
                     _ => GrpcChannels.Create(new HostPort("127.0.0.1", port), client, EntityType.Monitor, TimeSpan.FromMilliseconds(200))),
             ];
-        Task[] callers =
-            [.. channels.Select(channel => Task.Run(() => CallUntilAnsweredAsync(new MonitorService.MonitorServiceClient(channel))))];
+        using CancellationTokenSource outage = new(TimeSpan.FromSeconds(2));
+        Task<bool>[] callers = [.. channels.Select(channel => Task.Run(() => CallUntilAnsweredAsync(channel, outage.Token)))];
 
-        await Task.WhenAny([Task.Delay(TimeSpan.FromSeconds(2)), .. callers]);
+        await Task.WhenAny([Task.Delay(Timeout.Infinite, outage.Token), .. callers]);
         away.Dispose();
         await using FakeMonitor back = new(_cluster.Identity(EntityName.Monitor("a")), port);
 
-        await Task.WhenAll(callers);
+        // One at a time: on a slow machine, concurrent handshakes could all miss the connect timeout indefinitely.
+        using CancellationTokenSource limit = new(Hang.Limit);
+        foreach ((GrpcChannel channel, bool isAnswered) in channels.Zip(await Task.WhenAll(callers)))
+        {
+            Assert.True(isAnswered || await CallUntilAnsweredAsync(channel, limit.Token));
+        }
+
         Assert.Equal(channels.Length, back.Commands.Count);
         Array.ForEach(channels, static channel => channel.Dispose());
     }
 
-    private static async Task CallUntilAnsweredAsync(MonitorService.MonitorServiceClient monitor)
+    private static async Task<bool> CallUntilAnsweredAsync(GrpcChannel channel, CancellationToken stop)
     {
-        while (true)
+        MonitorService.MonitorServiceClient monitor = new(channel);
+        while (!stop.IsCancellationRequested)
         {
             try
             {
                 // A call that waits makes a channel connect anew at once when it has given up: that is when it could break.
                 await monitor.SubmitCommandAsync(
-                    new Command(), new CallOptions(deadline: DateTime.UtcNow.AddSeconds(10)).WithWaitForReady());
-                return;
+                    new Command(), new CallOptions(deadline: DateTime.UtcNow + Hang.Limit).WithWaitForReady());
+                return true;
             }
             catch (RpcException e) when (e.StatusCode is StatusCode.Unavailable or StatusCode.Cancelled)
             {
                 // Refused, or not connected in time: once more.
             }
         }
+
+        return false;
     }
 }

@@ -12,7 +12,7 @@ namespace Cairn.Messaging.Tests.ControlPlane;
 
 public sealed class MonitorSessionTests : IMapSink, IDisposable
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan Patience = Hang.Limit;
     private readonly TestCluster _cluster = new();
     private readonly Channel<OsdMap> _maps = Channel.CreateUnbounded<OsdMap>();
 

@@ -7,7 +7,7 @@ namespace Cairn.Messaging.Tests.DataPlane;
 /// <summary>Who waits for a whole payload is not woken for each piece of it, and who comes after it is woken for a single byte.</summary>
 public sealed class BulkReceiveTests : IDisposable
 {
-    private static readonly TimeSpan Limit = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan Limit = Hang.Limit;
     private readonly Socket _sender = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
     private readonly LoopChannel _channel;
 

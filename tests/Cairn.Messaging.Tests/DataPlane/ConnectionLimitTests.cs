@@ -46,7 +46,7 @@ public class ConnectionLimitTests : IDisposable
 
         foreach (Socket socket in silent)
         {
-            using CancellationTokenSource limit = new(TimeSpan.FromSeconds(20));
+            using CancellationTokenSource limit = new(Hang.Limit);
             Assert.Equal(0, await ReceiveAsync(socket, limit.Token));
             socket.Dispose();
         }
@@ -68,8 +68,8 @@ public class ConnectionLimitTests : IDisposable
             clients.Add(await ConnectAsync(admin));
         }
 
-        await useless.Closed.WaitAsync(TimeSpan.FromSeconds(10));
-        await (await ConnectAsync(admin)).Closed.WaitAsync(TimeSpan.FromSeconds(10));
+        await useless.Closed.WaitAsync(Hang.Limit);
+        await (await ConnectAsync(admin)).Closed.WaitAsync(Hang.Limit);
         DataConnection osd = await ConnectAsync(EntityName.Osd(4));
         osd.Send(new PingFrame(new OsdId(4), new Epoch(1), 1));
         Assert.All(clients.Append(osd), static c => Assert.False(c.IsClosed));
@@ -80,10 +80,9 @@ public class ConnectionLimitTests : IDisposable
     {
         const int Count = 2000;
         const int AtOnce = 50; // Each handshake computes: all at once would wait for each other.
-        TimeSpan patience = TimeSpan.FromSeconds(60);
         await using DataListener listener = Listen(
-            _cluster.Options(Osd) with { ConnectTimeout = patience }, new RecordingHandler(static (c, f, _) => c.Send(f)));
-        DataConnector connector = new(_cluster.Options(EntityName.Client("admin")) with { ConnectTimeout = patience });
+            _cluster.Options(Osd), new RecordingHandler(static (c, f, _) => c.Send(f)));
+        DataConnector connector = new(_cluster.Options(EntityName.Client("admin")));
         long before = GC.GetTotalMemory(forceFullCollection: true);
         List<(DataConnection Connection, RecordingHandler Handler)> all = [];
         while (all.Count < Count)
@@ -152,7 +151,7 @@ public class ConnectionLimitTests : IDisposable
             NullLogger.Instance);
         using ManualResetEventSlim resume = new();
         // It blocks the loop that all connections of this process share: no other test may run beside this one.
-        RecordingHandler stuck = new((_, _, _) => resume.Wait(TimeSpan.FromSeconds(20)));
+        RecordingHandler stuck = new((_, _, _) => resume.Wait(Hang.Limit));
         DataConnection connection = await new DataConnector(_cluster.Options(EntityName.Client("admin"))).ConnectAsync(
             listener.Address, Osd, stuck, CancellationToken.None);
         for (int i = 0; i < 200; i++)
@@ -160,7 +159,7 @@ public class ConnectionLimitTests : IDisposable
             connection.Send(new MapNoticeFrame(new Epoch((uint)i)));
         }
 
-        await paused.Task.WaitAsync(TimeSpan.FromSeconds(10));
+        await paused.Task.WaitAsync(Hang.Limit);
         int whenPaused = Volatile.Read(ref handled);
         Assert.InRange(whenPaused, 8, 60);
         resume.Set();

@@ -221,7 +221,7 @@ public class DataConnectionTests : IDisposable
         await socket.ConnectAsync(IPAddress.Loopback, listener.Address.Port);
         await socket.SendAsync("GET / HTTP/1.1\r\n\r\n"u8.ToArray());
         byte[] answer = new byte[64];
-        using CancellationTokenSource limit = new(TimeSpan.FromSeconds(10));
+        using CancellationTokenSource limit = new(Hang.Limit);
         int received;
         try
         {
@@ -268,8 +268,8 @@ public class DataConnectionTests : IDisposable
         connection.Send(new MapNoticeFrame(new Epoch(1)));
         await server.NextAsync();
         connection.Close();
-        Assert.Null(await client.Closed.WaitAsync(TimeSpan.FromSeconds(10)));
-        await server.Closed.WaitAsync(TimeSpan.FromSeconds(10));
+        Assert.Null(await client.Closed.WaitAsync(Hang.Limit));
+        await server.Closed.WaitAsync(Hang.Limit);
         Assert.False(connection.Send(new MapNoticeFrame(new Epoch(2))));
     }
 
@@ -289,7 +289,7 @@ public class DataConnectionTests : IDisposable
             }
         }
 
-        await connection.Closed.WaitAsync(TimeSpan.FromSeconds(10));
+        await connection.Closed.WaitAsync(Hang.Limit);
         Assert.Equal(100, releases.Count);
         Assert.Equal(0, connection.QueuedBytes);
     }
@@ -303,7 +303,7 @@ public class DataConnectionTests : IDisposable
         DataConnection connection = await new DataConnector(options).ConnectAsync(
             listener.Address, Osd, new RecordingHandler(), CancellationToken.None);
         connection.Send(new PgMessageFrame(default, default, default, default, [Bytes(4 << 20)]));
-        await server.NextAsync().WaitAsync(TimeSpan.FromSeconds(10));
+        await server.NextAsync().WaitAsync(Hang.Limit);
         Assert.False(connection.IsClosed);
         connection.Close();
     }
@@ -325,6 +325,7 @@ public class DataConnectionTests : IDisposable
         await server.NextAsync();
         await server.NextAsync();
         Task third = server.NextAsync();
+        await UntilBlockedAsync(budget, third);
         Assert.Equal(8192, budget.Bytes);
         Assert.False(third.IsCompleted);
         Release(held);
@@ -355,16 +356,11 @@ public class DataConnectionTests : IDisposable
         await server.NextAsync();
         await server.NextAsync();
         Task third = server.NextAsync();
-        while (!budget.IsWaitedFor)
-        {
-            Assert.False(third.IsCompleted); // It also ends when its time is over.
-            await Task.Yield();
-        }
-
+        await UntilBlockedAsync(budget, third);
         connection.Close();
         await connection.Closed;
         Release(held);
-        Assert.Contains("waited for room", (await server.Closed.WaitAsync(TimeSpan.FromSeconds(10)))!.Message, StringComparison.Ordinal);
+        Assert.Contains("waited for room", (await server.Closed.WaitAsync(Hang.Limit))!.Message, StringComparison.Ordinal);
         Assert.False(third.IsCompleted);
         Release(held);
         Assert.Equal((0, 0), (budget.Bytes, budget.Count));
@@ -388,6 +384,7 @@ public class DataConnectionTests : IDisposable
         await server.NextAsync();
         await server.NextAsync();
         Task third = server.NextAsync();
+        await UntilBlockedAsync(budget, third);
         Assert.Equal(80 << 10, budget.Bytes);
         Assert.False(third.IsCompleted);
         Release(held);
@@ -421,7 +418,7 @@ public class DataConnectionTests : IDisposable
             _cluster.Options(Osd), new IPEndPoint(IPAddress.Loopback, 0), _ => server, _ => budget, NullLogger.Instance);
         DataConnection connection = await ConnectAsync(DataPlaneMode.Crc, listener.Address, Osd, new RecordingHandler());
         connection.Send(new HandshakeFrame(new FrameHeader { AuthProof = new AuthProof() }));
-        Assert.IsType<FrameFormatException>(await server.Closed.WaitAsync(TimeSpan.FromSeconds(10)));
+        Assert.IsType<FrameFormatException>(await server.Closed.WaitAsync(Hang.Limit));
         Assert.Equal(0, budget.Count);
     }
 
@@ -433,7 +430,7 @@ public class DataConnectionTests : IDisposable
             _cluster.Options(Osd), new IPEndPoint(IPAddress.Loopback, 0), _ => new RecordingHandler(), _ => null, log);
         DataConnection connection = await ConnectAsync(DataPlaneMode.Crc, listener.Address, Osd, new RecordingHandler());
         connection.Send(new HandshakeFrame(new FrameHeader { AuthProof = new AuthProof() }));
-        string line = await log.Line.WaitAsync(TimeSpan.FromSeconds(10));
+        string line = await log.Line.WaitAsync(Hang.Limit);
         Assert.Contains($"{Admin}", line, StringComparison.Ordinal);
         Assert.Contains("a handshake frame after the handshake", line, StringComparison.Ordinal);
     }
@@ -443,8 +440,15 @@ public class DataConnectionTests : IDisposable
     {
         ReceiveBudget budget = new(1 << 20, 100, TimeProvider.System);
         RecordingHandler server = new();
+        DataConnection? accepted = null;
+        IFrameHandler Accept(DataConnection connection)
+        {
+            accepted = connection;
+            return server;
+        }
+
         await using DataListener listener = new(
-            _cluster.Options(Osd), new IPEndPoint(IPAddress.Loopback, 0), _ => server, _ => budget, NullLogger.Instance);
+            _cluster.Options(Osd), new IPEndPoint(IPAddress.Loopback, 0), Accept, _ => budget, NullLogger.Instance);
         using Socket socket = await AnnounceAsync(listener, 1 << 20);
         while (budget.Count == 0)
         {
@@ -453,7 +457,7 @@ public class DataConnectionTests : IDisposable
 
         listener.CloseStalled();
         listener.CloseStalled();
-        Assert.False(server.Closed.IsCompleted);
+        Assert.False(accepted!.IsClosed);
         ReceiveShare[] others = [.. Enumerable.Range(0, 3).Select(_ => budget.NewShare())];
         Assert.True(others[0].TryAcquire(1 << 20) && others[1].TryAcquire(1 << 20));
         _ = others[2].AcquireAsync(1, 0, CancellationToken.None).AsTask();
@@ -523,6 +527,8 @@ public class DataConnectionTests : IDisposable
         connection.Send(new PingFrame(new OsdId(1), new Epoch(2), 3, dialBack: false));
         await server.NextAsync();
         listener.CloseRefused();
+        connection.Send(new PingFrame(new OsdId(1), new Epoch(2), 4, dialBack: false));
+        await server.NextAsync();
         Assert.False(server.Closed.IsCompleted);
         objection = "it was removed";
         listener.CloseRefused();
@@ -543,6 +549,16 @@ public class DataConnectionTests : IDisposable
         FramePrelude.Write(frame, [], payload, 0);
         await channel.SendAsync(frame, CancellationToken.None);
         return socket;
+    }
+
+    /// <summary>Waits until the listener has read the next request's header and is blocked on the budget.</summary>
+    private static async Task UntilBlockedAsync(ReceiveBudget budget, Task third)
+    {
+        while (!budget.IsWaitedFor)
+        {
+            Assert.False(third.IsCompleted); // It also ends when its time is over.
+            await Task.Yield();
+        }
     }
 
     private static void Release(System.Collections.Concurrent.ConcurrentQueue<PooledBuffer> held)
@@ -569,13 +585,6 @@ public class DataConnectionTests : IDisposable
 
     private Task<DataConnection> ConnectAsync(DataPlaneMode mode, HostPort address, EntityName expected, IFrameHandler handler) =>
         new DataConnector(_cluster.Options(Admin, mode)).ConnectAsync(address, expected, handler, CancellationToken.None);
-
-    private sealed class LaterClock : TimeProvider
-    {
-        public TimeSpan Later { get; set; }
-
-        public override long GetTimestamp() => base.GetTimestamp() + (long)(Later.TotalSeconds * TimestampFrequency);
-    }
 
     private sealed class FirstLine : ILogger
     {

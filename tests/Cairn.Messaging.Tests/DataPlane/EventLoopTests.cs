@@ -13,7 +13,7 @@ namespace Cairn.Messaging.Tests.DataPlane;
 public class EventLoopTests : IDisposable
 {
     private static readonly EntityName Osd = EntityName.Osd(3);
-    private static readonly TimeSpan Limit = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan Limit = Hang.Limit;
     private readonly TestCluster _cluster;
 
     public EventLoopTests()

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Loops;
 
@@ -7,30 +6,27 @@ namespace Cairn.Messaging.Tests.DataPlane;
 /// <summary>The continuations that a loop runs may do what they like.</summary>
 public sealed class InlineContinuationsTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
-    private EventLoop _loop = new("test-continuations");
+    private static readonly TimeSpan Patience = Hang.Limit;
+    private readonly ManualClock _clock = new();
+    private EventLoop _loop;
+
+    public InlineContinuationsTests() => _loop = new("test-continuations", device: null, _clock);
 
     [Fact]
     public async Task Quick_continuations_run_in_the_loops_thread_in_order()
     {
-        // On a machine that lets the thread stand still meanwhile others take the rest: then it is not for quick ones that they do.
-        List<int> seen;
-        do
-        {
-            seen = [];
-            await RunAsync(Enumerable.Range(0, 100).Select(
-                i => new Action(() => seen.Add(_loop.IsCurrent && EventLoop.IsRunningContinuation ? i : -1))));
-        }
-        while (seen.Contains(-1));
-
+        List<int> seen = [];
+        await RunAsync(Enumerable.Range(0, 100).Select(
+            i => new Action(() => seen.Add(_loop.IsCurrent && EventLoop.IsRunningContinuation ? i : -1))));
         Assert.Equal(Enumerable.Range(0, 100), seen);
     }
 
     [Fact]
     public async Task A_loop_goes_on_while_a_continuation_blocks()
     {
+        _loop = new("test-continuations"); // With the real watch.
         using ManualResetEventSlim goOn = new();
-        Task continuation = RunAsync([() => Assert.True(goOn.Wait(Patience))]);
+        Task continuation = await StartAsync(() => Assert.True(goOn.Wait(Patience)));
         TaskCompletionSource worked = new(TaskCreationOptions.RunContinuationsAsynchronously);
         _loop.Queue(new TurnWork(worked.SetResult));
         await worked.Task.WaitAsync(Patience, TestContext.Current.CancellationToken);
@@ -43,6 +39,7 @@ public sealed class InlineContinuationsTests
     [Fact]
     public async Task A_continuation_may_wait_for_the_next()
     {
+        _loop = new("test-continuations"); // With the real watch.
         using ManualResetEventSlim next = new();
         await RunAsync([() => Assert.True(next.Wait(Patience)), next.Set]);
     }
@@ -53,92 +50,88 @@ public sealed class InlineContinuationsTests
     [Fact]
     public async Task One_continuation_that_stays_sends_no_others_to_the_pool()
     {
-        // If the machine lets the loop's thread stand still, that is a second one that stays. Then a new loop is tried.
-        for (int attempt = 1; !await IsHostedBesideOneThatStaysAsync(); attempt++)
-        {
-            Assert.True(attempt < 5);
-            _loop = new("test-continuations");
-        }
-    }
-
-    private async Task<bool> IsHostedBesideOneThatStaysAsync()
-    {
         using ManualResetEventSlim goOn = new();
-        TaskCompletionSource stays = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        Task continuation = RunAsync([() =>
-        {
-            stays.SetResult();
-            Assert.True(goOn.Wait(Patience));
-        }]);
-        await stays.Task.WaitAsync(Patience, TestContext.Current.CancellationToken); // Those of its own turn do go to the pool.
-        bool isHosted = false;
-        await RunAsync([() => isHosted = EventLoop.IsRunningContinuation]);
+        Task continuation = await StartAsync(() => Assert.True(goOn.Wait(Patience)));
+        DetectBlockedThread();
+        await RunAsync([static () => Assert.True(EventLoop.IsRunningContinuation)]);
         goOn.Set();
         await continuation;
-        return isHosted;
     }
 
     [Fact]
     public async Task Continuations_that_block_often_go_to_the_pool()
     {
-        using ManualResetEventSlim never = new();
-        bool isInPool = false;
-        for (int i = 0; i < 100 && !isInPool; i++)
+        for (int i = 0; i < 2; i++)
         {
-            await RunAsync([() => isInPool = !never.Wait(50) && Thread.CurrentThread.IsThreadPoolThread]);
+            using ManualResetEventSlim resume = new();
+            Task continuation = await StartAsync(() => Assert.True(resume.Wait(Patience)));
+            DetectBlockedThread();
+            resume.Set();
+            await continuation;
         }
 
-        Assert.True(isInPool);
+        await RunAsync([static () => Assert.True(Thread.CurrentThread.IsThreadPoolThread)]);
     }
 
     [Fact]
     public async Task Slow_continuations_go_to_the_pool()
     {
         int inPool = 0;
-        while (inPool == 0)
+        for (int i = 0; i < 20; i++)
         {
             await RunAsync([() =>
             {
                 inPool += Thread.CurrentThread.IsThreadPoolThread ? 1 : 0;
-                long began = Stopwatch.GetTimestamp();
-                while (Stopwatch.GetElapsedTime(began).TotalMicroseconds < 100)
-                {
-                }
+                _clock.Advance(TimeSpan.FromMicroseconds(100));
             }]);
         }
+
+        Assert.InRange(inPool, 1, 10);
     }
 
     [Fact]
     public async Task Sends_are_held_until_they_want_to_leave_or_are_due()
     {
-        HeldSends willing = null!, unwilling = null!;
-        await UntilAsync(() => _loop.TryHold(willing = new(after: 1)) && _loop.TryHold(unwilling = new(after: int.MaxValue)));
-        await Task.WhenAll(willing.Sent, unwilling.Sent).WaitAsync(Patience, TestContext.Current.CancellationToken);
+        HeldSends willing = new(after: 1), unwilling = new(after: int.MaxValue);
+        await RunAsync([() => Assert.True(_loop.TryHold(willing) && _loop.TryHold(unwilling))]);
+        await willing.Sent.WaitAsync(Patience, TestContext.Current.CancellationToken);
+        Assert.False(unwilling.Sent.IsCompleted);
+        _clock.Advance(TimeSpan.FromMilliseconds(2 * InlineContinuations.HoldMaxMs));
+        await unwilling.Sent.WaitAsync(Patience, TestContext.Current.CancellationToken);
         Assert.False(_loop.TryHold(willing)); // It may sleep.
     }
 
     [Fact]
     public async Task A_continuation_may_wait_for_what_it_sends()
     {
-        await UntilAsync(() =>
-        {
-            HeldSends sends = new(after: int.MaxValue);
-            bool isHeld = _loop.TryHold(sends);
-            Assert.True(!isHeld || sends.Sent.Wait(Patience));
-            return isHeld;
-        });
+        HeldSends sends = new(after: int.MaxValue);
+        Task continuation = await StartAsync(() => Assert.True(sends.Sent.Wait(Patience)), first: () => Assert.True(_loop.TryHold(sends)));
+        _clock.Advance(TimeSpan.FromMilliseconds(2 * InlineContinuations.HoldMaxMs));
+        DetectBlockedThread();
+        await continuation;
     }
 
-    /// <summary>Runs a continuation until it could hold its sends. One whose thread stands still loses the loop, and holds none.</summary>
-    private async Task UntilAsync(Func<bool> holds)
+    /// <summary>The watch replaces the loop's thread when it finds the same continuation running three times.</summary>
+    private void DetectBlockedThread()
     {
-        using CancellationTokenSource limit = new(Patience);
-        bool isHeld = false;
-        while (!isHeld)
+        for (int i = 0; i < 3; i++)
         {
-            limit.Token.ThrowIfCancellationRequested();
-            await RunAsync([() => isHeld = holds()]);
+            _loop.CheckContinuations();
         }
+    }
+
+    /// <summary>Completes when the continuation has started, with the task of its completion.</summary>
+    private async Task<Task> StartAsync(Action blocking, Action? first = null)
+    {
+        TaskCompletionSource started = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        Task continuation = RunAsync([() =>
+        {
+            first?.Invoke();
+            started.SetResult();
+            blocking();
+        }]);
+        await await Task.WhenAny(started.Task, continuation);
+        return continuation;
     }
 
     /// <summary>Has the loop run these at the end of one turn.</summary>
@@ -159,6 +152,15 @@ public sealed class InlineContinuationsTests
         }));
         await hosted.Task.WaitAsync(Patience, TestContext.Current.CancellationToken);
         await Task.WhenAll(tasks).WaitAsync(Patience, TestContext.Current.CancellationToken);
+    }
+
+    private sealed class ManualClock : TimeProvider
+    {
+        private long _timestamp;
+
+        public void Advance(TimeSpan time) => Interlocked.Add(ref _timestamp, (long)(time.TotalSeconds * TimestampFrequency));
+
+        public override long GetTimestamp() => Interlocked.Read(ref _timestamp);
     }
 
     /// <param name="after">How often it is asked before it wants to send.</param>

@@ -69,7 +69,7 @@ public sealed class LocalSocketTests : IDisposable
         connection.Send(new MapNoticeFrame(new Epoch(1)));
         connection.Send(new MapNoticeFrame(new Epoch(2)));
 
-        Assert.NotNull(await server.Closed.WaitAsync(TimeSpan.FromSeconds(60)));
+        Assert.NotNull(await server.Closed.WaitAsync(Hang.Limit));
         stopped.Set();
         connection.Close();
     }

@@ -5,7 +5,7 @@ namespace Cairn.Messaging.Tests.DataPlane;
 
 public sealed class ReceiveBudgetTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan Patience = Hang.Limit;
 
     [Fact]
     public void Who_holds_on_to_all_it_gets_leaves_room_for_others()

@@ -23,5 +23,5 @@ internal sealed class RecordingHandler(Action<DataConnection, Frame, PooledBuffe
     public void OnClosed(DataConnection connection, Exception? reason) => _closed.SetResult(reason);
 
     public async Task<(Frame Frame, byte[] Payload)> NextAsync() =>
-        await _frames.Reader.ReadAsync(TestContext.Current.CancellationToken).AsTask().WaitAsync(TimeSpan.FromSeconds(20));
+        await _frames.Reader.ReadAsync(TestContext.Current.CancellationToken).AsTask().WaitAsync(Hang.Limit);
 }

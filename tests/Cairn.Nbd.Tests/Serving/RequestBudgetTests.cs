@@ -32,6 +32,6 @@ public sealed class RequestBudgetTests
         Task next = one.TakeAsync(4096).AsTask();
         Assert.False(next.IsCompleted);
         one.Return(1, 32 * Mebibyte);
-        await next.WaitAsync(TimeSpan.FromSeconds(10));
+        await next.WaitAsync(Hang.Limit);
     }
 }

@@ -60,7 +60,7 @@ public sealed class PeerLinksTests : IDisposable
         links.SetMap(Map(4, isUp: true, upFrom: 4));
         links.Send(Peer, Message(), null);
 
-        using Socket second = await silent.AcceptSocketAsync().WaitAsync(TimeSpan.FromSeconds(20));
+        using Socket second = await silent.AcceptSocketAsync().WaitAsync(Hang.Limit);
         links.CloseAll();
     }
 }

@@ -32,11 +32,12 @@ public sealed class FrozenFileSystemsTests : IDisposable
     public async Task It_goes_on_when_its_time_is_over_and_then_says_so()
     {
         using FrozenFileSystems frozen = FrozenFileSystems.Freeze([Mount], Record, _time);
-        Task writing = Task.Run(Write);
+        using Process writing = StartBlockedWrite();
         Assert.Throws<IOException>(() => FrozenFileSystems.Freeze([Mount], Record + "2", _time)); // It does pause.
-        Assert.False(writing.IsCompleted);
+        Assert.False(writing.HasExited);
         _time.Advance(TimeSpan.FromSeconds(10));
-        await writing.WaitAsync(TimeSpan.FromSeconds(10));
+        await writing.WaitForExitAsync().WaitAsync(Hang.Limit);
+        Assert.Equal(0, writing.ExitCode);
         Assert.False(frozen.Thaw());
         Assert.False(File.Exists(Record));
     }
@@ -47,16 +48,17 @@ public sealed class FrozenFileSystemsTests : IDisposable
         FrozenFileSystems frozen = FrozenFileSystems.Freeze([Mount], Record, _time);
         Assert.True(frozen.Thaw());
         frozen.Dispose();
-        await Task.Run(Write).WaitAsync(TimeSpan.FromSeconds(10));
+        await Task.Run(Write).WaitAsync(Hang.Limit);
     }
 
     [Fact]
     public async Task After_a_crash_the_next_process_has_it_go_on()
     {
         _ = FrozenFileSystems.Freeze([Mount], Record, _time);
-        Task writing = Task.Run(Write);
+        using Process writing = StartBlockedWrite();
         FrozenFileSystems.Recover(Record);
-        await writing.WaitAsync(TimeSpan.FromSeconds(10));
+        await writing.WaitForExitAsync().WaitAsync(Hang.Limit);
+        Assert.Equal(0, writing.ExitCode);
         Assert.False(File.Exists(Record));
         FrozenFileSystems.Recover(Record);
     }
@@ -68,6 +70,18 @@ public sealed class FrozenFileSystemsTests : IDisposable
     }
 
     private void Write() => File.WriteAllText(Path.Combine(Mount, "file"), "x");
+
+    /// <summary>Returns when the writer is in uninterruptible sleep. Fails if the write completes instead.</summary>
+    private Process StartBlockedWrite()
+    {
+        Process writer = Process.Start(
+            new ProcessStartInfo("/bin/sh", ["-c", "echo started; echo x >\"$0/file\"", Mount]) { RedirectStandardOutput = true })!;
+        writer.StandardOutput.ReadLine();
+        Assert.True(SpinWait.SpinUntil(
+            () => writer.HasExited || File.ReadAllText($"/proc/{writer.Id}/stat").Contains(") D ", StringComparison.Ordinal), Hang.Limit));
+        Assert.False(writer.HasExited);
+        return writer;
+    }
 
     private static void Run(string program, params string[] arguments)
     {

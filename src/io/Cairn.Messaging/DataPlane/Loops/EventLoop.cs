@@ -58,10 +58,15 @@ public sealed class EventLoop
     /// <param name="name">The name of its thread.</param>
     /// <param name="device">A device that the loop serves in addition to its sockets.</param>
     public EventLoop(string name, ILoopDevice? device = null)
+        : this(name, device, testClock: null)
+    {
+    }
+
+    internal EventLoop(string name, ILoopDevice? device, TimeProvider? testClock)
     {
         _name = name;
         _device = device;
-        _continuations = new InlineContinuations(this);
+        _continuations = new InlineContinuations(this, testClock);
         Epoll.Register(_epoll, _waker, Epoll.Readable | Epoll.EdgeTriggered, WakerSlot);
         if (device is not null)
         {
@@ -111,6 +116,9 @@ public sealed class EventLoop
     /// </summary>
     /// <returns>False: the loop runs no continuation now, so the caller has to send by itself.</returns>
     internal bool TryHold(IHeldSends sends) => _continuations.TryHold(sends);
+
+    /// <summary>For tests that take the place of <see cref="ContinuationWatch"/>.</summary>
+    internal void CheckContinuations() => _continuations.Check();
 
     /// <summary>Starts a thread for the loop: the first one, or another when a continuation does not return.</summary>
     internal void Start() => new Thread(Run) { IsBackground = true, Name = _name }.Start();

@@ -43,6 +43,7 @@ internal sealed class InlineContinuations
     private static long t_run;
 
     private readonly EventLoop _loop;
+    private readonly TimeProvider? _testClock;
     private readonly Lock _lock = new();
     private readonly Queue<IThreadPoolWorkItem> _waiting = new();
     private readonly List<IHeldSends> _held = [];
@@ -55,7 +56,13 @@ internal sealed class InlineContinuations
     private long _blockedMs = -BlockedApartMs;
     private long _inPoolUntilMs;
 
-    public InlineContinuations(EventLoop loop) => _loop = loop;
+    /// <param name="testClock">If set, it replaces the system clock, and the test calls <see cref="Check"/> instead of the watch.</param>
+    public InlineContinuations(EventLoop loop, TimeProvider? testClock)
+    {
+        _loop = loop;
+        _testClock = testClock;
+        _isWatched = testClock is not null;
+    }
 
     /// <summary>Grows whenever a loop of this process begins to run continuations.</summary>
     public static long Runs => Interlocked.Read(ref s_runs);
@@ -68,13 +75,17 @@ internal sealed class InlineContinuations
 
     public bool HaveHeldSends => _held.Count > 0;
 
+    private long Timestamp => _testClock?.GetTimestamp() ?? Stopwatch.GetTimestamp();
+
+    private long NowMs => _testClock?.GetMonotonicMs() ?? Environment.TickCount64;
+
     /// <summary>Adds a continuation, to be run at the end of the iteration. Only the loop's thread may call this.</summary>
     /// <returns>False: continuations were slow here of late, so the thread pool has to run it.</returns>
     public bool TryAdd(IThreadPoolWorkItem continuation)
     {
         if (_inPoolUntilMs != 0)
         {
-            if (Environment.TickCount64 < _inPoolUntilMs)
+            if (NowMs < _inPoolUntilMs)
             {
                 return false;
             }
@@ -108,7 +119,7 @@ internal sealed class InlineContinuations
         }
 
         ContinuationWatch.Wake();
-        long began = Stopwatch.GetTimestamp();
+        long began = Timestamp;
         int count = 0;
         while (TryTake(run) is { } continuation)
         {
@@ -127,11 +138,11 @@ internal sealed class InlineContinuations
             _run = 0;
         }
 
-        _weight = Stopwatch.GetTimestamp() - began > s_quick * count ? _weight + SlowWeight : Math.Max(0, _weight - 1);
+        _weight = Timestamp - began > s_quick * count ? _weight + SlowWeight : Math.Max(0, _weight - 1);
         if (_weight > WeightMax)
         {
             _weight = 0;
-            _inPoolUntilMs = Environment.TickCount64 + InPoolMs;
+            _inPoolUntilMs = NowMs + InPoolMs;
         }
 
         return true;
@@ -153,7 +164,7 @@ internal sealed class InlineContinuations
 
             if (_held.Count == 0)
             {
-                _heldSince = Stopwatch.GetTimestamp();
+                _heldSince = Timestamp;
             }
 
             _held.Add(sends);
@@ -164,7 +175,7 @@ internal sealed class InlineContinuations
     /// <summary>Lets those send whose sends are held back. The loop's thread calls this between two iterations.</summary>
     public void SendHeld()
     {
-        bool isDue = Stopwatch.GetElapsedTime(_heldSince).TotalMilliseconds >= HoldMaxMs;
+        bool isDue = Stopwatch.GetElapsedTime(_heldSince, Timestamp).TotalMilliseconds >= HoldMaxMs;
         for (int i = _held.Count - 1; i >= 0; i--)
         {
             if (_held[i].TrySend(isDue))
@@ -190,7 +201,7 @@ internal sealed class InlineContinuations
 
             _run = 0;
             _checks = 0;
-            long nowMs = Environment.TickCount64;
+            long nowMs = NowMs;
             _inPoolUntilMs = nowMs - _blockedMs < BlockedApartMs ? nowMs + InPoolMs : 0;
             _blockedMs = nowMs;
             while (_waiting.TryDequeue(out IThreadPoolWorkItem? continuation))
