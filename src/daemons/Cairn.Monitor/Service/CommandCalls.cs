@@ -44,15 +44,7 @@ internal sealed class CommandCalls(
             remove.Name = OptionCatalog.Normalize(remove.Name);
         }
 
-        if (command.NamespaceTake is { } take && caller.Type == EntityType.Client)
-        {
-            take.Entity = caller.ToString(); // Its writes are identified by the name in its certificate.
-        }
-
-        if (command.AuthInvite?.Invitation is { } invitation)
-        {
-            invitation.InvitedBy = caller.ToString();
-        }
+        RecordCaller(command, caller);
 
         // The first leader creates the cluster at once. An earlier caller waits for that.
         await feed.WaitForAsync(new Epoch(1), cancellationToken);
@@ -99,6 +91,19 @@ internal sealed class CommandCalls(
         }
 
         return result.ToWire();
+    }
+
+    private static void RecordCaller(Command command, EntityName caller)
+    {
+        if (command.NamespaceTake is { } take && caller.Type == EntityType.Client)
+        {
+            take.Entity = caller.ToString(); // Its writes are identified by the name in its certificate.
+        }
+
+        if (command.AuthInvite?.Invitation is { } invitation)
+        {
+            invitation.InvitedBy = caller.ToString();
+        }
     }
 
     private async Task<bool> IsRaisedAsync(string code, CancellationToken cancellationToken) =>
