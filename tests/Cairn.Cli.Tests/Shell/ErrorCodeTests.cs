@@ -34,7 +34,7 @@ public sealed partial class ErrorCodeTests
         | interface | where the code appears |
         |---|---|
         | `cairn` and the daemons | at the end of the message on standard error: `cairn: ... [POOL_NOT_FOUND]` |
-        | `cairn --format json` | as a line on standard error: `{"code":"POOL_NOT_FOUND","message":"..."}` |
+        | `cairn`, with `--format json` | as a line on standard error: `{"code":"POOL_NOT_FOUND","message":"..."}` |
         | client library | `CairnException.Code` and `VolumeException.Code` |
         | gRPC | the trailer `cairn-error-code`, where it adds to the status; the number is in the `error_number` fields of replies |
 
