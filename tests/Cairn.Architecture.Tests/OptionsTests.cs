@@ -36,14 +36,17 @@ public sealed partial class OptionsTests
     [InlineData("Scheduling/SchedulerOptions.cs")]
     public void Each_property_of_a_record_of_options_is_used(string file)
     {
-        string own = s_sources.Single(s => s == File.ReadAllText(Directory
+        string own = File.ReadAllText(Directory
             .EnumerateFiles(Path.Combine(ProjectFile.Root, "src"), Path.GetFileName(file), SearchOption.AllDirectories)
-            .Single(f => f.EndsWith(file, StringComparison.Ordinal))));
+            .Single(f => f.EndsWith(file, StringComparison.Ordinal)));
         string[] properties = [.. Property().Matches(own).Select(static m => m.Groups[1].Value)];
         Assert.NotEmpty(properties);
         // Once it is declared; where it is only set, nobody is the wiser.
-        Assert.All(properties, p => Assert.True(s_sources.Sum(s => Regex.Count(s, $@"\b{p}\b(?! = )")) > 1, $"nobody uses {p}"));
+        Assert.All(properties, p => Assert.True(Uses(p) > 1, $"nobody uses {p}"));
     }
+
+    private static int Uses(string property) =>
+        s_sources.Where(s => s.Contains(property, StringComparison.Ordinal)).Sum(s => Regex.Count(s, $@"\b{property}\b(?! = )"));
 
     // Names that are put together, as the scheduler's for each class of work, stand for all that fit.
     private static string Pattern(string name) => $"^{Regex.Replace(name, @"\{[^}]*\}", "[a-z_]+")}$";

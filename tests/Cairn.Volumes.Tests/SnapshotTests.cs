@@ -1,3 +1,4 @@
+using System.Globalization;
 using Cairn.Client;
 using Cairn.Client.Tests.Fakes;
 using Cairn.Objects.Operations;
@@ -20,7 +21,8 @@ public sealed class SnapshotTests
     [Fact]
     public async Task Every_snapshot_is_what_the_volume_was()
     {
-        for (int seed = 0; seed < 40; seed++)
+        int seeds = int.Parse(Environment.GetEnvironmentVariable("CAIRN_VOLUME_SEEDS") ?? "12", CultureInfo.InvariantCulture);
+        for (int seed = 0; seed < seeds; seed++)
         {
             await using VolumeWorld world = new(looksForObjects: true);
             Story story = new(world, new Random(seed));

@@ -33,7 +33,7 @@ public sealed class TestTimeoutTests
             Regex.Matches(string.Join('\n', file.Lines), @"TimeSpan (\w+) = TimeSpan\.From").Select(static m => $@"|{m.Groups[1]}\b");
         const string Wait = @"(\.Wait|\.WaitAsync|\.WaitOne|\.WaitForExit|\.CancelAfter|CancellationTokenSource( \w+ = new)?)\(";
         Regex banned = new(
-            @"(Thread\.Sleep|Task\.Delay|Stopwatch\.(Get|Start)\w+)\(|\.Elapsed(Milliseconds)?\b"
+            @"(Thread\.Sleep|Task\.Delay|Stopwatch\.(Get|Start)\w+)\(|[.]Elapsed(Milliseconds)?\b"
             + $@"|({Wait}|(SpinUntil|Monitor\.Wait)\(.*, )([1-9]|TimeSpan\.From{string.Concat(constants)})");
         return file.Lines.Index().Where(line => banned.IsMatch(line.Item)).Select(line => $"{file.Path}:{line.Index + 1}");
     }
