@@ -11,10 +11,19 @@ public sealed class LocalTrafficTests
     private const int TcpCongestion = 13;
 
     [Theory]
-    [InlineData("127.0.0.1", "127.0.0.1", true)]
-    [InlineData("::1", "::1", true)]
-    [InlineData("127.0.0.2", "127.0.0.1", false)] // As two machines: their addresses differ.
-    public void Only_connections_within_the_machine_are_not_paced(string from, string to, bool isLocal)
+    [InlineData("10.0.0.1", "10.0.0.1", true)]
+    [InlineData("::ffff:127.0.0.1", "::ffff:127.1.2.3", true)]
+    [InlineData("10.0.0.1", "10.0.0.2", false)]
+    [InlineData("10.0.0.1", "127.0.0.1", false)]
+    [InlineData("fd00::1", "fd00::2", false)]
+    public void Addresses_are_on_one_machine_if_they_are_equal_or_both_loopback(string own, string other, bool isLocal) =>
+        Assert.Equal(isLocal, LocalTraffic.AreOnOneMachine(IPAddress.Parse(own), IPAddress.Parse(other)));
+
+    [Theory]
+    [InlineData("127.0.0.1", "127.0.0.1")]
+    [InlineData("::1", "::1")]
+    [InlineData("127.0.0.1", "127.1.2.3")]
+    public void Only_connections_within_the_machine_are_not_paced(string from, string to)
     {
         Assert.SkipUnless(IsThere(from), "the machine has no such address");
         using Socket listener = Bound(to);
@@ -24,10 +33,9 @@ public sealed class LocalTrafficTests
         using Socket server = listener.Accept();
         foreach (Socket end in (Socket[])[client, server])
         {
-            string before = Congestion(end);
             LocalTraffic.DoNotPace(end);
-            Assert.Equal(isLocal, LocalTraffic.IsLocal(end));
-            Assert.Equal(isLocal ? "reno" : before, Congestion(end));
+            Assert.True(LocalTraffic.IsLocal(end));
+            Assert.Equal("reno", Congestion(end));
         }
     }
 

@@ -1,3 +1,4 @@
+using System.Net;
 using System.Net.Sockets;
 using System.Runtime.InteropServices;
 using Cairn.Linux;
@@ -25,7 +26,7 @@ internal static class LocalTraffic
         }
     }
 
-    /// <summary>Whether both ends have the same address, be it loopback or one of the machine's own.</summary>
+    /// <summary>Whether both ends have the same address, or both have loopback addresses.</summary>
     internal static unsafe bool IsLocal(Socket socket)
     {
         const int Room = 128; // sockaddr_storage
@@ -41,8 +42,13 @@ internal static class LocalTraffic
 
         // Family and port are the first four bytes; sockaddr_in6 has a flow label before the address.
         (int at, int bytes) = socket.AddressFamily == AddressFamily.InterNetworkV6 ? (8, 16) : (4, 4);
-        return new ReadOnlySpan<byte>(own + at, bytes).SequenceEqual(new ReadOnlySpan<byte>(other + at, bytes));
+        return AreOnOneMachine(new(new ReadOnlySpan<byte>(own + at, bytes)), new(new ReadOnlySpan<byte>(other + at, bytes)));
     }
+
+    /// <summary>A connection to any address in 127.0.0.0/8 has the source address 127.0.0.1.</summary>
+    internal static bool AreOnOneMachine(IPAddress own, IPAddress other) => own.Equals(other) || (IsLoopback(own) && IsLoopback(other));
+
+    private static bool IsLoopback(IPAddress address) => IPAddress.IsLoopback(address.IsIPv4MappedToIPv6 ? address.MapToIPv4() : address);
 
     private static void SetUnpaced(Socket socket)
     {
