@@ -1,5 +1,6 @@
 using System.Diagnostics.Metrics;
 using System.Security.Cryptography.X509Certificates;
+using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Namespaces;
 
@@ -87,6 +88,28 @@ public sealed class CairnClientTests
         CairnException e = await Assert.ThrowsAsync<CairnException>(
             () => client.ControlOf(pool).ReleaseAsync(CancellationToken.None).WaitAsync(Patience));
         Assert.Equal(CairnStatus.Unreachable, e.Status);
+    }
+
+    /// <summary>Forgetting the previous servers readmits their clients, which may not know what was written since.</summary>
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task Release_fences_the_writer_or_else_forgets_the_previous_servers(bool isWritten)
+    {
+        await using ClientWorld world = new();
+        OsdMap map = world.Cluster.Map;
+        NamespaceState state = new(new NamespaceId(map.FindPool("data")!.Id, ""))
+        {
+            Generation = map.Epoch, // On the wire, generation 0 means that the state was removed.
+            Writers = isWritten ? [new NamespaceWriter("client.b", 7, "b", 0, new Epoch(1)) { Place = "there" }] : [],
+            Former = [new FormerPlace("here", Shares: false, IsTaken: true)],
+        };
+        world.Monitor.Map = map with { Namespaces = map.Namespaces.SetItem(state.Id, state) };
+        await using CairnClient client = new(world.Options);
+        PoolContext pool = await OpenAsync(client).WaitAsync(Patience);
+        await client.ControlOf(pool).FenceOffAllAsync(CancellationToken.None).WaitAsync(Patience);
+        NamespaceRelease release = Assert.Single(world.Monitor.Commands).Command.NamespaceRelease;
+        Assert.Equal(isWritten ? (7UL, true, "") : (0UL, false, "here"), (release.Incarnation, release.IsForced, release.LeftPlace));
     }
 
     [Fact]
