@@ -1,5 +1,8 @@
+using Cairn.Cluster.Tests.Harness;
 using Xunit.Sdk;
 using Xunit.v3;
 
-// Each test is a whole cluster of processes: two at a time would measure each other.
-[assembly: Parallelization(Mode = ParallelMode.None)]
+// Clusters spend most of their time waiting for timers, so more classes run at once than there are cores. A class runs its tests serially.
+[assembly: Parallelization(Mode = ParallelMode.Collections, MaxThreads = 8, Algorithm = ParallelAlgorithm.Conservative)]
+[assembly: TestCollectionOrderer(typeof(SlowestFirst))]
+[assembly: AssemblyFixture(typeof(SharedCluster))]

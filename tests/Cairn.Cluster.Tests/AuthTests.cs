@@ -7,14 +7,14 @@ using Cairn.Objects.Operations;
 namespace Cairn.Cluster.Tests;
 
 /// <summary>What clients may do, with real processes: monitors and OSDs hold them to it, and a capability taken away is gone.</summary>
-public sealed class AuthTests
+public sealed class AuthTests(SharedCluster shared)
 {
     private static readonly string[] AsBackup = ["--id", "backup"];
 
     [Fact]
     public async Task A_client_reads_and_writes_where_it_may_and_nowhere_else()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3);
+        TestCluster cluster = await shared.GetAsync();
         await cluster.CreatePoolAsync("backups", pgs: 8);
         await cluster.CreatePoolAsync("private", pgs: 8);
         string file = Path.Combine(cluster.Folder, "file");

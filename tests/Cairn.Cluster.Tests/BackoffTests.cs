@@ -23,11 +23,11 @@ public sealed class BackoffTests
         await using CairnClient other = await cluster.ConnectAsync();
         PoolContext fine = await other.OpenPoolAsync("fine");
         await Task.WhenAll(Enumerable.Range(0, 100).Select(i => fine.WriteFullAsync($"o{i}", new byte[] { 1 })))
-            .WaitAsync(TimeSpan.FromSeconds(60));
+            .WaitAsync(Hang.Limit);
         Assert.All(waiting, static w => Assert.False(w.IsCompleted));
 
         await cluster.DevAsync("start", "osd.1");
-        await Task.WhenAll(waiting).WaitAsync(TimeSpan.FromSeconds(60));
+        await Task.WhenAll(waiting).WaitAsync(Hang.Limit);
         for (int i = 0; i < 40; i++)
         {
             Assert.Equal(Enumerable.Range(0, 10).Select(static n => (byte)n), await stuck.ReadAsync($"o{i}"));
@@ -48,18 +48,19 @@ public sealed class BackoffTests
         await using CairnClient other = await cluster.ConnectAsync();
         PoolContext fine = await other.OpenPoolAsync("fine");
 
-        Task[] waiting = [.. Enumerable.Range(0, 40_000).Select(i => stuck.AppendAsync($"o{i % 40}", new byte[] { (byte)(i / 40) }))];
-        await waiting[1000];
+        await cluster.DevAsync("freeze", "osd.1"); // Writes at osd.0 now wait for their replica.
+        Task[] waiting = [.. Enumerable.Range(0, 2000).Select(i => stuck.AppendAsync($"o{i % 40}", new byte[] { (byte)(i / 40) }))];
+        await Hang.UntilAsync(() => cluster.CairnAsync("osd", "ops", "0"), static ops => ops.AsSpan().Count("append") >= 16);
         await cluster.DevAsync("kill", "osd.1");
         await cluster.WaitForAsync("osd.1 down", static s => s.OsdsUp == 1);
         await Task.WhenAll(Enumerable.Range(0, 100).Select(i => fine.WriteFullAsync($"o{i}", new byte[] { 1 })))
-            .WaitAsync(TimeSpan.FromSeconds(60));
+            .WaitAsync(Hang.Limit);
 
         await cluster.DevAsync("start", "osd.1");
-        await Task.WhenAll(waiting).WaitAsync(TimeSpan.FromSeconds(60));
+        await Task.WhenAll(waiting).WaitAsync(Hang.Limit);
         for (int i = 0; i < 40; i++)
         {
-            Assert.Equal(Enumerable.Range(0, 1000).Select(static n => (byte)n), await stuck.ReadAsync($"o{i}"));
+            Assert.Equal(Enumerable.Range(0, 50).Select(static n => (byte)n), await stuck.ReadAsync($"o{i}"));
         }
     }
 
@@ -75,13 +76,13 @@ public sealed class BackoffTests
         foreach (PoolContext served in new[] { pool, await other.OpenPoolAsync("p") })
         {
             await Task.WhenAll(Enumerable.Range(0, 100).Select(i => served.WriteFullAsync($"o{i}", new byte[] { 1 })))
-                .WaitAsync(TimeSpan.FromSeconds(60));
+                .WaitAsync(Hang.Limit);
         }
 
         Assert.All(waiting, static w => Assert.False(w.IsCompleted));
         await cluster.CairnAsync("osd", "unset", "norecover");
         await cluster.DevAsync("start", "osd.0");
-        await Task.WhenAll(waiting).WaitAsync(TimeSpan.FromSeconds(60));
+        await Task.WhenAll(waiting).WaitAsync(Hang.Limit);
         Assert.Equal(Enumerable.Range(0, 202).Select(static n => (byte)n), await pool.ReadAsync("unfound"));
     }
 
@@ -95,7 +96,7 @@ public sealed class BackoffTests
         Assert.Contains("\"unfound\":[\"1:unfound\"]", await cluster.CairnAsync("pg", "query", "1.0"), StringComparison.Ordinal);
 
         Assert.Contains("gave up on 1 ", await cluster.CairnAsync("pg", "mark-unfound-lost", "1.0", "revert"), StringComparison.Ordinal);
-        Assert.Equal([0], await waiting.WaitAsync(TimeSpan.FromSeconds(60)));
+        Assert.Equal([0], await waiting.WaitAsync(Hang.Limit));
         Assert.Contains(
             "no unfound objects", await cluster.CairnAsync("pg", "mark-unfound-lost", "1.0", "revert"), StringComparison.Ordinal);
     }

@@ -156,7 +156,7 @@ public sealed class BadInputTests
             HostPort.Parse(client.Map.Osd(new OsdId(0))!.DataAddress), EntityName.Osd(0), answer, CancellationToken.None);
         connection.Send(new OsdOpFrame(
             new OsdOp(new RequestId(7, 1), new PgId(pool.PoolId, 0), null, new Epoch(uint.MaxValue), [new ListObjectsOp(null, 1, null)])));
-        OsdOpReply reply = (await answer.Task.WaitAsync(TimeSpan.FromSeconds(60))).Reply;
+        OsdOpReply reply = (await answer.Task.WaitAsync(Hang.Limit)).Reply;
         connection.Close();
         Assert.Equal(OpStatus.InvalidArgument, reply.Status);
         Assert.Contains($"e{uint.MaxValue}", reply.Message, StringComparison.Ordinal);

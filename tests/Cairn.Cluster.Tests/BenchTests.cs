@@ -4,13 +4,13 @@ using Cairn.Cluster.Tests.Harness;
 namespace Cairn.Cluster.Tests;
 
 /// <summary>`cairn bench` reads what it wrote, in pieces of any size.</summary>
-public sealed class BenchTests
+public sealed class BenchTests(SharedCluster shared)
 {
     [Fact]
     public async Task Objects_kept_are_whole_though_few_of_their_pieces_were_written()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3);
-        await cluster.CreatePoolAsync("data", pgs: 16);
+        TestCluster cluster = await shared.GetAsync();
+        await cluster.CreatePoolAsync("bench", pgs: 16);
         await BenchAsync(
             cluster,
             "write",
@@ -35,7 +35,7 @@ public sealed class BenchTests
     private static async Task BenchAsync(TestCluster cluster, string work, params string[] arguments)
     {
         JsonElement report = JsonSerializer.Deserialize<JsonElement>(
-            await cluster.CairnAsync(["bench", work, "-p", "data", "--format", "json", .. arguments]));
+            await cluster.CairnAsync(["bench", work, "-p", "bench", "--format", "json", .. arguments]));
         Assert.True(report.GetProperty("ops").GetInt64() > 0);
         Assert.Equal(0, report.GetProperty("errors").GetInt64());
     }

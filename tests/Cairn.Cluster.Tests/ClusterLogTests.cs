@@ -9,7 +9,7 @@ public sealed class ClusterLogTests
     [Fact]
     public async Task Commands_and_health_are_known_to_each_monitor_after_a_restart_of_all()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(mons: 3, osds: 3, "osd_mon_report_interval=500ms");
+        await using TestCluster cluster = await TestCluster.StartAsync(mons: 3, osds: 3);
         await cluster.CairnAsync("osd", "set", "noout");
         await WaitForLogAsync(cluster, "OSDMAP_FLAGS", "WRN OSDMAP_FLAGS: ");
         string commands = await cluster.CairnAsync("log", "--what", "command");
@@ -36,19 +36,6 @@ public sealed class ClusterLogTests
             .Single(static c => c.GetProperty("code").GetString() == "OSDMAP_FLAGS").GetProperty("since_unix_ms").GetInt64();
     }
 
-    private static async Task WaitForLogAsync(TestCluster cluster, string search, string expected)
-    {
-        using PeriodicTimer timer = new(TimeSpan.FromMilliseconds(200));
-        string log = "";
-        for (int i = 0; i < 100 && await timer.WaitForNextTickAsync(); i++)
-        {
-            log = await cluster.CairnAsync("log", search);
-            if (log.Contains(expected, StringComparison.Ordinal))
-            {
-                return;
-            }
-        }
-
-        Assert.Fail($"the log does not have '{expected}': {log}");
-    }
+    private static Task<string> WaitForLogAsync(TestCluster cluster, string search, string expected) =>
+        Hang.UntilAsync(() => cluster.CairnAsync("log", search), log => log.Contains(expected, StringComparison.Ordinal), expected);
 }

@@ -8,7 +8,7 @@ public sealed class ConfigTests
     [Fact]
     public async Task An_option_holds_for_daemons_that_run_and_they_tell_where_it_comes_from()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3, "osd_mon_report_interval=200ms");
+        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3);
         await cluster.CreatePoolAsync("data");
         string file = Path.Combine(cluster.Folder, "file");
         await File.WriteAllBytesAsync(file, new byte[20_000]);
@@ -48,20 +48,8 @@ public sealed class ConfigTests
         await ClusterWaiting.WaitForLogAsync(Path.Combine(cluster.Folder, "log", "osd.0.log"), "<7>");
     }
 
-    private static async Task WaitForShownAsync(TestCluster cluster, string daemon, params string[] line)
-    {
-        using PeriodicTimer timer = new(TimeSpan.FromMilliseconds(100));
-        string shown = "";
-        for (int i = 0; i < 200 && await timer.WaitForNextTickAsync(); i++)
-        {
-            shown = await cluster.CairnAsync("config", "show", daemon, line[0]);
-            string[] words = shown.Split('\n')[1].Split(' ', StringSplitOptions.RemoveEmptyEntries);
-            if (words.SequenceEqual(line))
-            {
-                return;
-            }
-        }
-
-        Assert.Fail($"{daemon} does not go by {string.Join(' ', line)}: {shown}");
-    }
+    private static Task<string> WaitForShownAsync(TestCluster cluster, string daemon, params string[] line) => Hang.UntilAsync(
+        () => cluster.CairnAsync("config", "show", daemon, line[0]),
+        shown => shown.Split('\n')[1].Split(' ', StringSplitOptions.RemoveEmptyEntries).SequenceEqual(line),
+        $"{daemon}: {string.Join(' ', line)}");
 }

@@ -9,21 +9,21 @@ public sealed class CrashTests
     [Fact]
     public async Task Killing_an_OSD_under_load_loses_nothing_and_writes_go_on()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 4, "mon_osd_down_out_interval=5s");
+        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 4, "mon_osd_down_out_interval=1s");
         await cluster.CreatePoolAsync("data");
         await using CairnClient client = await cluster.ConnectAsync();
         PoolContext pool = await client.OpenPoolAsync("data");
         await using var recorder = new WriteRecorder(pool);
         recorder.Start();
-        await recorder.WaitForMoreAsync(200, seconds: 20);
+        await recorder.WaitForMoreAsync(200);
 
         await cluster.DevAsync("kill", "osd.1");
-        await recorder.WaitForMoreAsync(200, seconds: 10);
+        await recorder.WaitForMoreAsync(200);
         await cluster.WaitForAsync("osd.1 down and out", static s => s.OsdsUp == 3 && s.OsdsIn == 3);
         await cluster.WaitForCleanAsync();
 
         await cluster.DevAsync("start", "osd.1");
-        await recorder.WaitForMoreAsync(200, seconds: 10);
+        await recorder.WaitForMoreAsync(200);
         await cluster.WaitForAsync("osd.1 up and in", static s => s.OsdsUp == 4 && s.OsdsIn == 4);
         await recorder.StopAsync();
         await cluster.WaitForCleanAsync();
@@ -39,11 +39,11 @@ public sealed class CrashTests
         PoolContext pool = await client.OpenPoolAsync("data");
         await using var recorder = new WriteRecorder(pool);
         recorder.Start();
-        await recorder.WaitForMoreAsync(200, seconds: 20);
+        await recorder.WaitForMoreAsync(200);
 
         string leader = await cluster.LeaderAsync();
         await cluster.DevAsync("kill", leader);
-        await recorder.WaitForMoreAsync(500, seconds: 10);
+        await recorder.WaitForMoreAsync(500);
         await cluster.CreatePoolAsync("made-without-the-old-leader");
         await cluster.DevAsync("start", leader);
         await recorder.StopAsync();
@@ -68,7 +68,7 @@ public sealed class CrashTests
         await using CairnClient client = await cluster.ConnectAsync();
         var recorder = new WriteRecorder(await client.OpenPoolAsync("data"));
         recorder.Start();
-        await recorder.WaitForMoreAsync(500, seconds: 30);
+        await recorder.WaitForMoreAsync(500);
         await cluster.DevAsync("kill", "all");
         await recorder.StopAsync();
         return recorder;

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Cairn.Client;
 using Cairn.Cluster.Tests.Harness;
 
@@ -52,27 +51,17 @@ public sealed class CrushTests
         PoolContext pool = await client.OpenPoolAsync("data");
         await using var recorder = new WriteRecorder(pool);
         recorder.Start();
-        await recorder.WaitForMoreAsync(100, seconds: 20);
+        await recorder.WaitForMoreAsync(100);
         await cluster.WaitForCleanAsync();
         await WaitForBalanceAsync(cluster);
         await cluster.WaitForCleanAsync();
-        await recorder.WaitForMoreAsync(100, seconds: 20);
+        await recorder.WaitForMoreAsync(100);
         await recorder.StopAsync();
         await recorder.VerifyAsync(pool);
         Assert.Contains("upmap", await cluster.CairnAsync("balancer", "status"), StringComparison.Ordinal);
     }
 
     /// <summary>Waits until no OSD is further than 1 PG from its fair share.</summary>
-    private static async Task WaitForBalanceAsync(TestCluster cluster)
-    {
-        TimeSpan patience = TimeSpan.FromMinutes(2);
-        long start = Stopwatch.GetTimestamp();
-        string plan;
-        do
-        {
-            plan = await cluster.CairnAsync("osd", "balance");
-            Assert.True(Stopwatch.GetElapsedTime(start) < patience, $"not within {patience}:\n{plan}");
-        }
-        while (!plan.Contains("nothing to do", StringComparison.Ordinal));
-    }
+    private static Task<string> WaitForBalanceAsync(TestCluster cluster) => Hang.UntilAsync(
+        () => cluster.CairnAsync("osd", "balance"), static plan => plan.Contains("nothing to do", StringComparison.Ordinal));
 }

@@ -10,7 +10,7 @@ public sealed class HealthTests
     [Fact]
     public async Task A_certificate_that_ends_and_a_daemon_that_gave_up_stand_in_health_until_they_are_mended()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(mons: 3, osds: 3, "osd_mon_report_interval=500ms");
+        await using TestCluster cluster = await TestCluster.StartAsync(mons: 3, osds: 3);
         string tls = Path.Combine(cluster.Folder, "tls");
         await cluster.DevAsync("stop", "osd.1", "osd.2");
         using (ClusterCa ca = ClusterCa.Open(tls))

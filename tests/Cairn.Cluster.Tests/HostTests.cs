@@ -15,7 +15,7 @@ public sealed class HostTests
         PoolContext pool = await client.OpenPoolAsync("data");
         await using var recorder = new WriteRecorder(pool);
         recorder.Start();
-        await recorder.WaitForMoreAsync(100, seconds: 30);
+        await recorder.WaitForMoreAsync(100);
         await recorder.StopAsync();
 
         await MaintainAsync(cluster);
@@ -45,7 +45,7 @@ public sealed class HostTests
         await cluster.CairnAsync("host", "rm", "host3");
         Assert.Equal(drained, await UpSetsAsync(cluster));
         Assert.DoesNotContain("host3", await cluster.CairnAsync("osd", "tree"), StringComparison.Ordinal);
-        await cluster.CairnAsync("wait", "health-ok", "--timeout", "30s");
+        await cluster.CairnAsync("wait", "health-ok", "--timeout", $"{Hang.Limit.TotalSeconds}s");
         Assert.Contains("osd_id=3", (await ZapAsync(cluster, 3)).Required().Output, StringComparison.Ordinal);
         await RefusedAsync(cluster, ErrorCode.InsufficientCapacity, "CRUSH", "host", "rm", "host2");
     }

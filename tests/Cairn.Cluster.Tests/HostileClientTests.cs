@@ -16,7 +16,7 @@ using Grpc.Net.Client;
 namespace Cairn.Cluster.Tests;
 
 /// <summary>Whoever has a certificate of the cluster, or once had one that counted, does no harm with it.</summary>
-public sealed class HostileClientTests
+public sealed class HostileClientTests(SharedCluster shared)
 {
     [Fact]
     public async Task Certificates_of_OSDs_and_monitors_that_the_cluster_does_not_have_are_worth_nothing()
@@ -71,13 +71,12 @@ public sealed class HostileClientTests
         await cluster.DevAsync("kill", "osd.1", "osd.2");
         await cluster.WaitForAsync("two OSDs down", static s => s.OsdsUp == 1);
         Task late = pool.WriteFullAsync("late", "data"u8.ToArray());
-        while (!(await cluster.CairnAsync("osd", "ops", "0")).Contains("late", StringComparison.Ordinal))
-        {
-            Assert.False(late.IsCompleted);
-        }
+        await Hang.UntilAsync(
+            () => cluster.CairnAsync("osd", "ops", "0"), ops => late.IsCompleted || ops.Contains("late", StringComparison.Ordinal));
+        Assert.False(late.IsCompleted);
 
         await cluster.CairnAsync("osd", "blocklist", "add", "client.old");
-        CairnException refused = await Assert.ThrowsAsync<CairnException>(() => late.WaitAsync(TimeSpan.FromSeconds(30)));
+        CairnException refused = await Assert.ThrowsAsync<CairnException>(() => late.WaitAsync(Hang.Limit));
         Assert.Equal(CairnStatus.Blocklisted, refused.Status);
         await cluster.DevAsync("start", "osd.1", "osd.2");
         await cluster.WaitForCleanAsync();
@@ -87,12 +86,12 @@ public sealed class HostileClientTests
     [Fact]
     public async Task Large_and_compressed_requests_of_who_may_nothing_are_refused()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 1);
-        await cluster.CreatePoolAsync("p", size: 1, pgs: 1);
+        TestCluster cluster = await shared.GetAsync();
+        await cluster.CreatePoolAsync("forbidden", size: 1, pgs: 1);
         await cluster.CairnAsync("auth", "issue", "client.none");
         await cluster.CairnAsync("auth", "add", "client.none", "mon", "allow r");
         await using CairnClient none = await CairnClient.ConnectAsync(CairnClientOptions.FromFile(cluster.ConfPath, "client.none"));
-        PoolContext pool = await none.OpenPoolAsync("p");
+        PoolContext pool = await none.OpenPoolAsync("forbidden");
         CairnException refused = await Assert.ThrowsAsync<CairnException>(() => pool.WriteFullAsync("large", new byte[8 << 20]));
         Assert.Equal(CairnStatus.PermissionDenied, refused.Status);
 
@@ -110,7 +109,7 @@ public sealed class HostileClientTests
         await monitor.ProbeAsync(new ProbeRequest(), deadline: Deadline);
     }
 
-    private static DateTime Deadline => DateTime.UtcNow.AddSeconds(20);
+    private static DateTime Deadline => DateTime.UtcNow + Hang.Limit;
 
     private static async Task AssertDeniedAsync(string why, Func<CallOptions, Task> call)
     {

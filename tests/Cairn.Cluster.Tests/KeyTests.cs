@@ -18,8 +18,6 @@ namespace Cairn.Cluster.Tests;
 /// <summary>Keys are taken back, given for tokens and renewed, and the CA changes, with real daemons.</summary>
 public sealed class KeyTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
-
     [Fact]
     public async Task Keys_are_taken_back_at_once_and_given_for_a_token_once()
     {
@@ -51,7 +49,7 @@ public sealed class KeyTests
         File.SetUnixFileMode(keyFile, UnixFileMode.UserRead | UnixFileMode.GroupRead); // As on a host, where the daemon is not its owner.
         await cluster.CairnAsync("auth", "issue", "osd.1", "--yes-i-really-mean-it");
         Assert.Equal(UnixFileMode.UserRead | UnixFileMode.GroupRead, File.GetUnixFileMode(keyFile));
-        await open.Closed.WaitAsync(Patience);
+        await open.Closed.WaitAsync(Hang.Limit);
         HandshakeException refused =
             await Assert.ThrowsAsync<HandshakeException>(() => connector.ConnectAsync(peer, EntityName.Osd(0), new NoHandler(), default));
         ErrorAssert.Mentions(refused.Message, "certificate", "osd.1");
@@ -59,17 +57,16 @@ public sealed class KeyTests
 
         // So the PG does not serve, and a write waits in it while its client's key is taken back.
         Task late = pool.WriteFullAsync("late", "data"u8.ToArray());
-        while (!(await cluster.CairnAsync("osd", "ops", "0")).Contains("late", StringComparison.Ordinal))
-        {
-            Assert.False(late.IsCompleted);
-        }
+        await Hang.UntilAsync(
+            () => cluster.CairnAsync("osd", "ops", "0"), ops => late.IsCompleted || ops.Contains("late", StringComparison.Ordinal));
+        Assert.False(late.IsCompleted);
 
         using GrpcChannel channel = GrpcChannels.Create(config.MonitorHosts[0], web.Identity, EntityType.Monitor);
         using AsyncServerStreamingCall<MapUpdate> maps = new MonitorService.MonitorServiceClient(channel).SubscribeMaps(new());
         await maps.ResponseStream.MoveNext();
         await cluster.CairnAsync("auth", "issue", "client.web");
         // If it was slow on its way, only a PG that serves could tell that it is not a write that was sent again.
-        CairnException failed = await Assert.ThrowsAsync<CairnException>(() => late.WaitAsync(Patience));
+        CairnException failed = await Assert.ThrowsAsync<CairnException>(() => late.WaitAsync(Hang.Limit));
         Assert.Contains(failed.Status, (CairnStatus[])[CairnStatus.PermissionDenied, CairnStatus.OutcomeUnknown]);
         Assert.Equal(ErrorCode.CertificateRejected, RpcErrors.CodeOf(await EndOfAsync(maps)));
         ProgramRun renewal = await cluster.TryCairnAsync("auth", "renew", "--conf", conf, "--id", "web");
@@ -164,16 +161,16 @@ public sealed class KeyTests
         // A host that has missed all steps is not told to start monitors that run.
         using EntityIdentity late = EntityIdentity.Load(away, EntityName.Client("admin"));
         CairnConfig config = CairnConfig.Load(cluster.ConfPath, "client.admin");
-        QuorumPresence presence = await QuorumInquiry.AskAsync(config.MonitorHosts, late, Patience, default);
+        QuorumPresence presence = await QuorumInquiry.AskAsync(config.MonitorHosts, late, Hang.Limit, default);
         ErrorAssert.Mentions(presence.WhyNone(), "token");
         await cluster.DevAsync("kill", "all");
         await cluster.DevAsync("start", "all");
-        Assert.Equal([3], await pool.ReadAsync("o").WaitAsync(Patience));
+        Assert.Equal([3], await pool.ReadAsync("o").WaitAsync(Hang.Limit));
     }
 
     private static Task<RpcException> EndOfAsync(AsyncServerStreamingCall<MapUpdate> maps) => Assert.ThrowsAsync<RpcException>(async () =>
     {
-        while (await maps.ResponseStream.MoveNext().WaitAsync(Patience))
+        while (await maps.ResponseStream.MoveNext().WaitAsync(Hang.Limit))
         {
             // It gets the maps up to the one that shuts it out.
         }

@@ -1,7 +1,6 @@
 using Cairn.Client;
 using Cairn.Cluster.Tests.Harness;
 using Cairn.Maps;
-using Cairn.Maps.History;
 using Cairn.Maps.Stats;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
@@ -37,7 +36,7 @@ public sealed class LostPastTests
         ErrorAssert.Printed(ErrorCode.HistoryDiverged, refused.Error);
 
         // All serve by the map that they have. One that is restarted waits, and with it whoever needs it.
-        await alice.WriteFullAsync("meanwhile", Secret).WaitAsync(TimeSpan.FromSeconds(30));
+        await alice.WriteFullAsync("meanwhile", Secret).WaitAsync(Hang.Limit);
         await cluster.DevAsync("kill", "osd.1");
         await cluster.DevAsync("start", "osd.1", "--no-wait");
         Task late = alice.WriteFullAsync("late", Secret);
@@ -155,52 +154,35 @@ public sealed class LostPastTests
     }
 
     /// <summary>One that begins anew is away for a moment, and then behind.</summary>
-    private static async Task WaitForOneMapAsync(CairnClient client)
+    private static Task WaitForOneMapAsync(CairnClient client) => Hang.UntilAsync(async () =>
     {
-        using var timer = new PeriodicTimer(TimeSpan.FromMilliseconds(200));
-        MapPoint[] newest = [];
-        for (int i = 0; i < 300 && await timer.WaitForNextTickAsync(); i++)
+        try
         {
-            try
-            {
-                MapUpdate[] maps = await Task.WhenAll(
-                    client.Monitors.Each.Select(static async m => await m.GetMapsAsync(new GetMapsRequest())));
-                newest = [.. maps.Select(static m => OsdMap.Decode(m.Full.Span).Point).Distinct()];
-                if (newest.Length == 1)
-                {
-                    return;
-                }
-            }
-            catch (RpcException)
-            {
-                // One is not there yet.
-            }
+            MapUpdate[] maps = await Task.WhenAll(
+                client.Monitors.Each.Select(static async m => await m.GetMapsAsync(new GetMapsRequest())));
+            return maps.DistinctBy(static m => OsdMap.Decode(m.Full.Span).Point).Count() == 1;
         }
+        catch (RpcException)
+        {
+            // One is not there yet.
+            return false;
+        }
+    });
 
-        Assert.Fail($"monitors with different maps: {string.Join(", ", newest)}");
-    }
+    private static Task<HealthReport?> WaitForHealthAsync(CairnClient client, string what, Func<HealthReport, bool> isSo) =>
+        Hang.UntilAsync(() => TryGetHealthAsync(client), health => health is not null && isSo(health), what);
 
-    private static async Task WaitForHealthAsync(CairnClient client, string what, Func<HealthReport, bool> isSo)
+    private static async Task<HealthReport?> TryGetHealthAsync(CairnClient client)
     {
-        using var timer = new PeriodicTimer(TimeSpan.FromMilliseconds(200));
-        HealthReport? last = null;
-        for (int i = 0; i < 300 && await timer.WaitForNextTickAsync(); i++)
+        try
         {
-            try
-            {
-                last = await client.Monitors.CallAsync(
-                    (monitor, options) => monitor.HealthAsync(new HealthRequest { Detail = true }, options), CancellationToken.None);
-                if (isSo(last))
-                {
-                    return;
-                }
-            }
-            catch (MonitorException)
-            {
-                // There is no leader yet.
-            }
+            return await client.Monitors.CallAsync(
+                (monitor, options) => monitor.HealthAsync(new HealthRequest { Detail = true }, options), CancellationToken.None);
         }
-
-        Assert.Fail($"not in time: {what}\n{last}");
+        catch (MonitorException)
+        {
+            // There is no leader yet.
+            return null;
+        }
     }
 }

@@ -24,15 +24,15 @@ public sealed class MapCatchUpTests
         PoolContext pool = await client.OpenPoolAsync("data");
         await using var recorder = new WriteRecorder(pool, writers: 2);
         recorder.Start();
-        await recorder.WaitForMoreAsync(50, seconds: 30);
+        await recorder.WaitForMoreAsync(50);
         await cluster.DevAsync("kill", "osd.2");
         await cluster.WaitForAsync("osd.2 down", static s => s.OsdsUp == 2);
-        await recorder.WaitForMoreAsync(50, seconds: 30);
+        await recorder.WaitForMoreAsync(50);
 
         await MakeEpochsAsync(client);
         await cluster.DevAsync("start", "osd.2");
         await cluster.WaitForAsync("osd.2 up", static s => s.OsdsUp == 3);
-        await recorder.WaitForMoreAsync(50, seconds: 30);
+        await recorder.WaitForMoreAsync(50);
         await recorder.StopAsync();
         await cluster.WaitForCleanAsync();
         await recorder.VerifyAsync(pool);
@@ -42,7 +42,7 @@ public sealed class MapCatchUpTests
     [Fact]
     public async Task An_OSD_that_hung_for_longer_than_maps_are_kept_comes_back_by_itself()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3);
+        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3, Timers.FailureDetection);
         await cluster.CreatePoolAsync("data", size: 2, pgs: 4);
         await using CairnClient client = await cluster.ConnectAsync();
         await cluster.DevAsync("freeze", "osd.2");
@@ -68,7 +68,7 @@ public sealed class MapCatchUpTests
     [Fact]
     public async Task PGs_that_lost_all_their_copies_serve_again_when_those_are_given_up()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3, "mon_osd_down_out_interval=1h");
+        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3);
         await cluster.CreatePoolAsync("data", size: 1, pgs: 8);
         await cluster.WaitForCleanAsync();
         await using CairnClient client = await cluster.ConnectAsync();
@@ -89,7 +89,7 @@ public sealed class MapCatchUpTests
         await cluster.WaitForCleanAsync();
         PoolContext pool = await client.OpenPoolAsync("data");
         await Task.WhenAll(Enumerable.Range(0, 100).Select(i => pool.WriteFullAsync($"o{i}", new byte[] { 1 })))
-            .WaitAsync(TimeSpan.FromSeconds(60));
+            .WaitAsync(Hang.Limit);
     }
 
     private static async Task MakeEpochsAsync(CairnClient client)

@@ -10,20 +10,20 @@ public sealed class MembershipTests
     [Fact]
     public async Task An_OSD_that_hangs_is_marked_down_and_serves_again_when_it_wakes()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3);
+        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3, Timers.FailureDetection);
         await cluster.CreatePoolAsync("data");
         await using CairnClient client = await cluster.ConnectAsync();
         PoolContext pool = await client.OpenPoolAsync("data");
         await using var recorder = new WriteRecorder(pool);
         recorder.Start();
-        await recorder.WaitForMoreAsync(200, seconds: 20);
+        await recorder.WaitForMoreAsync(200);
 
         await cluster.DevAsync("freeze", "osd.2");
-        await cluster.WaitForAsync("osd.2 down", static s => s.OsdsUp == 2, seconds: 20);
-        await recorder.WaitForMoreAsync(200, seconds: 10);
+        await cluster.WaitForAsync("osd.2 down", static s => s.OsdsUp == 2);
+        await recorder.WaitForMoreAsync(200);
         await cluster.DevAsync("thaw", "osd.2");
         await cluster.WaitForAsync("osd.2 up", static s => s.OsdsUp == 3);
-        await recorder.WaitForMoreAsync(200, seconds: 10);
+        await recorder.WaitForMoreAsync(200);
         await recorder.StopAsync();
         await cluster.WaitForCleanAsync();
         await recorder.VerifyAsync(pool);
@@ -38,13 +38,13 @@ public sealed class MembershipTests
         PoolContext pool = await client.OpenPoolAsync("data");
         await using var recorder = new WriteRecorder(pool);
         recorder.Start();
-        await recorder.WaitForMoreAsync(200, seconds: 20);
+        await recorder.WaitForMoreAsync(200);
 
         await cluster.DevAsync("add-osd");
         await cluster.WaitForAsync("osd.3 in", static s => s.OsdsIn == 4);
         await cluster.WaitForCleanAsync();
         Assert.NotEqual(0u, await PgsOfAsync(client, 3));
-        await recorder.WaitForMoreAsync(100, seconds: 10);
+        await recorder.WaitForMoreAsync(100);
 
         await cluster.CairnAsync("osd", "out", "0");
         await cluster.WaitForAsync("osd.0 out", static s => s.OsdsIn == 3);

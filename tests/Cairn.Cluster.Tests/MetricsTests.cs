@@ -6,18 +6,16 @@ using Cairn.Cluster.Tests.Harness;
 
 namespace Cairn.Cluster.Tests;
 
-/// <summary>What daemons tell Prometheus. Where promtool is missing, only its own opinion of it is.</summary>
+/// <summary>What daemons tell Prometheus.</summary>
 public sealed partial class MetricsTests
 {
-    private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(60);
-
-    private static readonly string? s_promtool = (Environment.GetEnvironmentVariable("PATH") ?? "").Split(':')
-        .Select(static folder => Path.Combine(folder, "promtool")).FirstOrDefault(File.Exists);
+    private static readonly string s_promtool = (Environment.GetEnvironmentVariable("PATH") ?? "").Split(':')
+        .Select(static folder => Path.Combine(folder, "promtool")).FirstOrDefault(File.Exists) ?? "promtool";
 
     [Fact]
     public async Task Each_daemon_tells_how_it_is_and_each_monitor_where_all_of_them_are()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(mons: 3, osds: 3, "osd_mon_report_interval=200ms");
+        await using TestCluster cluster = await TestCluster.StartAsync(mons: 3, osds: 3);
         await cluster.CreatePoolAsync("data");
         string file = Path.Combine(cluster.Folder, "file");
         await File.WriteAllBytesAsync(file, new byte[20_000]);
@@ -56,9 +54,9 @@ public sealed partial class MetricsTests
     [Fact]
     public async Task An_OSD_that_finds_its_port_taken_serves_data_and_listens_when_it_is_free()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3, "osd_mon_report_interval=200ms");
+        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3);
         await cluster.CreatePoolAsync("data");
-        using TcpListener other = new(IPAddress.Loopback, 0);
+        using TcpListener other = new(IPAddress.Parse(cluster.Address), 9283);
         other.Start();
         string address = $"{other.LocalEndpoint}";
         await cluster.CairnAsync("config", "set", "osd.1", "metrics_addr", address);
@@ -74,42 +72,33 @@ public sealed partial class MetricsTests
         await WaitForHealthAsync(cluster, static h => !h.Contains("DAEMON_METRICS_CLOSED", StringComparison.Ordinal));
 
         await cluster.CairnAsync("config", "set", "osd", "metrics", "false");
-        using CancellationTokenSource limit = new(s_patience);
-        using PeriodicTimer timer = new(TimeSpan.FromMilliseconds(200));
-        while (await AnswersAsync(http, address))
-        {
-            await timer.WaitForNextTickAsync(limit.Token);
-        }
+        await Hang.UntilAsync(() => TryGetAsync(http, $"http://{address}/metrics"), static body => body is null);
     }
 
     [Fact]
     public async Task The_alerts_are_well_formed_and_alarm_when_they_should()
     {
-        Assert.SkipUnless(s_promtool is not null, "there is no promtool");
         string root = AppContext.BaseDirectory;
         while (!File.Exists(Path.Combine(root, "Cluster.sln")))
         {
             root = Path.GetDirectoryName(root)!;
         }
 
-        (await CairnProgram.RunAsync(s_promtool!, ["check", "rules", Path.Combine(root, "docs/prometheus/alerts.yml")])).Required();
+        (await CairnProgram.RunAsync(s_promtool, ["check", "rules", Path.Combine(root, "docs/prometheus/alerts.yml")])).Required();
         (await CairnProgram.RunAsync(
-            s_promtool!, ["test", "rules", Path.Combine(root, "tests/Cairn.Cluster.Tests/Prometheus/alerts-test.yml")])).Required();
+            s_promtool, ["test", "rules", Path.Combine(root, "tests/Cairn.Cluster.Tests/Prometheus/alerts-test.yml")])).Required();
     }
 
     /// <summary>Ceph's names are as they are. All others follow Prometheus' rules.</summary>
     private static async Task CheckAsync(TestCluster cluster, string page)
     {
-        if (s_promtool is not null)
-        {
-            string file = Path.Combine(cluster.Folder, "metrics");
-            await File.WriteAllTextAsync(file, page);
-            ProgramRun run = await CairnProgram.RunAsync("/bin/sh", ["-c", "exec \"$0\" check metrics <\"$1\"", s_promtool, file]);
-            Assert.True(run.ExitCode is 0 or 3, $"{run.Error}{run.Output}"); // 3: it does not like a name.
-            Assert.All(
-                $"{run.Error}{run.Output}".Split('\n', StringSplitOptions.RemoveEmptyEntries),
-                static line => Assert.StartsWith("ceph_", line, StringComparison.Ordinal));
-        }
+        string file = Path.Combine(cluster.Folder, "metrics");
+        await File.WriteAllTextAsync(file, page);
+        ProgramRun run = await CairnProgram.RunAsync("/bin/sh", ["-c", "exec \"$0\" check metrics <\"$1\"", s_promtool, file]);
+        Assert.True(run.ExitCode is 0 or 3, $"{run.Error}{run.Output}"); // 3: it does not like a name.
+        Assert.All(
+            $"{run.Error}{run.Output}".Split('\n', StringSplitOptions.RemoveEmptyEntries),
+            static line => Assert.StartsWith("ceph_", line, StringComparison.Ordinal));
     }
 
     private static async Task<string> AddressOfAsync(TestCluster cluster, string daemon)
@@ -119,58 +108,21 @@ public sealed partial class MetricsTests
         return Listens().Matches(await File.ReadAllTextAsync(log))[^1].Groups[1].Value;
     }
 
-    private static async Task<string> WaitForAsync(HttpClient http, string url, Func<string, bool> isSo)
-    {
-        using CancellationTokenSource limit = new(s_patience);
-        using PeriodicTimer timer = new(TimeSpan.FromMilliseconds(200));
-        string last = "";
-        try
-        {
-            do
-            {
-                try
-                {
-                    using HttpResponseMessage reply = await http.GetAsync(url, limit.Token);
-                    last = await reply.Content.ReadAsStringAsync(limit.Token);
-                    if (reply.IsSuccessStatusCode && isSo(last))
-                    {
-                        return last;
-                    }
-                }
-                catch (HttpRequestException e)
-                {
-                    last = e.Message;
-                }
-            }
-            while (await timer.WaitForNextTickAsync(limit.Token));
-        }
-        catch (OperationCanceledException)
-        {
-            // Below.
-        }
+    private static async Task<string> WaitForAsync(HttpClient http, string url, Func<string, bool> isSo) =>
+        (await Hang.UntilAsync(() => TryGetAsync(http, url), body => body is not null && isSo(body), url))!;
 
-        throw new TimeoutException($"{url} did not become as wanted: {last}");
-    }
+    private static Task<string> WaitForHealthAsync(TestCluster cluster, Func<string, bool> isSo) =>
+        Hang.UntilAsync(() => cluster.CairnAsync("health", "detail"), isSo);
 
-    private static async Task WaitForHealthAsync(TestCluster cluster, Func<string, bool> isSo)
-    {
-        using CancellationTokenSource limit = new(s_patience);
-        using PeriodicTimer timer = new(TimeSpan.FromMilliseconds(200));
-        while (!isSo((await cluster.TryCairnAsync("health", "detail")).Output))
-        {
-            await timer.WaitForNextTickAsync(limit.Token);
-        }
-    }
-
-    private static async Task<bool> AnswersAsync(HttpClient http, string address)
+    private static async Task<string?> TryGetAsync(HttpClient http, string url)
     {
         try
         {
-            return (await http.GetAsync($"http://{address}/metrics")).IsSuccessStatusCode;
+            return await http.GetStringAsync(url);
         }
         catch (HttpRequestException)
         {
-            return false;
+            return null;
         }
     }
 

@@ -18,19 +18,19 @@ public sealed class MonitorChangeTests
         recorder.Start();
         foreach (string old in new[] { "a", "b", "c" })
         {
-            await recorder.WaitForMoreAsync(50, seconds: 60);
+            await recorder.WaitForMoreAsync(50);
             await cluster.DevAsync("add-mon");
             await cluster.CairnAsync("mon", "rm", old);
         }
 
         await client.WaitForAsync(
-            "the client knows", _ => client.Map.Monitors.Members.Select(static m => m.Name).SequenceEqual(["d", "e", "f"]), seconds: 60);
+            "the client knows", _ => client.Map.Monitors.Members.Select(static m => m.Name).SequenceEqual(["d", "e", "f"]));
         // OSDs must tell the monitors of it, and hear of it from them.
         await cluster.DevAsync("kill", "osd.1");
-        await client.WaitForAsync("osd.1 down", static s => s.OsdsUp == 2, seconds: 90);
-        await recorder.WaitForMoreAsync(50, seconds: 90);
+        await client.WaitForAsync("osd.1 down", static s => s.OsdsUp == 2);
+        await recorder.WaitForMoreAsync(50);
         await cluster.DevAsync("start", "osd.1");
-        await client.WaitForAsync("osd.1 up", static s => s.OsdsUp == 3, seconds: 90);
+        await client.WaitForAsync("osd.1 up", static s => s.OsdsUp == 3);
         await recorder.StopAsync();
         await recorder.VerifyAsync(pool);
     }
@@ -53,12 +53,7 @@ public sealed class MonitorChangeTests
         await cluster.DevAsync("kill", last);
         Assert.Contains("mon.b", (await removed).Required().Output, StringComparison.Ordinal);
         // The removed one may answer with what it knew, until it has heard of it and ends.
-        using PeriodicTimer timer = new(TimeSpan.FromMilliseconds(200));
-        using CancellationTokenSource limit = new(TimeSpan.FromSeconds(60));
-        while (!(await cluster.CairnAsync("mon", "stat")).StartsWith("4 daemons", StringComparison.Ordinal))
-        {
-            await timer.WaitForNextTickAsync(limit.Token);
-        }
+        await Hang.UntilAsync(() => cluster.CairnAsync("mon", "stat"), static s => s.StartsWith("4 daemons", StringComparison.Ordinal));
 
         await cluster.CairnAsync("osd", "set", "noout");
     }
@@ -78,7 +73,7 @@ public sealed class MonitorChangeTests
         cluster.CutOff(0, 1);
         foreach (int host in new[] { 1, 2 })
         {
-            ProgramRun refused = await cluster.TryCairnOnAsync(host, "osd", "set", "noout", "-o", "rados_mon_op_timeout=8s");
+            ProgramRun refused = await cluster.TryCairnOnAsync(host, "osd", "set", "noout", "-o", "rados_mon_op_timeout=5s");
             Assert.True(refused.ExitCode != 0, $"host {host} decided without a quorum: {refused.Output}");
         }
 

@@ -13,20 +13,20 @@ using static Cairn.Cluster.Tests.Harness.ObjectServices;
 namespace Cairn.Cluster.Tests;
 
 /// <summary>The object service with nothing but its generated client: no map, no placement.</summary>
-public sealed class ObjectServiceTests
+public sealed class ObjectServiceTests(SharedCluster shared)
 {
     [Fact]
     public async Task A_client_without_a_map_writes_reads_and_lists_by_following_redirects()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3);
-        await cluster.CreatePoolAsync("data", pgs: 8);
+        TestCluster cluster = await shared.GetAsync();
+        await cluster.CreatePoolAsync("redirects", pgs: 8);
         await using CairnClient cairn = await cluster.ConnectAsync();
-        PoolContext pool = await cairn.OpenPoolAsync("data");
+        PoolContext pool = await cairn.OpenPoolAsync("redirects");
         CairnConfig config = CairnConfig.Load(cluster.ConfPath, "client.admin");
         using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, config.Entity);
         using var osds = new ObjectServices(identity, cairn.Map.Osd(new OsdId(0))!.AdminAddress);
 
-        DescribePoolReply described = await osds.First.DescribePoolAsync(new DescribePoolRequest { Name = "data" });
+        DescribePoolReply described = await osds.First.DescribePoolAsync(new DescribePoolRequest { Name = "redirects" });
         Assert.Equal((pool.PoolId, 8u), (described.Pool, described.PgNum));
         RpcException none = await Assert.ThrowsAsync<RpcException>(
             async () => await osds.First.DescribePoolAsync(new DescribePoolRequest { Name = "nope" }));
@@ -106,16 +106,14 @@ public sealed class ObjectServiceTests
 
         Task<OperateReply>[] waiting =
             [.. Enumerable.Range(1, 64).Select(i => osds.OperateAsync(Operation(stuck, "o", (ulong)i, OpStep.Types.Code.Append, [1])))];
-        while ((await cluster.CairnAsync("osd", "ops", "0")).Split("append").Length <= 16)
-        {
-            // They are on their way: half of the room will be taken.
-        }
+        // They are on their way: half of the room will be taken.
+        await Hang.UntilAsync(() => cluster.CairnAsync("osd", "ops", "0"), static ops => ops.Split("append").Length > 16);
 
         await Task.WhenAll(Enumerable.Range(0, 100).Select(i => fine.WriteFullAsync($"o{i}", new byte[] { 1 })))
-            .WaitAsync(TimeSpan.FromSeconds(60));
+            .WaitAsync(Hang.Limit);
         Assert.All(waiting, static w => Assert.False(w.IsCompleted));
 
         await cluster.DevAsync("start", "osd.1");
-        Assert.All(await Task.WhenAll(waiting).WaitAsync(TimeSpan.FromSeconds(60)), static reply => Assert.Equal(0u, reply.Reply.Status));
+        Assert.All(await Task.WhenAll(waiting).WaitAsync(Hang.Limit), static reply => Assert.Equal(0u, reply.Reply.Status));
     }
 }

@@ -10,8 +10,6 @@ namespace Cairn.Cluster.Tests;
 /// <summary>What an administrator can see of a cluster at work. The parts share one cluster, since starting it takes longest.</summary>
 public sealed class ObservationTests
 {
-    private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(90);
-
     [Fact]
     public async Task A_cluster_at_work_grows_its_pool_and_tells_of_load_traces_and_slow_operations_without_its_keys()
     {
@@ -19,7 +17,6 @@ public sealed class ObservationTests
         await using TestCluster cluster = await TestCluster.StartAsync(
             mons: 1,
             osds: 3,
-            "osd_mon_report_interval=200ms",
             "osd_op_history_slow_op_threshold=1ms",
             "osd_pool_default_pg_num=4",
             "mon_pg_autoscale_min_pg_size=1MiB",
@@ -63,7 +60,7 @@ public sealed class ObservationTests
 
         Assert.Same(application, Activity.Current);
         Assert.Equal(("write", application.SpanId), (write!.OperationName, write.ParentSpanId));
-        using CancellationTokenSource limit = new(s_patience);
+        using CancellationTokenSource limit = new(Hang.Limit);
         List<CollectedSpan> spans = [];
         while (spans.Count(static s => s.Name == "replica write") < 2
             || spans.Find(static s => s.Name == "replica write")!.ParentId is var parent && !spans.Exists(s => s.SpanId == parent))
@@ -82,7 +79,7 @@ public sealed class ObservationTests
     {
         await using WriteRecorder recorder = new(pool);
         recorder.Start();
-        using CancellationTokenSource limit = new(s_patience);
+        using CancellationTokenSource limit = new(Hang.Limit);
         while (true)
         {
             limit.Token.ThrowIfCancellationRequested();
@@ -90,7 +87,7 @@ public sealed class ObservationTests
             if (top.RootElement.GetProperty("clients").EnumerateArray().ToArray() is [var busiest, ..] && Writes(busiest) > 0)
             {
                 Assert.Equal(
-                    ["client.admin", "127.0.0.1", "data"],
+                    ["client.admin", cluster.Address, "data"],
                     ((string[])["client", "host", "pool"]).Select(name => busiest.GetProperty(name).GetString()));
                 Assert.Equal(Writes(busiest), Writes(top.RootElement.GetProperty("pools")[0]), 3);
                 Assert.Equal(Writes(busiest), top.RootElement.GetProperty("osds").EnumerateArray().Sum(Writes), 3);

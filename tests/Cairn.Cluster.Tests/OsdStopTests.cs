@@ -11,17 +11,8 @@ public sealed class OsdStopTests
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 1);
         await cluster.DevAsync("stop", "osd.0");
         await cluster.CairnAsync("osd", "set", "noup");
-        using FileSystemWatcher log = new(Path.Combine(cluster.Folder, "log"), "osd.0.log");
-        using SemaphoreSlim written = new(0);
-        log.Changed += (_, _) => written.Release();
-        log.EnableRaisingEvents = true;
         await cluster.CairnAsync("dev", "start", "osd.0", "--no-wait", "--dir", cluster.Folder);
-        do
-        {
-            Assert.True(await written.WaitAsync(TimeSpan.FromMinutes(1)), "it never asked to be let in");
-        }
-        while (!(await File.ReadAllTextAsync(Path.Combine(log.Path, log.Filter))).Contains(
-            "do not take our boot", StringComparison.Ordinal));
+        await ClusterWaiting.WaitForLogAsync(Path.Combine(cluster.Folder, "log", "osd.0.log"), "do not take our boot");
 
         await cluster.DevAsync("stop", "osd.0"); // Fails if it had to be killed.
     }

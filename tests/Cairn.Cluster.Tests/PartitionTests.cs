@@ -12,31 +12,30 @@ public sealed class PartitionTests
     public async Task Hosts_that_are_cut_off_are_replaced_and_taken_back_and_nothing_is_lost()
     {
         SkipUnlessPossible();
-        await using NetworkCluster cluster = await NetworkCluster.StartAsync(
-            hosts: 4, "osd_heartbeat_grace = 3s", "mon_osd_down_out_interval = 600s");
+        await using NetworkCluster cluster = await NetworkCluster.StartAsync(hosts: 4, Timers.FailureDetection);
         await cluster.CairnAsync("pool", "create", "data", "--pg-num", "16", "--size", "3");
         await using CairnClient client = await cluster.ConnectAsync();
         await client.WaitForAsync(
-            "all PGs clean", static s => s.Pgs > 0 && s.PgStates.All(static p => p.State == "active+clean"), seconds: 90);
+            "all PGs clean", static s => s.Pgs > 0 && s.PgStates.All(static p => p.State == "active+clean"));
         PoolContext pool = await client.OpenPoolAsync("data");
         await using var recorder = new WriteRecorder(pool);
         recorder.Start();
-        await recorder.WaitForMoreAsync(100, seconds: 90);
+        await recorder.WaitForMoreAsync(100);
 
         // Host 3 has only an OSD; host 0 takes a monitor along, which may be the leader.
         foreach (int host in new[] { 3, 0 })
         {
             cluster.CutOff(host);
-            await client.WaitForAsync($"osd.{host} down", static s => s.OsdsUp == 3, seconds: 90);
-            await recorder.WaitForMoreAsync(100, seconds: 90);
+            await client.WaitForAsync($"osd.{host} down", static s => s.OsdsUp == 3);
+            await recorder.WaitForMoreAsync(100);
             cluster.Rejoin(host);
-            await client.WaitForAsync($"osd.{host} up", static s => s.OsdsUp == 4, seconds: 90);
-            await recorder.WaitForMoreAsync(100, seconds: 90);
+            await client.WaitForAsync($"osd.{host} up", static s => s.OsdsUp == 4);
+            await recorder.WaitForMoreAsync(100);
         }
 
         await recorder.StopAsync();
         await client.WaitForAsync("all PGs clean", static s => s.PgStates.All(
-            static p => p.State.StartsWith("active+clean", StringComparison.Ordinal)), seconds: 120);
+            static p => p.State.StartsWith("active+clean", StringComparison.Ordinal)));
         await recorder.VerifyAsync(pool);
     }
 
@@ -44,11 +43,11 @@ public sealed class PartitionTests
     public async Task A_primary_that_is_cut_off_together_with_a_monitor_and_a_client_reads_nothing_stale_to_it()
     {
         SkipUnlessPossible();
-        await using NetworkCluster cluster = await NetworkCluster.StartAsync(hosts: 3, "osd_heartbeat_grace = 3s");
+        await using NetworkCluster cluster = await NetworkCluster.StartAsync(hosts: 3, Timers.FailureDetection);
         await cluster.CairnAsync("pool", "create", "data", "--pg-num", "8", "--size", "3");
         await using CairnClient client = await cluster.ConnectAsync();
         await client.WaitForAsync(
-            "all PGs clean", static s => s.Pgs > 0 && s.PgStates.All(static p => p.State == "active+clean"), seconds: 90);
+            "all PGs clean", static s => s.Pgs > 0 && s.PgStates.All(static p => p.State == "active+clean"));
         PoolContext pool = await client.OpenPoolAsync("data");
         string name = Enumerable.Range(0, 1000).Select(static i => $"object-{i}")
             .First(n => client.Map.MapPg(client.Map.ObjectToPg(pool.PoolId, "", n)).ActingPrimary == new OsdId(0));
@@ -56,33 +55,33 @@ public sealed class PartitionTests
         Assert.Equal("old", (await ReadOnHost0Async(cluster, name)).Required().Output);
 
         cluster.CutOff(0);
-        await client.WaitForAsync("osd.0 down", static s => s.OsdsUp == 2, seconds: 90);
+        await client.WaitForAsync("osd.0 down", static s => s.OsdsUp == 2);
         await pool.WriteFullAsync(name, "new"u8.ToArray());
-        ProgramRun behind = await ReadOnHost0Async(cluster, name);
+        ProgramRun behind = await ReadOnHost0Async(cluster, name, "5s");
         Assert.True(behind.ExitCode != 0, $"cut off, it read '{behind.Output}'");
 
         cluster.Rejoin(0);
-        await client.WaitForAsync("osd.0 up", static s => s.OsdsUp == 3, seconds: 90);
-        Assert.Equal("new", (await ReadOnHost0Async(cluster, name, "60s")).Required().Output);
+        await client.WaitForAsync("osd.0 up", static s => s.OsdsUp == 3);
+        Assert.Equal("new", (await ReadOnHost0Async(cluster, name)).Required().Output);
     }
 
     [Fact]
     public async Task An_OSD_that_hears_the_others_but_is_not_heard_stays_down_until_it_is()
     {
         SkipUnlessPossible();
-        await using NetworkCluster cluster = await NetworkCluster.StartAsync(hosts: 3, "osd_heartbeat_grace = 3s");
+        await using NetworkCluster cluster = await NetworkCluster.StartAsync(hosts: 3, Timers.FailureDetection);
         await using CairnClient client = await cluster.ConnectAsync();
         OsdState before = client.Map.Osd(new OsdId(2))!;
         int port = HostPort.Parse(before.DataAddress).Port;
 
         cluster.Mute(2, port);
-        await client.WaitForAsync("osd.2 down", static s => s.OsdsUp == 2, seconds: 90);
-        await cluster.WaitForLogAsync(2, "not booting", lines: 3, seconds: 90);
+        await client.WaitForAsync("osd.2 down", static s => s.OsdsUp == 2);
+        await cluster.WaitForLogAsync(2, "not booting", lines: 3);
         OsdState meanwhile = client.Map.Osd(new OsdId(2))!;
         Assert.Equal((false, before.UpFrom), (meanwhile.Up, meanwhile.UpFrom));
 
         cluster.Unmute(2, port);
-        await client.WaitForAsync("osd.2 up", static s => s.OsdsUp == 3, seconds: 90);
+        await client.WaitForAsync("osd.2 up", static s => s.OsdsUp == 3);
     }
 
     [Fact]
@@ -90,7 +89,7 @@ public sealed class PartitionTests
     {
         SkipUnlessPossible();
         await using NetworkCluster cluster = await NetworkCluster.StartAsync(
-            hosts: 3, $"cluster_network = {NetworkCluster.ClusterNetwork}", "osd_heartbeat_grace = 3s");
+            hosts: 3, [$"cluster_network = {NetworkCluster.ClusterNetwork}", .. Timers.FailureDetection]);
         await cluster.CairnAsync("pool", "create", "data", "--pg-num", "4", "--size", "3");
         await using CairnClient client = await cluster.ConnectAsync();
         PoolContext pool = await client.OpenPoolAsync("data");
@@ -100,8 +99,8 @@ public sealed class PartitionTests
         Epoch upFrom = client.Map.Osd(new OsdId(2))!.UpFrom;
         cluster.PlugClusterNetwork(2, isIn: false);
         await pool.WriteFullAsync("large", "new"u8.ToArray());
-        await cluster.WaitForLogAsync(0, "no heartbeat from osd.2 on the cluster network", lines: 1, seconds: 90);
-        await cluster.WaitForLogAsync(2, "not booting", lines: 1, seconds: 90);
+        await cluster.WaitForLogAsync(0, "no heartbeat from osd.2 on the cluster network", lines: 1);
+        await cluster.WaitForLogAsync(2, "not booting", lines: 1);
         Assert.Equal([true, true, false], client.Map.Osds.Select(static o => o!.Up));
         Assert.Equal(upFrom, client.Map.Osd(new OsdId(2))!.UpFrom);
 
@@ -109,7 +108,7 @@ public sealed class PartitionTests
         await cluster.CairnAsync("wait", "clean");
     }
 
-    private static Task<ProgramRun> ReadOnHost0Async(NetworkCluster cluster, string name, string patience = "15s") =>
+    private static Task<ProgramRun> ReadOnHost0Async(NetworkCluster cluster, string name, string patience = "0") =>
         cluster.TryCairnOnAsync(0, "get", "-p", "data", name, "-", "-o", $"rados_osd_op_timeout={patience}");
 
     private static void SkipUnlessPossible()

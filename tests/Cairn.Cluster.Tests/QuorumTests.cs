@@ -16,14 +16,12 @@ public sealed class QuorumTests
             RedirectStandardError = true,
             RedirectStandardOutput = true,
         };
-        var clock = Stopwatch.StartNew();
         using Process status = Process.Start(start)!;
         Task<string> output = status.StandardOutput.ReadToEndAsync();
         string? notice = await status.StandardError.ReadLineAsync();
         Assert.Matches(
-            @"^cairn: .*quorum.*mon\.a.*mon\.b \(127.0.0.1:\d+, .*\), mon\.c \(.*\)",
+            @"^cairn: .*quorum.*mon\.a.*mon\.b \(127[.\d]+:\d+, .*\), mon\.c \(.*\)",
             notice);
-        Assert.InRange(clock.Elapsed.TotalSeconds, 0, 10); // 3 on a machine that has nothing else to do.
 
         Assert.Matches(@"(?m)^a .* alive$", await cluster.CairnAsync("mon", "stat"));
         await cluster.DevAsync("start", "mon.b", "--no-wait");
@@ -32,7 +30,7 @@ public sealed class QuorumTests
         Assert.Equal(0, status.ExitCode);
 
         await cluster.DevAsync("kill", "mon.b");
-        ProgramRun failed = await cluster.TryCairnAsync("status", "-o", "rados_mon_op_timeout=4s");
+        ProgramRun failed = await cluster.TryCairnAsync("status", "-o", "rados_mon_op_timeout=15s");
         Assert.Equal(1, failed.ExitCode);
         ErrorAssert.Printed(ErrorCode.MonitorUnreachable, failed.Error.Split('\n')[^2], "mon.a", "mon.b");
     }

@@ -87,15 +87,9 @@ public sealed class RescueTests
                 (await RescueAsync(cluster, "restore", backup, "--without-osds")).Required();
                 await cluster.DevAsync("start", "mon.a");
                 await cluster.DevAsync("start", "osds", "--no-wait");
-                using PeriodicTimer timer = new(TimeSpan.FromMilliseconds(500));
-                string health = "";
-                for (int i = 0; i < 100 && !health.Contains("MON_HISTORY_LOST", StringComparison.Ordinal); i++)
-                {
-                    await timer.WaitForNextTickAsync();
-                    health = (await cluster.TryCairnAsync("health", "detail")).Output;
-                }
-
-                Assert.Contains("MON_HISTORY_LOST", health, StringComparison.Ordinal);
+                await Hang.UntilAsync(
+                    () => cluster.TryCairnAsync("health", "detail"),
+                    static health => health.Output.Contains("MON_HISTORY_LOST", StringComparison.Ordinal));
                 await cluster.DevAsync("kill", "all");
                 (await RescueAsync(cluster, "promote", Sure)).Required();
             });
@@ -114,7 +108,7 @@ public sealed class RescueTests
         PoolContext data = await client.OpenPoolAsync("data");
         await using var writes = new WriteRecorder(data);
         writes.Start();
-        await writes.WaitForMoreAsync(100, seconds: 60);
+        await writes.WaitForMoreAsync(100);
         await cluster.CairnAsync("auth", "add", "client.late", "mon", "allow r", "osd", "allow r pool=data");
         await cluster.CairnAsync("osd", "crush", "rule", "create-replicated", "late", "default", "osd");
         await cluster.CairnAsync("pool", "set", "data", "quota_max_objects", "100000");
@@ -135,9 +129,9 @@ public sealed class RescueTests
         }
 
         Assert.Equal(before, await DescribeAsync(cluster));
-        await writes.WaitForMoreAsync(100, seconds: 90);
+        await writes.WaitForMoreAsync(100);
         await cluster.CreatePoolAsync("after", pgs: 8); // All PGs are clean.
-        await writes.WaitForMoreAsync(100, seconds: 60);
+        await writes.WaitForMoreAsync(100);
         await writes.StopAsync();
         await writes.VerifyAsync(data);
 

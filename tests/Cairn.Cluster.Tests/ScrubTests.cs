@@ -69,7 +69,7 @@ public sealed class ScrubTests
         {
             for (int i = 0; i < times; i++)
             {
-                byte[] read = await pool.ReadAsync("rotting").WaitAsync(TimeSpan.FromSeconds(60));
+                byte[] read = await pool.ReadAsync("rotting").WaitAsync(Hang.Limit);
                 Assert.True(read.AsSpan().SequenceEqual(data));
             }
         }

@@ -9,8 +9,7 @@ public sealed class SlowOpsTests
     [Fact]
     public async Task Operations_that_wait_for_a_hung_OSD_are_shown_and_make_the_cluster_warn()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(
-            mons: 1, osds: 3, "osd_op_complaint_time=500ms", "osd_mon_report_interval=500ms", "osd_heartbeat_grace=600s");
+        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3, "osd_op_complaint_time=500ms");
         await cluster.CreatePoolAsync("data", pgs: 8);
         await using CairnClient client = await cluster.ConnectAsync();
         PoolContext pool = await client.OpenPoolAsync("data");
@@ -23,7 +22,7 @@ public sealed class SlowOpsTests
         Assert.NotEqual(0, shown);
 
         await cluster.DevAsync("thaw", "osd.2");
-        await recorder.WaitForMoreAsync(100, seconds: 60);
+        await recorder.WaitForMoreAsync(100);
         await cluster.WaitForAsync("no slow ops", static s => s.Health.Checks.All(static c => c.Code != "SLOW_OPS"));
         await recorder.StopAsync();
         await recorder.VerifyAsync(pool);

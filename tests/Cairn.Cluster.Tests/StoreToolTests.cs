@@ -16,7 +16,7 @@ public sealed class StoreToolTests
         PoolContext pool = await client.OpenPoolAsync("data");
         await using var recorder = new WriteRecorder(pool);
         recorder.Start();
-        await recorder.WaitForMoreAsync(300, seconds: 30);
+        await recorder.WaitForMoreAsync(300);
 
         ProgramRun inUse = await StoreAsync(cluster, "fsck");
         Assert.Equal(1, inUse.ExitCode);

@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Text;
 using Cairn.Client;
 using Cairn.Client.Namespaces;
@@ -9,9 +10,10 @@ namespace Cairn.Cluster.Tests;
 /// <summary>
 /// A volume's namespace with real daemons: taken over, confined to who may use volumes, and removed with no client there.
 /// </summary>
-public sealed class VolumeWriterTests
+public sealed class VolumeWriterTests(SharedCluster shared)
 {
-    private const int TakeOvers = 100;
+    private static readonly int TakeOvers =
+        int.Parse(Environment.GetEnvironmentVariable("CAIRN_TAKE_OVERS") ?? "20", CultureInfo.InvariantCulture);
 
     private static readonly string[] Names = [.. Enumerable.Range(0, 8).Select(static i => $"{i:x16}")];
 
@@ -20,7 +22,7 @@ public sealed class VolumeWriterTests
     [Fact]
     public async Task A_volume_has_one_writer_whoever_takes_it_from_whom_and_is_gone_when_it_was_removed()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3);
+        TestCluster cluster = await shared.GetAsync();
         await cluster.CreatePoolAsync("vms", pgs: 8);
         await using CairnClient one = await ConnectHostAsync(cluster, "h1");
         await using CairnClient two = await ConnectHostAsync(cluster, "h2");
@@ -36,7 +38,7 @@ public sealed class VolumeWriterTests
         await control.TrashAsync(two.Map.Epoch, TimeSpan.Zero, "db", default, Cancelled);
         while (two.Map.Namespaces.Count > 0)
         {
-            await two.WaitForMapAsync(two.Map.Epoch.Next, Cancelled).WaitAsync(TimeSpan.FromSeconds(30), Cancelled);
+            await two.WaitForMapAsync(two.Map.Epoch.Next, Cancelled).WaitAsync(Hang.Limit, Cancelled);
         }
 
         Assert.Equal(0, Count(await volume.FindObjectsAsync(Names, Cancelled)));

@@ -145,7 +145,7 @@ public sealed class CrashTests
             await quorum.CommandAsync(TestQuorum.CreateOsd(Guid.NewGuid()));
         }
 
-        Assert.Equal(1, await quorum.ProcessOf(follower).WaitForExitAsync(TestQuorum.Patience));
+        Assert.Equal(1, await quorum.ProcessOf(follower).WaitForExitAsync(Hang.Limit));
     }
 
     /// <summary>It would keep the lead and commit nothing. Its disk is played by a pipe that nobody reads: who opens it waits.</summary>
@@ -161,7 +161,7 @@ public sealed class CrashTests
 
         File.Move(pipe, Path.Combine(quorum.FolderOf("a"), "probe"), overwrite: true);
 
-        Assert.NotEqual(0, await quorum.ProcessOf("a").WaitForExitAsync(TestQuorum.Patience));
+        Assert.NotEqual(0, await quorum.ProcessOf("a").WaitForExitAsync(Hang.Limit));
         Assert.Contains("has not answered for 5 s", quorum.ProcessOf("a").Errors, StringComparison.Ordinal);
     }
 
@@ -214,7 +214,7 @@ public sealed class CrashTests
                 }
             }
         }))];
-        await enough.Task.WaitAsync(TestQuorum.Patience);
+        await enough.Task.WaitAsync(Hang.Limit);
         Parallel.ForEach(quorum.Names, quorum.KillHard);
         await stop.CancelAsync();
         await Task.WhenAll(writers);

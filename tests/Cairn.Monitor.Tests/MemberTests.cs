@@ -33,11 +33,11 @@ public sealed class MemberTests
             Assert.Equal(osds++, (await quorum.CommandAsync(TestQuorum.CreateOsd(Guid.NewGuid()))).Osd);
 
             MonitorProcess gone = quorum.ProcessOf(leader);
-            Assert.Equal(NotStartedAgain, await gone.WaitForExitAsync(TestQuorum.Patience));
+            Assert.Equal(NotStartedAgain, await gone.WaitForExitAsync(Hang.Limit));
             ErrorAssert.Printed(ErrorCode.MonitorRemoved, gone.Errors, $"mon.{leader}", string.Join(", ", members));
             quorum.Kill(leader);
             quorum.Start(leader);
-            Assert.Equal(NotStartedAgain, await quorum.ProcessOf(leader).WaitForExitAsync(TestQuorum.Patience));
+            Assert.Equal(NotStartedAgain, await quorum.ProcessOf(leader).WaitForExitAsync(Hang.Limit));
             quorum.Kill(leader);
         }
 

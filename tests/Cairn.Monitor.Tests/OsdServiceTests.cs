@@ -93,7 +93,7 @@ public sealed class OsdServiceTests
         using TestQuorum quorum = await TestQuorum.StartAsync(3);
         using AsyncServerStreamingCall<ClusterEvent> watch = quorum.Client("b").Watch(new WatchRequest { Past = 1000 });
         await quorum.BootOsdAsync(0);
-        using CancellationTokenSource limit = new(TestQuorum.Patience);
+        using CancellationTokenSource limit = new(Hang.Limit);
         List<EventKind> kinds = [];
         while (!kinds.Contains(EventKind.OsdUp) && await watch.ResponseStream.MoveNext(limit.Token))
         {
@@ -163,7 +163,7 @@ public sealed class OsdServiceTests
         {
             try
             {
-                return await quorum.Client(quorum.Names[i % 3], "osd.0").ReportStatsAsync(report, deadline: DateTime.UtcNow.AddSeconds(5));
+                return await quorum.Client(quorum.Names[i % 3], "osd.0").ReportStatsAsync(report, deadline: DateTime.UtcNow + Hang.Limit);
             }
             catch (RpcException e) when (i < 20 && e.StatusCode is StatusCode.Unavailable or StatusCode.DeadlineExceeded)
             {
@@ -174,7 +174,7 @@ public sealed class OsdServiceTests
 
     private static async Task<OsdMap> NextAsync(AsyncServerStreamingCall<MapUpdate> stream, OsdMap? map, Func<OsdMap, bool> until)
     {
-        using CancellationTokenSource limit = new(TestQuorum.Patience);
+        using CancellationTokenSource limit = new(Hang.Limit);
         while (map is null || !until(map))
         {
             Assert.True(await stream.ResponseStream.MoveNext(limit.Token));

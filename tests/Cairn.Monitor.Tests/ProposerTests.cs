@@ -28,7 +28,7 @@ public sealed class ProposerTests
             feed,
             static () => new Limits(),
             static () => Rules.Newest,
-            TimeSpan.FromSeconds(10),
+            Hang.Limit,
             new ClusterClock(feed, TimeProvider.System),
             NullLogger.Instance);
 

@@ -1,16 +1,20 @@
-using Cairn.Cli.Dev;
 using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Hosting.Certificates;
+using Cairn.Hosting.Options;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.Feeds;
+using Cairn.Monitor.Hosting;
+using Cairn.Monitor.Membership;
 using Cairn.Monitor.Raft;
+using Cairn.Monitor.Service;
 using Cairn.Monitor.State;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Wire;
 using Cairn.Security;
 using DotNext.Net.Cluster.Consensus.Raft;
 using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
+using Grpc.Core;
 using Microsoft.Extensions.Logging.Abstractions;
 using LogEntry = Cairn.Monitor.State.Wire.LogEntry;
 
@@ -20,6 +24,7 @@ namespace Cairn.Monitor.Tests;
 public sealed class RaftNodeTests : IDisposable
 {
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("cairn-raft-");
+    private readonly string _address = LoopbackAddress.Reserve();
     private readonly ClusterCa _ca;
 
     public RaftNodeTests() => _ca = ClusterCa.Create(Tls, Guid.NewGuid(), TimeProvider.System);
@@ -43,7 +48,7 @@ public sealed class RaftNodeTests : IDisposable
             feed,
             static () => new Limits(),
             static () => Rules.Newest,
-            TestQuorum.Patience,
+            Hang.Limit,
             new ClusterClock(feed, TimeProvider.System),
             NullLogger.Instance);
         await node.StartAsync(CancellationToken.None);
@@ -93,7 +98,7 @@ public sealed class RaftNodeTests : IDisposable
         try
         {
             await Task.WhenAll(all.Select(node => node.StartAsync(CancellationToken.None)));
-            using CancellationTokenSource limit = new(TestQuorum.Patience);
+            using CancellationTokenSource limit = new(Hang.Limit);
             await behind.Cluster.AuditTrail.WaitForApplyAsync(SnapshotAt + 1, limit.Token);
             Assert.False(isFirst);
             Assert.Equal(state.Map, behind.Machine.State.Map);
@@ -114,9 +119,93 @@ public sealed class RaftNodeTests : IDisposable
         await using RaftNode a = await CreateAsync("a", peers, isNew: false, static _ => { });
         await using RaftNode b = await CreateAsync("b", peers, isNew: false, static _ => { });
         await Task.WhenAll(a.StartAsync(CancellationToken.None), b.StartAsync(CancellationToken.None));
-        await a.Cluster.WaitForLeaderAsync(TestQuorum.Patience);
+        await a.Cluster.WaitForLeaderAsync(Hang.Limit);
         Assert.Equal(3, a.Cluster.Members.Count);
         Assert.Equal(["c"], a.Unresolved);
+    }
+
+    /// <summary>The forwarded call never ends by itself, so only the change of leader can release the request.</summary>
+    [Fact]
+    public async Task A_request_forwarded_to_a_hung_leader_is_retried_when_the_leader_changes()
+    {
+        MonitorPeer[] peers = Peers("a", "b", "c");
+        Dictionary<string, RaftNode> nodes = [];
+        try
+        {
+            foreach (MonitorPeer peer in peers)
+            {
+                nodes[peer.Name] = await CreateAsync(peer.Name, peers, isNew: false, static _ => { });
+            }
+
+            await Task.WhenAll(nodes.Values.Select(static node => node.StartAsync(CancellationToken.None)));
+            TaskCompletionSource forwarded = new(TaskCreationOptions.RunContinuationsAsynchronously);
+            string follower;
+            Task<string> request;
+            do
+            {
+                follower = nodes.Last(static node => !node.Value.IsLeader).Key;
+                request = RequestAsync(follower, nodes[follower], forwarded);
+                await await Task.WhenAny(request, forwarded.Task);
+            }
+            while (!forwarded.Task.IsCompleted); // That monitor won the election, and answered itself.
+
+            if (nodes[follower].Leader is { } leader && leader.Name != follower && nodes.Remove(leader.Name, out RaftNode? hung))
+            {
+                await hung.DisposeAsync();
+            }
+
+            Assert.Equal("answered", await request.WaitAsync(Hang.Limit));
+        }
+        finally
+        {
+            await Task.WhenAll(nodes.Values.Select(static node => node.DisposeAsync().AsTask()));
+        }
+    }
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(3)]
+    [InlineData(5)]
+    public void Election_timeouts_do_not_overlap_and_stay_below_twice_the_configured_value(int count)
+    {
+        MonitorPeer[] peers = Peers([.. "abcde"[..count].Select(static name => $"{name}")]);
+        int previous = 300;
+        foreach (MonitorPeer peer in peers)
+        {
+            (int lower, int upper) = new RaftSettings(peer, "", peers, ElectionTimeoutMs: 300, IsNew: false).OwnElectionTimeoutMs(peers);
+            Assert.InRange(lower, previous + 1, upper);
+            previous = upper;
+        }
+
+        Assert.True(previous < 600);
+    }
+
+    /// <summary>Sends a request through a monitor's gateway. The first attempt to forward it hangs until it is cancelled.</summary>
+    private async Task<string> RequestAsync(string name, RaftNode node, TaskCompletionSource forwarded)
+    {
+        string conf = Path.Combine(_folder.FullName, "cairn.conf");
+        await File.WriteAllTextAsync(
+            conf,
+            $"[global]\nfsid = {Guid.NewGuid()}\nmon_client_timeout = 4m\n"
+                + $"[mon.{name}]\nmon_addr = {_address}:1\nmon_raft_addr = {_address}:2\n");
+        MonitorSettings settings = MonitorSettings.From(KnownOptions.LoadConfig(conf, $"mon.{name}"));
+        using EntityIdentity identity = EntityIdentity.Load(Tls, EntityName.Monitor(name));
+        using LeaderGateway gateway = new(node, identity, settings, new MemberDirectory(settings, new StateFeed()), TimeProvider.System);
+        return await gateway.CallAsync(
+            new FakeCallContext(),
+            static _ => Task.FromResult("answered"),
+            (_, options) => new AsyncUnaryCall<string>(ForwardAsync(options.CancellationToken), null!, null!, null!, null!));
+
+        async Task<string> ForwardAsync(CancellationToken cancellationToken)
+        {
+            if (!forwarded.TrySetResult())
+            {
+                return "answered";
+            }
+
+            await Task.Delay(Timeout.Infinite, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            throw new RpcException(new Status(StatusCode.Cancelled, ""));
+        }
     }
 
     private static Change Genesis() => new() { Genesis = new Genesis { Fsid = WireGuid.Write(Guid.NewGuid()) } };
@@ -124,10 +213,11 @@ public sealed class RaftNodeTests : IDisposable
     private static void HangUp(RaftNode node) =>
         Task.WaitAll([.. node.Cluster.Members.Where(m => m.IsRemote).Select(m => m.CancelPendingRequestsAsync().AsTask())]);
 
-    private static MonitorPeer[] Peers(params string[] names) =>
+    private MonitorPeer[] Peers(params string[] names) =>
         [
-            .. names.Zip(FreePorts.Find(names.Length), static (name, port) => new MonitorPeer(
-                name, new HostPort("127.0.0.1", port), new HostPort("127.0.0.1", port))),
+            .. from name in names
+               let address = new HostPort(_address, TestQuorum.PortOf(name))
+               select new MonitorPeer(name, address, address),
         ];
 
     private async Task<RaftNode> CreateAsync(string name, MonitorPeer[] peers, bool isNew, Action<AppliedEntry> applied)
@@ -136,7 +226,7 @@ public sealed class RaftNodeTests : IDisposable
         _ca.Issue(Tls, entity, TimeProvider.System);
         DirectoryInfo folder = _folder.CreateSubdirectory(name);
         return await RaftNode.CreateAsync(
-            new RaftSettings(peers.Single(p => p.Name == name), folder.FullName, peers, ElectionTimeoutMs: 300, isNew),
+            new RaftSettings(peers.Single(p => p.Name == name), folder.FullName, peers, ElectionTimeoutMs: 1000, isNew),
             EntityIdentity.Load(Tls, entity),
             new MonitorStateMachine(folder.CreateSubdirectory("snapshots"), applied, static _ => { }),
             NullLoggerFactory.Instance,

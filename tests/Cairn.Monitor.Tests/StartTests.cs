@@ -52,7 +52,7 @@ public sealed class StartTests
         foreach (string name in quorum.Names)
         {
             await quorum.ServesAsync(name);
-            await quorum.ProcessOf(name).SaysAsync($"'cairn-mon rebuild --id {name}'").WaitAsync(TestQuorum.Patience);
+            await quorum.ProcessOf(name).SaysAsync($"'cairn-mon rebuild --id {name}'").WaitAsync(Hang.Limit);
         }
 
         RpcException refused = await Assert.ThrowsAsync<RpcException>(
@@ -61,7 +61,7 @@ public sealed class StartTests
         Assert.Equal(0u, (await quorum.Client("a").MonStatAsync(new MonStatRequest())).Epoch);
         Assert.Equal((0, ""), await quorum.MkfsAsync("a", "--new-cluster"));
         Assert.Contains(await quorum.LeaderAsync(), quorum.Names);
-        await quorum.ProcessOf("a").SaysAsync("mon.a is new no longer").WaitAsync(TestQuorum.Patience);
+        await quorum.ProcessOf("a").SaysAsync("mon.a is new no longer").WaitAsync(Hang.Limit);
         Assert.Equal(1, (await quorum.MkfsAsync("a", "--new-cluster")).ExitCode);
     }
 
@@ -83,7 +83,7 @@ public sealed class StartTests
         async Task<string> ReceiveAsync()
         {
             byte[] told = new byte[100];
-            return Encoding.UTF8.GetString(told, 0, await systemd.ReceiveAsync(told).WaitAsync(TestQuorum.Patience));
+            return Encoding.UTF8.GetString(told, 0, await systemd.ReceiveAsync(told).WaitAsync(Hang.Limit));
         }
     }
 
@@ -127,7 +127,7 @@ public sealed class StartTests
         using TestQuorum quorum = await TestQuorum.StartAsync(1);
         MonitorProcess process = quorum.ProcessOf("a");
         process.Terminate();
-        Assert.Equal(0, await process.WaitForExitAsync(TimeSpan.FromSeconds(10)));
+        Assert.Equal(0, await process.WaitForExitAsync(Hang.Limit));
     }
 
     [Fact]
@@ -153,7 +153,7 @@ public sealed class StartTests
     private static async Task<string> StartErrorAsync(TestQuorum quorum)
     {
         using MonitorProcess run = MonitorProcess.Start("--id", "a", "--conf", quorum.ConfPath);
-        Assert.Equal(1, await run.WaitForExitAsync(TestQuorum.Patience));
+        Assert.Equal(1, await run.WaitForExitAsync(Hang.Limit));
         return run.Errors.Trim();
     }
 }

@@ -1,6 +1,5 @@
 using System.Net;
 using System.Net.NetworkInformation;
-using Cairn.Cli.Dev;
 using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Hosting.Certificates;
@@ -18,10 +17,9 @@ namespace Cairn.Monitor.Tests;
 /// <summary>Monitors as child processes on loopback, with their own CA and configuration, and clients of them.</summary>
 internal sealed class TestQuorum : IDisposable
 {
-    public static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
-
     private readonly Dictionary<string, MonitorProcess> _running = [];
     private readonly Dictionary<string, GrpcChannel> _channels = [];
+    private readonly Lock _channelsGate = new();
     private readonly ClusterCa _ca;
 
     private TestQuorum(string directory, Guid fsid, ClusterCa ca)
@@ -39,7 +37,7 @@ internal sealed class TestQuorum : IDisposable
 
     public IReadOnlyList<string> Names { get; private set; } = [];
 
-    private Dictionary<string, int> Ports { get; } = [];
+    private string Address { get; } = LoopbackAddress.Reserve();
 
     public static TestQuorum Create(int count, string options = "")
     {
@@ -49,14 +47,18 @@ internal sealed class TestQuorum : IDisposable
         ClusterCa ca = ClusterCa.Create(tls, fsid, TimeProvider.System);
         TestQuorum quorum = new(directory, fsid, ca) { Names = [.. Enumerable.Range(0, count).Select(i => $"{(char)('a' + i)}")] };
         ca.Issue(tls, EntityName.Client("admin"), TimeProvider.System);
-        Queue<int> ports = new(FreePorts.Find(2 * count));
         using StringWriter conf = new();
-        conf.WriteLine($"[global]\nfsid = {fsid}\n{options}");
+        conf.WriteLine($"[global]\nfsid = {fsid}");
+        foreach (string setting in Timers.With([options, "mon_client_timeout=4m"]))
+        {
+            conf.WriteLine(setting);
+        }
+
         foreach (string name in quorum.Names)
         {
             ca.Issue(tls, EntityName.Monitor(name), TimeProvider.System);
-            quorum.Ports[name] = ports.Dequeue();
-            conf.WriteLine($"[mon.{name}]\nmon_addr = 127.0.0.1:{quorum.Ports[name]}\nmon_raft_addr = 127.0.0.1:{ports.Dequeue()}");
+            conf.WriteLine(
+                $"[mon.{name}]\nmon_addr = {quorum.Address}:{PortOf(name)}\nmon_raft_addr = {quorum.Address}:{PortOf(name) + 1}");
         }
 
         File.WriteAllText(quorum.ConfPath, conf.ToString());
@@ -74,7 +76,7 @@ internal sealed class TestQuorum : IDisposable
     public async Task<(int ExitCode, string Errors)> MkfsAsync(string name, params string[] options)
     {
         using MonitorProcess mkfs = MonitorProcess.Start(["mkfs", "--id", name, "--conf", ConfPath, .. options]);
-        int code = await mkfs.WaitForExitAsync(Patience);
+        int code = await mkfs.WaitForExitAsync(Hang.Limit);
         return (code, mkfs.Errors.Trim());
     }
 
@@ -151,7 +153,7 @@ internal sealed class TestQuorum : IDisposable
     /// <summary>Waits until these are the members, and all of them know it and follow one leader.</summary>
     public async Task MembersAreAsync(params string[] names)
     {
-        using CancellationTokenSource limit = new(Patience);
+        using CancellationTokenSource limit = new(Hang.Limit);
         string last = "";
         try
         {
@@ -219,13 +221,14 @@ internal sealed class TestQuorum : IDisposable
     public MonitorProcess ProcessOf(string name) => _running[name];
 
     /// <summary>Waits for a monitor that is starting.</summary>
-    public Task ServesAsync(string name) => _running[name].SaysAsync(" serves at ").WaitAsync(Patience);
+    public Task ServesAsync(string name) => _running[name].SaysAsync(" serves at ").WaitAsync(Hang.Limit);
 
     public string FolderOf(string name) => Path.Combine(Directory, $"mon.{name}");
 
     /// <summary>A client of one monitor.</summary>
     public MonitorService.MonitorServiceClient Client(string name, string entity = "client.admin")
     {
+        using Lock.Scope locked = _channelsGate.EnterScope();
         string key = $"{name}/{entity}";
         if (!_channels.TryGetValue(key, out GrpcChannel? channel))
         {
@@ -236,7 +239,7 @@ internal sealed class TestQuorum : IDisposable
                 _ca.Issue(tls, who, TimeProvider.System);
             }
 
-            channel = GrpcChannels.Create(new HostPort("127.0.0.1", Ports[name]), EntityIdentity.Load(tls, who), EntityType.Monitor);
+            channel = GrpcChannels.Create(new HostPort(Address, PortOf(name)), EntityIdentity.Load(tls, who), EntityType.Monitor);
             _channels[key] = channel;
         }
 
@@ -246,7 +249,7 @@ internal sealed class TestQuorum : IDisposable
     /// <summary>The name of the leader, once a running monitor knows of one that has made the cluster's map.</summary>
     public async Task<string> LeaderAsync()
     {
-        using CancellationTokenSource limit = new(Patience);
+        using CancellationTokenSource limit = new(Hang.Limit);
         while (true)
         {
             foreach (string name in _running.Keys)
@@ -272,7 +275,7 @@ internal sealed class TestQuorum : IDisposable
     /// <summary>Who leads, once nobody is connected to it: an election leaves connections for a while.</summary>
     public async Task<MonStatReply> LeftAloneAsync()
     {
-        using CancellationTokenSource limit = new(Patience);
+        using CancellationTokenSource limit = new(Hang.Limit);
         while (true)
         {
             MonStatReply stat = await Client("a").MonStatAsync(new MonStatRequest(), cancellationToken: limit.Token);
@@ -285,12 +288,12 @@ internal sealed class TestQuorum : IDisposable
         }
     }
 
-    /// <remarks>By port: the kernel may tell the address in another family.</remarks>
     public static bool IsLeaderConnectedTo(MonStatReply stat)
     {
-        int port = IPEndPoint.Parse(stat.Monitors.Single(m => m.Name == stat.Leader).RaftAddress).Port;
+        IPEndPoint leader = IPEndPoint.Parse(stat.Monitors.Single(m => m.Name == stat.Leader).RaftAddress);
         return IPGlobalProperties.GetIPGlobalProperties().GetActiveTcpConnections().Any(
-            c => c.State == TcpState.Established && c.RemoteEndPoint.Port == port);
+            c => c.State == TcpState.Established && c.RemoteEndPoint.Port == leader.Port
+                && c.RemoteEndPoint.Address.MapToIPv4().Equals(leader.Address));
     }
 
     private string LastLines() =>
@@ -300,7 +303,7 @@ internal sealed class TestQuorum : IDisposable
     public async Task<CommandResult> CommandAsync(Command command, CancellationToken cancellationToken = default)
     {
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        limit.CancelAfter(Patience);
+        limit.CancelAfter(Hang.Limit);
         command = WithId(command);
         RpcException? last = null;
         for (int i = 0; ; i++)
@@ -346,9 +349,9 @@ internal sealed class TestQuorum : IDisposable
         Osd = id,
         Fsid = ByteString.CopyFrom(Fsid.ToByteArray(bigEndian: true)),
         Uuid = ByteString.CopyFrom(UuidOf(id).ToByteArray(bigEndian: true)),
-        DataAddress = $"127.0.0.1:{7000 + id}",
-        HeartbeatAddress = $"127.0.0.1:{7000 + id}",
-        AdminAddress = $"127.0.0.1:{8000 + id}",
+        DataAddress = $"{Address}:{7000 + id}",
+        HeartbeatAddress = $"{Address}:{7000 + id}",
+        AdminAddress = $"{Address}:{8000 + id}",
         Incarnation = incarnation,
         UpdateCrush = true,
         CrushWeight = 1,
@@ -360,7 +363,7 @@ internal sealed class TestQuorum : IDisposable
     {
         await ServesAsync(name);
         using AsyncServerStreamingCall<MapUpdate> maps = Client(name).SubscribeMaps(
-            new SubscribeMapsRequest(), deadline: DateTime.UtcNow + Patience);
+            new SubscribeMapsRequest(), deadline: DateTime.UtcNow + Hang.Limit);
         Cairn.Maps.OsdMap? map = null;
         while (map is null || map.Epoch.Value < atLeast)
         {
@@ -388,6 +391,9 @@ internal sealed class TestQuorum : IDisposable
         _ca.Dispose();
         System.IO.Directory.Delete(Directory, recursive: true);
     }
+
+    /// <summary>A monitor's gRPC port. Raft uses the next one.</summary>
+    public static int PortOf(string name) => 23300 + (2 * (name[0] - 'a'));
 
     private static Guid UuidOf(int id) => new(id + 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1);
 }

@@ -60,7 +60,7 @@ public sealed class UpgradeTests
         }
 
         await Task.WhenAll(quorum.Names.Select(name => quorum.ProcessOf(name).SaysAsync("hold from now on")))
-            .WaitAsync(TestQuorum.Patience);
+            .WaitAsync(Hang.Limit);
         quorum.Kill("c");
         await SaysItIsTooOldAsync(quorum);
 
@@ -74,7 +74,7 @@ public sealed class UpgradeTests
     {
         quorum.Start("c", null, AsOld);
         MonitorProcess old = quorum.ProcessOf("c");
-        int code = await old.WaitForExitAsync(TestQuorum.Patience);
+        int code = await old.WaitForExitAsync(Hang.Limit);
 
         Assert.True(code == NotStartedAgain, $"{code}: {old.Errors}");
         IEnumerable<string> own = old.Errors.Split('\n').Where(static line => !line.Contains(" DotNext.", StringComparison.Ordinal));

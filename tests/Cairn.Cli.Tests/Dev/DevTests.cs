@@ -16,7 +16,7 @@ public sealed class DevTests
     {
         using TempFolder folder = new();
         DevCluster cluster = Cluster(folder);
-        DevConf.Write(cluster, [new("mon_osd_down_out_interval", "10s")]);
+        DevConf.Write(cluster, DevConf.RandomAddress(), [new("mon_osd_down_out_interval", "10s")]);
 
         CairnConfig monitor = KnownOptions.LoadConfig(cluster.ConfPath, "mon.a");
         Assert.Equal(cluster.Fsid, monitor.Fsid);
@@ -31,7 +31,7 @@ public sealed class DevTests
     {
         using TempFolder folder = new();
         DevCluster cluster = Cluster(folder);
-        DevConf.Write(cluster, []);
+        DevConf.Write(cluster, DevConf.RandomAddress(), []);
         File.AppendAllText(cluster.ConfPath, DevConf.OsdSection(new DevDaemon { Name = "osd.2" }));
         Assert.Equal("root=default host=host2", KnownOptions.LoadConfig(cluster.ConfPath, "osd.2").GetText("crush_location"));
     }
@@ -41,7 +41,7 @@ public sealed class DevTests
     {
         using TempFolder folder = new();
         DevCluster cluster = Cluster(folder);
-        DevConf.Write(cluster, [new("rados_mon_op_timeout", "100ms")]);
+        DevConf.Write(cluster, DevConf.RandomAddress(), [new("rados_mon_op_timeout", "100ms")]);
         string before = await File.ReadAllTextAsync(cluster.ConfPath);
         string tls = KnownOptions.LoadConfig(cluster.ConfPath, "client.admin").TlsDirectory;
         using (ClusterCa ca = ClusterCa.Create(tls, cluster.Fsid, TimeProvider.System))
@@ -116,11 +116,17 @@ public sealed class DevTests
     }
 
     [Fact]
-    public void Free_ports_are_distinct_and_below_those_of_outgoing_connections()
+    public void Every_daemon_listens_on_the_address_of_its_cluster()
     {
-        int[] ports = FreePorts.Find(10);
-        Assert.Equal(10, ports.Distinct().Count());
-        Assert.All(ports, port => Assert.InRange(port, 1024, 32767));
+        using TempFolder folder = new();
+        DevCluster cluster = Cluster(folder);
+        DevConf.Write(cluster, System.Net.IPAddress.Parse("127.1.2.3"), []);
+        Assert.Equal(("127.1.2.3:23306", "127.1.2.3:23307"), DevConf.AddMonitor(cluster, new DevDaemon { Name = "mon.d" }));
+
+        CairnConfig config = KnownOptions.LoadConfig(cluster.ConfPath, "osd.0");
+        HostPort[] addresses = [.. config.InitialMembers.SelectMany(static m => new[] { m.Address, m.RaftAddress })];
+        Assert.Equal(Enumerable.Range(23300, 8).Select(static port => new HostPort("127.1.2.3", port)), addresses);
+        Assert.Contains("osd_addr = 127.1.2.3:0\nosd_admin_addr = 127.1.2.3:0\n", File.ReadAllText(cluster.ConfPath));
     }
 
     private static DevCluster Cluster(TempFolder folder) => new()

@@ -11,7 +11,7 @@ public sealed class BenchScriptTests
     public async Task A_comparison_comes_to_its_table(string script, string argument, string column)
     {
         string[] path = Environment.GetEnvironmentVariable("PATH")!.Split(':');
-        Assert.SkipUnless(path.Any(static folder => File.Exists(Path.Combine(folder, "python3"))), "python3 is not installed");
+        Assert.True(path.Any(static folder => File.Exists(Path.Combine(folder, "python3"))), "python3 is not installed");
         string runner = Path.Combine(Repository.Root, "tests/Cairn.Cli.Tests/Scripts/made_up_clusters.py");
         ProcessStartInfo start = new("python3", ["-B", runner, script, argument])
         {

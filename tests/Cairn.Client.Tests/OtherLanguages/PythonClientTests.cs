@@ -12,7 +12,7 @@ public class PythonClientTests
     [InlineData(DataPlaneMode.Secure)]
     public async Task A_client_in_Python_puts_gets_lists_and_removes(DataPlaneMode mode)
     {
-        Assert.SkipUnless(IsInstalled("python3") && IsInstalled("openssl"), "python3 or openssl is not installed");
+        Assert.True(IsInstalled("python3") && IsInstalled("openssl"), "python3 or openssl is not installed");
         await using FakeCluster cluster = new(mode: mode);
         string folder = Directory.CreateTempSubdirectory("cairn-python-").FullName;
         byte[] file = new byte[100_000];

@@ -7,6 +7,29 @@ namespace Cairn.Cluster.Tests.Documentation;
 /// </summary>
 public sealed class PageTests
 {
+    // Shell commands that run after the last page, and check what its commands have left behind.
+    private const string ReadmeResults = """
+        [[ $(cairn mon stat) == "3 daemons"* ]]
+        [[ $(findmnt -no FSTYPE /mnt) == ext4 ]]
+        (( $(cairn volume info disks/db --format json | sed -nE 's/.*"written": *([0-9]+).*/\1/p') > 0 ))
+        """;
+
+    private const string OperationsResults = """
+        cairn get -p data hostname - | cmp - /etc/hostname
+        [[ $(cairn mon stat) == "3 daemons"* ]]
+        [[ $(cairn osd tree) != *osd.4* && $(cairn osd tree) == *osd.5* ]]
+        [[ $(cairn auth ls) != *client.backup* && $(cairn auth ls) == *client.host1* ]]
+        [[ $(findmnt -no FSTYPE /srv/files) == ext4 ]]
+        [[ $(cairn volume snapshot ls vms/db) == *monday* && $(cairn volume ls vms) == *test* ]]
+        """;
+
+    private const string KeysResults = """
+        cairn get -p data hostname - | cmp - /etc/hostname
+        [[ $(cairn auth ls) == *client.web* && $(cairn osd tree) == *osd.5* ]]
+        [[ $(grep -c 'BEGIN CERTIFICATE' /etc/cairn/tls/ca.crt) == 1 ]]
+        [[ $(cairn health detail) != *OSDMAP_FLAGS* ]]
+        """;
+
     [Theory]
     [InlineData("README.md")]
     [InlineData("docs/operations.md", "docs/volumes.md")]
@@ -24,11 +47,15 @@ public sealed class PageTests
         try
         {
             string script = Path.Combine(work.FullName, "script");
-            await File.WriteAllTextAsync(script, PageScript.Of(root, pages));
+            string results = pages.Length == 1 ? ReadmeResults : pages.Contains("docs/keys.md") ? KeysResults : OperationsResults;
+            await File.WriteAllTextAsync(script, $"{PageScript.Of(root, pages)}at=results\n{results}\n");
             ProgramRun run = await CairnProgram.RunAsync(
                 Path.Combine(AppContext.BaseDirectory, "Documentation/host"),
-                [Path.GetDirectoryName(CairnProgram.PathOf("cairn"))!, root, work.FullName, script]);
-            Assert.True(run.ExitCode == 0, $"{run.Error}\n{run.Output}");
+                [Path.GetDirectoryName(CairnProgram.PathOf("cairn"))!, root, work.FullName, script],
+                Timers.With([]).Select(static s => s.Split('='))
+                    .ToDictionary(static s => $"CAIRN_{s[0].ToUpperInvariant()}", static s => s[1]));
+            TestContext.Current.TestOutputHelper?.WriteLine(run.Output);
+            Assert.True(run.ExitCode == 0, run.Error);
         }
         finally
         {

@@ -19,7 +19,6 @@ public sealed record ProgramRun(int ExitCode, string Output, string Error)
 /// </summary>
 public static class CairnProgram
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(3);
     private static readonly string Folder = Environment.GetEnvironmentVariable("CAIRN_PROGRAMS") is { Length: > 0 } built ? built
         : AppContext.BaseDirectory;
 
@@ -43,7 +42,7 @@ public static class CairnProgram
         process.StandardInput.Close();
         Task<string> output = process.StandardOutput.ReadToEndAsync();
         Task<string> error = process.StandardError.ReadToEndAsync();
-        using var limit = new CancellationTokenSource(Patience);
+        using var limit = new CancellationTokenSource(Hang.Limit);
         try
         {
             await process.WaitForExitAsync(limit.Token);
@@ -51,7 +50,7 @@ public static class CairnProgram
         catch (OperationCanceledException)
         {
             process.Kill(entireProcessTree: true);
-            Assert.Fail($"{program} {string.Join(' ', arguments)} did not end within {Patience}");
+            Assert.Fail($"{program} {string.Join(' ', arguments)} did not end within {Hang.Limit}");
         }
 
         return new ProgramRun(process.ExitCode, await output, await error);

@@ -7,56 +7,24 @@ namespace Cairn.Cluster.Tests.Harness;
 internal static class ClusterWaiting
 {
     /// <summary>Waits until the cluster's status is as wanted; fails the test after a while, with what it was last.</summary>
-    public static async Task WaitForAsync(this CairnClient client, string what, Func<StatusReply, bool> isSo, int seconds)
-    {
-        StatusReply? last = null;
-        using var limit = new CancellationTokenSource(TimeSpan.FromSeconds(seconds));
-        using var timer = new PeriodicTimer(TimeSpan.FromMilliseconds(200));
-        try
-        {
-            do
-            {
-                try
-                {
-                    last = await client.Monitors.CallAsync(
-                        (monitor, options) => monitor.StatusAsync(new StatusRequest(), options), limit.Token);
-                }
-                catch (MonitorException e) when (e.Status == Grpc.Core.StatusCode.Unavailable)
-                {
-                    // No quorum now.
-                    continue;
-                }
-
-                if (isSo(last))
-                {
-                    return;
-                }
-            }
-            while (await timer.WaitForNextTickAsync(limit.Token));
-        }
-        catch (OperationCanceledException)
-        {
-            Assert.Fail($"not within {seconds} s: {what}\n{last}");
-        }
-    }
+    public static Task WaitForAsync(this CairnClient client, string what, Func<StatusReply, bool> isSo) =>
+        Hang.UntilAsync(() => TryGetStatusAsync(client), status => status is not null && isSo(status), what);
 
     /// <summary>Returns when a log has so many lines with this text; fails the test if it has not within the time.</summary>
-    public static async Task WaitForLogAsync(string path, string text, int lines = 1, int seconds = 30)
+    public static Task WaitForLogAsync(string path, string text, int lines = 1) => Hang.UntilAsync(
+        () => File.ReadAllTextAsync(path), log => log.AsSpan().Count(text) >= lines, $"{lines} times '{text}' in {path}");
+
+    private static async Task<StatusReply?> TryGetStatusAsync(CairnClient client)
     {
-        using var limit = new CancellationTokenSource(TimeSpan.FromSeconds(seconds));
-        using var timer = new PeriodicTimer(TimeSpan.FromMilliseconds(200));
-        string[] log = [];
         try
         {
-            do
-            {
-                log = await File.ReadAllLinesAsync(path, limit.Token);
-            }
-            while (log.Count(l => l.Contains(text, StringComparison.Ordinal)) < lines && await timer.WaitForNextTickAsync(limit.Token));
+            return await client.Monitors.CallAsync(
+                (monitor, options) => monitor.StatusAsync(new StatusRequest(), options), CancellationToken.None);
         }
-        catch (OperationCanceledException)
+        catch (MonitorException e) when (e.Status == Grpc.Core.StatusCode.Unavailable)
         {
-            Assert.Fail($"{Path.GetFileName(path)} did not get '{text}' {lines} times within {seconds} s:\n{string.Join('\n', log)}");
+            // No quorum now.
+            return null;
         }
     }
 }

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Globalization;
+using System.Net.Sockets;
 using Cairn.Client;
 using Cairn.Common;
 using Cairn.Hosting.Certificates;
@@ -19,9 +20,8 @@ public sealed class NetworkCluster : IAsyncDisposable
     public const string ClusterNetwork = "192.0.2.0/24";
 
     private readonly DirectoryInfo _root = Directory.CreateTempSubdirectory("cairn-net-");
-    private static int _clusters;
-
-    private readonly string _tag = $"cn{Environment.ProcessId % 10000}x{Interlocked.Increment(ref _clusters)}";
+    private readonly Socket _reservation = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
+    private readonly string _tag;
     private readonly string _subnet;
     private readonly int _hosts;
     private readonly List<Process> _daemons = [];
@@ -30,8 +30,8 @@ public sealed class NetworkCluster : IAsyncDisposable
     {
         _hosts = hosts;
         // Of the network that is set aside for tests (RFC 2544).
-        _subnet = string.Create(
-            CultureInfo.InvariantCulture, $"198.{18 + (Environment.ProcessId / 250 % 2)}.{Environment.ProcessId % 250}");
+        _subnet = LoopbackAddress.Reserve(_reservation, static () => $"198.{Random.Shared.Next(18, 20)}.{Random.Shared.Next(256)}");
+        _tag = NewTag();
     }
 
     public string ConfPath => Path.Combine(_root.FullName, "cairn.conf");
@@ -45,7 +45,7 @@ public sealed class NetworkCluster : IAsyncDisposable
     /// <summary>Null if this machine can do it.</summary>
     public static string? WhyNot()
     {
-        string probe = $"cnprobe{Environment.ProcessId % 10000}";
+        string probe = NewTag();
         ProgramRun added = Run("ip", "netns", "add", probe);
         if (added.ExitCode != 0)
         {
@@ -117,8 +117,8 @@ public sealed class NetworkCluster : IAsyncDisposable
     /// <summary>
     /// Returns when the log of a host's OSD has so many lines with this text; fails the test if it has not within the time.
     /// </summary>
-    public Task WaitForLogAsync(int host, string text, int lines, int seconds) =>
-        ClusterWaiting.WaitForLogAsync(Path.Combine(_root.FullName, $"cairn-osd.{host}.log"), text, lines, seconds);
+    public Task WaitForLogAsync(int host, string text, int lines) =>
+        ClusterWaiting.WaitForLogAsync(Path.Combine(_root.FullName, $"cairn-osd.{host}.log"), text, lines);
 
     public async ValueTask DisposeAsync()
     {
@@ -140,6 +140,7 @@ public sealed class NetworkCluster : IAsyncDisposable
         Run("ip", "link", "del", Main);
         Run("ip", "link", "del", Aside);
         Run("ip", "link", "del", Back);
+        _reservation.Dispose();
         _root.Delete(recursive: true);
     }
 
@@ -179,7 +180,8 @@ public sealed class NetworkCluster : IAsyncDisposable
         List<string> conf =
         [
             "[global]", $"fsid = {fsid}",
-            $"mon_host = {string.Join(',', Enumerable.Range(0, Monitors).Select(h => $"{AddressOf(h)}:3300"))}", .. settings,
+            $"mon_host = {string.Join(',', Enumerable.Range(0, Monitors).Select(h => $"{AddressOf(h)}:3300"))}",
+            .. Timers.With(settings),
         ];
         for (int host = 0; host < Monitors; host++)
         {
@@ -215,7 +217,7 @@ public sealed class NetworkCluster : IAsyncDisposable
 
         for (int host = 0; host < _hosts; host++)
         {
-            await CairnAsync("wait", "osd", $"{host}", "up", "--timeout", "60s");
+            await CairnAsync("wait", "osd", $"{host}", "up", "--timeout", $"{Hang.Limit.TotalSeconds}s");
         }
     }
 
@@ -260,6 +262,8 @@ public sealed class NetworkCluster : IAsyncDisposable
     private string BackPortOf(int host) => $"{_tag}q{host}";
 
     private string AddressOf(int host) => $"{_subnet}.{host + 1}";
+
+    private static string NewTag() => $"cn{Random.Shared.NextInt64(1L << 40):x}";
 
     private static string Letter(int host) => ((char)('a' + host)).ToString();
 

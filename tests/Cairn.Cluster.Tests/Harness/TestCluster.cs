@@ -7,11 +7,15 @@ namespace Cairn.Cluster.Tests.Harness;
 /// <summary>A whole cluster of processes on loopback, in a folder of its own that goes away with it.</summary>
 public sealed class TestCluster : IAsyncDisposable
 {
-    private readonly DirectoryInfo _root = Directory.CreateTempSubdirectory("cairn-test-");
+    private readonly DirectoryInfo _root =
+        Directory.CreateTempSubdirectory($"cairn-test-{TestContext.Current.TestClass?.TestClassSimpleName}-");
 
     public string Folder => Path.Combine(_root.FullName, "cluster");
 
     public string ConfPath => Path.Combine(Folder, "cairn.conf");
+
+    /// <summary>The loopback address of all daemons. No other cluster uses it, so a test can bind fixed ports on it.</summary>
+    public string Address { get; } = LoopbackAddress.Reserve();
 
     /// <summary>The folder stays when the cluster goes: for its logs.</summary>
     public bool IsKept { get; set; }
@@ -23,15 +27,8 @@ public sealed class TestCluster : IAsyncDisposable
         {
             await cluster.CairnAsync(
                 [
-                    "dev",
-                    "up",
-                    "--dir",
-                    cluster.Folder,
-                    "--mons",
-                    $"{mons}",
-                    "--osds",
-                    $"{osds}",
-                    .. settings.SelectMany(static s => new[] { "--set", s }),
+                    "dev", "up", "--dir", cluster.Folder, "--mons", $"{mons}", "--osds", $"{osds}", "--address", cluster.Address,
+                    .. Timers.With(settings).SelectMany(static s => new[] { "--set", s }),
                 ]);
             return cluster;
         }
@@ -59,15 +56,15 @@ public sealed class TestCluster : IAsyncDisposable
     }
 
     /// <summary>Waits until the cluster's status is as wanted; fails the test after a while, with what it was last.</summary>
-    public async Task WaitForAsync(string what, Func<StatusReply, bool> isSo, int seconds = 90)
+    public async Task WaitForAsync(string what, Func<StatusReply, bool> isSo)
     {
         await using CairnClient client = await ConnectAsync();
-        await client.WaitForAsync(what, isSo, seconds);
+        await client.WaitForAsync(what, isSo);
     }
 
-    public Task WaitForCleanAsync(int seconds = 120) =>
+    public Task WaitForCleanAsync() =>
         WaitForAsync("all PGs active+clean", static s => s.PgStates.All(
-            static p => p.State.StartsWith("active+clean", StringComparison.Ordinal)), seconds);
+            static p => p.State.StartsWith("active+clean", StringComparison.Ordinal)));
 
     /// <summary>Name of the leading monitor: <c>mon.a</c>.</summary>
     public async Task<string> LeaderAsync()

@@ -1,6 +1,5 @@
 using System.Buffers.Binary;
 using System.Collections.Concurrent;
-using System.Diagnostics;
 using Cairn.Client;
 
 namespace Cairn.Cluster.Tests.Harness;
@@ -11,19 +10,16 @@ namespace Cairn.Cluster.Tests.Harness;
 /// </summary>
 public sealed class WriteRecorder(PoolContext pool, int writers = 8, int objectsPerWriter = 20, int objectBytes = 4096) : IAsyncDisposable
 {
+    /// <summary>The pause between writes while the test waits for something else, which leaves CPU time for other clusters.</summary>
+    private const int PauseMs = 50;
+
     private readonly CancellationTokenSource _stopping = new();
     private readonly ConcurrentDictionary<string, (long Acknowledged, long Attempted)> _objects = new();
-    private readonly Stopwatch _clock = Stopwatch.StartNew();
     private readonly List<Task> _writers = [];
     private long _acknowledged;
-    private long _lastAckMs;
-    private long _longestGapMs;
+    private long _awaited;
 
     public long Acknowledged => Interlocked.Read(ref _acknowledged);
-
-    /// <summary>The longest time in which nothing was acknowledged, ms.</summary>
-    public long LongestGapMs =>
-        Math.Max(Interlocked.Read(ref _longestGapMs), _clock.ElapsedMilliseconds - Interlocked.Read(ref _lastAckMs));
 
     public void Start()
     {
@@ -35,22 +31,11 @@ public sealed class WriteRecorder(PoolContext pool, int writers = 8, int objects
     }
 
     /// <summary>Returns when so many more writes have been acknowledged; fails the test if they are not within the time.</summary>
-    public async Task WaitForMoreAsync(int count, int seconds)
+    public Task WaitForMoreAsync(int count)
     {
         long target = Acknowledged + count;
-        using var limit = new CancellationTokenSource(TimeSpan.FromSeconds(seconds));
-        using var timer = new PeriodicTimer(TimeSpan.FromMilliseconds(20));
-        try
-        {
-            while (Acknowledged < target)
-            {
-                await timer.WaitForNextTickAsync(limit.Token);
-            }
-        }
-        catch (OperationCanceledException)
-        {
-            Assert.Fail($"only {Acknowledged - (target - count)} of {count} writes were acknowledged within {seconds} s");
-        }
+        Interlocked.Exchange(ref _awaited, target + count); // Full speed continues into the fault that usually follows.
+        return Hang.UntilAsync(() => Task.FromResult(Acknowledged), n => n >= target, $"{target} acknowledged writes");
     }
 
     /// <summary>Stops the writers; what is under way is neither acknowledged nor given up.</summary>
@@ -105,11 +90,9 @@ public sealed class WriteRecorder(PoolContext pool, int writers = 8, int objects
 
             _objects[name] = (number, number);
             Interlocked.Increment(ref _acknowledged);
-            long now = _clock.ElapsedMilliseconds;
-            long gap = now - Interlocked.Exchange(ref _lastAckMs, now);
-            if (gap > Interlocked.Read(ref _longestGapMs))
+            if (Acknowledged >= Interlocked.Read(ref _awaited))
             {
-                Interlocked.Exchange(ref _longestGapMs, gap);
+                await Task.Delay(PauseMs);
             }
         }
     }

@@ -19,13 +19,16 @@ public sealed class AttackTests
     /// <summary>The default of osd_memory_target, and a quarter.</summary>
     private const long OsdMemoryMax = 640 << 20;
 
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
+    private static readonly string? SoakSeconds = Environment.GetEnvironmentVariable("CAIRN_HOSTILE_SECONDS");
+
+    /// <summary>The cluster has no osd.9.</summary>
+    public static TheoryData<string> Entities => SoakSeconds is null ? ["osd.9"] : ["client.none", "client.reader", "osd.9"];
 
     [Fact]
     public async Task A_client_that_takes_all_it_can_keeps_nobody_out_and_health_names_it()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(
-            mons: 1, osds: 1, "ms_max_connections=64", "ms_max_control_connections=16", "osd_mon_report_interval=500ms");
+            mons: 1, osds: 1, "ms_max_connections=64", "ms_max_control_connections=16");
         await using CairnClient other = await PrepareAsync(cluster);
         using Attacker attacker = AttackerOf(cluster, other, "client.reader", crowd: 50, other.Config.MonitorHosts[0]);
         using CancellationTokenSource stop = new();
@@ -35,16 +38,15 @@ public sealed class AttackTests
         {
             string[] shortages = ["data connections", "gRPC connections", "gRPC calls"];
             HashSet<string> told = [];
-            for (Stopwatch waited = Stopwatch.StartNew(); told.Count < shortages.Length;)
+            await Hang.UntilAsync(() => cluster.CairnAsync("health", "detail"), health =>
             {
-                string health = await cluster.CairnAsync("health", "detail");
-                Assert.True(waited.Elapsed < Patience, health);
                 told.UnionWith(shortages.Where(
                     s => health.Contains($"{s} of clients are taken, most of them by client.reader", StringComparison.Ordinal)));
-            }
+                return told.Count == shortages.Length;
+            });
 
             await using CairnClient newcomer = await cluster.ConnectAsync();
-            await (await newcomer.OpenPoolAsync("p")).WriteFullAsync("o", new byte[1 << 20]).WaitAsync(Patience);
+            await (await newcomer.OpenPoolAsync("p")).WriteFullAsync("o", new byte[1 << 20]).WaitAsync(Hang.Limit);
             RequireBoundedMemory(cluster, monitorBefore: 128 << 20);
         }
         finally
@@ -55,20 +57,18 @@ public sealed class AttackTests
     }
 
     [Theory]
-    [InlineData("client.none")]
-    [InlineData("client.reader")]
-    [InlineData("osd.9")] // The cluster has none of that number.
+    [MemberData(nameof(Entities))]
     public async Task Each_attack_by_itself(string entity)
     {
-        string? seconds = Environment.GetEnvironmentVariable("CAIRN_HOSTILE_SECONDS");
-        Assert.SkipWhen(seconds is null, "it takes minutes: scripts/soak hostile");
-        await using TestCluster cluster = await TestCluster.StartAsync(mons: 3, osds: 1);
+        await using TestCluster cluster = await (SoakSeconds is null
+            ? TestCluster.StartAsync(mons: 1, osds: 1)
+            : TestCluster.StartAsync(mons: 3, osds: 1, "mon_election_timeout=300ms", "ms_connect_timeout=5s"));
         await using CairnClient other = await PrepareAsync(cluster);
         PoolContext pool = await other.OpenPoolAsync("p");
         string leader = await cluster.LeaderAsync();
         HostPort at = HostPort.Parse(other.Map.Monitors.Member(leader["mon.".Length..])!.Address);
-        using Attacker attacker = AttackerOf(cluster, other, entity, crowd: 2500, at);
-        TimeSpan each = TimeSpan.FromSeconds(double.Parse(seconds!, CultureInfo.InvariantCulture)) / attacker.Attacks.Count();
+        using Attacker attacker = AttackerOf(cluster, other, entity, crowd: SoakSeconds is null ? 10 : 2500, at);
+        TimeSpan each = TimeSpan.FromSeconds(double.Parse(SoakSeconds ?? "1", CultureInfo.InvariantCulture)) / attacker.Attacks.Count();
         long before = PeakOf(cluster, "mon.");
         Console.WriteLine($"{entity,-14} {"no attack",-20} {await MeasureAsync(pool, each)}");
         foreach ((string name, Func<CancellationToken, Task> run) in attacker.Attacks)
@@ -78,7 +78,7 @@ public sealed class AttackTests
             string figures = await MeasureAsync(pool, each);
             await using (CairnClient newcomer = await cluster.ConnectAsync())
             {
-                await (await newcomer.OpenPoolAsync("p")).WriteFullAsync("o", new byte[1 << 20]).WaitAsync(Patience);
+                await (await newcomer.OpenPoolAsync("p")).WriteFullAsync("o", new byte[1 << 20]).WaitAsync(Hang.Limit);
             }
 
             await stop.CancelAsync();
@@ -90,7 +90,7 @@ public sealed class AttackTests
         }
 
         RequireBoundedMemory(cluster, before);
-        await cluster.WaitForAsync("the warning to end", static s => s.Health.Checks.All(static c => c.Code != "CLIENTS_KEPT_OUT"), 20);
+        await cluster.WaitForAsync("the warning to end", static s => s.Health.Checks.All(static c => c.Code != "CLIENTS_KEPT_OUT"));
     }
 
     private static async Task<CairnClient> PrepareAsync(TestCluster cluster)
@@ -118,10 +118,10 @@ public sealed class AttackTests
     private static async Task<string> MeasureAsync(PoolContext pool, TimeSpan duration)
     {
         List<double> ms = [];
-        for (Stopwatch all = Stopwatch.StartNew(); all.Elapsed < duration;)
+        for (Stopwatch all = Stopwatch.StartNew(); ms.Count == 0 || all.Elapsed < duration;)
         {
             long start = Stopwatch.GetTimestamp();
-            await pool.ReadAsync("small").WaitAsync(Patience);
+            await pool.ReadAsync("small").WaitAsync(Hang.Limit);
             ms.Add(Stopwatch.GetElapsedTime(start).TotalMilliseconds);
         }
 

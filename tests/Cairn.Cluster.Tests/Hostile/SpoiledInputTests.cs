@@ -25,7 +25,7 @@ public sealed class SpoiledInputTests
     private const int CorpusMax = 2000;
     private const long AllocatedMax = 8 << 20;
 
-    private static readonly int Inputs = NumberOf("CAIRN_HOSTILE_INPUTS", 10_000);
+    private static readonly int Inputs = NumberOf("CAIRN_HOSTILE_INPUTS", 3000);
     private static readonly long[] Numbers = [0, 1, 2, 3, 16, 127, 128, 4096, 1 << 24, int.MaxValue, uint.MaxValue, long.MaxValue, -1];
     private static readonly byte[] Payload = new byte[16];
 

@@ -39,6 +39,8 @@ public sealed class FaultPlan(TestCluster cluster, SeededRandom random, int mons
         await HealDueAsync(TimeSpan.MaxValue);
         // Whoever ended of its own accord meanwhile (an OSD that slept through too many epochs) is started as systemd would.
         await cluster.DevAsync("start", "all");
+        // An earlier 'osd in' may have timed out while there was no quorum.
+        await cluster.CairnAsync(["osd", "in", .. Enumerable.Range(0, osds).Select(static i => $"{i}")]);
     }
 
     private async Task StrikeAsync()

@@ -16,13 +16,13 @@ public sealed class FaultSoakTests
     [Fact]
     public async Task Clients_see_one_history_while_daemons_crash_hang_and_come_back()
     {
-        double minutes = Setting("CAIRN_SOAK_MINUTES", 0.3);
+        double minutes = Setting("CAIRN_SOAK_MINUTES", 0.2);
         ulong seed = (ulong)Setting("CAIRN_SOAK_SEED", 1);
         var clock = Stopwatch.StartNew();
         var limit = TimeSpan.FromMinutes(minutes);
         await using TestCluster cluster = await TestCluster.StartAsync(
             SoakRound.Mons, SoakRound.Osds, "mon_osd_down_out_interval=8s",
-            "osd_heartbeat_grace=3s", "osd_store_size=2GiB", "mon_osd_max_markdown_count=1000");
+            "osd_heartbeat_grace=3s", "osd_store_size=2GiB", "ms_connect_timeout=5s", "rados_mon_op_timeout=30s");
         await cluster.CreatePoolAsync(SoakRound.Pool);
         clock.Restart(); // The time given is for faults, however long the start took.
         for (int round = 1; round == 1 || clock.Elapsed < limit; round++)

@@ -18,10 +18,6 @@ public sealed class SoakRound(TestCluster cluster, SeededRandom random, string p
     private const int Clients = 4;
     private const int Outstanding = 3;
 
-    // On a machine that does other things too. What takes this long is stuck.
-    private static readonly TimeSpan AnswersMax = TimeSpan.FromSeconds(120);
-    private const int CleanMaxSeconds = 240;
-
     private int _clients;
 
     public async Task RunAsync(TimeSpan faultsFor, TimeSpan meanGap)
@@ -38,8 +34,8 @@ public sealed class SoakRound(TestCluster cluster, SeededRandom random, string p
         await clients[0].DisposeAsync();
         clients.RemoveAt(0);
         await FinishAsync(clients, history);
-        await cluster.WaitForAsync("all OSDs up and in", static s => s.OsdsUp == Osds && s.OsdsIn == Osds, CleanMaxSeconds);
-        await cluster.WaitForCleanAsync(CleanMaxSeconds);
+        await cluster.WaitForAsync("all OSDs up and in", static s => s.OsdsUp == Osds && s.OsdsIn == Osds);
+        await cluster.WaitForCleanAsync();
         await using (SoakClient reader = await NewClientAsync(history, outstanding: 0))
         {
             await reader.ReadAllAsync();
@@ -52,7 +48,7 @@ public sealed class SoakRound(TestCluster cluster, SeededRandom random, string p
                 $"{history.Count} operations, {history.Unanswered} unanswered, {violations.Count} violations, {history.GivenUp} searches "
                 + $"given up"));
         Assert.True(violations.Count == 0, string.Join("\n", violations));
-        ProgramRun scrub = await cluster.TryCairnAsync("scrub", "--deep", Pool, "--timeout", $"{CleanMaxSeconds}s");
+        ProgramRun scrub = await cluster.TryCairnAsync("scrub", "--deep", Pool, "--timeout", $"{Hang.Limit.TotalSeconds}s");
         Assert.True(scrub.ExitCode == 0, $"copies differ: {scrub.Output}{scrub.Error}");
     }
 
@@ -60,11 +56,11 @@ public sealed class SoakRound(TestCluster cluster, SeededRandom random, string p
     {
         try
         {
-            await Task.WhenAll(clients.Select(static c => c.FinishAsync(AnswersMax)));
+            await Task.WhenAll(clients.Select(static c => c.FinishAsync(Hang.Limit)));
         }
         catch (TimeoutException)
         {
-            Assert.Fail($"{history.Unanswered} operations are not answered {AnswersMax} after the faults ended");
+            Assert.Fail($"{history.Unanswered} operations are not answered {Hang.Limit} after the faults ended");
         }
 
         foreach (SoakClient client in clients)

@@ -20,7 +20,8 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
         {
             Task<string> verifying = VolumeCluster.RunAsync(
                 "fio", "--name=v", "--ioengine=nbd", $"--uri={disk.Uri}", "--rw=randwrite", "--bs=4k", "--iodepth=16",
-                "--size=64m", "--verify=crc32c", "--do_verify=1", "--output-format=terse");
+                "--size=16m", "--rate_iops=2000", "--verify=crc32c", "--do_verify=1", "--output-format=terse");
+            await volumes.WaitUntilWrittenAsync("restart");
             for (int i = 0; i < 3; i++)
             {
                 if (i == 1)
@@ -74,6 +75,25 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
     }
 
     [Fact]
+    public async Task Release_fences_the_writer_so_that_another_host_can_write()
+    {
+        string uri = await volumes.CreateAsync("released", "4M");
+        using Process writer = VolumeCluster.Start(
+            "nbdsh", "-u", uri, "-c", HoldScript + "\ntry:\n  while True: h.pwrite(b'n' * 4096, 0)\nexcept nbd.Error:\n  print('fenced')");
+        Assert.Equal("written", await writer.StandardOutput.ReadLineAsync());
+        await volumes.Cluster.CairnAsync("volume", "release", "vms/released");
+        writer.StandardInput.Close();
+        Assert.Equal("fenced", await writer.StandardOutput.ReadLineAsync().WaitAsync(Hang.Limit));
+        await writer.WaitForExitAsync();
+
+        await using NbdServerProcess other = await NbdServerProcess.StartAsync(
+            volumes.Cluster.ConfPath, Path.Combine(volumes.Folder, "released.sock"));
+        await VolumeCluster.RunAsync(
+            "nbdsh", "-u", $"nbd+unix:///vms/released?socket={other.Socket}",
+            "-c", "assert h.pread(4096, 0) == b'n' * 4096\nh.pwrite(b'o' * 4096, 0)");
+    }
+
+    [Fact]
     public async Task Hosts_that_share_a_volume_write_it_together()
     {
         await volumes.CreateAsync("both", "16M");
@@ -99,10 +119,12 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
         string files = await volumes.CreateAsync("ext4", "1T");
         string database = await volumes.CreateAsync("xfs", "1T");
         string cairn = $"{CairnProgram.PathOf("cairn")} dev";
-        string took = await VolumeCluster.RunAsync(
+        await VolumeCluster.RunAsync(
             Path.Combine(AppContext.BaseDirectory, "Volumes", "file-system"), Path.Combine(volumes.Folder, "fs"),
             $"{cairn} kill osd.0 osd.1 osd.2 osd.3 --dir {volumes.Folder}", $"{cairn} start all --dir {volumes.Folder}", files, database);
-        Assert.InRange(int.Parse(took.Trim().Split('\n')[^1], CultureInfo.InvariantCulture), 0, 5000);
+        // mkfs discards and zeroes the whole volume, which must not write data. 'scripts/bench limits' checks how long it takes.
+        Assert.InRange(await volumes.BytesWrittenAsync("ext4"), 1, 1L << 30);
+        Assert.InRange(await volumes.BytesWrittenAsync("xfs"), 1, 1L << 30);
     }
 
     [Fact]
@@ -118,11 +140,8 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
         await using (CairnClient client = await cluster.ConnectAsync())
         {
             await client.WaitForAsync(
-                "a full pool",
-                _ => client.Map.Pools.Values.Any(static p => p.Name == "small" && p.Flags.HasFlag(PoolFlags.Full)),
-                seconds: 30);
+                "a full pool", _ => client.Map.Pools.Values.Any(static p => p.Name == "small" && p.Flags.HasFlag(PoolFlags.Full)));
         }
-
 
         Task<string> writing = VolumeCluster.RunAsync("qemu-io", "-f", "raw", uri, "-c", "write -P 2 16M 16M", "-c", "read -P 2 16M 16M");
         await ClusterWaiting.WaitForLogAsync(Path.Combine(volumes.Folder, "nbd.log"), "volume small/v waits");
@@ -140,7 +159,7 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
         await using NbdServerProcess other = await NbdServerProcess.StartAsync(
             volumes.Cluster.ConfPath, Path.Combine(volumes.Folder, "other.sock"));
         string there = $"nbd+unix:///vms/taken?socket={other.Socket}";
-        int rounds = int.Parse(Environment.GetEnvironmentVariable("CAIRN_TAKE_OVERS") ?? "5", CultureInfo.InvariantCulture);
+        int rounds = int.Parse(Environment.GetEnvironmentVariable("CAIRN_TAKE_OVERS") ?? "2", CultureInfo.InvariantCulture);
         for (int round = 1; round <= rounds; round++)
         {
             Task<ProgramRun> writing = VolumeCluster.TryRunAsync("nbdsh", "-u", uri, "-c", "while True: h.pwrite(b'o' * 4096, 0)");

@@ -4,7 +4,7 @@ using Cairn.Cluster.Tests.Harness;
 namespace Cairn.Cluster.Tests.Volumes;
 
 /// <summary>Clients that nobody here wrote use volumes, while daemons die.</summary>
-public sealed class NbdClientsTests(VolumeCluster volumes) : IClassFixture<VolumeCluster>
+public sealed class NbdClientsTests(VolumeClusterWithQuorum volumes) : IClassFixture<VolumeClusterWithQuorum>
 {
     private const int Mebibyte = 1 << 20;
 
@@ -26,10 +26,11 @@ public sealed class NbdClientsTests(VolumeCluster volumes) : IClassFixture<Volum
             export.GetProperty("block_size_minimum").GetInt32(),
             export.GetProperty("block_size_preferred").GetInt32(),
             export.GetProperty("block_size_maximum").GetInt32()));
+        string host = volumes.Cluster.Address;
         Assert.Contains(
-            "vms/info", await VolumeCluster.RunAsync("nbdinfo", "--list", $"nbd://127.0.0.1:{volumes.Port}"), StringComparison.Ordinal);
+            "vms/info", await VolumeCluster.RunAsync("nbdinfo", "--list", $"nbd://{host}:{VolumeCluster.Port}"), StringComparison.Ordinal);
         Assert.Contains(
-            "vms/info", await VolumeCluster.RunAsync("nbd-client", "-l", "127.0.0.1", $"{volumes.Port}"), StringComparison.Ordinal);
+            "vms/info", await VolumeCluster.RunAsync("nbd-client", "-l", host, $"{VolumeCluster.Port}"), StringComparison.Ordinal);
         Assert.NotEqual(0, (await VolumeCluster.TryRunAsync("nbdinfo", volumes.UriOf("none"))).ExitCode);
     }
 
@@ -100,7 +101,7 @@ public sealed class NbdClientsTests(VolumeCluster volumes) : IClassFixture<Volum
         string copy = await volumes.CreateAsync("qemu2", "64M");
         await VolumeCluster.RunAsync("qemu-img", "convert", "-n", "-W", "-m", "16", "-f", "raw", "-O", "raw", uri, copy);
         await VolumeCluster.RunAsync("qemu-img", "compare", "-f", "raw", "-F", "raw", uri, copy);
-        await VolumeCluster.RunAsync("qemu-img", "bench", "-w", "-d", "16", "-s", "4k", "-c", "2000", "-f", "raw", copy);
+        await VolumeCluster.RunAsync("qemu-img", "bench", "-w", "-d", "16", "-s", "4k", "-c", "500", "-f", "raw", copy);
     }
 
     [Fact]
@@ -109,8 +110,9 @@ public sealed class NbdClientsTests(VolumeCluster volumes) : IClassFixture<Volum
         string uri = await volumes.CreateAsync("fio", "64M");
         Task<string> verifying = VolumeCluster.RunAsync(
             "fio", "--name=v", "--ioengine=nbd", $"--uri={uri}", "--rw=randwrite",
-            "--bs=4k", "--iodepth=32", "--size=64m", "--verify=crc32c",
+            "--bs=4k", "--iodepth=32", "--size=16m", "--rate_iops=2000", "--verify=crc32c",
             "--do_verify=1", "--output-format=terse");
+        await volumes.WaitUntilWrittenAsync("fio");
         await volumes.Cluster.DevAsync("kill", "osd.2");
         await verifying;
         await volumes.Cluster.DevAsync("start", "osd.2");
@@ -124,7 +126,7 @@ public sealed class NbdClientsTests(VolumeCluster volumes) : IClassFixture<Volum
         await volumes.CreateAsync("tls", "4M");
         await cluster.CreatePoolAsync("secret", pgs: 8);
         await cluster.CairnAsync("volume", "create", "secret/tls", "4M");
-        await cluster.CairnAsync("auth", "issue", "client.server", "--host", "localhost");
+        await cluster.CairnAsync("auth", "issue", "client.server", "--host", cluster.Address);
         await cluster.CairnAsync("auth", "issue", "client.machine");
         await cluster.CairnAsync("auth", "add", "client.server", "mon", "allow rw", "osd", "allow rwx");
         await cluster.CairnAsync("auth", "add", "client.machine", "mon", "profile volumes pool=vms", "osd", "profile volumes pool=vms");
@@ -134,18 +136,18 @@ public sealed class NbdClientsTests(VolumeCluster volumes) : IClassFixture<Volum
         File.Copy(Path.Combine(tls, "client.machine.crt"), Path.Combine(certificates, "client-cert.pem"));
         File.Copy(Path.Combine(tls, "client.machine.key"), Path.Combine(certificates, "client-key.pem"));
 
-        int port = VolumeCluster.FindFreePort();
+        int port = VolumeCluster.Port + 1;
         await using NbdServerProcess server = await NbdServerProcess.StartAsync(
-            cluster.ConfPath, Path.Combine(volumes.Folder, "tls.sock"), "--id", "server", "--tls", "--listen", $"127.0.0.1:{port}");
-        string Uri(string scheme, string volume) => $"{scheme}://localhost:{port}/{volume}?tls-certificates={certificates}";
+            cluster.ConfPath, Path.Combine(volumes.Folder, "tls.sock"), "--id", "server", "--tls", "--listen", $"{cluster.Address}:{port}");
+        string Uri(string scheme, string volume) => $"{scheme}://{cluster.Address}:{port}/{volume}?tls-certificates={certificates}";
         await VolumeCluster.RunAsync("nbdinfo", Uri("nbds", "vms/tls"));
         Assert.NotEqual(0, (await VolumeCluster.TryRunAsync("nbdinfo", Uri("nbds", "secret/tls"))).ExitCode);
         await ClusterWaiting.WaitForLogAsync(Path.Combine(volumes.Folder, "tls.log"), "client.machine may not use 'secret/tls'");
-        Assert.NotEqual(0, (await VolumeCluster.TryRunAsync("nbdinfo", $"nbd://localhost:{port}/vms/tls")).ExitCode);
+        Assert.NotEqual(0, (await VolumeCluster.TryRunAsync("nbdinfo", $"nbd://{cluster.Address}:{port}/vms/tls")).ExitCode);
         string[] asQemu =
         [
             "--object", $"tls-creds-x509,id=t,endpoint=client,dir={certificates}", "--image-opts",
-            $"driver=nbd,server.type=inet,server.host=localhost,server.port={port},export=vms/tls,tls-creds=t",
+            $"driver=nbd,server.type=inet,server.host={cluster.Address},server.port={port},export=vms/tls,tls-creds=t",
         ];
         await VolumeCluster.RunAsync("qemu-io", [.. asQemu, "-c", "write -P 5 0 3M", "-c", "read -P 5 0 3M"]);
         Assert.Contains("4 MiB", await VolumeCluster.RunAsync("qemu-img", ["info", .. asQemu]), StringComparison.Ordinal);

@@ -14,19 +14,19 @@ public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeC
     public async Task A_database_on_two_volumes_starts_from_every_snapshot_and_has_what_was_answered()
     {
         Assert.SkipUnless(
-            Environment.UserName == "root" && File.Exists("/dev/fuse") && File.Exists("/dev/loop-control")
-                && Directory.Exists("/usr/lib/postgresql"),
-            "needs root, FUSE, loop devices and PostgreSQL");
+            Environment.UserName == "root" && File.Exists("/dev/fuse") && File.Exists("/dev/loop-control"),
+            "needs root, FUSE and loop devices");
         await volumes.CreateAsync("tables", "512M");
         await volumes.CreateAsync("log", "512M");
         await volumes.CreateAsync("files", "128M");
+        string snapshots = Environment.GetEnvironmentVariable("CAIRN_DATABASE_SNAPSHOTS") ?? "1";
         DirectoryInfo folder = Directory.CreateTempSubdirectory("cairn-database-");
         try
         {
             string said = await VolumeCluster.RunAsync(
-                "bash", Path.Combine(AppContext.BaseDirectory, "Volumes", "database"), volumes.Socket, folder.FullName, "3",
+                "bash", Path.Combine(AppContext.BaseDirectory, "Volumes", "database"), volumes.Socket, folder.FullName, snapshots,
                 CairnProgram.PathOf("cairn"), "--conf", Cluster.ConfPath);
-            Assert.StartsWith("3 snapshots", said, StringComparison.Ordinal);
+            Assert.StartsWith($"{snapshots} snapshots", said, StringComparison.Ordinal);
         }
         finally
         {
@@ -225,7 +225,7 @@ public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeC
     {
         await volumes.CreateAsync("kept", "8M");
         await Cluster.CairnAsync("volume", "snapshot", "keep", "vms/kept", "10s=2");
-        using CancellationTokenSource limit = new(TimeSpan.FromSeconds(60));
+        using CancellationTokenSource limit = new(Hang.Limit);
         using PeriodicTimer timer = new(TimeSpan.FromSeconds(1));
         long[] numbers = [];
         long first = 0;

@@ -20,7 +20,7 @@ public sealed class VirtualDisk : IAsyncDisposable
         string socket = Path.Combine(volumes.Folder, $"{volume}.qemu");
         Process qemu = VolumeCluster.Start(
             "qemu-storage-daemon",
-            "--blockdev", $"driver=nbd,node-name=n,server.type=unix,server.path={volumes.Socket},export=vms/{volume},reconnect-delay=60",
+            "--blockdev", $"driver=nbd,node-name=n,server.type=unix,server.path={volumes.Socket},export=vms/{volume},reconnect-delay=600",
             "--nbd-server", $"addr.type=unix,addr.path={socket}", "--export", "type=nbd,id=e,node-name=n,name=v,writable=on");
         await VolumeCluster.WaitForSocketAsync(socket);
         return new VirtualDisk(qemu, $"nbd+unix:///v?socket={socket}");

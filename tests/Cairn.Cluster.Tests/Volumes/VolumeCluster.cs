@@ -1,12 +1,12 @@
 using System.Diagnostics;
-using System.Net;
 using System.Net.Sockets;
+using System.Text.Json;
 using Cairn.Cluster.Tests.Harness;
 
 namespace Cairn.Cluster.Tests.Volumes;
 
 /// <summary>A cluster with the pool "vms", and <c>cairn-nbd</c> beside it, for clients of the protocol that nobody here wrote.</summary>
-public sealed class VolumeCluster : IAsyncLifetime
+public class VolumeCluster : IAsyncLifetime
 {
     /// <summary>Where Debian has its programs. Not those of who runs the tests: Python's would lack the packages'.</summary>
     private const string Folders = "/usr/bin:/usr/sbin:/bin:/sbin";
@@ -20,23 +20,17 @@ public sealed class VolumeCluster : IAsyncLifetime
 
     public string Socket => Path.Combine(Folder, "nbd.sock");
 
-    public int Port { get; private set; }
+    public static int Port => 10809;
 
     public Process Server => _server!.Process;
 
+    protected virtual int Monitors => 1;
+
     public async ValueTask InitializeAsync()
     {
-        _cluster = await TestCluster.StartAsync(mons: 3, osds: 4);
-        await _cluster.CreatePoolAsync("vms", pgs: 32);
-        Port = FindFreePort();
+        _cluster = await TestCluster.StartAsync(Monitors, osds: 4);
+        await _cluster.CreatePoolAsync("vms", pgs: 16);
         await StartServerAsync();
-    }
-
-    public static int FindFreePort()
-    {
-        using TcpListener free = new(IPAddress.Loopback, 0);
-        free.Start();
-        return ((IPEndPoint)free.LocalEndpoint).Port;
     }
 
     public string UriOf(string volume) => $"nbd+unix:///vms/{volume}?socket={Socket}";
@@ -48,11 +42,20 @@ public sealed class VolumeCluster : IAsyncLifetime
         return UriOf(volume);
     }
 
+    /// <summary>Waits until a client that was started in the background has begun to write.</summary>
+    public Task WaitUntilWrittenAsync(string volume) => Hang.UntilAsync(async () => await BytesWrittenAsync(volume) > 0);
+
+    public async Task<long> BytesWrittenAsync(string volume)
+    {
+        using JsonDocument info = JsonDocument.Parse(await Cluster.CairnAsync("volume", "info", $"vms/{volume}", "--format", "json"));
+        return info.RootElement.GetProperty("written").GetInt64();
+    }
+
     /// <summary>Ends the server as a crash would.</summary>
     public ValueTask KillServerAsync() => _server!.DisposeAsync();
 
     public async Task StartServerAsync() =>
-        _server = await NbdServerProcess.StartAsync(Cluster.ConfPath, Socket, "--listen", $"127.0.0.1:{Port}");
+        _server = await NbdServerProcess.StartAsync(Cluster.ConfPath, Socket, "--listen", $"{Cluster.Address}:{Port}");
 
     /// <summary>Runs a program; fails the test if it fails.</summary>
     public static async Task<string> RunAsync(string program, params string[] arguments) =>
@@ -69,27 +72,20 @@ public sealed class VolumeCluster : IAsyncLifetime
         Environment = { ["PATH"] = Folders },
     })!;
 
-    public static async Task WaitForSocketAsync(string path)
-    {
-        using CancellationTokenSource limit = new(TimeSpan.FromSeconds(20));
-        using PeriodicTimer timer = new(TimeSpan.FromMilliseconds(20));
-        while (!IsListening(path))
-        {
-            await timer.WaitForNextTickAsync(limit.Token);
-        }
-    }
+    public static Task WaitForSocketAsync(string path) => Hang.UntilAsync(() => Task.FromResult(IsListening(path)), path);
 
     public async ValueTask DisposeAsync()
     {
         await (_server?.DisposeAsync() ?? ValueTask.CompletedTask);
         await (_cluster?.DisposeAsync() ?? ValueTask.CompletedTask);
+        GC.SuppressFinalize(this);
     }
 
     private static string Find(string program)
     {
         string? path = Folders.Split(':').Select(folder => Path.Combine(folder, program)).FirstOrDefault(File.Exists);
-        Assert.SkipWhen(path is null, $"{program} is not installed: scripts/test installs it");
-        return path!;
+        Assert.True(path is not null, $"{program} is not installed: scripts/test installs it");
+        return path;
     }
 
     private static bool IsListening(string path)
@@ -105,4 +101,10 @@ public sealed class VolumeCluster : IAsyncLifetime
             return false;
         }
     }
+}
+
+/// <summary>For tests that kill a monitor.</summary>
+public sealed class VolumeClusterWithQuorum : VolumeCluster
+{
+    protected override int Monitors => 3;
 }

@@ -1,5 +1,7 @@
 using System.Globalization;
+using System.Net;
 using System.Text;
+using Cairn.Configuration;
 using Cairn.Hosting.Options;
 
 namespace Cairn.Cli.Dev;
@@ -7,27 +9,37 @@ namespace Cairn.Cli.Dev;
 /// <summary>Writes the configuration of a dev cluster: the same file a real one has, on loopback.</summary>
 internal static class DevConf
 {
-    public static void Write(DevCluster cluster, IReadOnlyList<KeyValuePair<string, string>> settings)
+    /// <summary>Below the ephemeral range (32768 and up), so that no outgoing connection can take a monitor's port.</summary>
+    private const int FirstMonitorPort = 23300;
+
+    /// <summary>
+    /// Picks one of the 16 million addresses of 127.0.0.0/8. With an address of its own, a cluster can use fixed ports, and no other
+    /// cluster can take the port of a daemon that is down.
+    /// </summary>
+    public static IPAddress RandomAddress() =>
+        new([127, (byte)Random.Shared.Next(1, 255), (byte)Random.Shared.Next(256), (byte)Random.Shared.Next(1, 255)]);
+
+    public static void Write(DevCluster cluster, IPAddress address, IReadOnlyList<KeyValuePair<string, string>> settings)
     {
         DevDaemon[] monitors = [.. cluster.Monitors];
-        int[] ports = FreePorts.Find(2 * monitors.Length);
+        KeyValuePair<string, string>[] defaults = [new("osd_addr", $"{address}:0"), new("osd_admin_addr", $"{address}:0")];
         StringBuilder conf = new();
         void Line(string text) => conf.Append(CultureInfo.InvariantCulture, $"{text}\n");
 
         Line("# A development cluster, made by `cairn dev up`.");
         Line("[global]");
         Line($"fsid = {cluster.Fsid}");
-        Line($"mon_host = {string.Join(',', monitors.Select((_, i) => $"127.0.0.1:{ports[2 * i]}"))}");
-        foreach ((string name, string value) in settings)
+        Line($"mon_host = {string.Join(',', monitors.Select(m => $"{address}:{PortOf(m)}"))}");
+        foreach ((string name, string value) in defaults.ExceptBy(settings.Select(s => s.Key), d => d.Key).Concat(settings))
         {
             Line($"{name} = {value}");
         }
 
-        for (int i = 0; i < monitors.Length; i++)
+        foreach (DevDaemon monitor in monitors)
         {
-            Line($"\n[{monitors[i].Name}]");
-            Line($"mon_addr = 127.0.0.1:{ports[2 * i]}");
-            Line($"mon_raft_addr = 127.0.0.1:{ports[(2 * i) + 1]}");
+            Line($"\n[{monitor.Name}]");
+            Line($"mon_addr = {address}:{PortOf(monitor)}");
+            Line($"mon_raft_addr = {address}:{PortOf(monitor) + 1}");
         }
 
         foreach (DevDaemon osd in cluster.Osds)
@@ -41,13 +53,14 @@ internal static class DevConf
     /// <summary>Adds a monitor to the configuration. Programs that start from now on may ask it first.</summary>
     public static (string Address, string RaftAddress) AddMonitor(DevCluster cluster, DevDaemon monitor)
     {
-        if (KnownOptions.LoadConfig(cluster.ConfPath, "client.admin").InitialMembers.FirstOrDefault(m => m.Name == monitor.Id) is { } lost)
+        CairnConfig config = KnownOptions.LoadConfig(cluster.ConfPath, "client.admin");
+        if (config.InitialMembers.FirstOrDefault(m => m.Name == monitor.Id) is { } lost)
         {
             return (lost.Address.ToString(), lost.RaftAddress.ToString());
         }
 
-        int[] ports = FreePorts.Find(2);
-        (string address, string raft) = ($"127.0.0.1:{ports[0]}", $"127.0.0.1:{ports[1]}");
+        string host = config.MonitorHosts[0].Host;
+        (string address, string raft) = ($"{host}:{PortOf(monitor)}", $"{host}:{PortOf(monitor) + 1}");
         string conf = File.ReadAllText(cluster.ConfPath).Replace("\nmon_host = ", $"\nmon_host = {address},", StringComparison.Ordinal);
         File.WriteAllText(cluster.ConfPath, $"{conf}\n[{monitor.Name}]\nmon_addr = {address}\nmon_raft_addr = {raft}\n");
         return (address, raft);
@@ -56,4 +69,7 @@ internal static class DevConf
     /// <summary>The configuration section of an OSD. It is appended when the OSD is added later.</summary>
     // Each OSD pretends to be on its own host, because the default rule wants copies on different hosts.
     public static string OsdSection(DevDaemon osd) => $"\n[{osd.Name}]\ncrush_location = root=default host=host{osd.Id}\n";
+
+    /// <summary>The monitor's gRPC port. Raft uses the next one.</summary>
+    private static int PortOf(DevDaemon monitor) => FirstMonitorPort + (2 * (monitor.Id[0] - 'a'));
 }

@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Net;
 using Cairn.Cli.Cluster;
 using Cairn.Cli.Shell;
 using Cairn.Common;
@@ -26,9 +27,9 @@ internal sealed class DevLauncher(TextWriter progress, TimeProvider time)
 
     /// <summary>Creates a cluster, and returns when all OSDs are up.</summary>
     public async Task<DevCluster> CreateAsync(
-        DevCluster cluster, IReadOnlyList<KeyValuePair<string, string>> settings, CancellationToken cancellationToken)
+        DevCluster cluster, IPAddress address, IReadOnlyList<KeyValuePair<string, string>> settings, CancellationToken cancellationToken)
     {
-        DevConf.Write(cluster, settings);
+        DevConf.Write(cluster, address, settings);
         // Checks the settings before anything starts.
         CairnConfig config = KnownOptions.LoadConfig(cluster.ConfPath, "client.admin");
         IssueCertificates(cluster, config.TlsDirectory);

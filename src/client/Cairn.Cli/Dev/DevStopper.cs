@@ -7,7 +7,7 @@ internal static class DevStopper
 {
     // Daemons promise to stop within 10 s of SIGTERM.
     private static readonly TimeSpan StopMax = TimeSpan.FromSeconds(12);
-    private static readonly TimeSpan KillMax = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan KillMax = TimeSpan.FromSeconds(60);
     private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(20);
 
     /// <summary>Returns those that had to be killed.</summary>

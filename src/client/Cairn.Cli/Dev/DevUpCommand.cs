@@ -1,5 +1,7 @@
 using System.CommandLine;
 using System.Globalization;
+using System.Net;
+using System.Net.Sockets;
 using Cairn.Cli.Cluster;
 using Cairn.Cli.Shell;
 using Cairn.Client;
@@ -22,7 +24,15 @@ internal static class DevUpCommand
             Description = "An option of the new cluster's configuration; can be given again.",
             HelpName = "NAME=VALUE",
         };
-        Command command = new("up", "Starts a dev cluster, and returns when all of it is up.") { mons, osds, DevCommands.Folder, settings };
+        Option<string> address = new("--address")
+        {
+            Description = "Loopback address that the daemons listen on. Default: a random address in 127.0.0.0/8.",
+            HelpName = "IP",
+        };
+        Command command = new("up", "Starts a dev cluster, and returns when all of it is up.")
+        {
+            mons, osds, DevCommands.Folder, address, settings,
+        };
         return command.Runs(async (cli, cancellationToken) =>
         {
             long started = cli.Time.GetTimestamp();
@@ -30,7 +40,11 @@ internal static class DevUpCommand
             DevCluster? old = FindStopped(cli);
             DevCluster cluster = old is null
                 ? await CreateAsync(
-                    launcher, NewCluster(cli, cli.Get(mons), cli.Get(osds)), Settings.Parse(cli.Get(settings) ?? []), cancellationToken)
+                    launcher,
+                    ParseAddress(cli.Get(address)),
+                    NewCluster(cli, cli.Get(mons), cli.Get(osds)),
+                    Settings.Parse(cli.Get(settings) ?? []),
+                    cancellationToken)
                 : await launcher.ResumeAsync(old, old.Daemons, cancellationToken);
             bool isFound = DevPointer.FindRunning() is not { } other || other.Folder == cluster.Folder;
             if (isFound)
@@ -54,6 +68,11 @@ internal static class DevUpCommand
                 });
         });
     }
+
+    private static IPAddress ParseAddress(string? text) =>
+        text is null ? DevConf.RandomAddress()
+        : IPAddress.TryParse(text, out IPAddress? ip) && ip.AddressFamily == AddressFamily.InterNetwork && IPAddress.IsLoopback(ip) ? ip
+        : throw new CliException(ErrorCode.InvalidArgument, $"'{text}' is not an IPv4 loopback address: use an address in 127.0.0.0/8");
 
     /// <summary>Finds an existing cluster in the chosen folder that is not fully running.</summary>
     private static DevCluster? FindStopped(Invocation cli)
@@ -97,13 +116,14 @@ internal static class DevUpCommand
 
     private static async Task<DevCluster> CreateAsync(
         DevLauncher launcher,
+        IPAddress address,
         DevCluster cluster,
         IReadOnlyList<KeyValuePair<string, string>> settings,
         CancellationToken cancellationToken)
     {
         try
         {
-            return await launcher.CreateAsync(cluster, settings, cancellationToken);
+            return await launcher.CreateAsync(cluster, address, settings, cancellationToken);
         }
         catch (Exception)
         {

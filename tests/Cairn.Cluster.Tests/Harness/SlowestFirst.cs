@@ -1,0 +1,22 @@
+using Xunit.Sdk;
+using Xunit.v3;
+
+namespace Cairn.Cluster.Tests.Harness;
+
+/// <summary>Starts the longest test classes first, so that the run does not end with one of them running alone.</summary>
+public sealed class SlowestFirst : ITestCollectionOrderer
+{
+    private static readonly Type[] Slowest =
+    [
+        typeof(Documentation.PageTests), typeof(PartitionTests), typeof(Volumes.SnapshotTests), typeof(SilenceTests), typeof(RescueTests),
+        typeof(LostPastTests), typeof(Volumes.FaultTests), typeof(MonitorChangeTests), typeof(MapCatchUpTests), typeof(Soak.FaultSoakTests),
+        typeof(Volumes.NbdClientsTests), typeof(LargeIndexTests), typeof(BackoffTests), typeof(CrashTests), typeof(QuorumTests),
+    ];
+
+    public IReadOnlyCollection<TTestCollection> OrderTestCollections<TTestCollection>(IReadOnlyCollection<TTestCollection> testCollections)
+        where TTestCollection : ITestCollection =>
+        [
+            .. testCollections.OrderBy(static c =>
+                Slowest.TakeWhile(type => !c.TestCollectionDisplayName.Contains(type.FullName!, StringComparison.Ordinal)).Count()),
+        ];
+}
