@@ -32,9 +32,10 @@ public sealed class PageTests
 
     [Theory]
     [InlineData("README.md")]
-    [InlineData("docs/operations.md", "docs/volumes.md")]
     [InlineData("docs/operations.md until Look at a cluster", "docs/health.md", "docs/keys.md", "docs/linked.md")]
-    public async Task The_commands_of_the_documents_work(params string[] pages)
+    public Task The_commands_of_the_documents_work(params string[] pages) => RunAsync(pages);
+
+    internal static async Task RunAsync(params string[] pages)
     {
         Assert.SkipUnless(Environment.IsPrivilegedProcess, "a host of its own needs root");
         string root = AppContext.BaseDirectory;
@@ -53,7 +54,8 @@ public sealed class PageTests
                 Path.Combine(AppContext.BaseDirectory, "Documentation/host"),
                 [Path.GetDirectoryName(CairnProgram.PathOf("cairn"))!, root, work.FullName, script],
                 Timers.With([]).Select(static s => s.Split('='))
-                    .ToDictionary(static s => $"CAIRN_{s[0].ToUpperInvariant()}", static s => s[1]));
+                    .ToDictionary(static s => $"CAIRN_{s[0].ToUpperInvariant()}", static s => s[1]),
+                limit: 2 * Hang.Limit); // A script has dozens of steps.
             TestContext.Current.TestOutputHelper?.WriteLine(run.Output);
             Assert.True(run.ExitCode == 0, run.Error);
         }
@@ -62,4 +64,11 @@ public sealed class PageTests
             work.Delete(recursive: true);
         }
     }
+}
+
+/// <summary>The longest script has its own class, so that it runs in parallel with the others.</summary>
+public sealed class OperationsPageTests
+{
+    [Fact]
+    public Task The_commands_of_the_operations_and_volumes_guides_work() => PageTests.RunAsync("docs/operations.md", "docs/volumes.md");
 }

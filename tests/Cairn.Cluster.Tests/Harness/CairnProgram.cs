@@ -25,7 +25,7 @@ public static class CairnProgram
     public static string PathOf(string program) => Path.Combine(Folder, program);
 
     public static async Task<ProgramRun> RunAsync(
-        string program, IEnumerable<string> arguments, IReadOnlyDictionary<string, string>? environment = null)
+        string program, IEnumerable<string> arguments, IReadOnlyDictionary<string, string>? environment = null, TimeSpan? limit = null)
     {
         var start = new ProcessStartInfo(PathOf(program), arguments)
         {
@@ -42,15 +42,16 @@ public static class CairnProgram
         process.StandardInput.Close();
         Task<string> output = process.StandardOutput.ReadToEndAsync();
         Task<string> error = process.StandardError.ReadToEndAsync();
-        using var limit = new CancellationTokenSource(Hang.Limit);
+        limit ??= Hang.Limit;
+        using var timeout = new CancellationTokenSource(limit.Value);
         try
         {
-            await process.WaitForExitAsync(limit.Token);
+            await process.WaitForExitAsync(timeout.Token);
         }
         catch (OperationCanceledException)
         {
             process.Kill(entireProcessTree: true);
-            Assert.Fail($"{program} {string.Join(' ', arguments)} did not end within {Hang.Limit}");
+            Assert.Fail($"{program} {string.Join(' ', arguments)} did not end within {limit}");
         }
 
         return new ProgramRun(process.ExitCode, await output, await error);

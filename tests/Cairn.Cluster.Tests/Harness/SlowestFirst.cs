@@ -8,7 +8,8 @@ public sealed class SlowestFirst : ITestCollectionOrderer
 {
     private static readonly Type[] Slowest =
     [
-        typeof(Documentation.PageTests), typeof(PartitionTests), typeof(Volumes.SnapshotTests), typeof(SilenceTests), typeof(RescueTests),
+        typeof(Documentation.OperationsPageTests), typeof(Documentation.PageTests),
+        typeof(PartitionTests), typeof(Volumes.SnapshotTests), typeof(SilenceTests), typeof(RescueTests),
         typeof(LostPastTests), typeof(Volumes.FaultTests), typeof(MonitorChangeTests), typeof(MapCatchUpTests), typeof(Soak.FaultSoakTests),
         typeof(Volumes.NbdClientsTests), typeof(LargeIndexTests), typeof(BackoffTests), typeof(CrashTests), typeof(QuorumTests),
     ];
