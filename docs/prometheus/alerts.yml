@@ -1,28 +1,28 @@
-# Alerts of a Cairn cluster for Prometheus. Each has the command that shows more or helps; capitals stand for what it shows.
-# What health says under a code is explained in health.md. A check that was muted (cairn health mute) alarms nobody.
+# Prometheus alerting rules for a Cairn cluster. Each alert suggests commands to diagnose or fix it; uppercase words are placeholders.
+# The health check codes are described in health.md. A muted check (cairn health mute) does not raise an alert.
 groups:
-  - name: "cairn: who watches"
+  - name: "cairn: monitoring"
     rules:
-      - alert: CairnNotWatched
+      - alert: CairnMetricsAbsent
         expr: absent(ceph_health_status)
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "Nobody tells Prometheus how the cluster is: no monitor leads, or none is asked"
+          summary: "Cluster health metrics are missing: the monitors have no leader, or no monitor is being scraped"
           command: "cairn mon stat"
       - alert: CairnNoLeader
         expr: max by (cluster) (cairn_mon_has_leader) == 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "No monitor leads: data is served, and nothing can be changed. More than half of the monitors must run"
+          summary: "The monitors have no leader: I/O continues, but the cluster cannot be changed until a majority of them are running"
           command: "cairn mon stat"
-      - alert: CairnDaemonSilent
+      - alert: CairnDaemonUnreachable
         expr: up{job="ceph"} == 0
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "The daemon at {{ $labels.instance }} gives no metrics: it is down, or a firewall is between"
+          summary: "Cannot scrape the daemon at {{ $labels.instance }}: it is down or blocked by a firewall"
           command: "cairn health detail"
   - name: "cairn: data"
     rules:
@@ -31,21 +31,21 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "Some placement groups serve nobody"
+          summary: "Some placement groups are inactive and cannot serve I/O"
           command: "cairn pg dump --state peering; cairn osd tree"
       - alert: CairnDataDamaged
         expr: (ceph_health_detail{name=~"PG_DAMAGED|OSD_SCRUB_ERRORS"} == 1) unless on (cluster, name) cairn_health_muted
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "Some copies of objects are damaged, or can't be found: have them made anew from good ones"
+          summary: "Some object replicas are damaged or missing; repair them from healthy replicas"
           command: "cairn pg list-inconsistent PG; cairn scrub --repair PG"
       - alert: CairnObjectsUnfound
         expr: (ceph_health_detail{name="OBJECT_UNFOUND"} == 1) unless on (cluster, name) cairn_health_muted
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "No OSD that is up has the newest version of some objects: start all that are down"
+          summary: "The latest version of some objects is not on any OSD that is up; start all OSDs that are down"
           command: "cairn pg dump --state recovery_unfound; cairn osd tree"
       - alert: CairnHistoryLost
         expr: >-
@@ -53,28 +53,28 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "OSDs and monitors know different pasts. Restart none of them before you have read what to do"
+          summary: "The map histories of the OSDs and the monitors have diverged; read health.md before restarting any daemon"
           command: "cairn health detail"
-      - alert: CairnCopiesMissing
+      - alert: CairnDataDegraded
         expr: (ceph_health_detail{name="PG_DEGRADED"} == 1) unless on (cluster, name) cairn_health_muted
         for: 1h
         labels: { severity: warning }
         annotations:
-          summary: "For an hour some objects have had fewer copies than they should"
+          summary: "Some objects have been degraded for more than an hour"
           command: "cairn pg stat; cairn osd tree"
       - alert: CairnSlowOperations
         expr: (ceph_health_detail{name="SLOW_OPS"} == 1) unless on (cluster, name) cairn_health_muted
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "Clients have waited for an answer for more than 30 seconds"
+          summary: "Some client operations have been blocked for more than 30 seconds"
           command: "cairn health detail; cairn osd ops ID --slow"
       - alert: CairnSlowWrites
         expr: histogram_quantile(0.99, sum by (cluster, le) (rate(cairn_osd_op_latency_seconds_bucket{type="write"}[5m]))) > 1
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "One write in a hundred takes more than a second"
+          summary: "The 99th percentile of write latency is above 1 second"
           command: "cairn osd perf"
   - name: "cairn: space"
     rules:
@@ -83,7 +83,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "OSDs are full: writes are refused"
+          summary: "One or more OSDs are full, and writes are being rejected"
           command: "cairn osd df; cairn osd set-ratios --full 0.97"
       - alert: CairnNearlyFull
         expr: >-
@@ -91,14 +91,14 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "OSDs are nearly full: add disks, or remove data"
+          summary: "One or more OSDs are nearly full; add disks or delete data"
           command: "cairn osd df; cairn balancer status"
-      - alert: CairnFillsUp
+      - alert: CairnPredictedFull
         expr: predict_linear(ceph_cluster_total_used_bytes[1d], 14 * 86400) > 0.85 * ceph_cluster_total_bytes
         for: 6h
         labels: { severity: warning }
         annotations:
-          summary: "At the pace of the last day the cluster is nearly full within two weeks"
+          summary: "At the growth rate of the last 24 hours, the cluster will be nearly full within two weeks"
           command: "cairn df"
       - alert: CairnPoolNearlyFull
         expr: (ceph_health_detail{name=~"POOL_NEAR_FULL|POOL_BACKFILLFULL"} == 1) unless on (cluster, name) cairn_health_muted
@@ -112,14 +112,14 @@ groups:
         for: 1h
         labels: { severity: warning }
         annotations:
-          summary: "OSDs have more placement groups than they should: add OSDs, or remove pools"
+          summary: "There are too many placement groups per OSD; add OSDs or remove pools"
           command: "cairn osd df; cairn pool autoscale-status"
       - alert: CairnPoolFull
         expr: (ceph_health_detail{name="POOL_FULL"} == 1) unless on (cluster, name) cairn_health_muted
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "A pool has reached its quota: writes to it are refused"
+          summary: "A pool has reached its quota, and writes to it are being rejected"
           command: "cairn health detail; cairn pool set POOL quota_max_bytes 0"
   - name: "cairn: daemons and hosts"
     rules:
@@ -135,7 +135,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "All OSDs of a host are down"
+          summary: "All OSDs on a host are down"
           command: "cairn osd tree"
       - alert: CairnMonitorDown
         expr: (ceph_health_detail{name="MON_DOWN"} == 1) unless on (cluster, name) cairn_health_muted
@@ -149,21 +149,21 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "A daemon ended by itself, and has not come back"
+          summary: "A daemon exited with an error and has not restarted"
           command: "cairn health detail; systemctl reset-failed UNIT; systemctl start UNIT"
       - alert: CairnDaemonCrashed
         expr: (ceph_health_detail{name="RECENT_CRASH"} == 1) unless on (cluster, name) cairn_health_muted
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "A daemon crashed lately, or was killed"
+          summary: "A daemon recently crashed or was killed"
           command: "cairn crash ls; cairn crash archive --all"
       - alert: CairnBadDisk
         expr: (ceph_health_detail{name=~"OSD_SLOW_DISK|OSD_TOO_MANY_REPAIRS"} == 1) unless on (cluster, name) cairn_health_muted
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "A disk is many times slower than its like, or returns wrong data: it is about to die"
+          summary: "A disk is much slower than its peers or is returning corrupt data, and may be about to fail"
           command: "cairn osd perf; cairn osd out ID"
       - alert: CairnSlowNetwork
         expr: >-
@@ -171,64 +171,65 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "Some OSDs take long to answer each other's heartbeats"
+          summary: "Heartbeats between some OSDs are slow"
           command: "cairn health detail; ip -s link"
-      - alert: CairnMonitorDiskFills
+      - alert: CairnMonitorDiskLow
         expr: (ceph_health_detail{name=~"MON_DISK_LOW|MON_DISK_CRIT"} == 1) unless on (cluster, name) cairn_health_muted
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "The disk of a monitor is nearly full, and without room it ends"
+          summary: "A monitor is low on disk space and will shut down if it runs out"
           command: "cairn health detail"
-      - alert: CairnClocksDiffer
+      - alert: CairnClockSkew
         expr: (ceph_health_detail{name="MON_CLOCK_SKEW"} == 1) unless on (cluster, name) cairn_health_muted
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "The clocks of some hosts differ"
+          summary: "Clock skew has been detected between hosts"
           command: "cairn health detail; timedatectl set-ntp true"
-      - alert: CairnCertificateEnds
+      - alert: CairnCertificateExpiring
         expr: >-
           (ceph_health_detail{name=~"DAEMON_CERTIFICATE_ENDS|CA_CERTIFICATE_ENDS"} == 1) unless on (cluster, name) cairn_health_muted
         for: 1h
         labels: { severity: warning }
         annotations:
-          summary: "A certificate ends within 30 days: who has none is shut out"
+          summary: "A certificate expires within 30 days; daemons with expired certificates cannot connect"
           command: "cairn health detail; cairn auth issue NAME"
-      - alert: CairnCaChangeIsUnfinished
+      - alert: CairnCaRotationIncomplete
         expr: (ceph_health_detail{name="CA_CHANGE_UNFINISHED"} == 1) unless on (cluster, name) cairn_health_muted
         for: 1d
         labels: { severity: warning }
         annotations:
-          summary: "The CA is being changed, and the old one is still trusted"
+          summary: "A CA rotation is incomplete, and the old CA is still trusted"
           command: "cairn auth rotate-ca"
-      - alert: CairnScrubsAreLate
+      - alert: CairnScrubsOverdue
         expr: (ceph_health_detail{name=~"PG_NOT_DEEP_SCRUBBED|PG_NOT_SCRUBBED"} == 1) unless on (cluster, name) cairn_health_muted
         for: 1h
         labels: { severity: warning }
         annotations:
-          summary: "The copies of some PGs have not been compared for long"
+          summary: "Some placement groups have not been scrubbed in time"
           command: "cairn health detail; cairn scrub --deep PG"
-      - alert: CairnMaintenanceLasts
+      - alert: CairnProlongedMaintenance
         expr: (ceph_health_detail{name=~"HOST_IN_MAINTENANCE|OSD_FLAGS"} == 1) unless on (cluster, name) cairn_health_muted
         for: 1d
         labels: { severity: warning }
         annotations:
-          summary: "For a day some OSDs have been kept in: if they are down, their data gets no new copies"
+          summary: "Some OSDs have been in maintenance or set to noout for a day; their data is not recovered while they are down"
           command: "cairn host ls; cairn host maintenance exit HOST"
-      - alert: CairnClientsKeptOut
+      - alert: CairnClientsRejected
         expr: >-
           (ceph_health_detail{name=~"CLIENTS_KEPT_OUT"} == 1) unless on (cluster, name) cairn_health_muted
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "Daemons turn clients away, since another client takes all that it can"
+          summary: "Daemons are rejecting clients because another client is exhausting their resources"
           command: "cairn health detail"
-      - alert: CairnToBeTidied
+      - alert: CairnPersistentWarning
         expr: >-
-          (ceph_health_detail{name=~"DAEMON_METRICS_CLOSED|DAEMON_OLD_VERSION|MON_NOT_JOINED|OSDMAP_FLAGS|POOL_NO_REDUNDANCY|SNAPSHOTS_MANY|TOO_FEW_OSDS"} == 1) unless on (cluster, name) cairn_health_muted
+          (ceph_health_detail{name=~"DAEMON_METRICS_CLOSED|DAEMON_OLD_VERSION|MON_NOT_JOINED|OSDMAP_FLAGS"} == 1
+          or ceph_health_detail{name=~"POOL_NO_REDUNDANCY|SNAPSHOTS_MANY|TOO_FEW_OSDS"} == 1) unless on (cluster, name) cairn_health_muted
         for: 1d
         labels: { severity: warning }
         annotations:
-          summary: "For a day something has waited to be brought to its end: {{ $labels.name }}"
+          summary: "Health check {{ $labels.name }} has been unresolved for more than a day"
           command: "cairn health detail"

@@ -1,4 +1,4 @@
-"""A Cairn cluster on loopback: one monitor, OSDs in folders."""
+"""A Cairn cluster on loopback, with one monitor by default and OSDs that store their data in directories."""
 import json
 import os
 import time
@@ -10,67 +10,69 @@ from processes import BenchError, memory_mib, run
 class Cairn:
     name = "cairn"
 
-    def __init__(self, programs, folder, osds=3, monitors=1, settings=(), read_order="random"):
-        self.program = str(Path(programs) / "cairn")
-        self.folder = Path(folder)
+    def __init__(self, bin_dir, directory, osds=3, monitors=1, settings=(), read_order="random"):
+        self.executable = str(Path(bin_dir) / "cairn")
+        self.directory = Path(directory)
         self.osds = osds
         self.monitors = monitors
         self.settings = list(settings)
         self.read_order = read_order
 
     def start(self):
-        """Makes a cluster with a pool of 64 PGs. Seconds from nothing to all PGs clean."""
-        began = time.monotonic()
+        """Creates a cluster with a pool of 64 PGs. Returns the seconds until all PGs are clean."""
+        started = time.monotonic()
         sets = [part for setting in self.settings for part in ("--set", setting)]
-        run(self.program, "dev", "up", "--dir", self.folder, "--mons", self.monitors, "--osds", self.osds, *sets)
+        run(self.executable, "dev", "up", "--dir", self.directory, "--mons", self.monitors, "--osds", self.osds, *sets)
         self.command("pool", "create", "bench", "--size", min(3, self.osds), "--pg-num", "64")
         self.command("wait", "clean")
-        return time.monotonic() - began
+        return time.monotonic() - started
 
     def stop(self):
-        if (self.folder / "dev.json").exists():
-            run(self.program, "dev", "down", "--dir", self.folder, "--purge")
+        if (self.directory / "dev.json").exists():
+            run(self.executable, "dev", "down", "--dir", self.directory, "--purge")
 
     def command(self, *arguments, timeout=300, group=None):
-        env = dict(os.environ, CAIRN_CONF=str(self.folder / "cairn.conf"))
-        return run(self.program, *arguments, env=env, timeout=timeout, group=group)
+        env = dict(os.environ, CAIRN_CONF=str(self.directory / "cairn.conf"))
+        return run(self.executable, *arguments, env=env, timeout=timeout, group=group)
 
     def pids(self):
-        daemons = json.loads((self.folder / "dev.json").read_text())["daemons"]
+        daemons = json.loads((self.directory / "dev.json").read_text())["daemons"]
         return {d["name"]: d["pid"] for d in daemons if d["pid"]}
 
     def write(self, size, in_flight, seconds, name, objects, warm_up=0):
-        """New objects, as many at most; then from the first again."""
+        """Writes up to `objects` new objects, then starts again at the first."""
         return self._bench(
             "write", "--size", size, "--objects", objects, "--keep", "--name", name, in_flight=in_flight, seconds=seconds, warm_up=warm_up)
 
     def overwrite(self, size, in_flight, seconds, name, objects, warm_up):
-        """What a write of that name left, from the first object on."""
+        """Overwrites the objects of an earlier write with this name, starting at the first."""
         return self.write(size, in_flight, seconds, name, objects, warm_up)
 
     def read(self, size, in_flight, seconds, name, warm_up=0):
         return self._bench("read", "--name", name, "--pattern", self.read_order, in_flight=in_flight, seconds=seconds, warm_up=warm_up)
 
     def read_from_disk(self, op_size, in_flight, seconds, name):
-        """Random pieces of objects, after the kernel has forgotten what it had of the stores. No warm-up: that would fill caches."""
-        for path in filter(Path.is_file, self.folder.rglob("*")):
+        """Reads random extents after evicting the stores from the page cache. There is no warm-up, which would fill the caches."""
+        for path in filter(Path.is_file, self.directory.rglob("*")):
             with open(path, "rb") as file:
                 os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-        return self._bench("read", "--name", name, "--op-size", op_size, "--pattern", "random", in_flight=in_flight, seconds=seconds, warm_up=0)
+        return self._bench(
+            "read", "--name", name, "--op-size", op_size, "--pattern", "random", in_flight=in_flight, seconds=seconds, warm_up=0)
 
     def check(self):
-        """After the work: every byte on every OSD is right. The command fails if one is not."""
+        """Verifies all data on all OSDs with a deep scrub, which fails if any replica is wrong."""
         self.command("scrub", "--deep")
 
     def stall(self, in_flight, seconds):
-        """4 KiB writes for a time: the longest that none finished."""
-        report = json.loads(self._run_bench("write", "--size", "4KiB", "--objects", "1000", "--name", "stall", in_flight=in_flight, seconds=seconds))
+        """Runs 4 KiB writes and reports the longest interval in which none completed."""
+        report = json.loads(
+            self._run_bench("write", "--size", "4KiB", "--objects", "1000", "--name", "stall", in_flight=in_flight, seconds=seconds))
         if report["errors"]:
             raise BenchError(f"{report['errors']} writes failed: {report.get('first_error')}")
         return {"stall_ms": max(report["longest_stall_ms"], report["max_ms"]), "mean_ms": report["mean_ms"], "p99_ms": report["p99_ms"]}
 
     def wait_for_writes(self):
-        """Until the writes of stall() have begun: each run removes what it wrote."""
+        """Waits until stall() has started writing. Each run removes its objects afterwards."""
         end = time.monotonic() + 60
         while time.monotonic() < end:
             try:
@@ -78,7 +80,7 @@ class Cairn:
                 return
             except BenchError:
                 time.sleep(0.1)
-        raise BenchError("the load does not begin")
+        raise BenchError("timed out waiting for the workload to start")
 
     def fill(self, size, objects, name="fill"):
         self.command("bench", "write", "-p", "bench", "--size", size, "--objects", objects, "--seconds", "0s", "--name", name, "--keep")
@@ -86,24 +88,24 @@ class Cairn:
     def osds_up(self):
         return json.loads(self.command("status", "--format", "json"))["osds"]["up"]
 
-    def leader(self, but=None):
-        """The leading monitor as the others see it; None while there is none."""
+    def leader(self, exclude=None):
+        """Returns the leader as seen by the other monitors, or None if there is none."""
         try:
             leader = json.loads(self.command("mon", "stat", "--format", "json", timeout=5)).get("leader")
         except BenchError:
             return None
         name = f"mon.{leader}" if leader else None
-        return None if name == but else name
+        return None if name == exclude else name
 
     def start_osd(self, osd):
         self.start_daemon(f"osd.{osd}")
 
     def start_daemon(self, name, group=None):
-        self.command("dev", "start", name, "--dir", self.folder, group=group)
+        self.command("dev", "start", name, "--dir", self.directory, group=group)
 
     def restart_daemon(self, name, group):
-        """In this group (a number): root only."""
-        self.command("dev", "stop", name, "--dir", self.folder)
+        """Restarts the daemon with this group ID. Requires root."""
+        self.command("dev", "stop", name, "--dir", self.directory)
         self.start_daemon(name, group)
 
     def out(self, osd):
@@ -120,7 +122,7 @@ class Cairn:
         if report["errors"]:
             raise BenchError(f"cairn bench {work}: {report['errors']} operations failed: {report.get('first_error')}")
         if len(report["processes"]) != self.osds + self.monitors + 1:
-            raise BenchError(f"cairn bench {work}: not all processes told what they used")
+            raise BenchError(f"cairn bench {work}: some processes did not report their resource usage")
         return {
             "ops": report["ops"],
             "ops_per_s": report["ops_per_second"],

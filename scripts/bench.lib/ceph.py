@@ -11,48 +11,48 @@ from pathlib import Path
 from processes import BenchError, cpu_seconds, children_cpu_seconds, install_packages, memory_mib, run
 
 PACKAGES = ["ceph-mon", "ceph-osd", "ceph-mgr", "ceph-common"]
-PROGRAMS = ["ceph-mon", "ceph-osd", "ceph-mgr", "ceph", "rados", "monmaptool", "ceph-authtool"]
+EXECUTABLES = ["ceph-mon", "ceph-osd", "ceph-mgr", "ceph", "rados", "monmaptool", "ceph-authtool"]
 
 
 class Ceph:
     name = "ceph"
 
-    def __init__(self, folder, osds=3, store_bytes=10 << 30, settings=()):
-        self.folder = Path(folder)
+    def __init__(self, directory, osds=3, store_bytes=10 << 30, settings=()):
+        self.directory = Path(directory)
         self.osds = osds
         self.store_bytes = store_bytes
         self.settings = list(settings)
         self.daemons = {}
-        self.conf = self.folder / "ceph.conf"
+        self.conf = self.directory / "ceph.conf"
 
     def start(self):
-        """Makes a cluster with a pool of 64 PGs. Seconds from nothing to HEALTH_OK."""
-        began = time.monotonic()
-        self.folder.mkdir(parents=True)
+        """Creates a cluster with a pool of 64 PGs. Returns the seconds until HEALTH_OK."""
+        started = time.monotonic()
+        self.directory.mkdir(parents=True)
         fsid = str(uuid.uuid4())
         address = self._configure(fsid)
-        keyring = self.folder / "keyring"
+        keyring = self.directory / "keyring"
         run("ceph-authtool", "--create-keyring", keyring, "--gen-key", "-n", "mon.", "--cap", "mon", "allow *")
         caps = [part for kind in ("mon", "osd", "mgr") for part in ("--cap", kind, "allow *")]
         run("ceph-authtool", keyring, "--gen-key", "-n", "client.admin", *caps)
-        run("monmaptool", "--create", "--enable-all-features", "--fsid", fsid, "--addv", "a", address, self.folder / "monmap")
-        (self.folder / "mon.a").mkdir()
-        run("ceph-mon", "-c", self.conf, "--mkfs", "-i", "a", "--monmap", self.folder / "monmap", "--keyring", keyring)
+        run("monmaptool", "--create", "--enable-all-features", "--fsid", fsid, "--addv", "a", address, self.directory / "monmap")
+        (self.directory / "mon.a").mkdir()
+        run("ceph-mon", "-c", self.conf, "--mkfs", "-i", "a", "--monmap", self.directory / "monmap", "--keyring", keyring)
         self._launch("mon.a", "ceph-mon", "-i", "a")
-        (self.folder / "mgr.x").mkdir()
+        (self.directory / "mgr.x").mkdir()
         key = self.command("auth", "get-or-create", "mgr.x", "mon", "allow profile mgr", "osd", "allow *")
-        (self.folder / "mgr.x" / "keyring").write_text(key)
-        self._launch("mgr.x", "ceph-mgr", "-i", "x", "--keyring", self.folder / "mgr.x" / "keyring")
+        (self.directory / "mgr.x" / "keyring").write_text(key)
+        self._launch("mgr.x", "ceph-mgr", "-i", "x", "--keyring", self.directory / "mgr.x" / "keyring")
         for osd in range(self.osds):
-            self._make_osd(osd)
+            self._create_osd(osd)
         for osd in range(self.osds):
             self.start_osd(osd)
-        self._until(lambda: self.status()["osdmap"]["num_up_osds"] == self.osds, "the OSDs to be up")
+        self._wait_for(lambda: self.status()["osdmap"]["num_up_osds"] == self.osds, "the OSDs to be up")
         self.command("osd", "pool", "create", "bench", "64", "64", "replicated")
         self.command("osd", "pool", "application", "enable", "bench", "rados")
-        self._until(self.is_clean, "all PGs to be clean")
-        self._until(lambda: self.status()["health"]["status"] == "HEALTH_OK", "HEALTH_OK")
-        return time.monotonic() - began
+        self._wait_for(self.is_clean, "all PGs to be clean")
+        self._wait_for(lambda: self.status()["health"]["status"] == "HEALTH_OK", "HEALTH_OK")
+        return time.monotonic() - started
 
     def stop(self):
         for number in (signal.SIGTERM, signal.SIGKILL):
@@ -72,7 +72,7 @@ class Ceph:
         self._launch(f"osd.{osd}", "ceph-osd", "-i", osd, group=group)
 
     def restart_daemon(self, name, group):
-        """An OSD, in this group (a number): root only."""
+        """Restarts an OSD with this group ID. Requires root."""
         self.daemons[name].terminate()
         self.daemons[name].wait()
         self.start_osd(int(name[4:]), group)
@@ -95,7 +95,7 @@ class Ceph:
         return self._bench("write", in_flight, seconds, name, "-b", size, "--no-cleanup", "--max-objects", objects, *more)
 
     def overwrite(self, size, in_flight, seconds, name, objects, warm_up):
-        """What a write of that name left, from the first object on. rados bench has no warm-up of its own: it is a run that is not measured."""
+        """Overwrites the objects of an earlier write with this name. rados bench has no warm-up option, so an unmeasured run is used."""
         self.write(size, in_flight, warm_up, name, objects, "--reuse-bench")
         return self.write(size, in_flight, seconds, name, objects, "--reuse-bench")
 
@@ -105,18 +105,18 @@ class Ceph:
         return self._bench("rand", in_flight, seconds, name)
 
     def check(self):
-        """Ceph's own checks are not what is measured."""
+        """Does nothing: Ceph's data integrity is not under test."""
 
     def stall(self, in_flight, seconds):
         """
-        4 KiB writes for a time: the longest that one took. To objects of 64 of them: as an object each, some thousands would be degraded, of which
-        Ceph brings back a handful a second on what it takes for a spinning disk, as it does a file.
+        Runs 4 KiB writes and reports the maximum latency. Each object receives 64 writes. With one object per write, thousands would be
+        degraded, and Ceph recovers only a few per second on a file, which it treats as a rotational disk.
         """
         output = self._rados_bench("write", in_flight, seconds, "stall", "-b", 4096, "-O", 64 * 4096)
         return {"stall_ms": _value(output, r"Max latency\(s\)") * 1e3, "mean_ms": _value(output, r"Average Latency\(s\)") * 1e3}
 
     def wait_for_writes(self):
-        """rados bench writes within a fraction of a second, and says nothing that could be waited for."""
+        """rados bench starts writing within a fraction of a second, and prints nothing to wait for."""
         time.sleep(2)
 
     def fill(self, size, objects):
@@ -129,7 +129,7 @@ class Ceph:
         self.command("osd", "out", osd)
 
     def wait_clean(self):
-        self._until(self.is_clean, "all PGs to be clean")
+        self._wait_for(self.is_clean, "all PGs to be clean")
 
     def memory(self):
         return {name: memory_mib(pid) for name, pid in self.pids().items()}
@@ -159,56 +159,58 @@ class Ceph:
             probe.bind(("127.0.0.1", 0))
             port = probe.getsockname()[1]
         lines = [
-            "[global]", f"fsid = {fsid}", "mon initial members = a", f"mon host = [v2:127.0.0.1:{port}]", f"keyring = {self.folder}/keyring",
-            "public addr = 127.0.0.1", "cluster addr = 127.0.0.1", f"run dir = {self.folder}", f"log file = {self.folder}/$name.log",
-            f"admin socket = {self.folder}/$name.asok", f"crash dir = {self.folder}", "err to stderr = true", "ms bind msgr1 = false",
+            "[global]", f"fsid = {fsid}", "mon initial members = a", f"mon host = [v2:127.0.0.1:{port}]",
+            f"keyring = {self.directory}/keyring",
+            "public addr = 127.0.0.1", "cluster addr = 127.0.0.1", f"run dir = {self.directory}",
+            f"log file = {self.directory}/$name.log", f"admin socket = {self.directory}/$name.asok", f"crash dir = {self.directory}",
+            "err to stderr = true", "ms bind msgr1 = false",
             "osd pool default pg autoscale mode = off", "mon allow pool delete = true", "auth allow insecure global id reclaim = false",
             "mon data avail warn = 2", "mon data avail crit = 1", *self.settings,
             "[client]", "admin socket =", "log file =",
-            "[mon]", f"mon data = {self.folder}/mon.$id",
-            "[mgr]", f"mgr data = {self.folder}/mgr.$id",
-            "[osd]", f"osd data = {self.folder}/osd.$id", f"keyring = {self.folder}/osd.$id/keyring",
+            "[mon]", f"mon data = {self.directory}/mon.$id",
+            "[mgr]", f"mgr data = {self.directory}/mgr.$id",
+            "[osd]", f"osd data = {self.directory}/osd.$id", f"keyring = {self.directory}/osd.$id/keyring",
         ]
         for osd in range(self.osds):
-            lines += [f"[osd.{osd}]", f"bluestore block path = {self.folder}/block.{osd}", f"bluestore block size = {self.store_bytes}",
-                      f"crush location = root=default host=h{osd}"]
+            lines += [f"[osd.{osd}]", f"bluestore block path = {self.directory}/block.{osd}",
+                      f"bluestore block size = {self.store_bytes}", f"crush location = root=default host=h{osd}"]
         self.conf.write_text("\n".join(lines) + "\n")
         return f"[v2:127.0.0.1:{port}]"
 
-    def _make_osd(self, osd):
-        folder = self.folder / f"osd.{osd}"
-        folder.mkdir()
-        with open(self.folder / f"block.{osd}", "wb") as block:
+    def _create_osd(self, osd):
+        directory = self.directory / f"osd.{osd}"
+        directory.mkdir()
+        with open(self.directory / f"block.{osd}", "wb") as block:
             block.truncate(self.store_bytes)
         key = run("ceph-authtool", "--gen-print-key").strip()
         name = str(uuid.uuid4())
         given = self.command("osd", "new", name, osd, "-i", "-", stdin=json.dumps({"cephx_secret": key})).strip()
         if given != str(osd):
-            raise BenchError(f"ceph made osd.{given} instead of osd.{osd}")
-        (folder / "keyring").write_text(f"[osd.{osd}]\n\tkey = {key}\n")
-        run("ceph-osd", "-c", self.conf, "-i", osd, "--mkfs", "--osd-uuid", name, "--monmap", self.folder / "monmap")
+            raise BenchError(f"Ceph created osd.{given} instead of osd.{osd}")
+        (directory / "keyring").write_text(f"[osd.{osd}]\n\tkey = {key}\n")
+        run("ceph-osd", "-c", self.conf, "-i", osd, "--mkfs", "--osd-uuid", name, "--monmap", self.directory / "monmap")
 
     def _launch(self, name, *command, group=None):
-        out = open(self.folder / f"{name}.out", "ab")
+        out = open(self.directory / f"{name}.out", "ab")
         self.daemons[name] = subprocess.Popen(
-            [*map(str, command), "-c", str(self.conf), "-f"], cwd=self.folder, stdin=subprocess.DEVNULL, stdout=out, stderr=out, start_new_session=True,
-            group=group)
+            [*map(str, command), "-c", str(self.conf), "-f"], cwd=self.directory, stdin=subprocess.DEVNULL, stdout=out, stderr=out,
+            start_new_session=True, group=group)
 
-    def _until(self, is_so, what, limit=180):
+    def _wait_for(self, condition, what, limit=180):
         end = time.monotonic() + limit
-        while not is_so():
+        while not condition():
             if time.monotonic() > end:
-                raise BenchError(f"Ceph: waited {limit} s for {what}; see {self.folder}")
+                raise BenchError(f"Ceph: timed out after {limit} s waiting for {what}; see {self.directory}")
             time.sleep(0.1)
 
 
 def _value(output, key):
-    """A figure that rados bench printed."""
+    """Extracts a value from the output of rados bench."""
     found = re.search(rf"^{key}:\s*([\d.eE+-]+)", output, re.M)
     if found is None:
-        raise BenchError(f"rados bench printed no '{key}'")
+        raise BenchError(f"rados bench did not print '{key}'")
     return float(found.group(1))
 
 
 def install():
-    install_packages(PACKAGES, PROGRAMS)
+    install_packages(PACKAGES, EXECUTABLES)

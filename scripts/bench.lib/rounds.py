@@ -1,36 +1,37 @@
-"""The same work on clusters in turn: each round makes a fresh one of each kind, and stops it before the next begins."""
+"""Runs the same workloads on several clusters in turn. Each round creates a fresh cluster of each kind, one at a time."""
 import shutil
 from typing import NamedTuple
 
 K4, K64, M4 = 4 << 10, 64 << 10, 4 << 20
-# What a work may leave: three sizes fit an OSD, and leave room for its cleaning. An OSD of Ceph that fills up aborts.
+# The data limit per workload. Three object sizes fit on an OSD with space left for cleaning. A Ceph OSD aborts when it is full.
 OBJECTS_BYTES = 3 << 30
-START, MEMORY = "from nothing to healthy, s", "OSD memory after this, MiB"
+START, MEMORY = "startup time to healthy, s", "peak OSD memory, MiB"
 
 
-class Work(NamedTuple):
+class Workload(NamedTuple):
     title: str
-    kind: str  # write: what is measured are overwrites. Or read. Or cold: random reads of 4 KiB within objects that no cache has.
+    kind: str  # "write" (overwrites), "read", or "cold" (random 4 KiB reads from uncached objects).
     size: int
     in_flight: int
-    objects: str  # Their name. The first work of a name has them written beforehand.
-    figure: str  # Of the report: what counts.
+    objects: str  # The object name prefix. The objects are written before the first workload that uses them.
+    metric: str  # The field of the report to compare.
 
 
-def new_results(works):
-    return {title: [] for title in [*(w.title for w in works), START, MEMORY]}
+def new_results(workloads):
+    return {title: [] for title in [*(w.title for w in workloads), START, MEMORY]}
 
 
-def measure(cluster, works, fill, seconds, warm_up, results):
+def measure(cluster, workloads, fill, seconds, warm_up, results):
     """
-    One round with one cluster: fills results[title] with what each work brought. fill(cluster, work) writes the objects, and says how many.
+    Runs one round on one cluster, and appends each workload's report to results[title].
+    fill(cluster, work) writes the objects and returns their number.
     """
     try:
         results[START].append({"s": cluster.start()})
-        # Daemons fill caches, and .NET compiles what runs often while it runs: what counts is how both go on, not how they begin.
+        # Warm up the daemons' caches and the JIT compiler, to measure the steady state.
         cluster.write(K4, 16, 3 * warm_up, "w", OBJECTS_BYTES // K4)
         filled = {}
-        for work in works:
+        for work in workloads:
             if work.objects not in filled:
                 filled[work.objects] = fill(cluster, work)
             if work.kind == "write":
@@ -45,4 +46,4 @@ def measure(cluster, works, fill, seconds, warm_up, results):
         results[MEMORY].append({"mib": max(osds)})
     finally:
         cluster.stop()
-        shutil.rmtree(cluster.folder, ignore_errors=True)
+        shutil.rmtree(cluster.directory, ignore_errors=True)

@@ -1,4 +1,4 @@
-# What cairn-bootstrap-mon and cairn-bootstrap-osd have in common; sourced, not run.
+# Functions shared by cairn-bootstrap-mon, cairn-bootstrap-osd and cairn-zap-disk. Source this file.
 
 CONF=/etc/cairn/cairn.conf
 TLS=/etc/cairn/tls
@@ -8,24 +8,24 @@ fail() {
     exit 1
 }
 
-# The user of the daemons, and the folders that they may write to.
+# Creates the daemons' user and data directories.
 prepare_host() {
-    umask 022 # Daemons have to read what root makes here.
+    umask 022 # The daemons must be able to read the files that root creates here.
     install -d /etc/cairn
-    # One at a time on a host: each writes the configuration as a whole.
+    # Allow only one script per host at a time, because each rewrites the entire configuration file.
     exec 9>/etc/cairn/.lock
     flock 9
     getent passwd cairn >/dev/null || useradd --system --home-dir /var/lib/cairn --no-create-home --shell /usr/sbin/nologin cairn
     install -d -o cairn -g cairn -m 0750 /var/lib/cairn /var/lib/cairn/mon /var/lib/cairn/osd
 }
 
-# Daemons read their configuration and their own keys; only root writes them. All other keys are those of who has them: the CA's is root's,
-# and on a monitor's host the monitor's too.
-own_conf() {
+# The daemons can read their configuration and their own keys, but only root can write them. All other keys are private to their owner.
+# The CA key belongs to root; on a monitor host, the monitor can read it too.
+set_conf_permissions() {
     local key
     chmod 0644 "$CONF" "$TLS"/*.crt
     chmod 0755 "$TLS"
-    # Each key goes to its mode at once: a daemon of this host may be starting just now, and read its own.
+    # Set each key directly to its final mode: a daemon on this host may be starting and reading its key.
     for key in "$TLS"/*.key; do
         [ -e "$key" ] || continue
         case ${key##*/} in
@@ -50,7 +50,7 @@ own_conf() {
     hide_monitor_keys
 }
 
-# OSDs run as the same user as monitors. With a monitor's key, whoever takes over an OSD could become administrator.
+# OSDs run as the same user as monitors. With a monitor's key, a compromised OSD could gain administrator access.
 hide_monitor_keys() {
     local key unit=/etc/systemd/system/cairn-osd@.service.d/monitor-keys.conf
     compgen -G "$TLS/mon.*.key" >/dev/null || return 0
@@ -61,26 +61,28 @@ hide_monitor_keys() {
     } >"$unit"
 }
 
-# Disks belong to the group disk, as in the daemons' units.
+# Runs a command as the daemons' user. Like their units, adds the group 'disk', which owns block devices.
 as_cairn() { runuser -u cairn -g cairn -G disk -- "$@"; }
 
-# option_of NAME OPTION: what the configuration's section of that daemon has.
-option_of() { awk -v section="[$1]" -v option="$2" '/^\[/ { mine = $0 == section } mine && $1 == option { sub(/^[^=]*= */, ""); print }' "$CONF"; }
+# get_option NAME OPTION: prints an option from the daemon's section of the configuration file.
+get_option() {
+    awk -v section="[$1]" -v option="$2" '/^\[/ { mine = $0 == section } mine && $1 == option { sub(/^[^=]*= */, ""); print }' "$CONF"
+}
 
-# forget_osd NUMBER: nothing on this host starts it any more, or tells of it. Its disk stays as it is.
-forget_osd() {
-    local folder=/var/lib/cairn/osd/osd.$1
+# remove_osd_config ID: disables the OSD and removes it from this host's configuration. Its disk is not modified.
+remove_osd_config() {
+    local directory=/var/lib/cairn/osd/osd.$1
     systemctl disable --now "cairn-osd@$1" 2>/dev/null || true # It may never have been enabled.
     rm -rf "/etc/systemd/system/cairn-osd@$1.service.d"
     rm -f /etc/systemd/system/*.wants/"cairn-osd@$1.service"
-    [ ! -L "$folder/block" ] || rm -r "$folder" # Besides links it has only notes of the daemon.
+    [ ! -L "$directory/block" ] || rm -r "$directory" # It contains only links and the daemon's status files.
     awk -v old="[osd.$1]" '/^\[/ { skip = $0 == old } !skip' "$CONF" >"$CONF.new"
     mv "$CONF.new" "$CONF"
     systemctl daemon-reload
 }
 
-# lasting_name DEVICE: after a reboot /dev/sdb may be another disk.
-lasting_name() {
+# get_persistent_name DEVICE: prints a stable path for the device. After a reboot, /dev/sdb may be a different disk.
+get_persistent_name() {
     local link
     for link in /dev/disk/by-id/*; do
         if [ "$link" -ef "$1" ]; then echo "$link"; return; fi

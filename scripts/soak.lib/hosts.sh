@@ -1,6 +1,6 @@
-# Hosts of an empty Debian 12 on this machine, with a real systemd: sourced. Each is a container over one root, with a network namespace on a common
-# bridge (host 1 is 10.77.0.11), a file system for /srv/disk1 that is mounted late, and a bare device /dev/sdb.
-#   hosts_begin FOLDER; host_make 1; host_boot 1; on 1 COMMAND; copy_conf 1 2; host_cut 1 (its power), host_off 1; hosts_end
+# Minimal Debian 12 hosts with a real systemd. Source this file. Each host is a container over a shared base image, with a network
+# namespace on a common bridge (host 1 is 10.77.0.11), a file system at /srv/disk1 that is mounted late, and a blank device /dev/sdb.
+#   hosts_setup DIR; host_create 1; host_boot 1; on 1 COMMAND; copy_conf 1 2; host_power_off 1; host_shut_down 1; hosts_teardown
 
 need debootstrap debootstrap
 need systemd-nspawn systemd-container
@@ -8,10 +8,10 @@ need ip iproute2
 need losetup mount
 need mkfs.ext4 e2fsprogs
 
-hosts_begin() {
+hosts_setup() {
     HOSTS=$1 HOSTS_NET=${HOSTS_NET:-cairn$$}
     HOSTS_BASE=$ROOT/artifacts/hosts/debian12
-    [ "$(id -u)" = 0 ] || fail "hosts are containers: run this as root"
+    [ "$(id -u)" = 0 ] || fail "must be run as root to create containers"
     if [ ! -e "$HOSTS_BASE/etc/hostname" ]; then
         rm -rf "$HOSTS_BASE.new"
         mkdir -p "$HOSTS_BASE.new"
@@ -26,8 +26,8 @@ hosts_begin() {
     ip -n "$HOSTS_NET" link set br0 up
 }
 
-# host_make NUMBER [SIZE_OF_EACH_DISK]
-host_make() {
+# host_create NUMBER [SIZE_OF_EACH_DISK]
+host_create() {
     local n=$1 size=${2:-4G} dir=$HOSTS/$1 net=$HOSTS_NET-$1 units file
     mkdir -p "$dir"/{up,work,root}
     ip netns add "$net"
@@ -40,7 +40,7 @@ host_make() {
         truncate -s "$size" "$dir/$file.img"
         [ $file = b ] || mkfs.ext4 -q -m 0 "$dir/$file.img"
         losetup -f --show "$dir/$file.img" >"$dir/loop.$file"
-        # As udev leaves disks.
+        # Set the permissions that udev gives disks.
         chgrp disk "$(cat "$dir/loop.$file")"
         chmod 0660 "$(cat "$dir/loop.$file")"
     done
@@ -62,7 +62,7 @@ host_boot() {
         ! on "$n" systemctl is-active --quiet basic.target 2>/dev/null || return 0 # OSDs may have to wait for other hosts.
         sleep 0.2
     done
-    fail "host$n does not come up: see $dir/console"
+    fail "host$n did not boot; see $dir/console"
 }
 
 host_init() { pgrep -P "$(cat "$HOSTS/$1/nspawn.pid")" | head -1; }
@@ -71,28 +71,29 @@ on() {
     local init
     init=$(host_init "$1") && [ -n "$init" ] || return 1
     shift
-    nsenter -t "$init" -m -u -i -n -p -- env -i PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root TERM=dumb LANG=C.UTF-8 "$@"
+    nsenter -t "$init" -m -u -i -n -p -- \
+        env -i PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root TERM=dumb LANG=C.UTF-8 "$@"
 }
 
-# As scp -r would: modes, not owners.
+# Like scp -r, preserves modes but not owners.
 copy_conf() { on "$1" tar -C /etc -cf - cairn | on "$2" tar -C /etc --no-same-owner -xf -; }
 
-host_gone() {
+host_wait_stopped() {
     for _ in $(seq 150); do
         kill -0 "$(cat "$HOSTS/$1/nspawn.pid")" 2>/dev/null || return 0
         sleep 0.2
     done
-    fail "host$1 does not stop"
+    fail "host$1 did not stop"
 }
-host_cut() { kill -9 "$(host_init "$1")" && host_gone "$1"; }
-host_off() { kill -RTMIN+4 "$(host_init "$1")" && host_gone "$1"; }
+host_power_off() { kill -9 "$(host_init "$1")" && host_wait_stopped "$1"; }
+host_shut_down() { kill -RTMIN+4 "$(host_init "$1")" && host_wait_stopped "$1"; }
 
-hosts_end() {
+hosts_teardown() {
     local dir n
     for dir in "$HOSTS"/[0-9]*; do
         [ -d "$dir" ] || continue
         n=$(basename "$dir")
-        ! kill -0 "$(cat "$dir/nspawn.pid" 2>/dev/null)" 2>/dev/null || host_cut "$n" || true
+        ! kill -0 "$(cat "$dir/nspawn.pid" 2>/dev/null)" 2>/dev/null || host_power_off "$n" || true
         ! mountpoint -q "$dir/root" || umount -l "$dir/root"
         for loop in "$dir"/loop.*; do losetup -d "$(cat "$loop")" || true; done
         ip netns del "$HOSTS_NET-$n" || true

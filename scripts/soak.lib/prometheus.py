@@ -1,7 +1,7 @@
-"""Has Prometheus scrape the dev cluster in WORK/cluster, and asks it all that Ceph's alerts and boards ask: TOOLS WORK OWN-ALERTS.
+"""Scrapes the dev cluster in WORK/cluster and evaluates all queries of Ceph's alerts and dashboards. Arguments: TOOLS WORK OWN-ALERTS.
 
-An expression passes if it returns data. Most alerts return none while all is well, so an expression also passes if it returns data once
-its comparisons say true or false instead of filtering. In the end an OSD is killed, and Ceph's alert for that must really go off.
+An expression passes if it returns data. Most alerts return none in a healthy cluster, so an expression also passes if it returns data
+when its comparisons use the bool modifier instead of filtering. Finally, an OSD is killed, and Ceph's alert for that must fire.
 """
 
 import contextlib
@@ -16,15 +16,15 @@ import urllib.parse
 import urllib.request
 from pathlib import Path
 
-BOARDS = ["ceph-cluster", "pool-overview", "pool-detail", "osds-overview", "osd-device-details", "hosts-overview", "host-details"]
+DASHBOARDS = ["ceph-cluster", "pool-overview", "pool-detail", "osds-overview", "osd-device-details", "hosts-overview", "host-details"]
 
-# What Cairn does not have, by how expressions name it. Nothing else is excused.
+# Features that Cairn lacks, keyed by a pattern that matches their expressions. There are no other exemptions.
 ABSENT = {
     r"MDS_|FS_DEGRADED|FS_WITH": "a file system",
     r"BLUESTORE_|ceph_bluestore_|count\(ceph_bluefs_": "BlueStore",
     r"compress": "compression",
-    r"CEPHADM_|UPGRADE_EXCEPTION|RECENT_MGR_MODULE_CRASH": "cephadm and modules of a manager",
-    r"DEVICE_HEALTH": "prediction of disk failures",
+    r"CEPHADM_|UPGRADE_EXCEPTION|RECENT_MGR_MODULE_CRASH": "cephadm and manager modules",
+    r"DEVICE_HEALTH": "disk failure prediction",
 }
 
 
@@ -34,18 +34,18 @@ def free_port():
         return probe.getsockname()[1]
 
 
-def until(what, is_so, seconds=90):
+def wait_for(what, condition, seconds=90):
     end = time.monotonic() + seconds
     while time.monotonic() < end:
         with contextlib.suppress(OSError):
-            if result := is_so():
+            if result := condition():
                 return result
         time.sleep(0.5)
-    sys.exit(f"waited {seconds} s for {what}")
+    sys.exit(f"timed out after {seconds} s waiting for {what}")
 
 
-def cairn(*words):
-    subprocess.run(["cairn", *words], check=True, stdout=subprocess.DEVNULL)
+def cairn(*arguments):
+    subprocess.run(["cairn", *arguments], check=True, stdout=subprocess.DEVNULL)
 
 
 class Prometheus:
@@ -53,8 +53,8 @@ class Prometheus:
         self.address = f"127.0.0.1:{free_port()}"
 
     def get(self, path, **arguments):
-        with urllib.request.urlopen(f"http://{self.address}/api/v1/{path}?{urllib.parse.urlencode(arguments)}") as answer:
-            return json.load(answer)["data"]
+        with urllib.request.urlopen(f"http://{self.address}/api/v1/{path}?{urllib.parse.urlencode(arguments)}") as response:
+            return json.load(response)["data"]
 
     def query(self, expression):
         return self.get("query", query=expression)["result"]
@@ -62,12 +62,12 @@ class Prometheus:
     def rules(self, file):
         return [rule for group in self.get("rules")["groups"] if group["file"] == str(file) for rule in group["rules"]]
 
-    def objection(self, expression):
-        """Why the expression is of no use, or None."""
+    def find_problem(self, expression):
+        """Returns the reason why the expression fails, or None."""
         try:
             return None if self.query(expression) or self.query(without_filters(expression)) else "no data"
-        except urllib.error.HTTPError as refusal:
-            return json.load(refusal)["error"]
+        except urllib.error.HTTPError as error:
+            return json.load(error)["error"]
 
 
 def without_filters(expression):
@@ -76,54 +76,54 @@ def without_filters(expression):
     return "".join(parts)
 
 
-def expressions_of(panel):
+def find_expressions(panel):
     if isinstance(panel, dict):
         if panel.get("expr"):
             yield panel["expr"]
         panel = list(panel.values())
     if isinstance(panel, list):
         for part in panel:
-            yield from expressions_of(part)
+            yield from find_expressions(part)
 
 
-def board_expressions(tools):
-    """With the variables as somebody would choose them in Grafana."""
+def dashboard_expressions(tools):
+    """Yields the dashboards' expressions, with the variables set as a user would set them in Grafana."""
     host = socket.gethostname().split(".")[0]
     variables = {
-        # All OSDs share one disk here, which is listed under all their names at once, as in Ceph.
+        # All OSDs share one disk here, which is listed under all their names together, as in Ceph.
         "job": "ceph", "topk": "15", "pool_name": "data", "osd": "osd.0.*", "__rate_interval": "1m",
         "ceph_hosts": host, "osd_hosts": host, "mon_hosts": host, "mds_hosts": host, "rgw_hosts": host,
     }
-    for board in BOARDS:
-        for expression in expressions_of(json.loads((tools / f"etc/grafana/dashboards/ceph-dashboard/{board}.json").read_text())):
-            yield board, re.sub(r"\$([a-z_]+)", lambda name: variables[name[1]], expression)
+    for dashboard in DASHBOARDS:
+        for expression in find_expressions(json.loads((tools / f"etc/grafana/dashboards/ceph-dashboard/{dashboard}.json").read_text())):
+            yield dashboard, re.sub(r"\$([a-z_]+)", lambda name: variables[name[1]], expression)
 
 
-def judge(prometheus, expressions):
+def evaluate(prometheus, expressions):
     counts, failed = {}, 0
     for source, expression in expressions:
-        why = prometheus.objection(expression)
+        problem = prometheus.find_problem(expression)
         absent = next((what for pattern, what in ABSENT.items() if re.search(pattern, expression)), None)
         outcome = (
-            "return data" if why is None
-            else f"are about what Cairn does not have: {absent}" if absent
-            else "ask only the node exporter, for what this host does not have" if "node_" in expression and "ceph_" not in expression
+            "return data" if problem is None
+            else f"refer to a feature that Cairn lacks: {absent}" if absent
+            else "query only node exporter metrics that this host lacks" if "node_" in expression and "ceph_" not in expression
             else "FAIL")
         counts[outcome] = counts.get(outcome, 0) + 1
         if outcome == "FAIL":
             failed += 1
-            print(f"{source}: {why}: {' '.join(expression.split())}")
+            print(f"{source}: {problem}: {' '.join(expression.split())}")
     for outcome, count in sorted(counts.items(), key=lambda c: -c[1]):
         print(f"{count:4} expressions {outcome}")
     return failed
 
 
 def configure(work, rule_files, node):
-    """The job is the one of operations.md. Monitors on loopback take any free port, and say in their logs which."""
-    def address_of(monitor):
-        return until(monitor, lambda: re.findall(r"http://([^/]+)/metrics", (work / f"cluster/log/{monitor}.log").read_text()))[-1]
+    """Configures the job from operations.md. Monitors on loopback bind any free port and log it."""
+    def find_address(monitor):
+        return wait_for(monitor, lambda: re.findall(r"http://([^/]+)/metrics", (work / f"cluster/log/{monitor}.log").read_text()))[-1]
 
-    discovery = [{"url": f"http://{address_of(monitor)}/sd", "refresh_interval": "2s"} for monitor in ("mon.a", "mon.b")]
+    discovery = [{"url": f"http://{find_address(monitor)}/sd", "refresh_interval": "2s"} for monitor in ("mon.a", "mon.b")]
     (work / "prometheus.yml").write_text(json.dumps({
         "global": {"scrape_interval": "2s", "evaluation_interval": "2s"},
         "rule_files": [str(file) for file in rule_files],
@@ -138,24 +138,24 @@ def main(tools, work, own_alerts):
     ceph_alerts = tools / "etc/prometheus/ceph/ceph_default_alerts.yml"
     prometheus, node = Prometheus(), f"127.0.0.1:{free_port()}"
     configure(work, [ceph_alerts, own_alerts], node)
-    # In a dev cluster each OSD plays a host. The boards want one that is called as this machine is.
+    # In a dev cluster, each OSD has its own CRUSH host. The dashboards need one with this host's name.
     cairn("osd", "crush", "rename-bucket", "host0", socket.gethostname().split(".")[0])
     with contextlib.ExitStack() as servers:
-        def start(program, *arguments):
-            log = servers.enter_context(open(work / f"{program}.log", "w"))
-            server = servers.enter_context(subprocess.Popen([tools / "usr/bin" / program, *arguments], stdout=log, stderr=log))
+        def start(executable, *arguments):
+            log = servers.enter_context(open(work / f"{executable}.log", "w"))
+            server = servers.enter_context(subprocess.Popen([tools / "usr/bin" / executable, *arguments], stdout=log, stderr=log))
             servers.callback(server.kill)
 
         start("prometheus-node-exporter", f"--web.listen-address={node}", "--no-collector.systemd")
         start(
             "prometheus", f"--config.file={work}/prometheus.yml", f"--storage.tsdb.path={work}/tsdb",
             f"--web.listen-address={prometheus.address}")
-        until("all 7 daemons to be scraped", lambda: prometheus.query('count(up{job="ceph"} == 1) == 7'))
+        wait_for("all 7 daemons to be scraped", lambda: prometheus.query('count(up{job="ceph"} == 1) == 7'))
         cairn("bench", "mixed", "-p", "data", "--size", "4KiB", "--in-flight", "2", "--seconds", "6s")
-        until("the load to show", lambda: prometheus.query("rate(ceph_pool_rd[1m]) > 0 and rate(ceph_pool_wr[1m]) > 0"))
+        wait_for("the load to appear in the metrics", lambda: prometheus.query("rate(ceph_pool_rd[1m]) > 0 and rate(ceph_pool_wr[1m]) > 0"))
 
         alerts = [(rule["name"], rule["query"]) for rule in prometheus.rules(ceph_alerts) if rule["name"] != "PrometheusJobMissing"]
-        failed = judge(prometheus, [*alerts, *board_expressions(tools)])
+        failed = evaluate(prometheus, [*alerts, *dashboard_expressions(tools)])
         for rule in prometheus.rules(ceph_alerts) + prometheus.rules(own_alerts):
             if rule["health"] == "err":
                 failed += 1
@@ -163,8 +163,8 @@ def main(tools, work, own_alerts):
 
         cairn("dev", "kill", "osd.3", "--dir", str(work / "cluster"))
         for alert in ("CephOSDDown", "CephOSDDownHigh", "CephPGsUnclean", "CephHealthWarning", "CairnOsdDown"):
-            until(alert, lambda: prometheus.query(f'ALERTS{{alertname="{alert}"}}'))
-        print("with osd.3 killed, the alerts for it go off")
+            wait_for(alert, lambda: prometheus.query(f'ALERTS{{alertname="{alert}"}}'))
+        print("the expected alerts fired after osd.3 was killed")
     return 1 if failed else 0
 
 

@@ -4,8 +4,8 @@ using System.Reflection.PortableExecutable;
 namespace Cairn.Architecture.Tests;
 
 /// <summary>
-/// What a compiled assembly names of others. The tables of type and member references hold every foreign type and member in its code, its
-/// signatures and its attributes, which source analysis of a banned namespace does not see all of.
+/// The external references of a compiled assembly. The type and member reference tables contain every external type and member in its code,
+/// signatures and attributes, some of which source analysis for banned namespaces would miss.
 /// </summary>
 internal sealed class CompiledAssembly
 {
@@ -19,10 +19,10 @@ internal sealed class CompiledAssembly
 
     public string[] Assemblies { get; }
 
-    /// <summary>Full names; a nested type as <c>Namespace.Outer.Inner</c>.</summary>
+    /// <summary>The full names of the referenced types. A nested type appears as <c>Namespace.Outer.Inner</c>.</summary>
     public string[] Types { get; }
 
-    /// <summary>As <c>System.DateTime.get_UtcNow</c>.</summary>
+    /// <summary>The referenced members, such as <c>System.DateTime.get_UtcNow</c>.</summary>
     public string[] Members { get; }
 
     public string[] NativeImports { get; }
@@ -34,24 +34,24 @@ internal sealed class CompiledAssembly
         MetadataReader reader = image.GetMetadataReader();
         return new CompiledAssembly(
             [.. reader.AssemblyReferences.Select(h => reader.GetString(reader.GetAssemblyReference(h).Name))],
-            [.. reader.TypeReferences.Select(h => NameOf(reader, h))],
-            [.. reader.MemberReferences.Select(h => NameOf(reader, reader.GetMemberReference(h))).OfType<string>()],
+            [.. reader.TypeReferences.Select(h => GetFullName(reader, h))],
+            [.. reader.MemberReferences.Select(h => GetFullName(reader, reader.GetMemberReference(h))).OfType<string>()],
             [.. reader.MethodDefinitions.Where(h => !reader.GetMethodDefinition(h).GetImport().Module.IsNil)
                 .Select(h => reader.GetString(reader.GetMethodDefinition(h).Name))]);
     }
 
-    private static string NameOf(MetadataReader reader, TypeReferenceHandle handle)
+    private static string GetFullName(MetadataReader reader, TypeReferenceHandle handle)
     {
         TypeReference type = reader.GetTypeReference(handle);
         string name = reader.GetString(type.Name);
         return type.ResolutionScope.Kind == HandleKind.TypeReference
-            ? NameOf(reader, (TypeReferenceHandle)type.ResolutionScope) + "." + name
+            ? GetFullName(reader, (TypeReferenceHandle)type.ResolutionScope) + "." + name
             : reader.GetString(type.Namespace) + "." + name;
     }
 
-    // Null for members of generic instances: their type stands in the type references anyhow.
-    private static string? NameOf(MetadataReader reader, MemberReference member) =>
+    // Returns null for members of generic instantiations, whose type appears in the type references anyway.
+    private static string? GetFullName(MetadataReader reader, MemberReference member) =>
         member.Parent.Kind == HandleKind.TypeReference
-            ? NameOf(reader, (TypeReferenceHandle)member.Parent) + "." + reader.GetString(member.Name)
+            ? GetFullName(reader, (TypeReferenceHandle)member.Parent) + "." + reader.GetString(member.Name)
             : null;
 }

@@ -3,10 +3,10 @@ using Cairn.Hosting.Options;
 
 namespace Cairn.Architecture.Tests;
 
-/// <summary>An option that is accepted and changes nothing is worse than none.</summary>
+/// <summary>Tests that every option is used. An option that is accepted but has no effect is worse than none.</summary>
 public sealed partial class OptionsTests
 {
-    private static readonly string[] s_sources =
+    private static readonly string[] Sources =
     [
         .. Directory.EnumerateFiles(Path.Combine(ProjectFile.Root, "src"), "*.cs", SearchOption.AllDirectories)
             .Where(static f => !Path.GetFileName(f).StartsWith("KnownOptions", StringComparison.Ordinal)
@@ -16,17 +16,18 @@ public sealed partial class OptionsTests
     ];
 
     [Fact]
-    public void Each_option_is_read_by_somebody()
+    public void Every_option_is_read_somewhere()
     {
-        Regex[] read =
+        Regex[] patterns =
         [
-            .. s_sources.SelectMany(static s => Read().Matches(s)).Select(static m => Pattern(m.Groups["name"].Value)).Distinct()
+            .. Sources.SelectMany(static s => OptionNamePattern().Matches(s)).Select(static m => ToRegex(m.Groups["name"].Value)).Distinct()
                 .Select(static p => new Regex(p)),
         ];
-        Assert.All(KnownOptions.All, option => Assert.True(Array.Exists(read, r => r.IsMatch(option.Name)), $"nobody reads {option.Name}"));
+        Assert.All(
+            KnownOptions.All, option => Assert.True(Array.Exists(patterns, r => r.IsMatch(option.Name)), $"{option.Name} is never read"));
     }
 
-    /// <summary>What is read into a record must be taken out of it again.</summary>
+    /// <summary>A value that is read into an options record must also be used.</summary>
     [Theory]
     [InlineData("Cairn.Osd/OsdOptions.cs")]
     [InlineData("Cairn.Pg/PgOptions.cs")]
@@ -34,26 +35,26 @@ public sealed partial class OptionsTests
     [InlineData("DataPlane/DataPlaneOptions.cs")]
     [InlineData("Objecter/ObjecterOptions.cs")]
     [InlineData("Scheduling/SchedulerOptions.cs")]
-    public void Each_property_of_a_record_of_options_is_used(string file)
+    public void Every_property_of_an_options_record_is_used(string file)
     {
         string own = File.ReadAllText(Directory
             .EnumerateFiles(Path.Combine(ProjectFile.Root, "src"), Path.GetFileName(file), SearchOption.AllDirectories)
             .Single(f => f.EndsWith(file, StringComparison.Ordinal)));
-        string[] properties = [.. Property().Matches(own).Select(static m => m.Groups[1].Value)];
+        string[] properties = [.. PropertyPattern().Matches(own).Select(static m => m.Groups[1].Value)];
         Assert.NotEmpty(properties);
-        // Once it is declared; where it is only set, nobody is the wiser.
-        Assert.All(properties, p => Assert.True(Uses(p) > 1, $"nobody uses {p}"));
+        // One occurrence is the declaration. Assignments do not count as uses.
+        Assert.All(properties, p => Assert.True(CountUses(p) > 1, $"{p} is never used"));
     }
 
-    private static int Uses(string property) =>
-        s_sources.Where(s => s.Contains(property, StringComparison.Ordinal)).Sum(s => Regex.Count(s, $@"\b{property}\b(?! = )"));
+    private static int CountUses(string property) =>
+        Sources.Where(s => s.Contains(property, StringComparison.Ordinal)).Sum(s => Regex.Count(s, $@"\b{property}\b(?! = )"));
 
-    // Names that are put together, as the scheduler's for each class of work, stand for all that fit.
-    private static string Pattern(string name) => $"^{Regex.Replace(name, @"\{[^}]*\}", "[a-z_]+")}$";
+    // Interpolated names, such as the scheduler's for each work class, match all options that fit the pattern.
+    private static string ToRegex(string name) => $"^{Regex.Replace(name, @"\{[^}]*\}", "[a-z_]+")}$";
 
     [GeneratedRegex(@"""(?<name>[a-z][a-z_]{3,}(?:\{\w+\}[a-z_]*)?)""")]
-    private static partial Regex Read();
+    private static partial Regex OptionNamePattern();
 
     [GeneratedRegex(@"public (?:required )?[\w<>?\[\], ()]+ (\w+) (?:\{ get; init; \}|=> )")]
-    private static partial Regex Property();
+    private static partial Regex PropertyPattern();
 }

@@ -7,12 +7,12 @@ internal static class ProjectFile
 {
     public static readonly string Root = FindRoot();
 
-    /// <summary>Project name to path, for all under a folder of the repository.</summary>
-    public static SortedDictionary<string, string> Under(string folder) =>
-        new(Directory.EnumerateFiles(Path.Combine(Root, folder), "*.csproj", SearchOption.AllDirectories)
+    /// <summary>Returns the paths of all projects under a repository directory, by project name.</summary>
+    public static SortedDictionary<string, string> FindProjects(string directory) =>
+        new(Directory.EnumerateFiles(Path.Combine(Root, directory), "*.csproj", SearchOption.AllDirectories)
             .ToDictionary(p => Path.GetFileNameWithoutExtension(p)), StringComparer.Ordinal);
 
-    public static string[] References(string path) =>
+    public static string[] GetReferences(string path) =>
         [
             .. XDocument.Load(path).Descendants("ProjectReference").Select(
                 r => Path.GetFileNameWithoutExtension((string)r.Attribute("Include")!)),
@@ -20,12 +20,12 @@ internal static class ProjectFile
 
     private static string FindRoot()
     {
-        string? folder = AppContext.BaseDirectory;
-        while (folder is not null && !File.Exists(Path.Combine(folder, "Cluster.sln")))
+        string? directory = AppContext.BaseDirectory;
+        while (directory is not null && !File.Exists(Path.Combine(directory, "Cluster.sln")))
         {
-            folder = Path.GetDirectoryName(folder);
+            directory = Path.GetDirectoryName(directory);
         }
 
-        return folder ?? throw new InvalidOperationException("These tests read the project files: run them inside the repository.");
+        return directory ?? throw new InvalidOperationException("These tests read the project files and must run inside the repository.");
     }
 }

@@ -1,23 +1,24 @@
 namespace Cairn.Architecture.Tests;
 
-/// <summary>The files that people write, without what builds make of them.</summary>
+/// <summary>The source files of the repository, excluding build output.</summary>
 internal static class SourceTree
 {
-    private static readonly string[] s_made = ["bin", "obj", "artifacts", ".git"];
+    private static readonly string[] GeneratedDirectories = ["bin", "obj", "artifacts", ".git"];
 
-    /// <summary>Paths from the repository's root on.</summary>
-    public static IReadOnlyList<string> Files { get; } = [.. In(ProjectFile.Root).Order(StringComparer.Ordinal)];
+    /// <summary>The paths relative to the repository root.</summary>
+    public static IReadOnlyList<string> Files { get; } = [.. EnumerateFiles(ProjectFile.Root).Order(StringComparer.Ordinal)];
 
-    private static IEnumerable<string> In(string folder)
+    private static IEnumerable<string> EnumerateFiles(string directory)
     {
-        foreach (string file in Directory.EnumerateFiles(folder))
+        foreach (string file in Directory.EnumerateFiles(directory))
         {
             yield return Path.GetRelativePath(ProjectFile.Root, file);
         }
 
-        foreach (string inner in Directory.EnumerateDirectories(folder).Where(static d => !s_made.Contains(Path.GetFileName(d))))
+        foreach (string inner in Directory.EnumerateDirectories(directory).Where(
+            static d => !GeneratedDirectories.Contains(Path.GetFileName(d))))
         {
-            foreach (string file in In(inner))
+            foreach (string file in EnumerateFiles(inner))
             {
                 yield return file;
             }

@@ -1,24 +1,25 @@
 using BenchmarkDotNet.Running;
 using Cairn.Benchmarks.Crush;
 
-// "speed" takes a quick look, "pg" another at the write path of a PG, "crc" at checksums, "sizes" prints what a map weighs on the wire,
-// "map RACKS HOSTS OSDS" a map text for crushtool, "mon OSDS" what a large cluster costs its leader; all else is BenchmarkDotNet's.
+// "speed" runs a quick CRUSH benchmark, "pg" one of the PG write path, and "crc" one of checksums. "sizes" prints the encoded size of a
+// map, "map RACKS HOSTS OSDS" prints a map text for crushtool, and "mon OSDS" measures the load of a large cluster on its leader. Any other
+// arguments go to BenchmarkDotNet.
 switch (args)
 {
     case ["pg"]:
-        Cairn.Benchmarks.Pg.PgWriteSpeed.Print(Console.Out);
+        Cairn.Benchmarks.Pg.PgWriteQuickBenchmark.Print(Console.Out);
         break;
     case ["mon", var count]:
-        Environment.ExitCode = Cairn.Benchmarks.Monitors.LargeCluster.Run(int.Parse(count), Console.Out) ? 0 : 1;
+        Environment.ExitCode = Cairn.Benchmarks.Monitors.LargeClusterBenchmark.Run(int.Parse(count), Console.Out) ? 0 : 1;
         break;
     case ["crc"]:
-        Cairn.Benchmarks.Checksums.Crc32CSpeed.Print(Console.Out);
+        Cairn.Benchmarks.Checksums.Crc32CQuickBenchmark.Print(Console.Out);
         break;
     case ["sizes"]:
-        MapSizes.Print(Console.Out);
+        MapSizeReport.Print(Console.Out);
         break;
     case ["speed"]:
-        CrushSpeed.Print(Console.Out);
+        CrushQuickBenchmark.Print(Console.Out);
         break;
     case ["map", var racks, var hosts, var osds]:
         Console.Out.Write(Cairn.Crush.Text.CrushText.Write(

@@ -2,9 +2,9 @@ namespace Cairn.Cli.Tests;
 
 internal static class Repository
 {
-    /// <summary>The folder that the tests were built from.</summary>
+    /// <summary>The directory that the tests were built from.</summary>
     public static string Root { get; } = Find(AppContext.BaseDirectory);
 
-    private static string Find(string folder) =>
-        File.Exists(Path.Combine(folder, "Cluster.sln")) ? folder : Find(Path.GetDirectoryName(folder)!);
+    private static string Find(string directory) =>
+        File.Exists(Path.Combine(directory, "Cluster.sln")) ? directory : Find(Path.GetDirectoryName(directory)!);
 }

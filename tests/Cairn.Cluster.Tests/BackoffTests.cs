@@ -5,9 +5,9 @@ namespace Cairn.Cluster.Tests;
 
 public sealed class BackoffTests
 {
-    /// <summary>Requests that wait for a PG would else take all the room there is for requests.</summary>
+    /// <summary>Otherwise the requests that are waiting for a PG would use up the OSD's entire request budget.</summary>
     [Fact]
-    public async Task A_pool_that_can_not_serve_does_not_stop_another()
+    public async Task A_pool_that_cannot_serve_does_not_block_another()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 2, "osd_client_message_cap=32");
         await cluster.CreatePoolAsync("stuck", size: 2, pgs: 8);
@@ -34,9 +34,9 @@ public sealed class BackoffTests
         }
     }
 
-    /// <summary>All the room was taken before the pool stopped serving.</summary>
+    /// <summary>The request budget is exhausted before the pool stops serving.</summary>
     [Fact]
-    public async Task What_was_under_way_when_a_pool_stopped_serving_does_not_stop_another()
+    public async Task Requests_in_flight_when_a_pool_stops_serving_do_not_block_another_pool()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 2, "osd_client_message_cap=32");
         await cluster.CreatePoolAsync("stuck", size: 2, pgs: 8);
@@ -65,7 +65,7 @@ public sealed class BackoffTests
     }
 
     [Fact]
-    public async Task An_object_without_a_copy_does_not_stop_the_rest_of_its_PG()
+    public async Task An_unfound_object_does_not_block_the_rest_of_its_PG()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 2, "osd_client_message_cap=32");
         await using CairnClient client = await cluster.ConnectAsync();
@@ -87,7 +87,7 @@ public sealed class BackoffTests
     }
 
     [Fact]
-    public async Task An_admin_ends_the_wait_for_an_object_whose_newest_copy_is_lost_for_good()
+    public async Task Marking_an_unfound_object_as_lost_unblocks_its_requests()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 2);
         await using CairnClient client = await cluster.ConnectAsync();
@@ -95,13 +95,13 @@ public sealed class BackoffTests
         Task<byte[]> waiting = pool.ReadAsync("unfound");
         Assert.Contains("\"unfound\":[\"1:unfound\"]", await cluster.CairnAsync("pg", "query", "1.0"), StringComparison.Ordinal);
 
-        Assert.Contains("gave up on 1 ", await cluster.CairnAsync("pg", "mark-unfound-lost", "1.0", "revert"), StringComparison.Ordinal);
+        Assert.Contains("marked 1 unfound", await cluster.CairnAsync("pg", "mark-unfound-lost", "1.0", "revert"), StringComparison.Ordinal);
         Assert.Equal([0], await waiting.WaitAsync(Hang.Limit));
         Assert.Contains(
             "no unfound objects", await cluster.CairnAsync("pg", "mark-unfound-lost", "1.0", "revert"), StringComparison.Ordinal);
     }
 
-    /// <summary>The object "unfound" holds [0, 1] at osd.0, which is gone, and [0] at osd.1.</summary>
+    /// <summary>Sets up the object "unfound" with [0, 1] on osd.0, which is down, and [0] on osd.1.</summary>
     private static async Task<PoolContext> LoseNewestCopyAsync(TestCluster cluster, CairnClient client)
     {
         await cluster.CreatePoolAsync("p", size: 2, pgs: 1);
@@ -114,11 +114,11 @@ public sealed class BackoffTests
         await pool.AppendAsync("unfound", new byte[] { 1 });
         await cluster.DevAsync("start", "osd.1");
         await cluster.WaitForAsync(
-            "osd.1 lacks the object", static s => s.OsdsUp == 2
+            "osd.1 missing the object", static s => s.OsdsUp == 2
                 && s.PgStates.All(static p => p.State.StartsWith("active+degraded", StringComparison.Ordinal)));
         await cluster.DevAsync("kill", "osd.0");
         await cluster.WaitForAsync(
-            "the object unfound", static s => s.OsdsUp == 1
+            "the object to be unfound", static s => s.OsdsUp == 1
                 && s.PgStates.All(static p => p.State.Contains("unfound", StringComparison.Ordinal)));
         return pool;
     }

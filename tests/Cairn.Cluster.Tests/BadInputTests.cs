@@ -11,11 +11,24 @@ using Cairn.Security;
 
 namespace Cairn.Cluster.Tests;
 
-/// <summary>Bad input gets one clear error, changes nothing and kills nobody.</summary>
+/// <summary>Bad input produces one clear error, changes nothing and crashes no daemon.</summary>
 public sealed class BadInputTests
 {
+    [Theory]
+    [InlineData("cairn-mon")]
+    [InlineData("cairn-osd")]
+    [InlineData("cairn-nbd")]
+    public async Task Each_link_runs_its_own_daemon_and_reports_usage_errors(string daemon)
+    {
+        Assert.Contains(
+            $"{daemon} [", (await CairnExecutable.RunAsync(daemon, ["--help"])).EnsureSuccess().Output, StringComparison.Ordinal);
+        ProcessResult result = await CairnExecutable.RunAsync(daemon, ["--conf"]);
+        Assert.Equal(2, result.ExitCode);
+        ErrorAssert.Printed(ErrorCode.Usage, result.Error, daemon, "--conf");
+    }
+
     [Fact]
-    public async Task What_the_cluster_can_not_do_is_refused_with_the_reason()
+    public async Task Invalid_requests_are_rejected_with_the_reason()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3, "osd_max_object_size=8MiB");
         await cluster.CreatePoolAsync("data");
@@ -23,12 +36,12 @@ public sealed class BadInputTests
         try
         {
             await File.WriteAllBytesAsync(file, new byte[100]);
-            await RefusedAsync(cluster, ErrorCode.PoolNotFound, "no-such-pool", "put", "-p", "no-such-pool", file);
-            await RefusedAsync(cluster, ErrorCode.NameTooLong, "2049", "put", "-p", "data", file, new string('x', 2049));
-            await RefusedAsync(cluster, ErrorCode.PlacementImpossible, "wide", "pool", "create", "wide", "--size", "5");
-            await RefusedAsync(cluster, ErrorCode.ObjectNotFound, "no-such-object", "get", "-p", "data", "no-such-object", "-");
-            await RefusedAsync(cluster, ErrorCode.PoolNotFound, "no-such-pool", "pool", "rm", "no-such-pool", "no-such-pool");
-            await RefusedAsync(cluster, ErrorCode.OsdNotFound, "99", "osd", "out", "99");
+            await AssertFailsAsync(cluster, ErrorCode.PoolNotFound, "no-such-pool", "put", "-p", "no-such-pool", file);
+            await AssertFailsAsync(cluster, ErrorCode.NameTooLong, "2049", "put", "-p", "data", file, new string('x', 2049));
+            await AssertFailsAsync(cluster, ErrorCode.PlacementImpossible, "wide", "pool", "create", "wide", "--size", "5");
+            await AssertFailsAsync(cluster, ErrorCode.ObjectNotFound, "no-such-object", "get", "-p", "data", "no-such-object", "-");
+            await AssertFailsAsync(cluster, ErrorCode.PoolNotFound, "no-such-pool", "pool", "rm", "no-such-pool", "no-such-pool");
+            await AssertFailsAsync(cluster, ErrorCode.OsdNotFound, "99", "osd", "out", "99");
         }
         finally
         {
@@ -41,14 +54,14 @@ public sealed class BadInputTests
     }
 
     [Fact]
-    public async Task A_daemon_does_not_start_with_what_is_not_its_own()
+    public async Task A_daemon_refuses_to_start_with_a_foreign_store_or_an_invalid_configuration()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 1);
         await cluster.DevAsync("kill", "osd.0");
         string conf = await File.ReadAllTextAsync(cluster.ConfPath);
 
         // mkfs over a store that is in use.
-        ProgramRun used = await CairnProgram.RunAsync("cairn-osd", ["mkfs", "--id", "0", "--conf", cluster.ConfPath]);
+        ProcessResult used = await CairnExecutable.RunAsync("cairn-osd", ["mkfs", "--id", "0", "--conf", cluster.ConfPath]);
         Assert.Equal(1, used.ExitCode);
         Assert.Contains("osd.0", used.Error, StringComparison.Ordinal);
 
@@ -56,30 +69,31 @@ public sealed class BadInputTests
         string foreign = Path.Combine(Path.GetDirectoryName(cluster.ConfPath)!, "foreign.conf");
         string fsid = conf.Split('\n').Single(static l => l.StartsWith("fsid = ", StringComparison.Ordinal))["fsid = ".Length..];
         await File.WriteAllTextAsync(foreign, conf.Replace(fsid, Guid.NewGuid().ToString(), StringComparison.Ordinal));
-        ProgramRun wrongFsid = await CairnProgram.RunAsync("cairn-osd", ["--id", "0", "--conf", foreign]);
+        ProcessResult wrongFsid = await CairnExecutable.RunAsync("cairn-osd", ["--id", "0", "--conf", foreign]);
         Assert.Equal(1, wrongFsid.ExitCode);
         ErrorAssert.Printed(ErrorCode.WrongCluster, wrongFsid.Error, fsid);
 
-        // A line that is no option.
+        // An unknown option.
         string corrupt = Path.Combine(Path.GetDirectoryName(cluster.ConfPath)!, "corrupt.conf");
         await File.WriteAllTextAsync(corrupt, conf + "\n[osd]\nosd_heartbeat_graze = 6s\n");
-        ProgramRun badLine = await CairnProgram.RunAsync("cairn-osd", ["--id", "0", "--conf", corrupt]);
+        ProcessResult badLine = await CairnExecutable.RunAsync("cairn-osd", ["--id", "0", "--conf", corrupt]);
         Assert.Equal(1, badLine.ExitCode);
         ErrorAssert.Printed(ErrorCode.OptionUnknown, badLine.Error, "osd_heartbeat_graze");
         Assert.Contains("corrupt.conf:", badLine.Error, StringComparison.Ordinal);
 
-        // None of it did harm.
+        // None of this did any harm.
         await cluster.DevAsync("start", "osd.0");
         await cluster.WaitForAsync("osd.0 up", static s => s.OsdsUp == 1);
     }
 
     /// <param name="areEqual">
-    /// False: one has an eighth of the others' space. PGs that it does not lead would fill it until it stops.
+    /// If false, one OSD has an eighth of the others' capacity. The PGs for which it is not the primary could otherwise fill it until it
+    /// stops.
     /// </param>
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public async Task A_full_disk_refuses_writes_and_still_removes(bool areEqual)
+    public async Task A_full_disk_rejects_writes_but_allows_removals(bool areEqual)
     {
         await using TestCluster cluster = await TestCluster.StartAsync(
             mons: 1, osds: areEqual ? 3 : 2, areEqual ? "osd_store_size=256MiB" : "osd_store_size=2GiB");
@@ -96,11 +110,11 @@ public sealed class BadInputTests
         {
             await File.WriteAllBytesAsync(file, new byte[32 << 20]);
             int stored = 0;
-            ProgramRun run;
+            ProcessResult run;
             while ((run = await cluster.TryCairnAsync("put", "-p", "data", file, $"file{stored}")).ExitCode == 0)
             {
                 stored++;
-                Assert.True(stored < 20, "the disk never gets full");
+                Assert.True(stored < 20, "the disk never became full");
             }
 
             ErrorAssert.Printed(ErrorCode.NoSpace, run.Error);
@@ -119,10 +133,11 @@ public sealed class BadInputTests
     }
 
     /// <summary>
-    /// The answer waits until the write is durable: what was read must still be there then, whatever else the OSD reads meanwhile.
+    /// The reply is held until the write is durable. The data that was read must still be intact then, regardless of what else the OSD
+    /// reads in the meantime.
     /// </summary>
     [Fact]
-    public async Task Objects_that_are_exchanged_give_what_they_had()
+    public async Task A_read_and_overwrite_in_one_operation_returns_the_old_data()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3, "osd_memory_target=128MiB");
         await cluster.CreatePoolAsync("data");
@@ -141,9 +156,9 @@ public sealed class BadInputTests
         }
     }
 
-    /// <summary>It would else keep its room at the OSD for ever, and with enough of them nobody was served.</summary>
+    /// <summary>Otherwise it would occupy the OSD's request budget forever, and enough such requests would block all clients.</summary>
     [Fact]
-    public async Task A_request_of_a_map_that_will_never_be_is_refused()
+    public async Task A_request_with_an_impossibly_high_epoch_is_rejected()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 1);
         await cluster.CreatePoolAsync("data", size: 1, pgs: 1);
@@ -151,9 +166,9 @@ public sealed class BadInputTests
         PoolContext pool = await client.OpenPoolAsync("data");
         CairnConfig config = CairnConfig.Load(cluster.ConfPath, "client.admin");
         using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, config.Entity);
-        var answer = new FirstAnswer();
+        var answer = new FirstReplyHandler();
         DataConnection connection = await new DataConnector(DataPlaneOptions.From(config, identity)).ConnectAsync(
-            HostPort.Parse(client.Map.Osd(new OsdId(0))!.DataAddress), EntityName.Osd(0), answer, CancellationToken.None);
+            HostPort.Parse(client.Map.GetOsd(new OsdId(0))!.DataAddress), EntityName.Osd(0), answer, CancellationToken.None);
         connection.Send(new OsdOpFrame(
             new OsdOp(new RequestId(7, 1), new PgId(pool.PoolId, 0), null, new Epoch(uint.MaxValue), [new ListObjectsOp(null, 1, null)])));
         OsdOpReply reply = (await answer.Task.WaitAsync(Hang.Limit)).Reply;
@@ -162,7 +177,7 @@ public sealed class BadInputTests
         Assert.Contains($"e{uint.MaxValue}", reply.Message, StringComparison.Ordinal);
     }
 
-    private sealed class FirstAnswer : TaskCompletionSource<OsdOpReplyFrame>, IFrameHandler
+    private sealed class FirstReplyHandler : TaskCompletionSource<OsdOpReplyFrame>, IFrameHandler
     {
         public void OnFrame(DataConnection connection, Frame frame, PooledBuffer payload)
         {
@@ -175,10 +190,10 @@ public sealed class BadInputTests
         }
     }
 
-    private static async Task RefusedAsync(TestCluster cluster, ErrorCode code, string names, params string[] arguments)
+    private static async Task AssertFailsAsync(TestCluster cluster, ErrorCode code, string expected, params string[] arguments)
     {
-        ProgramRun run = await cluster.TryCairnAsync(arguments);
+        ProcessResult run = await cluster.TryCairnAsync(arguments);
         Assert.True(run.ExitCode != 0, $"cairn {string.Join(' ', arguments)} succeeded");
-        ErrorAssert.Printed(code, run.Error, names);
+        ErrorAssert.Printed(code, run.Error, expected);
     }
 }

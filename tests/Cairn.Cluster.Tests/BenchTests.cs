@@ -3,11 +3,11 @@ using Cairn.Cluster.Tests.Harness;
 
 namespace Cairn.Cluster.Tests;
 
-/// <summary>`cairn bench` reads what it wrote, in pieces of any size.</summary>
+/// <summary>`cairn bench` reads back what it wrote, in chunks of any size.</summary>
 public sealed class BenchTests(SharedCluster shared)
 {
     [Fact]
-    public async Task Objects_kept_are_whole_though_few_of_their_pieces_were_written()
+    public async Task Kept_objects_are_complete_even_if_few_of_their_chunks_were_written()
     {
         TestCluster cluster = await shared.GetAsync();
         await cluster.CreatePoolAsync("bench", pgs: 16);

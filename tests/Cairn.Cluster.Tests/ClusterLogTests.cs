@@ -3,11 +3,11 @@ using Cairn.Cluster.Tests.Harness;
 
 namespace Cairn.Cluster.Tests;
 
-/// <summary>Who had what done, and since when the cluster's health is what it is: known for long, whichever monitors live.</summary>
+/// <summary>The cluster log of commands and health changes is durable, regardless of which monitors are running.</summary>
 public sealed class ClusterLogTests
 {
     [Fact]
-    public async Task Commands_and_health_are_known_to_each_monitor_after_a_restart_of_all()
+    public async Task Commands_and_health_changes_survive_a_restart_of_all_monitors()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 3, osds: 3);
         await cluster.CairnAsync("osd", "set", "noout");
@@ -15,21 +15,21 @@ public sealed class ClusterLogTests
         string commands = await cluster.CairnAsync("log", "--what", "command");
         Assert.Contains("client.admin (127.0.0.1): osd set noout", commands, StringComparison.Ordinal);
         string before = await cluster.CairnAsync("log", "--format", "json", "--until", "now");
-        long since = await SinceAsync(cluster);
+        long since = await GetCheckStartAsync(cluster);
 
         await cluster.DevAsync("kill", "mon.a", "mon.b", "mon.c");
         await cluster.DevAsync("start", "mon.a", "mon.b", "mon.c");
         await cluster.WaitForAsync("the flag", static s => s.Health.Checks.Any(static c => c.Code == "OSDMAP_FLAGS"));
-        Assert.Equal(since, await SinceAsync(cluster));
+        Assert.Equal(since, await GetCheckStartAsync(cluster));
         await cluster.CairnAsync("osd", "unset", "noout");
-        await WaitForLogAsync(cluster, "OSDMAP_FLAGS", "OK  OSDMAP_FLAGS is over after ");
+        await WaitForLogAsync(cluster, "OSDMAP_FLAGS", "OK  OSDMAP_FLAGS cleared after ");
 
-        // Another one leads now, and has the same.
-        await cluster.DevAsync("kill", await cluster.LeaderAsync());
+        // The new leader has the same log.
+        await cluster.DevAsync("kill", await cluster.GetLeaderAsync());
         Assert.StartsWith(before, await cluster.CairnAsync("log", "--format", "json"), StringComparison.Ordinal);
     }
 
-    private static async Task<long> SinceAsync(TestCluster cluster)
+    private static async Task<long> GetCheckStartAsync(TestCluster cluster)
     {
         using JsonDocument health = JsonDocument.Parse(await cluster.CairnAsync("health", "detail", "--format", "json"));
         return health.RootElement.GetProperty("checks").EnumerateArray()

@@ -2,15 +2,15 @@ using Cairn.Cluster.Tests.Harness;
 
 namespace Cairn.Cluster.Tests;
 
-/// <summary>Options that the monitors keep take effect on daemons that run.</summary>
+/// <summary>Central configuration options take effect on running daemons.</summary>
 public sealed class ConfigTests
 {
     [Fact]
-    public async Task An_option_holds_for_daemons_that_run_and_they_tell_where_it_comes_from()
+    public async Task An_option_takes_effect_on_running_daemons_and_they_report_its_source()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3);
         await cluster.CreatePoolAsync("data");
-        string file = Path.Combine(cluster.Folder, "file");
+        string file = Path.Combine(cluster.DataDirectory, "file");
         await File.WriteAllBytesAsync(file, new byte[20_000]);
         await cluster.CairnAsync("put", "-p", "data", file, "before");
 
@@ -20,35 +20,35 @@ public sealed class ConfigTests
         await cluster.CairnAsync("config", "set", "osd.1", "osd_memory_target", "700MiB");
         foreach (string osd in (string[])["osd.0", "osd.1", "osd.2"])
         {
-            await WaitForShownAsync(cluster, osd, "log_level", "debug", "monitors", "-");
-            await WaitForShownAsync(cluster, osd, "osd_max_write_size", "10000", "monitors", "-");
+            await WaitForOptionAsync(cluster, osd, "log_level", "debug", "monitors", "-");
+            await WaitForOptionAsync(cluster, osd, "osd_max_write_size", "10000", "monitors", "-");
         }
 
-        await WaitForShownAsync(cluster, "mon.a", "log_level", "debug", "monitors", "-");
-        await WaitForShownAsync(cluster, "osd.1", "osd_memory_target", "512MiB", "default", "700MiB");
-        ProgramRun refused = await cluster.TryCairnAsync("put", "-p", "data", file, "after");
+        await WaitForOptionAsync(cluster, "mon.a", "log_level", "debug", "monitors", "-");
+        await WaitForOptionAsync(cluster, "osd.1", "osd_memory_target", "512MiB", "default", "700MiB");
+        ProcessResult refused = await cluster.TryCairnAsync("put", "-p", "data", file, "after");
         Assert.Equal(1, refused.ExitCode);
         Assert.Contains("osd_max_write_size", refused.Error, StringComparison.Ordinal);
 
-        ProgramRun tooLate = await cluster.TryCairnAsync("config", "set", "mon", "mon_election_timeout", "1s");
+        ProcessResult tooLate = await cluster.TryCairnAsync("config", "set", "mon", "mon_election_timeout", "1s");
         ErrorAssert.Printed(ErrorCode.OptionMisplaced, tooLate.Error, "mon_election_timeout");
-        ProgramRun cutsOff = await cluster.TryCairnAsync("config", "set", "global", "ms_mode", "crc");
+        ProcessResult cutsOff = await cluster.TryCairnAsync("config", "set", "global", "ms_mode", "crc");
         ErrorAssert.Printed(ErrorCode.OptionMisplaced, cutsOff.Error, "ms_mode");
-        ProgramRun unread = await cluster.TryCairnAsync("config", "set", "client", "rados_osd_op_timeout", "30s");
+        ProcessResult unread = await cluster.TryCairnAsync("config", "set", "client", "rados_osd_op_timeout", "30s");
         ErrorAssert.Printed(ErrorCode.OptionMisplaced, unread.Error, "[client]");
 
         await cluster.CairnAsync("config", "rm", "osd", "osd_max_write_size");
-        await WaitForShownAsync(cluster, "osd.2", "osd_max_write_size", "90MiB", "default", "-");
-        await WaitForShownAsync(cluster, "osd.1", "osd_max_write_size", "90MiB", "default", "-");
-        await WaitForShownAsync(cluster, "osd.0", "osd_max_write_size", "90MiB", "default", "-");
+        await WaitForOptionAsync(cluster, "osd.2", "osd_max_write_size", "90MiB", "default", "-");
+        await WaitForOptionAsync(cluster, "osd.1", "osd_max_write_size", "90MiB", "default", "-");
+        await WaitForOptionAsync(cluster, "osd.0", "osd_max_write_size", "90MiB", "default", "-");
         await cluster.CairnAsync("put", "-p", "data", file, "after");
 
-        // Only who writes debug lines tells of a link that closed.
+        // A closed link is logged only at debug level.
         await cluster.DevAsync("kill", "osd.2");
-        await ClusterWaiting.WaitForLogAsync(Path.Combine(cluster.Folder, "log", "osd.0.log"), "<7>");
+        await ClusterWaits.WaitForLogAsync(Path.Combine(cluster.DataDirectory, "log", "osd.0.log"), "<7>");
     }
 
-    private static Task<string> WaitForShownAsync(TestCluster cluster, string daemon, params string[] line) => Hang.UntilAsync(
+    private static Task<string> WaitForOptionAsync(TestCluster cluster, string daemon, params string[] line) => Hang.UntilAsync(
         () => cluster.CairnAsync("config", "show", daemon, line[0]),
         shown => shown.Split('\n')[1].Split(' ', StringSplitOptions.RemoveEmptyEntries).SequenceEqual(line),
         $"{daemon}: {string.Join(' ', line)}");

@@ -3,11 +3,11 @@ using Cairn.Cluster.Tests.Harness;
 
 namespace Cairn.Cluster.Tests;
 
-/// <summary>What acknowledged writes survive, with real processes and SIGKILL.</summary>
+/// <summary>Acknowledged writes survive SIGKILL of real processes.</summary>
 public sealed class CrashTests
 {
     [Fact]
-    public async Task Killing_an_OSD_under_load_loses_nothing_and_writes_go_on()
+    public async Task Killing_an_OSD_under_load_loses_nothing_and_writes_continue()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 4, "mon_osd_down_out_interval=1s");
         await cluster.CreatePoolAsync("data");
@@ -31,7 +31,7 @@ public sealed class CrashTests
     }
 
     [Fact]
-    public async Task Killing_the_leading_monitor_under_load_loses_nothing_and_writes_go_on()
+    public async Task Killing_the_monitor_leader_under_load_loses_nothing_and_writes_continue()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 3, osds: 3);
         await cluster.CreatePoolAsync("data");
@@ -41,7 +41,7 @@ public sealed class CrashTests
         recorder.Start();
         await recorder.WaitForMoreAsync(200);
 
-        string leader = await cluster.LeaderAsync();
+        string leader = await cluster.GetLeaderAsync();
         await cluster.DevAsync("kill", leader);
         await recorder.WaitForMoreAsync(500);
         await cluster.CreatePoolAsync("made-without-the-old-leader");
@@ -51,7 +51,7 @@ public sealed class CrashTests
     }
 
     [Fact]
-    public async Task Killing_everything_at_once_loses_no_acknowledged_write()
+    public async Task Killing_all_daemons_together_loses_no_acknowledged_write()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 3, osds: 3);
         await cluster.CreatePoolAsync("data");

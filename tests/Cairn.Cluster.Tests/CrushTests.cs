@@ -3,22 +3,22 @@ using Cairn.Cluster.Tests.Harness;
 
 namespace Cairn.Cluster.Tests;
 
-/// <summary>The hierarchy of a living cluster, edited and exchanged; its balance.</summary>
+/// <summary>Tests editing, replacing and balancing the CRUSH map of a running cluster.</summary>
 public sealed class CrushTests
 {
     [Fact]
-    public async Task A_map_that_was_taken_out_and_changed_comes_in_unless_it_leaves_a_pool_without_places()
+    public async Task An_exported_and_edited_map_is_accepted_unless_a_pool_could_not_be_placed()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3);
         await cluster.CreatePoolAsync("data");
-        string folder = Path.GetDirectoryName(cluster.ConfPath)!;
-        string text = Path.Combine(folder, "crush.txt");
-        string compiled = Path.Combine(folder, "crush.bin");
+        string directory = Path.GetDirectoryName(cluster.ConfPath)!;
+        string text = Path.Combine(directory, "crush.txt");
+        string compiled = Path.Combine(directory, "crush.bin");
         await cluster.CairnAsync("osd", "getcrushmap", "-o", text);
         await cluster.CairnAsync("osd", "getcrushmap", "--binary", "-o", compiled);
         Assert.Equal(await cluster.CairnAsync("crush", "decompile", text), await cluster.CairnAsync("crush", "decompile", compiled));
 
-        await cluster.CairnAsync("osd", "crush", "rm-device-class", "0", "1", "2"); // What its disk said.
+        await cluster.CairnAsync("osd", "crush", "rm-device-class", "0", "1", "2"); // Remove the class that was detected from the disk.
         await cluster.CairnAsync("osd", "crush", "set-device-class", "nvme", "0", "1", "2");
         await cluster.CairnAsync("osd", "crush", "rule", "create-replicated", "fast", "default", "host", "nvme");
         Assert.Contains("fast", await cluster.CairnAsync("osd", "crush", "rule", "ls"), StringComparison.Ordinal);
@@ -34,7 +34,7 @@ public sealed class CrushTests
         await cluster.CairnAsync("osd", "setcrushmap", compiled);
         Assert.Equal(await File.ReadAllTextAsync(text), await cluster.CairnAsync("osd", "getcrushmap"));
 
-        ProgramRun refused = await cluster.TryCairnAsync("osd", "crush", "rm", "osd.2");
+        ProcessResult refused = await cluster.TryCairnAsync("osd", "crush", "rm", "osd.2");
         Assert.Equal(1, refused.ExitCode);
         ErrorAssert.Printed(ErrorCode.PlacementImpossible, refused.Error, "'data'", "3", "2");
         await cluster.CairnAsync("osd", "crush", "rm", "osd.2", "--force");
@@ -42,7 +42,7 @@ public sealed class CrushTests
     }
 
     [Fact]
-    public async Task The_leader_evens_the_PGs_out_by_itself_and_writes_go_on()
+    public async Task The_leader_balances_PGs_automatically_while_writes_continue()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(
             mons: 1, osds: 4, "balancer_interval=500ms", "target_max_misplaced_ratio=0.2");
@@ -61,7 +61,7 @@ public sealed class CrushTests
         Assert.Contains("upmap", await cluster.CairnAsync("balancer", "status"), StringComparison.Ordinal);
     }
 
-    /// <summary>Waits until no OSD is further than 1 PG from its fair share.</summary>
+    /// <summary>Waits until no OSD deviates from its fair share by more than one PG.</summary>
     private static Task<string> WaitForBalanceAsync(TestCluster cluster) => Hang.UntilAsync(
         () => cluster.CairnAsync("osd", "balance"), static plan => plan.Contains("nothing to do", StringComparison.Ordinal));
 }

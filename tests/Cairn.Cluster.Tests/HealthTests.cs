@@ -4,38 +4,39 @@ using Cairn.Hosting.Certificates;
 
 namespace Cairn.Cluster.Tests;
 
-/// <summary>What needs a person is told by name while it lasts, and then no more.</summary>
+/// <summary>Problems that need an administrator are reported by name until they are resolved.</summary>
 public sealed class HealthTests
 {
     [Fact]
-    public async Task A_certificate_that_ends_and_a_daemon_that_gave_up_stand_in_health_until_they_are_mended()
+    public async Task An_expiring_certificate_and_a_failed_daemon_are_reported_until_they_are_fixed()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 3, osds: 3);
-        string tls = Path.Combine(cluster.Folder, "tls");
+        string tls = Path.Combine(cluster.DataDirectory, "tls");
         await cluster.DevAsync("stop", "osd.1", "osd.2");
         using (ClusterCa ca = ClusterCa.Open(tls))
         {
-            ca.Renew(tls, new TimeAgo(TimeSpan.FromDays((20 * 365) - 10))); // It ends in ten days, and with it all that it issues.
+            // The CA expires in ten days, and so does everything that it issues.
+            ca.Renew(tls, new PastTimeProvider(TimeSpan.FromDays((20 * 365) - 10)));
         }
 
         await cluster.CairnAsync("auth", "issue", "osd.1");
-        // With the CA's key the monitors would renew the certificate at once, and there would be nothing to warn of.
+        // With the CA key available, the monitors would renew the certificate immediately, and there would be no warning.
         string key = Path.Combine(tls, "ca.key");
         File.Move(key, key + ".away");
-        // As if its disk was not mounted.
-        string store = Path.Combine(cluster.Folder, "osd.2");
+        // Simulate a disk that is not mounted.
+        string store = Path.Combine(cluster.DataDirectory, "osd.2");
         Directory.Move(store, store + ".away");
         await cluster.DevAsync("start", "osd.1");
         await cluster.DevAsync("start", "osd.2", "--no-wait");
-        await WaitForCheckAsync(cluster, "DAEMON_CERTIFICATE_ENDS", "osd.1: it ends in");
-        await WaitForCheckAsync(cluster, "CA_CERTIFICATE_ENDS", "osd.1: it ends in");
-        await WaitForCheckAsync(cluster, "FAILED_DAEMON", $"there is no store in {store}: is its disk mounted?");
+        await WaitForCheckAsync(cluster, "DAEMON_CERTIFICATE_ENDS", "osd.1: certificate expires in");
+        await WaitForCheckAsync(cluster, "CA_CERTIFICATE_ENDS", "osd.1: certificate expires in");
+        await WaitForCheckAsync(cluster, "FAILED_DAEMON", $"no store found in {store}");
 
-        // The next leader knows it too.
-        string leader = await cluster.LeaderAsync();
-        await ClusterWaiting.WaitForLogAsync(Path.Combine(cluster.Folder, "log", $"{leader}.log"), "health: FAILED_DAEMON");
+        // The next leader also knows about it.
+        string leader = await cluster.GetLeaderAsync();
+        await ClusterWaits.WaitForLogAsync(Path.Combine(cluster.DataDirectory, "log", $"{leader}.log"), "(FAILED_DAEMON)");
         await cluster.DevAsync("kill", leader);
-        await WaitForCheckAsync(cluster, "FAILED_DAEMON", "there is no store in");
+        await WaitForCheckAsync(cluster, "FAILED_DAEMON", "no store found in");
 
         Directory.Move(store + ".away", store);
         File.Move(key + ".away", key);
@@ -43,7 +44,7 @@ public sealed class HealthTests
         await cluster.CairnAsync("auth", "issue", "osd.1", "--keep-old");
         await cluster.DevAsync("stop", "osd.1");
         await cluster.DevAsync("start", "all");
-        await cluster.WaitForAsync("none of them", static s => s.Health.Checks.All(
+        await cluster.WaitForAsync("all three checks to clear", static s => s.Health.Checks.All(
             static c => c.Code is not ("FAILED_DAEMON" or "DAEMON_CERTIFICATE_ENDS" or "CA_CERTIFICATE_ENDS")));
     }
 

@@ -3,11 +3,11 @@ using Cairn.Cluster.Tests.Harness;
 
 namespace Cairn.Cluster.Tests;
 
-/// <summary>What an operator does to hosts and disks over the years, each with one command.</summary>
+/// <summary>Routine administration of hosts and disks, each task with a single command.</summary>
 public sealed class HostTests
 {
     [Fact]
-    public async Task A_host_is_maintained_and_removed_and_a_disk_is_replaced_and_nothing_is_lost()
+    public async Task Host_maintenance_host_removal_and_disk_replacement_lose_no_data()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 4);
         await cluster.CreatePoolAsync("data", pgs: 8);
@@ -27,8 +27,8 @@ public sealed class HostTests
     private static async Task MaintainAsync(TestCluster cluster)
     {
         await cluster.CairnAsync("host", "maintenance", "enter", "host1");
-        // Its OSD still runs, and is counted on no more.
-        await RefusedAsync(cluster, ErrorCode.UnsafeToStop, "host1", "host", "maintenance", "enter", "host2");
+        // Its OSD is still running, but is no longer relied on.
+        await AssertFailsAsync(cluster, ErrorCode.UnsafeToStop, "host1", "host", "maintenance", "enter", "host2");
         await cluster.CairnAsync("osd", "set-group", "noout", "host3");
         Assert.Matches(@"(?s)host1 .* maintenance +1\nhost2 .*host3 .* noout +3\n", await cluster.CairnAsync("host", "ls"));
         Assert.Matches(
@@ -41,45 +41,45 @@ public sealed class HostTests
     private static async Task RemoveHostAsync(TestCluster cluster)
     {
         await cluster.CairnAsync("osd", "drain", "host3");
-        string[] drained = await UpSetsAsync(cluster);
+        string[] drained = await GetUpSetsAsync(cluster);
         await cluster.CairnAsync("host", "rm", "host3");
-        Assert.Equal(drained, await UpSetsAsync(cluster));
+        Assert.Equal(drained, await GetUpSetsAsync(cluster));
         Assert.DoesNotContain("host3", await cluster.CairnAsync("osd", "tree"), StringComparison.Ordinal);
         await cluster.CairnAsync("wait", "health-ok", "--timeout", $"{Hang.Limit.TotalSeconds}s");
-        Assert.Contains("osd_id=3", (await ZapAsync(cluster, 3)).Required().Output, StringComparison.Ordinal);
-        await RefusedAsync(cluster, ErrorCode.InsufficientCapacity, "CRUSH", "host", "rm", "host2");
+        Assert.Contains("osd_id=3", (await ZapAsync(cluster, 3)).EnsureSuccess().Output, StringComparison.Ordinal);
+        await AssertFailsAsync(cluster, ErrorCode.InsufficientCapacity, "CRUSH", "host", "rm", "host2");
     }
 
     private static async Task ReplaceDiskAsync(TestCluster cluster)
     {
-        await RefusedAsync(cluster, ErrorCode.InsufficientCapacity, "--now", "osd", "replace", "2");
+        await AssertFailsAsync(cluster, ErrorCode.InsufficientCapacity, "--now", "osd", "replace", "2");
         await cluster.CairnAsync("osd", "replace", "2", "--now");
-        await RefusedAsync(cluster, ErrorCode.UnsafeToStop, "osd.1", "osd", "replace", "1", "--now");
-        (await ZapAsync(cluster, 2)).Required();
+        await AssertFailsAsync(cluster, ErrorCode.UnsafeToStop, "osd.1", "osd", "replace", "1", "--now");
+        (await ZapAsync(cluster, 2)).EnsureSuccess();
 
         string uuid = Guid.NewGuid().ToString();
         await cluster.CairnAsync("osd", "new", uuid, "--osd-id", "2");
-        await cluster.CairnAsync("auth", "issue", "osd.2"); // The old disk's certificate went with it.
-        (await CairnProgram.RunAsync("cairn-osd", ["mkfs", "--id", "2", "--uuid", uuid, "--conf", cluster.ConfPath])).Required();
+        await cluster.CairnAsync("auth", "issue", "osd.2"); // The old disk's certificate was revoked when the OSD was destroyed.
+        (await CairnExecutable.RunAsync("cairn-osd", ["mkfs", "--id", "2", "--uuid", uuid, "--conf", cluster.ConfPath])).EnsureSuccess();
         ErrorAssert.Printed(ErrorCode.UnsafeToDestroy, (await ZapAsync(cluster, 2)).Error, "osd.2");
         await cluster.DevAsync("start", "osd.2");
         await cluster.CairnAsync("wait", "clean");
     }
 
-    private static Task<ProgramRun> ZapAsync(TestCluster cluster, int osd) =>
-        CairnProgram.RunAsync("cairn-osd", ["zap", Path.Combine(cluster.Folder, $"osd.{osd}"), "--conf", cluster.ConfPath]);
+    private static Task<ProcessResult> ZapAsync(TestCluster cluster, int osd) =>
+        CairnExecutable.RunAsync("cairn-osd", ["zap", Path.Combine(cluster.DataDirectory, $"osd.{osd}"), "--conf", cluster.ConfPath]);
 
-    private static async Task<string[]> UpSetsAsync(TestCluster cluster)
+    private static async Task<string[]> GetUpSetsAsync(TestCluster cluster)
     {
         await using CairnClient client = await cluster.ConnectAsync();
         long pool = client.Map.Pools.Keys.Single();
         return [.. Enumerable.Range(0, 8).Select(seed => string.Join(',', client.Map.MapPg(new Maps.PgId(pool, (uint)seed)).Up))];
     }
 
-    private static async Task RefusedAsync(TestCluster cluster, ErrorCode code, string why, params string[] command)
+    private static async Task AssertFailsAsync(TestCluster cluster, ErrorCode code, string expected, params string[] command)
     {
-        ProgramRun run = await cluster.TryCairnAsync(command);
+        ProcessResult run = await cluster.TryCairnAsync(command);
         Assert.Equal(1, run.ExitCode);
-        ErrorAssert.Printed(code, run.Error, why);
+        ErrorAssert.Printed(code, run.Error, expected);
     }
 }

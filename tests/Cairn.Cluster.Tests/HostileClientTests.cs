@@ -15,11 +15,11 @@ using Grpc.Net.Client;
 
 namespace Cairn.Cluster.Tests;
 
-/// <summary>Whoever has a certificate of the cluster, or once had one that counted, does no harm with it.</summary>
+/// <summary>A peer that has a certificate from the cluster's CA, or once had a valid one, cannot do harm with it.</summary>
 public sealed class HostileClientTests(SharedCluster shared)
 {
     [Fact]
-    public async Task Certificates_of_OSDs_and_monitors_that_the_cluster_does_not_have_are_worth_nothing()
+    public async Task Certificates_of_OSDs_and_monitors_that_are_not_in_the_cluster_are_rejected()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 2);
         OsdMap map;
@@ -34,7 +34,7 @@ public sealed class HostileClientTests(SharedCluster shared)
         await cluster.CairnAsync("auth", "issue", "osd.7");
         await cluster.CairnAsync("auth", "issue", "mon.z");
         CairnConfig config = CairnConfig.Load(cluster.ConfPath, "client.admin");
-        foreach ((EntityName entity, string why) in new[]
+        foreach ((EntityName entity, string expected) in new[]
         {
             (EntityName.Osd(1), "destroyed"),
             (EntityName.Osd(7), "osd.7"),
@@ -44,22 +44,24 @@ public sealed class HostileClientTests(SharedCluster shared)
             using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, entity);
             HandshakeException refused = await Assert.ThrowsAsync<HandshakeException>(
                 () => new DataConnector(DataPlaneOptions.From(config, identity)).ConnectAsync(
-                    HostPort.Parse(map.Osds[0]!.DataAddress), EntityName.Osd(0), new NoHandler(), TestContext.Current.CancellationToken));
-            Assert.Contains(why, refused.Message, StringComparison.Ordinal);
+                    HostPort.Parse(map.Osds[0]!.DataAddress), EntityName.Osd(0), new NullFrameHandler(),
+                    TestContext.Current.CancellationToken));
+            Assert.Contains(expected, refused.Message, StringComparison.Ordinal);
 
-            using GrpcChannel toOsd = GrpcChannels.Create(HostPort.Parse(map.Osds[0]!.AdminAddress), identity, EntityType.Osd);
+            using GrpcChannel toOsd = GrpcChannelFactory.Create(HostPort.Parse(map.Osds[0]!.AdminAddress), identity, EntityType.Osd);
             await AssertDeniedAsync(
-                why, async options => await new OsdAdmin.OsdAdminClient(toOsd).ListOpsAsync(new ListOpsRequest(), options));
+                expected, async options => await new OsdAdmin.OsdAdminClient(toOsd).ListOpsAsync(new ListOpsRequest(), options));
             await AssertDeniedAsync(
-                why, async options => await new ObjectService.ObjectServiceClient(toOsd).OperateAsync(new OperateRequest(), options));
-            using GrpcChannel toMonitor = GrpcChannels.Create(config.MonitorHosts[0], identity, EntityType.Monitor);
+                expected, async options => await new ObjectService.ObjectServiceClient(toOsd).OperateAsync(new OperateRequest(), options));
+            using GrpcChannel toMonitor = GrpcChannelFactory.Create(config.MonitorHosts[0], identity, EntityType.Monitor);
             await AssertDeniedAsync(
-                why, async options => await new MonitorService.MonitorServiceClient(toMonitor).GetMapsAsync(new GetMapsRequest(), options));
+                expected,
+                async options => await new MonitorService.MonitorServiceClient(toMonitor).GetMapsAsync(new GetMapsRequest(), options));
         }
     }
 
     [Fact]
-    public async Task A_write_that_waits_in_an_OSD_is_not_applied_after_its_client_was_fenced_off()
+    public async Task A_write_queued_in_an_OSD_is_not_applied_after_its_client_is_blocklisted()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3);
         await cluster.CreatePoolAsync("disks", pgs: 4);
@@ -84,7 +86,7 @@ public sealed class HostileClientTests(SharedCluster shared)
     }
 
     [Fact]
-    public async Task Large_and_compressed_requests_of_who_may_nothing_are_refused()
+    public async Task Large_and_compressed_requests_from_an_unprivileged_client_are_rejected()
     {
         TestCluster cluster = await shared.GetAsync();
         await cluster.CreatePoolAsync("forbidden", size: 1, pgs: 1);
@@ -97,7 +99,7 @@ public sealed class HostileClientTests(SharedCluster shared)
 
         CairnConfig config = CairnConfig.Load(cluster.ConfPath, "client.none");
         using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, config.Entity);
-        using GrpcChannel channel = GrpcChannels.Create(config.MonitorHosts[0], identity, EntityType.Monitor);
+        using GrpcChannel channel = GrpcChannelFactory.Create(config.MonitorHosts[0], identity, EntityType.Monitor);
         MonitorService.MonitorServiceClient monitor = new(channel);
         Metadata compressed = new() { { "grpc-internal-encoding-request", "gzip" } };
         RpcException unpacked = await Assert.ThrowsAsync<RpcException>(
@@ -111,20 +113,20 @@ public sealed class HostileClientTests(SharedCluster shared)
 
     private static DateTime Deadline => DateTime.UtcNow + Hang.Limit;
 
-    private static async Task AssertDeniedAsync(string why, Func<CallOptions, Task> call)
+    private static async Task AssertDeniedAsync(string expected, Func<CallOptions, Task> call)
     {
         RpcException denied = await Assert.ThrowsAsync<RpcException>(() => call(new CallOptions(deadline: Deadline)));
         Assert.Equal(StatusCode.PermissionDenied, denied.StatusCode);
-        Assert.Contains(why, denied.Status.Detail, StringComparison.Ordinal);
+        Assert.Contains(expected, denied.Status.Detail, StringComparison.Ordinal);
     }
 
-    private sealed class NoHandler : IFrameHandler
+    private sealed class NullFrameHandler : IFrameHandler
     {
         public void OnFrame(DataConnection connection, Frame frame, PooledBuffer payload) => payload.Dispose();
 
         public void OnClosed(DataConnection connection, Exception? reason)
         {
-            // Nothing is left to do.
+            // No cleanup is needed.
         }
     }
 }

@@ -15,89 +15,93 @@ using Grpc.Net.Client;
 
 namespace Cairn.Cluster.Tests;
 
-/// <summary>Keys are taken back, given for tokens and renewed, and the CA changes, with real daemons.</summary>
+/// <summary>Tests key revocation, join tokens, renewal and CA rotation with real daemons.</summary>
 public sealed class KeyTests
 {
     [Fact]
-    public async Task Keys_are_taken_back_at_once_and_given_for_a_token_once()
+    public async Task Keys_are_revoked_immediately_and_a_token_can_be_redeemed_only_once()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 2);
         await cluster.CreatePoolAsync("p", size: 2, pgs: 1);
         await cluster.CairnAsync("pool", "set", "p", "min_size", "2");
         CairnConfig config = CairnConfig.Load(cluster.ConfPath, "client.admin");
 
-        // A host that has nothing but the token.
+        // A host that has only the token.
         await cluster.CairnAsync("auth", "add", "client.web", "mon", "allow r", "osd", "allow rw");
         string token = (await cluster.CairnAsync("auth", "token", "client.web", "--host", "web.example.org")).Trim();
-        Assert.Contains("tokens: 1 not used yet", await cluster.CairnAsync("auth", "ls"), StringComparison.Ordinal);
-        string conf = Path.Combine(cluster.Folder, "host", "cairn.conf");
+        Assert.Contains("tokens: 1 unused", await cluster.CairnAsync("auth", "ls"), StringComparison.Ordinal);
+        string conf = Path.Combine(cluster.DataDirectory, "host", "cairn.conf");
         await cluster.CairnAsync("auth", "join", token, "--conf", conf);
-        ProgramRun again = await cluster.TryCairnAsync("auth", "join", token, "-c", Path.Combine(cluster.Folder, "thief", "cairn.conf"));
+        ProcessResult again = await cluster.TryCairnAsync(
+            "auth", "join", token, "-c", Path.Combine(cluster.DataDirectory, "thief", "cairn.conf"));
         ErrorAssert.Printed(ErrorCode.TokenInvalid, again.Error);
         await using CairnClient web = await CairnClient.ConnectAsync(CairnClientOptions.FromFile(conf, "client.web"));
         Assert.True(web.Identity.Certificate.MatchesHostname("web.example.org"));
         PoolContext pool = await web.OpenPoolAsync("p");
         await pool.WriteFullAsync("before", "data"u8.ToArray());
 
-        // An OSD that runs drops out with its key, and the key opens nothing any more.
+        // A running OSD is disconnected when its key is revoked, and the key no longer grants access.
         using EntityIdentity stolen = EntityIdentity.Load(config.TlsDirectory, EntityName.Osd(1));
         Assert.Contains("--keep-old", (await cluster.TryCairnAsync("auth", "issue", "osd.1")).Error, StringComparison.Ordinal);
         HostPort peer = HostPort.Parse(web.Map.Osds[0]!.DataAddress);
         DataConnector connector = new(DataPlaneOptions.From(config, stolen));
-        DataConnection open = await connector.ConnectAsync(peer, EntityName.Osd(0), new NoHandler(), default);
+        DataConnection open = await connector.ConnectAsync(peer, EntityName.Osd(0), new NullFrameHandler(), default);
         string keyFile = Path.Combine(config.TlsDirectory, "osd.1.key");
-        File.SetUnixFileMode(keyFile, UnixFileMode.UserRead | UnixFileMode.GroupRead); // As on a host, where the daemon is not its owner.
+        // As on a real host, where the daemon does not own the file.
+        File.SetUnixFileMode(keyFile, UnixFileMode.UserRead | UnixFileMode.GroupRead);
         await cluster.CairnAsync("auth", "issue", "osd.1", "--yes-i-really-mean-it");
         Assert.Equal(UnixFileMode.UserRead | UnixFileMode.GroupRead, File.GetUnixFileMode(keyFile));
         await open.Closed.WaitAsync(Hang.Limit);
         HandshakeException refused =
-            await Assert.ThrowsAsync<HandshakeException>(() => connector.ConnectAsync(peer, EntityName.Osd(0), new NoHandler(), default));
+            await Assert.ThrowsAsync<HandshakeException>(
+                () => connector.ConnectAsync(peer, EntityName.Osd(0), new NullFrameHandler(), default));
         ErrorAssert.Mentions(refused.Message, "certificate", "osd.1");
-        await ClusterWaiting.WaitForLogAsync(Path.Combine(cluster.Folder, "log", "osd.1.log"), ErrorCode.CertificateRejected.Name());
+        await ClusterWaits.WaitForLogAsync(
+            Path.Combine(cluster.DataDirectory, "log", "osd.1.log"), ErrorCode.CertificateRejected.GetName());
 
-        // So the PG does not serve, and a write waits in it while its client's key is taken back.
+        // The PG is now not serving, so a write is queued in it while its client's key is revoked.
         Task late = pool.WriteFullAsync("late", "data"u8.ToArray());
         await Hang.UntilAsync(
             () => cluster.CairnAsync("osd", "ops", "0"), ops => late.IsCompleted || ops.Contains("late", StringComparison.Ordinal));
         Assert.False(late.IsCompleted);
 
-        using GrpcChannel channel = GrpcChannels.Create(config.MonitorHosts[0], web.Identity, EntityType.Monitor);
+        using GrpcChannel channel = GrpcChannelFactory.Create(config.MonitorHosts[0], web.Identity, EntityType.Monitor);
         using AsyncServerStreamingCall<MapUpdate> maps = new MonitorService.MonitorServiceClient(channel).SubscribeMaps(new());
         await maps.ResponseStream.MoveNext();
         await cluster.CairnAsync("auth", "issue", "client.web");
-        // If it was slow on its way, only a PG that serves could tell that it is not a write that was sent again.
+        // If the write was delayed in transit, only a serving PG could determine that it is not a resend.
         CairnException failed = await Assert.ThrowsAsync<CairnException>(() => late.WaitAsync(Hang.Limit));
         Assert.Contains(failed.Status, (CairnStatus[])[CairnStatus.PermissionDenied, CairnStatus.OutcomeUnknown]);
-        Assert.Equal(ErrorCode.CertificateRejected, RpcErrors.CodeOf(await EndOfAsync(maps)));
-        ProgramRun renewal = await cluster.TryCairnAsync("auth", "renew", "--conf", conf, "--id", "web");
+        Assert.Equal(ErrorCode.CertificateRejected, RpcErrors.GetErrorCode(await WaitForStreamErrorAsync(maps)));
+        ProcessResult renewal = await cluster.TryCairnAsync("auth", "renew", "--conf", conf, "--id", "web");
         ErrorAssert.Printed(ErrorCode.CertificateRejected, renewal.Error);
         await cluster.DevAsync("kill", "osd.1");
         await cluster.DevAsync("start", "osd.1");
         Assert.Equal("before", (await cluster.CairnAsync("ls", "-p", "p", "--id", "web")).Trim());
 
-        // A host of OSDs gets the certificates of those that it creates, and no others.
+        // An OSD host can obtain certificates for the OSDs that it creates, and no others.
         await cluster.CairnAsync("auth", "add", "client.host", "mon", "profile osd-host");
-        await cluster.CairnAsync("auth", "issue", "client.host", "--into", Path.Combine(cluster.Folder, "host", "tls"));
+        await cluster.CairnAsync("auth", "issue", "client.host", "--into", Path.Combine(cluster.DataDirectory, "host", "tls"));
         string[] asHost = ["--conf", conf, "--id", "host"];
         await cluster.CairnAsync(["osd", "new", $"{Guid.NewGuid()}", .. asHost]);
         await cluster.CairnAsync(["auth", "issue", "osd.2", .. asHost]);
         foreach (string other in (string[])["osd.0", "client.admin"])
         {
-            ProgramRun run = await cluster.TryCairnAsync(["auth", "issue", other, "--keep-old", .. asHost]);
+            ProcessResult run = await cluster.TryCairnAsync(["auth", "issue", other, "--keep-old", .. asHost]);
             ErrorAssert.Printed(ErrorCode.PermissionDenied, run.Error, "'allow *'");
         }
 
-        // A stream ends with the capability that it needs, too.
+        // A stream also ends when the capability that it needs is removed.
         await cluster.CairnAsync("auth", "add", "client.watcher", "mon", "allow r");
         await cluster.CairnAsync("auth", "issue", "client.watcher");
         using EntityIdentity watcher = EntityIdentity.Load(config.TlsDirectory, EntityName.Client("watcher"));
-        using GrpcChannel watching = GrpcChannels.Create(config.MonitorHosts[0], watcher, EntityType.Monitor);
+        using GrpcChannel watching = GrpcChannelFactory.Create(config.MonitorHosts[0], watcher, EntityType.Monitor);
         using AsyncServerStreamingCall<MapUpdate> watched = new MonitorService.MonitorServiceClient(watching).SubscribeMaps(new());
         await watched.ResponseStream.MoveNext();
         await cluster.CairnAsync("auth", "caps", "client.watcher", "osd", "allow r");
-        ErrorAssert.Mentions((await EndOfAsync(watched)).Status.Detail, "'allow r'");
+        ErrorAssert.Mentions((await WaitForStreamErrorAsync(watched)).Status.Detail, "'allow r'");
 
-        // A thief who takes the administrator's keys back does not lock out whoever has the CA's key.
+        // An attacker who revokes the administrator's keys cannot lock out the holder of the CA key.
         ErrorAssert.Printed(ErrorCode.ConfirmationRequired, (await cluster.TryCairnAsync("auth", "revoke", "client.admin")).Error);
         ErrorAssert.Mentions((await cluster.TryCairnAsync("auth", "revoke", "client.wbe")).Error, "client.wbe");
         await cluster.CairnAsync("auth", "revoke", "client.admin", "--yes-i-really-mean-it");
@@ -105,36 +109,37 @@ public sealed class KeyTests
         await cluster.CairnAsync("auth", "issue", "client.admin");
         await cluster.CairnAsync("status");
 
-        // Nobody who has the map takes a certificate, or other CAs, from a monitor whose key is void.
+        // A client that has the map does not accept a certificate or CAs from a monitor whose key is revoked.
         using EntityIdentity careful = EntityIdentity.Load(config.TlsDirectory, EntityName.Client("admin"));
-        await CertificateDesk.RenewAsync(careful, config.MonitorHosts, default);
-        careful.Follow(web.Map with { Keys = web.Map.Keys with { Generations = web.Map.Keys.Generations.SetItem("mon.a", 1 << 30) } });
-        await Assert.ThrowsAsync<MonitorException>(() => CertificateDesk.RenewAsync(careful, config.MonitorHosts, default));
+        await CertificateClient.RenewAsync(careful, config.MonitorHosts, default);
+        careful.ApplyMap(web.Map with
+            { Revocations = web.Map.Revocations with { Generations = web.Map.Revocations.Generations.SetItem("mon.a", 1 << 30) } });
+        await Assert.ThrowsAsync<MonitorException>(() => CertificateClient.RenewAsync(careful, config.MonitorHosts, default));
 
-        // Without a certificate nothing but certificates can be had.
-        using GrpcChannel stranger = GrpcChannels.CreateAnonymous(config.MonitorHosts[0], stolen.Authorities);
+        // Without a certificate, only the calls that issue certificates are available.
+        using GrpcChannel anonymous = GrpcChannelFactory.CreateAnonymous(config.MonitorHosts[0], stolen.TrustedCas);
         RpcException denied = await Assert.ThrowsAsync<RpcException>(
-            async () => await new MonitorService.MonitorServiceClient(stranger).ProbeAsync(new ProbeRequest()));
+            async () => await new MonitorService.MonitorServiceClient(anonymous).ProbeAsync(new ProbeRequest()));
         Assert.Equal(StatusCode.Unauthenticated, denied.StatusCode);
     }
 
     [Fact]
-    public async Task A_cluster_whose_certificates_have_all_ended_starts_and_then_changes_its_CA_while_it_serves()
+    public async Task A_cluster_whose_certificates_have_all_expired_starts_and_then_rotates_its_CA_while_serving()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 3, osds: 1);
         await cluster.CreatePoolAsync("p", size: 1, pgs: 1);
         await cluster.DevAsync("kill", "all");
-        string tls = Path.Combine(cluster.Folder, "tls");
+        string tls = Path.Combine(cluster.DataDirectory, "tls");
         using (ClusterCa ca = ClusterCa.Open(tls))
         {
             foreach (string name in (string[])["mon.a", "mon.b", "mon.c", "osd.0", "client.admin", "client.asleep"])
             {
-                ca.Issue(tls, EntityName.Parse(name), new TimeAgo(TimeSpan.FromDays(11 * 365)));
+                ca.Issue(tls, EntityName.Parse(name), new PastTimeProvider(TimeSpan.FromDays(11 * 365)));
             }
         }
 
-        // mon.b is on a host without the CA's key.
-        string ofB = Directory.CreateDirectory(Path.Combine(cluster.Folder, "tls-b")).FullName;
+        // mon.b is on a host without the CA key.
+        string ofB = Directory.CreateDirectory(Path.Combine(cluster.DataDirectory, "tls-b")).FullName;
         Array.ForEach(["ca.crt", "mon.b.crt", "mon.b.key"], file => File.Copy(Path.Combine(tls, file), Path.Combine(ofB, file)));
         string text = await File.ReadAllTextAsync(cluster.ConfPath);
         await File.WriteAllTextAsync(cluster.ConfPath, text.Replace("[mon.b]\n", $"[mon.b]\ntls_dir = {ofB}\n", StringComparison.Ordinal));
@@ -143,8 +148,8 @@ public sealed class KeyTests
         PoolContext pool = await client.OpenPoolAsync("p");
         await pool.WriteFullAsync("o", "data"u8.ToArray());
 
-        X509Certificate2 old = Authorities.Read(tls).Current;
-        string away = Directory.CreateDirectory(Path.Combine(cluster.Folder, "tls-away")).FullName;
+        X509Certificate2 old = TrustedCas.Read(tls).Current;
+        string away = Directory.CreateDirectory(Path.Combine(cluster.DataDirectory, "tls-away")).FullName;
         Array.ForEach(
             ["ca.crt", "client.admin.crt", "client.admin.key"], file => File.Copy(Path.Combine(tls, file), Path.Combine(away, file)));
         for (int step = 1; step <= 3; step++)
@@ -153,30 +158,31 @@ public sealed class KeyTests
             await pool.WriteFullAsync("o", new[] { (byte)step });
         }
 
-        Assert.NotEqual(old.Subject, Assert.Single(Authorities.Read(tls).All).Subject);
+        Assert.NotEqual(old.Subject, Assert.Single(TrustedCas.Read(tls).All).Subject);
         Assert.NotEqual(old.Subject, client.Identity.Certificate.Issuer);
-        ProgramRun asleep = await cluster.TryCairnAsync("status", "--id", "asleep");
+        ProcessResult asleep = await cluster.TryCairnAsync("status", "--id", "asleep");
         ErrorAssert.Printed(ErrorCode.CertificateUntrusted, asleep.Error);
 
-        // A host that has missed all steps is not told to start monitors that run.
+        // A host that missed all the steps is not advised to start monitors that are already running.
         using EntityIdentity late = EntityIdentity.Load(away, EntityName.Client("admin"));
         CairnConfig config = CairnConfig.Load(cluster.ConfPath, "client.admin");
-        QuorumPresence presence = await QuorumInquiry.AskAsync(config.MonitorHosts, late, Hang.Limit, default);
-        ErrorAssert.Mentions(presence.WhyNone(), "token");
+        QuorumProbeResult presence = await QuorumProbe.ProbeAsync(config.MonitorHosts, late, Hang.Limit, default);
+        ErrorAssert.Mentions(presence.GetNoQuorumReason(), "token");
         await cluster.DevAsync("kill", "all");
         await cluster.DevAsync("start", "all");
         Assert.Equal([3], await pool.ReadAsync("o").WaitAsync(Hang.Limit));
     }
 
-    private static Task<RpcException> EndOfAsync(AsyncServerStreamingCall<MapUpdate> maps) => Assert.ThrowsAsync<RpcException>(async () =>
+    private static Task<RpcException> WaitForStreamErrorAsync(AsyncServerStreamingCall<MapUpdate> maps) =>
+        Assert.ThrowsAsync<RpcException>(async () =>
     {
         while (await maps.ResponseStream.MoveNext().WaitAsync(Hang.Limit))
         {
-            // It gets the maps up to the one that shuts it out.
+            // It receives the maps up to the one that locks it out.
         }
     });
 
-    private sealed class NoHandler : IFrameHandler
+    private sealed class NullFrameHandler : IFrameHandler
     {
         public void OnFrame(DataConnection connection, Frame frame, PooledBuffer payload) => payload.Dispose();
 

@@ -3,7 +3,7 @@ using Cairn.Cluster.Tests.Harness;
 
 namespace Cairn.Cluster.Tests;
 
-/// <summary>OSDs whose indexes outgrow the memory they may have, spill to the disk, and are compacted in memory and on the disk.</summary>
+/// <summary>Tests OSDs whose indexes outgrow their memory budget, spill to disk, and are compacted both in memory and on disk.</summary>
 public sealed class LargeIndexTests
 {
     private const int Osds = 2;
@@ -11,36 +11,36 @@ public sealed class LargeIndexTests
     private const int MorePartsMax = 80;
 
     [Fact]
-    public async Task An_index_that_outgrows_its_memory_loses_nothing_while_it_is_compacted_and_an_OSD_dies()
+    public async Task An_index_that_outgrows_its_memory_loses_nothing_during_compaction_and_an_OSD_crash()
     {
-        // In separate files, so that the names of those that an index spills into can be seen.
+        // Use separate files, so that the names of the index's spill files are visible.
         await using TestCluster cluster = await TestCluster.StartAsync(
             mons: 1, osds: Osds, "osd_memory_target=128MiB", "osd_store_separate_files=true");
         await cluster.CreatePoolAsync("data", size: Osds);
         await using CairnClient client = await cluster.ConnectAsync();
-        var objects = new SmallObjects(await client.OpenPoolAsync("data"), Objects);
+        var objects = new SmallObjectSet(await client.OpenPoolAsync("data"), Objects);
 
-        // Some at a time, each twice: stretches of the index's log are of no use any more, and between them others are.
-        foreach (int[] some in objects.All.Chunk(Objects / 8))
+        // Write in batches, each twice, so that obsolete ranges of the index's log alternate with live ones.
+        foreach (int[] batch in objects.All.Chunk(Objects / 8))
         {
-            await objects.WriteAsync(some);
-            await objects.WriteAsync(some);
+            await objects.WriteAsync(batch);
+            await objects.WriteAsync(batch);
         }
 
-        Task writing = objects.WriteAsync(Shuffled(objects.All));
+        Task writing = objects.WriteAsync(Shuffle(objects.All));
         await cluster.DevAsync("kill", "osd.1");
         await cluster.WaitForAsync("osd.1 down", static s => s.OsdsUp == Osds - 1);
         await cluster.DevAsync("start", "osd.1");
         await cluster.WaitForAsync("osd.1 up", static s => s.OsdsUp == Osds);
         await writing;
         await objects.RemoveAsync(objects.All.Where(static number => number % 5 == 1));
-        await objects.WriteAsync(Shuffled(objects.All.Where(static number => number % 3 == 0)));
+        await objects.WriteAsync(Shuffle(objects.All.Where(static number => number % 3 == 0)));
 
-        // The faster the machine, the fewer of the writes come to the index: a later one replaces them before a checkpoint does.
+        // The faster the host, the fewer writes reach the index, because a later write replaces them before a checkpoint.
         int[][] parts = [.. objects.All.Chunk(Objects / 8)];
-        for (int part = 0; OldestSpilled(cluster, osd: 0) <= 0; part++)
+        for (int part = 0; GetOldestSpillFile(cluster, osd: 0) <= 0; part++)
         {
-            Assert.True(part < MorePartsMax, "the index does not outgrow its memory, or is not compacted");
+            Assert.True(part < MorePartsMax, "the index did not outgrow its memory, or was not compacted");
             await objects.WriteAsync(parts[part % parts.Length]);
         }
 
@@ -51,25 +51,25 @@ public sealed class LargeIndexTests
         await cluster.DevAsync("kill", "all");
         for (int osd = 0; osd < Osds; osd++)
         {
-            ProgramRun fsck = await CairnProgram.RunAsync("cairn-osd", ["store", "fsck", "--id", $"{osd}", "--conf", cluster.ConfPath]);
-            Assert.Contains("0 errors", fsck.Required().Output, StringComparison.Ordinal);
+            ProcessResult fsck = await CairnExecutable.RunAsync(
+                "cairn-osd", ["store", "fsck", "--id", $"{osd}", "--conf", cluster.ConfPath]);
+            Assert.Contains("0 error(s)", fsck.EnsureSuccess().Output, StringComparison.Ordinal);
         }
     }
 
     /// <summary>
-    /// Number of the first of the files that an index's older part is in: those before it went when they were compacted. Negative: there is
-    /// none.
+    /// Returns the number of the first spill file, or a negative number if there is none. Earlier files were deleted by compaction.
     /// </summary>
-    private static int OldestSpilled(TestCluster cluster, int osd) =>
-        Directory.EnumerateFiles(Path.Combine(cluster.Folder, $"osd.{osd}"), "spill.*", SearchOption.AllDirectories)
+    private static int GetOldestSpillFile(TestCluster cluster, int osd) =>
+        Directory.EnumerateFiles(Path.Combine(cluster.DataDirectory, $"osd.{osd}"), "spill.*", SearchOption.AllDirectories)
             .Select(static file => int.Parse(Path.GetExtension(file)[1..]))
             .DefaultIfEmpty(-1)
             .Min();
 
-    private static int[] Shuffled(IEnumerable<int> numbers)
+    private static int[] Shuffle(IEnumerable<int> numbers)
     {
-        int[] shuffled = [.. numbers];
-        new Random(1).Shuffle(shuffled);
-        return shuffled;
+        int[] result = [.. numbers];
+        new Random(1).Shuffle(result);
+        return result;
     }
 }

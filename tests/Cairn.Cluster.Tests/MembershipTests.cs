@@ -4,11 +4,11 @@ using Cairn.Messaging.Wire;
 
 namespace Cairn.Cluster.Tests;
 
-/// <summary>OSDs that hang, come back, are added and are sent away, under load.</summary>
+/// <summary>Tests OSDs that hang, recover, are added and are marked out, under load.</summary>
 public sealed class MembershipTests
 {
     [Fact]
-    public async Task An_OSD_that_hangs_is_marked_down_and_serves_again_when_it_wakes()
+    public async Task A_hung_OSD_is_marked_down_and_serves_again_when_it_resumes()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3, Timers.FailureDetection);
         await cluster.CreatePoolAsync("data");
@@ -30,7 +30,7 @@ public sealed class MembershipTests
     }
 
     [Fact]
-    public async Task An_OSD_that_is_added_takes_its_share_and_one_sent_out_gives_its_own_away()
+    public async Task A_new_OSD_receives_its_share_of_PGs_and_an_out_OSD_is_drained()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3);
         await cluster.CreatePoolAsync("data", pgs: 32);
@@ -43,19 +43,19 @@ public sealed class MembershipTests
         await cluster.DevAsync("add-osd");
         await cluster.WaitForAsync("osd.3 in", static s => s.OsdsIn == 4);
         await cluster.WaitForCleanAsync();
-        Assert.NotEqual(0u, await PgsOfAsync(client, 3));
+        Assert.NotEqual(0u, await CountPgsAsync(client, 3));
         await recorder.WaitForMoreAsync(100);
 
         await cluster.CairnAsync("osd", "out", "0");
         await cluster.WaitForAsync("osd.0 out", static s => s.OsdsIn == 3);
         await cluster.WaitForCleanAsync();
-        Assert.Equal(0u, await PgsOfAsync(client, 0));
+        Assert.Equal(0u, await CountPgsAsync(client, 0));
         await recorder.StopAsync();
         await recorder.VerifyAsync(pool);
     }
 
     [Fact]
-    public async Task A_dead_OSD_is_started_while_others_stay_dead_or_are_removed()
+    public async Task A_dead_OSD_can_be_started_while_others_stay_dead_or_are_removed()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3);
         await cluster.DevAsync("kill", "osd.1", "osd.2");
@@ -69,11 +69,11 @@ public sealed class MembershipTests
         await cluster.DevAsync("add-osd");
         await cluster.WaitForAsync("all up", static s => s.OsdsUp == 3 && s.Osds == 3);
         ErrorAssert.Printed(
-            ErrorCode.OsdNotFound, (await cluster.TryCairnAsync("dev", "start", "osd.2", "--dir", cluster.Folder)).Error, "osd.2");
+            ErrorCode.OsdNotFound, (await cluster.TryCairnAsync("dev", "start", "osd.2", "--dir", cluster.DataDirectory)).Error, "osd.2");
     }
 
-    /// <summary>How many PGs the map wants on an OSD.</summary>
-    private static async Task<uint> PgsOfAsync(CairnClient client, int osd)
+    /// <summary>Returns the number of PGs that map to an OSD.</summary>
+    private static async Task<uint> CountPgsAsync(CairnClient client, int osd)
     {
         DfReply df = await client.Monitors.CallAsync(
             (monitor, options) => monitor.DfAsync(new DfRequest(), options), CancellationToken.None);

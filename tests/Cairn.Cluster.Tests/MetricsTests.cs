@@ -6,18 +6,18 @@ using Cairn.Cluster.Tests.Harness;
 
 namespace Cairn.Cluster.Tests;
 
-/// <summary>What daemons tell Prometheus.</summary>
+/// <summary>Tests the metrics that daemons export to Prometheus.</summary>
 public sealed partial class MetricsTests
 {
-    private static readonly string s_promtool = (Environment.GetEnvironmentVariable("PATH") ?? "").Split(':')
-        .Select(static folder => Path.Combine(folder, "promtool")).FirstOrDefault(File.Exists) ?? "promtool";
+    private static readonly string Promtool = (Environment.GetEnvironmentVariable("PATH") ?? "").Split(':')
+        .Select(static directory => Path.Combine(directory, "promtool")).FirstOrDefault(File.Exists) ?? "promtool";
 
     [Fact]
-    public async Task Each_daemon_tells_how_it_is_and_each_monitor_where_all_of_them_are()
+    public async Task Each_daemon_exports_metrics_and_each_monitor_lists_all_scrape_targets()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 3, osds: 3);
         await cluster.CreatePoolAsync("data");
-        string file = Path.Combine(cluster.Folder, "file");
+        string file = Path.Combine(cluster.DataDirectory, "file");
         await File.WriteAllBytesAsync(file, new byte[20_000]);
         await cluster.CairnAsync("put", "-p", "data", file, "one");
         await cluster.CairnAsync("get", "-p", "data", "one", file);
@@ -27,32 +27,32 @@ public sealed partial class MetricsTests
         string[]? all = null;
         foreach (string name in (string[])["mon.a", "mon.b", "mon.c"])
         {
-            string address = await AddressOfAsync(cluster, name);
-            string list = await WaitForAsync(http, $"http://{address}/sd", static t => Targets(t).Length == 6);
-            all ??= Targets(list);
-            Assert.Equal(all, Targets(list));
+            string address = await GetMetricsAddressAsync(cluster, name);
+            string list = await WaitForAsync(http, $"http://{address}/sd", static t => ParseTargets(t).Length == 6);
+            all ??= ParseTargets(list);
+            Assert.Equal(all, ParseTargets(list));
         }
 
-        string leader = await AddressOfAsync(cluster, await cluster.LeaderAsync());
+        string leader = await GetMetricsAddressAsync(cluster, await cluster.GetLeaderAsync());
         await WaitForAsync(
-            http, $"http://{leader}/metrics", static t => Value(t, "ceph_pool_objects") == 1 && Value(t, "ceph_pool_wr") > 0);
+            http, $"http://{leader}/metrics", static t => FindSample(t, "ceph_pool_objects") == 1 && FindSample(t, "ceph_pool_wr") > 0);
         foreach (string target in all!)
         {
             pages[target] = await http.GetStringAsync($"http://{target}/metrics");
             await CheckAsync(cluster, pages[target]);
         }
 
-        // Whoever adds up what all tell counts each thing once.
-        Assert.Equal([leader], pages.Where(static p => Value(p.Value, "ceph_health_status") is not null).Select(static p => p.Key));
+        // Summing over all daemons must count everything exactly once.
+        Assert.Equal([leader], pages.Where(static p => FindSample(p.Value, "ceph_health_status") is not null).Select(static p => p.Key));
         Assert.Equal(3, Regex.Count(pages[leader], @"^ceph_osd_up\{.* 1$", RegexOptions.Multiline));
-        Assert.InRange(pages.Values.Sum(static p => Value(p, "ceph_osd_op_r_out_bytes") ?? 0), 20_000, 25_000);
-        Assert.InRange(pages.Values.Sum(static p => Value(p, "ceph_osd_op_w_in_bytes") ?? 0), 20_000, 25_000);
+        Assert.InRange(pages.Values.Sum(static p => FindSample(p, "ceph_osd_op_r_out_bytes") ?? 0), 20_000, 25_000);
+        Assert.InRange(pages.Values.Sum(static p => FindSample(p, "ceph_osd_op_w_in_bytes") ?? 0), 20_000, 25_000);
         Assert.Equal(HttpStatusCode.NotFound, (await http.GetAsync($"http://{leader}/")).StatusCode);
         Assert.Equal(HttpStatusCode.MethodNotAllowed, (await http.PostAsync($"http://{leader}/metrics", null)).StatusCode);
     }
 
     [Fact]
-    public async Task An_OSD_that_finds_its_port_taken_serves_data_and_listens_when_it_is_free()
+    public async Task An_OSD_whose_metrics_port_is_in_use_serves_data_and_listens_once_the_port_is_free()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3);
         await cluster.CreatePoolAsync("data");
@@ -61,7 +61,7 @@ public sealed partial class MetricsTests
         string address = $"{other.LocalEndpoint}";
         await cluster.CairnAsync("config", "set", "osd.1", "metrics_addr", address);
         await WaitForHealthAsync(cluster, static h => h.Contains("DAEMON_METRICS_CLOSED", StringComparison.Ordinal));
-        Assert.Contains($"osd.1: can't listen at {address}", await cluster.CairnAsync("health", "detail"), StringComparison.Ordinal);
+        Assert.Contains($"osd.1: cannot listen on {address}", await cluster.CairnAsync("health", "detail"), StringComparison.Ordinal);
         await cluster.CairnAsync("put", "-p", "data", cluster.ConfPath, "one");
         await cluster.WaitForCleanAsync();
 
@@ -76,7 +76,7 @@ public sealed partial class MetricsTests
     }
 
     [Fact]
-    public async Task The_alerts_are_well_formed_and_alarm_when_they_should()
+    public async Task The_alert_rules_are_valid_and_fire_when_they_should()
     {
         string root = AppContext.BaseDirectory;
         while (!File.Exists(Path.Combine(root, "Cluster.sln")))
@@ -84,35 +84,35 @@ public sealed partial class MetricsTests
             root = Path.GetDirectoryName(root)!;
         }
 
-        (await CairnProgram.RunAsync(s_promtool, ["check", "rules", Path.Combine(root, "docs/prometheus/alerts.yml")])).Required();
-        (await CairnProgram.RunAsync(
-            s_promtool, ["test", "rules", Path.Combine(root, "tests/Cairn.Cluster.Tests/Prometheus/alerts-test.yml")])).Required();
+        (await CairnExecutable.RunAsync(Promtool, ["check", "rules", Path.Combine(root, "docs/prometheus/alerts.yml")])).EnsureSuccess();
+        (await CairnExecutable.RunAsync(
+            Promtool, ["test", "rules", Path.Combine(root, "tests/Cairn.Cluster.Tests/Prometheus/alerts-test.yml")])).EnsureSuccess();
     }
 
-    /// <summary>Ceph's names are as they are. All others follow Prometheus' rules.</summary>
+    /// <summary>Names taken from Ceph are exempt. All others must follow the Prometheus conventions.</summary>
     private static async Task CheckAsync(TestCluster cluster, string page)
     {
-        string file = Path.Combine(cluster.Folder, "metrics");
+        string file = Path.Combine(cluster.DataDirectory, "metrics");
         await File.WriteAllTextAsync(file, page);
-        ProgramRun run = await CairnProgram.RunAsync("/bin/sh", ["-c", "exec \"$0\" check metrics <\"$1\"", s_promtool, file]);
-        Assert.True(run.ExitCode is 0 or 3, $"{run.Error}{run.Output}"); // 3: it does not like a name.
+        ProcessResult run = await CairnExecutable.RunAsync("/bin/sh", ["-c", "exec \"$0\" check metrics <\"$1\"", Promtool, file]);
+        Assert.True(run.ExitCode is 0 or 3, $"{run.Error}{run.Output}"); // Exit code 3 means a lint warning about a name.
         Assert.All(
             $"{run.Error}{run.Output}".Split('\n', StringSplitOptions.RemoveEmptyEntries),
             static line => Assert.StartsWith("ceph_", line, StringComparison.Ordinal));
     }
 
-    private static async Task<string> AddressOfAsync(TestCluster cluster, string daemon)
+    private static async Task<string> GetMetricsAddressAsync(TestCluster cluster, string daemon)
     {
-        string log = Path.Combine(cluster.Folder, "log", $"{daemon}.log");
-        await ClusterWaiting.WaitForLogAsync(log, "/metrics");
-        return Listens().Matches(await File.ReadAllTextAsync(log))[^1].Groups[1].Value;
+        string log = Path.Combine(cluster.DataDirectory, "log", $"{daemon}.log");
+        await ClusterWaits.WaitForLogAsync(log, "/metrics");
+        return ListenAddressRegex().Matches(await File.ReadAllTextAsync(log))[^1].Groups[1].Value;
     }
 
-    private static async Task<string> WaitForAsync(HttpClient http, string url, Func<string, bool> isSo) =>
-        (await Hang.UntilAsync(() => TryGetAsync(http, url), body => body is not null && isSo(body), url))!;
+    private static async Task<string> WaitForAsync(HttpClient http, string url, Func<string, bool> condition) =>
+        (await Hang.UntilAsync(() => TryGetAsync(http, url), body => body is not null && condition(body), url))!;
 
-    private static Task<string> WaitForHealthAsync(TestCluster cluster, Func<string, bool> isSo) =>
-        Hang.UntilAsync(() => cluster.CairnAsync("health", "detail"), isSo);
+    private static Task<string> WaitForHealthAsync(TestCluster cluster, Func<string, bool> condition) =>
+        Hang.UntilAsync(() => cluster.CairnAsync("health", "detail"), condition);
 
     private static async Task<string?> TryGetAsync(HttpClient http, string url)
     {
@@ -126,7 +126,7 @@ public sealed partial class MetricsTests
         }
     }
 
-    private static string[] Targets(string list)
+    private static string[] ParseTargets(string list)
     {
         using JsonDocument json = JsonDocument.Parse(list);
         return
@@ -136,12 +136,12 @@ public sealed partial class MetricsTests
         ];
     }
 
-    /// <summary>Of the first sample of that name; null: there is none.</summary>
-    private static double? Value(string page, string name) =>
+    /// <summary>Returns the value of the first sample with this name, or null if there is none.</summary>
+    private static double? FindSample(string page, string name) =>
         Regex.Match(page, $@"^{name}(?:\{{.*\}})? (\S+)$", RegexOptions.Multiline) is { Success: true } sample
             ? double.Parse(sample.Groups[1].Value, System.Globalization.CultureInfo.InvariantCulture)
             : null;
 
     [GeneratedRegex(@"http://([^/]+)/metrics")]
-    private static partial Regex Listens();
+    private static partial Regex ListenAddressRegex();
 }

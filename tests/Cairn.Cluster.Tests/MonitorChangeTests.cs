@@ -3,12 +3,12 @@ using Cairn.Cluster.Tests.Harness;
 
 namespace Cairn.Cluster.Tests;
 
-/// <summary>Monitors that come and go under load: clients and OSDs learn of it from the map.</summary>
+/// <summary>Monitors are added and removed under load. Clients and OSDs learn of the changes from the map.</summary>
 public sealed class MonitorChangeTests
 {
-    /// <summary>None is left of those that the clients' and OSDs' configuration named when they started.</summary>
+    /// <summary>In the end, none of the monitors in the clients' and OSDs' initial configuration remains.</summary>
     [Fact]
-    public async Task All_monitors_are_replaced_one_by_one_and_nobody_notices()
+    public async Task All_monitors_can_be_replaced_one_by_one_without_disruption()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 3, osds: 3);
         await cluster.CreatePoolAsync("data");
@@ -24,8 +24,9 @@ public sealed class MonitorChangeTests
         }
 
         await client.WaitForAsync(
-            "the client knows", _ => client.Map.Monitors.Members.Select(static m => m.Name).SequenceEqual(["d", "e", "f"]));
-        // OSDs must tell the monitors of it, and hear of it from them.
+            "the client to learn the new monitors",
+            _ => client.Map.Monitors.Members.Select(static m => m.Name).SequenceEqual(["d", "e", "f"]));
+        // The OSDs must report this to the new monitors, and receive the result from them.
         await cluster.DevAsync("kill", "osd.1");
         await client.WaitForAsync("osd.1 down", static s => s.OsdsUp == 2);
         await recorder.WaitForMoreAsync(50);
@@ -36,45 +37,45 @@ public sealed class MonitorChangeTests
     }
 
     [Fact]
-    public async Task The_leader_dies_while_monitors_come_and_go()
+    public async Task Membership_changes_survive_the_death_of_the_leader()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 3, osds: 0);
         for (int i = 0; i < 2; i++)
         {
-            string leader = await cluster.LeaderAsync();
+            string leader = await cluster.GetLeaderAsync();
             Task<string> added = cluster.DevAsync("add-mon");
             await cluster.DevAsync("kill", leader);
             await added;
             await cluster.DevAsync("start", leader);
         }
 
-        string last = await cluster.LeaderAsync();
-        Task<ProgramRun> removed = cluster.TryCairnAsync("mon", "rm", "b");
+        string last = await cluster.GetLeaderAsync();
+        Task<ProcessResult> removed = cluster.TryCairnAsync("mon", "rm", "b");
         await cluster.DevAsync("kill", last);
-        Assert.Contains("mon.b", (await removed).Required().Output, StringComparison.Ordinal);
-        // The removed one may answer with what it knew, until it has heard of it and ends.
+        Assert.Contains("mon.b", (await removed).EnsureSuccess().Output, StringComparison.Ordinal);
+        // The removed monitor may respond with stale information until it learns of its removal and exits.
         await Hang.UntilAsync(() => cluster.CairnAsync("mon", "stat"), static s => s.StartsWith("4 daemons", StringComparison.Ordinal));
 
         await cluster.CairnAsync("osd", "set", "noout");
     }
 
-    /// <summary>By the members that the removed one knows, it and another would be two of three.</summary>
+    /// <summary>According to the removed monitor's membership, it and one other would be a majority of two out of three.</summary>
     [Fact]
-    public async Task A_monitor_that_was_removed_while_it_was_cut_off_makes_no_second_quorum()
+    public async Task A_monitor_that_was_removed_while_partitioned_cannot_form_a_second_quorum()
     {
-        if (NetworkCluster.WhyNot() is { } reason)
+        if (NetworkCluster.GetUnsupportedReason() is { } reason)
         {
             Assert.Skip(reason);
         }
 
         await using NetworkCluster cluster = await NetworkCluster.StartAsync(hosts: 3);
-        cluster.CutOff(0);
+        cluster.Partition(0);
         await cluster.CairnAsync("mon", "rm", "a");
-        cluster.CutOff(0, 1);
+        cluster.Partition(0, 1);
         foreach (int host in new[] { 1, 2 })
         {
-            ProgramRun refused = await cluster.TryCairnOnAsync(host, "osd", "set", "noout", "-o", "rados_mon_op_timeout=5s");
-            Assert.True(refused.ExitCode != 0, $"host {host} decided without a quorum: {refused.Output}");
+            ProcessResult refused = await cluster.TryCairnOnAsync(host, "osd", "set", "noout", "-o", "rados_mon_op_timeout=5s");
+            Assert.True(refused.ExitCode != 0, $"host {host} committed a change without a quorum: {refused.Output}");
         }
 
         cluster.Rejoin(0, 1);

@@ -8,11 +8,11 @@ using Cairn.Messaging.Wire;
 using Cairn.Objects.Operations;
 using Cairn.Security;
 using Grpc.Core;
-using static Cairn.Cluster.Tests.Harness.ObjectServices;
+using static Cairn.Cluster.Tests.Harness.ObjectServiceClients;
 
 namespace Cairn.Cluster.Tests;
 
-/// <summary>The object service with nothing but its generated client: no map, no placement.</summary>
+/// <summary>Tests the object service using only its generated client, without a map or placement.</summary>
 public sealed class ObjectServiceTests(SharedCluster shared)
 {
     [Fact]
@@ -24,7 +24,7 @@ public sealed class ObjectServiceTests(SharedCluster shared)
         PoolContext pool = await cairn.OpenPoolAsync("redirects");
         CairnConfig config = CairnConfig.Load(cluster.ConfPath, "client.admin");
         using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, config.Entity);
-        using var osds = new ObjectServices(identity, cairn.Map.Osd(new OsdId(0))!.AdminAddress);
+        using var osds = new ObjectServiceClients(identity, cairn.Map.GetOsd(new OsdId(0))!.AdminAddress);
 
         DescribePoolReply described = await osds.First.DescribePoolAsync(new DescribePoolRequest { Name = "redirects" });
         Assert.Equal((pool.PoolId, 8u), (described.Pool, described.PgNum));
@@ -34,20 +34,20 @@ public sealed class ObjectServiceTests(SharedCluster shared)
 
         for (uint i = 0; i < 12; i++)
         {
-            // Sent twice, as after a lost answer: applied once.
-            OperateRequest append = Operation(described.Pool, $"o{i}", i + 1, OpStep.Types.Code.Append, "hello"u8.ToArray());
+            // Send it twice, as after a lost reply. It must be applied once.
+            OperateRequest append = CreateRequest(described.Pool, $"o{i}", i + 1, OpStep.Types.Code.Append, "hello"u8.ToArray());
             Assert.Equal(0u, (await osds.OperateAsync(append.Clone())).Reply.Status);
             Assert.Equal(0u, (await osds.OperateAsync(append)).Reply.Status);
-            OperateReply read = await osds.OperateAsync(Operation(described.Pool, $"o{i}", 1000 + i, OpStep.Types.Code.Read, []));
+            OperateReply read = await osds.OperateAsync(CreateRequest(described.Pool, $"o{i}", 1000 + i, OpStep.Types.Code.Read, []));
             Assert.Equal("hello", read.Payload.ToStringUtf8());
         }
 
-        Assert.True(osds.Redirects > 0, "three OSDs share the PGs: the first can't lead all of them");
+        Assert.True(osds.Redirects > 0, "three OSDs share the PGs, so the first cannot be the primary of all of them");
         Assert.Equal("hello"u8.ToArray(), await pool.ReadAsync("o3"));
         List<string> names = [];
         for (uint seed = 0; seed < described.PgNum; seed++)
         {
-            OperateRequest list = Operation(described.Pool, null, 2000 + seed, OpStep.Types.Code.ListObjects, []);
+            OperateRequest list = CreateRequest(described.Pool, null, 2000 + seed, OpStep.Types.Code.ListObjects, []);
             list.Op.PgSeed = seed;
             list.Op.Steps[0].Max = 100;
             names.AddRange((await osds.OperateAsync(list)).Reply.Results[0].Objects.Select(static o => o.Name));
@@ -55,12 +55,12 @@ public sealed class ObjectServiceTests(SharedCluster shared)
 
         Assert.Equal(
             Enumerable.Range(0, 12).Select(static i => $"o{i}").Order(StringComparer.Ordinal), names.Order(StringComparer.Ordinal));
-        Assert.Equal(1u, (await osds.OperateAsync(Operation(described.Pool, "absent", 9000, OpStep.Types.Code.Stat, []))).Reply.Status);
+        Assert.Equal(1u, (await osds.OperateAsync(CreateRequest(described.Pool, "absent", 9000, OpStep.Types.Code.Stat, []))).Reply.Status);
     }
 
-    /// <summary>Its answer was lost, others wrote so much that it was forgotten, and its primary died.</summary>
+    /// <summary>The reply was lost, other writes pushed the request out of the duplicate detection window, and its primary died.</summary>
     [Fact]
-    public async Task The_next_primary_does_not_carry_out_again_what_was_forgotten()
+    public async Task The_next_primary_does_not_reapply_a_request_that_is_too_old_to_be_recognized()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3);
         await cluster.CreatePoolAsync("data", pgs: 1);
@@ -69,9 +69,9 @@ public sealed class ObjectServiceTests(SharedCluster shared)
         PgMapping mapping = cairn.Map.MapPg(new PgId(pool.PoolId, 0));
         CairnConfig config = CairnConfig.Load(cluster.ConfPath, "client.admin");
         using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, config.Entity);
-        using var osds = new ObjectServices(identity, cairn.Map.Osd(mapping.Acting[1])!.AdminAddress);
+        using var osds = new ObjectServiceClients(identity, cairn.Map.GetOsd(mapping.Acting[1])!.AdminAddress);
         long begun = Stopwatch.GetTimestamp();
-        OperateRequest append = Operation(pool.PoolId, "a", 1, OpStep.Types.Code.Append, "x"u8.ToArray());
+        OperateRequest append = CreateRequest(pool.PoolId, "a", 1, OpStep.Types.Code.Append, "x"u8.ToArray());
         Assert.Equal(0u, (await osds.OperateAsync(append.Clone())).Reply.Status);
         for (int i = 0; i < 60; i++)
         {
@@ -80,7 +80,7 @@ public sealed class ObjectServiceTests(SharedCluster shared)
 
         await cluster.DevAsync("kill", mapping.ActingPrimary.ToString());
         await cluster.WaitForAsync(
-            "the next primary serves",
+            "the next primary serving",
             static s => s.OsdsUp == 2 && s.PgStates.All(static p => p.State.StartsWith("active", StringComparison.Ordinal)));
         append.Op.AgeMs = (uint)Stopwatch.GetElapsedTime(begun).TotalMilliseconds + 1;
         Assert.Equal((uint)OpStatus.OutcomeUnknown, (await osds.OperateAsync(append)).Reply.Status);
@@ -88,7 +88,7 @@ public sealed class ObjectServiceTests(SharedCluster shared)
     }
 
     [Fact]
-    public async Task Calls_that_wait_for_a_PG_do_not_stop_another_pool()
+    public async Task Calls_that_are_waiting_for_a_PG_do_not_block_another_pool()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 2, "osd_client_message_cap=32");
         await cluster.CreatePoolAsync("stuck", size: 2, pgs: 1);
@@ -102,11 +102,11 @@ public sealed class ObjectServiceTests(SharedCluster shared)
         long stuck = (await cairn.OpenPoolAsync("stuck")).PoolId;
         CairnConfig config = CairnConfig.Load(cluster.ConfPath, "client.admin");
         using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, config.Entity);
-        using var osds = new ObjectServices(identity, cairn.Map.Osd(new OsdId(0))!.AdminAddress);
+        using var osds = new ObjectServiceClients(identity, cairn.Map.GetOsd(new OsdId(0))!.AdminAddress);
 
         Task<OperateReply>[] waiting =
-            [.. Enumerable.Range(1, 64).Select(i => osds.OperateAsync(Operation(stuck, "o", (ulong)i, OpStep.Types.Code.Append, [1])))];
-        // They are on their way: half of the room will be taken.
+            [.. Enumerable.Range(1, 64).Select(i => osds.OperateAsync(CreateRequest(stuck, "o", (ulong)i, OpStep.Types.Code.Append, [1])))];
+        // Wait until they have arrived and occupy half of the request budget.
         await Hang.UntilAsync(() => cluster.CairnAsync("osd", "ops", "0"), static ops => ops.Split("append").Length > 16);
 
         await Task.WhenAll(Enumerable.Range(0, 100).Select(i => fine.WriteFullAsync($"o{i}", new byte[] { 1 })))

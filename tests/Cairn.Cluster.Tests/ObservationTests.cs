@@ -7,11 +7,13 @@ using Cairn.Cluster.Tests.Harness;
 
 namespace Cairn.Cluster.Tests;
 
-/// <summary>What an administrator can see of a cluster at work. The parts share one cluster, since starting it takes longest.</summary>
+/// <summary>
+/// Tests what an administrator can observe in a running cluster. The parts share one cluster, because starting it takes the most time.
+/// </summary>
 public sealed class ObservationTests
 {
     [Fact]
-    public async Task A_cluster_at_work_grows_its_pool_and_tells_of_load_traces_and_slow_operations_without_its_keys()
+    public async Task A_running_cluster_autoscales_its_pool_and_reports_load_traces_and_slow_operations_without_leaking_keys()
     {
         using SpanCollector collector = new();
         await using TestCluster cluster = await TestCluster.StartAsync(
@@ -29,27 +31,27 @@ public sealed class ObservationTests
         Random.Shared.NextBytes(data);
         await pool.WriteFullAsync("large", data);
 
-        await ThePoolGrowsAsync(cluster);
-        await AWriteIsTracedToItsReplicasAsync(pool, collector);
-        await TheBundleHasNoSecretAsync(cluster);
-        await TopNamesTheClientAsync(cluster, pool);
+        await AssertPoolGrowsAsync(cluster);
+        await AssertWriteIsTracedAsync(pool, collector);
+        await AssertBundleHasNoSecretsAsync(cluster);
+        await AssertTopListsClientAsync(cluster, pool);
     }
 
-    private static async Task ThePoolGrowsAsync(TestCluster cluster)
+    private static async Task AssertPoolGrowsAsync(TestCluster cluster)
     {
         await cluster.WaitForAsync("8 clean PGs", static s => s.Pgs == 8 && s.PgStates.All(static p => p.State == "active+clean"));
         string log = await cluster.CairnAsync("log", "autoscaler");
-        Assert.Contains("pool set data pg_num 6 (autoscaler: the goal is 8", log, StringComparison.Ordinal);
-        Assert.Matches("data +on +10 MiB +8 +8 +its data is too little", await cluster.CairnAsync("pool", "autoscale-status"));
+        Assert.Contains("pool set data pg_num 6 (autoscaler: target is 8", log, StringComparison.Ordinal);
+        Assert.Matches("data +on +10 MiB +8 +8 +the pool stores too little data", await cluster.CairnAsync("pool", "autoscale-status"));
     }
 
-    private static async Task AWriteIsTracedToItsReplicasAsync(PoolContext pool, SpanCollector collector)
+    private static async Task AssertWriteIsTracedAsync(PoolContext pool, SpanCollector collector)
     {
         using Activity application = new Activity("application").Start();
         Activity? write = null;
         using (ActivityListener listener = new())
         {
-            // Other tests have clients in this process, too.
+            // Other tests also have clients in this process.
             listener.ShouldListenTo = static source => source.Name == "Cairn.Client";
             listener.Sample = (ref ActivityCreationOptions<ActivityContext> span) =>
                 span.Parent.TraceId == application.TraceId ? ActivitySamplingResult.AllDataAndRecorded : ActivitySamplingResult.None;
@@ -68,14 +70,14 @@ public sealed class ObservationTests
             spans.Add(await collector.Spans.ReadAsync(limit.Token));
         }
 
-        // Nothing that was written before has a span. The write may have been sent twice, since the new PGs still move.
+        // Earlier writes have no spans. This write may have been sent twice, because the new PGs are still moving.
         Assert.All(spans, span => Assert.Equal(application.TraceId.ToHexString(), span.TraceId));
         CollectedSpan[] primaries = [.. spans.Where(static s => s.Name == "primary write")];
         Assert.NotEmpty(primaries);
         Assert.All(primaries, span => Assert.Equal(write.SpanId.ToHexString(), span.ParentId));
     }
 
-    private static async Task TopNamesTheClientAsync(TestCluster cluster, PoolContext pool)
+    private static async Task AssertTopListsClientAsync(TestCluster cluster, PoolContext pool)
     {
         await using WriteRecorder recorder = new(pool);
         recorder.Start();
@@ -84,29 +86,29 @@ public sealed class ObservationTests
         {
             limit.Token.ThrowIfCancellationRequested();
             using JsonDocument top = JsonDocument.Parse(await cluster.CairnAsync("top", "--format", "json"));
-            if (top.RootElement.GetProperty("clients").EnumerateArray().ToArray() is [var busiest, ..] && Writes(busiest) > 0)
+            if (top.RootElement.GetProperty("clients").EnumerateArray().ToArray() is [var busiest, ..] && GetWriteRate(busiest) > 0)
             {
                 Assert.Equal(
                     ["client.admin", cluster.Address, "data"],
                     ((string[])["client", "host", "pool"]).Select(name => busiest.GetProperty(name).GetString()));
-                Assert.Equal(Writes(busiest), Writes(top.RootElement.GetProperty("pools")[0]), 3);
-                Assert.Equal(Writes(busiest), top.RootElement.GetProperty("osds").EnumerateArray().Sum(Writes), 3);
+                Assert.Equal(GetWriteRate(busiest), GetWriteRate(top.RootElement.GetProperty("pools")[0]), 3);
+                Assert.Equal(GetWriteRate(busiest), top.RootElement.GetProperty("osds").EnumerateArray().Sum(GetWriteRate), 3);
                 break;
             }
         }
 
         await recorder.StopAsync();
 
-        static double Writes(JsonElement row) => row.GetProperty("writes").GetProperty("ops_per_second").GetDouble();
+        static double GetWriteRate(JsonElement row) => row.GetProperty("writes").GetProperty("ops_per_second").GetDouble();
     }
 
-    private static async Task TheBundleHasNoSecretAsync(TestCluster cluster)
+    private static async Task AssertBundleHasNoSecretsAsync(TestCluster cluster)
     {
-        string[] keys = [.. Directory.EnumerateFiles(cluster.Folder, "*.key", SearchOption.AllDirectories).Select(File.ReadAllText)];
+        string[] keys = [.. Directory.EnumerateFiles(cluster.DataDirectory, "*.key", SearchOption.AllDirectories).Select(File.ReadAllText)];
         Assert.NotEmpty(keys);
         await File.AppendAllLinesAsync(cluster.ConfPath, keys[0].Split('\n').Select(static line => $"# {line}"));
         await cluster.CairnAsync("pool", "set", "data", "backup_password", "swordfish");
-        string path = Path.Combine(cluster.Folder, "bundle.tar.gz");
+        string path = Path.Combine(cluster.DataDirectory, "bundle.tar.gz");
         await cluster.CairnAsync("support-bundle", path);
 
         Dictionary<string, string> files = [];

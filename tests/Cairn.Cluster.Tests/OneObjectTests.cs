@@ -5,26 +5,27 @@ using Cairn.Cluster.Tests.Tools;
 namespace Cairn.Cluster.Tests;
 
 /// <summary>
-/// The library, its striper, the command line and gRPC mean the same by a name: what one stored, each of the others reads, replaces and
-/// removes whole, or refuses to.
+/// The library, the striper, the CLI and gRPC agree on what a name refers to. Each of them either reads, replaces and removes another's
+/// file in its entirety, or refuses to.
 /// </summary>
-public sealed class OneObjectTests(ToolsOnOneCluster tools) : IClassFixture<ToolsOnOneCluster>
+public sealed class OneObjectTests(ObjectToolsFixture tools) : IClassFixture<ObjectToolsFixture>
 {
     private const int Piece = StripedObject.ObjectSize;
 
-    public static TheoryData<string> Writers => [.. ToolsOnOneCluster.Names];
+    public static TheoryData<string> Writers => [.. ObjectToolsFixture.Names];
 
     [Theory]
     [MemberData(nameof(Writers))]
-    public async Task What_one_wrote_others_read_whole_or_not_at_all(string writer)
+    public async Task Each_tool_reads_the_file_of_another_completely_or_not_at_all(string writer)
     {
-        await Task.WhenAll(((int[])[0, Piece, Piece + 1, ToolsOnOneCluster.OperationBytesMax + 1]).Select(async size =>
+        await Task.WhenAll(((int[])[0, Piece, Piece + 1, ObjectToolsFixture.OperationBytesMax + 1]).Select(async size =>
         {
             string name = $"read.{writer}.{size}";
             byte[] file = Bytes(size);
             if (!await tools[writer].WriteAsync(name, file))
             {
-                Assert.True(size > ToolsOnOneCluster.OperationBytesMax && !tools[writer].CanStripe, $"{writer} did not store {size} bytes");
+                Assert.True(
+                    size > ObjectToolsFixture.OperationBytesMax && !tools[writer].CanStripe, $"{writer} did not store {size} bytes");
                 return;
             }
 
@@ -33,14 +34,14 @@ public sealed class OneObjectTests(ToolsOnOneCluster tools) : IClassFixture<Tool
             {
                 byte[]? read = await reader.ReadAsync(name);
                 bool isRight = isStriped && !reader.CanStripe ? read is null : read is not null && read.AsSpan().SequenceEqual(file);
-                Assert.True(isRight, $"{reader.Name} read {read?.Length} of {size} bytes of {writer}");
+                Assert.True(isRight, $"{reader.Name} read {read?.Length} of the {size} bytes written by {writer}");
             }
         }));
     }
 
     [Theory]
     [MemberData(nameof(Writers))]
-    public async Task What_one_wrote_others_replace_whole_or_not_at_all(string writer)
+    public async Task Each_tool_replaces_the_file_of_another_completely_or_not_at_all(string writer)
     {
         byte[] before = Bytes((2 * Piece) + 7);
         byte[] after = Bytes(Piece + 1);
@@ -51,14 +52,15 @@ public sealed class OneObjectTests(ToolsOnOneCluster tools) : IClassFixture<Tool
             bool isRefused = tools.IsStriped(writer, before.Length) && !other.CanStripe;
             Assert.Equal(!isRefused, await other.WriteAsync(name, after));
             byte[]? read = await tools.Striper.ReadAsync(name);
-            Assert.True(read.AsSpan().SequenceEqual(isRefused ? before : after), $"{other.Name} over {writer}");
+            Assert.True(read.AsSpan().SequenceEqual(isRefused ? before : after),
+                $"wrong contents after {other.Name} overwrote the file from {writer}");
             Assert.Equal(isRefused ? 2 : tools.IsStriped(other.Name, after.Length) ? 1 : 0, await tools.CountPiecesAsync(name));
         }));
     }
 
     [Theory]
     [MemberData(nameof(Writers))]
-    public async Task What_one_wrote_others_remove_whole_or_not_at_all(string writer)
+    public async Task Each_tool_removes_the_file_of_another_completely_or_not_at_all(string writer)
     {
         await Task.WhenAll(tools.Readers.Select(async other =>
         {

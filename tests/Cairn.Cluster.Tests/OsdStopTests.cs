@@ -4,16 +4,19 @@ namespace Cairn.Cluster.Tests;
 
 public sealed class OsdStopTests
 {
-    /// <summary>As without a quorum, or after it went down too often: it asks again and again, and must be told to stop but once.</summary>
+    /// <summary>
+    /// The same happens without a quorum, or after it was marked down too often. The OSD keeps retrying, but a single stop request must be
+    /// enough.
+    /// </summary>
     [Fact]
-    public async Task An_osd_that_the_monitors_do_not_let_in_yet_stops_when_it_is_told_to()
+    public async Task An_OSD_that_is_still_waiting_to_boot_stops_on_request()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 1);
         await cluster.DevAsync("stop", "osd.0");
         await cluster.CairnAsync("osd", "set", "noup");
-        await cluster.CairnAsync("dev", "start", "osd.0", "--no-wait", "--dir", cluster.Folder);
-        await ClusterWaiting.WaitForLogAsync(Path.Combine(cluster.Folder, "log", "osd.0.log"), "do not take our boot");
+        await cluster.CairnAsync("dev", "start", "osd.0", "--no-wait", "--dir", cluster.DataDirectory);
+        await ClusterWaits.WaitForLogAsync(Path.Combine(cluster.DataDirectory, "log", "osd.0.log"), "boot request failed");
 
-        await cluster.DevAsync("stop", "osd.0"); // Fails if it had to be killed.
+        await cluster.DevAsync("stop", "osd.0"); // This fails if the OSD had to be killed.
     }
 }

@@ -5,13 +5,15 @@ using Cairn.Maps;
 
 namespace Cairn.Cluster.Tests;
 
-/// <summary>Hosts cut off from the others by the network: nothing is refused to them, they hear nothing any more.</summary>
+/// <summary>
+/// Tests hosts that are partitioned from the others. Their connections are not refused; their packets are silently dropped.
+/// </summary>
 public sealed class PartitionTests
 {
     [Fact]
-    public async Task Hosts_that_are_cut_off_are_replaced_and_taken_back_and_nothing_is_lost()
+    public async Task Partitioned_hosts_fail_over_and_rejoin_without_data_loss()
     {
-        SkipUnlessPossible();
+        SkipUnlessSupported();
         await using NetworkCluster cluster = await NetworkCluster.StartAsync(hosts: 4, Timers.FailureDetection);
         await cluster.CairnAsync("pool", "create", "data", "--pg-num", "16", "--size", "3");
         await using CairnClient client = await cluster.ConnectAsync();
@@ -22,10 +24,10 @@ public sealed class PartitionTests
         recorder.Start();
         await recorder.WaitForMoreAsync(100);
 
-        // Host 3 has only an OSD; host 0 takes a monitor along, which may be the leader.
+        // Host 3 has only an OSD. Host 0 also has a monitor, which may be the leader.
         foreach (int host in new[] { 3, 0 })
         {
-            cluster.CutOff(host);
+            cluster.Partition(host);
             await client.WaitForAsync($"osd.{host} down", static s => s.OsdsUp == 3);
             await recorder.WaitForMoreAsync(100);
             cluster.Rejoin(host);
@@ -40,9 +42,9 @@ public sealed class PartitionTests
     }
 
     [Fact]
-    public async Task A_primary_that_is_cut_off_together_with_a_monitor_and_a_client_reads_nothing_stale_to_it()
+    public async Task A_primary_partitioned_together_with_a_monitor_and_a_client_serves_no_stale_reads()
     {
-        SkipUnlessPossible();
+        SkipUnlessSupported();
         await using NetworkCluster cluster = await NetworkCluster.StartAsync(hosts: 3, Timers.FailureDetection);
         await cluster.CairnAsync("pool", "create", "data", "--pg-num", "8", "--size", "3");
         await using CairnClient client = await cluster.ConnectAsync();
@@ -52,32 +54,32 @@ public sealed class PartitionTests
         string name = Enumerable.Range(0, 1000).Select(static i => $"object-{i}")
             .First(n => client.Map.MapPg(client.Map.ObjectToPg(pool.PoolId, "", n)).ActingPrimary == new OsdId(0));
         await pool.WriteFullAsync(name, "old"u8.ToArray());
-        Assert.Equal("old", (await ReadOnHost0Async(cluster, name)).Required().Output);
+        Assert.Equal("old", (await ReadOnHost0Async(cluster, name)).EnsureSuccess().Output);
 
-        cluster.CutOff(0);
+        cluster.Partition(0);
         await client.WaitForAsync("osd.0 down", static s => s.OsdsUp == 2);
         await pool.WriteFullAsync(name, "new"u8.ToArray());
-        ProgramRun behind = await ReadOnHost0Async(cluster, name, "5s");
-        Assert.True(behind.ExitCode != 0, $"cut off, it read '{behind.Output}'");
+        ProcessResult partitioned = await ReadOnHost0Async(cluster, name, "5s");
+        Assert.True(partitioned.ExitCode != 0, $"the partitioned client read '{partitioned.Output}'");
 
         cluster.Rejoin(0);
         await client.WaitForAsync("osd.0 up", static s => s.OsdsUp == 3);
-        Assert.Equal("new", (await ReadOnHost0Async(cluster, name)).Required().Output);
+        Assert.Equal("new", (await ReadOnHost0Async(cluster, name)).EnsureSuccess().Output);
     }
 
     [Fact]
-    public async Task An_OSD_that_hears_the_others_but_is_not_heard_stays_down_until_it_is()
+    public async Task An_OSD_that_can_reach_its_peers_but_is_unreachable_stays_down_until_it_is_reachable()
     {
-        SkipUnlessPossible();
+        SkipUnlessSupported();
         await using NetworkCluster cluster = await NetworkCluster.StartAsync(hosts: 3, Timers.FailureDetection);
         await using CairnClient client = await cluster.ConnectAsync();
-        OsdState before = client.Map.Osd(new OsdId(2))!;
+        OsdState before = client.Map.GetOsd(new OsdId(2))!;
         int port = HostPort.Parse(before.DataAddress).Port;
 
         cluster.Mute(2, port);
         await client.WaitForAsync("osd.2 down", static s => s.OsdsUp == 2);
         await cluster.WaitForLogAsync(2, "not booting", lines: 3);
-        OsdState meanwhile = client.Map.Osd(new OsdId(2))!;
+        OsdState meanwhile = client.Map.GetOsd(new OsdId(2))!;
         Assert.Equal((false, before.UpFrom), (meanwhile.Up, meanwhile.UpFrom));
 
         cluster.Unmute(2, port);
@@ -85,35 +87,35 @@ public sealed class PartitionTests
     }
 
     [Fact]
-    public async Task Copies_go_over_the_cluster_network_and_an_OSD_that_loses_only_that_is_down_until_it_has_it_again()
+    public async Task Replication_uses_the_cluster_network_and_an_OSD_that_loses_it_is_down_until_it_returns()
     {
-        SkipUnlessPossible();
+        SkipUnlessSupported();
         await using NetworkCluster cluster = await NetworkCluster.StartAsync(
             hosts: 3, [$"cluster_network = {NetworkCluster.ClusterNetwork}", .. Timers.FailureDetection]);
         await cluster.CairnAsync("pool", "create", "data", "--pg-num", "4", "--size", "3");
         await using CairnClient client = await cluster.ConnectAsync();
         PoolContext pool = await client.OpenPoolAsync("data");
         await pool.WriteFullAsync("large", new byte[4 << 20]);
-        Assert.InRange(Enumerable.Range(0, 3).Sum(cluster.ReceivedOverClusterNetwork), 8 << 20, long.MaxValue);
+        Assert.InRange(Enumerable.Range(0, 3).Sum(cluster.GetClusterNetworkBytesReceived), 8 << 20, long.MaxValue);
 
-        Epoch upFrom = client.Map.Osd(new OsdId(2))!.UpFrom;
+        Epoch upFrom = client.Map.GetOsd(new OsdId(2))!.UpFrom;
         cluster.PlugClusterNetwork(2, isIn: false);
         await pool.WriteFullAsync("large", "new"u8.ToArray());
         await cluster.WaitForLogAsync(0, "no heartbeat from osd.2 on the cluster network", lines: 1);
         await cluster.WaitForLogAsync(2, "not booting", lines: 1);
         Assert.Equal([true, true, false], client.Map.Osds.Select(static o => o!.Up));
-        Assert.Equal(upFrom, client.Map.Osd(new OsdId(2))!.UpFrom);
+        Assert.Equal(upFrom, client.Map.GetOsd(new OsdId(2))!.UpFrom);
 
         cluster.PlugClusterNetwork(2, isIn: true);
         await cluster.CairnAsync("wait", "clean");
     }
 
-    private static Task<ProgramRun> ReadOnHost0Async(NetworkCluster cluster, string name, string patience = "0") =>
-        cluster.TryCairnOnAsync(0, "get", "-p", "data", name, "-", "-o", $"rados_osd_op_timeout={patience}");
+    private static Task<ProcessResult> ReadOnHost0Async(NetworkCluster cluster, string name, string timeout = "0") =>
+        cluster.TryCairnOnAsync(0, "get", "-p", "data", name, "-", "-o", $"rados_osd_op_timeout={timeout}");
 
-    private static void SkipUnlessPossible()
+    private static void SkipUnlessSupported()
     {
-        if (NetworkCluster.WhyNot() is { } reason)
+        if (NetworkCluster.GetUnsupportedReason() is { } reason)
         {
             Assert.Skip(reason);
         }

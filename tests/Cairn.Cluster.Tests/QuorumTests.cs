@@ -3,15 +3,15 @@ using Cairn.Cluster.Tests.Harness;
 
 namespace Cairn.Cluster.Tests;
 
-/// <summary>What a command says while there is no quorum.</summary>
+/// <summary>Tests what a command reports while the monitors have no quorum.</summary>
 public sealed class QuorumTests
 {
     [Fact]
-    public async Task A_command_says_soon_which_monitors_are_missing_and_is_done_when_one_is_started()
+    public async Task A_command_promptly_reports_the_missing_monitors_and_completes_when_one_is_started()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 3, osds: 0);
         await cluster.DevAsync("kill", "mon.b", "mon.c");
-        var start = new ProcessStartInfo(CairnProgram.PathOf("cairn"), ["status", "--conf", cluster.ConfPath])
+        var start = new ProcessStartInfo(CairnExecutable.GetPath("cairn"), ["status", "--conf", cluster.ConfPath])
         {
             RedirectStandardError = true,
             RedirectStandardOutput = true,
@@ -30,7 +30,7 @@ public sealed class QuorumTests
         Assert.Equal(0, status.ExitCode);
 
         await cluster.DevAsync("kill", "mon.b");
-        ProgramRun failed = await cluster.TryCairnAsync("status", "-o", "rados_mon_op_timeout=15s");
+        ProcessResult failed = await cluster.TryCairnAsync("status", "-o", "rados_mon_op_timeout=15s");
         Assert.Equal(1, failed.ExitCode);
         ErrorAssert.Printed(ErrorCode.MonitorUnreachable, failed.Error.Split('\n')[^2], "mon.a", "mon.b");
     }

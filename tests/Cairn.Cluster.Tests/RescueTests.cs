@@ -4,20 +4,20 @@ using Cairn.Cluster.Tests.Harness;
 namespace Cairn.Cluster.Tests;
 
 /// <summary>
-/// Monitors are lost, and one takes their place, by the commands that the README gives. OSDs, and a client that writes meanwhile, go on.
+/// Monitors are lost and replaced using the commands in the README. The OSDs, and a client that keeps writing, must continue.
 /// </summary>
 public sealed class RescueTests
 {
-    private const string Sure = "--yes-i-really-mean-it";
+    private const string ConfirmFlag = "--yes-i-really-mean-it";
 
     [Fact]
-    public async Task A_backup_goes_on_with_all_that_was_made_since()
+    public async Task Restoring_a_backup_keeps_the_changes_made_since()
     {
         await using TestCluster cluster = await StartAsync();
-        string backup = Path.Combine(cluster.Folder, "backup");
+        string backup = Path.Combine(cluster.DataDirectory, "backup");
         await cluster.CairnAsync("config", "set", "osd", "osd_max_backfills", "2");
         await cluster.CairnAsync("mon", "backup", backup);
-        await LoseAsync(
+        await LoseMonitorsAndRecoverAsync(
             cluster,
             lost: ["mon.a", "mon.b", "mon.c"],
             kill: "mons",
@@ -27,34 +27,34 @@ public sealed class RescueTests
                 damaged[^1] ^= 1;
                 await File.WriteAllBytesAsync(backup + ".damaged", damaged);
                 ErrorAssert.Printed(ErrorCode.FileCorrupt, (await RescueAsync(cluster, "restore", backup + ".damaged")).Error);
-                (await RescueAsync(cluster, "restore", backup)).Required();
+                (await RescueAsync(cluster, "restore", backup)).EnsureSuccess();
             });
         Assert.Contains("osd_max_backfills", await cluster.CairnAsync("config", "dump"), StringComparison.Ordinal);
     }
 
     [Fact]
-    public async Task A_lone_survivor_goes_on_once_somebody_has_accepted_what_that_risks()
+    public async Task A_sole_surviving_monitor_is_promoted_once_the_risk_is_confirmed()
     {
         await using TestCluster cluster = await StartAsync();
-        await LoseAsync(
+        await LoseMonitorsAndRecoverAsync(
             cluster,
-            lost: ["mon.c"], // mon.b's disk is still there, and what is on it counts no more.
+            lost: ["mon.c"], // mon.b's disk still exists, but its contents are now obsolete.
             kill: "mons",
             async () =>
             {
                 ErrorAssert.Printed(ErrorCode.ConfirmationRequired, (await RescueAsync(cluster, "promote")).Error);
-                (await RescueAsync(cluster, "promote", Sure)).Required();
+                (await RescueAsync(cluster, "promote", ConfirmFlag)).EnsureSuccess();
             });
     }
 
     [Theory]
     [InlineData("mons")]
     [InlineData("all")]
-    public async Task Monitors_are_made_anew_of_what_OSDs_know_that_run_or_are_stopped(string kill)
+    public async Task Monitors_are_rebuilt_from_running_or_stopped_OSDs(string kill)
     {
         await using TestCluster cluster = await StartAsync();
-        string map = Path.Combine(cluster.Folder, "osd.3.map");
-        await LoseAsync(
+        string map = Path.Combine(cluster.DataDirectory, "osd.3.map");
+        await LoseMonitorsAndRecoverAsync(
             cluster,
             lost: ["mon.a", "mon.b", "mon.c"],
             kill,
@@ -62,46 +62,48 @@ public sealed class RescueTests
             {
                 if (kill == "all")
                 {
-                    // As on another host, whose OSDs this one can't look into.
+                    // As if it were on another host, whose OSD stores cannot be read from here.
                     string[] read = ["store", "get-osdmap", "--id", "3", map, "--conf", cluster.ConfPath];
-                    (await CairnProgram.RunAsync("cairn-osd", read)).Required();
+                    (await CairnExecutable.RunAsync("cairn-osd", read)).EnsureSuccess();
                 }
 
-                (await RescueAsync(cluster, "rebuild", kill == "all" ? ["--map", map] : [])).Required();
+                (await RescueAsync(cluster, "rebuild", kill == "all" ? ["--map", map] : [])).EnsureSuccess();
             });
     }
 
-    /// <summary>It went on from an old backup while no OSD could be asked. They have seen more, and wait until it does, too.</summary>
+    /// <summary>
+    /// The monitor was restored from an old backup while no OSD could be queried. The OSDs have newer maps, and wait until it catches up.
+    /// </summary>
     [Fact]
-    public async Task A_monitor_that_knows_less_than_the_OSDs_is_put_right_by_promoting_it_again()
+    public async Task A_monitor_that_is_behind_the_OSDs_is_fixed_by_promoting_it_again()
     {
         await using TestCluster cluster = await StartAsync();
-        string backup = Path.Combine(cluster.Folder, "backup");
+        string backup = Path.Combine(cluster.DataDirectory, "backup");
         await cluster.CairnAsync("mon", "backup", backup);
-        await LoseAsync(
+        await LoseMonitorsAndRecoverAsync(
             cluster,
             lost: ["mon.a", "mon.b", "mon.c"],
             kill: "all",
             async () =>
             {
-                (await RescueAsync(cluster, "restore", backup, "--without-osds")).Required();
+                (await RescueAsync(cluster, "restore", backup, "--without-osds")).EnsureSuccess();
                 await cluster.DevAsync("start", "mon.a");
                 await cluster.DevAsync("start", "osds", "--no-wait");
                 await Hang.UntilAsync(
                     () => cluster.TryCairnAsync("health", "detail"),
                     static health => health.Output.Contains("MON_HISTORY_LOST", StringComparison.Ordinal));
                 await cluster.DevAsync("kill", "all");
-                (await RescueAsync(cluster, "promote", Sure)).Required();
+                (await RescueAsync(cluster, "promote", ConfirmFlag)).EnsureSuccess();
             });
     }
 
-    /// <summary>One host fewer than there are copies would be too few: osd.3 goes out on the way.</summary>
+    /// <summary>Uses one host more than there are replicas, because osd.3 is marked out during the test.</summary>
     private static Task<TestCluster> StartAsync() => TestCluster.StartAsync(mons: 3, osds: 4);
 
-    private static Task<ProgramRun> RescueAsync(TestCluster cluster, string verb, params string[] arguments) =>
-        CairnProgram.RunAsync("cairn-mon", [verb, "--id", "a", "--conf", cluster.ConfPath, .. arguments]);
+    private static Task<ProcessResult> RescueAsync(TestCluster cluster, string verb, params string[] arguments) =>
+        CairnExecutable.RunAsync("cairn-mon", [verb, "--id", "a", "--conf", cluster.ConfPath, .. arguments]);
 
-    private static async Task LoseAsync(TestCluster cluster, string[] lost, string kill, Func<Task> rescue)
+    private static async Task LoseMonitorsAndRecoverAsync(TestCluster cluster, string[] lost, string kill, Func<Task> rescue)
     {
         await cluster.CreatePoolAsync("data", pgs: 8);
         await using CairnClient client = await cluster.ConnectAsync();
@@ -118,7 +120,7 @@ public sealed class RescueTests
         await cluster.DevAsync("kill", kill);
         foreach (string monitor in lost)
         {
-            Directory.Delete(Path.Combine(cluster.Folder, monitor), recursive: true);
+            Directory.Delete(Path.Combine(cluster.DataDirectory, monitor), recursive: true);
         }
 
         await rescue();
@@ -130,18 +132,18 @@ public sealed class RescueTests
 
         Assert.Equal(before, await DescribeAsync(cluster));
         await writes.WaitForMoreAsync(100);
-        await cluster.CreatePoolAsync("after", pgs: 8); // All PGs are clean.
+        await cluster.CreatePoolAsync("after", pgs: 8); // This waits until all PGs are clean.
         await writes.WaitForMoreAsync(100);
         await writes.StopAsync();
         await writes.VerifyAsync(data);
 
-        // The others begin anew.
+        // The other monitors are recreated from scratch.
         await cluster.DevAsync("add-mon");
         await cluster.DevAsync("add-mon");
         await cluster.WaitForAsync("three monitors in the quorum", static s => s.Monitors.Monitors.Count(static m => m.InQuorum) == 3);
-        foreach (string log in Directory.EnumerateFiles(Path.Combine(cluster.Folder, "log"), "osd.*"))
+        foreach (string log in Directory.EnumerateFiles(Path.Combine(cluster.DataDirectory, "log"), "osd.*"))
         {
-            Assert.DoesNotContain("removes itself: its pool", await File.ReadAllTextAsync(log), StringComparison.Ordinal);
+            Assert.DoesNotContain("its pool was removed", await File.ReadAllTextAsync(log), StringComparison.Ordinal);
         }
     }
 

@@ -7,7 +7,7 @@ namespace Cairn.Cluster.Tests;
 public sealed class ScrubTests
 {
     [Fact]
-    public async Task A_rotten_copy_is_found_named_and_repaired()
+    public async Task A_corrupted_replica_is_found_listed_and_repaired()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 2, "osd_store_size=256MiB");
         await cluster.CreatePoolAsync("data", size: 2, pgs: 1);
@@ -19,11 +19,11 @@ public sealed class ScrubTests
         await pool.WriteFullAsync("sound", data.AsMemory(1));
         await cluster.DevAsync("kill", "osd.1");
         await cluster.WaitForAsync("osd.1 down", static s => s.OsdsUp == 1);
-        await SpoilAsync(Path.Combine(cluster.Folder, "osd.1"), data[..4096]);
+        await CorruptAsync(Path.Combine(cluster.DataDirectory, "osd.1"), data[..4096]);
         await cluster.DevAsync("start", "osd.1");
         await cluster.WaitForAsync("osd.1 up", static s => s.OsdsUp == 2);
         await cluster.WaitForCleanAsync();
-        Assert.Contains("no bad copies", await cluster.CairnAsync("pg", "list-inconsistent", "1.0"), StringComparison.Ordinal);
+        Assert.Contains("no inconsistent objects", await cluster.CairnAsync("pg", "list-inconsistent", "1.0"), StringComparison.Ordinal);
 
         Assert.Contains("list-inconsistent 1.0", (await cluster.TryCairnAsync("scrub", "--deep", "data")).Output, StringComparison.Ordinal);
         string[] lines = (await cluster.CairnAsync("pg", "list-inconsistent", "1.0")).Split('\n', StringSplitOptions.RemoveEmptyEntries);
@@ -37,14 +37,14 @@ public sealed class ScrubTests
         await cluster.CairnAsync("scrub", "--repair", "data");
         await cluster.WaitForCleanAsync();
         await cluster.CairnAsync("scrub", "--deep", "data");
-        Assert.Contains("no bad copies", await cluster.CairnAsync("pg", "list-inconsistent", "1.0"), StringComparison.Ordinal);
+        Assert.Contains("no inconsistent objects", await cluster.CairnAsync("pg", "list-inconsistent", "1.0"), StringComparison.Ordinal);
     }
 
     /// <summary>
-    /// Clients on the OSD's machine get large data from the kernel's memory as it is there: they are the first to look at it.
+    /// Clients on the OSD's host receive large reads directly from the kernel's memory, so they are the first to check the data.
     /// </summary>
     [Fact]
-    public async Task A_copy_that_rots_while_it_is_read_is_replaced_and_no_client_sees_it()
+    public async Task A_replica_corrupted_during_reads_is_replaced_and_no_client_sees_bad_data()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 2, "osd_store_size=256MiB");
         await cluster.CreatePoolAsync("data", size: 2, pgs: 1);
@@ -57,10 +57,10 @@ public sealed class ScrubTests
 
         using JsonDocument map = JsonDocument.Parse(await cluster.CairnAsync("pg", "map", "1.0", "--format", "json"));
         int primary = map.RootElement.GetProperty("acting_primary").GetInt32();
-        await SpoilAsync(Path.Combine(cluster.Folder, $"osd.{primary}"), data[..4096]);
+        await CorruptAsync(Path.Combine(cluster.DataDirectory, $"osd.{primary}"), data[..4096]);
         await ReadAsync(times: 10);
         Assert.Contains("checksum mismatch", await File.ReadAllTextAsync(
-            Path.Combine(cluster.Folder, "log", $"osd.{primary}.log")), StringComparison.Ordinal);
+            Path.Combine(cluster.DataDirectory, "log", $"osd.{primary}.log")), StringComparison.Ordinal);
 
         await cluster.WaitForCleanAsync();
         await cluster.CairnAsync("scrub", "--deep", "data");
@@ -75,17 +75,19 @@ public sealed class ScrubTests
         }
     }
 
-    /// <summary>Changes a byte where these lie on an OSD's disk. It may run: programs that know nothing of .NET's locks do it.</summary>
-    private static async Task SpoilAsync(string folder, byte[] bytes)
+    /// <summary>
+    /// Flips a byte of this data on an OSD's disk. The OSD may be running, so this uses external tools that ignore .NET's file locks.
+    /// </summary>
+    private static async Task CorruptAsync(string directory, byte[] bytes)
     {
-        string disk = Path.Combine(folder, "block");
-        string copy = Path.Combine(folder, "copy");
-        (await CairnProgram.RunAsync("/bin/cp", ["--sparse=always", disk, copy])).Required();
+        string disk = Path.Combine(directory, "block");
+        string copy = Path.Combine(directory, "copy");
+        (await CairnExecutable.RunAsync("/bin/cp", ["--sparse=always", disk, copy])).EnsureSuccess();
         int at = (await File.ReadAllBytesAsync(copy)).AsSpan().IndexOf(bytes);
-        Assert.True(at >= 0, $"{disk} does not have the object's data");
+        Assert.True(at >= 0, $"{disk} does not contain the object's data");
 
         await File.WriteAllBytesAsync(copy, [(byte)~bytes[0]]);
-        (await CairnProgram.RunAsync("/bin/dd", [$"if={copy}", $"of={disk}", "bs=1", $"seek={at}", "conv=notrunc"])).Required();
+        (await CairnExecutable.RunAsync("/bin/dd", [$"if={copy}", $"of={disk}", "bs=1", $"seek={at}", "conv=notrunc"])).EnsureSuccess();
         File.Delete(copy);
     }
 }

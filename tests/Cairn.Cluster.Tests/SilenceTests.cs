@@ -3,11 +3,11 @@ using Cairn.Maps.Stats;
 
 namespace Cairn.Cluster.Tests;
 
-/// <summary>Hosts that lose power say nothing: no connection is refused, and each one that is gone is also a witness less.</summary>
+/// <summary>Hosts that lose power fail silently: no connection is refused, and each lost host is also one fewer failure reporter.</summary>
 public sealed class SilenceTests
 {
     [Fact]
-    public async Task Hosts_that_fall_silent_together_are_down_soon_and_what_is_left_serves()
+    public async Task Hosts_that_fail_silently_together_are_soon_marked_down_and_the_rest_keep_serving()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3, Timers.FailureDetection);
         await cluster.CreatePoolAsync("data", size: 2);
@@ -16,7 +16,7 @@ public sealed class SilenceTests
         await cluster.WaitForAsync(
             "two of three down", static s => s.OsdsUp == 1 && s.Health.Status != HealthSeverity.HealthOk);
         await cluster.WaitForAsync(
-            "PGs that osd.0 has a copy of serve",
+            "the PGs with a replica on osd.0 to serve",
             static s => s.PgStates.Any(static p => p.State.StartsWith("active", StringComparison.Ordinal)));
 
         await cluster.DevAsync("freeze", "osd.0");
@@ -27,9 +27,9 @@ public sealed class SilenceTests
         await cluster.WaitForCleanAsync();
     }
 
-    /// <summary>It wakes, and what the OSDs said meanwhile waits to be read.</summary>
+    /// <summary>When it resumes, the reports that the OSDs sent in the meantime are still waiting to be read.</summary>
     [Fact]
-    public async Task A_monitor_that_was_halted_takes_nobody_for_dead()
+    public async Task A_monitor_that_was_suspended_does_not_mark_any_OSD_down()
     {
         // A report times out later than the 20 s of silence after which a monitor marks an OSD down.
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3, "rados_mon_op_timeout=25s");
@@ -38,7 +38,7 @@ public sealed class SilenceTests
         await cluster.DevAsync("freeze", "mon.a");
         for (int osd = 0; osd < 3; osd++)
         {
-            await ClusterWaiting.WaitForLogAsync(Path.Combine(cluster.Folder, "log", $"osd.{osd}.log"), "did not reach the monitors");
+            await ClusterWaits.WaitForLogAsync(Path.Combine(cluster.DataDirectory, "log", $"osd.{osd}.log"), "cannot send a report");
         }
 
         await cluster.DevAsync("thaw", "mon.a");

@@ -7,7 +7,7 @@ namespace Cairn.Cluster.Tests;
 public sealed class SlowOpsTests
 {
     [Fact]
-    public async Task Operations_that_wait_for_a_hung_OSD_are_shown_and_make_the_cluster_warn()
+    public async Task Operations_blocked_by_a_hung_OSD_are_listed_and_raise_a_health_warning()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3, "osd_op_complaint_time=500ms");
         await cluster.CreatePoolAsync("data", pgs: 8);
@@ -18,7 +18,7 @@ public sealed class SlowOpsTests
         recorder.Start();
 
         await cluster.WaitForAsync("slow ops", static s => s.Health.Checks.Any(static c => c.Code == "SLOW_OPS"));
-        int shown = await SlowOpsOfAsync(cluster, 0) + await SlowOpsOfAsync(cluster, 1);
+        int shown = await CountSlowOpsAsync(cluster, 0) + await CountSlowOpsAsync(cluster, 1);
         Assert.NotEqual(0, shown);
 
         await cluster.DevAsync("thaw", "osd.2");
@@ -28,7 +28,7 @@ public sealed class SlowOpsTests
         await recorder.VerifyAsync(pool);
     }
 
-    private static async Task<int> SlowOpsOfAsync(TestCluster cluster, int osd)
+    private static async Task<int> CountSlowOpsAsync(TestCluster cluster, int osd)
     {
         using JsonDocument reply = JsonDocument.Parse(await cluster.CairnAsync("osd", "ops", $"{osd}", "--slow", "--format", "json"));
         return reply.RootElement.GetProperty("ops").GetArrayLength();

@@ -2,36 +2,36 @@ using Cairn.Crush.Mapping;
 
 namespace Cairn.Crush.Fuzz;
 
-/// <summary>One case after another from a seed; each case can be made again from its number alone.</summary>
+/// <summary>Runs a sequence of cases from a seed. Each case can be reproduced from its number alone.</summary>
 public sealed class FuzzRun(int seed)
 {
-    private static readonly MapForm[] Forms = Enum.GetValues<MapForm>();
+    private static readonly MapFormat[] Forms = Enum.GetValues<MapFormat>();
 
-    public long Taken { get; private set; }
+    public long Accepted { get; private set; }
 
-    /// <summary>The form and bytes of a case.</summary>
-    public (MapForm Form, byte[] Bytes) Make(long number)
+    /// <summary>Creates the format and bytes of a case.</summary>
+    public (MapFormat Form, byte[] Bytes) CreateCase(long number)
     {
         var random = new Random(HashCode32((uint)seed, number));
-        MapForm form = Forms[random.Next(Forms.Length)];
-        IReadOnlyList<byte[]> seeds = Seeds.Of(form);
+        MapFormat form = Forms[random.Next(Forms.Length)];
+        IReadOnlyList<byte[]> seeds = SeedCorpus.Get(form);
         return (form, new Mutator(random).Mutate(form, seeds[random.Next(seeds.Count)], seeds[random.Next(seeds.Count)]));
     }
 
-    /// <exception cref="TrialException">With the case's number and form in front.</exception>
+    /// <exception cref="FuzzFailureException">The case failed. The message starts with its number and format.</exception>
     public void Run(long number)
     {
-        (MapForm form, byte[] bytes) = Make(number);
+        (MapFormat form, byte[] bytes) = CreateCase(number);
         try
         {
-            Taken += MapTrial.Run(form, bytes) ? 1 : 0;
+            Accepted += MapPropertyChecker.Run(form, bytes) ? 1 : 0;
         }
         catch (Exception e)
         {
-            throw new TrialException($"seed {seed} case {number} ({form}): {e.GetType().Name}: {e.Message}\n{e.StackTrace}");
+            throw new FuzzFailureException($"seed {seed} case {number} ({form}): {e.GetType().Name}: {e.Message}\n{e.StackTrace}");
         }
     }
 
-    // HashCode is seeded anew in each process.
+    // HashCode is randomized per process.
     private static int HashCode32(uint seed, long number) => (int)CrushHash.Hash(seed, (uint)number, (uint)(number >> 32));
 }

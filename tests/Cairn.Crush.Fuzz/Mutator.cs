@@ -3,7 +3,7 @@ using System.Text;
 
 namespace Cairn.Crush.Fuzz;
 
-/// <summary>Spoils maps: a few changes each, some blind, some of the kind that people and broken disks make.</summary>
+/// <summary>Mutates maps with a few changes each: some random, and some typical of human error or disk corruption.</summary>
 public sealed class Mutator(Random random)
 {
     private static readonly int[] Numbers =
@@ -42,15 +42,15 @@ public sealed class Mutator(Random random)
         "erasure", "1.0", "0", "-0.5", "99999999999", "1e300", "nan", "~", "é", "\0",
     ];
 
-    /// <summary>A spoiled copy.</summary>
-    /// <param name="seed">A sound map.</param>
-    /// <param name="other">Another one, to graft from.</param>
-    public byte[] Mutate(MapForm form, byte[] seed, byte[] other)
+    /// <summary>Returns a mutated copy.</summary>
+    /// <param name="seed">A valid map.</param>
+    /// <param name="other">Another valid map, to splice from.</param>
+    public byte[] Mutate(MapFormat form, byte[] seed, byte[] other)
     {
         byte[] bytes = [.. seed];
         for (int changes = random.Next(1, 6); changes > 0; changes--)
         {
-            bytes = form == MapForm.Text && random.Next(4) > 0 ? MutateLines(bytes, other) : MutateBytes(bytes, other);
+            bytes = form == MapFormat.Text && random.Next(4) > 0 ? MutateLines(bytes, other) : MutateBytes(bytes, other);
         }
 
         return bytes;
@@ -75,13 +75,13 @@ public sealed class Mutator(Random random)
             case 2:
                 return bytes[..at];
             case 3:
-                return [.. bytes[..at], .. Piece(bytes), .. bytes[at..]];
+                return [.. bytes[..at], .. TakeRandomSlice(bytes), .. bytes[at..]];
             case 4:
-                return [.. bytes[..at], .. Piece(other), .. bytes[at..]];
+                return [.. bytes[..at], .. TakeRandomSlice(other), .. bytes[at..]];
             case 5:
                 return [.. bytes[..at], .. bytes[Math.Min(bytes.Length, at + random.Next(1, 16))..]];
             default:
-                at = random.Next(2) == 0 ? at & ~3 : at; // Most numbers of the compiled form are aligned.
+                at = random.Next(2) == 0 ? at & ~3 : at; // Most numbers in the compiled format are aligned.
                 if (at + sizeof(int) <= bytes.Length)
                 {
                     BinaryPrimitives.WriteInt32LittleEndian(bytes.AsSpan(at), Numbers[random.Next(Numbers.Length)]);
@@ -91,7 +91,7 @@ public sealed class Mutator(Random random)
         }
     }
 
-    private byte[] Piece(byte[] from)
+    private byte[] TakeRandomSlice(byte[] from)
     {
         int start = random.Next(from.Length + 1);
         return from[start..Math.Min(from.Length, start + random.Next(1, 64))];

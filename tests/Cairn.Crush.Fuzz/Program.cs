@@ -2,8 +2,8 @@ using System.Diagnostics;
 using System.Globalization;
 using Cairn.Crush.Fuzz;
 
-// --cases N --minutes M --seed S --first N; a failing case prints its number and is kept as a file.
-// A case that takes too long ends the run.
+// Usage: --cases N --minutes M --seed S --first N. A failing case prints its number and is saved to a file. A case that takes too long
+// stops the run.
 long cases = 10_000_000;
 double minutes = double.PositiveInfinity;
 int seed = 1;
@@ -25,12 +25,12 @@ for (int i = 0; i + 1 < args.Length; i += 2)
             first = long.Parse(args[i + 1], CultureInfo.InvariantCulture);
             break;
         default:
-            Console.Error.WriteLine($"there is no option {args[i]}: expected --cases N, --minutes M, --seed S, --first N");
+            Console.Error.WriteLine($"unknown option {args[i]}: expected --cases N, --minutes M, --seed S, --first N");
             return 2;
     }
 }
 
-// Of processor time: the machine may be busy with others.
+// In CPU time, because the host may be busy with other work.
 TimeSpan caseMax = TimeSpan.FromSeconds(60);
 var run = new FuzzRun(seed);
 long running = first;
@@ -59,12 +59,12 @@ for (long number = first; number < first + cases && Stopwatch.GetElapsedTime(sta
     {
         run.Run(number);
     }
-    catch (TrialException e)
+    catch (FuzzFailureException e)
     {
         failures++;
         string file = string.Create(CultureInfo.InvariantCulture, $"crush-fuzz-{seed}-{number}.bin");
-        File.WriteAllBytes(file, run.Make(number).Bytes);
-        Console.Error.WriteLine($"{e.Message}\nkept as {file}");
+        File.WriteAllBytes(file, run.CreateCase(number).Bytes);
+        Console.Error.WriteLine($"{e.Message}\nsaved as {file}");
     }
 
     TimeSpan took = Environment.CpuUsage.TotalTime - TimeSpan.FromTicks(began);
@@ -73,11 +73,11 @@ for (long number = first; number < first + cases && Stopwatch.GetElapsedTime(sta
     {
         Console.WriteLine(string.Create(
             CultureInfo.InvariantCulture,
-            $"{number + 1 - first} cases, {run.Taken} taken, {failures} failed, slowest {slowest.TotalMilliseconds:F0} ms, "
+            $"{number + 1 - first} cases, {run.Accepted} accepted, {failures} failed, slowest {slowest.TotalMilliseconds:F0} ms, "
             + $"{Environment.WorkingSet >> 20} MiB, {Stopwatch.GetElapsedTime(start):hh\\:mm\\:ss}"));
     }
 }
 
 Console.WriteLine(FormattableString.Invariant(
-    $"{running + 1 - first} cases, {run.Taken} taken as maps, {failures} failed, slowest {slowest.TotalMilliseconds:F0} ms"));
+    $"{running + 1 - first} cases, {run.Accepted} accepted as maps, {failures} failed, slowest {slowest.TotalMilliseconds:F0} ms"));
 return failures == 0 ? 0 : 1;

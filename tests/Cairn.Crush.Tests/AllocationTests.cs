@@ -4,7 +4,7 @@ using Cairn.Crush.Tools;
 
 namespace Cairn.Crush.Tests;
 
-/// <summary>Mapping is on the path of every operation: it must leave nothing to the garbage collector.</summary>
+/// <summary>Mapping is on the path of every operation, so it must not allocate.</summary>
 public sealed class AllocationTests
 {
     [Theory]
@@ -21,9 +21,9 @@ public sealed class AllocationTests
         int[] results = new int[inputs.Length * 3];
         int[] counts = new int[inputs.Length];
         CrushMapper mapper = map.Mapper;
-        MapAll(mapper); // Builds what is built once.
+        MapAll(mapper); // Warm up lazily built state.
 
-        // Of several runs the best: a collection in between may have taken a pooled array away.
+        // Take the best of several runs, because a garbage collection may have released a pooled array.
         long least = long.MaxValue;
         for (int run = 0; run < 5; run++)
         {

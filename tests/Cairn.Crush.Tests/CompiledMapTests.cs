@@ -5,44 +5,44 @@ using Cairn.Crush.Text;
 
 namespace Cairn.Crush.Tests;
 
-/// <summary>Ceph's compiled form, held to what <c>crushtool -c</c> of Ceph 16.2.15 made of the same texts.</summary>
+/// <summary>Compares the compiled format with the output of <c>crushtool -c</c> from Ceph 16.2.15 for the same texts.</summary>
 public sealed class CompiledMapTests
 {
     private const string Prefix = "compiled/";
 
-    public static TheoryData<string> Golden => [.. GoldenNames()];
+    public static TheoryData<string> Golden => [.. ListGoldenNames()];
 
-    public static TheoryData<string> Maps => [.. Vectors.Names("maps")];
-
-    [Theory]
-    [MemberData(nameof(Golden))]
-    public void Writes_the_bytes_that_Ceph_16_writes(string name) =>
-        Assert.Equal(Compiled(name), CrushBinary.Write(CrushText.Read(Vectors.Text($"maps/{name}.crush"))));
+    public static TheoryData<string> Maps => [.. GoldenVectors.ListNames("maps")];
 
     [Theory]
     [MemberData(nameof(Golden))]
-    public void Reads_the_map_that_the_text_means(string name) =>
-        Assert.Equal(CrushText.Read(Vectors.Text($"maps/{name}.crush")), CrushBinary.Read(Compiled(name)));
+    public void Writes_the_same_bytes_as_Ceph_16(string name) =>
+        Assert.Equal(ReadCompiled(name), CrushBinary.Write(CrushText.Read(GoldenVectors.ReadText($"maps/{name}.crush"))));
+
+    [Theory]
+    [MemberData(nameof(Golden))]
+    public void Reads_the_same_map_as_from_the_text(string name) =>
+        Assert.Equal(CrushText.Read(GoldenVectors.ReadText($"maps/{name}.crush")), CrushBinary.Read(ReadCompiled(name)));
 
     [Theory]
     [MemberData(nameof(Maps))]
-    public void Reads_back_what_it_wrote_as_an_equal_map(string name)
+    public void A_map_round_trips_through_the_compiled_format(string name)
     {
-        CrushMap map = CrushText.Read(Vectors.Text($"maps/{name}.crush"));
+        CrushMap map = CrushText.Read(GoldenVectors.ReadText($"maps/{name}.crush"));
         Assert.Equal(map, CrushBinary.Read(CrushBinary.Write(map)));
     }
 
     [Theory]
     [MemberData(nameof(Golden))]
-    public void Refuses_a_map_cut_short_or_takes_it_as_an_older_release_of_Ceph_wrote_it(string name)
+    public void A_truncated_map_is_rejected_unless_it_is_valid_for_an_older_Ceph_release(string name)
     {
-        byte[] whole = Compiled(name);
+        byte[] full = ReadCompiled(name);
         int refused = 0;
-        for (int length = 0; length < whole.Length; length++)
+        for (int length = 0; length < full.Length; length++)
         {
             try
             {
-                CrushBinary.Read(whole.AsSpan(0, length));
+                CrushBinary.Read(full.AsSpan(0, length));
             }
             catch (CrushException)
             {
@@ -50,12 +50,12 @@ public sealed class CompiledMapTests
             }
         }
 
-        // Each release appended a few fields: only at their ends a shorter map is one.
-        Assert.InRange(refused, whole.Length - 12, whole.Length - 1);
+        // Each release appended a few fields, so a truncated map is valid only at those boundaries.
+        Assert.InRange(refused, full.Length - 12, full.Length - 1);
     }
 
     [Fact]
-    public void A_tree_bucket_too_large_for_the_form_is_refused_instead_of_cut_off()
+    public void A_tree_bucket_too_large_for_the_format_is_rejected_instead_of_truncated()
     {
         var editor = new CrushEditor(CrushMap.CreateDefault());
         editor.AddBucket("tree", "host", BucketAlgorithm.Tree);
@@ -68,14 +68,14 @@ public sealed class CompiledMapTests
     }
 
     [Fact]
-    public void Refuses_straws_that_are_not_those_of_the_tunables()
+    public void Straw_lengths_that_do_not_match_the_tunables_are_rejected()
     {
-        CrushMap map = CrushText.Read(Vectors.Text("maps/bucket-straw-33-v0.crush"));
+        CrushMap map = CrushText.Read(GoldenVectors.ReadText("maps/bucket-straw-33-v0.crush"));
         CrushException refusal = Assert.Throws<CrushException>(() => CrushBinary.Read(WithOtherStrawVersion(map)));
         Assert.Contains("straw_calc_version", refusal.Message, StringComparison.Ordinal);
     }
 
-    // The straws of one version under the number of the other.
+    // Labels the straw lengths of one version with the other version's number.
     private static byte[] WithOtherStrawVersion(CrushMap map)
     {
         byte[] marked = CrushBinary.Write(map with { Tunables = map.Tunables with { AllowedBucketAlgorithms = 0x01020304 } });
@@ -84,11 +84,11 @@ public sealed class CompiledMapTests
         return marked;
     }
 
-    private static IEnumerable<string> GoldenNames() => typeof(CompiledMapTests).Assembly.GetManifestResourceNames()
+    private static IEnumerable<string> ListGoldenNames() => typeof(CompiledMapTests).Assembly.GetManifestResourceNames()
         .Where(n => n.StartsWith(Prefix, StringComparison.Ordinal)).Order(StringComparer.Ordinal).Select(
             n => Path.GetFileNameWithoutExtension(n[Prefix.Length..]));
 
-    private static byte[] Compiled(string name)
+    private static byte[] ReadCompiled(string name)
     {
         using Stream stream = Assembly.GetExecutingAssembly().GetManifestResourceStream($"{Prefix}{name}.bin")!;
         byte[] bytes = new byte[stream.Length];

@@ -7,20 +7,20 @@ namespace Cairn.Crush.Tests;
 public sealed class CrushEditorTests
 {
     [Fact]
-    public void Adding_a_device_makes_the_buckets_above_it_and_carries_the_weight_up()
+    public void Adding_a_device_creates_the_buckets_above_it_and_propagates_the_weight()
     {
         var editor = new CrushEditor(CrushMap.CreateDefault());
         editor.SetDevice(0, 0x18000, CrushLocation.ParseAll("root=default rack=r1 host=a"));
         editor.SetDevice(1, 0x10000, CrushLocation.ParseAll("root=default rack=r1 host=b"));
         CrushMap map = editor.ToMap();
         Assert.Equal(0x28000u, map.Tree.FindBucket("default")!.Weight);
-        Assert.Equal("host=a rack=r1 root=default", string.Join(' ', map.Tree.LocationOf(0)));
+        Assert.Equal("host=a rack=r1 root=default", string.Join(' ', map.Tree.GetLocation(0)));
         Assert.Equal(-2, map.Tree.FindItem("a")); // The free ids nearest to -1, lowest level first.
         Assert.Equal(-3, map.Tree.FindItem("r1"));
     }
 
     [Fact]
-    public void Create_or_move_keeps_the_weight_a_device_has()
+    public void Create_or_move_keeps_the_existing_weight_of_a_device()
     {
         var editor = new CrushEditor(CrushMap.CreateDefault());
         editor.SetDevice(0, 0x20000, CrushLocation.ParseAll("root=default host=a"));
@@ -31,7 +31,7 @@ public sealed class CrushEditorTests
     }
 
     [Fact]
-    public void A_bucket_cannot_be_moved_into_itself_nor_removed_while_it_holds_something_or_a_rule_takes_it()
+    public void A_bucket_cannot_be_moved_into_itself_or_removed_while_it_has_items_or_a_rule_uses_it()
     {
         var editor = new CrushEditor(CrushMap.CreateDefault());
         editor.SetDevice(0, 0x10000, CrushLocation.ParseAll("root=default rack=r1 host=a"));
@@ -44,7 +44,7 @@ public sealed class CrushEditorTests
     }
 
     [Fact]
-    public void Swapping_two_hosts_exchanges_devices_and_names_but_not_ids_and_places()
+    public void Swapping_two_hosts_swaps_devices_and_names_but_not_ids_and_locations()
     {
         var editor = new CrushEditor(CrushMap.CreateDefault());
         editor.SetDevice(0, 0x10000, CrushLocation.ParseAll("root=default host=a"));
@@ -58,7 +58,7 @@ public sealed class CrushEditorTests
     }
 
     [Fact]
-    public void A_shadow_tree_keeps_its_ids_through_edits()
+    public void A_shadow_tree_keeps_its_ids_across_edits()
     {
         var editor = new CrushEditor(CrushMap.CreateDefault());
         editor.SetDevice(0, 0x10000, CrushLocation.ParseAll("root=default host=a"));
@@ -74,7 +74,7 @@ public sealed class CrushEditorTests
     }
 
     [Fact]
-    public void Whatever_is_edited_the_map_stays_whole_and_survives_its_text() =>
+    public void After_any_edits_the_map_is_valid_and_round_trips_through_text() =>
         Gen.Select(Gen.Int[0, 8], Gen.Int[0, 7], Gen.Int[0, 3]).Array[0, 25].Sample(edits =>
         {
             var editor = new CrushEditor(CrushMap.CreateDefault());
@@ -86,19 +86,19 @@ public sealed class CrushEditorTests
                 }
                 catch (CrushException)
                 {
-                    // A refused edit is one of the outcomes.
+                    // A rejected edit is an acceptable outcome.
                 }
 
                 editor.ToMap().Validate();
             }
 
             CrushMap map = editor.ToMap();
-            foreach (CrushBucket bucket in map.Tree.RealBuckets)
+            foreach (CrushBucket bucket in map.Tree.RegularBuckets)
             {
                 Assert.All(bucket.Items.Where(i => i.Id < 0), i => Assert.Equal(map.Buckets[i.Id].Weight, i.Weight));
             }
 
-            // Classes are numbered anew in order of mention, as Ceph's compiler does; the ids of their trees stay.
+            // Classes are renumbered in order of appearance, as in Ceph's compiler, but the ids of their shadow trees are kept.
             CrushMap again = CrushText.Read(CrushText.Write(map));
             Assert.Equal(map.Buckets, again.Buckets);
             Assert.Equal(CrushText.Write(again), CrushText.Write(CrushText.Read(CrushText.Write(again))));

@@ -4,11 +4,11 @@ using Cairn.Crush.Text;
 
 namespace Cairn.Crush.Tests;
 
-/// <summary>Texts made to do harm.</summary>
+/// <summary>Tests with malicious map texts.</summary>
 public sealed class HostileMapTests
 {
     [Fact]
-    public void Forty_levels_that_each_hold_the_next_twice_are_refused()
+    public void Forty_levels_that_each_contain_the_next_twice_are_rejected()
     {
         var text = new StringBuilder(
             "device 0 osd.0 class ssd\ntype 0 osd\ntype 1 box\nbox b0 {\n alg straw2\n hash 0\n item osd.0 weight 1.0\n}\n");
@@ -24,7 +24,7 @@ public sealed class HostileMapTests
     }
 
     [Fact]
-    public void A_hundred_thousand_levels_are_refused()
+    public void A_hundred_thousand_levels_are_rejected()
     {
         var text = new StringBuilder(
             "device 0 osd.0 class ssd\ntype 0 osd\ntype 1 box\nbox b0 {\n alg straw2\n hash 0\n item osd.0 weight 1.0\n}\n");
@@ -44,7 +44,7 @@ public sealed class HostileMapTests
     [InlineData("indep 0", "set_choose_tries 2000000000")]
     [InlineData("firstn 2000000000", "set_choose_tries 1000000")]
     [InlineData("indep 2000000000", "set_choose_tries 1000000")]
-    public void A_rule_that_asks_for_thousands_of_millions_of_tries_ends(string count, string tries)
+    public void A_rule_with_billions_of_tries_terminates(string count, string tries)
     {
         CrushMap map = CrushText.Read($$"""
             tunable choose_local_tries 0
@@ -85,7 +85,7 @@ public sealed class HostileMapTests
     [Theory]
     [InlineData(3, -1)]
     [InlineData(5, -7)]
-    public void A_tree_bucket_in_which_nothing_weighs_anything_gives_one_of_its_own(int items, int id)
+    public void A_tree_bucket_with_zero_total_weight_returns_only_its_own_items(int items, int id)
     {
         StringBuilder text = new("type 0 osd\ntype 1 root\n");
         for (int i = 0; i < items; i++)
@@ -112,7 +112,7 @@ public sealed class HostileMapTests
     }
 
     [Fact]
-    public void Classes_and_buckets_that_would_make_millions_of_trees_are_refused()
+    public void Classes_and_buckets_that_would_need_millions_of_shadow_buckets_are_rejected()
     {
         StringBuilder text = new();
         for (int i = 0; i < 2000; i++)
@@ -130,7 +130,7 @@ public sealed class HostileMapTests
     }
 
     [Fact]
-    public void A_bucket_that_holds_the_tree_of_a_device_class_is_refused()
+    public void A_bucket_that_contains_a_shadow_bucket_is_rejected()
     {
         var editor = new CrushEditor(CrushMap.CreateDefault());
         editor.SetDevice(0, 0x10000, CrushLocation.ParseAll("root=default host=a"));

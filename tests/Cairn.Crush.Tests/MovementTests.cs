@@ -4,7 +4,9 @@ using Cairn.Crush.Tools;
 
 namespace Cairn.Crush.Tests;
 
-/// <summary>Every row of <c>movement.tsv</c>: 2,000 devices of equal weight, changed as the row says, move what Ceph moves.</summary>
+/// <summary>
+/// For every row of <c>movement.tsv</c>, changing a map of 2,000 equal devices as described moves the same data as in Ceph.
+/// </summary>
 public sealed class MovementTests
 {
     private const int Device = 777;
@@ -12,7 +14,8 @@ public sealed class MovementTests
     private const string Out = "override weight (reweight) of one device to 0: marked out";
     private const string HalfIn = "override weight of one device to 0.5";
 
-    // A row's map and its shape: racks, hosts, devices a host. No racks: hosts under the root; no hosts: one bucket.
+    // The shape of each row's map: racks, hosts, and devices per host. With no racks, the hosts are under the root; with no hosts, there is
+    // one bucket.
     private static readonly Dictionary<string, (int Racks, int Hosts, int Devices)> Shapes = new()
     {
         ["50 hosts of 40"] = (10, 50, 40),
@@ -21,7 +24,7 @@ public sealed class MovementTests
         ["flat: one bucket of 2000"] = (0, 0, 2000),
     };
 
-    public static TheoryData<string> Rows => [.. Vectors.Lines("movement.tsv").Skip(1)];
+    public static TheoryData<string> Rows => [.. GoldenVectors.ReadLines("movement.tsv").Skip(1)];
 
     [Theory]
     [MemberData(nameof(Rows))]
@@ -40,15 +43,15 @@ public sealed class MovementTests
         }
 
         uint[] inputs = [.. Enumerable.Range(0, hosts == 0 ? 16_384 : 32_768).Select(x => (uint)x)];
-        CrushMovement movement = CrushMovement.Compare(
+        DataMovementEstimate movement = DataMovementEstimate.Compare(
             before, CrushTester.BuildWeights(before, new Dictionary<int, uint>()), after,
             CrushTester.BuildWeights(after, reweight), 0, erasure ? 6 : 3, inputs);
         string[] moved =
         [
-            Percent(movement.Ideal),
-            Percent(movement.MovedShare),
-            Percent(movement.PlacesChangedShare),
-            Percent(movement.InputsTouchedShare),
+            FormatPercent(movement.Ideal),
+            FormatPercent(movement.MovedShare),
+            FormatPercent(movement.PositionsChangedShare),
+            FormatPercent(movement.InputsTouchedShare),
         ];
         Assert.Equal(columns[3..7], moved);
     }
@@ -90,7 +93,7 @@ public sealed class MovementTests
         uint deviceWeight = change.StartsWith("crush weight", StringComparison.Ordinal) ? change.EndsWith('0') ? 0u : 0x8000u : 0x10000u;
         CrushItem Item(int device) => new(device, device == Device ? deviceWeight : 0x10000);
 
-        // Ids as the maps had them: the root -1, then the racks, then the hosts, then a new rack.
+        // The same ids as in the original maps: the root is -1, then the racks, then the hosts, then a new rack.
         var buckets = new List<CrushBucket>();
         CrushItem Add(int id, int type, IEnumerable<CrushItem> items)
         {
@@ -115,11 +118,11 @@ public sealed class MovementTests
             Types = new[] { "osd", "host", "rack", "root" }.Select((name, i) => KeyValuePair.Create(i, name)).ToImmutableSortedDictionary(),
             Buckets = buckets.ToImmutableSortedDictionary(b => b.Id, b => b),
             Rules = ImmutableSortedDictionary<int, CrushRule>.Empty.Add(
-                0, new CrushRule { Id = 0, Name = "rule", Steps = Steps(erasure, domain) }),
+                0, new CrushRule { Id = 0, Name = "rule", Steps = CreateSteps(erasure, domain) }),
         };
     }
 
-    private static ImmutableArray<CrushStep> Steps(bool erasure, string domain)
+    private static ImmutableArray<CrushStep> CreateSteps(bool erasure, string domain)
     {
         CrushStep choose = domain switch
         {
@@ -131,5 +134,5 @@ public sealed class MovementTests
         return [.. tries, new(CrushOp.Take, -1), choose, new(CrushOp.Emit)];
     }
 
-    private static string Percent(double share) => (share * 100).ToString("F4", CultureInfo.InvariantCulture);
+    private static string FormatPercent(double share) => (share * 100).ToString("F4", CultureInfo.InvariantCulture);
 }

@@ -4,16 +4,16 @@ namespace Cairn.Crush.Tests;
 
 public sealed class TextVectorTests
 {
-    public static TheoryData<string> Decompiled => [.. Vectors.Names("decompiled")];
+    public static TheoryData<string> Decompiled => [.. GoldenVectors.ListNames("decompiled")];
 
-    public static TheoryData<string> Maps => [.. Vectors.Names("maps")];
+    public static TheoryData<string> Maps => [.. GoldenVectors.ListNames("maps")];
 
     public static TheoryData<string, bool> BadMaps
     {
         get
         {
             var data = new TheoryData<string, bool>();
-            foreach (string line in Vectors.Lines("bad-maps/index.tsv").Skip(1))
+            foreach (string line in GoldenVectors.ReadLines("bad-maps/index.tsv").Skip(1))
             {
                 string[] columns = line.Split('\t');
                 data.Add(columns[0], columns[1] == "0");
@@ -25,16 +25,16 @@ public sealed class TextVectorTests
 
     [Theory]
     [MemberData(nameof(Decompiled))]
-    public void Writes_the_text_that_Ceph_16_writes(string name) =>
+    public void Writes_the_same_text_as_Ceph_16(string name) =>
         Assert.Equal(
-            Vectors.Text($"decompiled/{name}.crush"),
-            CrushText.Write(CrushText.Read(Vectors.Text($"maps/{name}.crush")), CrushTextDialect.Pacific));
+            GoldenVectors.ReadText($"decompiled/{name}.crush"),
+            CrushText.Write(CrushText.Read(GoldenVectors.ReadText($"maps/{name}.crush")), CrushTextDialect.Pacific));
 
     [Theory]
     [MemberData(nameof(Maps))]
-    public void Reads_back_what_it_wrote_as_an_equal_map(string name)
+    public void A_map_round_trips_through_text(string name)
     {
-        CrushMap map = CrushText.Read(Vectors.Text($"maps/{name}.crush"));
+        CrushMap map = CrushText.Read(GoldenVectors.ReadText($"maps/{name}.crush"));
         string text = CrushText.Write(map);
         CrushMap again = CrushText.Read(text);
         Assert.Equal(text, CrushText.Write(again));
@@ -44,9 +44,9 @@ public sealed class TextVectorTests
 
     [Theory]
     [MemberData(nameof(BadMaps))]
-    public void Refuses_the_texts_that_Ceph_16_refuses_and_takes_those_it_takes(string name, bool accepted)
+    public void Accepts_and_rejects_the_same_texts_as_Ceph_16(string name, bool accepted)
     {
-        string text = Vectors.Text($"bad-maps/{name}.crush");
+        string text = GoldenVectors.ReadText($"bad-maps/{name}.crush");
         if (accepted)
         {
             CrushText.Read(text, CrushTextDialect.Pacific).Validate();

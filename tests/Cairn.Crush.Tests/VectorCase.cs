@@ -23,20 +23,20 @@ internal sealed record VectorCase(string Map, int Number)
 
     public List<string> Expected { get; } = [];
 
-    public uint InputOf(int x) => PoolId is int pool ? CrushHash.Hash((uint)x, (uint)pool) : (uint)x;
+    public uint GetInput(int x) => PoolId is int pool ? CrushHash.Hash((uint)x, (uint)pool) : (uint)x;
 
     public CrushMap Prepare(CrushMap map)
     {
         CrushTunables tunables = map.Tunables;
         foreach ((string name, int value) in Tunables)
         {
-            tunables = CrushTunableNames.With(tunables, name, value)!;
+            tunables = CrushTunableNames.WithValue(tunables, name, value)!;
         }
 
         return Tunables.Count == 0 ? map : map with { Tunables = tunables };
     }
 
-    public uint[] Reweights(CrushMap map)
+    public uint[] BuildReweights(CrushMap map)
     {
         uint[] weights = new uint[map.Mapper.MaxDevices];
         foreach (CrushItem item in map.Buckets.Values.SelectMany(b => b.Items).Where(i => i.Id >= 0))
@@ -67,7 +67,7 @@ internal sealed record VectorCase(string Map, int Number)
     {
         var cases = new List<VectorCase>();
         bool expecting = false;
-        foreach (string line in Vectors.Lines($"vectors/{name}.vec"))
+        foreach (string line in GoldenVectors.ReadLines($"vectors/{name}.vec"))
         {
             string[] words = line.Split(' ');
             switch (words[0])

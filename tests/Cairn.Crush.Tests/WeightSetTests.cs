@@ -17,7 +17,7 @@ public sealed class WeightSetTests
     }
 
     [Fact]
-    public void A_new_set_begins_as_the_hierarchy_so_nothing_moves()
+    public void A_new_set_starts_with_the_weights_of_the_hierarchy_so_nothing_moves()
     {
         CrushMap before = _editor.ToMap();
 
@@ -28,25 +28,25 @@ public sealed class WeightSetTests
     }
 
     [Fact]
-    public void A_weight_in_a_set_is_summed_up_there_and_in_the_trees_of_the_classes_and_the_hierarchy_keeps_its_own()
+    public void A_weight_in_a_set_propagates_within_the_set_and_its_shadow_trees_but_not_the_hierarchy()
     {
         _editor.WeightSets.Create(7, positions: 2);
 
         _editor.WeightSets.Reweight(7, "osd.2", [0x8000, 0]);
 
         CrushMap map = _editor.ToMap();
-        Assert.Equal([0x8000u, 0x10000u], Weights(map, "h1", position: 0));
-        Assert.Equal([0u, 0x10000u], Weights(map, "h1", position: 1));
-        Assert.Equal([0x20000u, 0x18000u, 0x20000u], Weights(map, "default", position: 0));
-        Assert.Equal([0x20000u, 0x10000u, 0x20000u], Weights(map, "default", position: 1));
-        Assert.Equal([0x10000u, 0x8000u, 0x10000u], Weights(map, "default~ssd", position: 0));
+        Assert.Equal([0x8000u, 0x10000u], GetWeights(map, "h1", position: 0));
+        Assert.Equal([0u, 0x10000u], GetWeights(map, "h1", position: 1));
+        Assert.Equal([0x20000u, 0x18000u, 0x20000u], GetWeights(map, "default", position: 0));
+        Assert.Equal([0x20000u, 0x10000u, 0x20000u], GetWeights(map, "default", position: 1));
+        Assert.Equal([0x10000u, 0x8000u, 0x10000u], GetWeights(map, "default~ssd", position: 0));
         Assert.Equal(0x60000u, map.Tree.FindBucket("default")!.Weight);
         map.Validate();
         Assert.Equal(map, CrushText.Read(CrushText.Write(map)));
     }
 
     [Fact]
-    public void A_bucket_that_came_after_the_set_gets_an_entry_when_something_in_it_is_reweighted()
+    public void A_bucket_created_after_the_set_gets_an_entry_when_one_of_its_items_is_reweighted()
     {
         _editor.WeightSets.Create(ChooseArgs.DefaultSet, positions: 1);
         _editor.SetDevice(6, 0x10000, CrushLocation.ParseAll("root=default host=h3"));
@@ -57,27 +57,27 @@ public sealed class WeightSetTests
             [0x4000u],
             _editor.ToMap().ChooseArgs[ChooseArgs.DefaultSet].Buckets[_editor.ToMap().Tree.FindItem("h3")!.Value].WeightSet[0]
                 .AsEnumerable());
-        Assert.Equal(0x4000u, Last(_editor.ToMap()));
+        Assert.Equal(0x4000u, GetLastWeight(_editor.ToMap()));
 
-        static uint Last(CrushMap map) =>
+        static uint GetLastWeight(CrushMap map) =>
             map.ChooseArgs[ChooseArgs.DefaultSet].Buckets[map.Tree.FindItem("default")!.Value].WeightSet[0][^1];
     }
 
-    /// <summary>The trees of the classes take their weights from the sets: pools of a class would never use a new host.</summary>
+    /// <summary>Shadow trees take their weights from the sets. Otherwise pools of a class would never use a new host.</summary>
     [Fact]
-    public void A_bucket_that_came_after_the_set_has_its_weight_in_the_trees_of_the_classes()
+    public void A_bucket_created_after_the_set_has_its_weight_in_the_shadow_trees()
     {
         _editor.WeightSets.Create(7, positions: 1);
         _editor.SetDevice(6, 0x10000, CrushLocation.ParseAll("root=default host=h3"));
         _editor.Classes.Set(6, "ssd");
         _editor.Move("h0", CrushLocation.ParseAll("root=default rack=r0"));
 
-        Assert.Equal([0x10000u, 0x10000u, 0x10000u, 0x10000u], Weights(_editor.ToMap(), "default~ssd", position: 0));
+        Assert.Equal([0x10000u, 0x10000u, 0x10000u, 0x10000u], GetWeights(_editor.ToMap(), "default~ssd", position: 0));
         _editor.ToMap().Validate();
     }
 
     [Fact]
-    public void As_many_weights_as_positions_are_wanted_and_a_set_and_an_item_that_exist()
+    public void Reweighting_requires_one_weight_per_position_and_an_existing_set_and_item()
     {
         _editor.WeightSets.Create(7, positions: 2);
 
@@ -92,7 +92,7 @@ public sealed class WeightSetTests
     }
 
     [Fact]
-    public void An_item_of_no_weight_in_the_set_is_not_chosen()
+    public void An_item_with_zero_weight_in_the_set_is_not_chosen()
     {
         _editor.WeightSets.Create(ChooseArgs.DefaultSet, positions: 1);
 
@@ -105,7 +105,7 @@ public sealed class WeightSetTests
         Assert.False(_editor.WeightSets.Remove(ChooseArgs.DefaultSet));
     }
 
-    private static IEnumerable<uint> Weights(CrushMap map, string bucket, int position) =>
+    private static IEnumerable<uint> GetWeights(CrushMap map, string bucket, int position) =>
         map.ChooseArgs[7].Buckets[map.Tree.FindItem(bucket)!.Value].WeightSet[position].AsEnumerable();
 
     private static List<int> Map(CrushMap map)

@@ -2,13 +2,13 @@ using Cairn.Crush.Fuzz;
 
 namespace Cairn.Maps.Tests;
 
-/// <summary>A short run of what <c>scripts/soak crush</c> does ten million times.</summary>
+/// <summary>A short run of the fuzzer that <c>scripts/soak crush</c> runs ten million times.</summary>
 public sealed class CrushFuzzTests
 {
     private const int Cases = 3000;
 
     [Fact]
-    public void Spoiled_maps_end_in_a_sound_map_or_a_clear_refusal()
+    public void Mutated_maps_are_either_valid_or_rejected_with_a_clear_error()
     {
         var run = new FuzzRun(seed: 20261123);
         for (int number = 0; number < Cases; number++)
@@ -16,7 +16,7 @@ public sealed class CrushFuzzTests
             run.Run(number);
         }
 
-        // Neither all refused nor all taken, or the mutations would test nothing.
-        Assert.InRange(run.Taken, Cases / 50, Cases * 9 / 10);
+        // Some maps must be accepted and some rejected, or the mutations would test nothing.
+        Assert.InRange(run.Accepted, Cases / 50, Cases * 9 / 10);
     }
 }

@@ -9,25 +9,25 @@ using CsCheck;
 
 namespace Cairn.Maps.Tests;
 
-/// <summary>Random histories of a cluster: whatever happened, the chain of incrementals gives the full map.</summary>
+/// <summary>Tests random cluster histories. For any sequence of changes, the chain of incrementals must produce the full map.</summary>
 public sealed class OsdMapHistoryTests
 {
     private const int Osds = 12;
 
     private static readonly Gen<Func<OsdMap, OsdMap>> AnyChange = Gen
         .Select(Gen.Int[0, 19], Gen.Int[0, Osds - 1], Gen.UInt[0, 0x10000], Gen.Int[1, 3])
-        .Select((kind, osd, weight, pool) => Change(kind, osd, weight, pool));
+        .Select((kind, osd, weight, pool) => CreateChange(kind, osd, weight, pool));
 
     [Fact]
-    public void A_chain_of_incrementals_gives_the_full_map() => AnyChange.Array[0, 40].Sample(changes =>
+    public void A_chain_of_incrementals_produces_the_full_map() => AnyChange.Array[0, 40].Sample(changes =>
     {
-        OsdMap start = Clusters.Build(2, 3, 2).WithPool(1, 32);
+        OsdMap start = TestMapBuilder.Build(2, 3, 2).WithPool(1, 32);
         OsdMap truth = start;
         OsdMap follower = OsdMap.Decode(start.Encode());
         foreach (Func<OsdMap, OsdMap> change in changes)
         {
-            OsdMap next = (change(truth) with { ModifiedUnixMs = truth.ModifiedUnixMs + 5 }).Succeeding(truth);
-            OsdMapIncremental incremental = OsdMapIncremental.Decode(OsdMapIncremental.Between(truth, next).Encode().Span);
+            OsdMap next = (change(truth) with { ModifiedUnixMs = truth.ModifiedUnixMs + 5 }).AsSuccessorOf(truth);
+            OsdMapIncremental incremental = OsdMapIncremental.Decode(OsdMapIncremental.FromDiff(truth, next).Encode().Span);
             follower = follower.Apply(incremental);
             truth = next;
         }
@@ -40,14 +40,14 @@ public sealed class OsdMapHistoryTests
     }, iter: 200);
 
     [Fact]
-    public void A_mapping_taken_along_equals_one_computed_anew() => AnyChange.Array[0, 20].Sample(changes =>
+    public void An_incrementally_updated_mapping_equals_a_freshly_computed_one() => AnyChange.Array[0, 20].Sample(changes =>
     {
-        OsdMap map = Clusters.Build(2, 3, 2).WithPool(1, 64);
-        var mapping = ClusterMapping.Of(map, before: null);
+        OsdMap map = TestMapBuilder.Build(2, 3, 2).WithPool(1, 64);
+        var mapping = ClusterMapping.Compute(map, previous: null);
         foreach (Func<OsdMap, OsdMap> change in changes)
         {
             map = change(map) with { Epoch = map.Epoch.Next };
-            mapping = ClusterMapping.Of(map, mapping);
+            mapping = ClusterMapping.Compute(map, mapping);
             foreach (PgId pg in map.Pools.Values.SelectMany(
                 p => Enumerable.Range(0, (int)p.PgNum).Select(seed => new PgId(p.Id, (uint)seed))))
             {
@@ -60,20 +60,20 @@ public sealed class OsdMapHistoryTests
     }, iter: 200);
 
     [Fact]
-    public void An_incremental_on_another_map_than_its_own_is_refused()
+    public void An_incremental_is_rejected_when_applied_to_the_wrong_map()
     {
-        OsdMap map = Clusters.Build(1, 3, 1).WithPool(1, 8);
+        OsdMap map = TestMapBuilder.Build(1, 3, 1).WithPool(1, 8);
         OsdMap next = map.WithOsd(0, o => o with { Up = false }) with { Epoch = map.Epoch.Next };
-        OsdMapIncremental incremental = OsdMapIncremental.Between(map, next);
+        OsdMapIncremental incremental = OsdMapIncremental.FromDiff(map, next);
         OsdMap diverged = map.WithOsd(1, o => o with { Weight = 1 });
         Assert.Contains("CRC", Assert.Throws<OsdMapMismatchException>(() => diverged.Apply(incremental)).Message, StringComparison.Ordinal);
         Assert.Throws<OsdMapMismatchException>(() => next.Apply(incremental));
     }
 
     [Fact]
-    public void Damaged_bytes_are_refused_by_name()
+    public void Corrupt_bytes_throw_only_MapFormatException()
     {
-        byte[] bytes = Clusters.Build(1, 3, 1).Encode();
+        byte[] bytes = TestMapBuilder.Build(1, 3, 1).Encode();
         Gen.Select(Gen.Int[0, bytes.Length - 1], Gen.Byte).Sample((at, value) =>
         {
             byte[] damaged = [.. bytes];
@@ -84,17 +84,17 @@ public sealed class OsdMapHistoryTests
             }
             catch (MapFormatException)
             {
-                // The only exception there may be.
+                // This is the only exception allowed.
             }
         }, iter: 2000);
     }
 
-    private static Func<OsdMap, OsdMap> Change(int kind, int osd, uint weight, int pool) => map => kind switch
+    private static Func<OsdMap, OsdMap> CreateChange(int kind, int osd, uint weight, int pool) => map => kind switch
     {
         0 when map.Osds[osd] is not null => map.WithOsd(osd, o => o with { Up = !o.Up, DownAt = map.Epoch }),
         1 when map.Osds[osd] is not null => map.WithOsd(osd, o => o with { Weight = weight, AutoOut = weight == 0 }),
         2 when map.Osds[osd] is not null => map.WithOsd(osd, o => o with { PrimaryAffinity = weight, LastCleanEnd = map.Epoch }),
-        3 => map with { Osds = map.Osds.SetItem(osd, map.Osds[osd] is null ? Clusters.Osd(osd) : null) },
+        3 => map with { Osds = map.Osds.SetItem(osd, map.Osds[osd] is null ? TestMapBuilder.CreateOsd(osd) : null) },
         4 => map.WithPool(pool, weight / 1024 + 1),
         5 => map with { Pools = map.Pools.Remove(pool) },
         6 => map with { PgTemp = map.PgTemp.SetItem(new PgId(pool, weight % 8), [new OsdId(osd), new OsdId((osd + 1) % Osds)]) },
@@ -137,9 +137,9 @@ public sealed class OsdMapHistoryTests
             ? map.SnapshotSchedules.Remove(id)
             : map.SnapshotSchedules.SetItem(
                 id,
-                new SnapshotSchedule(id, [new KeepRule(weight + 10, 0, 7), new KeepRule(0, 1, 2)])
+                new SnapshotSchedule(id, [new RetentionRule(weight + 10, 0, 7), new RetentionRule(0, 1, 2)])
                 {
-                    Made = [3, weight + 4], LastUnixMs = weight,
+                    SnapshotIds = [3, weight + 4], LastUnixMs = weight,
                 }),
     };
 
@@ -149,21 +149,21 @@ public sealed class OsdMapHistoryTests
         state = (weight % 4) switch
         {
             0 => new NamespaceState(id),
-            1 => state with { Removal = new NamespaceRemoval(weight, 5, "db", [1, 2, 3]) { GoingSince = new Epoch(weight % 3) } },
+            1 => state with { Removal = new NamespaceTrashInfo(weight, 5, "db", [1, 2, 3]) { PurgeStartedIn = new Epoch(weight % 3) } },
             _ => state with
             {
                 Writers = state.Writers.Add(new NamespaceWriter("client.a", weight, "h1", 7, map.Epoch.Next)
                 {
-                    Place = weight % 3 == 0 ? "h1" : "",
-                    Shares = weight % 5 == 0,
+                    Endpoint = weight % 3 == 0 ? "h1" : "",
+                    IsShared = weight % 5 == 0,
                 }),
-                Former = weight % 7 == 0 ? [new FormerPlace("h2", weight % 2 == 0, weight % 3 == 0)] : state.Former,
+                PreviousServers = weight % 7 == 0 ? [new PreviousServer("h2", weight % 2 == 0, weight % 3 == 0)] : state.PreviousServers,
                 Removal = null,
             },
         };
         return map with
         {
-            NamespacesForgottenIn = new Epoch(weight),
+            NamespacesPrunedIn = new Epoch(weight),
             Namespaces = state.IsEmpty ? map.Namespaces.Remove(id) : map.Namespaces.SetItem(id, state with { Generation = map.Epoch.Next }),
         };
     }
@@ -181,12 +181,12 @@ public sealed class OsdMapHistoryTests
             };
         }
 
-        var made = new Snapshot(map.NewestSnapshot + 1 + (weight % 300), weight * 1000L * ((weight % 2 * 2L) - 1));
+        var snapshot = new Snapshot(map.NewestSnapshot + 1 + (weight % 300), weight * 1000L * ((weight % 2 * 2L) - 1));
         return map with
         {
-            Snapshots = map.Snapshots.SetItem(id, set.With(made)),
-            NewestSnapshot = made.Id,
-            SnapshotsMadeIn = map.Epoch.Next,
+            Snapshots = map.Snapshots.SetItem(id, set.With(snapshot)),
+            NewestSnapshot = snapshot.Id,
+            LastSnapshotEpoch = map.Epoch.Next,
             SnapshotTrims = map.SnapshotTrims.Remove(id.Pool),
         };
     }

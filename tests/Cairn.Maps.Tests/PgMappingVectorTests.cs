@@ -6,17 +6,17 @@ namespace Cairn.Maps.Tests;
 
 public sealed class PgMappingVectorTests
 {
-    public static TheoryData<string> States => [.. Vectors.States];
+    public static TheoryData<string> States => [.. CephTestVectors.States];
 
     [Theory]
     [MemberData(nameof(States))]
-    public void Maps_every_PG_to_raw_up_and_acting_as_Ceph_does(string state)
+    public void The_raw_up_and_acting_sets_of_every_PG_match_Ceph(string state)
     {
-        OsdMap map = Vectors.Map(state);
+        OsdMap map = CephTestVectors.LoadMap(state);
         int checkedPgs = 0;
-        foreach (string line in Vectors.Lines($"osdmap/{state}.pgs"))
+        foreach (string line in CephTestVectors.ReadLines($"osdmap/{state}.pgs"))
         {
-            PgId pg = Vectors.Pg(line.Split(' ')[0]);
+            PgId pg = CephTestVectors.ParsePg(line.Split(' ')[0]);
             Assert.Equal(line, Describe(map, pg));
             checkedPgs++;
         }
@@ -26,17 +26,17 @@ public sealed class PgMappingVectorTests
 
     [Theory]
     [MemberData(nameof(States))]
-    public void Answers_of_CRUSH_that_are_kept_give_the_same_mapping_when_OSDs_go_down(string state)
+    public void Cached_CRUSH_results_give_the_same_mapping_when_OSDs_go_down(string state)
     {
-        OsdMap map = Vectors.Map(state);
+        OsdMap map = CephTestVectors.LoadMap(state);
         OsdMap later = map with { Osds = [.. map.Osds.Select(static (o, id) => o is null || id % 3 > 0 ? o : o with { Up = false })] };
-        Assert.True(later.HasCrushAnswersOf(map));
+        Assert.True(later.HasSameCrushInputs(map));
         foreach (Pool pool in map.Pools.Values)
         {
-            PoolMapping whole = PoolMapping.Compute(map, pool.Id);
+            PoolMapping poolMapping = PoolMapping.Compute(map, pool.Id);
             for (uint seed = 0; seed < pool.PgNum; seed++)
             {
-                (PgMapping expected, PgMapping mapped) = (later.MapPg(new PgId(pool.Id, seed)), whole.In(later, seed));
+                (PgMapping expected, PgMapping mapped) = (later.MapPg(new PgId(pool.Id, seed)), poolMapping.RecomputeMapping(later, seed));
                 Assert.Equal((expected.UpPrimary, expected.ActingPrimary), (mapped.UpPrimary, mapped.ActingPrimary));
                 Assert.True(expected.Up.SequenceEqual(mapped.Up) && expected.Acting.SequenceEqual(mapped.Acting));
             }
@@ -45,16 +45,16 @@ public sealed class PgMappingVectorTests
 
     [Theory]
     [MemberData(nameof(States))]
-    public void Maps_a_whole_pool_to_what_it_maps_PG_by_PG(string state)
+    public void Mapping_an_entire_pool_matches_mapping_each_PG(string state)
     {
-        OsdMap map = Vectors.Map(state);
+        OsdMap map = CephTestVectors.LoadMap(state);
         foreach (Pool pool in map.Pools.Values)
         {
-            PoolMapping whole = PoolMapping.Compute(map, pool.Id);
+            PoolMapping poolMapping = PoolMapping.Compute(map, pool.Id);
             for (uint seed = 0; seed < pool.PgNum; seed++)
             {
                 PgMapping expected = map.MapPg(new PgId(pool.Id, seed));
-                PgMapping mapped = whole[seed];
+                PgMapping mapped = poolMapping[seed];
                 Assert.Equal(expected.Up, mapped.Up);
                 Assert.Equal(expected.UpPrimary, mapped.UpPrimary);
                 Assert.Equal(expected.Acting, mapped.Acting);
@@ -64,10 +64,10 @@ public sealed class PgMappingVectorTests
     }
 
     [Fact]
-    public void Places_every_object_in_the_PG_Ceph_places_it_in()
+    public void Every_object_maps_to_the_same_PG_as_in_Ceph()
     {
-        OsdMap map = Vectors.Map("plain");
-        foreach (string line in Vectors.Lines("osdmap/objects.jsonl"))
+        OsdMap map = CephTestVectors.LoadMap("plain");
+        foreach (string line in CephTestVectors.ReadLines("osdmap/objects.jsonl"))
         {
             using JsonDocument json = JsonDocument.Parse(line);
             JsonElement row = json.RootElement;
@@ -79,9 +79,9 @@ public sealed class PgMappingVectorTests
     }
 
     [Fact]
-    public void String_hash_is_Cephs_for_names_of_any_length_and_byte()
+    public void The_string_hash_matches_Ceph_for_names_of_any_length_and_content()
     {
-        foreach (string line in Vectors.Lines("hash/str-hash.txt"))
+        foreach (string line in CephTestVectors.ReadLines("hash/str-hash.txt"))
         {
             string[] columns = line.Split(' ');
             byte[] name = columns[0] == "." ? [] : Convert.FromHexString(columns[0]);
@@ -92,16 +92,17 @@ public sealed class PgMappingVectorTests
     private static string Describe(OsdMap map, PgId pg)
     {
         Pool pool = map.Pools[pg.Pool];
-        Span<int> raw = new int[map.MaxPlaces(pool)];
-        raw = raw[..map.MapRaw(pool, pg, raw)];
+        Span<int> raw = new int[map.GetMaxSetSize(pool)];
+        raw = raw[..map.ComputeRawSet(pool, pg, raw)];
         PgMapping mapping = map.MapPg(pg);
         var text = new StringBuilder();
-        text.Append(CultureInfo.InvariantCulture, $"{pg} {Set(raw.ToArray())} {raw.ToArray().FirstOrDefault(o => o != int.MaxValue, -1)} ");
-        text.Append(CultureInfo.InvariantCulture, $"{Set(mapping.Up.Select(o => o.Value))} {mapping.UpPrimary.Value} ");
-        text.Append(CultureInfo.InvariantCulture, $"{Set(mapping.Acting.Select(o => o.Value))} {mapping.ActingPrimary.Value}");
+        text.Append(
+            CultureInfo.InvariantCulture, $"{pg} {FormatSet(raw.ToArray())} {raw.ToArray().FirstOrDefault(o => o != int.MaxValue, -1)} ");
+        text.Append(CultureInfo.InvariantCulture, $"{FormatSet(mapping.Up.Select(o => o.Value))} {mapping.UpPrimary.Value} ");
+        text.Append(CultureInfo.InvariantCulture, $"{FormatSet(mapping.Acting.Select(o => o.Value))} {mapping.ActingPrimary.Value}");
         return text.ToString();
     }
 
-    private static string Set(IEnumerable<int> osds) =>
+    private static string FormatSet(IEnumerable<int> osds) =>
         osds.Any() ? string.Join(',', osds.Select(o => o == int.MaxValue ? "-" : o.ToString(CultureInfo.InvariantCulture))) : ".";
 }

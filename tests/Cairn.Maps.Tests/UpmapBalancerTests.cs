@@ -11,43 +11,43 @@ public sealed class UpmapBalancerTests
         from osds in Gen.Int[1, 4]
         from pgNum in Gen.UInt[16, 200]
         from seed in Gen.UInt
-        select Clusters.Build(racks, hosts, osds, osd => 0x10000 + (0x8000 * (((uint)osd * seed) >> 31))).WithPool(1, pgNum);
+        select TestMapBuilder.Build(racks, hosts, osds, osd => 0x10000 + (0x8000 * (((uint)osd * seed) >> 31))).WithPool(1, pgNum);
 
     [Fact]
-    public void Brings_every_OSD_of_equal_hosts_within_one_PG_of_its_share()
+    public void On_equal_hosts_every_OSD_ends_up_within_one_PG_of_its_share()
     {
-        OsdMap map = Clusters.Build(3, 4, 3).WithPool(1, 256);
-        BalancerPlan plan = UpmapBalancer.Propose(map, [1], int.MaxValue);
-        Assert.True(plan.DeviationBefore > 3, "the test needs an uneven start");
-        Assert.True(plan.DeviationAfter <= 1, $"still {plan.DeviationAfter} off");
-        Assert.Equal(plan.DeviationAfter, Deviation(plan.ApplyTo(map), 1), 9);
+        OsdMap map = TestMapBuilder.Build(3, 4, 3).WithPool(1, 256);
+        BalancerPlan plan = UpmapBalancer.ComputePlan(map, [1], int.MaxValue);
+        Assert.True(plan.DeviationBefore > 3, "the test requires an unbalanced initial map");
+        Assert.True(plan.DeviationAfter <= 1, $"the deviation is still {plan.DeviationAfter}");
+        Assert.Equal(plan.DeviationAfter, ComputeDeviation(plan.ApplyTo(map), 1), 9);
     }
 
     [Fact]
-    public void Keeps_failure_domains_whatever_the_cluster() => AnyCluster.Sample(map =>
+    public void Balancing_preserves_failure_domains_in_any_cluster() => AnyCluster.Sample(map =>
     {
-        OsdMap balanced = UpmapBalancer.Propose(map, [1], int.MaxValue).ApplyTo(map);
+        OsdMap balanced = UpmapBalancer.ComputePlan(map, [1], int.MaxValue).ApplyTo(map);
         for (uint seed = 0; seed < map.Pools[1].PgNum; seed++)
         {
             PgMapping mapping = balanced.MapPg(new PgId(1, seed));
             Assert.Equal(3, mapping.Up.Length);
-            Assert.Equal(3, mapping.Up.Select(o => map.Crush.Tree.AncestorOfType(o.Value, 1)).Distinct().Count());
+            Assert.Equal(3, mapping.Up.Select(o => map.Crush.Tree.FindAncestorOfType(o.Value, 1)).Distinct().Count());
         }
     }, iter: 200);
 
     [Fact]
-    public void Never_makes_the_spread_worse_and_then_rests() => AnyCluster.Sample(map =>
+    public void Balancing_never_increases_the_deviation_and_converges() => AnyCluster.Sample(map =>
     {
-        BalancerPlan plan = UpmapBalancer.Propose(map, [1], int.MaxValue);
+        BalancerPlan plan = UpmapBalancer.ComputePlan(map, [1], int.MaxValue);
         Assert.True(plan.DeviationAfter <= plan.DeviationBefore + 1e-9);
-        Assert.True(UpmapBalancer.Propose(plan.ApplyTo(map), [1], int.MaxValue).IsEmpty);
+        Assert.True(UpmapBalancer.ComputePlan(plan.ApplyTo(map), [1], int.MaxValue).IsEmpty);
     }, iter: 200);
 
     [Fact]
-    public void Moves_no_more_than_it_may()
+    public void A_plan_does_not_exceed_the_maximum_number_of_moves()
     {
-        OsdMap map = Clusters.Build(3, 4, 3).WithPool(1, 256);
-        BalancerPlan plan = UpmapBalancer.Propose(map, [1], maxMoves: 5);
+        OsdMap map = TestMapBuilder.Build(3, 4, 3).WithPool(1, 256);
+        BalancerPlan plan = UpmapBalancer.ComputePlan(map, [1], maxMoves: 5);
         Assert.Equal(5, plan.Moves);
         OsdMap balanced = plan.ApplyTo(map);
         int moved = Enumerable.Range(0, 256).Sum(seed =>
@@ -56,16 +56,16 @@ public sealed class UpmapBalancerTests
     }
 
     [Fact]
-    public void Drops_entries_that_no_longer_do_anything()
+    public void Upmap_entries_that_have_no_effect_are_dropped()
     {
-        OsdMap map = Clusters.Build(1, 4, 1).WithPool(1, 4, size: 3);
+        OsdMap map = TestMapBuilder.Build(1, 4, 1).WithPool(1, 4, size: 3);
         PgMapping mapping = map.MapPg(new PgId(1, 0));
         var absent = new OsdId(Enumerable.Range(0, 4).First(o => !mapping.Up.Contains(new OsdId(o))));
         map = map with { PgUpmapItems = map.PgUpmapItems.Add(new PgId(1, 0), [(absent, mapping.Up[0])]) };
-        Assert.Empty(UpmapBalancer.Propose(map, [1], int.MaxValue).ApplyTo(map).PgUpmapItems);
+        Assert.Empty(UpmapBalancer.ComputePlan(map, [1], int.MaxValue).ApplyTo(map).PgUpmapItems);
     }
 
-    private static double Deviation(OsdMap map, long pool)
+    private static double ComputeDeviation(OsdMap map, long pool)
     {
         Dictionary<int, int> counts = [];
         for (uint seed = 0; seed < map.Pools[pool].PgNum; seed++)

@@ -5,12 +5,12 @@ using Cairn.Security;
 
 namespace Cairn.Messaging.Tests;
 
-/// <summary>A cluster's CA in a folder of its own, and the identities of its entities.</summary>
+/// <summary>A cluster CA in a temporary directory, which issues identities for tests.</summary>
 internal sealed class TestCluster : IDisposable
 {
     private readonly bool _localSockets;
 
-    /// <param name="localSockets">Whether its processes, all on this machine, may do without TCP.</param>
+    /// <param name="localSockets">Whether its processes, which are all on this host, may use Unix sockets instead of TCP.</param>
     public TestCluster(bool localSockets = false)
     {
         _localSockets = localSockets;
@@ -22,17 +22,17 @@ internal sealed class TestCluster : IDisposable
 
     public Guid Fsid { get; } = Guid.NewGuid();
 
-    public EntityIdentity Identity(EntityName name)
+    public EntityIdentity IssueIdentity(EntityName name)
     {
         using ClusterCa ca = ClusterCa.Open(Directory);
         ca.Issue(Directory, name, TimeProvider.System);
         return EntityIdentity.Load(Directory, name);
     }
 
-    public DataPlaneOptions Options(EntityName name, DataPlaneMode mode = DataPlaneMode.Crc) => new()
+    public DataPlaneOptions CreateOptions(EntityName name, DataPlaneMode mode = DataPlaneMode.Crc) => new()
     {
         Fsid = Fsid,
-        Identity = Identity(name),
+        Identity = IssueIdentity(name),
         Mode = mode,
         LocalSockets = _localSockets,
         ConnectTimeout = Hang.Limit,

@@ -3,14 +3,14 @@ namespace Cairn.Metrics.Tests;
 public sealed class PrometheusTextTests
 {
     [Fact]
-    public void Each_family_has_its_meaning_its_type_and_its_samples()
+    public void Each_family_is_written_with_its_help_text_type_and_samples()
     {
         MetricPage page = new(("instance", "x"));
-        MetricFamily up = page.Gauge("ceph_osd_up", "Whether it is up.");
+        MetricFamily up = page.AddGauge("ceph_osd_up", "Whether it is up.");
         up.Add(1, ("ceph_daemon", "osd.0"));
         up.Add(0, ("ceph_daemon", "osd.1"));
         up.Add(1, ("ceph_daemon", "osd.2"), ("instance", "y"));
-        page.Counter("reads_total", "Reads.").Add(12345678901);
+        page.AddCounter("reads_total", "Reads.").Add(12345678901);
         Assert.Equal(
             """
             # HELP ceph_osd_up Whether it is up.
@@ -23,32 +23,32 @@ public sealed class PrometheusTextTests
             reads_total{instance="x"} 12345678901
 
             """,
-            PrometheusText.Write(page));
+            PrometheusText.Format(page));
     }
 
     [Fact]
-    public void A_family_without_samples_and_a_label_without_a_value_are_not_there()
+    public void Families_without_samples_and_labels_without_values_are_omitted()
     {
         MetricPage page = new();
-        page.Gauge("unknown", "Nobody knows.");
-        page.Gauge("known", "All know.").Add(0.5, ("class", ""));
-        Assert.Equal("# HELP known All know.\n# TYPE known gauge\nknown 0.5\n", PrometheusText.Write(page));
+        page.AddGauge("unknown", "Has no samples.");
+        page.AddGauge("known", "Has a sample.").Add(0.5, ("class", ""));
+        Assert.Equal("# HELP known Has a sample.\n# TYPE known gauge\nknown 0.5\n", PrometheusText.Format(page));
     }
 
     [Fact]
-    public void What_people_name_things_can_not_break_the_page()
+    public void Special_characters_in_help_texts_and_labels_are_escaped()
     {
         MetricPage page = new();
-        page.Gauge("pools", "A \"pool\"\\\nor two").Add(1, ("name", "a\"b\\c\nd"));
+        page.AddGauge("pools", "A \"pool\"\\\nor two").Add(1, ("name", "a\"b\\c\nd"));
         Assert.Equal(
-            "# HELP pools A \"pool\"\\\\\\nor two\n# TYPE pools gauge\npools{name=\"a\\\"b\\\\c\\nd\"} 1\n", PrometheusText.Write(page));
+            "# HELP pools A \"pool\"\\\\\\nor two\n# TYPE pools gauge\npools{name=\"a\\\"b\\\\c\\nd\"} 1\n", PrometheusText.Format(page));
     }
 
     [Fact]
-    public void The_buckets_of_a_histogram_hold_all_that_is_smaller()
+    public void Histogram_buckets_are_cumulative()
     {
         MetricPage page = new();
-        page.Histogram("seconds", "Time.").AddHistogram([(0.000128, 2), (0.5, 3)], sum: 9.5, count: 6, ("type", "read"));
+        page.AddHistogram("seconds", "Time.").AddHistogram([(0.000128, 2), (0.5, 3)], sum: 9.5, count: 6, ("type", "read"));
         Assert.Equal(
             """
             # HELP seconds Time.
@@ -60,6 +60,6 @@ public sealed class PrometheusTextTests
             seconds_count{type="read"} 6
 
             """,
-            PrometheusText.Write(page));
+            PrometheusText.Format(page));
     }
 }

@@ -9,19 +9,19 @@ public sealed class AuthCommandTests
     private readonly World _world = new();
 
     [Fact]
-    public void A_client_is_added_once_given_other_capabilities_and_removed()
+    public void A_client_can_be_added_updated_and_removed_idempotently()
     {
-        Ok(Add("client.backup", "allow r", "allow rw pool=x"));
-        Ok(Add("client.backup", "allow r", "allow rw pool=x"));
+        AssertOk(CreateAddCommand("client.backup", "allow r", "allow rw pool=x"));
+        AssertOk(CreateAddCommand("client.backup", "allow r", "allow rw pool=x"));
         Assert.Equal(new ClientCaps("allow r", "allow rw pool=x"), _world.Map.Auth["client.backup"]);
-        Assert.Equal(CommandStatus.Exists, _world.Command(Add("client.backup", "allow r", "allow *")).Status);
+        Assert.Equal(CommandStatus.Exists, _world.Command(CreateAddCommand("client.backup", "allow r", "allow *")).Status);
 
-        Ok(SetCaps("client.backup", "", "allow r"));
+        AssertOk(CreateSetCapsCommand("client.backup", "", "allow r"));
         Assert.Equal(new ClientCaps("", "allow r"), _world.Map.Auth["client.backup"]);
-        Assert.Contains(_world.Events, e => e.Message == "client.backup has mon '' osd 'allow r'");
+        Assert.Contains(_world.Events, e => e.Message == "capabilities of client.backup set to mon '' osd 'allow r'");
 
-        Ok(new Command { AuthRemove = new AuthRemove { Entity = "client.backup" } });
-        Ok(new Command { AuthRemove = new AuthRemove { Entity = "client.backup" } });
+        AssertOk(new Command { AuthRemove = new AuthRemove { Entity = "client.backup" } });
+        AssertOk(new Command { AuthRemove = new AuthRemove { Entity = "client.backup" } });
         Assert.Empty(_world.Map.Auth);
     }
 
@@ -31,23 +31,23 @@ public sealed class AuthCommandTests
     [InlineData("client.", "", "", ErrorCode.InvalidName)]
     [InlineData("client.a/b", "", "", ErrorCode.InvalidName)]
     [InlineData("client.a\n", "", "", ErrorCode.InvalidName)]
-    [InlineData("client.a", "allow q", "", ErrorCode.CapsInvalid, "mon 'allow q'", "'q'")]
-    [InlineData("client.a", "", "allow rw where=x", ErrorCode.CapsInvalid, "osd 'allow rw where=x'", "pool=NAME")]
-    public void A_name_or_capability_that_makes_no_sense_is_refused(
+    [InlineData("client.a", "allow q", "", ErrorCode.CapsInvalid, "mon capabilities 'allow q'", "'q'")]
+    [InlineData("client.a", "", "allow rw where=x", ErrorCode.CapsInvalid, "osd capabilities 'allow rw where=x'", "pool=NAME")]
+    public void An_invalid_name_or_capability_is_rejected(
         string entity, string mon, string osd, ErrorCode code, params string[] mentions)
     {
-        ChangeResult result = _world.Command(Add(entity, mon, osd));
+        ChangeResult result = _world.Command(CreateAddCommand(entity, mon, osd));
         Assert.Equal(CommandStatus.Invalid, result.Status);
         ResultAssert.Is(code, result, mentions);
         Assert.Empty(_world.Map.Auth);
     }
 
     [Fact]
-    public void The_administrator_can_lock_nobody_out_for_ever()
+    public void The_administrator_cannot_be_locked_out()
     {
-        Assert.Equal(CommandStatus.Refused, _world.Command(SetCaps("client.admin", "allow rw", "allow *")).Status);
+        Assert.Equal(CommandStatus.Refused, _world.Command(CreateSetCapsCommand("client.admin", "allow rw", "allow *")).Status);
         Assert.Equal(CommandStatus.Refused, _world.Command(new Command { AuthRemove = new AuthRemove { Entity = "client.admin" } }).Status);
-        Ok(SetCaps("client.admin", "allow *", "allow r"));
+        AssertOk(CreateSetCapsCommand("client.admin", "allow *", "allow r"));
         Assert.Equal("allow r", _world.Map.Auth["client.admin"].Osd);
     }
 
@@ -58,23 +58,23 @@ public sealed class AuthCommandTests
     [InlineData("client.backup:", CommandStatus.Invalid)]
     [InlineData("client.backup:abc", CommandStatus.Invalid)]
     [InlineData("osd.3", CommandStatus.Invalid)]
-    public void A_ban_that_would_stop_nobody_is_refused(string who, CommandStatus expected)
+    public void A_blocklist_entry_that_matches_no_client_is_rejected(string who, CommandStatus expected)
     {
-        Assert.Equal(expected, _world.Command(new Command { BlocklistAdd = new BlocklistAdd { Who = who } }).Status);
+        Assert.Equal(expected, _world.Command(new Command { BlocklistAdd = new BlocklistAdd { Entity = who } }).Status);
         Assert.Equal(expected == CommandStatus.Ok ? 1 : 0, _world.Map.Blocklist.Count);
     }
 
     [Fact]
-    public void Who_was_never_added_can_be_given_nothing() =>
-        Assert.Equal(CommandStatus.NotFound, _world.Command(SetCaps("client.none", "allow r", "")).Status);
+    public void Setting_the_capabilities_of_an_unknown_client_fails() =>
+        Assert.Equal(CommandStatus.NotFound, _world.Command(CreateSetCapsCommand("client.none", "allow r", "")).Status);
 
-    private static Command Add(string entity, string mon, string osd) =>
+    private static Command CreateAddCommand(string entity, string mon, string osd) =>
         new() { AuthAdd = new AuthAdd { Entity = entity, Caps = new Capabilities { Mon = mon, Osd = osd } } };
 
-    private static Command SetCaps(string entity, string mon, string osd) =>
+    private static Command CreateSetCapsCommand(string entity, string mon, string osd) =>
         new() { AuthCaps = new AuthCaps { Entity = entity, Caps = new Capabilities { Mon = mon, Osd = osd } } };
 
-    private void Ok(Command command)
+    private void AssertOk(Command command)
     {
         ChangeResult result = _world.Command(command);
         Assert.True(result.Status == CommandStatus.Ok, result.Message);

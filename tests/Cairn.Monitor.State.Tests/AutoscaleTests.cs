@@ -3,8 +3,8 @@ using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Autoscaling;
 using Cairn.Monitor.State.Commands;
-using Cairn.Monitor.State.Splitting;
 using Cairn.Monitor.State.Stats;
 
 namespace Cairn.Monitor.State.Tests;
@@ -20,22 +20,22 @@ public sealed class AutoscaleTests
     private double _fullest;
 
     [Fact]
-    public void A_pool_that_fills_grows_to_its_share_in_steps_that_move_little()
+    public void A_growing_pool_reaches_its_share_of_PGs_in_small_steps()
     {
-        Create("data", 4000 * GiB);
+        CreatePool("data", 4000 * GiB);
         int steps = 0;
-        while (Plan("data") is { IsDue: true } plan)
+        while (GetPlan("data") is { IsDue: true } plan)
         {
-            Take(plan);
-            Assert.InRange(ShareMoved(plan.Pool, PoolOf("data")), 0.001, 0.051);
-            Assert.False(Plan("data").IsDue, "the new PGs have yet to move");
-            Follow();
+            ApplyStep(plan);
+            Assert.InRange(GetMovedFraction(plan.Pool, GetPool("data")), 0.001, 0.051);
+            Assert.False(GetPlan("data").IsDue, "the new PGs have not been migrated yet");
+            RaisePgpNum();
             steps++;
         }
 
-        Assert.Equal((256u, 256u), (PoolOf("data").PgNum, PoolOf("data").PgpNum));
+        Assert.Equal((256u, 256u), (GetPool("data").PgNum, GetPool("data").PgpNum));
         Assert.InRange(steps, 30, 40);
-        Assert.Equal("it has 100% of the data on its 12 OSDs", Plan("data").Reason);
+        Assert.Equal("the pool accounts for 100% of the data on its 12 OSDs", GetPlan("data").Reason);
     }
 
     [Theory]
@@ -43,115 +43,116 @@ public sealed class AutoscaleTests
     [InlineData(63, 32)]
     [InlineData(64, 64)]
     [InlineData(200, 128)]
-    public void No_PG_is_made_smaller_than_a_gibibyte(ulong storedGiB, uint goal)
+    public void PGs_are_never_split_below_one_GiB(ulong storedGiB, uint target)
     {
-        Create("data", storedGiB * GiB);
-        Assert.Equal(goal, Plan("data").Goal);
+        CreatePool("data", storedGiB * GiB);
+        Assert.Equal(target, GetPlan("data").TargetPgNum);
     }
 
     [Fact]
-    public void Pools_share_by_their_data_and_grow_one_at_a_time()
+    public void Pools_get_PGs_in_proportion_to_their_data_and_are_scaled_one_at_a_time()
     {
-        Create("small", 1000 * GiB);
-        Create("large", 3000 * GiB);
-        Assert.Equal((64u, 256u), (Plan("small").Goal, Plan("large").Goal));
-        Assert.Equal("large", Assert.Single(Judge(), static p => p.IsDue).Pool.Name);
-        Assert.Equal("pool 'large' grows first", Plan("small").WaitsFor);
+        CreatePool("small", 1000 * GiB);
+        CreatePool("large", 3000 * GiB);
+        Assert.Equal((64u, 256u), (GetPlan("small").TargetPgNum, GetPlan("large").TargetPgNum));
+        Assert.Equal("large", Assert.Single(GetPlans(), static p => p.IsDue).Pool.Name);
+        Assert.Equal("waiting for pool 'large' to be scaled first", GetPlan("small").WaitReason);
     }
 
     [Fact]
-    public void The_OSD_with_the_most_PGs_sets_the_limit()
+    public void The_OSD_with_the_most_PGs_limits_the_target()
     {
         Assert.Equal(CommandStatus.Ok, _world.CreatePool("other", pgNum: 128).Status);
-        Create("data", 4000 * GiB);
-        Assert.Equal(256u, Plan("data").Goal);
+        CreatePool("data", 4000 * GiB);
+        Assert.Equal(256u, GetPlan("data").TargetPgNum);
 
         _world.Command(new Command { CrushReweight = new CrushReweight { Item = "osd.3", Weight = 4 } });
 
-        Assert.Equal(128u, Plan("data").Goal);
-        Assert.StartsWith("with 256 PGs osd.3 would have", Plan("data").Reason, StringComparison.Ordinal);
+        Assert.Equal(128u, GetPlan("data").TargetPgNum);
+        Assert.StartsWith("with pg_num 256, osd.3 would have", GetPlan("data").Reason, StringComparison.Ordinal);
     }
 
     [Fact]
-    public void Nothing_grows_while_the_cluster_is_not_at_rest()
+    public void No_pool_is_scaled_while_the_cluster_is_unhealthy_or_nearly_full()
     {
-        Create("data", 4000 * GiB);
+        CreatePool("data", 4000 * GiB);
         _firstPg = PgStates.Active;
-        Assert.StartsWith("pg 1.0 is", Plan("data").WaitsFor, StringComparison.Ordinal);
+        Assert.StartsWith("pg 1.0 is", GetPlan("data").WaitReason, StringComparison.Ordinal);
         (_firstPg, _fullest) = (Clean, 0.9);
-        Assert.Contains("nearly full", Plan("data").WaitsFor, StringComparison.Ordinal);
+        Assert.Contains("nearly full", GetPlan("data").WaitReason, StringComparison.Ordinal);
         _fullest = 0.5;
-        Assert.True(Plan("data").IsDue);
+        Assert.True(GetPlan("data").IsDue);
         _world.MarkDown(2);
-        Assert.StartsWith("osd.2 is in but down", Plan("data").WaitsFor, StringComparison.Ordinal);
+        Assert.StartsWith("osd.2 is down but still in", GetPlan("data").WaitReason, StringComparison.Ordinal);
     }
 
     [Fact]
-    public void A_doubling_is_finished_though_the_data_has_gone()
+    public void A_doubling_in_progress_completes_even_if_the_data_is_deleted()
     {
-        Create("data", 4000 * GiB);
-        Take(Plan("data"));
-        Follow();
+        CreatePool("data", 4000 * GiB);
+        ApplyStep(GetPlan("data"));
+        RaisePgpNum();
         _stored["data"] = 0;
-        Assert.Equal((64u, true), (Plan("data").Goal, Plan("data").IsDue));
+        Assert.Equal((64u, true), (GetPlan("data").TargetPgNum, GetPlan("data").IsDue));
     }
 
     [Fact]
-    public void A_number_given_at_the_beginning_stays_until_the_pool_is_handed_over()
+    public void A_PG_count_set_at_creation_is_kept_until_autoscaling_is_enabled()
     {
-        Create("data", 4000 * GiB, pgNum: 32);
-        Assert.Equal((256u, false), (Plan("data").Goal, Plan("data").IsDue));
-        Set("pg_autoscale_mode", "on");
-        Assert.True(Plan("data").IsDue);
+        CreatePool("data", 4000 * GiB, pgNum: 32);
+        Assert.Equal((256u, false), (GetPlan("data").TargetPgNum, GetPlan("data").IsDue));
+        SetOption("pg_autoscale_mode", "on");
+        Assert.True(GetPlan("data").IsDue);
     }
 
     [Fact]
-    public void A_number_given_later_stays_even_if_a_step_was_on_its_way()
+    public void A_manually_set_PG_count_overrides_an_autoscaler_step_in_flight()
     {
-        Create("data", 4000 * GiB);
-        PoolSet step = AutoscaleJudge.StepOf(Plan("data"));
-        Assert.Contains("pg_autoscale_mode on", Set("pg_num", "33").Message, StringComparison.Ordinal);
+        CreatePool("data", 4000 * GiB);
+        PoolSet step = PgAutoscaler.CreateStepCommand(GetPlan("data"));
+        Assert.Contains("pg_autoscale_mode on", SetOption("pg_num", "33").Message, StringComparison.Ordinal);
         Assert.Equal(CommandStatus.Refused, _world.Command(new Command { PoolSet = step }).Status);
-        Assert.Equal(33u, PoolOf("data").PgNum);
+        Assert.Equal(33u, GetPool("data").PgNum);
     }
 
     [Fact]
-    public void Beside_older_monitors_a_new_pool_is_what_they_make_of_it()
+    public void A_new_pool_has_no_autoscale_mode_while_older_monitors_are_present()
     {
-        World older = World.WithOsds(3, logRules: Rules.Operations - 1);
-        older.Command(new PoolDefaults(3, 0, 32).Fill(new Command { PoolCreate = new PoolCreate { Name = "data" } }));
+        World older = World.WithOsds(3, logFeatureLevel: FeatureGates.Operations - 1);
+        older.Command(new PoolDefaults(3, 0, 32).ApplyTo(new Command { PoolCreate = new PoolCreate { Name = "data" } }));
         Assert.Empty(older.Map.FindPool("data")!.Options);
     }
 
-    /// <summary>Of all hashes, the share that belongs to a new PG.</summary>
-    private static double ShareMoved(Pool before, Pool after)
+    /// <summary>Returns the fraction of all hashes that belong to a new PG.</summary>
+    private static double GetMovedFraction(Pool before, Pool after)
     {
         uint hashes = System.Numerics.BitOperations.RoundUpToPowerOf2(after.PgNum);
         return (double)(after.PgNum - before.PgNum) / hashes;
     }
 
-    private void Create(string name, ulong stored, uint pgNum = 0)
+    private void CreatePool(string name, ulong stored, uint pgNum = 0)
     {
-        Command create = new PoolDefaults(3, 0, 32).Fill(new Command { PoolCreate = new PoolCreate { Name = name, PgNum = pgNum } });
+        Command create = new PoolDefaults(3, 0, 32).ApplyTo(new Command { PoolCreate = new PoolCreate { Name = name, PgNum = pgNum } });
         Assert.Equal(CommandStatus.Ok, _world.Command(create).Status);
         _stored[name] = stored;
     }
 
-    private ChangeResult Set(string variable, string value) =>
+    private ChangeResult SetOption(string variable, string value) =>
         _world.Command(new Command { PoolSet = new PoolSet { Pool = "data", Variable = variable, Value = value } });
 
-    private void Take(PoolPlan plan) =>
-        Assert.Equal(CommandStatus.Ok, _world.Command(new Command { PoolSet = AutoscaleJudge.StepOf(plan) }).Status);
+    private void ApplyStep(PoolScalingPlan poolPlan) =>
+        Assert.Equal(CommandStatus.Ok, _world.Command(new Command { PoolSet = PgAutoscaler.CreateStepCommand(poolPlan) }).Status);
 
-    private void Follow() => _world.Command(new Command { PoolSet = Assert.Single(PgpNumJudge.Judge(_world.Map, Views)) });
+    private void RaisePgpNum() => _world.Command(new Command { PoolSet = Assert.Single(PgpNumPolicy.Evaluate(_world.Map, GetViews)) });
 
-    private Pool PoolOf(string name) => _world.Map.FindPool(name)!;
+    private Pool GetPool(string name) => _world.Map.FindPool(name)!;
 
-    private PoolPlan Plan(string name) => Judge().Single(p => p.Pool.Name == name);
+    private PoolScalingPlan GetPlan(string name) => GetPlans().Single(p => p.Pool.Name == name);
 
-    private ImmutableArray<PoolPlan> Judge() => AutoscaleJudge.Judge(_world.Map, Views(), (new OsdId(0), _fullest), new AutoscaleOptions());
+    private ImmutableArray<PoolScalingPlan> GetPlans() =>
+        PgAutoscaler.CreatePlans(_world.Map, GetViews(), (new OsdId(0), _fullest), new AutoscaleOptions());
 
-    private PgView[] Views() =>
+    private PgView[] GetViews() =>
     [
         .. _world.Map.Pools.Values.SelectMany(pool => Enumerable.Range(0, (int)pool.PgNum).Select(seed =>
         {

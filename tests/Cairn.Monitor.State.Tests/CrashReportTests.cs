@@ -14,31 +14,32 @@ public sealed class CrashReportTests
     private readonly World _world = World.WithOsds(3);
 
     [Fact]
-    public void A_crash_is_told_of_until_somebody_has_seen_to_it_or_two_weeks_are_over()
+    public void A_crash_is_reported_until_it_is_archived_or_two_weeks_have_passed()
     {
-        Report("osd.1", 1);
-        Report("osd.1", 1); // Its daemon did not hear the answer.
-        Report("mon.a", 2);
-        HealthCheck check = Assert.Single(Judge(nowMs: 0).Checks, static c => c.Code == "RECENT_CRASH");
+        ReportCrash("osd.1", 1);
+        ReportCrash("osd.1", 1); // The daemon did not receive the reply.
+        ReportCrash("mon.a", 2);
+        HealthCheck check = Assert.Single(EvaluateHealth(nowMs: 0).Checks, static c => c.Code == "RECENT_CRASH");
         Assert.Equal(("mon.a, osd.1 crashed recently", 2ul), (check.Summary, check.Count));
         Assert.Contains("cairn crash archive osd.1-1", check.Detail[0], StringComparison.Ordinal);
-        Assert.DoesNotContain(Judge(nowMs: 15L * 86_400_000).Checks, static c => c.Code == "RECENT_CRASH");
+        Assert.DoesNotContain(EvaluateHealth(nowMs: 15L * 86_400_000).Checks, static c => c.Code == "RECENT_CRASH");
 
         Assert.Equal(CommandStatus.NotFound, Archive("osd.1-1", "osd.7-1").Status);
-        Assert.Equal("1 crash(es) archived", Archive("osd.1-1").Message);
-        Assert.Equal("mon.a crashed recently", Assert.Single(Judge(nowMs: 0).Checks, static c => c.Code == "RECENT_CRASH").Summary);
+        Assert.Equal("archived 1 crash report(s)", Archive("osd.1-1").Message);
+        Assert.Equal(
+            "mon.a crashed recently", Assert.Single(EvaluateHealth(nowMs: 0).Checks, static c => c.Code == "RECENT_CRASH").Summary);
         Archive();
-        Assert.All(SnapshotCodec.Decode(SnapshotCodec.Encode(_world.State)).Crashes.Reports, static r => Assert.True(r.Archived));
+        Assert.All(MonitorStateCodec.Decode(MonitorStateCodec.Encode(_world.State)).Crashes.Reports, static r => Assert.True(r.Archived));
         Assert.Equal(2, _world.State.Crashes.Reports.Count);
     }
 
     [Fact]
-    public void A_daemon_that_crashes_all_the_time_does_not_hide_the_others()
+    public void A_daemon_in_a_crash_loop_does_not_displace_other_reports()
     {
-        Report("osd.1", 1);
+        ReportCrash("osd.1", 1);
         for (int i = 0; i < 200; i++)
         {
-            Report("osd.2", i);
+            ReportCrash("osd.2", i);
         }
 
         Assert.InRange(_world.State.Crashes.Reports.Count, 20, 100);
@@ -47,23 +48,25 @@ public sealed class CrashReportTests
     }
 
     [Fact]
-    public void What_a_daemon_tells_is_cut_to_a_size_that_can_be_kept()
+    public void A_crash_report_is_truncated_to_the_size_limits()
     {
-        CrashReport report = new() { Id = "osd.1-1", Reason = new string('a', 100_000), Stack = new string('b', 100_000), Times = 3 };
-        report.Log.AddRange(Enumerable.Range(0, 1000).Select(static i => $"{i} {new string('c', 1000)}"));
-        CrashReport bound = CrashBook.Bound(report);
-        Assert.InRange(bound.CalculateSize(), 10_000, 30_000);
-        Assert.StartsWith("999 ", bound.Log[^1], StringComparison.Ordinal);
-        Assert.Equal(("osd.1-1", 3u), (bound.Id, bound.Times));
+        CrashReport original = new() { Id = "osd.1-1", Reason = new string('a', 100_000), Stack = new string('b', 100_000),
+            CrashCount = 3 };
+        original.Log.AddRange(Enumerable.Range(0, 1000).Select(static i => $"{i} {new string('c', 1000)}"));
+        CrashReport limited = CrashReportStore.ApplyLimits(original);
+        Assert.InRange(limited.CalculateSize(), 10_000, 30_000);
+        Assert.StartsWith("999 ", limited.Log[^1], StringComparison.Ordinal);
+        Assert.Equal(("osd.1-1", 3u), (limited.Id, limited.CrashCount));
     }
 
-    private void Report(string daemon, int number) => _world.Apply(new Change
+    private void ReportCrash(string daemon, int number) => _world.Apply(new Change
     {
         Crash = new CrashReport { Id = $"{daemon}-{number}", Daemon = daemon, UnixMs = number, Reason = "a bug" },
     });
 
     private ChangeResult Archive(params string[] ids) => _world.Command(new Command { CrashArchive = new CrashArchive { Ids = { ids } } });
 
-    private HealthReport Judge(long nowMs) =>
-        HealthJudge.Judge(new HealthInput(_world.State, _world.Map, [], new ClusterStats(), ["a"], ["a"], 3, 60_000) { NowUnixMs = nowMs });
+    private HealthReport EvaluateHealth(long nowMs) =>
+        HealthEvaluator.Evaluate(
+            new HealthInput(_world.State, _world.Map, [], new ClusterStats(), ["a"], ["a"], 3, 60_000) { NowUnixMs = nowMs });
 }

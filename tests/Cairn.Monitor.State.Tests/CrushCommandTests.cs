@@ -14,7 +14,7 @@ public sealed class CrushCommandTests
     private readonly World _world = World.WithOsds(4);
 
     [Fact]
-    public void An_edit_that_leaves_a_pool_without_enough_places_is_refused_and_changes_nothing()
+    public void An_edit_that_leaves_a_pool_with_too_few_replicas_is_refused_and_changes_nothing()
     {
         _world.CreatePool("data", size: 4);
         Epoch before = _world.Map.Epoch;
@@ -25,60 +25,63 @@ public sealed class CrushCommandTests
     }
 
     [Fact]
-    public void It_is_done_when_forced_and_from_then_on_the_pool_is_no_reason_to_refuse_other_edits()
+    public void A_forced_edit_is_applied_and_later_edits_are_refused_only_if_they_make_placement_worse()
     {
         _world.CreatePool("data", size: 4);
-        Ok(new Command { CrushRemove = new CrushRemove { Item = "osd.3", Force = true } });
+        AssertOk(new Command { CrushRemove = new CrushRemove { Item = "osd.3", Force = true } });
         Assert.False(_world.Map.Crush.Devices.ContainsKey(3));
-        Ok(new Command { CrushReweight = new CrushReweight { Item = "osd.2", Weight = 2 } });
+        AssertOk(new Command { CrushReweight = new CrushReweight { Item = "osd.2", Weight = 2 } });
         Assert.Equal(CommandStatus.Refused, Run(new Command { CrushReweight = new CrushReweight { Item = "osd.2", Weight = 0 } }).Status);
     }
 
-    /// <summary>The balancer, which goes by the OSDs' weights, would fill a host again that was drained by its own.</summary>
+    /// <summary>
+    /// The balancer uses the OSDs' weights, so it would refill a host that was drained by lowering only the bucket's weight.
+    /// </summary>
     [Fact]
-    public void A_bucket_weighs_what_it_holds()
+    public void A_bucket_cannot_be_reweighted_directly()
     {
         ResultAssert.Is(
             ErrorCode.InvalidArgument,
             Run(new Command { CrushReweight = new CrushReweight { Item = "host0", Weight = 0 } }),
             "reweight-subtree host0");
-        Ok(new Command { CrushReweightSubtree = new CrushReweightSubtree { Bucket = "host0", Weight = 0 } });
+        AssertOk(new Command { CrushReweightSubtree = new CrushReweightSubtree { Bucket = "host0", Weight = 0 } });
     }
 
     [Fact]
-    public void Hosts_under_one_rack_are_too_few_for_a_rule_over_racks()
+    public void A_move_that_leaves_too_few_racks_for_a_rule_requires_force()
     {
         for (int i = 0; i < 3; i++)
         {
-            Ok(
+            AssertOk(
                 new Command
                 {
-                    CrushMove = new CrushMove { Item = $"host{i}", Location = { At("root", "default"), At("rack", $"rack{i}") } },
+                    CrushMove = new CrushMove { Item = $"host{i}",
+                        Location = { CreateLocation("root", "default"), CreateLocation("rack", $"rack{i}") } },
                 });
         }
 
-        Ok(new Command { CrushRuleCreate = new CrushRuleCreate { Name = "racks", Root = "default", FailureDomain = "rack" } });
-        Ok(new Command { PoolCreate = new PoolCreate { Name = "data", Size = 3, PgNum = 8, CrushRule = "racks" } });
-        CrushMove move = new() { Item = "host2", Location = { At("root", "default"), At("rack", "rack1") } };
+        AssertOk(new Command { CrushRuleCreate = new CrushRuleCreate { Name = "racks", Root = "default", FailureDomain = "rack" } });
+        AssertOk(new Command { PoolCreate = new PoolCreate { Name = "data", Size = 3, PgNum = 8, CrushRule = "racks" } });
+        CrushMove move = new() { Item = "host2", Location = { CreateLocation("root", "default"), CreateLocation("rack", "rack1") } };
         ResultAssert.Is(ErrorCode.PlacementImpossible, Run(new Command { CrushMove = move }), "2");
         move.Force = true;
-        Ok(new Command { CrushMove = move });
+        AssertOk(new Command { CrushMove = move });
     }
 
     [Fact]
-    public void A_move_that_would_end_elsewhere_than_asked_is_refused()
+    public void A_move_that_would_end_at_a_different_location_than_requested_is_refused()
     {
-        Ok(new Command { CrushAddBucket = new CrushAddBucket { Name = "r1", Type = "rack" } });
-        CrushMove move = new() { Item = "host0", Location = { At("root", "default"), At("rack", "r1") } };
+        AssertOk(new Command { CrushAddBucket = new CrushAddBucket { Name = "r1", Type = "rack" } });
+        CrushMove move = new() { Item = "host0", Location = { CreateLocation("root", "default"), CreateLocation("rack", "r1") } };
         ResultAssert.Is(ErrorCode.CrushLocationInvalid, Run(new Command { CrushMove = move }), "root=default");
-        CrushMove nowhere = new() { Item = "host0", Location = { At("root", "new"), At("rack", "r1") } };
+        CrushMove nowhere = new() { Item = "host0", Location = { CreateLocation("root", "new"), CreateLocation("rack", "r1") } };
         ResultAssert.Is(ErrorCode.CrushLocationInvalid, Run(new Command { CrushMove = nowhere }), "root=new");
-        Ok(new Command { CrushMove = new CrushMove { Item = "r1", Location = { At("root", "default") } } });
-        Ok(new Command { CrushMove = move });
+        AssertOk(new Command { CrushMove = new CrushMove { Item = "r1", Location = { CreateLocation("root", "default") } } });
+        AssertOk(new Command { CrushMove = move });
     }
 
     [Fact]
-    public void A_rule_in_use_and_a_bucket_that_is_not_empty_stay()
+    public void A_rule_in_use_and_a_nonempty_bucket_cannot_be_removed()
     {
         _world.CreatePool("data");
         ResultAssert.Is(ErrorCode.InUse, Run(new Command { CrushRuleRemove = new CrushRuleRemove { Name = "replicated_rule" } }), "'data'");
@@ -86,105 +89,109 @@ public sealed class CrushCommandTests
     }
 
     [Theory]
-    [InlineData("lab", "lab")] // A host that would be in itself.
-    [InlineData("osd.4", "rack1")] // The host's name is the OSD's own.
-    public void A_location_with_one_name_for_two_things_is_refused(string host, string rack)
+    [InlineData("lab", "lab")] // A host that would contain itself.
+    [InlineData("osd.4", "rack1")] // The host has the same name as the OSD.
+    public void A_location_that_uses_one_name_for_two_items_is_refused(string host, string rack)
     {
-        Ok(new Command { OsdCreate = new OsdCreate { Uuid = WireGuid.Write(World.UuidOf(4)) } });
-        CrushLocation[] location = [At("host", host), At("rack", rack), At("root", "default")];
+        AssertOk(new Command { OsdCreate = new OsdCreate { Uuid = WireGuid.Write(World.GetUuid(4)) } });
+        CrushLocation[] location = [CreateLocation("host", host), CreateLocation("rack", rack), CreateLocation("root", "default")];
         ChangeResult result = Run(new Command { CrushAdd = new CrushAdd { Osd = 4, Weight = 1, Location = { location } } });
         Assert.Equal(CommandStatus.Refused, result.Status);
         Assert.Contains($"'{host}'", result.Message, StringComparison.Ordinal);
 
-        OsdBooted boot = World.Boot(4);
+        OsdBooted boot = World.CreateBoot(4);
         boot.Location.Clear();
         boot.Location.AddRange(location);
         Assert.Equal(CommandStatus.Ok, _world.Apply(new Change { OsdBooted = boot })[0].Status);
         Assert.True(_world.Osd(4).Up);
-        Assert.Contains(_world.Events, e => e.Message.StartsWith("osd.4 can't be placed at its crush_location", StringComparison.Ordinal));
+        Assert.Contains(_world.Events, e => e.Message.StartsWith("cannot place osd.4 at its crush_location", StringComparison.Ordinal));
     }
 
     [Fact]
-    public void An_osd_that_goes_back_from_where_it_was_put_says_why()
+    public void An_OSD_that_moves_back_to_its_configured_location_logs_an_event()
     {
-        Ok(new Command { CrushAddBucket = new CrushAddBucket { Name = "new", Type = "host", Location = { At("root", "default") } } });
-        Ok(new Command { CrushMove = new CrushMove { Item = "osd.2", Location = { At("host", "new") } } });
+        AssertOk(new Command { CrushAddBucket = new CrushAddBucket { Name = "new", Type = "host",
+            Location = { CreateLocation("root", "default") } } });
+        AssertOk(new Command { CrushMove = new CrushMove { Item = "osd.2", Location = { CreateLocation("host", "new") } } });
         _world.MarkDown(2);
-        _world.BootAgain(2);
-        Assert.Single(_world.Events, static e => e.Message == "osd.2 moved from host=new to host=host2, as its crush_location says");
+        _world.Reboot(2);
+        Assert.Single(_world.Events, static e => e.Message == "osd.2 moved from host=new to host=host2 to match its crush_location");
         _world.MarkDown(2);
-        _world.BootAgain(2, incarnation: 3);
+        _world.Reboot(2, incarnation: 3);
         Assert.Single(_world.Events, static e => e.Message.StartsWith("osd.2 moved", StringComparison.Ordinal));
     }
 
-    /// <summary>Older programs refused it, and an entry must do on all monitors what it did on them.</summary>
+    /// <summary>Older releases refused such a map, and an old entry must have the same effect on every monitor as it had on them.</summary>
     [Fact]
-    public void The_map_of_a_cluster_with_large_disks_can_be_set_again()
+    public void The_CRUSH_map_of_a_cluster_with_large_disks_can_be_set_again()
     {
-        Ok(new Command { CrushReweightSubtree = new CrushReweightSubtree { Bucket = "default", Weight = 109.14 } });
+        AssertOk(new Command { CrushReweightSubtree = new CrushReweightSubtree { Bucket = "default", Weight = 109.14 } });
         Command set = new() { CrushSetMap = new CrushSetMap { Text = CrushText.Write(_world.Map.Crush) } };
-        LogEntry older = new() { StampUnixMs = _world.NowMs, Limits = World.Limits, Rules = Rules.KeptWeights };
+        LogEntry older = new() { StampUnixMs = _world.NowMs, Limits = World.Limits, FeatureLevel = FeatureGates.PreservedWeights };
         older.Changes.Add(_world.Change(set));
-        MonitorState then = _world.State with { Rules = Rules.KeptWeights };
+        MonitorState then = _world.State with { ActiveFeatureLevel = FeatureGates.PreservedWeights };
         ResultAssert.Is(ErrorCode.CrushMapInvalid, then.Apply(older).Results[0], "100");
-        Ok(set);
+        AssertOk(set);
     }
 
     [Fact]
-    public void Every_kind_of_edit_reaches_the_map()
+    public void Every_kind_of_edit_is_applied_to_the_map()
     {
-        Ok(new Command { CrushAddBucket = new CrushAddBucket { Name = "r1", Type = "rack", Location = { At("root", "default") } } });
-        Ok(new Command { CrushMove = new CrushMove { Item = "host0", Location = { At("rack", "r1") } } });
-        Ok(new Command { CrushReweightSubtree = new CrushReweightSubtree { Bucket = "r1", Weight = 2.5 } });
+        AssertOk(new Command { CrushAddBucket = new CrushAddBucket { Name = "r1", Type = "rack",
+            Location = { CreateLocation("root", "default") } } });
+        AssertOk(new Command { CrushMove = new CrushMove { Item = "host0", Location = { CreateLocation("rack", "r1") } } });
+        AssertOk(new Command { CrushReweightSubtree = new CrushReweightSubtree { Bucket = "r1", Weight = 2.5 } });
         Assert.Equal(0x28000u, Tree.FindBucket("r1")!.Weight);
-        Ok(new Command { CrushRenameBucket = new CrushRenameBucket { Bucket = "r1", NewName = "r2" } });
-        Ok(new Command { CrushRenameBucket = new CrushRenameBucket { Bucket = "r1", NewName = "r2" } }); // A script run twice.
-        Ok(new Command { CrushSetDeviceClass = new CrushSetDeviceClass { Osds = { 0, 1 }, DeviceClass = "ssd" } });
-        Ok(
+        AssertOk(new Command { CrushRenameBucket = new CrushRenameBucket { Bucket = "r1", NewName = "r2" } });
+        // As if a script were run twice.
+        AssertOk(new Command { CrushRenameBucket = new CrushRenameBucket { Bucket = "r1", NewName = "r2" } });
+        AssertOk(new Command { CrushSetDeviceClass = new CrushSetDeviceClass { Osds = { 0, 1 }, DeviceClass = "ssd" } });
+        AssertOk(
             new Command
             {
                 CrushRuleCreate = new CrushRuleCreate { Name = "fast", Root = "default", FailureDomain = "host", DeviceClass = "ssd" },
             });
-        Ok(new Command { CrushRenameClass = new CrushRenameClass { DeviceClass = "ssd", NewName = "nvme" } });
+        AssertOk(new Command { CrushRenameClass = new CrushRenameClass { DeviceClass = "ssd", NewName = "nvme" } });
         Assert.Equal("nvme", _world.Map.Crush.Devices[1].Class);
-        Ok(new Command { CrushRuleRename = new CrushRuleRename { Name = "fast", NewName = "faster" } });
-        Ok(new Command { CrushRuleRemove = new CrushRuleRemove { Name = "faster" } });
-        Ok(new Command { CrushRemoveDeviceClass = new CrushRemoveDeviceClass { Osds = { 0, 1 } } });
+        AssertOk(new Command { CrushRuleRename = new CrushRuleRename { Name = "fast", NewName = "faster" } });
+        AssertOk(new Command { CrushRuleRemove = new CrushRuleRemove { Name = "faster" } });
+        AssertOk(new Command { CrushRemoveDeviceClass = new CrushRemoveDeviceClass { Osds = { 0, 1 } } });
         Assert.Null(_world.Map.Crush.Devices[1].Class);
-        Ok(new Command { CrushAddBucket = new CrushAddBucket { Name = "spare", Type = "host" } });
-        Ok(new Command { CrushSwapBuckets = new CrushSwapBuckets { Source = "spare", Target = "host3" } });
-        Ok(new Command { CrushAddBucket = new CrushAddBucket { Name = "other", Type = "root" } });
-        Ok(new Command { CrushLink = new CrushLink { Item = "host1", Location = { At("root", "other") } } });
-        Ok(new Command { CrushRemove = new CrushRemove { Item = "host1", Ancestor = "other" } });
-        Ok(new Command { CrushReweightAll = new CrushReweightAll() });
-        Ok(
+        AssertOk(new Command { CrushAddBucket = new CrushAddBucket { Name = "spare", Type = "host" } });
+        AssertOk(new Command { CrushSwapBuckets = new CrushSwapBuckets { Source = "spare", Target = "host3" } });
+        AssertOk(new Command { CrushAddBucket = new CrushAddBucket { Name = "other", Type = "root" } });
+        AssertOk(new Command { CrushLink = new CrushLink { Item = "host1", Location = { CreateLocation("root", "other") } } });
+        AssertOk(new Command { CrushRemove = new CrushRemove { Item = "host1", Ancestor = "other" } });
+        AssertOk(new Command { CrushReweightAll = new CrushReweightAll() });
+        AssertOk(
             new Command
             {
                 CrushSetTunables =
                     new CrushSetTunables { Tunables = { new CrushSetTunables.Types.Tunable { Name = "choose_total_tries", Value = 70 } } },
             });
         Assert.Equal(70, _world.Map.Crush.Tunables.ChooseTotalTries);
-        Ok(new Command { CrushSetTunables = new CrushSetTunables { Profile = "firefly" } });
+        AssertOk(new Command { CrushSetTunables = new CrushSetTunables { Profile = "firefly" } });
         Assert.Equal(CrushTunables.Firefly, _world.Map.Crush.Tunables);
-        Ok(
+        AssertOk(
             new Command
             {
                 CrushCreateOrMove =
-                    new CrushCreateOrMove { Osd = 0, Weight = 9, Location = { At("root", "default"), At("host", "host2") } },
+                    new CrushCreateOrMove { Osd = 0, Weight = 9,
+                        Location = { CreateLocation("root", "default"), CreateLocation("host", "host2") } },
             });
-        Assert.Equal(0x28000u, Tree.WeightOf(0)); // It had a weight, and keeps it.
+        Assert.Equal(0x28000u, Tree.GetWeight(0)); // The existing weight is kept.
         _world.Map.Crush.Validate();
     }
 
-    /// <summary>A map that nobody can read would stop clients, OSDs and, at their next start, the monitors.</summary>
+    /// <summary>An undecodable map would stop clients and OSDs, and also the monitors on their next restart.</summary>
     [Fact]
-    public void The_tree_of_a_device_class_can_not_be_put_anywhere_nor_renamed()
+    public void A_shadow_bucket_cannot_be_linked_moved_swapped_or_renamed()
     {
-        Ok(new Command { CrushSetDeviceClass = new CrushSetDeviceClass { Osds = { 0, 1 }, DeviceClass = "ssd" } });
+        AssertOk(new Command { CrushSetDeviceClass = new CrushSetDeviceClass { Osds = { 0, 1 }, DeviceClass = "ssd" } });
         Command[] edits =
         [
-            new() { CrushLink = new CrushLink { Item = "default~ssd", Location = { At("root", "fast") } } },
-            new() { CrushMove = new CrushMove { Item = "host0~ssd", Location = { At("root", "fast") } } },
+            new() { CrushLink = new CrushLink { Item = "default~ssd", Location = { CreateLocation("root", "fast") } } },
+            new() { CrushMove = new CrushMove { Item = "host0~ssd", Location = { CreateLocation("root", "fast") } } },
             new() { CrushSwapBuckets = new CrushSwapBuckets { Source = "host0~ssd", Target = "host3" } },
             new() { CrushRenameBucket = new CrushRenameBucket { Bucket = "default~ssd", NewName = "x" } },
         ];
@@ -193,7 +200,7 @@ public sealed class CrushCommandTests
     }
 
     [Fact]
-    public void What_does_not_exist_is_answered_with_a_sentence()
+    public void Commands_on_nonexistent_items_return_a_descriptive_error()
     {
         ResultAssert.Is(
             ErrorCode.CrushItemNotFound,
@@ -209,21 +216,21 @@ public sealed class CrushCommandTests
     }
 
     [Fact]
-    public void A_whole_map_goes_out_as_text_and_comes_in_again()
+    public void A_CRUSH_map_can_be_exported_as_text_and_imported_again()
     {
         _world.CreatePool("data");
         string text = CrushText.Write(_world.Map.Crush);
-        Ok(
+        AssertOk(
             new Command
             {
                 CrushSetMap =
                     new CrushSetMap { Text = text.Replace("item osd.0 weight 1.000", "item osd.0 weight 3.000", StringComparison.Ordinal) },
             });
-        Assert.Equal(0x30000u, Tree.WeightOf(0));
+        Assert.Equal(0x30000u, Tree.GetWeight(0));
     }
 
     [Fact]
-    public void A_whole_map_without_a_pools_rule_is_refused_even_when_forced()
+    public void A_CRUSH_map_that_lacks_the_rule_of_a_pool_is_refused_even_when_forced()
     {
         _world.CreatePool("data");
         CrushEditor editor = new(_world.Map.Crush);
@@ -232,11 +239,11 @@ public sealed class CrushCommandTests
         ResultAssert.Is(ErrorCode.InUse, result, "0", "'data'");
     }
 
-    /// <summary>It would be worked out again by every monitor that starts.</summary>
+    /// <summary>Every monitor would evaluate it again on each restart.</summary>
     [Theory]
     [InlineData(101, "100")]
     [InlineData(98, "'slow'")]
-    public void A_whole_map_with_a_rule_that_takes_for_ever_is_refused_at_once(int steps, string mention)
+    public void A_CRUSH_map_with_an_excessively_slow_rule_is_refused_promptly(int steps, string mention)
     {
         CrushEditor editor = new(_world.Map.Crush);
         CrushMap crush = editor.ToMap();
@@ -259,22 +266,24 @@ public sealed class CrushCommandTests
     }
 
     [Fact]
-    public void A_map_that_is_refused_leaves_only_its_answer_in_the_log()
+    public void A_refused_CRUSH_map_leaves_only_its_result_in_the_log()
     {
         Change change = _world.Change(new Command { CrushSetMap = new CrushSetMap { Text = "no map" + new string(' ', 100_000) } });
-        LogEntry entry = new() { Rules = Rules.Newest, Changes = { change } };
+        LogEntry entry = new() { FeatureLevel = FeatureGates.Latest, Changes = { change } };
         AppliedEntry tried = _world.State.Apply(entry);
-        Assert.False(CostlyRefusals.TakeOut(new LogEntry(entry) { Rules = Rules.Operations - 1 }, tried.Results));
-        Assert.True(CostlyRefusals.TakeOut(entry, tried.Results));
+        Assert.False(
+            ExpensiveCommandFilter.ReplaceRefusedCommands(
+                new LogEntry(entry) { FeatureLevel = FeatureGates.Operations - 1 }, tried.Results));
+        Assert.True(ExpensiveCommandFilter.ReplaceRefusedCommands(entry, tried.Results));
         Assert.Null(entry.Changes[0].Command);
         Assert.Equal(tried.Results[0], _world.Apply([.. entry.Changes])[0]);
 
         change.Command.CrushSetMap.Text = CrushText.Write(_world.Map.Crush);
-        Assert.Equal(tried.Results[0], _world.Apply(change)[0]); // By its id it is a retry.
+        Assert.Equal(tried.Results[0], _world.Apply(change)[0]); // The same ID makes it a retry.
     }
 
     [Fact]
-    public void A_whole_map_without_an_OSD_or_without_places_for_a_pool_takes_force()
+    public void A_CRUSH_map_that_omits_an_OSD_or_cannot_place_a_pool_requires_force()
     {
         _world.CreatePool("data", size: 4);
         CrushEditor editor = new(_world.Map.Crush);
@@ -282,11 +291,11 @@ public sealed class CrushCommandTests
         CrushSetMap set = new() { Text = CrushText.Write(editor.ToMap()) };
         ResultAssert.Is(ErrorCode.InUse, Run(new Command { CrushSetMap = set }), "osd.3");
         set.Force = true;
-        Ok(new Command { CrushSetMap = set });
+        AssertOk(new Command { CrushSetMap = set });
     }
 
     [Fact]
-    public void A_balancers_plan_is_applied_whole_and_only_on_the_map_it_was_made_for()
+    public void A_balancer_plan_is_applied_atomically_and_only_to_the_map_it_was_computed_for()
     {
         long pool = _world.CreatePool("data", size: 2, pgNum: 8).Pool;
         PgMapping first = _world.Map.MapPg(new PgId(pool, 0));
@@ -298,11 +307,11 @@ public sealed class CrushCommandTests
 
         Assert.Equal(CommandStatus.NotFound, Run(new Command { UpmapPlan = broken }).Status);
         Assert.Empty(_world.Map.PgUpmapItems);
-        Ok(new Command { UpmapPlan = plan });
+        AssertOk(new Command { UpmapPlan = plan });
         Assert.Contains(new OsdId(to), _world.Map.MapPg(new PgId(pool, 0)).Up);
         ResultAssert.Is(ErrorCode.ConcurrentChange, Run(new Command { UpmapPlan = plan }));
         UpmapPlan undo = new() { Epoch = _world.Map.Epoch.Value, Changes = { new UpmapItemsSet { Pg = $"{pool}.0" } } };
-        Ok(new Command { UpmapPlan = undo });
+        AssertOk(new Command { UpmapPlan = undo });
         Assert.Empty(_world.Map.PgUpmapItems);
     }
 
@@ -310,11 +319,11 @@ public sealed class CrushCommandTests
 
     private ChangeResult Run(Command command) => _world.Command(command);
 
-    private void Ok(Command command)
+    private void AssertOk(Command command)
     {
         ChangeResult result = Run(command);
         Assert.True(result.Status == CommandStatus.Ok, result.Message);
     }
 
-    private static CrushLocation At(string type, string name) => new() { Type = type, Name = name };
+    private static CrushLocation CreateLocation(string type, string name) => new() { Type = type, Name = name };
 }

@@ -10,7 +10,7 @@ using Google.Protobuf;
 
 namespace Cairn.Monitor.State.Tests;
 
-/// <summary>Who may write a namespace, and the trash.</summary>
+/// <summary>Tests namespace locks and the trash.</summary>
 public sealed class NamespaceTests
 {
     private const string Volume = "volume:db";
@@ -18,195 +18,198 @@ public sealed class NamespaceTests
 
     private static readonly NamespaceId Id = new(1, Volume);
 
-    private readonly World _world = World.WithOsds(3, rules: Rules.Newest);
+    private readonly World _world = World.WithOsds(3, featureLevel: FeatureGates.Latest);
 
     public NamespaceTests() => _world.CreatePool("vms");
 
-    private NamespaceState? Now => _world.Map.Namespaces.GetValueOrDefault(Id);
+    private NamespaceState? Current => _world.Map.Namespaces.GetValueOrDefault(Id);
 
-    private uint Seen => _world.Map.Epoch.Value;
+    private uint CurrentEpoch => _world.Map.Epoch.Value;
 
     [Fact]
-    public void Of_two_who_take_it_from_the_same_holder_one_learns_that_it_was_too_late()
+    public void Only_the_first_of_two_concurrent_takeovers_succeeds()
     {
-        Assert.Equal(CommandStatus.Ok, Take(1, Seen).Status);
-        uint seen = Seen;
-        IReadOnlyList<ChangeResult> results = _world.Apply(_world.Change(TakeCommand(2, seen)), _world.Change(TakeCommand(3, seen)));
+        Assert.Equal(CommandStatus.Ok, Acquire(1, CurrentEpoch).Status);
+        uint seenEpoch = CurrentEpoch;
+        IReadOnlyList<ChangeResult> results = _world.Apply(
+            _world.Change(CreateAcquireCommand(2, seenEpoch)), _world.Change(CreateAcquireCommand(3, seenEpoch)));
         Assert.Equal([CommandStatus.Ok, CommandStatus.Exists], results.Select(static r => r.Status));
         ResultAssert.Is(ErrorCode.ConcurrentChange, results[1], "client.h2:2");
-        Assert.Equal(CommandStatus.Exists, Take(4, seen).Status);
-        Assert.Equal(2ul, Assert.Single(Now!.Writers).Incarnation);
+        Assert.Equal(CommandStatus.Exists, Acquire(4, seenEpoch).Status);
+        Assert.Equal(2ul, Assert.Single(Current!.Writers).Incarnation);
     }
 
     [Fact]
-    public void A_process_that_takes_it_again_counts_from_that_epoch_on()
+    public void Reacquiring_the_lock_takes_effect_from_the_new_epoch()
     {
-        Take(1, Seen);
-        Epoch first = Now!.Writers[0].Since;
-        Take(1, Seen);
-        Assert.True(Assert.Single(Now!.Writers).Since > first);
-        Assert.Equal(_world.Map.Epoch, Now!.Writers[0].Since);
+        Acquire(1, CurrentEpoch);
+        Epoch first = Current!.Writers[0].Since;
+        Acquire(1, CurrentEpoch);
+        Assert.True(Assert.Single(Current!.Writers).Since > first);
+        Assert.Equal(_world.Map.Epoch, Current!.Writers[0].Since);
     }
 
     [Fact]
-    public void Two_may_share_it_and_when_the_last_lets_go_the_map_forgets_it()
+    public void A_lock_can_be_shared_and_its_state_is_removed_after_the_last_release()
     {
-        Take(1, Seen);
-        Take(2, Seen, share: true);
-        Assert.Equal([1ul, 2ul], Now!.Writers.Select(static w => w.Incarnation));
+        Acquire(1, CurrentEpoch);
+        Acquire(2, CurrentEpoch, join: true);
+        Assert.Equal([1ul, 2ul], Current!.Writers.Select(static w => w.Incarnation));
         Release(1);
-        Assert.Equal(2ul, Assert.Single(Now!.Writers).Incarnation);
+        Assert.Equal(2ul, Assert.Single(Current!.Writers).Incarnation);
         Release(1);
         Release(2);
-        Assert.Null(Now);
+        Assert.Null(Current);
     }
 
     /// <summary>
-    /// Its clients may come back to a server that ended or lost the volume. Whether others have written since, the map says, whoever
-    /// writes by then.
+    /// Clients may reconnect to a server that exited or lost the volume. The map records whether others have written since, regardless of
+    /// the current writer.
     /// </summary>
     [Fact]
-    public void Who_comes_back_learns_whether_others_have_taken_it_since()
+    public void A_returning_server_learns_whether_the_namespace_was_taken_over()
     {
-        Take(1, Seen, place: "a");
+        Acquire(1, CurrentEpoch, endpoint: "a");
         Release(1);
-        Assert.Equal([new FormerPlace("a", Shares: false, IsTaken: false)], Now!.Former);
-        Take(2, Seen, place: "a"); // The next server there, and nobody was between.
-        Assert.Empty(Now!.Former);
+        Assert.Equal([new PreviousServer("a", IsShared: false, IsTakenOver: false)], Current!.PreviousServers);
+        Acquire(2, CurrentEpoch, endpoint: "a"); // The next server at the same endpoint, with no other writer in between.
+        Assert.Empty(Current!.PreviousServers);
 
-        Take(3, Seen, place: "b");
-        Assert.True(Now!.IsTakenFrom("a"));
-        Assert.False(Now!.IsTakenFrom("b"));
-        Release(3, leftPlace: "b"); // Its clients are done.
-        Assert.Empty(Now!.Writers);
-        Assert.Equal([new FormerPlace("a", Shares: false, IsTaken: true)], Now!.Former);
+        Acquire(3, CurrentEpoch, endpoint: "b");
+        Assert.True(Current!.WasTakenOverFrom("a"));
+        Assert.False(Current!.WasTakenOverFrom("b"));
+        Release(3, leftEndpoint: "b"); // Its clients have disconnected.
+        Assert.Empty(Current!.Writers);
+        Assert.Equal([new PreviousServer("a", IsShared: false, IsTakenOver: true)], Current!.PreviousServers);
 
-        Take(4, Seen, place: "b");
+        Acquire(4, CurrentEpoch, endpoint: "b");
         Release(4, isForced: true);
-        Assert.True(Now!.IsTakenFrom("b"));
-        Release(0, leftPlace: "b");
-        Release(0, leftPlace: "a");
-        Assert.Null(Now);
+        Assert.True(Current!.WasTakenOverFrom("b"));
+        Release(0, leftEndpoint: "b");
+        Release(0, leftEndpoint: "a");
+        Assert.Null(Current);
     }
 
     [Fact]
-    public void Clients_of_those_who_share_it_are_not_put_off_by_others_who_do()
+    public void Shared_writers_do_not_invalidate_the_clients_of_other_shared_writers()
     {
-        Take(1, Seen, place: "a", shares: true);
-        Take(2, Seen, place: "b", shares: true, share: true);
+        Acquire(1, CurrentEpoch, endpoint: "a", isShared: true);
+        Acquire(2, CurrentEpoch, endpoint: "b", isShared: true, join: true);
         Release(1);
-        Take(3, Seen, place: "c", shares: true, share: true);
-        Assert.Equal([new FormerPlace("a", Shares: true, IsTaken: false)], Now!.Former);
-        Take(4, Seen, place: "b", shares: true, share: true); // The next server there, in the place of the one before.
-        Assert.Equal([3ul, 4ul], Now!.Writers.Select(static w => w.Incarnation));
-        Take(5, Seen);
-        Assert.All(["a", "b", "c"], place => Assert.True(Now!.IsTakenFrom(place)));
+        Acquire(3, CurrentEpoch, endpoint: "c", isShared: true, join: true);
+        Assert.Equal([new PreviousServer("a", IsShared: true, IsTakenOver: false)], Current!.PreviousServers);
+        Acquire(4, CurrentEpoch, endpoint: "b", isShared: true, join: true); // The next server at that endpoint replaces the previous one.
+        Assert.Equal([3ul, 4ul], Current!.Writers.Select(static w => w.Incarnation));
+        Acquire(5, CurrentEpoch);
+        Assert.All(["a", "b", "c"], endpoint => Assert.True(Current!.WasTakenOverFrom(endpoint)));
     }
 
     [Fact]
-    public void It_never_ends_by_itself()
+    public void A_lock_never_expires()
     {
-        Take(1, Seen);
+        Acquire(1, CurrentEpoch);
         _world.NowMs += 10 * 365 * 24 * 3_600_000L;
         _world.Apply(new Change { Expire = new Expire() });
-        Assert.Single(Now!.Writers);
+        Assert.Single(Current!.Writers);
     }
 
-    /// <summary>By the cluster's own time: a wall clock that is years ahead empties nothing.</summary>
+    /// <summary>Retention uses cluster time, so a wall clock that is years ahead purges nothing.</summary>
     [Fact]
-    public void The_trash_keeps_it_for_its_time_whatever_the_wall_clock_says()
+    public void The_trash_retains_a_namespace_for_its_full_period_regardless_of_the_wall_clock()
     {
-        Take(1, Seen);
-        Assert.Equal(CommandStatus.Ok, Trash(Week).Status);
-        Assert.Empty(Now!.Writers);
-        Assert.Equal(CommandStatus.Refused, Take(2, Seen).Status);
+        Acquire(1, CurrentEpoch);
+        Assert.Equal(CommandStatus.Ok, MoveToTrash(Week).Status);
+        Assert.Empty(Current!.Writers);
+        Assert.Equal(CommandStatus.Refused, Acquire(2, CurrentEpoch).Status);
         _world.WallAheadMs = 100 * Week;
         _world.NowMs += Week - 1;
         _world.Apply(new Change { Expire = new Expire() });
-        Assert.False(Now!.Removal!.IsGoing);
-        Assert.Equal("note", ByteString.CopyFrom([.. Now.Removal.Note]).ToStringUtf8());
+        Assert.False(Current!.Removal!.IsBeingDeleted);
+        Assert.Equal("note", ByteString.CopyFrom([.. Current.Removal.RestoreData]).ToStringUtf8());
 
         _world.NowMs += 1;
         _world.Apply(new Change { Expire = new Expire() });
-        Assert.Equal(_world.Map.Epoch, Now!.Removal!.GoingSince);
+        Assert.Equal(_world.Map.Epoch, Current!.Removal!.PurgeStartedIn);
         Assert.Equal(CommandStatus.Refused, Restore().Status);
     }
 
     [Fact]
-    public void What_is_in_the_trash_can_be_restored_or_purged_at_once()
+    public void A_trashed_namespace_can_be_restored_or_purged_immediately()
     {
-        Trash(Week);
+        MoveToTrash(Week);
         Assert.Equal(CommandStatus.Ok, Restore().Status);
-        Assert.Null(Now);
+        Assert.Null(Current);
         Assert.Equal(CommandStatus.NotFound, Restore().Status);
 
-        Trash(Week);
-        Assert.Equal(CommandStatus.Ok, Trash(keepMs: 0).Status);
-        Assert.True(Now!.Removal!.IsGoing);
-        Assert.Equal("db", Now.Removal.Label);
+        MoveToTrash(Week);
+        Assert.Equal(CommandStatus.Ok, MoveToTrash(keepMs: 0).Status);
+        Assert.True(Current!.Removal!.IsBeingDeleted);
+        Assert.Equal("db", Current.Removal.Label);
     }
 
     [Fact]
-    public void The_map_forgets_it_once_every_PG_has_told_that_its_objects_are_gone()
+    public void A_namespace_is_pruned_once_every_PG_has_reported_its_objects_purged()
     {
-        Trash(keepMs: 0);
-        uint going = Now!.Removal!.GoingSince.Value;
-        PgView[] pgs = [.. Enumerable.Range(0, 8).Select(i => View((uint)i, going))];
-        Assert.Empty(RemovalJudge.Judge(_world.Map, () => [.. pgs[1..], View(0, going - 1)]));
-        Assert.Empty(RemovalJudge.Judge(_world.Map, () => [.. pgs[1..], View(0, null)]));
-        NamespacesRemoved removed = Assert.Single(RemovalJudge.Judge(_world.Map, () => pgs));
-        uint seen = Seen;
+        MoveToTrash(keepMs: 0);
+        uint purgeEpoch = Current!.Removal!.PurgeStartedIn.Value;
+        PgView[] pgs = [.. Enumerable.Range(0, 8).Select(i => CreateView((uint)i, purgeEpoch))];
+        Assert.Empty(PurgeCompletionDetector.Evaluate(_world.Map, () => [.. pgs[1..], CreateView(0, purgeEpoch - 1)]));
+        Assert.Empty(PurgeCompletionDetector.Evaluate(_world.Map, () => [.. pgs[1..], CreateView(0, null)]));
+        NamespacesRemoved removed = Assert.Single(PurgeCompletionDetector.Evaluate(_world.Map, () => pgs));
+        uint seenEpoch = CurrentEpoch;
         _world.Apply(new Change { NamespacesRemoved = removed });
-        Assert.Null(Now);
+        Assert.Null(Current);
 
-        // Who has not heard of it must not bring it back.
-        Assert.Equal(CommandStatus.Exists, Take(1, seen).Status);
-        Assert.Equal(CommandStatus.Ok, Take(1, Seen).Status);
+        // A client that has not seen the removal must not resurrect the namespace.
+        Assert.Equal(CommandStatus.Exists, Acquire(1, seenEpoch).Status);
+        Assert.Equal(CommandStatus.Ok, Acquire(1, CurrentEpoch).Status);
     }
 
     [Fact]
-    public void While_an_OSD_runs_an_older_program_nobody_takes_anything_and_afterwards_none_comes_up()
+    public void Locking_is_refused_while_an_OSD_runs_an_older_release_and_such_OSDs_cannot_boot_afterward()
     {
-        World world = World.WithOsds(2, rules: Rules.Newest);
+        World world = World.WithOsds(2, featureLevel: FeatureGates.Latest);
         world.CreatePool("vms", size: 2);
         world.MarkDown(1);
-        world.Apply(new Change { OsdBooted = World.Boot(1, incarnation: 2) });
-        ChangeResult refused = world.Command(TakeCommand(1, world.Map.Epoch.Value));
+        world.Apply(new Change { OsdBooted = World.CreateBoot(1, incarnation: 2) });
+        ChangeResult refused = world.Command(CreateAcquireCommand(1, world.Map.Epoch.Value));
         Assert.Equal(CommandStatus.Refused, refused.Status);
         ResultAssert.Is(ErrorCode.UpgradeRequired, refused, "osd.1");
 
         world.MarkDown(1);
-        Assert.Equal(CommandStatus.Ok, world.Command(TakeCommand(1, world.Map.Epoch.Value)).Status);
-        ChangeResult boot = world.Apply(new Change { OsdBooted = World.Boot(1, incarnation: 3) })[0];
+        Assert.Equal(CommandStatus.Ok, world.Command(CreateAcquireCommand(1, world.Map.Epoch.Value)).Status);
+        ChangeResult boot = world.Apply(new Change { OsdBooted = World.CreateBoot(1, incarnation: 3) })[0];
         Assert.True(boot.Retry);
         Assert.False(world.Osd(1).Up);
-        OsdBooted updated = World.Boot(1, incarnation: 4);
-        updated.Rules = Rules.Newest;
+        OsdBooted updated = World.CreateBoot(1, incarnation: 4);
+        updated.FeatureLevel = FeatureGates.Latest;
         world.Apply(new Change { OsdBooted = updated });
         Assert.True(world.Osd(1).Up);
     }
 
     [Fact]
-    public void A_removed_pool_takes_what_was_said_of_its_namespaces_along()
+    public void Removing_a_pool_removes_the_state_of_its_namespaces()
     {
-        Take(1, Seen);
+        Acquire(1, CurrentEpoch);
         _world.Command(new Command { PoolRemove = new PoolRemove { Name = "vms", ConfirmName = "vms" } });
         Assert.Empty(_world.Map.Namespaces);
     }
 
-    private static PgView View(uint seed, uint? removedThrough)
+    private static PgView CreateView(uint seed, uint? removedThrough)
     {
         PgStat? stat = removedThrough is { } through ? new PgStat { NamespacesRemovedThrough = through } : null;
-        return new PgView(new PgId(1, seed), stat, "", default, new PgMapping([], OsdId.Nobody, [], OsdId.Nobody));
+        return new PgView(new PgId(1, seed), stat, "", default, new PgMapping([], OsdId.NoPrimary, [], OsdId.NoPrimary));
     }
 
-    private ChangeResult Take(ulong process, uint seen, bool share = false, string place = "", bool shares = false) =>
-        _world.Command(TakeCommand(process, seen, share, place, shares));
+    private ChangeResult Acquire(ulong process, uint seenEpoch, bool join = false, string endpoint = "", bool isShared = false) =>
+        _world.Command(CreateAcquireCommand(process, seenEpoch, join, endpoint, isShared));
 
-    private static Command TakeCommand(ulong process, uint seen, bool share = false, string place = "", bool shares = false) =>
-        TakeOver.Ask(Id, new Epoch(seen), $"client.h{process}", process, $"h{process}", share, place, shares);
+    private static Command CreateAcquireCommand(
+        ulong process, uint seenEpoch, bool join = false, string endpoint = "", bool isShared = false) =>
+        TakeoverProtocol.CreateAcquireCommand(
+            Id, new Epoch(seenEpoch), $"client.h{process}", process, $"h{process}", join, endpoint, isShared);
 
-    private void Release(ulong process, string leftPlace = "", bool isForced = false) => _world.Command(new Command
+    private void Release(ulong process, string leftEndpoint = "", bool isForced = false) => _world.Command(new Command
     {
         NamespaceRelease = new NamespaceRelease
         {
@@ -214,16 +217,17 @@ public sealed class NamespaceTests
             Namespace = Volume,
             Entity = $"client.h{process}",
             Incarnation = process,
-            LeftPlace = leftPlace,
+            LeftEndpoint = leftEndpoint,
             IsForced = isForced,
         },
     });
 
-    private ChangeResult Trash(long keepMs) => _world.Command(new Command
+    private ChangeResult MoveToTrash(long keepMs) => _world.Command(new Command
     {
         NamespaceTrash = new NamespaceTrash
         {
-            Pool = 1, Namespace = Volume, Seen = Seen, KeepMs = (ulong)keepMs, Label = "db", Note = ByteString.CopyFromUtf8("note"),
+            Pool = 1, Namespace = Volume, SeenEpoch = CurrentEpoch, KeepMs = (ulong)keepMs, Label = "db",
+            RestoreData = ByteString.CopyFromUtf8("note"),
         },
     });
 

@@ -1,7 +1,7 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
-using Cairn.Monitor.State.Splitting;
+using Cairn.Monitor.State.Autoscaling;
 using Cairn.Monitor.State.Stats;
 
 namespace Cairn.Monitor.State.Tests;
@@ -21,38 +21,38 @@ public sealed class PgpNumTests
     private Pool Pool => _world.Map.FindPool("data")!;
 
     [Fact]
-    public void Follows_when_all_PGs_of_the_split_pool_are_clean()
+    public void Pgp_num_is_raised_when_all_PGs_of_the_split_pool_are_clean()
     {
-        PoolSet raise = Assert.Single(Judge(Views(16, static _ => Clean)));
+        PoolSet raise = Assert.Single(Evaluate(CreateViews(16, static _ => Clean)));
         Assert.Equal(CommandStatus.Ok, _world.Command(new Command { PoolSet = raise }).Status);
         Assert.Equal(16u, Pool.PgpNum);
-        Assert.Empty(Judge(Views(16, static _ => Clean)));
+        Assert.Empty(Evaluate(CreateViews(16, static _ => Clean)));
     }
 
     [Fact]
-    public void Waits_while_a_child_is_not_clean() =>
-        Assert.Empty(Judge(Views(16, static seed => seed == 12 ? PgStates.Active | PgStates.Degraded : Clean)));
+    public void Pgp_num_is_not_raised_while_a_child_PG_is_unclean() =>
+        Assert.Empty(Evaluate(CreateViews(16, static seed => seed == 12 ? PgStates.Active | PgStates.Degraded : Clean)));
 
     [Fact]
-    public void Waits_until_every_child_was_heard_of() => Assert.Empty(Judge(Views(15, static _ => Clean)));
+    public void Pgp_num_is_not_raised_until_every_child_PG_has_reported() => Assert.Empty(Evaluate(CreateViews(15, static _ => Clean)));
 
     [Fact]
-    public void Leaves_a_pool_alone_that_must_not_change()
+    public void Pgp_num_is_not_raised_for_a_pool_with_nopgchange()
     {
         _world.Command(new Command { PoolSet = new PoolSet { Pool = "data", Variable = "nopgchange", Value = "true" } });
-        Assert.Empty(Judge(Views(16, static _ => Clean)));
+        Assert.Empty(Evaluate(CreateViews(16, static _ => Clean)));
     }
 
     [Fact]
-    public void It_is_not_lowered_by_hand_since_it_would_follow_pg_num_again()
+    public void Pgp_num_cannot_be_lowered_manually()
     {
         Assert.Equal(CommandStatus.Refused, _world.Command(
             new Command { PoolSet = new PoolSet { Pool = Pool.Name, Variable = "pgp_num", Value = "1" } }).Status);
     }
 
-    private ImmutableArray<PoolSet> Judge(IReadOnlyList<PgView> views) => PgpNumJudge.Judge(_world.Map, () => views);
+    private ImmutableArray<PoolSet> Evaluate(IReadOnlyList<PgView> pgs) => PgpNumPolicy.Evaluate(_world.Map, () => pgs);
 
-    private IReadOnlyList<PgView> Views(uint count, Func<uint, PgStates> state) =>
+    private IReadOnlyList<PgView> CreateViews(uint count, Func<uint, PgStates> state) =>
     [
         .. Enumerable.Range(0, (int)count).Select(seed => new PgId(Pool.Id, (uint)seed))
             .Select(pg => new PgView(pg, null, "", state(pg.Seed), _world.Map.MapPg(pg))),

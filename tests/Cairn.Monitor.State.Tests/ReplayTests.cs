@@ -11,51 +11,51 @@ using Google.Protobuf;
 namespace Cairn.Monitor.State.Tests;
 
 /// <summary>
-/// Logs that programs of each version of the rules wrote, and what they made of them. If a change of the code turns this red, the change
-/// needs a new version in <see cref="Rules"/>.
+/// Replays logs recorded at each feature level and compares the resulting maps. If a code change breaks this test, the change needs a new
+/// level in <see cref="FeatureGates"/>.
 /// </summary>
 public sealed class ReplayTests
 {
     private static readonly string Vectors = Path.Combine(AppContext.BaseDirectory, "Vectors");
 
-    // That of the newest version is recorded when the next one is begun: until it is released, what it means may change.
-    public static TheoryData<uint> Versions => [.. Enumerable.Range(0, (int)Rules.Newest).Select(static v => (uint)v)];
+    // The log of the latest level is recorded when work on the next one begins, because its meaning may change until it is released.
+    public static TheoryData<uint> FeatureLevels => [.. Enumerable.Range(0, (int)FeatureGates.Latest).Select(static v => (uint)v)];
 
     [Theory]
-    [MemberData(nameof(Versions))]
-    public void A_log_gives_the_epochs_that_it_gave_to_the_program_that_wrote_it(uint rules)
+    [MemberData(nameof(FeatureLevels))]
+    public void A_recorded_log_produces_the_same_epochs_as_in_the_release_that_wrote_it(uint level)
     {
-        string path = Path.Combine(Vectors, $"rules{rules}.log");
+        string path = Path.Combine(Vectors, $"rules{level}.log");
         if (!File.Exists(path))
         {
-            Record(path, rules);
-            Assert.Fail($"no log of this version was there: {path} and its epochs are to be added to the sources");
+            Record(path, level);
+            Assert.Fail($"the log for this feature level was missing; add the newly recorded {path} and its epochs file to the repository");
         }
 
         using FileStream log = File.OpenRead(path);
         MonitorState state = MonitorState.Empty;
         foreach (string expected in File.ReadLines(Path.ChangeExtension(path, "epochs")))
         {
-            state = Next(state, LogEntry.Parser.ParseDelimitedFrom(log));
+            state = ApplyEntry(state, LogEntry.Parser.ParseDelimitedFrom(log));
             Assert.Equal(expected, Describe(state));
         }
 
         Assert.Equal(log.Length, log.Position);
     }
 
-    private static void Record(string path, uint rules)
+    private static void Record(string path, uint level)
     {
         using FileStream log = File.Create(path);
         StringBuilder epochs = new();
         for (int seed = 1; seed <= 8; seed++)
         {
-            World world = World.WithOsds(8, perHost: 2, logRules: rules);
-            Play(world, new Random(seed));
+            World world = World.WithOsds(8, perHost: 2, logFeatureLevel: level);
+            GenerateHistory(world, new Random(seed));
             MonitorState state = MonitorState.Empty;
             foreach (LogEntry entry in world.Log)
             {
                 entry.WriteDelimitedTo(log);
-                state = Next(state, entry);
+                state = ApplyEntry(state, entry);
                 epochs.AppendLine(Describe(state));
             }
         }
@@ -63,15 +63,15 @@ public sealed class ReplayTests
         File.WriteAllText(Path.ChangeExtension(path, "epochs"), epochs.ToString());
     }
 
-    // There are several clusters in a log, one after the other.
-    private static MonitorState Next(MonitorState state, LogEntry entry) =>
+    // A log contains several clusters, one after the other.
+    private static MonitorState ApplyEntry(MonitorState state, LogEntry entry) =>
         (entry.Changes[0].Genesis is null ? state : MonitorState.Empty).Apply(entry).State;
 
     private static string Describe(MonitorState state) =>
         string.Create(
             CultureInfo.InvariantCulture, $"{state.Epoch.Value} {Convert.ToHexStringLower(SHA256.HashData(state.Map!.Encode()))[..16]}");
 
-    private static void Play(World world, Random random)
+    private static void GenerateHistory(World world, Random random)
     {
         world.CreatePool("p0", pgNum: 32);
         ulong incarnation = 10;
@@ -81,7 +81,7 @@ public sealed class ReplayTests
             Change change = random.Next(10) switch
             {
                 0 => world.Change(
-                    new Command { BlocklistAdd = new BlocklistAdd { Who = random.Next(2) == 0 ? "backup" : "client.backup" } }),
+                    new Command { BlocklistAdd = new BlocklistAdd { Entity = random.Next(2) == 0 ? "backup" : "client.backup" } }),
                 1 => world.Change(new Command
                 {
                     CrushMove = new CrushMove
@@ -94,24 +94,24 @@ public sealed class ReplayTests
                         },
                     },
                 }),
-                2 => world.Change(new Command { UpmapPlan = UpmapBalancer.Propose(world.Map, [1], maxMoves: 10).ToCommand(world.Map) }),
-                3 or 4 => PgTemp(world, random),
+                2 => world.Change(new Command { UpmapPlan = UpmapBalancer.ComputePlan(world.Map, [1], maxMoves: 10).ToCommand(world.Map) }),
+                3 or 4 => CreatePgTempChange(world, random),
                 5 => new Change
                 {
                     OsdMarkOut =
-                        new OsdMarkOut { Osd = random.Next(8), DownAt = world.Map.Osd(new OsdId(random.Next(8)))?.DownAt.Value ?? 0 },
+                        new OsdMarkOut { Osd = random.Next(8), DownAt = world.Map.GetOsd(new OsdId(random.Next(8)))?.DownAt.Value ?? 0 },
                 },
-                6 or 7 => AnyCommandTests.AnyDaemonChange(random, world, ref incarnation),
-                _ => world.Change(AnyCommandTests.AnyCommand(random)),
+                6 or 7 => RandomCommandTests.CreateRandomDaemonChange(random, world, ref incarnation),
+                _ => world.Change(RandomCommandTests.CreateRandomCommand(random)),
             };
             world.Apply(change);
         }
     }
 
-    private static Change PgTemp(World world, Random random)
+    private static Change CreatePgTempChange(World world, Random random)
     {
         int osd = random.Next(8);
-        PgTempRequest request = new() { Osd = osd, UpFrom = world.Map.Osd(new OsdId(osd))?.UpFrom.Value ?? 0 };
+        PgTempRequest request = new() { Osd = osd, UpFrom = world.Map.GetOsd(new OsdId(osd))?.UpFrom.Value ?? 0 };
         PgTempRequest.Types.Entry entry = new() { Pool = 1, Seed = (uint)random.Next(8) };
         entry.Acting.AddRange(Enumerable.Range(0, 8).OrderBy(_ => random.Next()).Take(1 + random.Next(3)));
         request.Entries.Add(entry);

@@ -7,25 +7,23 @@ using CsCheck;
 
 namespace Cairn.Monitor.State.Tests;
 
-/// <summary>What may be stopped or destroyed, held against what the map then says.</summary>
+/// <summary>Tests the ok-to-stop and safe-to-destroy checks against the resulting map.</summary>
 public sealed class SafetyTests
 {
     private readonly ClusterStats _stats = new();
 
-    /// <summary>
-    /// The judge says yes exactly if the map without those OSDs gives every PG at least min_size of the copies that it has.
-    /// </summary>
+    /// <summary>A host that simulates several CRUSH hosts does not contribute its own name.</summary>
     [Fact]
-    public void A_host_is_known_by_its_name_in_CRUSH_and_by_its_own_unless_its_machine_plays_others_too()
+    public void A_host_is_identified_by_its_CRUSH_name_and_by_its_own_name_unless_it_simulates_several_hosts()
     {
         OsdMap map = World.WithOsds(6, perHost: 2).Map;
         Maps.Stats.OsdStat[] reports = [.. Enumerable.Range(0, 6).Select(
             static osd => new Maps.Stats.OsdStat { Osd = osd, Host = osd < 2 ? "alpha" : "laptop" })];
-        Assert.Equal(["host0", "host1", "alpha"], HostNames.Of(map, [new OsdId(0), new OsdId(2)], reports));
+        Assert.Equal(["host0", "host1", "alpha"], OsdHostResolver.GetHostNames(map, [new OsdId(0), new OsdId(2)], reports));
     }
 
     [Fact]
-    public void OSDs_may_stop_exactly_if_every_PG_keeps_min_size()
+    public void OSDs_can_stop_if_and_only_if_every_PG_keeps_min_size()
     {
         (from count in Gen.Int[2, 9]
          from perHost in Gen.Int[1, 3]
@@ -41,55 +39,55 @@ public sealed class SafetyTests
                 world.Command(new Command { PoolSet = new PoolSet { Pool = "p", Variable = "min_size", Value = $"{c.minSize}" } });
                 int[] stopping = [.. c.stopping.Where(o => o < c.count).Distinct()];
                 test.ReportAll(world);
-                PgView[] pgs = test.Views(world);
-                if (Array.Exists(pgs, v => v.Mapping.Acting.Count(o => o.IsReal) < c.minSize))
+                PgView[] pgs = test.GetViews(world);
+                if (Array.Exists(pgs, v => v.Mapping.Acting.Count(o => o.IsValid) < c.minSize))
                 {
-                    return; // It does not serve as it is.
+                    return; // A PG is already inactive.
                 }
 
-                bool isOk = StopJudge.Judge(world.Map, [.. stopping.Select(o => new OsdId(o))], pgs).Objection is null;
+                bool isOk = OkToStopChecker.Check(world.Map, [.. stopping.Select(o => new OsdId(o))], pgs).Reason is null;
                 Array.ForEach(stopping, o => world.MarkDown(o));
                 bool serves = world.Map.Pools.Values.All(pool => Enumerable.Range(0, (int)pool.PgNum).All(
-                    seed => world.Map.MapPg(new PgId(pool.Id, (uint)seed)).Acting.Count(o => o.IsReal) >= pool.MinSize));
+                    seed => world.Map.MapPg(new PgId(pool.Id, (uint)seed)).Acting.Count(o => o.IsValid) >= pool.MinSize));
                 Assert.Equal(serves, isOk);
             },
             iter: 300);
     }
 
     [Fact]
-    public void A_copy_that_lacks_objects_does_not_stand_in_for_one_that_stops()
+    public void An_incomplete_replica_cannot_substitute_for_one_that_stops()
     {
         World world = World.WithOsds(3);
         world.CreatePool("p");
-        ReportAll(world, "active+recovering+degraded", whole: [0, 1]);
-        Assert.Null(Stop(world, 2));
-        Assert.Contains("would have 1 whole copy left", string.Join('\n', StopVerdict(world, 1).Detail), StringComparison.Ordinal);
-        ErrorAssert.Is(ErrorCode.UnsafeToStop, StopVerdict(world, 1).Code, Stop(world, 1), "8");
+        ReportAll(world, "active+recovering+degraded", complete: [0, 1]);
+        Assert.Null(GetStopRefusal(world, 2));
+        Assert.Contains("would have 1 complete replica left", string.Join('\n', CheckStop(world, 1).Detail), StringComparison.Ordinal);
+        ErrorAssert.Is(ErrorCode.UnsafeToStop, CheckStop(world, 1).Code, GetStopRefusal(world, 1), "8");
     }
 
     [Fact]
-    public void While_a_PG_does_not_serve_any_OSD_may_be_what_it_waits_for()
+    public void No_up_OSD_can_stop_while_a_PG_is_inactive()
     {
         World world = World.WithOsds(4);
         world.CreatePool("p");
         ReportAll(world, "down");
-        ErrorAssert.Is(ErrorCode.PgUnavailable, StopVerdict(world, 3).Code, Stop(world, 3), "8");
+        ErrorAssert.Is(ErrorCode.PgUnavailable, CheckStop(world, 3).Code, GetStopRefusal(world, 3), "8");
         world.MarkDown(3);
-        Assert.Null(Stop(world, 3)); // It serves nothing.
+        Assert.Null(GetStopRefusal(world, 3)); // It is already down.
     }
 
     [Fact]
-    public void What_holds_a_copy_or_may_hold_the_only_one_is_not_destroyed()
+    public void An_OSD_that_stores_a_replica_or_may_store_the_only_one_is_not_safe_to_destroy()
     {
         World world = World.WithOsds(4);
         world.CreatePool("p");
         ReportAll(world);
-        ErrorAssert.Is(ErrorCode.OsdHasPgs, DestroyVerdict(world, 3).Code, Destroy(world, 3), "cairn osd out 3");
+        ErrorAssert.Is(ErrorCode.OsdHasPgs, DestroyVerdict(world, 3).Code, GetDestroyRefusal(world, 3), "cairn osd out 3");
         world.Command(new Command { OsdOut = new OsdOut { Osds = { 3 } } });
         ReportAll(world, "active+remapped+backfilling", sequence: 2);
-        ErrorAssert.Is(ErrorCode.UnsafeToDestroy, DestroyVerdict(world, 3).Code, Destroy(world, 3), "osd.3");
+        ErrorAssert.Is(ErrorCode.UnsafeToDestroy, DestroyVerdict(world, 3).Code, GetDestroyRefusal(world, 3), "osd.3");
         ReportAll(world, sequence: 3);
-        Assert.Null(Destroy(world, 3));
+        Assert.Null(GetDestroyRefusal(world, 3));
     }
 
     [Theory]
@@ -100,33 +98,34 @@ public sealed class SafetyTests
     [InlineData("a,b,c,d", "a,b,c,d", "c,d", false)]
     [InlineData("a,b,c,d,e", "a,b,c,d,e", "c,d", true)]
     [InlineData("a", "a", "a", false)]
-    public void Monitors_may_stop_if_more_than_half_of_all_stay(string members, string inQuorum, string stopping, bool isOk) =>
-        Assert.Equal(isOk, QuorumJudge.Judge(members.Split(','), inQuorum.Split(','), stopping.Split(',')).Objection is null);
+    public void Monitors_can_stop_if_a_majority_remains(string members, string inQuorum, string stopping, bool isOk) =>
+        Assert.Equal(isOk, QuorumSafetyChecker.Check(members.Split(','), inQuorum.Split(','), stopping.Split(',')).Reason is null);
 
-    private string? Stop(World world, int osd) => StopVerdict(world, osd).Objection;
+    private string? GetStopRefusal(World world, int osd) => CheckStop(world, osd).Reason;
 
-    private Verdict StopVerdict(World world, int osd) => StopJudge.Judge(world.Map, [new OsdId(osd)], Views(world));
+    private SafetyVerdict CheckStop(World world, int osd) => OkToStopChecker.Check(world.Map, [new OsdId(osd)], GetViews(world));
 
-    private string? Destroy(World world, int osd) => DestroyVerdict(world, osd).Objection;
+    private string? GetDestroyRefusal(World world, int osd) => DestroyVerdict(world, osd).Reason;
 
-    private Verdict DestroyVerdict(World world, int osd) => DestroyJudge.Judge(world.Map, [new OsdId(osd)], Views(world));
+    private SafetyVerdict DestroyVerdict(World world, int osd) => SafeToDestroyChecker.Check(world.Map, [new OsdId(osd)], GetViews(world));
 
-    private PgView[] Views(World world) => [.. _stats.Pgs(ClusterMapping.Of(world.Map, before: null), world.NowMs, staleAfterMs: 60_000)];
+    private PgView[] GetViews(World world) =>
+        [.. _stats.GetPgViews(ClusterMapping.Compute(world.Map, previous: null), world.NowMs, staleAfterMs: 60_000)];
 
-    private void ReportAll(World world, string state = "active+clean", ulong sequence = 1, int[]? whole = null)
+    private void ReportAll(World world, string state = "active+clean", ulong sequence = 1, int[]? complete = null)
     {
-        foreach (PgView view in Views(world))
+        foreach (PgView view in GetViews(world))
         {
             PgStat stat = (view with { Stat = null }).ToStat();
             stat.State = state;
             stat.ReportedEpoch = world.Map.Epoch.Value;
             stat.ReportedSequence = sequence;
-            stat.WholeCopies.Clear();
-            stat.WholeCopies.AddRange(whole ?? [.. view.Mapping.Acting.Select(o => o.Value)]);
+            stat.CompleteReplicas.Clear();
+            stat.CompleteReplicas.AddRange(complete ?? [.. view.Mapping.Acting.Select(o => o.Value)]);
             int primary = view.Mapping.ActingPrimary.Value;
             if (primary >= 0)
             {
-                _stats.Report(world.Map, new OsdStat { Osd = primary, UpFrom = world.Osd(primary).UpFrom.Value }, [stat], world.NowMs);
+                _stats.Record(world.Map, new OsdStat { Osd = primary, UpFrom = world.Osd(primary).UpFrom.Value }, [stat], world.NowMs);
             }
         }
     }

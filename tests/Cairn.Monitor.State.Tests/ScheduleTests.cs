@@ -9,13 +9,13 @@ using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Tests;
 
-/// <summary>Snapshots that the monitors make and remove by themselves.</summary>
+/// <summary>Tests the snapshots that the monitors create and remove automatically.</summary>
 public sealed class ScheduleTests
 {
     private const long Minute = 60_000;
     private const long Hour = 60 * Minute;
 
-    private readonly World _world = World.WithOsds(3, rules: Rules.Newest);
+    private readonly World _world = World.WithOsds(3, featureLevel: FeatureGates.Latest);
 
     public ScheduleTests()
     {
@@ -26,96 +26,98 @@ public sealed class ScheduleTests
     private SnapshotSchedule Schedule => _world.Map.SnapshotSchedules[new NamespaceId(1, "a")];
 
     [Fact]
-    public void Of_each_rule_the_first_of_the_newest_periods_stay()
+    public void Each_rule_retains_the_first_snapshot_of_its_most_recent_periods()
     {
-        Set("a", "hourly=3", "daily=2", "weekly=2");
+        SetSchedule("a", "hourly=3", "daily=2", "weekly=2");
         for (int i = 0; i < 24 * 10; i++)
         {
-            PassTime(Hour);
+            AdvanceTime(Hour);
         }
 
-        // Thursday, 9:30, ten days later: three hours, two days, and two weeks, of which one began with the schedule's second week.
+        // Ten days later, on Thursday at 9:30, three hourly, two daily and two weekly snapshots remain. The second weekly one is from the
+        // start of the schedule's second week.
         Assert.Equal(
             ["01-05 10:30", "01-12 00:30", "01-14 00:30", "01-15 00:30", "01-15 07:30", "01-15 08:30", "01-15 09:30"],
-            _world.Map.SnapshotsOf(1, "a").All.Select(static s =>
+            _world.Map.GetSnapshots(1, "a").All.Select(static s =>
                 DateTimeOffset.FromUnixTimeMilliseconds(s.CreatedUnixMs).ToString("MM-dd HH:mm", CultureInfo.InvariantCulture)));
     }
 
     [Fact]
-    public void All_that_are_due_are_kept_at_one_instant_and_it_is_said_twice_without_harm()
+    public void All_due_snapshots_share_one_point_in_time_and_a_duplicate_proposal_is_harmless()
     {
-        Set("a", "hourly=3");
-        Set("b", "hourly=3");
+        SetSchedule("a", "hourly=3");
+        SetSchedule("b", "hourly=3");
         _world.Apply(new Change { SnapshotsDue = new SnapshotsDue() }, new Change { SnapshotsDue = new SnapshotsDue() });
-        Assert.Equal(1ul, Assert.Single(_world.Map.SnapshotsOf(1, "a").All).Id);
-        Assert.Equal(1ul, Assert.Single(_world.Map.SnapshotsOf(1, "b").All).Id);
+        Assert.Equal(1ul, Assert.Single(_world.Map.GetSnapshots(1, "a").All).Id);
+        Assert.Equal(1ul, Assert.Single(_world.Map.GetSnapshots(1, "b").All).Id);
         _world.NowMs += Minute;
-        Assert.Empty(ScheduleJudge.FindDue(_world.Map, _world.NowMs));
+        Assert.Empty(SnapshotScheduleEvaluator.FindDueSchedules(_world.Map, _world.NowMs));
     }
 
     [Fact]
-    public void What_people_made_and_what_they_adopted_stays()
+    public void Manual_and_detached_snapshots_are_kept()
     {
-        Set("a", "hourly=1");
-        PassTime(0);
-        ulong first = Schedule.Made[0];
-        Assert.Equal(CommandStatus.Ok, Adopt("a", first).Status);
+        SetSchedule("a", "hourly=1");
+        AdvanceTime(0);
+        ulong first = Schedule.SnapshotIds[0];
+        Assert.Equal(CommandStatus.Ok, Detach("a", first).Status);
         ulong own = _world.Command(new Command
         {
             SnapshotCreate = new SnapshotCreate { Namespaces = { new NamespaceName { Pool = 1, Namespace = "a" } } },
         }).Snapshot;
-        PassTime(Hour);
-        PassTime(Hour);
-        Assert.Equal([first, own, Schedule.Made[0]], _world.Map.SnapshotsOf(1, "a").All.Select(static s => s.Id));
-        Assert.Equal(CommandStatus.NotFound, Adopt("a", 999).Status);
+        AdvanceTime(Hour);
+        AdvanceTime(Hour);
+        Assert.Equal([first, own, Schedule.SnapshotIds[0]], _world.Map.GetSnapshots(1, "a").All.Select(static s => s.Id));
+        Assert.Equal(CommandStatus.NotFound, Detach("a", 999).Status);
     }
 
-    /// <summary>A clock that is a year ahead for a moment, and then right again.</summary>
+    /// <summary>The clock is briefly a year ahead, and is then corrected.</summary>
     [Fact]
-    public void A_wall_clock_that_leaps_costs_few_snapshots_and_stops_none()
+    public void A_wall_clock_jump_loses_few_snapshots_and_does_not_stop_the_schedule()
     {
-        Set("a", "hourly=10");
+        SetSchedule("a", "hourly=10");
         for (int i = 0; i < 10; i++)
         {
-            PassTime(Hour);
+            AdvanceTime(Hour);
         }
 
         _world.WallAheadMs = 365 * 24 * Hour;
-        PassTime(Hour);
+        AdvanceTime(Hour);
         _world.WallAheadMs = 0;
-        PassTime(Hour);
-        PassTime(Hour);
-        Assert.Equal(10, _world.Map.SnapshotsOf(1, "a").Count);
+        AdvanceTime(Hour);
+        AdvanceTime(Hour);
+        Assert.Equal(10, _world.Map.GetSnapshots(1, "a").Count);
         Assert.Equal(_world.NowMs, Schedule.LastUnixMs);
     }
 
     [Fact]
-    public void A_monitor_whose_clock_is_a_little_behind_makes_no_other()
+    public void A_monitor_with_a_slightly_lagging_clock_does_not_create_a_duplicate_snapshot()
     {
-        Set("a", "hourly=3");
-        PassTime(Hour - (30 * Minute)); // On the hour.
-        int made = _world.Map.SnapshotsOf(1, "a").Count;
-        Assert.Empty(ScheduleJudge.FindDue(_world.Map, _world.NowMs - 1000));
-        Assert.Equal(1, made);
+        SetSchedule("a", "hourly=3");
+        AdvanceTime(Hour - (30 * Minute)); // On the hour.
+        int count = _world.Map.GetSnapshots(1, "a").Count;
+        Assert.Empty(SnapshotScheduleEvaluator.FindDueSchedules(_world.Map, _world.NowMs - 1000));
+        Assert.Equal(1, count);
     }
 
     [Fact]
-    public void In_the_trash_time_stands_still_and_a_removed_schedule_leaves_what_it_made()
+    public void A_schedule_pauses_in_the_trash_and_removing_it_keeps_its_snapshots()
     {
-        Set("a", "hourly=1");
-        PassTime(0);
+        SetSchedule("a", "hourly=1");
+        AdvanceTime(0);
         _world.Command(new Command
         {
-            NamespaceTrash = new NamespaceTrash { Pool = 1, Namespace = "a", Seen = _world.Map.Epoch.Value, KeepMs = (ulong)Hour * 10 },
+            NamespaceTrash = new NamespaceTrash { Pool = 1, Namespace = "a", SeenEpoch = _world.Map.Epoch.Value,
+                KeepMs = (ulong)Hour * 10 },
         });
-        PassTime(Hour);
-        Assert.Equal(1, _world.Map.SnapshotsOf(1, "a").Count);
+        AdvanceTime(Hour);
+        Assert.Equal(1, _world.Map.GetSnapshots(1, "a").Count);
         _world.Command(new Command { NamespaceRestore = new NamespaceRestore { Pool = 1, Namespace = "a" } });
-        PassTime(Hour);
-        Assert.Equal([2ul], _world.Map.SnapshotsOf(1, "a").All.Select(static s => s.Id));
-        Set("a");
-        PassTime(Hour);
-        Assert.Equal([2ul], _world.Map.SnapshotsOf(1, "a").All.Select(static s => s.Id));
+        AdvanceTime(Hour);
+        Assert.Equal([2ul], _world.Map.GetSnapshots(1, "a").All.Select(static s => s.Id));
+        SetSchedule("a");
+        AdvanceTime(Hour);
+        Assert.Equal([2ul], _world.Map.GetSnapshots(1, "a").All.Select(static s => s.Id));
         Assert.Empty(_world.Map.SnapshotSchedules);
     }
 
@@ -125,10 +127,10 @@ public sealed class ScheduleTests
     [InlineData("yearly=5", 0u, 12u, 5u)]
     [InlineData("15m=8", 900u, 0u, 8u)]
     [InlineData("10s=3", 10u, 0u, 3u)]
-    public void A_rule_is_read_as_it_is_written(string text, uint seconds, uint months, uint count)
+    public void A_retention_rule_round_trips_through_its_text_form(string text, uint seconds, uint months, uint count)
     {
-        Assert.True(KeepRule.TryParse(text, out KeepRule rule));
-        Assert.Equal(new KeepRule(seconds, months, count), rule);
+        Assert.True(RetentionRule.TryParse(text, out RetentionRule rule));
+        Assert.Equal(new RetentionRule(seconds, months, count), rule);
         Assert.Equal(text, rule.ToString());
     }
 
@@ -141,30 +143,30 @@ public sealed class ScheduleTests
     [InlineData("99999999999d=1")]
     [InlineData("4294967295w=1")]
     [InlineData("")]
-    public void What_is_no_rule_is_refused(string text) => Assert.False(KeepRule.TryParse(text, out _));
+    public void An_invalid_retention_rule_is_rejected(string text) => Assert.False(RetentionRule.TryParse(text, out _));
 
-    private void PassTime(long ms)
+    private void AdvanceTime(long ms)
     {
         _world.NowMs += ms;
-        if (ScheduleJudge.FindDue(_world.Map, _world.NowMs + _world.WallAheadMs).Any())
+        if (SnapshotScheduleEvaluator.FindDueSchedules(_world.Map, _world.NowMs + _world.WallAheadMs).Any())
         {
             _world.Apply(new Change { SnapshotsDue = new SnapshotsDue() });
         }
     }
 
-    private void Set(string ns, params string[] rules)
+    private void SetSchedule(string ns, params string[] rules)
     {
-        var set = new SnapshotScheduleSet { Namespace = new NamespaceName { Pool = 1, Namespace = ns } };
-        set.Rules.AddRange(rules.Select(static text =>
+        var command = new SnapshotScheduleSet { Namespace = new NamespaceName { Pool = 1, Namespace = ns } };
+        command.Rules.AddRange(rules.Select(static text =>
         {
-            Assert.True(KeepRule.TryParse(text, out KeepRule rule));
-            return ScheduleCodec.ToWire(rule);
+            Assert.True(RetentionRule.TryParse(text, out RetentionRule rule));
+            return SnapshotScheduleCodec.ToWire(rule);
         }));
-        Assert.Equal(CommandStatus.Ok, _world.Command(new Command { SnapshotScheduleSet = set }).Status);
+        Assert.Equal(CommandStatus.Ok, _world.Command(new Command { SnapshotScheduleSet = command }).Status);
     }
 
-    private ChangeResult Adopt(string ns, ulong snapshot) => _world.Command(new Command
+    private ChangeResult Detach(string ns, ulong snapshot) => _world.Command(new Command
     {
-        SnapshotAdopt = new SnapshotAdopt { Namespace = new NamespaceName { Pool = 1, Namespace = ns }, Snapshot = snapshot },
+        SnapshotDetach = new SnapshotDetach { Namespace = new NamespaceName { Pool = 1, Namespace = ns }, Snapshot = snapshot },
     });
 }

@@ -10,22 +10,22 @@ using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Tests;
 
-/// <summary>Snapshots of namespaces, as the map has them.</summary>
+/// <summary>Tests namespace snapshots as they are recorded in the map.</summary>
 public sealed class SnapshotTests
 {
-    private readonly World _world = World.WithOsds(3, rules: Rules.Newest);
+    private readonly World _world = World.WithOsds(3, featureLevel: FeatureGates.Latest);
 
     public SnapshotTests() => _world.CreatePool("vms");
 
     [Fact]
-    public void One_instant_has_one_number_in_all_namespaces_and_none_is_used_twice()
+    public void Namespaces_snapshotted_together_share_one_ID_and_IDs_are_never_reused()
     {
         ChangeResult first = Create("a", "b");
         Assert.Equal(CommandStatus.Ok, first.Status);
-        Assert.True(_world.Map.SnapshotsOf(1, "a").Contains(first.Snapshot));
-        Assert.True(_world.Map.SnapshotsOf(1, StripesNamespace.Of("b")).Contains(first.Snapshot));
-        Assert.Equal(_world.Map.Epoch, _world.Map.SnapshotsMadeIn);
-        Assert.True(_world.Map.SnapshotsOf(1, "c").IsEmpty);
+        Assert.True(_world.Map.GetSnapshots(1, "a").Contains(first.Snapshot));
+        Assert.True(_world.Map.GetSnapshots(1, StripesNamespace.GetName("b")).Contains(first.Snapshot));
+        Assert.Equal(_world.Map.Epoch, _world.Map.LastSnapshotEpoch);
+        Assert.True(_world.Map.GetSnapshots(1, "c").IsEmpty);
 
         Remove("a", first.Snapshot);
         Remove("b", first.Snapshot);
@@ -33,70 +33,71 @@ public sealed class SnapshotTests
         Assert.True(Create("a").Snapshot > first.Snapshot);
     }
 
-    /// <summary>Plain objects are there, and the pieces of large files beside it.</summary>
+    /// <summary>The default namespace holds plain objects, and its stripes namespace holds the stripes of large files.</summary>
     [Fact]
-    public void The_namespace_without_a_name_has_snapshots_as_others_do()
+    public void The_default_namespace_supports_snapshots_like_any_other()
     {
-        ChangeResult made = Create("");
-        Assert.Equal(CommandStatus.Ok, made.Status);
-        Assert.True(_world.Map.SnapshotsOf(1, "").Contains(made.Snapshot));
-        Assert.True(_world.Map.SnapshotsOf(1, StripesNamespace.Of("")).Contains(made.Snapshot));
+        ChangeResult created = Create("");
+        Assert.Equal(CommandStatus.Ok, created.Status);
+        Assert.True(_world.Map.GetSnapshots(1, "").Contains(created.Snapshot));
+        Assert.True(_world.Map.GetSnapshots(1, StripesNamespace.GetName("")).Contains(created.Snapshot));
     }
 
     [Fact]
-    public void Two_that_are_asked_for_at_once_are_two()
+    public void Two_concurrent_requests_create_two_snapshots()
     {
-        IReadOnlyList<ChangeResult> results = _world.Apply(_world.Change(Ask("a")), _world.Change(Ask("a")));
+        IReadOnlyList<ChangeResult> results = _world.Apply(
+            _world.Change(CreateSnapshotCommand("a")), _world.Change(CreateSnapshotCommand("a")));
         Assert.Equal([1ul, 2ul], results.Select(static r => r.Snapshot));
-        Assert.Equal([1ul, 2ul], _world.Map.SnapshotsOf(1, "a").All.Select(static s => s.Id));
+        Assert.Equal([1ul, 2ul], _world.Map.GetSnapshots(1, "a").All.Select(static s => s.Id));
     }
 
     [Fact]
-    public void Whether_any_shows_a_state_is_told_by_where_it_begins_and_ends()
+    public void A_range_query_finds_snapshots_after_its_start_and_up_to_its_end()
     {
         Create("a");
         Create("b");
         Create("a");
-        SnapshotSet set = _world.Map.SnapshotsOf(1, "a"); // 1 and 3.
-        Assert.True(set.HasWithin(0, 1));
-        Assert.False(set.HasWithin(1, 2));
-        Assert.True(set.HasWithin(2, 3));
-        Assert.True(set.HasWithin(1, ulong.MaxValue));
-        Assert.False(set.HasWithin(3, ulong.MaxValue));
+        SnapshotSet set = _world.Map.GetSnapshots(1, "a"); // 1 and 3.
+        Assert.True(set.HasAnyInRange(0, 1));
+        Assert.False(set.HasAnyInRange(1, 2));
+        Assert.True(set.HasAnyInRange(2, 3));
+        Assert.True(set.HasAnyInRange(1, ulong.MaxValue));
+        Assert.False(set.HasAnyInRange(3, ulong.MaxValue));
     }
 
     [Fact]
-    public void A_pool_is_noted_until_every_PG_has_told_that_nothing_is_left_of_what_was_removed()
+    public void A_pool_stays_marked_for_trimming_until_every_PG_has_reported_completion()
     {
         ulong id = Create("a").Snapshot;
         Assert.Empty(_world.Map.SnapshotTrims);
         Remove("a", id + 1);
-        Assert.Empty(_world.Map.SnapshotTrims); // There was none.
+        Assert.Empty(_world.Map.SnapshotTrims); // That snapshot did not exist.
         Remove("a", id);
         uint since = _world.Map.SnapshotTrims[1].Value;
         Assert.Equal(_world.Map.Epoch.Value, since);
 
-        PgView[] pgs = [.. Enumerable.Range(0, 8).Select(i => View((uint)i, since))];
-        Assert.Empty(TrimJudge.Judge(_world.Map, () => [.. pgs[1..], View(0, since - 1)]));
-        Assert.Empty(TrimJudge.Judge(_world.Map, () => [.. pgs[1..], View(0, null)]));
-        Assert.Empty(TrimJudge.Judge(_world.Map with { Pools = _world.Map.Pools.Clear() }, static () => []));
-        SnapshotsTrimmed done = Assert.Single(TrimJudge.Judge(_world.Map, () => pgs));
+        PgView[] pgs = [.. Enumerable.Range(0, 8).Select(i => CreateView((uint)i, since))];
+        Assert.Empty(TrimCompletionDetector.Evaluate(_world.Map, () => [.. pgs[1..], CreateView(0, since - 1)]));
+        Assert.Empty(TrimCompletionDetector.Evaluate(_world.Map, () => [.. pgs[1..], CreateView(0, null)]));
+        Assert.Empty(TrimCompletionDetector.Evaluate(_world.Map with { Pools = _world.Map.Pools.Clear() }, static () => []));
+        SnapshotsTrimmed done = Assert.Single(TrimCompletionDetector.Evaluate(_world.Map, () => pgs));
         ulong other = Create("a").Snapshot;
         Remove("a", other);
         _world.Apply(new Change { SnapshotsTrimmed = done });
-        Assert.NotEmpty(_world.Map.SnapshotTrims); // Another was removed meanwhile.
+        Assert.NotEmpty(_world.Map.SnapshotTrims); // Another snapshot was removed in the meantime.
         _world.Apply(new Change { SnapshotsTrimmed = new SnapshotsTrimmed { Pool = 1, Through = _world.Map.Epoch.Value } });
         Assert.Empty(_world.Map.SnapshotTrims);
     }
 
     [Fact]
-    public void What_is_in_the_trash_gets_no_snapshot_and_what_is_removed_takes_its_own_along()
+    public void A_trashed_namespace_cannot_be_snapshotted_and_removal_deletes_its_snapshots()
     {
         Create("a");
-        Trash("a", keepMs: 1000);
+        MoveToTrash("a", keepMs: 1000);
         Assert.Equal(CommandStatus.Refused, Create("a").Status);
-        Assert.False(_world.Map.SnapshotsOf(1, "a").IsEmpty);
-        Trash("a", keepMs: 0);
+        Assert.False(_world.Map.GetSnapshots(1, "a").IsEmpty);
+        MoveToTrash("a", keepMs: 0);
         _world.Apply(new Change { NamespacesRemoved = new NamespacesRemoved { Pool = 1, Through = _world.Map.Epoch.Value } });
         Assert.Empty(_world.Map.Snapshots);
 
@@ -108,26 +109,27 @@ public sealed class SnapshotTests
     }
 
     [Fact]
-    public void While_an_OSD_runs_an_older_program_there_are_none_and_afterwards_none_comes_up()
+    public void Snapshots_are_refused_while_an_OSD_runs_an_older_release_and_such_OSDs_cannot_boot_afterward()
     {
-        World world = World.WithOsds(2, rules: Rules.Newest);
+        World world = World.WithOsds(2, featureLevel: FeatureGates.Latest);
         world.CreatePool("vms", size: 2);
         world.MarkDown(1);
-        world.Apply(new Change { OsdBooted = World.Boot(1, incarnation: 2, rules: Rules.NamespaceWriters) });
-        ChangeResult refused = world.Command(Ask("a"));
+        world.Apply(new Change { OsdBooted = World.CreateBoot(1, incarnation: 2, featureLevel: FeatureGates.NamespaceWriters) });
+        ChangeResult refused = world.Command(CreateSnapshotCommand("a"));
         Assert.Equal(CommandStatus.Refused, refused.Status);
         ResultAssert.Is(ErrorCode.UpgradeRequired, refused, "osd.1");
 
         world.MarkDown(1);
-        ulong id = world.Command(Ask("a")).Snapshot;
-        world.Command(RemoveCommand("a", id));
-        Assert.True(world.Apply(new Change { OsdBooted = World.Boot(1, incarnation: 3, rules: Rules.NamespaceWriters) })[0].Retry);
-        world.Apply(new Change { OsdBooted = World.Boot(1, incarnation: 4, rules: Rules.Newest) });
+        ulong id = world.Command(CreateSnapshotCommand("a")).Snapshot;
+        world.Command(CreateRemoveCommand("a", id));
+        Assert.True(world.Apply(
+            new Change { OsdBooted = World.CreateBoot(1, incarnation: 3, featureLevel: FeatureGates.NamespaceWriters) })[0].Retry);
+        world.Apply(new Change { OsdBooted = World.CreateBoot(1, incarnation: 4, featureLevel: FeatureGates.Latest) });
         Assert.True(world.Osd(1).Up);
     }
 
     [Fact]
-    public void Nonsense_changes_nothing()
+    public void Invalid_commands_change_nothing()
     {
         OsdMap before = _world.Map;
         Assert.Equal(CommandStatus.Invalid, Create().Status);
@@ -140,9 +142,9 @@ public sealed class SnapshotTests
         Assert.Same(before, _world.Map);
     }
 
-    /// <summary>An epoch names what came and went, however many there are.</summary>
+    /// <summary>An incremental lists only the added and removed snapshots, regardless of the total.</summary>
     [Fact]
-    public void A_snapshot_more_costs_few_bytes_however_many_there_are()
+    public void Adding_a_snapshot_costs_few_bytes_regardless_of_how_many_exist()
     {
         var id = new NamespaceId(1, "a");
         SnapshotSet set = SnapshotSet.Empty;
@@ -152,33 +154,33 @@ public sealed class SnapshotTests
         }
 
         OsdMap map = _world.Map with { Snapshots = _world.Map.Snapshots.Add(id, set), NewestSnapshot = 60_000 };
-        OsdMap next = (map with { Snapshots = map.Snapshots.SetItem(id, set.With(new Snapshot(60_001, 1))) }).Succeeding(map);
-        Assert.InRange(OsdMapIncremental.Between(map, next).Encode().Length, 1, 150);
+        OsdMap next = (map with { Snapshots = map.Snapshots.SetItem(id, set.With(new Snapshot(60_001, 1))) }).AsSuccessorOf(map);
+        Assert.InRange(OsdMapIncremental.FromDiff(map, next).Encode().Length, 1, 150);
     }
 
-    private static PgView View(uint seed, uint? trimmedThrough)
+    private static PgView CreateView(uint seed, uint? trimmedThrough)
     {
         PgStat? stat = trimmedThrough is { } through ? new PgStat { SnapshotsTrimmedThrough = through } : null;
-        return new PgView(new PgId(1, seed), stat, "", default, new PgMapping([], OsdId.Nobody, [], OsdId.Nobody));
+        return new PgView(new PgId(1, seed), stat, "", default, new PgMapping([], OsdId.NoPrimary, [], OsdId.NoPrimary));
     }
 
-    private static Command Ask(params string[] namespaces) => new()
+    private static Command CreateSnapshotCommand(params string[] namespaces) => new()
     {
         SnapshotCreate =
             new SnapshotCreate { Namespaces = { namespaces.Select(static n => new NamespaceName { Pool = 1, Namespace = n }) } },
     };
 
-    private static Command RemoveCommand(string ns, ulong id) => new()
+    private static Command CreateRemoveCommand(string ns, ulong id) => new()
     {
         SnapshotRemove = new SnapshotRemove { Namespace = new NamespaceName { Pool = 1, Namespace = ns }, Snapshots = { id } },
     };
 
-    private ChangeResult Create(params string[] namespaces) => _world.Command(Ask(namespaces));
+    private ChangeResult Create(params string[] namespaces) => _world.Command(CreateSnapshotCommand(namespaces));
 
-    private void Remove(string ns, ulong id) => Assert.Equal(CommandStatus.Ok, _world.Command(RemoveCommand(ns, id)).Status);
+    private void Remove(string ns, ulong id) => Assert.Equal(CommandStatus.Ok, _world.Command(CreateRemoveCommand(ns, id)).Status);
 
-    private void Trash(string ns, ulong keepMs) => _world.Command(new Command
+    private void MoveToTrash(string ns, ulong keepMs) => _world.Command(new Command
     {
-        NamespaceTrash = new NamespaceTrash { Pool = 1, Namespace = ns, Seen = _world.Map.Epoch.Value, KeepMs = keepMs },
+        NamespaceTrash = new NamespaceTrash { Pool = 1, Namespace = ns, SeenEpoch = _world.Map.Epoch.Value, KeepMs = keepMs },
     });
 }

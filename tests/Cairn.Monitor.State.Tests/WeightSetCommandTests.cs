@@ -11,11 +11,11 @@ public sealed class WeightSetCommandTests
     private readonly World _world = World.WithOsds(4);
 
     [Fact]
-    public void A_pool_gets_a_set_of_its_own_with_a_weight_for_each_place_and_loses_it_with_the_pool()
+    public void A_pool_can_have_a_positional_weight_set_that_is_removed_with_the_pool()
     {
         _world.CreatePool("data");
-        Run(new Command { CrushWeightSetCreate = new CrushWeightSetCreate { Pool = "data", Positional = true } });
-        Run(
+        AssertOk(new Command { CrushWeightSetCreate = new CrushWeightSetCreate { Pool = "data", Positional = true } });
+        AssertOk(
             new Command
             {
                 CrushWeightSetReweight = new CrushWeightSetReweight { Pool = "data", Item = "osd.1", Weights = { 0.5, 0.25, 1 } },
@@ -25,29 +25,29 @@ public sealed class WeightSetCommandTests
         int host = _world.Map.Crush.Tree.FindItem("host1")!.Value;
         Assert.Equal([0x8000u, 0x4000u, 0x10000u], _world.Map.Crush.ChooseArgs[pool].Buckets[host].WeightSet.Select(w => w[0]));
 
-        Run(new Command { PoolRemove = new PoolRemove { Name = "data", ConfirmName = "data" } });
+        AssertOk(new Command { PoolRemove = new PoolRemove { Name = "data", ConfirmName = "data" } });
         Assert.Empty(_world.Map.Crush.ChooseArgs);
     }
 
     [Fact]
-    public void The_compat_set_is_of_all_pools_and_to_make_or_remove_it_twice_changes_nothing()
+    public void Creating_and_removing_the_compat_weight_set_is_idempotent()
     {
-        Run(new Command { CrushWeightSetCreate = new CrushWeightSetCreate() });
-        Epoch made = _world.Map.Epoch;
-        Run(new Command { CrushWeightSetCreate = new CrushWeightSetCreate() });
-        Assert.Equal(made, _world.Map.Epoch);
+        AssertOk(new Command { CrushWeightSetCreate = new CrushWeightSetCreate() });
+        Epoch created = _world.Map.Epoch;
+        AssertOk(new Command { CrushWeightSetCreate = new CrushWeightSetCreate() });
+        Assert.Equal(created, _world.Map.Epoch);
         Assert.Contains(ChooseArgs.DefaultSet, _world.Map.Crush.ChooseArgs.Keys);
 
-        Run(new Command { CrushWeightSetRemove = new CrushWeightSetRemove() });
+        AssertOk(new Command { CrushWeightSetRemove = new CrushWeightSetRemove() });
         Assert.Empty(_world.Map.Crush.ChooseArgs);
-        Run(new Command { CrushWeightSetRemove = new CrushWeightSetRemove() });
+        AssertOk(new Command { CrushWeightSetRemove = new CrushWeightSetRemove() });
     }
 
     [Fact]
-    public void Weights_that_leave_a_pool_without_enough_places_are_refused_unless_forced()
+    public void Weights_that_leave_a_pool_with_too_few_replicas_are_refused_unless_forced()
     {
         _world.CreatePool("data", size: 4);
-        Run(new Command { CrushWeightSetCreate = new CrushWeightSetCreate { Pool = "data" } });
+        AssertOk(new Command { CrushWeightSetCreate = new CrushWeightSetCreate { Pool = "data" } });
         CrushWeightSetReweight none = new() { Pool = "data", Item = "osd.3", Weights = { 0 } };
 
         ChangeResult refused = _world.Command(new Command { CrushWeightSetReweight = none });
@@ -55,36 +55,37 @@ public sealed class WeightSetCommandTests
         ResultAssert.Is(ErrorCode.PlacementImpossible, refused, "3");
 
         none.Force = true;
-        Run(new Command { CrushWeightSetReweight = none });
+        AssertOk(new Command { CrushWeightSetReweight = none });
     }
 
     [Fact]
-    public void What_makes_no_sense_is_refused_with_a_sentence()
+    public void Invalid_commands_are_refused_with_a_descriptive_error()
     {
         _world.CreatePool("data");
         ResultAssert.Is(
-            ErrorCode.PoolNotFound, Refusal(new Command { CrushWeightSetCreate = new CrushWeightSetCreate { Pool = "none" } }), "'none'");
+            ErrorCode.PoolNotFound, GetRefusal(new Command { CrushWeightSetCreate = new CrushWeightSetCreate { Pool = "none" } }),
+            "'none'");
         ResultAssert.Is(
             ErrorCode.InvalidArgument,
-            Refusal(new Command { CrushWeightSetCreate = new CrushWeightSetCreate { Positional = true } }),
+            GetRefusal(new Command { CrushWeightSetCreate = new CrushWeightSetCreate { Positional = true } }),
             "compat");
-        ResultAssert.Is(ErrorCode.WeightSetNotFound, Refusal(Reweight("osd.1", 1)));
-        Run(new Command { CrushWeightSetCreate = new CrushWeightSetCreate { Pool = "data" } });
-        ResultAssert.Is(ErrorCode.CrushItemNotFound, Refusal(Reweight("osd.9", 1)), "osd.9");
-        ResultAssert.Is(ErrorCode.InvalidArgument, Refusal(Reweight("osd.1", -1)), "0", $"{CrushText.DeviceWeightMax}");
-        ResultAssert.Is(ErrorCode.InvalidArgument, Refusal(Reweight("osd.1", 1, 1)), "1", "2");
+        ResultAssert.Is(ErrorCode.WeightSetNotFound, GetRefusal(Reweight("osd.1", 1)));
+        AssertOk(new Command { CrushWeightSetCreate = new CrushWeightSetCreate { Pool = "data" } });
+        ResultAssert.Is(ErrorCode.CrushItemNotFound, GetRefusal(Reweight("osd.9", 1)), "osd.9");
+        ResultAssert.Is(ErrorCode.InvalidArgument, GetRefusal(Reweight("osd.1", -1)), "0", $"{CrushText.MaxDeviceWeight}");
+        ResultAssert.Is(ErrorCode.InvalidArgument, GetRefusal(Reweight("osd.1", 1, 1)), "1", "2");
 
         static Command Reweight(string item, params double[] weights) =>
             new() { CrushWeightSetReweight = new CrushWeightSetReweight { Pool = "data", Item = item, Weights = { weights } } };
     }
 
-    private void Run(Command command)
+    private void AssertOk(Command command)
     {
         ChangeResult result = _world.Command(command);
         Assert.True(result.Status == CommandStatus.Ok, result.Message);
     }
 
-    private ChangeResult Refusal(Command command)
+    private ChangeResult GetRefusal(Command command)
     {
         ChangeResult result = _world.Command(command);
         Assert.NotEqual(CommandStatus.Ok, result.Status);

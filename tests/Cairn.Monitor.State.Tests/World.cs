@@ -7,23 +7,23 @@ using Google.Protobuf;
 
 namespace Cairn.Monitor.State.Tests;
 
-/// <summary>A monitor state taken through log entries, with a clock that the test advances.</summary>
+/// <summary>A monitor state that is driven by log entries, with a clock that the test advances.</summary>
 internal sealed class World
 {
     private ulong _ids;
 
-    private readonly uint _rules;
+    private readonly uint _featureLevel;
 
-    /// <param name="rules">By which the log is written.</param>
-    public World(uint rules = Rules.Newest)
+    /// <param name="featureLevel">The feature level at which the log is written.</param>
+    public World(uint featureLevel = FeatureGates.Latest)
     {
-        _rules = rules;
+        _featureLevel = featureLevel;
         Apply(new Change { Genesis = new Genesis { Fsid = WireGuid.Write(Fsid) } });
     }
 
     public static Limits Limits { get; } = new()
     {
-        PgsPerOsdMax = 250, FlapDownsMax = 2, FlapPeriodMs = 600_000, FlapHoldMs = 10_000, LogBytesMax = 20_000, LogAgeMaxMs = 86_400_000,
+        PgsPerOsdMax = 250, FlapDownsMax = 2, FlapPeriodMs = 600_000, FlapDelayMs = 10_000, LogBytesMax = 20_000, LogAgeMaxMs = 86_400_000,
     };
 
     public static Guid Fsid { get; } = new(1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11);
@@ -34,32 +34,33 @@ internal sealed class World
 
     public long NowMs { get; set; } = 1_000_000;
 
-    /// <summary>How wrong the leader's wall clock is.</summary>
+    /// <summary>The error of the leader's wall clock.</summary>
     public long WallAheadMs { get; set; }
 
     public List<LogEntry> Log { get; } = [];
 
     public List<StateEvent> Events { get; } = [];
 
-    /// <summary>A cluster of OSDs that are up, each on a host of its own unless said otherwise.</summary>
-    /// <param name="rules">What their programs understand; 0: they don't say.</param>
-    /// <param name="logRules">By which the log is written.</param>
-    public static World WithOsds(int count, int perHost = 1, uint rules = 0, uint logRules = Rules.Newest)
+    /// <summary>Creates a cluster of up OSDs, each on its own host unless specified otherwise.</summary>
+    /// <param name="featureLevel">The feature level that the OSDs announce, or 0 for none.</param>
+    /// <param name="logFeatureLevel">The feature level at which the log is written.</param>
+    public static World WithOsds(int count, int perHost = 1, uint featureLevel = 0, uint logFeatureLevel = FeatureGates.Latest)
     {
-        World world = new(logRules);
+        World world = new(logFeatureLevel);
         for (int i = 0; i < count; i++)
         {
-            world.Command(new Command { OsdCreate = new OsdCreate { Uuid = WireGuid.Write(UuidOf(i)) } });
+            world.Command(new Command { OsdCreate = new OsdCreate { Uuid = WireGuid.Write(GetUuid(i)) } });
         }
 
         world.Apply(
-            [.. Enumerable.Range(0, count).Select(i => new Change { OsdBooted = Boot(i, host: $"host{i / perHost}", rules: rules) })]);
+            [.. Enumerable.Range(0, count).Select(
+                i => new Change { OsdBooted = CreateBoot(i, host: $"host{i / perHost}", featureLevel: featureLevel) })]);
         return world;
     }
 
     public IReadOnlyList<ChangeResult> Apply(params Change[] changes)
     {
-        LogEntry entry = new() { StampUnixMs = NowMs + WallAheadMs, ClockMs = NowMs, Limits = Limits, Rules = _rules };
+        LogEntry entry = new() { StampUnixMs = NowMs + WallAheadMs, ClockMs = NowMs, Limits = Limits, FeatureLevel = _featureLevel };
         entry.Changes.AddRange(changes);
         Log.Add(entry);
         AppliedEntry applied = State.Apply(entry);
@@ -74,7 +75,9 @@ internal sealed class World
     {
         Command copy = command.Clone();
         copy.Id = copy.Id.IsEmpty ? WireGuid.Write(new Guid((int)++_ids, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0)) : copy.Id;
-        Sender? sender = _rules < Rules.ClusterLog ? null : new() { Who = "client.admin", Words = CommandWords.Of(copy, Map) };
+        Sender? sender = _featureLevel < FeatureGates.ClusterLog
+            ? null
+            : new() { Entity = "client.admin", CommandLine = CommandFormatter.Format(copy, Map) };
         return new Change { Command = copy, Sender = sender };
     }
 
@@ -86,20 +89,20 @@ internal sealed class World
         OsdMarkDown = new OsdMarkDown { Osd = osd, UpFrom = Osd(osd).UpFrom.Value, Cause = cause },
     })[0];
 
-    public ChangeResult BootAgain(int osd, ulong incarnation = 2) => Apply(new Change { OsdBooted = Boot(osd, incarnation) })[0];
+    public ChangeResult Reboot(int osd, ulong incarnation = 2) => Apply(new Change { OsdBooted = CreateBoot(osd, incarnation) })[0];
 
-    public OsdState Osd(int osd) => Map.Osd(new OsdId(osd))!;
+    public OsdState Osd(int osd) => Map.GetOsd(new OsdId(osd))!;
 
-    public static OsdBooted Boot(int osd, ulong incarnation = 1, string? host = null, uint rules = 0) => new()
+    public static OsdBooted CreateBoot(int osd, ulong incarnation = 1, string? host = null, uint featureLevel = 0) => new()
     {
         Osd = osd,
-        Uuid = WireGuid.Write(UuidOf(osd)),
+        Uuid = WireGuid.Write(GetUuid(osd)),
         DataAddress = $"10.0.0.{osd}:6800",
         HeartbeatAddress = $"10.0.0.{osd}:6800",
         AdminAddress = $"10.0.0.{osd}:6801",
         Incarnation = incarnation,
         CrushWeight = 1,
-        Rules = rules,
+        FeatureLevel = featureLevel,
         Location =
         {
             new CrushLocation { Type = "host", Name = host ?? $"host{osd}" },
@@ -107,5 +110,5 @@ internal sealed class World
         },
     };
 
-    public static Guid UuidOf(int osd) => new(osd + 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 9);
+    public static Guid GetUuid(int osd) => new(osd + 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 9);
 }

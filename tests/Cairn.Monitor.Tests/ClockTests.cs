@@ -2,14 +2,16 @@ using Cairn.Crush;
 using Cairn.Maps;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.Feeds;
-using Cairn.Monitor.Leading;
+using Cairn.Monitor.Leadership;
 using Cairn.Monitor.Raft;
 using Cairn.Monitor.State;
 using Cairn.Monitor.State.Liveness;
 
 namespace Cairn.Monitor.Tests;
 
-/// <summary>The wall clock may jump, as when a host first hears from its time server. Only the time that passes counts.</summary>
+/// <summary>
+/// Tests that only elapsed time counts. The wall clock may jump, for example when a host first synchronizes with its time server.
+/// </summary>
 public sealed class ClockTests
 {
     private readonly JumpingClock _time = new();
@@ -26,47 +28,49 @@ public sealed class ClockTests
     };
 
     [Fact]
-    public void No_OSD_is_taken_for_silent_because_the_clock_was_set_forward()
+    public void Setting_the_clock_forward_does_not_make_OSDs_appear_silent()
     {
-        LeaderMemory memory = new(_time);
-        memory.Begin(1);
-        Assert.Empty(memory.JudgeFailures(_map, new LivenessOptions()));
+        LeaderState leaderState = new(_time);
+        leaderState.BeginTerm(1);
+        Assert.Empty(leaderState.EvaluateFailures(_map, new LivenessOptions()));
         for (int osd = 0; osd < 3; osd++)
         {
-            memory.Report(_map, new OsdStat { Osd = osd }, []);
+            leaderState.RecordStats(_map, new OsdStat { Osd = osd }, []);
         }
 
         _time.Jump(TimeSpan.FromHours(1));
-        Assert.Empty(memory.JudgeFailures(_map, new LivenessOptions()));
-        _time.Pass(TimeSpan.FromHours(1)); // It was halted: what they said meanwhile waits to be read.
-        Assert.Empty(memory.JudgeFailures(_map, new LivenessOptions()));
+        Assert.Empty(leaderState.EvaluateFailures(_map, new LivenessOptions()));
+        _time.Advance(TimeSpan.FromHours(1)); // The monitor was suspended, and the reports sent in the meantime are waiting to be read.
+        Assert.Empty(leaderState.EvaluateFailures(_map, new LivenessOptions()));
         int rounds = 0;
-        while (memory.JudgeFailures(_map, new LivenessOptions()).Length < 3)
+        while (leaderState.EvaluateFailures(_map, new LivenessOptions()).Length < 3)
         {
-            _time.Pass(TimeSpan.FromMilliseconds(500));
+            _time.Advance(TimeSpan.FromMilliseconds(500));
             Assert.True(++rounds <= 40);
         }
     }
 
-    /// <summary>A ban of ten minutes ended after five seconds: the next leader's wall clock was ahead.</summary>
+    /// <summary>
+    /// Regression test: a ten-minute blocklist entry expired after five seconds, because the next leader's wall clock was ahead.
+    /// </summary>
     [Theory]
     [InlineData(700)]
     [InlineData(-700)]
-    public void The_clusters_time_goes_on_where_it_was_whatever_the_wall_clock_says(int aheadSeconds)
+    public void Cluster_time_continues_regardless_of_the_wall_clock(int aheadSeconds)
     {
         StateFeed feed = new();
         ClusterClock clock = new(feed, _time);
         _time.Jump(TimeSpan.FromSeconds(aheadSeconds));
         feed.Publish(MonitorState.Empty with { ClockMs = 1_000_000 });
-        clock.OnApplied();
-        _time.Pass(TimeSpan.FromMinutes(5)); // Another monitor leads, and has nothing to write.
+        clock.OnEntryApplied();
+        _time.Advance(TimeSpan.FromMinutes(5)); // Another monitor is the leader and has nothing to write.
         Assert.Equal(1_300_000, clock.NowMs);
         _time.Jump(TimeSpan.FromHours(2));
         Assert.Equal(1_300_000, clock.NowMs);
     }
 
     [Fact]
-    public void A_leaders_own_entries_do_not_slow_its_time()
+    public void The_own_entries_of_a_leader_do_not_slow_down_cluster_time()
     {
         StateFeed feed = new();
         ClusterClock clock = new(feed, _time);
@@ -74,9 +78,9 @@ public sealed class ClockTests
         for (int i = 0; i < 100; i++)
         {
             long stamp = clock.NowMs;
-            _time.Pass(TimeSpan.FromMilliseconds(10)); // Until it is committed.
+            _time.Advance(TimeSpan.FromMilliseconds(10)); // The time until the entry is committed.
             feed.Publish(MonitorState.Empty with { ClockMs = stamp });
-            clock.OnApplied();
+            clock.OnEntryApplied();
         }
 
         Assert.Equal(1_001_000, clock.NowMs);
@@ -95,7 +99,7 @@ public sealed class ClockTests
 
         public void Jump(TimeSpan by) => _wall += by;
 
-        public void Pass(TimeSpan time)
+        public void Advance(TimeSpan time)
         {
             _wall += time;
             _ticks += time.Ticks;

@@ -16,7 +16,7 @@ namespace Cairn.Monitor.Tests;
 public sealed class CrashTests
 {
     [Fact]
-    public async Task After_kill_9_of_all_monitors_under_load_every_acknowledged_command_is_there()
+    public async Task Every_acknowledged_command_survives_killing_all_monitors_under_load()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(3);
         for (int round = 0; round < 3; round++)
@@ -24,9 +24,9 @@ public sealed class CrashTests
             ConcurrentBag<string> acknowledged = await LoadUntilKilledAsync(quorum, round);
             Assert.NotEmpty(acknowledged);
             quorum.StartAll();
-            string leader = await quorum.LeaderAsync();
-            await quorum.ServesAsync(leader);
-            GetConfigReply config = await quorum.Client(leader).GetConfigAsync(new GetConfigRequest());
+            string leader = await quorum.WaitForLeaderAsync();
+            await quorum.WaitUntilListeningAsync(leader);
+            GetConfigReply config = await quorum.GetClient(leader).GetConfigAsync(new GetConfigRequest());
             HashSet<string> present = [.. config.Options.Select(o => o.Section)];
             Assert.Subset(present, acknowledged.ToHashSet());
         }
@@ -36,150 +36,158 @@ public sealed class CrashTests
     public async Task A_wiped_monitor_catches_up_from_its_peers()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(3);
-        CommandResult first = await quorum.CommandAsync(TestQuorum.CreateOsd(Guid.NewGuid()));
+        CommandResult first = await quorum.SubmitAsync(TestQuorum.CreateOsd(Guid.NewGuid()));
         quorum.Kill("b");
-        Directory.Delete(quorum.FolderOf("b"), recursive: true);
-        CommandResult second = await quorum.CommandAsync(TestQuorum.CreateOsd(Guid.NewGuid()));
+        Directory.Delete(quorum.GetDataDirectory("b"), recursive: true);
+        CommandResult second = await quorum.SubmitAsync(TestQuorum.CreateOsd(Guid.NewGuid()));
 
         Assert.Equal(0, (await quorum.MkfsAsync("b")).ExitCode);
         quorum.Start("b");
 
-        Cairn.Maps.OsdMap map = await quorum.MapAsync("b", atLeast: second.Epoch);
-        Assert.NotNull(map.Osd(new Cairn.Maps.OsdId(first.Osd)));
-        Assert.NotNull(map.Osd(new Cairn.Maps.OsdId(second.Osd)));
+        Cairn.Maps.OsdMap map = await quorum.WaitForMapAsync("b", atLeast: second.Epoch);
+        Assert.NotNull(map.GetOsd(new Cairn.Maps.OsdId(first.Osd)));
+        Assert.NotNull(map.GetOsd(new Cairn.Maps.OsdId(second.Osd)));
     }
 
     [Fact]
-    public async Task Monitors_that_lost_their_disks_do_not_begin_the_cluster_anew_while_the_last_is_away()
+    public async Task Monitors_that_lost_their_disks_do_not_reinitialize_the_cluster_while_the_remaining_one_is_down()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(3, "mon_client_timeout = 2s");
-        CommandResult before = await quorum.CommandAsync(TestQuorum.CreateOsd(Guid.NewGuid()));
+        CommandResult before = await quorum.SubmitAsync(TestQuorum.CreateOsd(Guid.NewGuid()));
         quorum.Kill("a");
         foreach (string name in new[] { "b", "c" })
         {
             quorum.Kill(name);
-            Directory.Delete(quorum.FolderOf(name), recursive: true);
+            Directory.Delete(quorum.GetDataDirectory(name), recursive: true);
             Assert.Equal(0, (await quorum.MkfsAsync(name)).ExitCode);
             quorum.Start(name);
         }
 
-        await quorum.ServesAsync("b");
+        await quorum.WaitUntilListeningAsync("b");
         RpcException failure = await Assert.ThrowsAsync<RpcException>(async () =>
-            await quorum.Client("b").SubmitCommandAsync(TestQuorum.WithId(TestQuorum.CreateOsd(Guid.NewGuid()))));
+            await quorum.GetClient("b").SubmitCommandAsync(TestQuorum.WithId(TestQuorum.CreateOsd(Guid.NewGuid()))));
         quorum.Start("a");
 
         Assert.Equal(StatusCode.Unavailable, failure.StatusCode);
-        Assert.NotNull((await quorum.MapAsync(await quorum.LeaderAsync(), atLeast: before.Epoch)).Osd(new Cairn.Maps.OsdId(before.Osd)));
+        Assert.NotNull((await quorum.WaitForMapAsync(await quorum.WaitForLeaderAsync(), atLeast: before.Epoch)).GetOsd(
+            new Cairn.Maps.OsdId(before.Osd)));
     }
 
     /// <summary>
-    /// What two of three acknowledged is on the dead leader's disk only, once the other's is replaced. The one that missed it, mon.a, is
-    /// always the first to stand for election: it must not keep the leader from leading when that is back.
+    /// A change that two of three monitors acknowledged exists only on the dead leader's disk once the other's disk is replaced. mon.a
+    /// missed the change and is always the first to stand for election. It must not prevent the old leader from being elected when that
+    /// returns.
     /// </summary>
     [Fact]
-    public async Task A_monitor_that_lost_its_disk_does_not_help_one_to_lead_that_missed_changes()
+    public async Task A_monitor_that_lost_its_disk_does_not_help_elect_a_leader_that_missed_changes()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(3, "mon_client_timeout = 2s");
         const string behind = "a";
         quorum.Kill(behind);
-        CommandResult before = await quorum.CommandAsync(TestQuorum.CreateOsd(Guid.NewGuid()));
-        string leader = await quorum.LeaderAsync();
+        CommandResult before = await quorum.SubmitAsync(TestQuorum.CreateOsd(Guid.NewGuid()));
+        string leader = await quorum.WaitForLeaderAsync();
         string lost = quorum.Names.Single(n => n != leader && n != behind);
         quorum.Kill(leader);
         quorum.Kill(lost);
-        Directory.Delete(quorum.FolderOf(lost), recursive: true);
+        Directory.Delete(quorum.GetDataDirectory(lost), recursive: true);
         Assert.Equal(0, (await quorum.MkfsAsync(lost)).ExitCode);
         quorum.Start(lost);
         quorum.Start(behind);
 
-        await quorum.ServesAsync(behind);
+        await quorum.WaitUntilListeningAsync(behind);
         RpcException failure = await Assert.ThrowsAsync<RpcException>(async () =>
-            await quorum.Client(behind).SubmitCommandAsync(TestQuorum.WithId(TestQuorum.CreateOsd(Guid.NewGuid()))));
+            await quorum.GetClient(behind).SubmitCommandAsync(TestQuorum.WithId(TestQuorum.CreateOsd(Guid.NewGuid()))));
         quorum.Start(leader);
 
         Assert.Equal(StatusCode.Unavailable, failure.StatusCode);
-        Assert.NotNull((await quorum.MapAsync(await quorum.LeaderAsync(), atLeast: before.Epoch)).Osd(new Cairn.Maps.OsdId(before.Osd)));
+        Assert.NotNull((await quorum.WaitForMapAsync(await quorum.WaitForLeaderAsync(), atLeast: before.Epoch)).GetOsd(
+            new Cairn.Maps.OsdId(before.Osd)));
     }
 
     [Fact]
-    public async Task A_monitor_that_was_away_serves_every_epoch_it_missed()
+    public async Task A_monitor_that_was_down_serves_every_epoch_it_missed()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(3);
-        string leader = await quorum.LeaderAsync();
+        string leader = await quorum.WaitForLeaderAsync();
         string follower = quorum.Names.First(n => n != leader);
-        uint before = (await quorum.MapAsync(follower)).Epoch.Value;
+        uint before = (await quorum.WaitForMapAsync(follower)).Epoch.Value;
         quorum.Kill(follower);
-        CommandResult last = await quorum.CommandAsync(TestQuorum.CreateOsd(Guid.NewGuid()));
+        CommandResult last = await quorum.SubmitAsync(TestQuorum.CreateOsd(Guid.NewGuid()));
         for (int i = 0; i < 20; i++)
         {
-            last = await quorum.CommandAsync(TestQuorum.CreateOsd(Guid.NewGuid()));
+            last = await quorum.SubmitAsync(TestQuorum.CreateOsd(Guid.NewGuid()));
         }
 
         quorum.Start(follower);
-        await quorum.MapAsync(follower, atLeast: last.Epoch);
+        await quorum.WaitForMapAsync(follower, atLeast: last.Epoch);
 
-        MapUpdate maps = await quorum.Client(follower).GetMapsAsync(new GetMapsRequest { FirstEpoch = before, LastEpoch = last.Epoch });
+        MapUpdate maps = await quorum.GetClient(follower).GetMapsAsync(new GetMapsRequest { FirstEpoch = before, LastEpoch = last.Epoch });
         Cairn.Maps.OsdMap map = Cairn.Maps.OsdMap.Decode(maps.Full.Span);
         map = maps.Incrementals.Aggregate(map, (at, delta) => at.Apply(Cairn.Maps.OsdMapIncremental.Decode(delta.Span)));
         Assert.Equal((last.Epoch, 21), (map.Epoch.Value, map.Osds.Count(o => o is not null)));
     }
 
-    /// <summary>It would apply nothing more, and who asks it would wait for ever. A new start may find room.</summary>
+    /// <summary>
+    /// Otherwise it would apply no more entries, and its callers would wait forever. After a restart, there may be free space again.
+    /// </summary>
     [Fact]
-    public async Task A_follower_that_can_not_write_its_snapshot_stops()
+    public async Task A_follower_that_cannot_write_its_snapshot_stops()
     {
         using TestQuorum quorum = TestQuorum.Create(3);
-        await quorum.MakeFoldersAsync();
+        await quorum.CreateDataDirectoriesAsync();
         foreach (string name in quorum.Names)
         {
-            await FillLogAsync(quorum.FolderOf(name), entries: 9_990);
+            await FillLogAsync(quorum.GetDataDirectory(name), entries: 9_990);
         }
 
         quorum.StartAll();
-        string leader = await quorum.LeaderAsync();
+        string leader = await quorum.WaitForLeaderAsync();
         string follower = quorum.Names.First(n => n != leader);
-        await quorum.ServesAsync(follower);
-        Directory.Delete(Path.Combine(quorum.FolderOf(follower), "snapshots"));
+        await quorum.WaitUntilListeningAsync(follower);
+        Directory.Delete(Path.Combine(quorum.GetDataDirectory(follower), "snapshots"));
         for (int i = 0; i < 12; i++)
         {
-            await quorum.CommandAsync(TestQuorum.CreateOsd(Guid.NewGuid()));
+            await quorum.SubmitAsync(TestQuorum.CreateOsd(Guid.NewGuid()));
         }
 
-        Assert.Equal(1, await quorum.ProcessOf(follower).WaitForExitAsync(Hang.Limit));
+        Assert.Equal(1, await quorum.GetProcess(follower).WaitForExitAsync(Hang.Limit));
     }
 
-    /// <summary>It would keep the lead and commit nothing. Its disk is played by a pipe that nobody reads: who opens it waits.</summary>
+    /// <summary>
+    /// Otherwise it would stay the leader and commit nothing. The hung disk is simulated by a FIFO without a reader, which blocks on open.
+    /// </summary>
     [Fact]
-    public async Task A_monitor_whose_disk_hangs_ends()
+    public async Task A_monitor_whose_disk_hangs_exits()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(1, "mon_disk_timeout = 5s");
-        string pipe = Path.Combine(quorum.FolderOf("a"), "pipe");
+        string pipe = Path.Combine(quorum.GetDataDirectory("a"), "pipe");
         using (Process mkfifo = Process.Start("mkfifo", [pipe]))
         {
             await mkfifo.WaitForExitAsync();
         }
 
-        File.Move(pipe, Path.Combine(quorum.FolderOf("a"), "probe"), overwrite: true);
+        File.Move(pipe, Path.Combine(quorum.GetDataDirectory("a"), "probe"), overwrite: true);
 
-        Assert.NotEqual(0, await quorum.ProcessOf("a").WaitForExitAsync(Hang.Limit));
-        Assert.Contains("has not answered for 5 s", quorum.ProcessOf("a").Errors, StringComparison.Ordinal);
+        Assert.NotEqual(0, await quorum.GetProcess("a").WaitForExitAsync(Hang.Limit));
+        Assert.Contains("has not responded for 5 s", quorum.GetProcess("a").Errors, StringComparison.Ordinal);
     }
 
-    /// <summary>After 10,000 entries there is a snapshot.</summary>
-    private static async Task FillLogAsync(string folder, int entries)
+    /// <summary>Fills the log with entries. A snapshot is taken after 10,000.</summary>
+    private static async Task FillLogAsync(string directory, int entries)
     {
-        File.Delete(Path.Combine(folder, "new"));
-        MonitorStateMachine machine = new(Directory.CreateDirectory(Path.Combine(folder, "snapshots")), static _ => { }, static _ => { });
-        await using FlushingWal log = new(
+        File.Delete(Path.Combine(directory, "new"));
+        MonitorStateMachine machine = new(
+            Directory.CreateDirectory(Path.Combine(directory, "snapshots")), static _ => { }, static _ => { });
+        await using DurableRaftLog log = new(
             new WriteAheadLog.Options
             {
-                Location = Path.Combine(folder, "wal"),
+                Location = Path.Combine(directory, "wal"),
                 ChunkSize = 1 << 20,
                 HashAlgorithm = WriteAheadLog.IntegrityHashAlgorithm.Crc32,
             },
             machine);
-        BinaryLogEntry nothing = new() { Term = 0, Content = new LogEntry { StampUnixMs = 1 }.ToByteArray() };
-        await log.AppendAsync(new LogEntryProducer<BinaryLogEntry>([.. Enumerable.Repeat(nothing, entries)]), startIndex: 1);
+        BinaryLogEntry emptyEntry = new() { Term = 0, Content = new LogEntry { StampUnixMs = 1 }.ToByteArray() };
+        await log.AppendAsync(new LogEntryProducer<BinaryLogEntry>([.. Enumerable.Repeat(emptyEntry, entries)]), startIndex: 1);
         await log.CommitAsync(entries);
     }
 
@@ -196,7 +204,7 @@ public sealed class CrashTests
                 string section = $"mon.r{round}w{writer}i{i}";
                 try
                 {
-                    CommandResult result = await quorum.Client(quorum.Names[writer % 3]).SubmitCommandAsync(
+                    CommandResult result = await quorum.GetClient(quorum.Names[writer % 3]).SubmitCommandAsync(
                         TestQuorum.WithId(
                             new Command { ConfigSet = new ConfigSet { Section = section, Name = "log_level", Value = "debug" } }),
                         cancellationToken: stop.Token);
@@ -205,7 +213,7 @@ public sealed class CrashTests
                 }
                 catch (RpcException)
                 {
-                    // Not acknowledged: it may be there or not.
+                    // The command was not acknowledged, so it may or may not have been applied.
                 }
 
                 if (acknowledged.Count >= Enough)

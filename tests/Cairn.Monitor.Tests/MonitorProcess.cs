@@ -3,18 +3,18 @@ using System.Diagnostics;
 namespace Cairn.Monitor.Tests;
 
 /// <summary>
-/// A real cairn-mon process: of the program that <c>scripts/build</c> made, if CAIRN_PROGRAMS names its folder, as in <c>scripts/test</c>;
-/// else of that beside the tests.
+/// A real cairn-mon process. It runs the executable built by <c>scripts/build</c> if CAIRN_PROGRAMS names its directory, as in
+/// <c>scripts/test</c>, and otherwise the one next to the tests.
 /// </summary>
 internal sealed class MonitorProcess : IDisposable
 {
-    private static readonly string Program = Path.Combine(
+    private static readonly string Executable = Path.Combine(
         Environment.GetEnvironmentVariable("CAIRN_PROGRAMS") is { Length: > 0 } built ? built : AppContext.BaseDirectory, "cairn-mon");
 
     private readonly Process _process;
     private readonly Lock _gate = new();
     private readonly List<string> _errors = [];
-    private TaskCompletionSource _said = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private TaskCompletionSource _lineLogged = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     private MonitorProcess(Process process)
     {
@@ -24,8 +24,8 @@ internal sealed class MonitorProcess : IDisposable
             lock (_gate)
             {
                 _errors.Add(line.Data ?? "");
-                _said.SetResult();
-                _said = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+                _lineLogged.SetResult();
+                _lineLogged = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
             }
         };
         process.OutputDataReceived += (_, _) => { };
@@ -46,8 +46,8 @@ internal sealed class MonitorProcess : IDisposable
         }
     }
 
-    /// <summary>Waits until it has logged a line with this text.</summary>
-    public async Task SaysAsync(string text)
+    /// <summary>Waits until the process has logged a line that contains this text.</summary>
+    public async Task WaitForLogAsync(string text)
     {
         while (true)
         {
@@ -59,7 +59,7 @@ internal sealed class MonitorProcess : IDisposable
                     return;
                 }
 
-                more = _said.Task;
+                more = _lineLogged.Task;
             }
 
             await more;
@@ -68,10 +68,10 @@ internal sealed class MonitorProcess : IDisposable
 
     public static MonitorProcess Start(params string[] arguments) => StartAsUnit(notifySocket: null, arguments);
 
-    /// <summary>As systemd starts a unit of <c>Type=notify</c>.</summary>
+    /// <summary>Starts the process as systemd starts a unit of <c>Type=notify</c>.</summary>
     public static MonitorProcess StartAsUnit(string? notifySocket, params string[] arguments)
     {
-        ProcessStartInfo start = new(Program, arguments)
+        ProcessStartInfo start = new(Executable, arguments)
         {
             RedirectStandardError = true,
             RedirectStandardOutput = true,
@@ -86,14 +86,14 @@ internal sealed class MonitorProcess : IDisposable
         _process.WaitForExit();
     }
 
-    /// <summary>SIGTERM.</summary>
+    /// <summary>Sends SIGTERM.</summary>
     public void Terminate()
     {
         using Process kill = Process.Start("kill", ["-TERM", $"{_process.Id}"]);
         kill.WaitForExit();
     }
 
-    /// <summary>SIGSTOP or SIGCONT.</summary>
+    /// <summary>Sends a signal, such as SIGSTOP or SIGCONT.</summary>
     public void Signal(string name)
     {
         using Process kill = Process.Start("kill", [$"-{name}", $"{_process.Id}"]);
@@ -106,7 +106,7 @@ internal sealed class MonitorProcess : IDisposable
         return _process.ExitCode;
     }
 
-    public (TimeSpan Cpu, long RssBytes) Usage()
+    public (TimeSpan Cpu, long RssBytes) GetResourceUsage()
     {
         _process.Refresh();
         return (_process.TotalProcessorTime, _process.WorkingSet64);

@@ -10,7 +10,7 @@ namespace Cairn.Monitor.Tests;
 public sealed class OsdServiceTests
 {
     [Fact]
-    public async Task OSDs_boot_report_each_other_and_come_back()
+    public async Task OSDs_boot_report_failed_peers_and_rejoin()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(3, "mon_osd_down_out_interval = 1s");
         for (int i = 0; i < 4; i++)
@@ -18,36 +18,37 @@ public sealed class OsdServiceTests
             await quorum.BootOsdAsync(i);
         }
 
-        string leader = await quorum.LeaderAsync();
+        string leader = await quorum.WaitForLeaderAsync();
         string follower = quorum.Names.First(n => n != leader);
-        using AsyncServerStreamingCall<MapUpdate> stream = quorum.Client(follower).SubscribeMaps(new SubscribeMapsRequest());
-        OsdMap map = await NextAsync(stream, null, m => m.IsUp(new OsdId(3)));
+        using AsyncServerStreamingCall<MapUpdate> stream = quorum.GetClient(follower).SubscribeMaps(new SubscribeMapsRequest());
+        OsdMap map = await WaitForMapAsync(stream, null, m => m.IsUp(new OsdId(3)));
 
-        OsdFailureRequest report = new() { Reporter = 1, ReporterUpFrom = map.Osd(new OsdId(1))!.UpFrom.Value };
+        OsdFailureRequest report = new() { Reporter = 1, ReporterUpFrom = map.GetOsd(new OsdId(1))!.UpFrom.Value };
         report.Failures.Add(new OsdFailureRequest.Types.Failure
         {
             Osd = 0,
-            UpFrom = map.Osd(new OsdId(0))!.UpFrom.Value,
+            UpFrom = map.GetOsd(new OsdId(0))!.UpFrom.Value,
             Kind = FailureKind.ProcessGone,
         });
-        await quorum.Client(follower, "osd.1").OsdFailureAsync(report);
-        map = await NextAsync(stream, map, m => !m.IsUp(new OsdId(0)));
-        map = await NextAsync(stream, map, m => m.Osd(new OsdId(0)) is { In: false, AutoOut: true });
+        await quorum.GetClient(follower, "osd.1").OsdFailureAsync(report);
+        map = await WaitForMapAsync(stream, map, m => !m.IsUp(new OsdId(0)));
+        map = await WaitForMapAsync(stream, map, m => m.GetOsd(new OsdId(0)) is { In: false, AutoOut: true });
 
-        await quorum.Client(follower, "osd.0").OsdBootAsync(quorum.Boot(0, 2));
-        await NextAsync(stream, map, m => m.Osd(new OsdId(0)) is { Up: true, In: true });
+        await quorum.GetClient(follower, "osd.0").OsdBootAsync(quorum.CreateBootRequest(0, 2));
+        await WaitForMapAsync(stream, map, m => m.GetOsd(new OsdId(0)) is { Up: true, In: true });
     }
 
     [Fact]
-    public async Task An_OSD_cannot_speak_for_another_or_send_commands()
+    public async Task An_OSD_cannot_act_for_another_OSD_or_send_commands()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(1);
         await quorum.BootOsdAsync(0);
         RpcException boot = await Assert.ThrowsAsync<RpcException>(
-            async () => await quorum.Client("a", "osd.1").OsdBootAsync(quorum.Boot(0, 2)));
+            async () => await quorum.GetClient("a", "osd.1").OsdBootAsync(quorum.CreateBootRequest(0, 2)));
         Assert.Equal(StatusCode.PermissionDenied, boot.StatusCode);
         RpcException command = await Assert.ThrowsAsync<RpcException>(async () =>
-            await quorum.Client("a", "osd.0").SubmitCommandAsync(TestQuorum.WithId(new Command { OsdOut = new OsdOut { Osds = { 0 } } })));
+            await quorum.GetClient("a", "osd.0").SubmitCommandAsync(
+                TestQuorum.WithId(new Command { OsdOut = new OsdOut { Osds = { 0 } } })));
         Assert.Equal(StatusCode.PermissionDenied, command.StatusCode);
     }
 
@@ -57,17 +58,17 @@ public sealed class OsdServiceTests
         using TestQuorum quorum = await TestQuorum.StartAsync(1);
         await quorum.BootOsdAsync(0);
         ByteString other = ByteString.CopyFrom(Guid.NewGuid().ToByteArray(bigEndian: true));
-        using AsyncServerStreamingCall<MapUpdate> stream = quorum.Client("a").SubscribeMaps(new SubscribeMapsRequest { Fsid = other });
+        using AsyncServerStreamingCall<MapUpdate> stream = quorum.GetClient("a").SubscribeMaps(new SubscribeMapsRequest { Fsid = other });
         RpcException refused = await Assert.ThrowsAsync<RpcException>(() => stream.ResponseStream.MoveNext(CancellationToken.None));
         Assert.Equal(StatusCode.FailedPrecondition, refused.StatusCode);
-        OsdBootRequest boot = quorum.Boot(0, 2);
+        OsdBootRequest boot = quorum.CreateBootRequest(0, 2);
         boot.Fsid = other;
-        refused = await Assert.ThrowsAsync<RpcException>(async () => await quorum.Client("a", "osd.0").OsdBootAsync(boot));
+        refused = await Assert.ThrowsAsync<RpcException>(async () => await quorum.GetClient("a", "osd.0").OsdBootAsync(boot));
         Assert.Equal(StatusCode.FailedPrecondition, refused.StatusCode);
     }
 
     [Fact]
-    public async Task A_new_leader_asks_for_all_statistics_and_status_shows_them_through_any_monitor()
+    public async Task A_new_leader_requests_all_statistics_and_every_monitor_shows_them_in_status()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(3);
         uint upFrom = await quorum.BootOsdAsync(0);
@@ -79,19 +80,19 @@ public sealed class OsdServiceTests
         Assert.False((await ReportAsync(quorum, report)).ResendAll);
         foreach (string name in quorum.Names)
         {
-            Assert.Equal(1000u, (await quorum.Client(name).StatusAsync(new StatusRequest())).CapacityBytes);
+            Assert.Equal(1000u, (await quorum.GetClient(name).StatusAsync(new StatusRequest())).CapacityBytes);
         }
 
-        quorum.Kill(await quorum.LeaderAsync());
+        quorum.Kill(await quorum.WaitForLeaderAsync());
 
         Assert.True((await ReportAsync(quorum, report)).ResendAll);
     }
 
     [Fact]
-    public async Task Watchers_hear_what_happens()
+    public async Task Watchers_receive_cluster_events()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(3);
-        using AsyncServerStreamingCall<ClusterEvent> watch = quorum.Client("b").Watch(new WatchRequest { Past = 1000 });
+        using AsyncServerStreamingCall<ClusterEvent> watch = quorum.GetClient("b").Watch(new WatchRequest { ReplayCount = 1000 });
         await quorum.BootOsdAsync(0);
         using CancellationTokenSource limit = new(Hang.Limit);
         List<EventKind> kinds = [];
@@ -104,57 +105,57 @@ public sealed class OsdServiceTests
     }
 
     [Fact]
-    public async Task A_pool_whose_quota_is_used_up_is_flagged_full()
+    public async Task A_pool_that_reaches_its_quota_is_flagged_full()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(3);
         uint upFrom = await quorum.BootOsdAsync(0);
-        await quorum.CommandAsync(new Command { PoolCreate = new PoolCreate { Name = "p", Size = 1, PgNum = 1 } });
-        CommandResult set = await quorum.CommandAsync(
+        await quorum.SubmitAsync(new Command { PoolCreate = new PoolCreate { Name = "p", Size = 1, PgNum = 1 } });
+        CommandResult set = await quorum.SubmitAsync(
             new Command { PoolSet = new PoolSet { Pool = "p", Variable = "quota_max_objects", Value = "5" } });
 
         PgStat pg = new() { Pool = set.Pool, Objects = 5, ReportedEpoch = set.Epoch, ReportedSequence = 1 };
         await ReportAsync(quorum, new ReportStatsRequest { Osd = new OsdStat { Osd = 0, UpFrom = upFrom }, Pgs = { pg } });
 
-        using AsyncServerStreamingCall<MapUpdate> stream = quorum.Client("a").SubscribeMaps(new SubscribeMapsRequest());
-        await NextAsync(stream, null, m => m.FindPool("p")!.Flags.HasFlag(PoolFlags.Full));
+        using AsyncServerStreamingCall<MapUpdate> stream = quorum.GetClient("a").SubscribeMaps(new SubscribeMapsRequest());
+        await WaitForMapAsync(stream, null, m => m.FindPool("p")!.Flags.HasFlag(PoolFlags.Full));
     }
 
     [Fact]
-    public async Task Only_a_check_that_is_raised_is_muted_unless_the_mute_is_sticky()
+    public async Task Only_a_raised_check_can_be_muted_unless_the_mute_is_sticky()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(3);
         Command mute = new() { HealthMute = new HealthMute { Code = "OSDMAP_FLAGS" } };
         Command sticky = new() { HealthMute = new HealthMute { Code = "OSD_DOWN", Sticky = true } };
-        Assert.Equal(CommandStatus.Refused, (await quorum.CommandAsync(mute)).Status);
-        Assert.Equal(CommandStatus.Ok, (await quorum.CommandAsync(sticky)).Status);
-        await quorum.CommandAsync(new Command { ChangeFlags = new ChangeFlags { Set = { "noout" } } });
-        Assert.Equal(CommandStatus.Ok, (await quorum.CommandAsync(mute)).Status);
-        HealthReport report = await quorum.Client("a").HealthAsync(new HealthRequest());
+        Assert.Equal(CommandStatus.Refused, (await quorum.SubmitAsync(mute)).Status);
+        Assert.Equal(CommandStatus.Ok, (await quorum.SubmitAsync(sticky)).Status);
+        await quorum.SubmitAsync(new Command { ChangeFlags = new ChangeFlags { Set = { "noout" } } });
+        Assert.Equal(CommandStatus.Ok, (await quorum.SubmitAsync(mute)).Status);
+        HealthReport report = await quorum.GetClient("a").HealthAsync(new HealthRequest());
         Assert.True(report.Checks.Single(c => c.Code == "OSDMAP_FLAGS").Muted);
     }
 
     [Fact]
-    public async Task An_OSD_that_is_out_is_not_removed_unasked_while_a_PG_may_need_what_it_holds()
+    public async Task An_out_OSD_is_not_removed_without_confirmation_while_a_PG_may_need_its_data()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(3);
         uint upFrom = await quorum.BootOsdAsync(0);
         await quorum.BootOsdAsync(1);
-        CommandResult pool = await quorum.CommandAsync(new Command { PoolCreate = new PoolCreate { Name = "p", Size = 1, PgNum = 1 } });
-        await quorum.CommandAsync(new Command { OsdDown = new OsdDown { Osds = { 1 } } });
-        CommandResult last = await quorum.CommandAsync(new Command { OsdOut = new OsdOut { Osds = { 1 } } });
+        CommandResult pool = await quorum.SubmitAsync(new Command { PoolCreate = new PoolCreate { Name = "p", Size = 1, PgNum = 1 } });
+        await quorum.SubmitAsync(new Command { OsdDown = new OsdDown { Osds = { 1 } } });
+        CommandResult last = await quorum.SubmitAsync(new Command { OsdOut = new OsdOut { Osds = { 1 } } });
         Command remove = new() { OsdRemove = new OsdRemove { Osd = 1 } };
         PgStat pg =
             new() { Pool = pool.Pool, Acting = { 0 }, Up = { 0 }, ReportedEpoch = last.Epoch, ReportedSequence = 1, State = "down" };
         await ReportAsync(quorum, new ReportStatsRequest { Osd = new OsdStat { Osd = 0, UpFrom = upFrom }, Pgs = { pg } });
 
-        CommandResult refused = await quorum.CommandAsync(remove);
+        CommandResult refused = await quorum.SubmitAsync(remove);
         Assert.Equal(CommandStatus.Refused, refused.Status);
         ErrorAssert.Is(ErrorCode.UnsafeToDestroy, refused.Code, refused.Message, "osd.1");
 
         pg.ReportedSequence = 2;
         pg.State = "active+clean";
         await ReportAsync(quorum, new ReportStatsRequest { Osd = new OsdStat { Osd = 0, UpFrom = upFrom }, Pgs = { pg } });
-        Assert.Equal(CommandStatus.Ok, (await quorum.CommandAsync(remove)).Status);
+        Assert.Equal(CommandStatus.Ok, (await quorum.SubmitAsync(remove)).Status);
     }
 
     private static async Task<ReportStatsReply> ReportAsync(TestQuorum quorum, ReportStatsRequest report)
@@ -163,16 +164,17 @@ public sealed class OsdServiceTests
         {
             try
             {
-                return await quorum.Client(quorum.Names[i % 3], "osd.0").ReportStatsAsync(report, deadline: DateTime.UtcNow + Hang.Limit);
+                return await quorum.GetClient(quorum.Names[i % 3], "osd.0").ReportStatsAsync(
+                    report, deadline: DateTime.UtcNow + Hang.Limit);
             }
             catch (RpcException e) when (i < 20 && e.StatusCode is StatusCode.Unavailable or StatusCode.DeadlineExceeded)
             {
-                // That one was killed.
+                // That monitor was killed.
             }
         }
     }
 
-    private static async Task<OsdMap> NextAsync(AsyncServerStreamingCall<MapUpdate> stream, OsdMap? map, Func<OsdMap, bool> until)
+    private static async Task<OsdMap> WaitForMapAsync(AsyncServerStreamingCall<MapUpdate> stream, OsdMap? map, Func<OsdMap, bool> until)
     {
         using CancellationTokenSource limit = new(Hang.Limit);
         while (map is null || !until(map))

@@ -15,28 +15,28 @@ namespace Cairn.Monitor.Tests;
 public sealed class ProposerTests
 {
     [Fact]
-    public async Task A_change_that_can_not_be_applied_is_refused_and_stops_no_other()
+    public async Task A_change_that_cannot_be_applied_is_refused_without_affecting_others()
     {
         StateFeed feed = new();
         feed.Publish(MonitorState.Empty.Apply(
             new LogEntry { Changes = { new Change { Genesis = new Genesis { Fsid = WireGuid.Write(Guid.NewGuid()) } } } }).State);
-        IRaftCluster cluster = DispatchProxy.Create<IRaftCluster, AlwaysCommits>();
-        ((AlwaysCommits)(object)cluster).Feed = feed;
+        IRaftCluster cluster = DispatchProxy.Create<IRaftCluster, AlwaysCommittingCluster>();
+        ((AlwaysCommittingCluster)(object)cluster).Feed = feed;
         Proposer proposer = new(
             cluster,
             static () => 1,
             feed,
             static () => new Limits(),
-            static () => Rules.Newest,
+            static () => FeatureGates.Latest,
             Hang.Limit,
             new ClusterClock(feed, TimeProvider.System),
             NullLogger.Instance);
 
-        // Together in one entry: the proposer is not at work yet.
+        // The changes are batched into one entry, because the proposer is not running yet.
         Change broken = new() { OsdBooted = new OsdBooted { Uuid = ByteString.CopyFrom(1, 2, 3) } };
-        Change sound = new() { Command = TestQuorum.WithId(TestQuorum.CreateOsd(Guid.NewGuid())) };
+        Change valid = new() { Command = TestQuorum.WithId(TestQuorum.CreateOsd(Guid.NewGuid())) };
         Task<ChangeResult>[] results =
-            [.. new[] { sound, broken, sound.Clone() }.Select(change => proposer.ProposeAsync(change, CancellationToken.None))];
+            [.. new[] { valid, broken, valid.Clone() }.Select(change => proposer.ProposeAsync(change, CancellationToken.None))];
         using CancellationTokenSource stop = new();
         Task running = proposer.RunAsync(stop.Token);
 
@@ -48,10 +48,10 @@ public sealed class ProposerTests
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => running);
     }
 
-    /// <summary>A cluster of one that leads: what is proposed is applied at once.</summary>
-    public class AlwaysCommits : DispatchProxy
+    /// <summary>A single-node cluster that is the leader and applies every proposal immediately.</summary>
+    public class AlwaysCommittingCluster : DispatchProxy
     {
-        private readonly ConsensusOnlyState _log = new(); // Asked for the term.
+        private readonly ConsensusOnlyState _log = new(); // Provides the term.
 
         internal StateFeed Feed { get; set; } = null!;
 
@@ -62,9 +62,9 @@ public sealed class ProposerTests
                 BinaryLogEntry entry = (BinaryLogEntry)arguments![0]!;
                 ProposalBatch batch = (ProposalBatch)entry.Context!;
                 AppliedEntry applied = Feed.State.Apply(LogEntry.Parser.ParseFrom(entry.Content.Span));
-                Assert.Equal(applied.State.Map, batch.TriedOn(Feed.State)?.State.Map);
+                Assert.Equal(applied.State.Map, batch.GetDryRunResult(Feed.State)?.State.Map);
                 Feed.Publish(applied.State);
-                Assert.Null(batch.TriedOn(Feed.State));
+                Assert.Null(batch.GetDryRunResult(Feed.State));
                 batch.Complete(applied.Results);
             }
 

@@ -8,58 +8,56 @@ namespace Cairn.Monitor.Tests;
 public sealed class QuorumTests
 {
     [Fact]
-    public async Task One_monitor_alone_is_a_quorum()
+    public async Task A_single_monitor_forms_a_quorum()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(1);
-        CommandResult result = await quorum.CommandAsync(TestQuorum.CreateOsd(Guid.NewGuid()));
+        CommandResult result = await quorum.SubmitAsync(TestQuorum.CreateOsd(Guid.NewGuid()));
         Assert.Equal((CommandStatus.Ok, 0), (result.Status, result.Osd));
     }
 
     [Fact]
-    public async Task A_command_to_any_of_three_monitors_shows_on_all()
+    public async Task A_command_sent_to_any_of_three_monitors_is_visible_on_all()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(3);
         foreach (string name in quorum.Names)
         {
-            CommandResult result = await quorum.Client(name).SubmitCommandAsync(TestQuorum.WithId(TestQuorum.CreateOsd(Guid.NewGuid())));
+            CommandResult result = await quorum.GetClient(name).SubmitCommandAsync(TestQuorum.WithId(TestQuorum.CreateOsd(Guid.NewGuid())));
             Assert.Equal(CommandStatus.Ok, result.Status);
-            OsdMap map = await quorum.MapAsync(name);
+            OsdMap map = await quorum.WaitForMapAsync(name);
             Assert.True(map.Epoch.Value >= result.Epoch);
-            Assert.NotNull(map.Osd(new OsdId(result.Osd)));
+            Assert.NotNull(map.GetOsd(new OsdId(result.Osd)));
         }
     }
 
     [Fact]
-    public async Task After_kill_9_of_the_leader_the_others_go_on_within_seconds()
+    public async Task The_others_recover_within_seconds_after_the_leader_is_killed()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(3);
-        CommandResult before = await quorum.CommandAsync(TestQuorum.CreateOsd(Guid.NewGuid()));
-        string first = await quorum.LeaderAsync();
+        CommandResult before = await quorum.SubmitAsync(TestQuorum.CreateOsd(Guid.NewGuid()));
+        string first = await quorum.WaitForLeaderAsync();
 
         quorum.Kill(first);
-        CommandResult after = await quorum.CommandAsync(TestQuorum.CreateOsd(Guid.NewGuid()));
+        CommandResult after = await quorum.SubmitAsync(TestQuorum.CreateOsd(Guid.NewGuid()));
 
         Assert.Equal(before.Osd + 1, after.Osd);
-        Assert.NotEqual(first, await quorum.LeaderAsync());
+        Assert.NotEqual(first, await quorum.WaitForLeaderAsync());
     }
 
     [Fact]
-    public async Task A_command_that_waits_for_a_leader_that_hangs_goes_to_the_next()
+    public async Task A_command_waiting_for_a_hung_leader_is_forwarded_to_the_next_leader()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(3);
-        string hung = await quorum.LeaderAsync();
-        string asked = quorum.Names.First(n => n != hung);
-        await quorum.Client(asked).SubmitCommandAsync(TestQuorum.WithId(TestQuorum.CreateOsd(Guid.NewGuid())));
+        string hung = await quorum.WaitForLeaderAsync();
+        string follower = quorum.Names.First(n => n != hung);
+        await quorum.GetClient(follower).SubmitCommandAsync(TestQuorum.WithId(TestQuorum.CreateOsd(Guid.NewGuid())));
 
-        quorum.ProcessOf(hung).Signal("STOP");
-        CommandResult result = await quorum.Client(asked).SubmitCommandAsync(TestQuorum.WithId(TestQuorum.CreateOsd(Guid.NewGuid())));
+        quorum.GetProcess(hung).Signal("STOP");
+        CommandResult result = await quorum.GetClient(follower).SubmitCommandAsync(TestQuorum.WithId(TestQuorum.CreateOsd(Guid.NewGuid())));
 
         Assert.Equal((CommandStatus.Ok, 1), (result.Status, result.Osd));
     }
 
-    /// <summary>
-    /// Should the leader hang, an election would wait for the answer over such a connection, far longer than for a new one.
-    /// </summary>
+    /// <summary>If the leader hung, an election would wait much longer for a reply on such a connection than on a new one.</summary>
     [Fact]
     public async Task No_monitor_stays_connected_to_the_leader()
     {
@@ -68,17 +66,17 @@ public sealed class QuorumTests
         bool isConnected;
         do
         {
-            stat = await quorum.LeftAloneAsync();
+            stat = await quorum.WaitForUnconnectedLeaderAsync();
             foreach (string name in quorum.Names.Where(n => n != stat.Leader))
             {
-                // Before it refuses a client, a monitor asks the leader for newer maps.
+                // Before it denies a client, a monitor queries the leader for newer maps.
                 await Assert.ThrowsAsync<RpcException>(
-                    async () => await quorum.Client(name, "client.unknown").StatusAsync(new StatusRequest()));
+                    async () => await quorum.GetClient(name, "client.unknown").StatusAsync(new StatusRequest()));
             }
 
             isConnected = TestQuorum.IsLeaderConnectedTo(stat);
         }
-        while (isConnected && (await quorum.Client("a").MonStatAsync(new MonStatRequest())).Term != stat.Term); // There was an election.
+        while (isConnected && (await quorum.GetClient("a").MonStatAsync(new MonStatRequest())).Term != stat.Term); // There was an election.
 
         Assert.False(isConnected);
     }
@@ -87,38 +85,38 @@ public sealed class QuorumTests
     public async Task Without_a_quorum_commands_fail_in_bounded_time_and_maps_are_still_served()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(3, "mon_client_timeout = 1s");
-        CommandResult before = await quorum.CommandAsync(TestQuorum.CreateOsd(Guid.NewGuid()));
-        string leader = await quorum.LeaderAsync();
+        CommandResult before = await quorum.SubmitAsync(TestQuorum.CreateOsd(Guid.NewGuid()));
+        string leader = await quorum.WaitForLeaderAsync();
         string survivor = quorum.Names.First(n => n != leader);
-        // Acknowledged is not yet known to be so everywhere.
-        await quorum.MapAsync(survivor, atLeast: before.Epoch);
+        // Make sure that the survivor has learned of the commit.
+        await quorum.WaitForMapAsync(survivor, atLeast: before.Epoch);
         foreach (string name in quorum.Names.Where(n => n != survivor))
         {
             quorum.Kill(name);
         }
 
         RpcException failure = await Assert.ThrowsAsync<RpcException>(async () =>
-            await quorum.Client(survivor).SubmitCommandAsync(
+            await quorum.GetClient(survivor).SubmitCommandAsync(
                 TestQuorum.WithId(TestQuorum.CreateOsd(Guid.NewGuid())), deadline: DateTime.UtcNow + Hang.Limit));
 
         Assert.Equal(StatusCode.Unavailable, failure.StatusCode);
         Assert.Contains("quorum", failure.Status.Detail, StringComparison.Ordinal);
-        Assert.Equal(before.Epoch, (await quorum.MapAsync(survivor)).Epoch.Value);
+        Assert.Equal(before.Epoch, (await quorum.WaitForMapAsync(survivor)).Epoch.Value);
     }
 
     [Fact]
-    public async Task A_command_sent_twice_applies_once_even_over_a_change_of_leader()
+    public async Task A_command_sent_twice_is_applied_once_even_across_a_leader_change()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(3);
         Command command = TestQuorum.WithId(new Command { ChangeFlags = new ChangeFlags { Set = { "noout" } } });
-        CommandResult first = await quorum.CommandAsync(command);
-        await quorum.CommandAsync(new Command { ChangeFlags = new ChangeFlags { Unset = { "noout" } } });
-        quorum.Kill(await quorum.LeaderAsync());
+        CommandResult first = await quorum.SubmitAsync(command);
+        await quorum.SubmitAsync(new Command { ChangeFlags = new ChangeFlags { Unset = { "noout" } } });
+        quorum.Kill(await quorum.WaitForLeaderAsync());
 
-        CommandResult again = await quorum.CommandAsync(command);
+        CommandResult again = await quorum.SubmitAsync(command);
 
         Assert.Equal(first, again);
-        string leader = await quorum.LeaderAsync();
-        Assert.Equal(OsdMapFlags.None, (await quorum.MapAsync(leader)).Flags);
+        string leader = await quorum.WaitForLeaderAsync();
+        Assert.Equal(OsdMapFlags.None, (await quorum.WaitForMapAsync(leader)).Flags);
     }
 }

@@ -20,46 +20,46 @@ using LogEntry = Cairn.Monitor.State.Wire.LogEntry;
 
 namespace Cairn.Monitor.Tests;
 
-/// <summary>What monitors do with Raft, in this process.</summary>
+/// <summary>Tests the monitors' use of Raft, in process.</summary>
 public sealed class RaftNodeTests : IDisposable
 {
-    private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("cairn-raft-");
+    private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("cairn-raft-");
     private readonly string _address = LoopbackAddress.Reserve();
     private readonly ClusterCa _ca;
 
     public RaftNodeTests() => _ca = ClusterCa.Create(Tls, Guid.NewGuid(), TimeProvider.System);
 
-    private string Tls => Path.Combine(_folder.FullName, "tls");
+    private string Tls => Path.Combine(_directory.FullName, "tls");
 
     public void Dispose()
     {
         _ca.Dispose();
-        _folder.Delete(recursive: true);
+        _directory.Delete(recursive: true);
     }
 
     [Fact]
-    public async Task An_entry_has_the_term_of_its_leader_also_while_the_lead_is_given_up()
+    public async Task An_entry_keeps_the_term_of_its_leader_during_a_step_down()
     {
         StateFeed feed = new();
-        await using RaftNode node = await CreateAsync("a", Peers("a"), isNew: false, applied => feed.Publish(applied.State));
+        await using RaftNode node = await CreateAsync("a", CreatePeers("a"), isNew: false, applied => feed.Publish(applied.State));
         Proposer proposer = new(
             node.Cluster,
-            () => node.LeadTerm,
+            () => node.LeaderTerm,
             feed,
             static () => new Limits(),
-            static () => Rules.Newest,
+            static () => FeatureGates.Latest,
             Hang.Limit,
             new ClusterClock(feed, TimeProvider.System),
             NullLogger.Instance);
         await node.StartAsync(CancellationToken.None);
         using CancellationTokenSource stop = new();
         Task running = proposer.RunAsync(stop.Token);
-        await proposer.ProposeAsync(Genesis(), CancellationToken.None);
+        await proposer.ProposeAsync(CreateGenesis(), CancellationToken.None);
 
-        // The first thing that the library does when it hears of another leader.
+        // This is the first thing that the library does when it learns of another leader.
         IPersistentState log = node.Cluster.AuditTrail;
         await log.UpdateTermAsync(log.Term + 1, resetLastVote: true);
-        await proposer.ProposeAsync(Genesis(), CancellationToken.None);
+        await proposer.ProposeAsync(CreateGenesis(), CancellationToken.None);
 
         using (WriteAheadLog.LogEntryReader entries = await ((WriteAheadLog)log).ReadAsync(1, 2))
         {
@@ -71,25 +71,26 @@ public sealed class RaftNodeTests : IDisposable
     }
 
     [Fact]
-    public async Task A_monitor_whose_answer_to_a_snapshot_is_lost_catches_up()
+    public async Task A_monitor_catches_up_even_if_its_reply_to_a_snapshot_is_lost()
     {
         const int SnapshotAt = 5;
-        MonitorPeer[] peers = Peers("a", "b", "c");
-        MonitorState state = MonitorState.Empty.Apply(new LogEntry { Changes = { Genesis() } }).State;
+        MonitorPeer[] members = CreatePeers("a", "b", "c");
+        MonitorState state = MonitorState.Empty.Apply(new LogEntry { Changes = { CreateGenesis() } }).State;
         List<RaftNode> others = [];
         foreach (string name in new[] { "a", "b" })
         {
             await File.WriteAllBytesAsync(
-                Path.Combine(_folder.CreateSubdirectory($"{name}/snapshots").FullName, $"{SnapshotAt}-0"), SnapshotCodec.Encode(state));
-            others.Add(await CreateAsync(name, peers, isNew: false, static _ => { }));
+                Path.Combine(_directory.CreateSubdirectory($"{name}/snapshots").FullName, $"{SnapshotAt}-0"),
+                MonitorStateCodec.Encode(state));
+            others.Add(await CreateAsync(name, members, isNew: false, static _ => { }));
         }
 
         bool isFirst = true;
-        RaftNode behind = await CreateAsync("c", peers, isNew: true, _ =>
+        RaftNode behind = await CreateAsync("c", members, isNew: true, _ =>
         {
             if (isFirst)
             {
-                others.ForEach(HangUp);
+                others.ForEach(Disconnect);
             }
 
             isFirst = false;
@@ -101,7 +102,7 @@ public sealed class RaftNodeTests : IDisposable
             using CancellationTokenSource limit = new(Hang.Limit);
             await behind.Cluster.AuditTrail.WaitForApplyAsync(SnapshotAt + 1, limit.Token);
             Assert.False(isFirst);
-            Assert.Equal(state.Map, behind.Machine.State.Map);
+            Assert.Equal(state.Map, behind.StateMachine.State.Map);
         }
         finally
         {
@@ -113,11 +114,12 @@ public sealed class RaftNodeTests : IDisposable
     }
 
     [Fact]
-    public async Task Two_of_three_monitors_have_a_leader_though_nobody_knows_the_third_ones_host_any_more()
+    public async Task Two_of_three_monitors_elect_a_leader_when_the_host_name_of_the_third_does_not_resolve()
     {
-        MonitorPeer[] peers = [.. Peers("a", "b"), new("c", new HostPort("gone.invalid", 3300), new HostPort("gone.invalid", 3301))];
-        await using RaftNode a = await CreateAsync("a", peers, isNew: false, static _ => { });
-        await using RaftNode b = await CreateAsync("b", peers, isNew: false, static _ => { });
+        MonitorPeer[] members = [.. CreatePeers("a", "b"),
+            new("c", new HostPort("gone.invalid", 3300), new HostPort("gone.invalid", 3301))];
+        await using RaftNode a = await CreateAsync("a", members, isNew: false, static _ => { });
+        await using RaftNode b = await CreateAsync("b", members, isNew: false, static _ => { });
         await Task.WhenAll(a.StartAsync(CancellationToken.None), b.StartAsync(CancellationToken.None));
         await a.Cluster.WaitForLeaderAsync(Hang.Limit);
         Assert.Equal(3, a.Cluster.Members.Count);
@@ -128,7 +130,7 @@ public sealed class RaftNodeTests : IDisposable
     [Fact]
     public async Task A_request_forwarded_to_a_hung_leader_is_retried_when_the_leader_changes()
     {
-        MonitorPeer[] peers = Peers("a", "b", "c");
+        MonitorPeer[] peers = CreatePeers("a", "b", "c");
         Dictionary<string, RaftNode> nodes = [];
         try
         {
@@ -168,11 +170,11 @@ public sealed class RaftNodeTests : IDisposable
     [InlineData(5)]
     public void Election_timeouts_do_not_overlap_and_stay_below_twice_the_configured_value(int count)
     {
-        MonitorPeer[] peers = Peers([.. "abcde"[..count].Select(static name => $"{name}")]);
+        MonitorPeer[] peers = CreatePeers([.. "abcde"[..count].Select(static name => $"{name}")]);
         int previous = 300;
         foreach (MonitorPeer peer in peers)
         {
-            (int lower, int upper) = new RaftSettings(peer, "", peers, ElectionTimeoutMs: 300, IsNew: false).OwnElectionTimeoutMs(peers);
+            (int lower, int upper) = new RaftSettings(peer, "", peers, ElectionTimeoutMs: 300, IsNew: false).GetElectionTimeoutRange(peers);
             Assert.InRange(lower, previous + 1, upper);
             previous = upper;
         }
@@ -183,15 +185,15 @@ public sealed class RaftNodeTests : IDisposable
     /// <summary>Sends a request through a monitor's gateway. The first attempt to forward it hangs until it is cancelled.</summary>
     private async Task<string> RequestAsync(string name, RaftNode node, TaskCompletionSource forwarded)
     {
-        string conf = Path.Combine(_folder.FullName, "cairn.conf");
+        string conf = Path.Combine(_directory.FullName, "cairn.conf");
         await File.WriteAllTextAsync(
             conf,
             $"[global]\nfsid = {Guid.NewGuid()}\nmon_client_timeout = 4m\n"
                 + $"[mon.{name}]\nmon_addr = {_address}:1\nmon_raft_addr = {_address}:2\n");
         MonitorSettings settings = MonitorSettings.From(KnownOptions.LoadConfig(conf, $"mon.{name}"));
         using EntityIdentity identity = EntityIdentity.Load(Tls, EntityName.Monitor(name));
-        using LeaderGateway gateway = new(node, identity, settings, new MemberDirectory(settings, new StateFeed()), TimeProvider.System);
-        return await gateway.CallAsync(
+        using LeaderGateway gateway = new(node, identity, settings, new MonitorMembership(settings, new StateFeed()), TimeProvider.System);
+        return await gateway.RouteToLeaderAsync(
             new FakeCallContext(),
             static _ => Task.FromResult("answered"),
             (_, options) => new AsyncUnaryCall<string>(ForwardAsync(options.CancellationToken), null!, null!, null!, null!));
@@ -208,27 +210,27 @@ public sealed class RaftNodeTests : IDisposable
         }
     }
 
-    private static Change Genesis() => new() { Genesis = new Genesis { Fsid = WireGuid.Write(Guid.NewGuid()) } };
+    private static Change CreateGenesis() => new() { Genesis = new Genesis { Fsid = WireGuid.Write(Guid.NewGuid()) } };
 
-    private static void HangUp(RaftNode node) =>
+    private static void Disconnect(RaftNode node) =>
         Task.WaitAll([.. node.Cluster.Members.Where(m => m.IsRemote).Select(m => m.CancelPendingRequestsAsync().AsTask())]);
 
-    private MonitorPeer[] Peers(params string[] names) =>
+    private MonitorPeer[] CreatePeers(params string[] names) =>
         [
             .. from name in names
                let address = new HostPort(_address, TestQuorum.PortOf(name))
                select new MonitorPeer(name, address, address),
         ];
 
-    private async Task<RaftNode> CreateAsync(string name, MonitorPeer[] peers, bool isNew, Action<AppliedEntry> applied)
+    private async Task<RaftNode> CreateAsync(string name, MonitorPeer[] members, bool isNew, Action<AppliedEntry> applied)
     {
         EntityName entity = EntityName.Monitor(name);
         _ca.Issue(Tls, entity, TimeProvider.System);
-        DirectoryInfo folder = _folder.CreateSubdirectory(name);
+        DirectoryInfo nodeDirectory = _directory.CreateSubdirectory(name);
         return await RaftNode.CreateAsync(
-            new RaftSettings(peers.Single(p => p.Name == name), folder.FullName, peers, ElectionTimeoutMs: 1000, isNew),
+            new RaftSettings(members.Single(p => p.Name == name), nodeDirectory.FullName, members, ElectionTimeoutMs: 1000, isNew),
             EntityIdentity.Load(Tls, entity),
-            new MonitorStateMachine(folder.CreateSubdirectory("snapshots"), applied, static _ => { }),
+            new MonitorStateMachine(nodeDirectory.CreateSubdirectory("snapshots"), applied, static _ => { }),
             NullLoggerFactory.Instance,
             CancellationToken.None);
     }

@@ -14,7 +14,7 @@ using Grpc.Net.Client;
 
 namespace Cairn.Monitor.Tests;
 
-/// <summary>Monitors as child processes on loopback, with their own CA and configuration, and clients of them.</summary>
+/// <summary>Runs monitors as child processes on loopback, with their own CA and configuration, and provides clients for them.</summary>
 internal sealed class TestQuorum : IDisposable
 {
     private readonly Dictionary<string, MonitorProcess> _running = [];
@@ -65,7 +65,7 @@ internal sealed class TestQuorum : IDisposable
         return quorum;
     }
 
-    public async Task MakeFoldersAsync()
+    public async Task CreateDataDirectoriesAsync()
     {
         foreach (string name in Names)
         {
@@ -85,20 +85,20 @@ internal sealed class TestQuorum : IDisposable
         TestQuorum quorum = Create(count, options);
         try
         {
-            await quorum.MakeFoldersAsync();
+            await quorum.CreateDataDirectoriesAsync();
             quorum.StartAll();
-            await quorum.LeaderAsync();
+            await quorum.WaitForLeaderAsync();
             foreach (string name in quorum.Names)
             {
-                // Two make a leader before the third listens.
-                await quorum.ServesAsync(name);
+                // Two monitors can elect a leader before the third is listening.
+                await quorum.WaitUntilListeningAsync(name);
             }
 
             return quorum;
         }
         catch
         {
-            quorum.Dispose(); // Its processes would run for ever.
+            quorum.Dispose(); // Otherwise its processes would run forever.
             throw;
         }
     }
@@ -111,47 +111,47 @@ internal sealed class TestQuorum : IDisposable
         }
     }
 
-    /// <param name="confPath">Another configuration than all others'.</param>
-    /// <param name="options">Of this monitor alone: <c>NAME=VALUE</c>.</param>
+    /// <param name="confPath">A configuration file to use instead of the shared one.</param>
+    /// <param name="options">Options for this monitor only, as <c>NAME=VALUE</c>.</param>
     public void Start(string name, string? confPath = null, params string[] options) =>
         _running[name] = MonitorProcess.Start(
             ["--id", name, "--conf", confPath ?? ConfPath, .. options.SelectMany(static o => new[] { "--set", o })]);
 
-    /// <summary>A cluster whose first monitors run, and whose others may join.</summary>
-    public static async Task<TestQuorum> StartFirstAsync(int first, int count, string options = "")
+    /// <summary>Starts a cluster of only the first monitors. The others can join later.</summary>
+    public static async Task<TestQuorum> StartSubsetAsync(int first, int count, string options = "")
     {
         TestQuorum quorum = Create(count, options);
-        await quorum.MakeFoldersAsync();
+        await quorum.CreateDataDirectoriesAsync();
         foreach (string name in quorum.Names.Take(first))
         {
-            quorum.Start(name, quorum.ConfOf(first));
+            quorum.Start(name, quorum.WriteConfigWithFirst(first));
         }
 
-        await quorum.LeaderAsync();
+        await quorum.WaitForLeaderAsync();
         foreach (string name in quorum.Names.Take(first))
         {
-            await quorum.ServesAsync(name);
+            await quorum.WaitUntilListeningAsync(name);
         }
 
         return quorum;
     }
 
-    /// <summary>Where the configuration has a monitor.</summary>
-    public MonitorMember Member(string name) =>
+    /// <summary>Returns a monitor's addresses from the configuration.</summary>
+    public MonitorMember GetMember(string name) =>
         KnownOptions.LoadConfig(ConfPath, $"mon.{name}").InitialMembers.Single(m => m.Name == name);
 
-    public Task<CommandResult> AddAsync(string name, bool moves = false) => CommandAsync(new Command
+    public Task<CommandResult> AddAsync(string name, bool moves = false) => SubmitAsync(new Command
     {
         MonAdd = new MonAdd
         {
-            Name = name, Address = $"{Member(name).Address}", RaftAddress = $"{Member(name).RaftAddress}", Moves = moves,
+            Name = name, Address = $"{GetMember(name).Address}", RaftAddress = $"{GetMember(name).RaftAddress}", IsMove = moves,
         },
     });
 
-    public Task<CommandResult> RemoveAsync(string name) => CommandAsync(new Command { MonRemove = new MonRemove { Name = name } });
+    public Task<CommandResult> RemoveAsync(string name) => SubmitAsync(new Command { MonRemove = new MonRemove { Name = name } });
 
-    /// <summary>Waits until these are the members, and all of them know it and follow one leader.</summary>
-    public async Task MembersAreAsync(params string[] names)
+    /// <summary>Waits until these are the members, and all of them agree on that and have a leader.</summary>
+    public async Task WaitForMembersAsync(params string[] names)
     {
         using CancellationTokenSource limit = new(Hang.Limit);
         string last = "";
@@ -164,7 +164,7 @@ internal sealed class TestQuorum : IDisposable
                 {
                     try
                     {
-                        ProbeReply reply = await Client(name).ProbeAsync(new ProbeRequest(), deadline: DateTime.UtcNow.AddSeconds(1));
+                        ProbeReply reply = await GetClient(name).ProbeAsync(new ProbeRequest(), deadline: DateTime.UtcNow.AddSeconds(1));
                         all &= reply.HasLeader && !reply.IsNew && reply.Monitors.Members.Select(static m => m.Name).SequenceEqual(names);
                         last = all ? last : $"{name}: {reply}";
                     }
@@ -186,13 +186,13 @@ internal sealed class TestQuorum : IDisposable
         catch (OperationCanceledException)
         {
             Assert.Fail(
-                $"not all of {string.Join(", ", names)} agree that they are the monitors: {last}\n"
-                + $"{string.Join("\n\n", names.Select(n => _running[n].Errors))}");
+                $"{string.Join(", ", names)} did not agree on the membership: "
+                + $"{last}\n{string.Join("\n\n", names.Select(n => _running[n].Errors))}");
         }
     }
 
-    /// <summary>A configuration that names only the first monitors.</summary>
-    public string ConfOf(int monitors)
+    /// <summary>Writes a configuration file that lists only the first monitors.</summary>
+    public string WriteConfigWithFirst(int monitors)
     {
         string path = Path.Combine(Directory, $"{monitors}.conf");
         string all = File.ReadAllText(ConfPath);
@@ -200,8 +200,8 @@ internal sealed class TestQuorum : IDisposable
         return path;
     }
 
-    /// <summary>A configuration that does not name this monitor.</summary>
-    public string ConfWithout(string name)
+    /// <summary>Writes a configuration file that omits this monitor.</summary>
+    public string WriteConfigWithout(string name)
     {
         string path = Path.Combine(Directory, $"without-{name}.conf");
         File.WriteAllText(path, string.Join(
@@ -215,39 +215,42 @@ internal sealed class TestQuorum : IDisposable
         process!.Dispose();
     }
 
-    /// <summary>kill -9, and nothing else: may be called for several at once; start it again afterwards.</summary>
+    /// <summary>
+    /// Sends SIGKILL and does nothing else, so it can be called for several monitors concurrently. Restart the monitor afterward.
+    /// </summary>
     public void KillHard(string name) => _running[name].Kill();
 
-    public MonitorProcess ProcessOf(string name) => _running[name];
+    public MonitorProcess GetProcess(string name) => _running[name];
 
-    /// <summary>Waits for a monitor that is starting.</summary>
-    public Task ServesAsync(string name) => _running[name].SaysAsync(" serves at ").WaitAsync(Hang.Limit);
+    /// <summary>Waits until a starting monitor is listening.</summary>
+    public Task WaitUntilListeningAsync(string name) => _running[name].WaitForLogAsync(" is listening on ").WaitAsync(Hang.Limit);
 
-    public string FolderOf(string name) => Path.Combine(Directory, $"mon.{name}");
+    public string GetDataDirectory(string name) => Path.Combine(Directory, $"mon.{name}");
 
-    /// <summary>A client of one monitor.</summary>
-    public MonitorService.MonitorServiceClient Client(string name, string entity = "client.admin")
+    /// <summary>Returns a client for one monitor.</summary>
+    public MonitorService.MonitorServiceClient GetClient(string name, string entity = "client.admin")
     {
         using Lock.Scope locked = _channelsGate.EnterScope();
         string key = $"{name}/{entity}";
         if (!_channels.TryGetValue(key, out GrpcChannel? channel))
         {
-            EntityName who = EntityName.Parse(entity);
+            EntityName entityName = EntityName.Parse(entity);
             string tls = Path.Combine(Directory, "tls");
             if (!File.Exists(Path.Combine(tls, $"{entity}.crt")))
             {
-                _ca.Issue(tls, who, TimeProvider.System);
+                _ca.Issue(tls, entityName, TimeProvider.System);
             }
 
-            channel = GrpcChannels.Create(new HostPort(Address, PortOf(name)), EntityIdentity.Load(tls, who), EntityType.Monitor);
+            channel = GrpcChannelFactory.Create(
+                new HostPort(Address, PortOf(name)), EntityIdentity.Load(tls, entityName), EntityType.Monitor);
             _channels[key] = channel;
         }
 
         return new MonitorService.MonitorServiceClient(channel);
     }
 
-    /// <summary>The name of the leader, once a running monitor knows of one that has made the cluster's map.</summary>
-    public async Task<string> LeaderAsync()
+    /// <summary>Waits until a running monitor reports a leader that has created the cluster map, and returns the leader's name.</summary>
+    public async Task<string> WaitForLeaderAsync()
     {
         using CancellationTokenSource limit = new(Hang.Limit);
         while (true)
@@ -256,7 +259,7 @@ internal sealed class TestQuorum : IDisposable
             {
                 try
                 {
-                    MonStatReply stat = await Client(name).MonStatAsync(new MonStatRequest(), deadline: DateTime.UtcNow.AddSeconds(1));
+                    MonStatReply stat = await GetClient(name).MonStatAsync(new MonStatRequest(), deadline: DateTime.UtcNow.AddSeconds(1));
                     if (_running.ContainsKey(stat.Leader) && stat.Epoch > 0)
                     {
                         return stat.Leader;
@@ -272,13 +275,15 @@ internal sealed class TestQuorum : IDisposable
         }
     }
 
-    /// <summary>Who leads, once nobody is connected to it: an election leaves connections for a while.</summary>
-    public async Task<MonStatReply> LeftAloneAsync()
+    /// <summary>
+    /// Waits until no monitor is connected to the leader, and returns the monitor status. An election leaves connections open for a while.
+    /// </summary>
+    public async Task<MonStatReply> WaitForUnconnectedLeaderAsync()
     {
         using CancellationTokenSource limit = new(Hang.Limit);
         while (true)
         {
-            MonStatReply stat = await Client("a").MonStatAsync(new MonStatRequest(), cancellationToken: limit.Token);
+            MonStatReply stat = await GetClient("a").MonStatAsync(new MonStatRequest(), cancellationToken: limit.Token);
             if (stat.Leader.Length > 0 && !IsLeaderConnectedTo(stat))
             {
                 return stat;
@@ -296,11 +301,11 @@ internal sealed class TestQuorum : IDisposable
                 && c.RemoteEndPoint.Address.MapToIPv4().Equals(leader.Address));
     }
 
-    private string LastLines() =>
+    private string GetLogTails() =>
         string.Join('\n', _running.Select(static m => $"mon.{m.Key}:\n{string.Join('\n', m.Value.Errors.Split('\n').TakeLast(12))}"));
 
-    /// <summary>Sends a command, again and to any running monitor, until one answers.</summary>
-    public async Task<CommandResult> CommandAsync(Command command, CancellationToken cancellationToken = default)
+    /// <summary>Submits a command, retrying on each monitor in turn until one replies.</summary>
+    public async Task<CommandResult> SubmitAsync(Command command, CancellationToken cancellationToken = default)
     {
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         limit.CancelAfter(Hang.Limit);
@@ -310,7 +315,7 @@ internal sealed class TestQuorum : IDisposable
         {
             try
             {
-                return await Client(Names[i % Names.Count]).SubmitCommandAsync(command, cancellationToken: limit.Token);
+                return await GetClient(Names[i % Names.Count]).SubmitCommandAsync(command, cancellationToken: limit.Token);
             }
             catch (RpcException e) when (e.StatusCode == StatusCode.Unavailable)
             {
@@ -319,7 +324,7 @@ internal sealed class TestQuorum : IDisposable
             }
             catch (RpcException) when (limit.IsCancellationRequested && !cancellationToken.IsCancellationRequested)
             {
-                throw new TimeoutException($"no monitor took the command, the last one for: {last?.Status.Detail}\n{LastLines()}");
+                throw new TimeoutException($"no monitor accepted the command; last error: {last?.Status.Detail}\n{GetLogTails()}");
             }
         }
     }
@@ -334,21 +339,21 @@ internal sealed class TestQuorum : IDisposable
     public static Command CreateOsd(Guid uuid) =>
         new() { OsdCreate = new OsdCreate { Uuid = ByteString.CopyFrom(uuid.ToByteArray(bigEndian: true)) } };
 
-    /// <summary>Creates an OSD and boots it, on a host of its own, as its process would.</summary>
+    /// <summary>Creates an OSD and boots it on its own host, as its process would.</summary>
     public async Task<uint> BootOsdAsync(int id, ulong incarnation = 1)
     {
-        Guid uuid = UuidOf(id);
-        CommandResult created = await CommandAsync(CreateOsd(uuid));
+        Guid uuid = GetUuid(id);
+        CommandResult created = await SubmitAsync(CreateOsd(uuid));
         Assert.Equal(id, created.Osd);
-        OsdBootReply reply = await Client(Names[0], $"osd.{id}").OsdBootAsync(Boot(id, incarnation));
+        OsdBootReply reply = await GetClient(Names[0], $"osd.{id}").OsdBootAsync(CreateBootRequest(id, incarnation));
         return reply.Epoch;
     }
 
-    public OsdBootRequest Boot(int id, ulong incarnation) => new()
+    public OsdBootRequest CreateBootRequest(int id, ulong incarnation) => new()
     {
         Osd = id,
         Fsid = ByteString.CopyFrom(Fsid.ToByteArray(bigEndian: true)),
-        Uuid = ByteString.CopyFrom(UuidOf(id).ToByteArray(bigEndian: true)),
+        Uuid = ByteString.CopyFrom(GetUuid(id).ToByteArray(bigEndian: true)),
         DataAddress = $"{Address}:{7000 + id}",
         HeartbeatAddress = $"{Address}:{7000 + id}",
         AdminAddress = $"{Address}:{8000 + id}",
@@ -358,11 +363,11 @@ internal sealed class TestQuorum : IDisposable
         Location = { new CrushLocation { Type = "host", Name = $"host{id}" }, new CrushLocation { Type = "root", Name = "default" } },
     };
 
-    /// <summary>The newest map of a monitor, once it has one of this epoch or later.</summary>
-    public async Task<Cairn.Maps.OsdMap> MapAsync(string name, uint atLeast = 0)
+    /// <summary>Waits until a monitor has a map of this epoch or later, and returns its latest map.</summary>
+    public async Task<Cairn.Maps.OsdMap> WaitForMapAsync(string name, uint atLeast = 0)
     {
-        await ServesAsync(name);
-        using AsyncServerStreamingCall<MapUpdate> maps = Client(name).SubscribeMaps(
+        await WaitUntilListeningAsync(name);
+        using AsyncServerStreamingCall<MapUpdate> maps = GetClient(name).SubscribeMaps(
             new SubscribeMapsRequest(), deadline: DateTime.UtcNow + Hang.Limit);
         Cairn.Maps.OsdMap? map = null;
         while (map is null || map.Epoch.Value < atLeast)
@@ -395,5 +400,5 @@ internal sealed class TestQuorum : IDisposable
     /// <summary>A monitor's gRPC port. Raft uses the next one.</summary>
     public static int PortOf(string name) => 23300 + (2 * (name[0] - 'a'));
 
-    private static Guid UuidOf(int id) => new(id + 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1);
+    private static Guid GetUuid(int id) => new(id + 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1);
 }

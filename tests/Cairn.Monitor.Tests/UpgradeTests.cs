@@ -3,83 +3,83 @@ using Cairn.Maps.Commands;
 
 namespace Cairn.Monitor.Tests;
 
-/// <summary>Monitors of which some run an older program, as while a cluster is upgraded.</summary>
+/// <summary>Tests monitors of which some run an older release, as during an upgrade.</summary>
 public sealed class UpgradeTests
 {
-    private const int NotStartedAgain = 78; // RestartPreventExitStatus of systemd's unit.
+    private const int NoRestartExitCode = 78; // RestartPreventExitStatus in the systemd unit.
 
-    private static readonly string AsOld = $"mon_debug_rules_max={ProgramRules.Unannounced}";
+    private static readonly string OldReleaseOption = $"mon_debug_rules_max={FeatureLevel.Unannounced}";
 
     [Fact]
-    public async Task An_older_monitor_is_not_sent_what_it_can_not_apply_whoever_leads()
+    public async Task An_older_monitor_never_receives_entries_it_cannot_apply_regardless_of_the_leader()
     {
         using TestQuorum quorum = TestQuorum.Create(3);
-        await quorum.MakeFoldersAsync();
+        await quorum.CreateDataDirectoriesAsync();
         quorum.Start("a");
         quorum.Start("b");
-        quorum.Start("c", null, AsOld);
+        quorum.Start("c", null, OldReleaseOption);
         foreach (string name in quorum.Names)
         {
-            await quorum.ServesAsync(name);
+            await quorum.WaitUntilListeningAsync(name);
         }
 
-        HashSet<string> led = [];
+        HashSet<string> leaders = [];
         for (int i = 0; i < 3; i++)
         {
-            string leader = await quorum.LeaderAsync();
-            led.Add(leader);
-            Assert.Equal(CommandStatus.Ok, (await quorum.CommandAsync(TestQuorum.CreateOsd(Guid.NewGuid()))).Status);
+            string leader = await quorum.WaitForLeaderAsync();
+            leaders.Add(leader);
+            Assert.Equal(CommandStatus.Ok, (await quorum.SubmitAsync(TestQuorum.CreateOsd(Guid.NewGuid()))).Status);
             quorum.Kill(leader);
-            Assert.Equal(CommandStatus.Ok, (await quorum.CommandAsync(TestQuorum.CreateOsd(Guid.NewGuid()))).Status);
-            quorum.Start(leader, null, leader == "c" ? [AsOld] : []);
-            await quorum.ServesAsync(leader);
+            Assert.Equal(CommandStatus.Ok, (await quorum.SubmitAsync(TestQuorum.CreateOsd(Guid.NewGuid()))).Status);
+            quorum.Start(leader, null, leader == "c" ? [OldReleaseOption] : []);
+            await quorum.WaitUntilListeningAsync(leader);
         }
 
-        Assert.Contains(led, name => name != "c");
-        Assert.Equal(6, (await quorum.MapAsync("c", atLeast: 7)).Osds.Length);
+        Assert.Contains(leaders, name => name != "c");
+        Assert.Equal(6, (await quorum.WaitForMapAsync("c", atLeast: 7)).Osds.Length);
         Assert.All(
-            quorum.Names, name => Assert.DoesNotContain("hold from now on", quorum.ProcessOf(name).Errors, StringComparison.Ordinal));
+            quorum.Names, name => Assert.DoesNotContain("is now active", quorum.GetProcess(name).Errors, StringComparison.Ordinal));
     }
 
     [Fact]
-    public async Task Newer_rules_hold_once_all_monitors_know_them_and_an_older_one_says_why_it_can_not_go_on()
+    public async Task A_new_feature_level_activates_once_all_monitors_support_it_and_an_older_monitor_then_exits_with_a_reason()
     {
         using TestQuorum quorum = TestQuorum.Create(3);
-        await quorum.MakeFoldersAsync();
+        await quorum.CreateDataDirectoriesAsync();
         foreach (string name in quorum.Names)
         {
-            quorum.Start(name, null, AsOld);
+            quorum.Start(name, null, OldReleaseOption);
         }
 
-        await quorum.CommandAsync(TestQuorum.CreateOsd(Guid.NewGuid()));
+        await quorum.SubmitAsync(TestQuorum.CreateOsd(Guid.NewGuid()));
         foreach (string name in quorum.Names)
         {
-            await quorum.ServesAsync(name);
+            await quorum.WaitUntilListeningAsync(name);
             quorum.Kill(name);
             quorum.Start(name);
         }
 
-        await Task.WhenAll(quorum.Names.Select(name => quorum.ProcessOf(name).SaysAsync("hold from now on")))
+        await Task.WhenAll(quorum.Names.Select(name => quorum.GetProcess(name).WaitForLogAsync("is now active")))
             .WaitAsync(Hang.Limit);
         quorum.Kill("c");
-        await SaysItIsTooOldAsync(quorum);
+        await AssertExitsAsTooOldAsync(quorum);
 
-        // A new one hears of it only when it runs.
-        Directory.Delete(quorum.FolderOf("c"), recursive: true);
+        // A new monitor learns the feature level only after it has started.
+        Directory.Delete(quorum.GetDataDirectory("c"), recursive: true);
         await quorum.MkfsAsync("c");
-        await SaysItIsTooOldAsync(quorum);
+        await AssertExitsAsTooOldAsync(quorum);
     }
 
-    private static async Task SaysItIsTooOldAsync(TestQuorum quorum)
+    private static async Task AssertExitsAsTooOldAsync(TestQuorum quorum)
     {
-        quorum.Start("c", null, AsOld);
-        MonitorProcess old = quorum.ProcessOf("c");
+        quorum.Start("c", null, OldReleaseOption);
+        MonitorProcess old = quorum.GetProcess("c");
         int code = await old.WaitForExitAsync(Hang.Limit);
 
-        Assert.True(code == NotStartedAgain, $"{code}: {old.Errors}");
+        Assert.True(code == NoRestartExitCode, $"{code}: {old.Errors}");
         IEnumerable<string> own = old.Errors.Split('\n').Where(static line => !line.Contains(" DotNext.", StringComparison.Ordinal));
-        string reason = Assert.Single(own, static line => line.Contains(ErrorCode.UpgradeRequired.Name(), StringComparison.Ordinal));
-        ErrorAssert.Mentions(reason, $"{ProgramRules.Unannounced}");
+        string reason = Assert.Single(own, static line => line.Contains(ErrorCode.UpgradeRequired.GetName(), StringComparison.Ordinal));
+        ErrorAssert.Mentions(reason, $"{FeatureLevel.Unannounced}");
         Assert.DoesNotContain(own, static line => line.Contains("Exception", StringComparison.Ordinal));
     }
 }

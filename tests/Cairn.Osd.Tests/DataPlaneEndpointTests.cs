@@ -21,24 +21,24 @@ public sealed class DataPlaneEndpointTests : IDisposable
 
     public void Dispose() => _cluster.Dispose();
 
-    /// <summary>Its capability may be a moment old, and the OSD not know the map that has it.</summary>
+    /// <summary>The client's capability may be so new that the OSD does not have the map that grants it.</summary>
     [Fact]
-    public async Task A_large_request_by_a_map_that_the_OSD_does_not_have_yet_is_sent_again_and_not_refused()
+    public async Task A_large_request_with_a_future_map_epoch_is_retried_instead_of_denied()
     {
         OsdMap map = new() { Fsid = _cluster.Fsid, Epoch = new Epoch(5), Crush = CrushMap.CreateDefault() };
-        RecentMaps maps = new();
-        maps.Start([map]);
-        ClientDirectory clients = new();
+        SharedMapCache maps = new();
+        maps.Initialize([map]);
+        ClientCapsCache clients = new();
         List<Epoch> wanted = [];
         DataPlaneEndpoint endpoint = new(new OsdId(3), null!, maps, clients, null!, null!, wanted.Add, NullLogger.Instance);
         await using DataListener listener = new(
-            _cluster.Options(EntityName.Osd(3)) with { MayAsk = entity => !clients.Of(entity).MayNothing(maps.Newest) },
+            _cluster.CreateOptions(EntityName.Osd(3)) with { HasCapabilities = entity => !clients.Get(entity).HasNoAccess(maps.Newest) },
             new IPEndPoint(IPAddress.Loopback, 0),
             _ => endpoint,
             _ => new ReceiveBudget(1 << 20, 100, TimeProvider.System),
             NullLogger.Instance);
         RecordingHandler client = new();
-        DataConnection connection = await new DataConnector(_cluster.Options(EntityName.Client("new")))
+        DataConnection connection = await new DataConnector(_cluster.CreateOptions(EntityName.Client("new")))
             .ConnectAsync(listener.Address, null, client, CancellationToken.None);
         void Write(uint epoch) => connection.Send(new OsdOpFrame(new OsdOp(
             new RequestId(7, epoch), new PgId(1, 0), new ObjectId(1, "", "o"), new Epoch(epoch), [new WriteFullOp(new byte[1 << 20])])));
@@ -48,7 +48,7 @@ public sealed class DataPlaneEndpointTests : IDisposable
         Assert.Equal((new Epoch(6), new Epoch(5)), (rejected.OpEpoch, rejected.Epoch));
         Assert.Equal([new Epoch(6)], wanted);
 
-        maps.Start([map with { Epoch = new Epoch(6) }]);
+        maps.Initialize([map with { Epoch = new Epoch(6) }]);
         Write(epoch: 6);
         OsdOpReply refused = Assert.IsType<OsdOpReplyFrame>((await client.NextAsync()).Frame).Reply;
         Assert.Equal(OpStatus.PermissionDenied, refused.Status);

@@ -11,7 +11,7 @@ using Cairn.Pg.Tests.Cluster;
 
 namespace Cairn.Pg.Tests;
 
-/// <summary>A PG whose state is wrong must stop its OSD before it loses data: each kind of wrong state is planted here once.</summary>
+/// <summary>A PG with invalid state must stop its OSD before it loses data. Each test injects one kind of invalid state.</summary>
 public sealed class InvariantTests
 {
     private readonly TestCluster _cluster = new(3, 0, 1, 2);
@@ -27,49 +27,49 @@ public sealed class InvariantTests
     private PgCore Replica => _cluster.Osds[1][_cluster.Pg].Core;
 
     [Fact]
-    public void Peering_sends_nobody_on_whose_state_it_does_not_know()
+    public void A_peer_cannot_be_activated_before_its_missing_set_is_known()
     {
         var peer = new Peer(new OsdId(1), new PgInfo { Pg = _cluster.Pg }, new Epoch(2));
-        Assert.Throws<InvariantException>(peer.Order);
-        Assert.Throws<InvariantException>(() => peer.Activate(Eversion.Zero));
+        Assert.Throws<InvariantException>(peer.BeginActivation);
+        Assert.Throws<InvariantException>(() => peer.MarkActive(Eversion.Zero));
     }
 
     [Fact]
-    public void What_a_copy_has_committed_never_falls() =>
-        Assert.Throws<InvariantException>(() => Primary.Peers[new OsdId(1)].Commit(Eversion.Zero));
+    public void The_committed_version_of_a_peer_never_decreases() =>
+        Assert.Throws<InvariantException>(() => Primary.Peers[new OsdId(1)].SetLastCommitted(Eversion.Zero));
 
     [Fact]
-    public void A_copy_that_is_not_an_active_primary_writes_nothing() =>
+    public void Only_an_active_primary_can_submit_writes() =>
         Assert.Throws<InvariantException>(
-            () => Replica.Replication.Submit(Entry(Replica.Log.Head.Version + 1), new StoreTransaction(), 0, 0));
+            () => Replica.WriteReplicator.Submit(CreateEntry(Replica.Log.Head.Version + 1), new StoreTransaction(), 0, 0));
 
     [Fact]
-    public void Nothing_is_acknowledged_that_is_not_in_the_log()
+    public void A_write_that_is_not_in_the_log_cannot_be_committed()
     {
         var beyond = new Eversion(Primary.Log.Head.Epoch, Primary.Log.Head.Version + 1);
-        Primary.Peers[new OsdId(1)].Commit(beyond);
-        Primary.Peers[new OsdId(2)].Commit(beyond);
-        Assert.Throws<InvariantException>(() => Primary.Replication.OnDurableHere(beyond));
+        Primary.Peers[new OsdId(1)].SetLastCommitted(beyond);
+        Primary.Peers[new OsdId(2)].SetLastCommitted(beyond);
+        Assert.Throws<InvariantException>(() => Primary.WriteReplicator.OnDurableLocally(beyond));
     }
 
     [Fact]
-    public void The_log_never_goes_back() =>
-        Assert.Throws<InvariantException>(() => Primary.Log.Append(Entry(1) with { Version = Primary.Log.Head }));
+    public void The_log_head_never_moves_backwards_on_append() =>
+        Assert.Throws<InvariantException>(() => Primary.Log.Append(CreateEntry(1) with { Version = Primary.Log.Head }));
 
     [Fact]
-    public void A_filled_copy_misses_no_change()
+    public void A_fully_backfilled_replica_rejects_a_log_only_write()
     {
-        LogEntry entry = Entry(Replica.Log.Head.Version + 1);
-        var forTheLogAlone = new RepOp(entry, Replica.Log.Head, new StoreTransaction(), LogOnly: true, Eversion.Zero, 1, 1)
+        LogEntry entry = CreateEntry(Replica.Log.Head.Version + 1);
+        var logOnly = new RepOp(entry, Replica.Log.Head, new StoreTransaction(), LogOnly: true, Eversion.Zero, 1, 1)
         {
             Pg = _cluster.Pg,
             Epoch = _cluster.Map.Epoch,
         };
-        Assert.Throws<InvariantException>(() => _cluster.Osds[1].Handle(_cluster.Pg, new MessageReceived(new OsdId(0), forTheLogAlone)));
+        Assert.Throws<InvariantException>(() => _cluster.Osds[1].Handle(_cluster.Pg, new MessageReceived(new OsdId(0), logOnly)));
     }
 
     [Fact]
-    public void A_lease_does_not_begin_in_the_future()
+    public void A_lease_cannot_start_in_the_future()
     {
         _cluster.Read("a");
         Assert.Throws<InvariantException>(() =>
@@ -83,12 +83,12 @@ public sealed class InvariantTests
     }
 
     [Fact]
-    public void A_PG_is_given_nothing_of_a_map_that_it_does_not_have()
+    public void A_PG_rejects_a_message_from_a_future_epoch()
     {
         var query = new PgQuery(QueryKind.Info, Eversion.Zero) { Pg = _cluster.Pg, Epoch = _cluster.Map.Epoch.Next };
         Assert.Throws<InvariantException>(() => _cluster.Osds[1].Handle(_cluster.Pg, new MessageReceived(new OsdId(0), query)));
     }
 
-    private LogEntry Entry(ulong version) =>
-        new(LogEntryKind.Modify, _cluster.Object("a"), new Eversion(_cluster.Map.Epoch, version), Eversion.Zero, default, 0);
+    private LogEntry CreateEntry(ulong version) =>
+        new(LogEntryKind.Modify, _cluster.GetObjectId("a"), new Eversion(_cluster.Map.Epoch, version), Eversion.Zero, default, 0);
 }

@@ -7,11 +7,12 @@ using Microsoft.CodeAnalysis.Text;
 namespace Cairn.Simulation.Mutants;
 
 /// <summary>
-/// A simulator of its own around a copy of one project of the core with a bug in it: compiled into memory, beside the real one.
+/// A separate simulator instance that uses a copy of one core project with a bug injected. The copy is compiled in memory and loaded next
+/// to the real one.
 /// </summary>
 public sealed class MutantCore
 {
-    /// <summary>What the SDK generates for a project with implicit usings; and who may see what is internal.</summary>
+    /// <summary>The implicit usings that the SDK generates, and the attribute that makes internals visible.</summary>
     private const string Generated = """
         global using System;
         global using System.Collections.Generic;
@@ -26,19 +27,19 @@ public sealed class MutantCore
 
     private MutantCore(string project, byte[] core)
     {
-        var context = new CoreContext(project, core);
+        var context = new MutantLoadContext(project, core);
         Assembly simulation = context.LoadFromAssemblyPath(typeof(Simulation).Assembly.Location);
-        Type entry = simulation.GetType(typeof(MutantEntry).FullName!)!;
-        _run = entry.GetMethod(nameof(MutantEntry.Run), BindingFlags.Public | BindingFlags.Static)!;
+        Type entry = simulation.GetType(typeof(MutantEntryPoint).FullName!)!;
+        _run = entry.GetMethod(nameof(MutantEntryPoint.Run), BindingFlags.Public | BindingFlags.Static)!;
     }
 
-    /// <exception cref="InvalidOperationException">The patch no longer fits, or the result does not compile.</exception>
+    /// <exception cref="InvalidOperationException">The patch no longer applies, or the result does not compile.</exception>
     public static MutantCore Compile(string root, SourcePatch patch)
     {
         var options = CSharpParseOptions.Default.WithLanguageVersion(LanguageVersion.Latest);
         var trees = new List<SyntaxTree> { CSharpSyntaxTree.ParseText(SourceText.From(Generated), options) };
         trees.AddRange(ReadSources(root, patch).Select(s => CSharpSyntaxTree.ParseText(SourceText.From(s.Text), options, s.File)));
-        string project = Path.GetFileName(ProjectOf(patch));
+        string project = Path.GetFileName(GetProjectPath(patch));
         string platform = (string)AppContext.GetData("TRUSTED_PLATFORM_ASSEMBLIES")!;
         var compilation = CSharpCompilation.Create(
             project, trees,
@@ -55,16 +56,16 @@ public sealed class MutantCore
                 $"mutant {patch.Name} does not compile: {result.Diagnostics.First(static d => d.Severity == DiagnosticSeverity.Error)}");
     }
 
-    /// <summary>"src/core/Cairn.Pg".</summary>
-    private static string ProjectOf(SourcePatch patch) => string.Join('/', patch.Files.First().Split('/').Take(3));
+    /// <summary>Returns the patched project's path, such as "src/core/Cairn.Pg".</summary>
+    private static string GetProjectPath(SourcePatch patch) => string.Join('/', patch.Files.First().Split('/').Take(3));
 
-    /// <summary>The project's source files, with the bug, and those that the build made of its protocol files.</summary>
-    /// <exception cref="InvalidOperationException">The patch no longer fits.</exception>
+    /// <summary>Returns the project's source files with the bug applied, and the files generated from its protocol definitions.</summary>
+    /// <exception cref="InvalidOperationException">The patch no longer applies.</exception>
     public static IReadOnlyList<(string File, string Text)> ReadSources(string root, SourcePatch patch)
     {
         var unused = patch.Files.ToHashSet(StringComparer.Ordinal);
         var sources = new List<(string, string)>();
-        string project = ProjectOf(patch);
+        string project = GetProjectPath(patch);
         foreach (string path in Directory.EnumerateFiles(Path.Combine(root, project), "*.cs", SearchOption.AllDirectories)
             .Order(StringComparer.Ordinal))
         {
@@ -80,14 +81,18 @@ public sealed class MutantCore
 
         return unused.Count == 0
             ? sources
-            : throw new InvalidOperationException($"mutant {patch.Name} changes {string.Join(", ", unused)}: not in {project}");
+            : throw new InvalidOperationException(
+                $"mutant {patch.Name} changes files that are not in {project}: {string.Join(", ", unused)}");
     }
 
-    /// <returns>What the simulator found wrong with this history; null: nothing.</returns>
+    /// <returns>The first violation that the simulator found with this seed, or null if there is none.</returns>
     public string? Run(ulong seed) => _run.CreateDelegate<Func<ulong, string?>>()(seed);
 
-    /// <summary>The project with the bug, and all others of the product and the simulator, which must not know the real one.</summary>
-    private sealed class CoreContext(string project, byte[] core) : AssemblyLoadContext("mutant")
+    /// <summary>
+    /// Loads the mutated project, and separate copies of all other product and simulator assemblies so that they do not bind to the real
+    /// one.
+    /// </summary>
+    private sealed class MutantLoadContext(string project, byte[] core) : AssemblyLoadContext("mutant")
     {
         protected override Assembly? Load(AssemblyName assemblyName) =>
             assemblyName.Name == project ? LoadFromStream(new MemoryStream(core))

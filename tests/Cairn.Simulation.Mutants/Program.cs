@@ -1,7 +1,7 @@
 using System.Globalization;
 using Cairn.Simulation.Mutants;
 
-// scripts/soak mutants: every deliberate bug must be found.
+// scripts/soak mutants: every injected bug must be detected.
 string root = Directory.GetCurrentDirectory();
 var names = new List<string>();
 ulong seed = 1;
@@ -34,24 +34,24 @@ catch (Exception e) when (e is FormatException or IndexOutOfRangeException)
     return 2;
 }
 
-IReadOnlyList<SourcePatch> all = MutantHunt.ReadAll(root);
+IReadOnlyList<SourcePatch> all = MutantSearch.ReadAll(root);
 if (names.FirstOrDefault(n => !all.Any(p => p.Name.StartsWith(n, StringComparison.Ordinal))) is { } unknown)
 {
-    Console.Error.WriteLine($"there is no mutant {unknown}");
+    Console.Error.WriteLine($"unknown mutant {unknown}");
     return 2;
 }
 
 int hunted = 0, survived = 0;
 foreach (SourcePatch patch in all.Where(p => names.Count == 0 || names.Any(n => p.Name.StartsWith(n, StringComparison.Ordinal))))
 {
-    MutantHunt hunt = MutantHunt.Run(root, patch, seed, seeds, threads);
+    MutantSearch hunt = MutantSearch.Run(root, patch, seed, seeds, threads);
     hunted++;
     survived += hunt.Found is null ? 1 : 0;
     Console.WriteLine(hunt.Found is { } found
         ? string.Create(
             CultureInfo.InvariantCulture,
-            $"{patch.Name,-34} found after {hunt.Histories,4} histories, seed {hunt.Seed}: {(found.Length > 110 ? found[..110] : found)}")
-        : string.Create(CultureInfo.InvariantCulture, $"{patch.Name,-34} SURVIVED {hunt.Histories} histories: {patch.Bug}"));
+            $"{patch.Name,-34} found after {hunt.Histories,4} runs, seed {hunt.Seed}: {(found.Length > 110 ? found[..110] : found)}")
+        : string.Create(CultureInfo.InvariantCulture, $"{patch.Name,-34} SURVIVED {hunt.Histories} runs: {patch.Bug}"));
 }
 
 Console.WriteLine($"{hunted} mutants, {survived} survived");

@@ -1,8 +1,8 @@
 namespace Cairn.Simulation.Mutants;
 
 /// <summary>
-/// A unified diff, as <c>patch -p1</c> takes it, with a line before it that says what is wrong with the code it makes. A hunk applies where
-/// its old lines are, wherever that is by now; exactly once, or the mutant must be looked at again.
+/// A unified diff in <c>patch -p1</c> format, preceded by a line that describes the bug it introduces. A hunk applies wherever its old
+/// lines now are. It must match exactly once, or the mutant needs to be updated.
 /// </summary>
 public sealed class SourcePatch
 {
@@ -37,14 +37,14 @@ public sealed class SourcePatch
             }
             else if (patch._hunks.Count > 0 && line.Length > 0 && !line.StartsWith("---", StringComparison.Ordinal))
             {
-                patch._hunks[^1].Take(line[0], line[1..]);
+                patch._hunks[^1].AddLine(line[0], line[1..]);
             }
         }
 
         return patch;
     }
 
-    /// <exception cref="InvalidOperationException">A hunk fits nowhere, or in several places.</exception>
+    /// <exception cref="InvalidOperationException">A hunk matches nowhere, or in several places.</exception>
     public string Apply(string file, string text)
     {
         foreach (Hunk hunk in _hunks.Where(h => h.File == file))
@@ -57,7 +57,7 @@ public sealed class SourcePatch
 
     private sealed record Hunk(string File, List<string> Old, List<string> New)
     {
-        public void Take(char kind, string line)
+        public void AddLine(char kind, string line)
         {
             if (kind is ' ' or '-')
             {
@@ -77,7 +77,7 @@ public sealed class SourcePatch
             if (at < 0 || text.IndexOf(old, at + 1, StringComparison.Ordinal) >= 0)
             {
                 throw new InvalidOperationException(
-                    $"mutant {name} {(at < 0 ? "no longer fits" : "fits in several places of")} {File}:\n{old}");
+                    $"mutant {name} {(at < 0 ? "no longer applies to" : "matches several places in")} {File}:\n{old}");
             }
 
             return string.Concat(text.AsSpan(0, at), string.Join('\n', New), "\n", text.AsSpan(at + old.Length));

@@ -2,32 +2,33 @@ using Cairn.Simulation.Mutants;
 
 namespace Cairn.Simulation.Tests;
 
-/// <summary>A simulator that misses a planted bug proves nothing. All of them: scripts/soak mutants.</summary>
+/// <summary>A simulator that misses an injected bug proves nothing. To run all mutants, use scripts/soak mutants.</summary>
 public sealed class MutantTests
 {
     [Fact]
-    public void Every_mutant_still_fits_the_core() =>
-        Assert.All(MutantHunt.ReadAll(Root()), static p => Assert.NotEmpty(MutantCore.ReadSources(Root(), p)));
+    public void Every_mutant_still_applies_to_the_core() =>
+        Assert.All(
+            MutantSearch.ReadAll(FindRepositoryRoot()), static p => Assert.NotEmpty(MutantCore.ReadSources(FindRepositoryRoot(), p)));
 
     [Theory]
     [InlineData("02-ack-before-replicas")]
     [InlineData("04-past-intervals-ignored")]
     [InlineData("19-uncommitted-read")]
-    public void A_planted_bug_is_found(string name)
+    public void An_injected_bug_is_detected(string name)
     {
-        SourcePatch patch = MutantHunt.ReadAll(Root()).Single(p => p.Name == name);
-        MutantHunt hunt = MutantHunt.Run(Root(), patch, firstSeed: 1, histories: 200, threads: 2);
-        Assert.True(hunt.Found is not null, $"{patch.Bug} Not found in {hunt.Histories} histories.");
+        SourcePatch patch = MutantSearch.ReadAll(FindRepositoryRoot()).Single(p => p.Name == name);
+        MutantSearch hunt = MutantSearch.Run(FindRepositoryRoot(), patch, firstSeed: 1, histories: 200, threads: 2);
+        Assert.True(hunt.Found is not null, $"{patch.Bug} Not detected in {hunt.Histories} runs.");
     }
 
-    private static string Root()
+    private static string FindRepositoryRoot()
     {
-        string? folder = AppContext.BaseDirectory;
-        while (folder is not null && !File.Exists(Path.Combine(folder, "Cluster.sln")))
+        string? directory = AppContext.BaseDirectory;
+        while (directory is not null && !File.Exists(Path.Combine(directory, "Cluster.sln")))
         {
-            folder = Path.GetDirectoryName(folder);
+            directory = Path.GetDirectoryName(directory);
         }
 
-        return folder ?? throw new InvalidOperationException("the tests run outside of the repository");
+        return directory ?? throw new InvalidOperationException("the tests are running outside the repository");
     }
 }

@@ -3,20 +3,21 @@ using Cairn.Simulation.Coverage;
 
 namespace Cairn.Simulation.Tests;
 
-public sealed class SeedTests(SeedTests.Histories histories) : IClassFixture<SeedTests.Histories>
+public sealed class SeedTests(SeedTests.SimulationRuns simulationRuns) : IClassFixture<SeedTests.SimulationRuns>
 {
     [Fact]
-    public void Many_short_histories_break_no_promise() => Assert.True(histories.Failed.Count == 0, string.Join('\n', histories.Failed));
+    public void Many_short_runs_violate_no_property() =>
+        Assert.True(simulationRuns.Failed.Count == 0, string.Join('\n', simulationRuns.Failed));
 
     [Fact]
-    public void The_same_histories_enter_every_common_state_and_path()
+    public void The_same_runs_cover_every_common_state_and_path()
     {
-        TestContext.Current.TestOutputHelper?.WriteLine($"{histories.Count} histories");
-        Assert.Empty(histories.Uncovered);
+        TestContext.Current.TestOutputHelper?.WriteLine($"{simulationRuns.Count} histories");
+        Assert.Empty(simulationRuns.Uncovered);
     }
 
     [Fact]
-    public void The_same_seed_gives_the_same_history()
+    public void The_same_seed_gives_the_same_run()
     {
         SimulationResult first = Simulation.Run(7, Scenario.FromSeed(7));
         SimulationResult second = Simulation.Run(7, Scenario.FromSeed(7));
@@ -25,13 +26,13 @@ public sealed class SeedTests(SeedTests.Histories histories) : IClassFixture<See
     }
 
     [Fact]
-    public void Another_seed_gives_another_history() => Assert.NotEqual(
+    public void A_different_seed_gives_a_different_run() => Assert.NotEqual(
         Simulation.Run(7, Scenario.FromSeed(7)).Trace.Checksum, Simulation.Run(8, Scenario.FromSeed(8)).Trace.Checksum);
 
-    /// <summary>Run once for all tests.</summary>
-    public sealed class Histories
+    /// <summary>Runs the simulations once for all tests.</summary>
+    public sealed class SimulationRuns
     {
-        /// <summary>Other seeds than a soak from 1 sees.</summary>
+        /// <summary>Different seeds from those of a soak run that starts at 1.</summary>
         private const ulong FirstSeed = 900_000;
 
         /// <summary>Further batches run only while a common path is not covered. Long campaigns: <c>scripts/soak sim</c>.</summary>
@@ -39,7 +40,7 @@ public sealed class SeedTests(SeedTests.Histories histories) : IClassFixture<See
         private const int CountMax = 150;
         private const int Batch = 10;
 
-        public Histories()
+        public SimulationRuns()
         {
             var failed = new ConcurrentBag<string>();
             ParallelOptions options = new() { MaxDegreeOfParallelism = Environment.ProcessorCount };
@@ -66,7 +67,7 @@ public sealed class SeedTests(SeedTests.Histories histories) : IClassFixture<See
 
         public int Count { get; }
 
-        public IReadOnlyList<string> Uncovered => ExpectedPaths.NeverEntered(Coverage, fewHistories: true);
+        public IReadOnlyList<string> Uncovered => ExpectedPaths.FindUncovered(Coverage, commonOnly: true);
 
         public IReadOnlyList<string> Failed { get; }
 

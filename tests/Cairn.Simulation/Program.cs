@@ -4,7 +4,7 @@ using System.Runtime.InteropServices;
 using Cairn.Simulation;
 using Cairn.Simulation.Coverage;
 
-// scripts/soak sim: many seeds, one after another on each thread.
+// scripts/soak sim: runs many seeds, one at a time on each thread.
 SoakArguments? arguments = SoakArguments.Parse(args, out string error);
 if (arguments is null)
 {
@@ -18,7 +18,7 @@ ulong next = arguments.FirstSeed;
 long histories = 0, operations = 0, failures = 0, simulatedUs = 0;
 object gate = new();
 
-// Stopped early, it still tells what it has done.
+// If stopped early, still print the results so far.
 bool isStopped = false;
 void Stop(PosixSignalContext signal) => signal.Cancel = isStopped = true;
 using PosixSignalRegistration interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, Stop);
@@ -36,15 +36,15 @@ if (arguments.WithCoverage)
         Console.WriteLine(string.Create(CultureInfo.InvariantCulture, $"{kind,-8} {count,12} {name}"));
     }
 
-    foreach (string path in ExpectedPaths.NeverEntered(coverage, fewHistories: false))
+    foreach (string path in ExpectedPaths.FindUncovered(coverage, commonOnly: false))
     {
-        Console.WriteLine($"NEVER ENTERED {path}");
+        Console.WriteLine($"NOT COVERED {path}");
     }
 }
 
 Console.WriteLine(string.Create(CultureInfo.InvariantCulture,
-    $"{histories} histories, {operations} operations, {simulatedUs / 3.6e9:F1} simulated hours in {minutes:F1} min "
-    + $"({histories / minutes:F0} a minute); {failures} failed"));
+    $"{histories} runs, {operations} operations, {simulatedUs / 3.6e9:F1} simulated hours in {minutes:F1} min ({histories / minutes:F0} "
+    + $"runs per minute); {failures} failed"));
 return failures == 0 ? 0 : 1;
 
 void Work()
@@ -73,7 +73,7 @@ void Work()
             if (result.Violations.Count > 0)
             {
                 failures++;
-                SeedReport.Write(result, arguments.Limits, arguments.ReportFolder);
+                SeedReport.Write(result, arguments.Limits, arguments.ReportDirectory);
             }
         }
     }

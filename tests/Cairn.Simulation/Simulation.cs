@@ -3,28 +3,28 @@ using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Pg;
 using Cairn.Pg.Info;
-using Cairn.Simulation.Chance;
 using Cairn.Simulation.Checkers;
 using Cairn.Simulation.Cluster;
 using Cairn.Simulation.Faults;
 using Cairn.Simulation.History;
+using Cairn.Simulation.Randomness;
 
 namespace Cairn.Simulation;
 
-/// <summary>Runs one cluster through one history, and judges it. The same seed gives the same history.</summary>
+/// <summary>Runs one simulated cluster through one scenario and checks the result. The same seed gives the same run.</summary>
 public sealed class Simulation
 {
-    /// <summary>The one pool of a simulation.</summary>
+    /// <summary>The main pool of a simulation.</summary>
     public const long PoolId = 1;
 
-    /// <summary>Far above what the busiest seeds need: more is something going round in circles.</summary>
+    /// <summary>Far more than the busiest seeds need. Exceeding it indicates a livelock.</summary>
     private const long EventsMax = 20_000_000;
 
     private readonly Scenario _scenario;
-    private readonly World _world;
-    private readonly QueueWatch _queues = new();
-    private readonly ReplicaWatch _replicas = new();
-    private readonly SilenceWatch _silence = new();
+    private readonly SimCluster _simCluster;
+    private readonly QueueChecker _queues = new();
+    private readonly ContinuousReplicaChecker _replicas = new();
+    private readonly FailureDetectionChecker _silence = new();
     private readonly SeededRandom _random;
     private readonly List<Violation> _violations = [];
 
@@ -32,10 +32,10 @@ public sealed class Simulation
     {
         _scenario = scenario;
         _random = new SeededRandom(seed);
-        _world = new World(_random.NextULong(), scenario.Cluster, trace);
+        _simCluster = new SimCluster(_random.NextULong(), scenario.Cluster, trace);
     }
 
-    /// <param name="traceLines">How many lines of what happened to keep; it costs time.</param>
+    /// <param name="traceLines">The number of trace lines to retain. Tracing slows down the run.</param>
     public static SimulationResult Run(ulong seed, Scenario scenario, int traceLines = 0)
     {
         var trace = new EventTrace(traceLines);
@@ -46,70 +46,71 @@ public sealed class Simulation
         }
         catch (Exception e) when (e is not OutOfMemoryException)
         {
-            // Whatever the core throws would have stopped a daemon.
-            simulation._violations.Add(new Violation("no daemon stops by itself", e.ToString()));
+            // Any exception from the core would have crashed a daemon.
+            simulation._violations.Add(new Violation("no daemon crashes", e.ToString()));
         }
 
-        World world = simulation._world;
+        SimCluster simCluster = simulation._simCluster;
         return new SimulationResult(
-            seed, simulation._violations, world.Operations.Count, world.Events.Happened, world.Events.NowUs, world.Coverage, trace);
+            seed, simulation._violations, simCluster.Operations.Count, simCluster.Events.ProcessedCount, simCluster.Events.NowUs,
+            simCluster.Coverage, trace);
     }
 
     private void Run()
     {
-        _world.Events.After(1_000_000, CreatePool);
-        _queues.Start(_world);
-        _replicas.Start(_world);
-        _silence.Start(_world);
+        _simCluster.Events.Schedule(1_000_000, CreatePool);
+        _queues.Start(_simCluster);
+        _replicas.Start(_simCluster);
+        _silence.Start(_simCluster);
         RunUntil(4_000_000);
-        long faultsEnd = _world.Events.NowUs + _scenario.FaultsUs;
-        _scenario.Workload.Start(_world, _random.Fork(), PoolId, faultsEnd + 5_000_000);
+        long faultsEnd = _simCluster.Events.NowUs + _scenario.FaultsUs;
+        _scenario.Workload.Start(_simCluster, _random.Fork(), PoolId, faultsEnd + 5_000_000);
         foreach (IFault fault in _scenario.Faults)
         {
-            fault.Start(_world, _random.Fork(), faultsEnd);
+            fault.Start(_simCluster, _random.Fork(), faultsEnd);
         }
 
-        _scenario.Volumes?.Start(_world, _random.Fork(), PoolId, faultsEnd + 2_000_000);
-        _scenario.Snapshots?.Start(_world, _random.Fork(), PoolId, faultsEnd + 2_000_000);
-        _scenario.Clones?.Start(_world, _random.Fork(), PoolId, faultsEnd + 2_000_000);
+        _scenario.Volumes?.Start(_simCluster, _random.Fork(), PoolId, faultsEnd + 2_000_000);
+        _scenario.Snapshots?.Start(_simCluster, _random.Fork(), PoolId, faultsEnd + 2_000_000);
+        _scenario.Clones?.Start(_simCluster, _random.Fork(), PoolId, faultsEnd + 2_000_000);
         RunUntil(faultsEnd);
-        _world.Trace("faults end");
+        _simCluster.Trace("faults ended");
         foreach (IFault fault in _scenario.Faults)
         {
-            fault.Heal(_world);
+            fault.Heal(_simCluster);
         }
 
-        if (!RunUntilCalm(faultsEnd + _scenario.CleanWithinUs))
+        if (!RunUntilStable(faultsEnd + _scenario.CleanWithinUs))
         {
-            _violations.AddRange(_world.Peering.Check(_world));
+            _violations.AddRange(_simCluster.Peering.Check(_simCluster));
             return;
         }
 
         foreach (IFault fault in _scenario.Faults)
         {
-            fault.Mend(_world);
+            fault.Repair(_simCluster);
         }
 
-        // Before the last reads: they put right what a repair has left.
-        RunUntil(_world.Events.NowUs + 5_000_000);
-        _violations.AddRange(new RotChecker().Check(_world));
-        _scenario.Workload.Finish(_world, PoolId);
-        _scenario.Volumes?.Finish(_world, PoolId);
-        _scenario.Snapshots?.Finish(_world, PoolId);
-        _scenario.Clones?.Finish(_world, PoolId);
-        if (!RunUntilCalm(_world.Events.NowUs + _scenario.CleanWithinUs))
+        // Check before the final reads, which would fix anything that a repair has missed.
+        RunUntil(_simCluster.Events.NowUs + 5_000_000);
+        _violations.AddRange(new CorruptionChecker().Check(_simCluster));
+        _scenario.Workload.Finish(_simCluster, PoolId);
+        _scenario.Volumes?.Finish(_simCluster, PoolId);
+        _scenario.Snapshots?.Finish(_simCluster, PoolId);
+        _scenario.Clones?.Finish(_simCluster, PoolId);
+        if (!RunUntilStable(_simCluster.Events.NowUs + _scenario.CleanWithinUs))
         {
             return;
         }
 
-        RunUntil(_world.Events.NowUs + 5_000_000); // Histories are shared, logs trimmed, strays removed.
-        foreach (IChecker checker in Checkers())
+        RunUntil(_simCluster.Events.NowUs + 5_000_000); // Allow time to share PG histories, trim logs and remove strays.
+        foreach (IChecker checker in GetCheckers())
         {
-            _violations.AddRange(checker.Check(_world));
+            _violations.AddRange(checker.Check(_simCluster));
         }
     }
 
-    private IEnumerable<IChecker> Checkers()
+    private IEnumerable<IChecker> GetCheckers()
     {
         if (!_scenario.IsDisaster)
         {
@@ -117,10 +118,10 @@ public sealed class Simulation
             yield return new VersionChecker();
         }
 
-        yield return _world.Peering;
-        yield return _world.Fences;
-        yield return _world.Rights;
-        yield return _world.TakeOvers;
+        yield return _simCluster.Peering;
+        yield return _simCluster.Fences;
+        yield return _simCluster.Authorization;
+        yield return _simCluster.Takeovers;
         if (_scenario.Snapshots is { } snapshots)
         {
             yield return snapshots;
@@ -131,65 +132,66 @@ public sealed class Simulation
             yield return clones;
         }
 
-        yield return new LeftoverChecker();
+        yield return new SnapshotTrimChecker();
         yield return _replicas;
         yield return new ReplicaChecker();
-        yield return new RotChecker();
+        yield return new CorruptionChecker();
         yield return new StrayChecker();
-        yield return new LogChecker(history: !_scenario.IsDisaster);
+        yield return new LogChecker(checksAcknowledged: !_scenario.IsDisaster);
         yield return _queues;
         yield return _silence;
     }
 
-    private void CreatePool() => _world.Monitor.Order(
-        MonitorCommands.CreatePool("sim", _scenario.Cluster.PgCount, _scenario.Cluster.PoolSize, _scenario.Cluster.PoolMinSize));
+    private void CreatePool() => _simCluster.Monitor.Submit(
+        SimCommands.CreatePool("sim", _scenario.Cluster.PgCount, _scenario.Cluster.PoolSize, _scenario.Cluster.PoolMinSize));
 
-    // Calm: clean, everything answered, for a little while.
-    private bool RunUntilCalm(long untilUs)
+    // The cluster is stable when it has been clean, with all operations answered, for a short while.
+    private bool RunUntilStable(long untilUs)
     {
-        int calm = 0;
-        while (_world.Events.NowUs < untilUs)
+        int stableChecks = 0;
+        while (_simCluster.Events.NowUs < untilUs)
         {
-            RunUntil(_world.Events.NowUs + 500_000);
-            bool isCalm = _world.IsClean && _world.Clients.All(static c => c.PendingCount == 0) && _world.Operations.Count > 0
-                && _world.Monitor.Map.NewestClearingIn(PoolId) == Epoch.None;
-            calm = isCalm ? calm + 1 : 0;
-            if (calm >= 4 && _world.Events.NowUs > _scenario.FaultsUs + 10_000_000)
+            RunUntil(_simCluster.Events.NowUs + 500_000);
+            bool isStable = _simCluster.IsClean && _simCluster.Clients.All(static c => c.PendingCount == 0)
+                && _simCluster.Operations.Count > 0
+                && _simCluster.Monitor.Map.GetLastTrimEpoch(PoolId) == Epoch.None;
+            stableChecks = isStable ? stableChecks + 1 : 0;
+            if (stableChecks >= 4 && _simCluster.Events.NowUs > _scenario.FaultsUs + 10_000_000)
             {
                 return true;
             }
         }
 
-        if (_scenario.IsDisaster && _world.PgsNotClean().All(
-            pg => _world.Stats.TryGetValue(pg, out var stats) && stats.State.Contains("incomplete", StringComparison.Ordinal)))
+        if (_scenario.IsDisaster && _simCluster.GetUncleanPgs().All(
+            pg => _simCluster.Stats.TryGetValue(pg, out var stats) && stats.State.Contains("incomplete", StringComparison.Ordinal)))
         {
-            return false; // The last whole copy is gone, half filled ones are left: as it must, the PG waits for an admin.
+            return false; // The last complete replica is lost and only partial ones remain, so the PG correctly waits for an administrator.
         }
 
-        foreach (PgId pg in _world.PgsNotClean())
+        foreach (PgId pg in _simCluster.GetUncleanPgs())
         {
-            string state = _world.Stats.TryGetValue(pg, out var stats)
+            string state = _simCluster.Stats.TryGetValue(pg, out var stats)
                 ? $"{stats.State}, reported by {stats.ReportedBy}, degraded {stats.Degraded}, misplaced {stats.Misplaced}, "
                     + $"unfound {stats.Unfound}, waiting {stats.WaitingOps}, blocked by [{string.Join(' ', stats.BlockedBy)}]"
                 : "never reported";
-            PgMapping mapping = _world.Placement.Map(_world.Monitor.Map, pg);
+            PgMapping mapping = _simCluster.PlacementCache.Map(_simCluster.Monitor.Map, pg);
             _violations.Add(new Violation(
-                "becomes clean",
-                $"pg {pg} is not clean in time: {state}; "
+                "the cluster becomes clean",
+                $"pg {pg} did not become clean in time: {state}; "
                 + $"up [{string.Join(' ', mapping.Up)}] acting [{string.Join(' ', mapping.Acting)}]"));
         }
 
-        foreach (PgStats waiting in _world.Stats.Values.Where(static s => s.WaitingOps > 0))
+        foreach (PgStats waiting in _simCluster.Stats.Values.Where(static s => s.WaitingOps > 0))
         {
-            _world.Trace($"pg {waiting.Pg} {waiting.State} on {waiting.ReportedBy}: {waiting.WaitingOps} operations wait");
+            _simCluster.Trace($"pg {waiting.Pg} {waiting.State} on {waiting.ReportedBy}: {waiting.WaitingOps} operations are waiting");
         }
 
-        foreach (SimClient client in _world.Clients.Where(static c => c.PendingCount > 0))
+        foreach (SimClient client in _simCluster.Clients.Where(static c => c.PendingCount > 0))
         {
             _violations.Add(new Violation("operations are answered", string.Create(
                 CultureInfo.InvariantCulture,
-                $"client.{client.Number} still waits for {client.PendingCount} answers: "
-                + $"{string.Join("; ", client.PendingOperations.Select(OperationText.Of))}")));
+                $"client.{client.Number} is still waiting for {client.PendingCount} replies: "
+                + $"{string.Join("; ", client.PendingOperations.Select(OperationFormatter.Format))}")));
         }
 
         return false;
@@ -197,7 +199,8 @@ public sealed class Simulation
 
     private void RunUntil(long untilUs)
     {
-        _world.Events.RunUntil(untilUs);
-        Invariant.Require(_world.Events.Happened < EventsMax, "the cluster does endless work");
+        _simCluster.Events.RunUntil(untilUs);
+        Invariant.Require(
+            _simCluster.Events.ProcessedCount < EventsMax, "the event limit was exceeded; the cluster is probably livelocked");
     }
 }

@@ -7,8 +7,8 @@ namespace Cairn.Simulation;
 public sealed record SoakArguments
 {
     public const string Usage =
-        "usage: sim [--seeds N] [--seed S] [--minutes M] [--threads T] [--failures F] [--coverage] [--reports FOLDER]\n"
-        + "       another mix: [--osds N] [--faults A,B,...] [--disasters all|none] [--clones all|none] [--seconds N]";
+        "usage: sim [--seeds N] [--seed S] [--minutes M] [--threads T] [--failures F] [--coverage] [--reports DIR]\n       scenario "
+        + "overrides: [--osds N] [--faults A,B,...] [--disasters all|none] [--clones all|none] [--seconds N]";
 
     private static readonly IReadOnlyList<string> FaultNames =
         [.. typeof(IFault).Assembly.GetTypes().Where(static t => t is { IsClass: true, IsAbstract: false }
@@ -22,15 +22,15 @@ public sealed record SoakArguments
 
     public int Threads { get; init; } = Environment.ProcessorCount;
 
-    /// <summary>Stop after so many failed seeds.</summary>
+    /// <summary>The number of failed seeds after which to stop.</summary>
     public long FailuresMax { get; init; } = 10;
 
-    /// <summary>How often each state, path and fault was entered, and which never.</summary>
+    /// <summary>Whether to print how often each state, path and fault occurred, and which never did.</summary>
     public bool WithCoverage { get; init; }
 
-    public string ReportFolder { get; init; } = "artifacts/simulation";
+    public string ReportDirectory { get; init; } = "artifacts/simulation";
 
-    public ScenarioLimits Limits { get; init; } = ScenarioLimits.None;
+    public ScenarioOverrides Limits { get; init; } = ScenarioOverrides.None;
 
     public static SoakArguments? Parse(string[] args, out string error)
     {
@@ -48,7 +48,7 @@ public sealed record SoakArguments
 
             if (i + 1 == args.Length)
             {
-                error = $"{args[i]} lacks a value\n{Usage}";
+                error = $"{args[i]} requires a value\n{Usage}";
                 return null;
             }
 
@@ -62,13 +62,13 @@ public sealed record SoakArguments
                     "--minutes" => parsed with { Minutes = double.Parse(value, CultureInfo.InvariantCulture) },
                     "--threads" => parsed with { Threads = int.Parse(value, CultureInfo.InvariantCulture) },
                     "--failures" => parsed with { FailuresMax = long.Parse(value, CultureInfo.InvariantCulture) },
-                    "--reports" => parsed with { ReportFolder = value },
+                    "--reports" => parsed with { ReportDirectory = value },
                     "--osds" => parsed with { Limits = parsed.Limits with { Osds = int.Parse(value, CultureInfo.InvariantCulture) } },
-                    "--faults" => parsed with { Limits = parsed.Limits with { Faults = ReadFaults(value) } },
+                    "--faults" => parsed with { Limits = parsed.Limits with { Faults = ParseFaults(value) } },
                     "--disasters" => parsed with { Limits = parsed.Limits with { Disaster = value == "all" } },
                     "--clones" => parsed with { Limits = parsed.Limits with { Clones = value == "all" } },
                     "--seconds" => parsed with { Limits = parsed.Limits with { Seconds = int.Parse(value, CultureInfo.InvariantCulture) } },
-                    _ => throw new FormatException($"there is no option {args[i]}"),
+                    _ => throw new FormatException($"unknown option {args[i]}"),
                 };
             }
             catch (FormatException e)
@@ -83,11 +83,11 @@ public sealed record SoakArguments
         return bounded ? parsed : parsed with { Seeds = 1 };
     }
 
-    private static string[] ReadFaults(string value)
+    private static string[] ParseFaults(string value)
     {
         string[] names = value.Split(',');
         return names.FirstOrDefault(static n => !FaultNames.Contains(n)) is { } unknown
-            ? throw new FormatException($"there is no fault {unknown}; there are {string.Join(", ", FaultNames)}")
+            ? throw new FormatException($"unknown fault {unknown}; valid faults are {string.Join(", ", FaultNames)}")
             : names;
     }
 }

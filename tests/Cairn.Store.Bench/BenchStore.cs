@@ -7,12 +7,12 @@ using Cairn.Store.Devices;
 
 namespace Cairn.Store.Bench;
 
-/// <summary>A store in a directory of its own, and workers on it.</summary>
+/// <summary>A store in its own directory, with helpers to run workers against it.</summary>
 internal sealed class BenchStore : IAsyncDisposable
 {
     public static readonly PgId Pg = new(1, 0);
     private readonly string _directory;
-    private readonly ObjectId[] _ids = [.. Enumerable.Range(0, 4096).Select(IdOf)];
+    private readonly ObjectId[] _ids = [.. Enumerable.Range(0, 4096).Select(CreateObjectId)];
 
     private BenchStore(string directory, ObjectStore store)
     {
@@ -31,18 +31,18 @@ internal sealed class BenchStore : IAsyncDisposable
         return bench;
     }
 
-    public static ObjectId IdOf(int number) => new(1, "", $"rbd_data.1.{number:x16}");
+    public static ObjectId CreateObjectId(int number) => new(1, "", $"rbd_data.1.{number:x16}");
 
-    /// <summary>One of the first few thousand objects: a client has its objects' identities at hand.</summary>
-    public ObjectId Object(int number) => _ids[number];
+    /// <summary>Returns one of the first few thousand object IDs. They are precomputed, as they would be in a client.</summary>
+    public ObjectId GetObjectId(int number) => _ids[number];
 
     public Task WriteAsync(int number, ulong offset, ReadOnlyMemory<byte> data) =>
         Store.SubmitAsync(Pg, new StoreTransaction().Add(new WriteData(_ids[number], offset, data)), CancellationToken.None).AsTask();
 
     /// <summary>
-    /// Random bytes at a block's boundary, where an OSD's network puts the large data that it receives: the store writes them from there.
+    /// Creates block-aligned random data, like the large payloads that an OSD receives, which the store writes without copying.
     /// </summary>
-    public static unsafe ReadOnlyMemory<byte> AlignedData(int bytes)
+    public static unsafe ReadOnlyMemory<byte> CreateAlignedData(int bytes)
     {
         byte[] array = GC.AllocateUninitializedArray<byte>(bytes + IBlockFile.BlockSize, pinned: true);
         Random.Shared.NextBytes(array);
@@ -64,33 +64,31 @@ internal sealed class BenchStore : IAsyncDisposable
         static async Task Finish(ValueTask<StoreBuffer?> read) => (await read)!.Dispose();
     }
 
-    /// <summary>
-    /// Until this process writes nothing any more: what a store does when it is idle would slow the raw disk's measurement.
-    /// </summary>
-    public static async Task RestAsync()
+    /// <summary>Waits until this process stops writing, because a store's idle work would distort the raw disk measurement.</summary>
+    public static async Task WaitUntilIdleAsync()
     {
         string before;
         do
         {
-            before = Written();
-            await Task.Delay(new StoreOptions().IdleAfter * 3 / 2);
+            before = ReadBytesWritten();
+            await Task.Delay(new StoreOptions().IdleTimeout * 3 / 2);
         }
-        while (before != Written());
+        while (before != ReadBytesWritten());
 
-        static string Written() =>
+        static string ReadBytesWritten() =>
             File.ReadLines("/proc/self/io").Single(static l => l.StartsWith("write_bytes", StringComparison.Ordinal));
     }
 
-    /// <summary>Runs workers for a time; each repeats the work.</summary>
-    public static Task<Result> RunAsync(int workers, TimeSpan time, Func<Task> work)
+    /// <summary>Runs workers that repeat the work for the given time.</summary>
+    public static Task<BenchmarkResult> RunAsync(int workers, TimeSpan time, Func<Task> work)
     {
         var watch = Stopwatch.StartNew();
         return RunAsync(workers, () => watch.Elapsed < time, work);
     }
 
-    /// <summary>Runs workers until the work was done so often.</summary>
-    public static Task<Result> RunAsync(int workers, long times, Func<Task> work) =>
-        RunAsync(workers, () => Interlocked.Decrement(ref times) >= 0, work);
+    /// <summary>Runs workers until the work has been done the given number of times.</summary>
+    public static Task<BenchmarkResult> RunAsync(int workers, long count, Func<Task> work) =>
+        RunAsync(workers, () => Interlocked.Decrement(ref count) >= 0, work);
 
     public async ValueTask DisposeAsync()
     {
@@ -98,7 +96,7 @@ internal sealed class BenchStore : IAsyncDisposable
         Directory.Delete(_directory, recursive: true);
     }
 
-    private static async Task<Result> RunAsync(int workers, Func<bool> goesOn, Func<Task> work)
+    private static async Task<BenchmarkResult> RunAsync(int workers, Func<bool> shouldContinue, Func<Task> work)
     {
         var latencies = new List<float>[workers];
         using Process self = Process.GetCurrentProcess();
@@ -107,7 +105,7 @@ internal sealed class BenchStore : IAsyncDisposable
         await Task.WhenAll(Enumerable.Range(0, workers).Select(worker => Task.Run(async () =>
         {
             List<float> own = latencies[worker] = new(1 << 16);
-            for (long start = Stopwatch.GetTimestamp(); goesOn();)
+            for (long start = Stopwatch.GetTimestamp(); shouldContinue();)
             {
                 await work();
                 long end = Stopwatch.GetTimestamp();
@@ -119,11 +117,11 @@ internal sealed class BenchStore : IAsyncDisposable
         self.Refresh();
         cpu = self.TotalProcessorTime - cpu;
         float[] all = [.. latencies.SelectMany(static l => l).Order()];
-        return new Result(
+        return new BenchmarkResult(
             all.Length, all.Length / seconds, all[all.Length / 2], all[(int)(all.Length * 0.99)], cpu.TotalMicroseconds / all.Length);
     }
 }
 
-/// <param name="P50">Microseconds.</param>
-/// <param name="Cpu">Microseconds an operation, of all threads of the process.</param>
-internal sealed record Result(long Count, double PerSecond, double P50, double P99, double Cpu);
+/// <param name="P50">The median latency in microseconds.</param>
+/// <param name="Cpu">The CPU time per operation in microseconds, across all threads of the process.</param>
+internal sealed record BenchmarkResult(long Count, double PerSecond, double P50, double P99, double Cpu);

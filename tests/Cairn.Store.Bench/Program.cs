@@ -4,7 +4,7 @@ using Cairn.Store.Bench;
 CultureInfo.CurrentCulture = CultureInfo.InvariantCulture;
 if (args is ["child", ..])
 {
-    return await ObjectsChild.RunAsync(args[1..]);
+    return await ManyObjectsChild.RunAsync(args[1..]);
 }
 
 BenchOptions options;
@@ -23,11 +23,11 @@ foreach (string name in options.Cases)
 {
     await (name switch
     {
-        "write4k" => SmallWrites.RunAsync(options, report),
-        "write4m" => LargeWrites.RunAsync(options, report),
-        "read" => Reads.RunAsync(options, report),
-        "objects" => ManyObjects.RunAsync(options, report),
-        _ => Amplification.RunAsync(options, report),
+        "write4k" => SmallWriteBenchmark.RunAsync(options, report),
+        "write4m" => LargeWriteBenchmark.RunAsync(options, report),
+        "read" => ReadBenchmark.RunAsync(options, report),
+        "objects" => ManyObjectsBenchmark.RunAsync(options, report),
+        _ => WriteAmplificationBenchmark.RunAsync(options, report),
     });
 }
 

@@ -5,8 +5,8 @@ using Cairn.Store.Devices;
 namespace Cairn.Store.Bench;
 
 /// <summary>
-/// What the disk does without a store: O_DIRECT writes to a file written before, fdatasync after each. Small ones are those of the plainest
-/// log there is, one thread's group commit of records { length, CRC-32C, number } and payload, staged in one buffer.
+/// The baseline without a store: O_DIRECT writes to a prewritten file, each followed by fdatasync. Small writes use a minimal log: a
+/// single-threaded group commit of { length, CRC-32C, number } headers and payloads, staged in one buffer.
 /// </summary>
 internal sealed class RawDisk : IDisposable
 {
@@ -39,7 +39,7 @@ internal sealed class RawDisk : IDisposable
         new Thread(CommitLoop) { IsBackground = true }.Start();
     }
 
-    /// <summary>One write and sync.</summary>
+    /// <summary>Performs one write and one sync.</summary>
     public void Write(int bytes)
     {
         if (_position + bytes > FileBytes)
@@ -52,7 +52,7 @@ internal sealed class RawDisk : IDisposable
         _position += bytes;
     }
 
-    /// <summary>Reads at a random place, on the thread pool: as a store that keeps its callers' threads free must.</summary>
+    /// <summary>Reads at a random offset on the thread pool, as a store that does not block its callers must.</summary>
     public Task ReadAsync(int bytes) => Task.Run(() =>
     {
         AlignedBuffer buffer = _readBuffers.Rent(bytes);
@@ -60,7 +60,7 @@ internal sealed class RawDisk : IDisposable
         _readBuffers.Return(buffer);
     });
 
-    /// <summary>Committed in a group with what others have queued.</summary>
+    /// <summary>Commits a payload in a group with other queued payloads.</summary>
     public Task Commit(byte[] payload)
     {
         var source = new TaskCompletionSource();
@@ -114,7 +114,7 @@ internal sealed class RawDisk : IDisposable
             }
 
             Write(AlignedBuffer.RoundUp(length));
-            // In one work item, as the measurements that the goals come from did.
+            // Complete them in one work item, as in the measurements that the goals are based on.
             TaskCompletionSource[] done = [.. batch.Select(static b => b.Source)];
             batch.Clear();
             ThreadPool.UnsafeQueueUserWorkItem(static done => Array.ForEach(done, static d => d.SetResult()), done, preferLocal: false);

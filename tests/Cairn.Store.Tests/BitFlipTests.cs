@@ -6,8 +6,8 @@ using Cairn.Store.Tests.Model;
 namespace Cairn.Store.Tests;
 
 /// <summary>
-/// One bit anywhere in the store's files flips: an error, or the right content; never a wrong one. <c>scripts/soak store</c> asks for more
-/// by CAIRN_STORE_FLIPS.
+/// Flips one bit anywhere in the store's files, which must result in an error or the correct content, never wrong content. <c>scripts/soak
+/// store</c> runs more flips by setting CAIRN_STORE_FLIPS.
 /// </summary>
 public sealed class BitFlipTests
 {
@@ -17,25 +17,25 @@ public sealed class BitFlipTests
     private static readonly StoreOptions Options =
         TemporaryStore.Small with
         {
-            WalBytesMax = 1 << 20, StagedBytesMax = 256 << 10, WalFileBytes = 256 << 10,
+            MaxWalBytes = 1 << 20, MaxStagedBytes = 256 << 10, WalFileBytes = 256 << 10,
             IndexMemoryBytes = 8 << 20, IndexPool = new IndexPool(),
         };
 
     [Fact]
-    public async Task Flipped_bits_in_a_stopped_store_are_reported_healed_or_without_effect()
+    public async Task Bit_flips_in_a_cleanly_stopped_store_are_reported_repaired_or_harmless()
     {
-        (FaultStorage storage, string content) = await FilledStorage.Make(Options, clean: true);
+        (FaultStorage storage, string content) = await PopulatedStorage.Create(Options, clean: true);
         await FlipAndCheck(storage, content, Flips);
     }
 
     [Fact]
-    public async Task Flipped_bits_after_a_crash_never_give_wrong_data()
+    public async Task Bit_flips_after_a_crash_never_return_wrong_data()
     {
-        (FaultStorage storage, string content) = await FilledStorage.Make(Options, clean: false);
+        (FaultStorage storage, string content) = await PopulatedStorage.Create(Options, clean: false);
         await FlipAndCheck(storage, content, Flips);
     }
 
-    private static async Task FlipAndCheck(FaultStorage filled, string right, int flips)
+    private static async Task FlipAndCheck(FaultStorage filled, string expected, int flips)
     {
         var random = new Random(flips);
         List<string> names = [.. filled.Names.Where(n => n.Value.Length > 0).Select(n => n.Key).Order(StringComparer.Ordinal)];
@@ -53,14 +53,14 @@ public sealed class BitFlipTests
                 string found;
                 try
                 {
-                    found = await StoreText.Describe(store);
+                    found = await StoreFormatter.Describe(store);
                 }
                 finally
                 {
-                    await store.CloseAsync();
+                    await store.CloseWithoutCheckpointAsync();
                 }
 
-                Assert.True(right == found, $"bit {bit} of {file} flipped: wrong content");
+                Assert.True(expected == found, $"wrong content after flipping bit {bit} of {file}");
             }
             catch (IOException)
             {
@@ -68,7 +68,7 @@ public sealed class BitFlipTests
             }
         }
 
-        Assert.True(reported > 0, "no flip was ever noticed");
-        TestContext.Current.TestOutputHelper?.WriteLine($"{flips} bits flipped, {reported} reported, the rest healed or without effect");
+        Assert.True(reported > 0, "no bit flip was detected");
+        TestContext.Current.TestOutputHelper?.WriteLine($"{flips} bits flipped, {reported} reported, the rest repaired or harmless");
     }
 }

@@ -10,13 +10,13 @@ using Cairn.Store.Tests.Faults;
 
 namespace Cairn.Store.Tests;
 
-/// <summary>A checkpoint is exact as of one transaction, whatever is written while it is made.</summary>
+/// <summary>A checkpoint is consistent as of one transaction, regardless of concurrent writes.</summary>
 public sealed class CheckpointTests
 {
     private static readonly PgId Pg = new(1, 0);
 
     [Fact]
-    public async Task A_checkpoint_has_nothing_of_a_transaction_that_came_while_it_was_made_and_never_became_durable()
+    public async Task A_checkpoint_excludes_a_concurrent_transaction_that_never_became_durable()
     {
         var storage = new FaultStorage();
         ObjectStore.Create(storage, TemporaryStore.Identity, TemporaryStore.Small);
@@ -25,20 +25,20 @@ public sealed class CheckpointTests
 
         storage.Fault = static (call, name) =>
         {
-            if (call == DiskCall.Write && HeldCalls.IsWal(name))
+            if (call == DiskCall.Write && CallBlocker.IsWal(name))
             {
                 throw new IOException($"{name}: injected");
             }
         };
-        using var committing = new HeldCalls(storage, static (call, name) => call == DiskCall.Write && HeldCalls.IsWal(name));
-        using var beginning = new HeldCalls(
+        using var committing = new CallBlocker(storage, static (call, name) => call == DiskCall.Write && CallBlocker.IsWal(name));
+        using var beginning = new CallBlocker(
             storage, static (call, name) => call == DiskCall.Open && name.EndsWith(".run", StringComparison.Ordinal));
         Task checkpoint = store.CheckpointAsync();
-        await beginning.ReachedAsync(); // The instant of the checkpoint is fixed, and nothing written yet.
+        await beginning.WaitUntilBlockedAsync(); // The checkpoint is frozen, but nothing has been written yet.
         Task second = store.SubmitAsync(Pg, new StoreTransaction().Add(SetNumber(2)), CancellationToken.None).AsTask();
-        beginning.LetGo();
+        beginning.Release();
         await checkpoint;
-        committing.LetGo();
+        committing.Release();
         await Assert.ThrowsAsync<StoreFailedException>(() => second);
         await store.DisposeAsync();
 
@@ -49,13 +49,13 @@ public sealed class CheckpointTests
     }
 
     [Fact]
-    public async Task Many_transactions_start_a_checkpoint_however_small_they_are()
+    public async Task Many_transactions_trigger_a_checkpoint_regardless_of_their_size()
     {
-        StoreOptions options = TemporaryStore.Small with { WalTransactionsMax = 100 };
+        StoreOptions options = TemporaryStore.Small with { MaxWalTransactions = 100 };
         var storage = new FaultStorage();
         ObjectStore.Create(storage, TemporaryStore.Identity, options);
         await using ObjectStore store = ObjectStore.Open(storage, options);
-        using var checkpoint = new HeldCalls(
+        using var checkpoint = new CallBlocker(
             storage, static (call, name) => call == DiskCall.Open && name.EndsWith(".run", StringComparison.Ordinal));
         await store.SubmitAsync(Pg, new StoreTransaction().Add(new CreateCollection()), CancellationToken.None);
         for (byte i = 0; i < 100; i++)
@@ -63,30 +63,30 @@ public sealed class CheckpointTests
             await store.SubmitAsync(Pg, new StoreTransaction().Add(SetNumber(i)), CancellationToken.None);
         }
 
-        await checkpoint.ReachedAsync();
-        checkpoint.LetGo();
+        await checkpoint.WaitUntilBlockedAsync();
+        checkpoint.Release();
     }
 
-    /// <summary>A start puts some records into the index while it reads others.</summary>
+    /// <summary>Startup inserts some records into the index while it reads others.</summary>
     [Fact]
-    public async Task A_start_finds_every_record_of_a_checkpoint_of_several_MiB()
+    public async Task Startup_loads_every_record_of_a_checkpoint_of_several_MiB()
     {
         using var directory = new TemporaryStore();
         ObjectStore store = await directory.OpenAsync();
         await store.SubmitAsync(Pg, new StoreTransaction().Add(new CreateCollection()), CancellationToken.None);
         await Task.WhenAll(Enumerable.Range(0, 4000).Select(i =>
-            store.SubmitAsync(Pg, new StoreTransaction().Add(new SetMeta($"k{i}", ValueOf(i))), CancellationToken.None).AsTask()));
+            store.SubmitAsync(Pg, new StoreTransaction().Add(new SetMeta($"k{i}", GetValue(i))), CancellationToken.None).AsTask()));
 
         await store.DisposeAsync();
         store = await directory.OpenAsync();
-        Assert.All(Enumerable.Range(0, 4000), i => Assert.Equal(ValueOf(i), store.GetMeta(Pg, $"k{i}")));
+        Assert.All(Enumerable.Range(0, 4000), i => Assert.Equal(GetValue(i), store.GetMeta(Pg, $"k{i}")));
         await store.DisposeAsync();
 
-        static byte[] ValueOf(int number) => [.. BitConverter.GetBytes(number), .. new byte[1000]];
+        static byte[] GetValue(int number) => [.. BitConverter.GetBytes(number), .. new byte[1000]];
     }
 
     [Fact]
-    public async Task What_was_removed_stays_so_when_the_runs_behind_the_one_that_has_it_are_merged()
+    public async Task A_deleted_key_stays_deleted_when_only_the_newer_runs_are_merged()
     {
         using var directory = new TemporaryStore();
         ObjectStore store = await directory.OpenAsync();
@@ -101,7 +101,7 @@ public sealed class CheckpointTests
         foreach (StoreTransaction transaction in transactions)
         {
             await store.SubmitAsync(Pg, transaction, CancellationToken.None);
-            await store.CheckpointAsync(); // The first run is large and stays; the two behind it become one.
+            await store.CheckpointAsync(); // The first run is large and is left alone; the two newer runs are merged.
         }
 
         await store.DisposeAsync();
@@ -112,25 +112,25 @@ public sealed class CheckpointTests
     }
 
     [Fact]
-    public void An_onode_that_changes_after_the_instant_of_a_checkpoint_is_in_it_as_it_was()
+    public void A_checkpoint_contains_the_frozen_value_of_an_onode_that_changes_later()
     {
         var storage = new FaultStorage();
         ObjectStore.Create(storage, TemporaryStore.Identity, TemporaryStore.Small);
         using EngineContext engine = StoreLoader.Load(storage, TemporaryStore.Small);
-        Onode onode = engine.Catalog.Create(engine.Catalog.CreateCollection(Pg), new ObjectId(1, "", "a"));
+        Onode onode = engine.Catalog.CreateOnode(engine.Catalog.CreateCollection(Pg), new ObjectId(1, "", "a"));
         onode.Size = 1;
-        engine.Catalog.Freeze();
-        engine.Catalog.BeforeChange(onode);
+        engine.Catalog.FreezeForCheckpoint();
+        engine.Catalog.MarkDirty(onode);
         onode.Size = 2;
-        engine.Catalog.WriteFrozen(int.MaxValue);
-        engine.Index.SortFrozen();
-        using var writer = new RunWriter(storage, run: 1);
-        engine.Index.WriteFrozen(writer, int.MaxValue);
-        using var records = new RunMerger(storage, [writer.Finish()]);
+        engine.Catalog.FlushFrozenEntries(int.MaxValue);
+        engine.Index.SortFrozenKeys();
+        using var writer = new IndexRunWriter(storage, run: 1);
+        engine.Index.WriteFrozenRecords(writer, int.MaxValue);
+        using var records = new IndexRunMerger(storage, [writer.Finish()]);
         var sizes = new List<ulong>();
-        while (records.Next())
+        while (records.MoveNext())
         {
-            if (records.Key.Kind == IndexKind.Onode)
+            if (records.Key.Kind == IndexRecordKind.Onode)
             {
                 sizes.Add(OnodeCodec.Decode(records.Key.Owner, records.Value, _ => onode.Collection).Size);
             }
@@ -139,17 +139,17 @@ public sealed class CheckpointTests
         Assert.Equal([1UL], sizes);
     }
 
-    /// <summary>A merge writes all of them again, and is the first to find a disk full.</summary>
+    /// <summary>A merge rewrites all runs, so it is the first operation to hit a full disk.</summary>
     [Fact]
-    public void Runs_stay_as_they_are_while_the_disk_has_no_space_to_merge_them()
+    public void Runs_are_unchanged_while_the_disk_has_no_space_to_merge_them()
     {
         var storage = new FaultStorage();
         ObjectStore.Create(storage, TemporaryStore.Identity, TemporaryStore.Small);
         using EngineContext engine = StoreLoader.Load(storage, TemporaryStore.Small);
         IndexRun[] runs = [WriteRun(storage, 1), WriteRun(storage, 2)];
-        engine.Publish(engine.Manifest with { Runs = runs });
+        engine.PublishManifest(engine.Manifest with { Runs = runs });
         IReadOnlyList<string> files = storage.List("index");
-        using var merge = new RunMerge(engine, new RunNumbers(3));
+        using var merge = new IndexRunCompactor(engine, new IndexRunIdAllocator(3));
         storage.Fault = static (call, _) =>
         {
             if (call == DiskCall.Write)
@@ -162,24 +162,24 @@ public sealed class CheckpointTests
         Assert.Equal(files, storage.List("index"));
 
         storage.Fault = null;
-        engine.Publish(engine.Manifest with { Checkpoint = engine.Manifest.Checkpoint + 1 });
+        engine.PublishManifest(engine.Manifest with { Checkpoint = engine.Manifest.Checkpoint + 1 });
         Merge(merge);
         Assert.Single(engine.Manifest.Runs);
     }
 
-    private static void Merge(RunMerge merge)
+    private static void Merge(IndexRunCompactor merge)
     {
         do
         {
-            merge.Step();
+            merge.RunMergeStep();
         }
-        while (merge.IsUnderWay);
+        while (merge.IsInProgress);
     }
 
     private static IndexRun WriteRun(FaultStorage storage, ulong id)
     {
-        using var writer = new RunWriter(storage, id);
-        writer.Add(new IndexKey(id, 0, IndexKind.Onode), [1], removed: false);
+        using var writer = new IndexRunWriter(storage, id);
+        writer.Add(new IndexKey(id, 0, IndexRecordKind.Onode), [1], isTombstone: false);
         return writer.Finish();
     }
 

@@ -9,39 +9,39 @@ using Cairn.Store.Tools;
 
 namespace Cairn.Store.Tests;
 
-/// <summary>A store on a raw device: here a plain file that stands for one, or a recording disk's only file.</summary>
+/// <summary>Tests a store on a raw device, represented by a regular file or the only file of a simulated disk.</summary>
 public sealed class DeviceStorageTests
 {
-    /// <param name="loop">On a block device, where the kernel gives us a loop device.</param>
+    /// <param name="loop">Whether to use a block device, if a loop device is available.</param>
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task A_store_on_a_device_does_what_one_in_files_does(bool loop)
+    public async Task A_store_on_a_device_behaves_like_a_store_in_files(bool loop)
     {
-        using var place = new DevicePlace(64 << 20, loop);
+        using var testDevice = new TestDevice(64 << 20, loop);
         var model = new ModelStore();
-        var history = new History(21);
-        ObjectStore.Create(place.Directory, TemporaryStore.Identity, place.Options);
+        var transactionGenerator = new TransactionGenerator(21);
+        ObjectStore.Create(testDevice.Directory, TemporaryStore.Identity, testDevice.Options);
         for (int restart = 0; restart < 4; restart++)
         {
-            await using (ObjectStore store = await ObjectStore.OpenAsync(place.Directory, place.Options, CancellationToken.None))
+            await using (ObjectStore store = await ObjectStore.OpenAsync(testDevice.Directory, testDevice.Options, CancellationToken.None))
             {
-                Assert.Equal(model.Describe(), await StoreText.Describe(store));
+                Assert.Equal(model.Describe(), await StoreFormatter.Describe(store));
                 for (int i = 0; i < 100; i++)
                 {
-                    (PgId pg, StoreTransaction transaction) = history.Next();
+                    (PgId pg, StoreTransaction transaction) = transactionGenerator.Next();
                     model.Apply(pg, transaction);
                     await store.SubmitAsync(pg, transaction, CancellationToken.None);
                 }
             }
 
-            Assert.Empty(StoreTool.Fsck(place.Directory).Errors);
+            Assert.Empty(StoreTool.Fsck(testDevice.Directory).Errors);
         }
     }
 
-    /// <summary>As after a copy that filled its holes.</summary>
+    /// <summary>This happens after a copy that filled the file's holes.</summary>
     [Fact]
-    public void Space_that_its_file_has_already_is_a_stores_as_much_as_what_the_file_system_has_left()
+    public void Space_already_allocated_to_the_file_counts_as_free_space_of_the_store()
     {
         const long Bytes = 1 << 30;
         string path = Path.Combine(Path.GetTempPath(), $"cairn-device-{Guid.NewGuid():n}");
@@ -57,7 +57,7 @@ public sealed class DeviceStorageTests
             using var storage = new DeviceStorage(device);
             long before = storage.FreeBytes;
             device.Allocate(0, Bytes);
-            Assert.InRange(storage.FreeBytes - before, -Bytes / 2, Bytes / 2); // Others use the disk too.
+            Assert.InRange(storage.FreeBytes - before, -Bytes / 2, Bytes / 2); // Other processes also use the disk.
         }
         finally
         {
@@ -66,12 +66,12 @@ public sealed class DeviceStorageTests
     }
 
     [Fact]
-    public async Task A_device_that_is_full_refuses_data_and_still_removes()
+    public async Task A_full_device_rejects_writes_but_allows_removals()
     {
-        using var place = new DevicePlace(24 << 20);
-        ObjectStore.Create(place.Directory, TemporaryStore.Identity, place.Options);
+        using var testDevice = new TestDevice(24 << 20);
+        ObjectStore.Create(testDevice.Directory, TemporaryStore.Identity, testDevice.Options);
         var pg = new PgId(1, 0);
-        await using ObjectStore store = await ObjectStore.OpenAsync(place.Directory, place.Options, CancellationToken.None);
+        await using ObjectStore store = await ObjectStore.OpenAsync(testDevice.Directory, testDevice.Options, CancellationToken.None);
         await store.SubmitAsync(pg, new StoreTransaction().Add(new CreateCollection()), CancellationToken.None);
         int written = 0;
         await Assert.ThrowsAsync<StoreFullException>(async () =>
@@ -79,56 +79,58 @@ public sealed class DeviceStorageTests
             for (; written < 200; written++)
             {
                 await store.SubmitAsync(
-                    pg, new StoreTransaction().Add(new WriteData(Id(written), 0, new byte[256 << 10])), CancellationToken.None);
+                    pg, new StoreTransaction().Add(new WriteData(GetObjectId(written), 0, new byte[256 << 10])), CancellationToken.None);
             }
         });
         Assert.InRange(written, 16, 95);
         for (int i = 0; i < written; i++)
         {
-            await store.SubmitAsync(pg, new StoreTransaction().Add(new RemoveObject(Id(i))), CancellationToken.None);
+            await store.SubmitAsync(pg, new StoreTransaction().Add(new RemoveObject(GetObjectId(i))), CancellationToken.None);
         }
 
-        await store.SubmitAsync(pg, new StoreTransaction().Add(new WriteData(Id(0), 0, new byte[256 << 10])), CancellationToken.None);
+        await store.SubmitAsync(
+            pg, new StoreTransaction().Add(new WriteData(GetObjectId(0), 0, new byte[256 << 10])), CancellationToken.None);
         Assert.False(store.Failed.IsCompleted);
     }
 
     [Fact]
-    public void A_device_with_something_on_it_is_not_overwritten()
+    public void A_device_that_is_not_empty_is_not_overwritten()
     {
-        using var place = new DevicePlace(32 << 20);
-        using (FileStream device = File.OpenWrite(place.Device))
+        using var testDevice = new TestDevice(32 << 20);
+        using (FileStream device = File.OpenWrite(testDevice.Device))
         {
-            device.Position = 1080; // Where ext4 has its magic number.
+            device.Position = 1080; // The offset of the ext4 magic number.
             device.Write([0x53, 0xef]);
         }
 
         StoreFormatException refused = Assert.Throws<StoreFormatException>(
-            () => ObjectStore.Create(place.Directory, TemporaryStore.Identity, place.Options));
+            () => ObjectStore.Create(testDevice.Directory, TemporaryStore.Identity, testDevice.Options));
         ErrorAssert.Is(ErrorCode.NotEmpty, refused);
     }
 
     [Fact]
-    public async Task A_device_is_open_once_and_made_once()
+    public async Task A_device_cannot_be_opened_or_formatted_twice()
     {
-        using var place = new DevicePlace(32 << 20);
-        ObjectStore.Create(place.Directory, TemporaryStore.Identity, place.Options);
-        Assert.Throws<StoreFormatException>(() => ObjectStore.Create(place.Directory, TemporaryStore.Identity, place.Options));
-        await using ObjectStore store = await ObjectStore.OpenAsync(place.Directory, place.Options, CancellationToken.None);
-        await Assert.ThrowsAsync<StoreInUseException>(() => ObjectStore.OpenAsync(place.Directory, place.Options, CancellationToken.None));
+        using var testDevice = new TestDevice(32 << 20);
+        ObjectStore.Create(testDevice.Directory, TemporaryStore.Identity, testDevice.Options);
+        Assert.Throws<StoreFormatException>(() => ObjectStore.Create(testDevice.Directory, TemporaryStore.Identity, testDevice.Options));
+        await using ObjectStore store = await ObjectStore.OpenAsync(testDevice.Directory, testDevice.Options, CancellationToken.None);
+        await Assert.ThrowsAsync<StoreInUseException>(
+            () => ObjectStore.OpenAsync(testDevice.Directory, testDevice.Options, CancellationToken.None));
     }
 
     [Fact]
-    public async Task Power_cut_at_any_write_of_a_device_leaves_a_prefix_with_all_that_was_acknowledged()
+    public async Task Power_loss_at_any_device_write_leaves_a_prefix_with_all_acknowledged_transactions()
     {
-        int cuts = await new CutCampaign(77, onDevice: true).Run(honest: true);
+        int cuts = await new PowerLossCampaign(77, onDevice: true).Run(honorsSyncs: true);
         Assert.True(cuts > 150, $"{cuts} cut points");
     }
 
     [Fact]
-    public void A_flipped_bit_in_the_directory_is_healed_or_reported()
+    public void A_bit_flip_in_the_directory_is_repaired_or_reported()
     {
         var disk = new FaultStorage();
-        IBlockFile device = FaultDevice.Make(disk);
+        IBlockFile device = FaultDevice.Create(disk);
         using (var storage = new DeviceStorage(device))
         {
             for (int i = 0; i < 20; i++)
@@ -146,19 +148,19 @@ public sealed class DeviceStorageTests
             try
             {
                 using var storage = new DeviceStorage(copy.Open(FaultDevice.Name, create: false));
-                Assert.True(storage.List("data").Count >= 19, "an older directory than the one before the last");
+                Assert.True(storage.List("data").Count >= 19, "the directory is older than the previous version");
             }
             catch (Exception e) when (e is StoreFailedException or StoreFormatException)
             {
-                // Reported.
+                // The corruption was reported.
             }
         }
     }
 
     [Fact]
-    public void The_directory_has_its_space_when_the_file_system_below_is_full()
+    public void The_directory_can_be_written_when_the_underlying_file_system_is_full()
     {
-        var device = new SparseDevice(FaultDevice.Make(new FaultStorage()));
+        var device = new SparseDevice(FaultDevice.Create(new FaultStorage()));
         DeviceStorage.Format(device);
         device.IsFull = true;
         AddFiles(new DeviceStorage(device), 500);
@@ -166,9 +168,9 @@ public sealed class DeviceStorageTests
     }
 
     [Fact]
-    public void What_was_deleted_makes_room_when_the_file_system_below_is_full()
+    public void Deleted_files_free_space_when_the_underlying_file_system_is_full()
     {
-        var device = new SparseDevice(FaultDevice.Make(new FaultStorage()));
+        var device = new SparseDevice(FaultDevice.Create(new FaultStorage()));
         DeviceStorage.Format(device);
         using var storage = new DeviceStorage(device);
         storage.Open("index/spill.0", create: true).Allocate(0, 4 << 20);
@@ -177,13 +179,13 @@ public sealed class DeviceStorageTests
         storage.Open("index/spill.1", create: true).Allocate(0, 4 << 20);
     }
 
-    /// <param name="opened">Before the file system ran full.</param>
+    /// <param name="opened">Whether the storage is opened before the file system fills up.</param>
     [Theory]
     [InlineData(true, 500)]
     [InlineData(false, 1)]
-    public void A_directory_made_sparse_is_whole_whatever_the_file_system_refuses(bool opened, int leastFiles)
+    public void A_sparse_directory_stays_intact_when_the_file_system_rejects_writes(bool opened, int minFiles)
     {
-        var device = new SparseDevice(FaultDevice.Make(new FaultStorage()));
+        var device = new SparseDevice(FaultDevice.Create(new FaultStorage()));
         device.IsFull = !opened;
         using var storage = new DeviceStorage(device);
         device.IsFull = false;
@@ -197,47 +199,47 @@ public sealed class DeviceStorageTests
             }
             catch (DiskFullException)
             {
-                // Said so.
+                // The error was reported.
             }
         }
 
-        Assert.InRange(new DeviceStorage(device).List("data").Count, leastFiles, 500);
+        Assert.InRange(new DeviceStorage(device).List("data").Count, minFiles, 500);
     }
 
     [Fact]
-    public async Task A_file_stays_as_long_as_the_longest_of_two_that_grow_it_at_once()
+    public async Task A_file_that_two_threads_grow_concurrently_gets_the_larger_length()
     {
         var disk = new FaultStorage();
-        using var storage = new DeviceStorage(FaultDevice.Make(disk));
+        using var storage = new DeviceStorage(FaultDevice.Create(disk));
         using IBlockFile file = storage.Open("index/spill.0", create: true);
-        using var allocating = new HeldCalls(disk, static (call, _) => call == DiskCall.Allocate);
+        using var allocating = new CallBlocker(disk, static (call, _) => call == DiskCall.Allocate);
         Task longer = Task.Run(() => file.Allocate(0, 1 << 20));
-        await allocating.ReachedAsync();
+        await allocating.WaitUntilBlockedAsync();
         var shorter = new Thread(() => file.Allocate(0, 1 << 19));
         shorter.Start();
-        // For the storage's lock.
+        // Wait until the thread blocks on the storage's lock.
         SpinWait.SpinUntil(() => shorter.ThreadState.HasFlag(ThreadState.WaitSleepJoin), Hang.Limit);
-        allocating.LetGo();
+        allocating.Release();
         await longer;
         shorter.Join();
         Assert.Equal(1 << 20, file.Length);
     }
 
     [Fact]
-    public void Units_are_given_once_and_come_back_whole()
+    public void Units_are_allocated_only_once_and_coalesce_when_released()
     {
-        var free = new FreeUnits(100);
-        List<UnitRun> a = free.Allocate(40)!;
-        List<UnitRun> b = free.Allocate(40)!;
+        var free = new UnitAllocator(100);
+        List<AllocationUnitRange> a = free.Allocate(40)!;
+        List<AllocationUnitRange> b = free.Allocate(40)!;
         Assert.Null(free.Allocate(21));
-        Assert.Equal([new UnitRun(0, 40)], a);
+        Assert.Equal([new AllocationUnitRange(0, 40)], a);
         free.Release(a[0]);
-        Assert.Equal([new UnitRun(0, 40), new UnitRun(80, 10)], free.Allocate(50));
-        free.Release(new UnitRun(0, 40));
-        free.Release(new UnitRun(80, 10));
+        Assert.Equal([new AllocationUnitRange(0, 40), new AllocationUnitRange(80, 10)], free.Allocate(50));
+        free.Release(new AllocationUnitRange(0, 40));
+        free.Release(new AllocationUnitRange(80, 10));
         free.Release(b[0]);
-        Assert.Equal([new UnitRun(0, 100)], free.Allocate(100));
-        Assert.False(free.TryTake(new UnitRun(5, 1)));
+        Assert.Equal([new AllocationUnitRange(0, 100)], free.Allocate(100));
+        Assert.False(free.TryMarkUsed(new AllocationUnitRange(5, 1)));
     }
 
     private static void AddFiles(DeviceStorage storage, int count)
@@ -249,5 +251,5 @@ public sealed class DeviceStorageTests
         }
     }
 
-    private static ObjectId Id(int number) => new(1, "", $"o{number}");
+    private static ObjectId GetObjectId(int number) => new(1, "", $"o{number}");
 }

@@ -7,18 +7,18 @@ using Cairn.Store.Tools;
 
 namespace Cairn.Store.Tests;
 
-/// <summary>A store with its log and index on one device and its data on another.</summary>
+/// <summary>Tests a store with its WAL and index on one device and its data on another.</summary>
 public sealed class FastDeviceTests : IDisposable
 {
     private static readonly PgId Pg = new(1, 0);
     private static readonly ObjectId Large = new(1, "", "large");
 
-    private readonly DevicePlace _slow = new(64 << 20);
-    private readonly DevicePlace _fast = new(1 << 30);
+    private readonly TestDevice _slow = new(64 << 20);
+    private readonly TestDevice _fast = new(1 << 30);
 
     private StoreOptions Options => _slow.Options with { FastDevice = _fast.Device };
 
-    private string Link => Path.Combine(_slow.Directory, StorageLocation.FastName);
+    private string Link => Path.Combine(_slow.Directory, BlockStorageFactory.FastName);
 
     public void Dispose()
     {
@@ -32,20 +32,20 @@ public sealed class FastDeviceTests : IDisposable
     [InlineData("empty device", ErrorCode.FastDeviceMissing)]
     [InlineData("of another OSD", ErrorCode.StoreMismatch, "osd.4")]
     [InlineData("exchanged", ErrorCode.StoreMismatch)]
-    public async Task A_store_without_its_own_fast_device_does_not_open_and_is_whole_once_that_is_back(
-        string mishap, ErrorCode code, params string[] mentions)
+    public async Task A_store_does_not_open_without_its_fast_device_and_is_intact_once_it_returns(
+        string scenario, ErrorCode code, params string[] mentions)
     {
-        await MakeAsync();
-        using DevicePlace other = new(1 << 30);
-        string block = Path.Combine(_slow.Directory, StorageLocation.BlockName);
-        if (mishap == "of another OSD")
+        await CreateStoreAsync();
+        using TestDevice other = new(1 << 30);
+        string block = Path.Combine(_slow.Directory, BlockStorageFactory.BlockName);
+        if (scenario == "of another OSD")
         {
             StoreIdentity fourth = TemporaryStore.Identity with { OsdId = 4 };
             ObjectStore.Create(other.Directory, fourth, TemporaryStore.Small with { FastDevice = other.Device });
         }
 
-        Relink(block, mishap == "exchanged" ? _fast.Device : _slow.Device);
-        Relink(Link, mishap switch { "no link" => null, "no device" => "/dev/gone", "exchanged" => _slow.Device, _ => other.Device });
+        Relink(block, scenario == "exchanged" ? _fast.Device : _slow.Device);
+        Relink(Link, scenario switch { "no link" => null, "no device" => "/dev/gone", "exchanged" => _slow.Device, _ => other.Device });
         ErrorAssert.Is(code, (await Assert.ThrowsAsync<StoreFormatException>(OpenAsync)), mentions);
         Assert.Throws<StoreFormatException>(() => StoreTool.Fsck(_slow.Directory));
         Assert.Throws<StoreFormatException>(() => ObjectStore.Create(_slow.Directory, TemporaryStore.Identity, Options));
@@ -59,10 +59,10 @@ public sealed class FastDeviceTests : IDisposable
     [Theory]
     [InlineData(FaultDevice.Name)]
     [InlineData(FaultDevice.FastName)]
-    public async Task An_older_copy_of_either_device_is_refused(string device)
+    public async Task A_stale_copy_of_either_device_is_rejected(string device)
     {
         FaultStorage disks = new();
-        ObjectStore.Create(FaultDevice.MakePair(disks), TemporaryStore.Identity, TemporaryStore.Small);
+        ObjectStore.Create(FaultDevice.CreatePair(disks), TemporaryStore.Identity, TemporaryStore.Small);
         FaultInode older = disks.Names[device].Copy();
         await ObjectStore.Open(FaultDevice.OpenPair(disks), TemporaryStore.Small).DisposeAsync();
         disks.Put(device, older);
@@ -73,10 +73,10 @@ public sealed class FastDeviceTests : IDisposable
     public async Task A_small_write_does_not_wait_for_the_slow_device()
     {
         FaultStorage disks = new();
-        ObjectStore.Create(FaultDevice.MakePair(disks), TemporaryStore.Identity, TemporaryStore.Small);
+        ObjectStore.Create(FaultDevice.CreatePair(disks), TemporaryStore.Identity, TemporaryStore.Small);
         await using ObjectStore store = ObjectStore.Open(FaultDevice.OpenPair(disks), TemporaryStore.Small);
-        using ManualResetEventSlim spins = new();
-        disks.Fault = (_, name) => spins.Wait(name == FaultDevice.Name ? Timeout.Infinite : 0);
+        using ManualResetEventSlim released = new();
+        disks.Fault = (_, name) => released.Wait(name == FaultDevice.Name ? Timeout.Infinite : 0);
         try
         {
             await WriteAsync(store, Large, 4096).WaitAsync(Hang.Limit, TestContext.Current.CancellationToken);
@@ -84,16 +84,16 @@ public sealed class FastDeviceTests : IDisposable
         finally
         {
             disks.Fault = null;
-            spins.Set();
+            released.Set();
         }
     }
 
     [Fact]
-    public async Task An_index_that_fills_the_fast_device_makes_the_store_full_and_removing_makes_room()
+    public async Task An_index_that_fills_the_fast_device_makes_the_store_full_until_objects_are_removed()
     {
         FaultStorage disks = new();
         StoreOptions options = TemporaryStore.Small with { CapacityBytes = 24 << 20 };
-        ObjectStore.Create(FaultDevice.MakePair(disks), TemporaryStore.Identity, options);
+        ObjectStore.Create(FaultDevice.CreatePair(disks), TemporaryStore.Identity, options);
         await using ObjectStore store = ObjectStore.Open(FaultDevice.OpenPair(disks), options);
         int count = 0;
         await Assert.ThrowsAsync<StoreFullException>(async () =>
@@ -112,7 +112,7 @@ public sealed class FastDeviceTests : IDisposable
 
         for (int round = 0; round < 100 && store.Usage.UsedRatio > 0.8; round++)
         {
-            await store.CheckpointAsync(); // Each is followed by a step of merging.
+            await store.CheckpointAsync(); // Each checkpoint is followed by one merge step.
         }
 
         await WriteAsync(store, Large, 4096);
@@ -123,15 +123,15 @@ public sealed class FastDeviceTests : IDisposable
     {
         File.WriteAllBytes(_slow.Device, [1, .. new byte[(16 << 20) - 1]]);
         Assert.Throws<StoreFormatException>(() => ObjectStore.Create(_slow.Directory, TemporaryStore.Identity, Options));
-        Assert.Equal(DiskKind.Empty, DiskTool.Look(_fast.Device).Kind);
+        Assert.Equal(DiskContentKind.Empty, DiskTool.Inspect(_fast.Device).Kind);
     }
 
     [Fact]
-    public async Task Each_device_tells_whose_half_it_is()
+    public async Task Each_device_identifies_its_store_and_its_role()
     {
-        await MakeAsync();
-        Assert.Equal(new DiskContent(DiskKind.Store, TemporaryStore.Identity), DiskTool.Look(_slow.Device));
-        Assert.Equal(new DiskContent(DiskKind.LogAndIndex, TemporaryStore.Identity), DiskTool.Look(_fast.Device));
+        await CreateStoreAsync();
+        Assert.Equal(new DiskContent(DiskContentKind.Store, TemporaryStore.Identity), DiskTool.Inspect(_slow.Device));
+        Assert.Equal(new DiskContent(DiskContentKind.WalAndIndex, TemporaryStore.Identity), DiskTool.Inspect(_fast.Device));
     }
 
     private static void Relink(string link, string? target)
@@ -150,7 +150,7 @@ public sealed class FastDeviceTests : IDisposable
 
     private Task<ObjectStore> OpenAsync() => ObjectStore.OpenAsync(_slow.Directory, TemporaryStore.Small, CancellationToken.None);
 
-    private async Task MakeAsync()
+    private async Task CreateStoreAsync()
     {
         ObjectStore.Create(_slow.Directory, TemporaryStore.Identity, Options);
         await using ObjectStore store = await OpenAsync();

@@ -11,14 +11,14 @@ using Cairn.Store.Tools;
 
 namespace Cairn.Store.Tests;
 
-/// <summary>Calls that fail, disks that run full, bits that flip: an error or the right answer, never a wrong one.</summary>
+/// <summary>Injects failing calls, full disks and bit flips, which must result in an error or the correct data, never wrong data.</summary>
 public sealed class FaultInjectionTests
 {
     private static readonly StoreOptions Options =
         TemporaryStore.Small with
         {
-            WalBytesMax = 1 << 20,
-            StagedBytesMax = 256 << 10,
+            MaxWalBytes = 1 << 20,
+            MaxStagedBytes = 256 << 10,
             WalFileBytes = 256 << 10,
             IndexMemoryBytes = 8 << 20,
         };
@@ -33,7 +33,7 @@ public sealed class FaultInjectionTests
     [InlineData(InjectedFault.FullOnce)]
     [InlineData(InjectedFault.ShortWrite)]
     [InlineData(InjectedFault.Slow)]
-    public async Task Whatever_call_fails_the_store_stops_or_goes_on_and_a_restart_finds_all_that_was_acknowledged(InjectedFault fault)
+    public async Task A_restart_after_any_failed_call_recovers_all_acknowledged_transactions(InjectedFault fault)
     {
         int stops = 0;
         int runs = 0;
@@ -44,7 +44,7 @@ public sealed class FaultInjectionTests
             int calls = 0;
             storage.Fault = (call, name) =>
             {
-                // Reading is not among them: what cannot be read is an error to the reader only, or fails the start.
+                // Reads are excluded: a read error affects only the reader, or fails the startup.
                 if (call is not (DiskCall.Read or DiskCall.Open))
                 {
                     Inject(fault, Interlocked.Increment(ref calls) - failing, $"{call} {name}: injected");
@@ -54,22 +54,22 @@ public sealed class FaultInjectionTests
             stops += acknowledged < states.Count - 1 ? 1 : 0;
 
             storage.Fault = null;
-            Assert.Empty(Fsck(storage).Errors);
+            Assert.Empty(RunFsck(storage).Errors);
             ObjectStore store = ObjectStore.Open(storage, Options);
-            string found = await StoreText.Describe(store);
-            await store.CloseAsync();
+            string found = await StoreFormatter.Describe(store);
+            await store.CloseWithoutCheckpointAsync();
             Assert.True(
                 states.FindIndex(acknowledged, s => s == found) >= 0,
                 $"failing call {failing}: {acknowledged} acknowledged, found {states.IndexOf(found)}");
         }
 
-        Assert.True(fault == InjectedFault.Slow ? stops == 0 : stops > 5, $"{stops} of {runs} runs met a failure");
+        Assert.True(fault == InjectedFault.Slow ? stops == 0 : stops > 5, $"{stops} of {runs} runs hit a failure");
     }
 
     [Fact]
-    public async Task A_start_that_cannot_read_says_so_and_a_later_one_succeeds()
+    public async Task A_read_error_during_startup_is_reported_and_a_later_startup_succeeds()
     {
-        (FaultStorage storage, string content) = await FilledStorage.Make(Options, clean: false);
+        (FaultStorage storage, string createContent) = await PopulatedStorage.Create(Options, clean: false);
         for (int failing = 1; failing < 40; failing++)
         {
             FaultStorage copy = storage.Copy();
@@ -83,25 +83,25 @@ public sealed class FaultInjectionTests
             };
             try
             {
-                await ObjectStore.Open(copy, Options).CloseAsync();
+                await ObjectStore.Open(copy, Options).CloseWithoutCheckpointAsync();
             }
             catch (IOException)
             {
-                // Said so.
+                // The error was reported.
             }
 
             copy.Fault = null;
             ObjectStore store = ObjectStore.Open(copy, Options);
-            Assert.Equal(content, await StoreText.Describe(store));
-            await store.CloseAsync();
+            Assert.Equal(createContent, await StoreFormatter.Describe(store));
+            await store.CloseWithoutCheckpointAsync();
         }
     }
 
     [Fact]
-    public async Task A_block_that_cannot_be_read_fails_its_readers_only()
+    public async Task An_unreadable_block_fails_only_the_reads_of_that_block()
     {
-        (FaultStorage storage, string content) = await FilledStorage.Make(Options with { CacheBytesMax = 0 }, clean: true);
-        ObjectStore store = ObjectStore.Open(storage, Options with { CacheBytesMax = 0 });
+        (FaultStorage storage, string createContent) = await PopulatedStorage.Create(Options with { MaxCacheBytes = 0 }, clean: true);
+        ObjectStore store = ObjectStore.Open(storage, Options with { MaxCacheBytes = 0 });
         storage.Fault = (call, name) =>
         {
             if (call == DiskCall.Read && name.StartsWith("data/", StringComparison.Ordinal))
@@ -109,16 +109,16 @@ public sealed class FaultInjectionTests
                 throw new IOException($"{name}: injected");
             }
         };
-        await Assert.ThrowsAsync<ObjectCorruptException>(() => StoreText.Describe(store));
+        await Assert.ThrowsAsync<ObjectCorruptException>(() => StoreFormatter.Describe(store));
         Assert.False(store.Failed.IsCompleted);
         storage.Fault = null;
-        Assert.Equal(content, await StoreText.Describe(store));
+        Assert.Equal(createContent, await StoreFormatter.Describe(store));
         await store.DisposeAsync();
     }
 
-    /// <summary>The next one would find a file of the right length, and a power cut no name for it.</summary>
+    /// <summary>The next write would find a file of the right length, but a power loss would lose its name.</summary>
     [Fact]
-    public async Task A_store_that_cannot_make_a_segments_name_durable_stops()
+    public async Task The_store_fails_if_it_cannot_make_a_segment_name_durable()
     {
         var storage = new FaultStorage();
         ObjectStore.Create(storage, TemporaryStore.Identity, Options);
@@ -138,7 +138,7 @@ public sealed class FaultInjectionTests
     }
 
     [Fact]
-    public void A_start_makes_the_names_of_segments_durable_that_a_killed_process_may_have_made()
+    public void Startup_syncs_the_segment_names_that_a_killed_process_may_have_created()
     {
         var storage = new FaultStorage();
         ObjectStore.Create(storage, TemporaryStore.Identity, Options);
@@ -155,7 +155,7 @@ public sealed class FaultInjectionTests
     }
 
     [Fact]
-    public async Task A_refused_transaction_leaves_nothing_and_the_store_running()
+    public async Task A_rejected_transaction_changes_nothing_and_the_store_keeps_running()
     {
         var storage = new FaultStorage();
         ObjectStore.Create(storage, TemporaryStore.Identity, Options);
@@ -175,7 +175,7 @@ public sealed class FaultInjectionTests
     }
 
     [Fact]
-    public async Task No_transaction_follows_one_that_was_applied_in_part()
+    public async Task No_transaction_is_accepted_after_one_was_partially_applied()
     {
         var storage = new FaultStorage();
         ObjectStore.Create(storage, TemporaryStore.Identity, Options);
@@ -185,7 +185,7 @@ public sealed class FaultInjectionTests
         await store.DisposeAsync();
         EngineContext engine = StoreLoader.Load(storage, Options);
         ulong uid = engine.Catalog.Find(engine.Catalog.Find(Pg)!, Id)!.Uid;
-        engine.Index.Delete(new IndexKey(uid, 1, IndexKind.Chunk)); // What the transaction comes upon half way.
+        engine.Index.Delete(new IndexKey(uid, 1, IndexRecordKind.Chunk)); // The transaction hits this missing record halfway through.
 
         store = ObjectStore.Start(engine);
         StoreTransaction broken = new StoreTransaction().Add(new SetMeta("n", new byte[1])).Add(new TruncateData(Id, 0));
@@ -200,7 +200,7 @@ public sealed class FaultInjectionTests
     }
 
     [Fact]
-    public async Task A_full_store_refuses_data_and_still_removes()
+    public async Task A_full_store_rejects_writes_but_allows_removals()
     {
         using var directory = new TemporaryStore();
         await using ObjectStore store = await directory.OpenAsync();
@@ -236,7 +236,7 @@ public sealed class FaultInjectionTests
     }
 
     [Fact]
-    public async Task A_store_that_holds_more_than_its_file_system_leaves_it_still_removes()
+    public async Task A_store_that_exceeds_the_space_of_its_file_system_still_allows_removals()
     {
         var storage = new FaultStorage();
         ObjectStore.Create(storage, TemporaryStore.Identity, TemporaryStore.Small);
@@ -270,22 +270,24 @@ public sealed class FaultInjectionTests
         await store.DisposeAsync();
     }
 
-    /// <summary>A backup beside it, say. The store was small and had room to grow, so that it had made few segments.</summary>
+    /// <summary>
+    /// For example, a backup fills the file system. The store was small and had space to grow, so it had created few segments.
+    /// </summary>
     [Fact]
-    public async Task A_store_whose_file_system_others_fill_at_once_goes_on()
+    public async Task A_store_keeps_running_when_other_processes_suddenly_fill_its_file_system()
     {
-        var storage = new FaultStorage { FreeBytes = 1L << 30, SyncsAsOne = true };
+        var storage = new FaultStorage { FreeBytes = 1L << 30, HasSharedSync = true };
         StoreOptions options =
-            TemporaryStore.Small with { CapacityBytes = 512 << 20, SegmentBytes = 4 << 20, WalFileBytes = 4 << 20, WalBytesMax = 32 << 20 };
+            TemporaryStore.Small with { CapacityBytes = 512 << 20, SegmentBytes = 4 << 20, WalFileBytes = 4 << 20, MaxWalBytes = 32 << 20 };
         ObjectStore.Create(storage, TemporaryStore.Identity, options);
         ObjectStore store = ObjectStore.Open(storage, options);
         var pg = new PgId(1, 0);
         await store.SubmitAsync(pg, new StoreTransaction().Add(new CreateCollection()), CancellationToken.None);
         await WriteAsync(0, 10, 256 << 10);
-        await WriteAsync(10, 1500, 4096); // They stay where the log has them.
+        await WriteAsync(10, 1500, 4096); // These writes are destaged in place.
         for (int i = 0; i < 4; i++)
         {
-            await store.CheckpointAsync(); // Each time, one more segment is made ready.
+            await store.CheckpointAsync(); // Each checkpoint preallocates one more segment.
         }
 
         storage.FreeBytes = 0;
@@ -298,7 +300,7 @@ public sealed class FaultInjectionTests
         };
         for (int i = 0; i < 5000; i++)
         {
-            // Fills the log some times.
+            // Fill the WAL several times.
             await store.SubmitAsync(pg, new StoreTransaction().Add(new RemoveObject(new ObjectId(1, "", "o0"))), CancellationToken.None);
         }
 
@@ -317,9 +319,9 @@ public sealed class FaultInjectionTests
         }
     }
 
-    /// <summary>Checkpoints need room, too, and without them no room would ever be made.</summary>
+    /// <summary>Checkpoints also need space, and without them no space would ever be reclaimed.</summary>
     [Fact]
-    public async Task A_store_in_a_file_goes_on_while_its_file_system_is_full()
+    public async Task A_store_in_a_file_keeps_running_while_its_file_system_is_full()
     {
         const int Objects = 2000;
         var disk = new FaultStorage();
@@ -329,7 +331,7 @@ public sealed class FaultInjectionTests
         var device = new SparseDevice(file);
         DeviceStorage.Format(device);
         StoreOptions options =
-            TemporaryStore.Small with { CapacityBytes = 128 << 20, SegmentBytes = 2 << 20, WalFileBytes = 1 << 20, WalBytesMax = 16 << 20 };
+            TemporaryStore.Small with { CapacityBytes = 128 << 20, SegmentBytes = 2 << 20, WalFileBytes = 1 << 20, MaxWalBytes = 16 << 20 };
         ObjectStore.Create(new DeviceStorage(device), TemporaryStore.Identity, options);
         ObjectStore store = ObjectStore.Open(new DeviceStorage(device), options);
         var pg = new PgId(1, 0);
@@ -338,7 +340,7 @@ public sealed class FaultInjectionTests
         await WriteAllAsync(0);
         for (int i = 0; i < 4; i++)
         {
-            await store.CheckpointAsync(); // Each time, one more segment is made ready.
+            await store.CheckpointAsync(); // Each checkpoint preallocates one more segment.
         }
 
         device.IsFull = true;
@@ -350,13 +352,13 @@ public sealed class FaultInjectionTests
             }
             catch (StoreFullException)
             {
-                // No room for both the old and the new. Removing goes on.
+                // There is no space for both the old and the new data. Removals still work.
             }
 
             await store.CheckpointAsync();
             if (round % 3 == 0)
             {
-                await store.CloseAsync();
+                await store.CloseWithoutCheckpointAsync();
                 store = ObjectStore.Open(new DeviceStorage(device), options);
             }
         }
@@ -364,38 +366,38 @@ public sealed class FaultInjectionTests
         for (int i = 0; i < Objects; i++)
         {
             using StoreBuffer? read = await store.ReadAsync(pg, new ObjectId(1, "", $"o{i}"), 0, 4096, CancellationToken.None);
-            Assert.True(read!.Memory.Span.SequenceEqual(Content(i, written[i])));
+            Assert.True(read!.Memory.Span.SequenceEqual(CreateContent(i, written[i])));
             await store.SubmitAsync(pg, new StoreTransaction().Add(new RemoveObject(new ObjectId(1, "", $"o{i}"))), CancellationToken.None);
         }
 
         device.IsFull = false;
         await WriteAllAsync(11);
-        await store.CloseAsync();
+        await store.CloseWithoutCheckpointAsync();
 
         async Task WriteAllAsync(int round)
         {
             for (int i = 0; i < Objects; i++)
             {
                 await store.SubmitAsync(pg, new StoreTransaction().Add(
-                    new WriteData(new ObjectId(1, "", $"o{i}"), 0, Content(i, round))), CancellationToken.None);
+                    new WriteData(new ObjectId(1, "", $"o{i}"), 0, CreateContent(i, round))), CancellationToken.None);
                 written[i] = round;
             }
         }
 
-        static byte[] Content(int number, int round)
+        static byte[] CreateContent(int number, int round)
         {
-            byte[] content = new byte[4096];
-            new Random(number * 100 + round).NextBytes(content);
-            return content;
+            byte[] createContent = new byte[4096];
+            new Random(number * 100 + round).NextBytes(createContent);
+            return createContent;
         }
     }
 
     [Theory]
     [InlineData(0)]
     [InlineData(1)]
-    public async Task One_copy_of_superblock_and_manifest_that_can_not_be_read_is_enough(int unreadable)
+    public async Task One_readable_copy_of_the_superblock_and_manifest_is_enough(int unreadable)
     {
-        (FaultStorage storage, string content) = await FilledStorage.Make(Options, clean: true);
+        (FaultStorage storage, string createContent) = await PopulatedStorage.Create(Options, clean: true);
         Dictionary<string, int> reads = [];
         storage.Fault = (call, name) =>
         {
@@ -407,15 +409,17 @@ public sealed class FaultInjectionTests
         };
         ObjectStore store = ObjectStore.Open(storage, Options);
         storage.Fault = null;
-        Assert.Equal(content, await StoreText.Describe(store));
-        await store.CloseAsync();
+        Assert.Equal(createContent, await StoreFormatter.Describe(store));
+        await store.CloseWithoutCheckpointAsync();
     }
 
-    /// <summary>Of a block written over in part, two pieces stay: they count as what they are, and the cleaner packs them.</summary>
+    /// <summary>
+    /// A partial overwrite leaves two pieces of a block. They are accounted at their actual size, and the cleaner packs them.
+    /// </summary>
     [Theory]
     [InlineData(24, 512, 30_000)]
     [InlineData(40, 2100, 8_000)]
-    public async Task Overwriting_in_pieces_smaller_than_a_block_does_not_fill_a_store(int mebibytes, int length, int writes)
+    public async Task Overwrites_smaller_than_a_block_do_not_fill_the_store(int mebibytes, int length, int writes)
     {
         using var directory = new TemporaryStore();
         ObjectStore store = await directory.OpenAsync();
@@ -439,22 +443,22 @@ public sealed class FaultInjectionTests
         await last;
         await store.CheckpointAsync();
         Assert.Equal(mebibytes << 20, store.Usage.DataBytes);
-        // Some of it may wait for the cleaner, and what it was written over is counted too.
-        long staged = TemporaryStore.Small.StagedBytesMax;
+        // Some data may not be destaged yet, and the data that it overwrote is also counted.
+        long staged = TemporaryStore.Small.MaxStagedBytes;
         Assert.InRange(store.Usage.UsedBytes, store.Usage.DataBytes, store.Usage.DataBytes + staged);
         await store.DisposeAsync();
         Assert.Empty(StoreTool.Fsck(directory.Directory).Errors);
     }
 
     [Fact]
-    public async Task Overwriting_in_small_pieces_for_ever_is_cleaned_up_after()
+    public async Task The_cleaner_reclaims_the_garbage_of_continuous_small_overwrites()
     {
         using var directory = new TemporaryStore();
         var model = new ModelStore();
         ObjectStore store = await directory.OpenAsync();
         var pg = new PgId(1, 0);
         var random = new Random(5);
-        async Task Do(StoreTransaction transaction, bool wait)
+        async Task Submit(StoreTransaction transaction, bool wait)
         {
             model.Apply(pg, transaction);
             Task durable = store.SubmitAsync(pg, transaction, CancellationToken.None).AsTask();
@@ -464,37 +468,37 @@ public sealed class FaultInjectionTests
             }
         }
 
-        await Do(new StoreTransaction().Add(new CreateCollection()), true);
+        await Submit(new StoreTransaction().Add(new CreateCollection()), true);
         for (int o = 0; o < 10; o++)
         {
             byte[] all = new byte[3 << 20];
             random.NextBytes(all);
-            await Do(new StoreTransaction().Add(new WriteData(new ObjectId(1, "", $"o{o}"), 0, all)), true);
+            await Submit(new StoreTransaction().Add(new WriteData(new ObjectId(1, "", $"o{o}"), 0, all)), true);
         }
 
         byte[] piece = new byte[4096];
         for (int i = 0; i < 25_000; i++)
         {
             random.NextBytes(piece);
-            await Do(new StoreTransaction().Add(
+            await Submit(new StoreTransaction().Add(
                 new WriteData(new ObjectId(1, "", $"o{random.Next(10)}"), (ulong)random.Next(768) * 4096, piece.ToArray())), i % 64 == 0);
         }
 
-        Assert.Equal(model.Describe(), await StoreText.Describe(store));
+        Assert.Equal(model.Describe(), await StoreFormatter.Describe(store));
         await store.DisposeAsync();
         FsckReport report = StoreTool.Fsck(directory.Directory);
         Assert.Empty(report.Errors);
         Assert.True(report.BytesVerified >= 30 << 20);
     }
 
-    private static void Inject(InjectedFault fault, int callsBehindFirst, string message)
+    private static void Inject(InjectedFault fault, int callsAfterFirst, string message)
     {
         bool once = fault is InjectedFault.ErrorOnce or InjectedFault.FullOnce or InjectedFault.ShortWrite;
         if (fault == InjectedFault.Slow)
         {
-            Thread.Sleep(callsBehindFirst % 7 == 0 ? 3 : 0);
+            Thread.Sleep(callsAfterFirst % 7 == 0 ? 3 : 0);
         }
-        else if (callsBehindFirst == 0 || callsBehindFirst > 0 && !once)
+        else if (callsAfterFirst == 0 || callsAfterFirst > 0 && !once)
         {
             throw fault switch
             {
@@ -508,13 +512,13 @@ public sealed class FaultInjectionTests
     private static Task Write(ObjectStore store, int length) =>
         store.SubmitAsync(Pg, new StoreTransaction().Add(new WriteData(Id, 0, new byte[length])), CancellationToken.None).AsTask();
 
-    private static FsckReport Fsck(FaultStorage storage) => Tools.Fsck.Run(storage, Options);
+    private static FsckReport RunFsck(FaultStorage storage) => Tools.Fsck.Run(storage, Options);
 
     private static async Task<(List<string> States, int Acknowledged)> RunUntilFailure(FaultStorage storage, int seed)
     {
         var model = new ModelStore();
         var states = new List<string> { model.Describe() };
-        var history = new History(seed, largeBytesMax: 100_000);
+        var transactionGenerator = new TransactionGenerator(seed, largeBytesMax: 100_000);
         int acknowledged = 0;
         var ring = new FaultRing();
         ObjectStore? store = null;
@@ -523,7 +527,7 @@ public sealed class FaultInjectionTests
             store = ObjectStore.Open(storage, Options);
             for (int i = 0; i < 60; i++)
             {
-                (PgId pg, StoreTransaction transaction) = history.Next();
+                (PgId pg, StoreTransaction transaction) = transactionGenerator.Next();
                 model.Apply(pg, transaction);
                 states.Add(model.Describe());
                 await (seed % 2 == 0 ? ring.CommitAsync(store, pg, transaction) : store.SubmitAsync(pg, transaction, default).AsTask());
@@ -536,7 +540,7 @@ public sealed class FaultInjectionTests
         }
         catch (IOException)
         {
-            // The store refuses; what was acknowledged counts.
+            // The store has failed. Only the acknowledged transactions must survive.
         }
 
         if (store is not null)

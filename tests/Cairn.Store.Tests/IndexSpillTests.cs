@@ -5,16 +5,16 @@ using Cairn.Store.Tests.Faults;
 
 namespace Cairn.Store.Tests;
 
-/// <summary>An index larger than its memory: what FASTER asks of the disk then, and what it makes of the answers.</summary>
+/// <summary>Tests an index that exceeds its memory: FASTER's disk I/O and its handling of the results.</summary>
 public sealed class IndexSpillTests
 {
     private const long MemoryBytes = 8 << 20;
     private const long SpillFileBytes = 32 << 20;
-    private static readonly TimeSpan Longest = Hang.Limit;
+    private static readonly TimeSpan MaxWait = Hang.Limit;
     private readonly FaultStorage _storage = new();
 
     [Fact]
-    public async Task Who_waits_for_memory_hears_that_it_could_not_be_written()
+    public async Task A_writer_waiting_for_memory_fails_if_the_spill_write_fails()
     {
         _storage.Fault = static (call, name) =>
         {
@@ -23,19 +23,19 @@ public sealed class IndexSpillTests
                 throw new IOException($"{name}: injected");
             }
         };
-        using var writing = new HeldCalls(_storage, static (call, _) => call == DiskCall.Write);
-        using var records = new IndexRecords(_storage, MemoryBytes, recordsExpected: 0);
+        using var writing = new CallBlocker(_storage, static (call, _) => call == DiskCall.Write);
+        using var records = new IndexTable(_storage, MemoryBytes, recordsExpected: 0);
         Task filling = Task.Run(() => FillUntil(records, 2 * MemoryBytes), TestContext.Current.CancellationToken);
-        await writing.ReachedAsync();
-        SpinWait.SpinUntil(() => records.End == MemoryBytes, Longest); // All of it is taken.
-        writing.LetGo();
-        await Assert.ThrowsAsync<StoreFailedException>(() => filling.WaitAsync(Longest));
+        await writing.WaitUntilBlockedAsync();
+        SpinWait.SpinUntil(() => records.TailAddress == MemoryBytes, MaxWait); // All memory is in use.
+        writing.Release();
+        await Assert.ThrowsAsync<StoreFailedException>(() => filling.WaitAsync(MaxWait));
     }
 
     [Fact]
-    public async Task Compacting_what_cannot_be_read_ends_and_nothing_is_taken_for_gone()
+    public async Task Compaction_stops_on_a_read_error_and_no_record_is_treated_as_deleted()
     {
-        using var records = new IndexRecords(_storage, MemoryBytes, recordsExpected: 0);
+        using var records = new IndexTable(_storage, MemoryBytes, recordsExpected: 0);
         FillUntil(records, 4 * MemoryBytes);
         _storage.Fault = static (call, name) =>
         {
@@ -45,68 +45,71 @@ public sealed class IndexSpillTests
             }
         };
         Task compacting = Task.Run(() => records.Compact(new object(), static (_, _) => false), TestContext.Current.CancellationToken);
-        await Assert.ThrowsAsync<StoreFailedException>(() => compacting.WaitAsync(Longest));
-        Assert.Throws<StoreFailedException>(() => records.TryGet(Key(0), out _));
+        await Assert.ThrowsAsync<StoreFailedException>(() => compacting.WaitAsync(MaxWait));
+        Assert.Throws<StoreFailedException>(() => records.TryGet(GetKey(0), out _));
     }
 
-    /// <summary>Two keys of one hash are in one chain, and FASTER reads as much for the older record as the younger one took.</summary>
+    /// <summary>
+    /// Two keys with the same hash share a chain, and FASTER reads as many bytes for the older record as the newer one took.
+    /// </summary>
     [Fact]
-    public void The_last_record_of_a_file_is_read_behind_a_larger_one_of_the_same_hash()
+    public void The_last_record_of_a_file_can_be_read_after_a_larger_one_with_the_same_hash()
     {
-        IndexKey older = new(1UL << 40, 0, IndexKind.Onode);
-        IndexKey younger = new(0, 1, IndexKind.Onode);
-        Assert.Equal(older.Hash64(), younger.Hash64());
-        using var records = new IndexRecords(_storage, MemoryBytes, recordsExpected: 0);
+        IndexKey older = new(1UL << 40, 0, IndexRecordKind.Onode);
+        IndexKey newer = new(0, 1, IndexRecordKind.Onode);
+        Assert.Equal(older.ComputeHash64(), newer.ComputeHash64());
+        using var records = new IndexTable(_storage, MemoryBytes, recordsExpected: 0);
         FillUntil(records, SpillFileBytes - IBlockFile.BlockSize);
         records.Put(older, [7], isNew: true);
-        Assert.InRange(records.End, SpillFileBytes - IBlockFile.BlockSize, SpillFileBytes);
-        records.Put(younger, new byte[64 << 10], isNew: true);
+        Assert.InRange(records.TailAddress, SpillFileBytes - IBlockFile.BlockSize, SpillFileBytes);
+        records.Put(newer, new byte[64 << 10], isNew: true);
         FillUntil(records, SpillFileBytes + 2 * MemoryBytes);
         Assert.True(records.TryGet(older, out ReadOnlySpan<byte> value));
         Assert.Equal((byte[])[7], value.ToArray());
     }
 
     /// <summary>
-    /// After months of writing without a restart. Beyond its addresses FASTER begins again at the first, and finds nothing there.
+    /// This happens after months of writes without a restart. FASTER's addresses wrap around, and records written after that cannot be
+    /// found.
     /// </summary>
     [Fact]
-    public void An_index_whose_addresses_are_used_up_says_so()
+    public void An_index_that_exhausts_its_addresses_reports_an_error()
     {
-        using var records = new IndexRecords(_storage, MemoryBytes, recordsExpected: 0);
-        MoveTo(records, (1L << 47) - MemoryBytes);
-        for (int key = 0; records.End < (1L << 47) + MemoryBytes; key++)
+        using var records = new IndexTable(_storage, MemoryBytes, recordsExpected: 0);
+        SetLogAddress(records, (1L << 47) - MemoryBytes);
+        for (int key = 0; records.TailAddress < (1L << 47) + MemoryBytes; key++)
         {
             try
             {
-                records.Put(Key(key), new byte[1000], isNew: true);
+                records.Put(GetKey(key), new byte[1000], isNew: true);
             }
             catch (StoreFailedException)
             {
                 return;
             }
 
-            Assert.True(records.TryGet(Key(key), out _), $"key {key}, log at {records.End:x}");
+            Assert.True(records.TryGet(GetKey(key), out _), $"key {key}, log at {records.TailAddress:x}");
         }
     }
 
-    /// <summary>Makes an empty log begin at an address, as FASTER does when it recovers one.</summary>
-    private static void MoveTo(IndexRecords records, long address)
+    /// <summary>Makes an empty log start at an address, as FASTER does during recovery.</summary>
+    private static void SetLogAddress(IndexTable records, long address)
     {
-        object faster = Field(records, "_faster");
-        object log = Field(faster, "hlog");
+        object faster = GetField(records, "_faster");
+        object log = GetField(faster, "hlog");
         log.GetType().GetMethod("RecoveryReset")!.Invoke(log, [address, address, address, address]);
     }
 
-    private static object Field(object owner, string name) =>
+    private static object GetField(object owner, string name) =>
         owner.GetType().GetField(name, BindingFlags.Instance | BindingFlags.NonPublic)!.GetValue(owner)!;
 
-    private static void FillUntil(IndexRecords records, long end)
+    private static void FillUntil(IndexTable records, long end)
     {
-        for (int key = (int)records.Count; records.End < end; key++)
+        for (int key = (int)records.Count; records.TailAddress < end; key++)
         {
-            records.Put(Key(key), new byte[1000], isNew: true);
+            records.Put(GetKey(key), new byte[1000], isNew: true);
         }
     }
 
-    private static IndexKey Key(int owner) => new((ulong)owner + 1, 0, IndexKind.Onode);
+    private static IndexKey GetKey(int owner) => new((ulong)owner + 1, 0, IndexRecordKind.Onode);
 }

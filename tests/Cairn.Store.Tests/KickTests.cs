@@ -5,7 +5,7 @@ using Cairn.Store.Tests.Faults;
 
 namespace Cairn.Store.Tests;
 
-/// <summary>Transactions submitted with more to come: the submitter sets the disk going, once for all of them.</summary>
+/// <summary>Tests deferred transactions, for which the submitter starts a single disk write.</summary>
 public sealed class KickTests
 {
     private const int Count = 200;
@@ -14,18 +14,18 @@ public sealed class KickTests
     private static readonly PgId Pg = new(1, 0);
 
     /// <summary>
-    /// Nothing sets the disk going but the submitter. Little may be under way: most submissions wait for those before them, which nobody
-    /// else sets going.
+    /// Options under which only the submitter starts disk writes. Few transactions may be in flight, so most submissions wait for earlier
+    /// ones that nothing else would start.
     /// </summary>
-    private static readonly StoreOptions Narrow =
-        TemporaryStore.Small with { InFlightTransactionsMax = 3, WalSealAfter = Timeout.InfiniteTimeSpan };
+    private static readonly StoreOptions ThrottledOptions =
+        TemporaryStore.Small with { MaxInFlightTransactions = 3, WalSealDelay = Timeout.InfiniteTimeSpan };
 
     [Fact]
-    public async Task They_become_durable_when_the_submitter_says_so_or_waits_for_room()
+    public async Task Deferred_transactions_become_durable_when_the_submitter_kicks_or_is_throttled()
     {
         var storage = new FaultStorage();
-        ObjectStore.Create(storage, TemporaryStore.Identity, Narrow);
-        await using ObjectStore store = ObjectStore.Open(storage, Narrow);
+        ObjectStore.Create(storage, TemporaryStore.Identity, ThrottledOptions);
+        await using ObjectStore store = ObjectStore.Open(storage, ThrottledOptions);
         await store.SubmitAsync(Pg, new StoreTransaction().Add(new CreateCollection()), CancellationToken.None);
         for (int round = 1; round <= Rounds; round++)
         {
@@ -37,22 +37,22 @@ public sealed class KickTests
     }
 
     [Fact]
-    public async Task The_disk_that_becomes_idle_meanwhile_waits_for_all_of_them()
+    public async Task A_disk_that_becomes_idle_waits_for_all_deferred_transactions()
     {
-        StoreOptions options = TemporaryStore.Small with { WalSealAfter = Timeout.InfiniteTimeSpan };
+        StoreOptions options = TemporaryStore.Small with { WalSealDelay = Timeout.InfiniteTimeSpan };
         var storage = new FaultStorage();
         ObjectStore.Create(storage, TemporaryStore.Identity, options);
         await using ObjectStore store = ObjectStore.Open(storage, options);
         await store.SubmitAsync(Pg, new StoreTransaction().Add(new CreateCollection()), CancellationToken.None);
         int commits = 0;
-        storage.Fault = (call, name) => commits += call == DiskCall.Sync && HeldCalls.IsWal(name) ? 1 : 0;
-        using var busy = new HeldCalls(storage, static (call, name) => call == DiskCall.Sync && HeldCalls.IsWal(name));
+        storage.Fault = (call, name) => commits += call == DiskCall.Sync && CallBlocker.IsWal(name) ? 1 : 0;
+        using var busy = new CallBlocker(storage, static (call, name) => call == DiskCall.Sync && CallBlocker.IsWal(name));
         var first = new CountingSink(1);
         store.Submit(Pg, new StoreTransaction().Add(new SetMeta("n", new byte[1])), first, 0);
-        await busy.ReachedAsync();
+        await busy.WaitUntilBlockedAsync();
         var sink = new CountingSink(2);
         store.Submit(Pg, new StoreTransaction().Add(new SetMeta("n", new byte[2])), sink, 0, more: true);
-        busy.LetGo();
+        busy.Release();
         await first.AllDurable;
         store.Submit(Pg, new StoreTransaction().Add(new SetMeta("n", new byte[3])), sink, 1, more: true);
         store.Kick();
@@ -61,9 +61,11 @@ public sealed class KickTests
         Assert.Equal(2, commits);
     }
 
-    /// <summary>The store waits for who is being told of a commit, that its next transaction shares the next: not for ever.</summary>
+    /// <summary>
+    /// The store delays a batch for submitters that are being notified, so that their next transactions can join it, but not forever.
+    /// </summary>
     [Fact]
-    public async Task Who_is_told_may_wait_there_for_what_it_submits_next()
+    public async Task A_commit_continuation_can_block_on_its_next_transaction()
     {
         using var directory = new TemporaryStore();
         await using ObjectStore store = await directory.OpenAsync();
@@ -71,7 +73,7 @@ public sealed class KickTests
         {
             await store.SubmitAsync(Pg, new StoreTransaction().Add(new CreateCollection()), CancellationToken.None);
             using var isDurable = new ManualResetEventSlim();
-            store.Submit(Pg, new StoreTransaction().Add(new SetMeta("n", new byte[1])), new SettingSink(isDurable), 0);
+            store.Submit(Pg, new StoreTransaction().Add(new SetMeta("n", new byte[1])), new SignalingSink(isDurable), 0);
             Assert.True(isDurable.Wait(Hang.Limit));
         });
     }
@@ -87,9 +89,9 @@ public sealed class KickTests
         store.Kick();
     }
 
-    private sealed class SettingSink(ManualResetEventSlim isDurable) : ICommitSink
+    private sealed class SignalingSink(ManualResetEventSlim isDurable) : ICommitSink
     {
-        public void Committed(PgId pg, ulong token) => isDurable.Set();
+        public void OnCommitted(PgId pg, ulong token) => isDurable.Set();
     }
 
     private sealed class CountingSink(int expected) : ICommitSink
@@ -99,7 +101,7 @@ public sealed class KickTests
 
         public Task AllDurable => _all.Task;
 
-        public void Committed(PgId pg, ulong token)
+        public void OnCommitted(PgId pg, ulong token)
         {
             Assert.Equal((ulong)_durable, token);
             if (++_durable == expected)

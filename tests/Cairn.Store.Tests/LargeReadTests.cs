@@ -5,17 +5,19 @@ using Cairn.Store.Tests.Faults;
 
 namespace Cairn.Store.Tests;
 
-/// <summary>Large reads would take the cache's room from many small ones: what is read often stays in the kernel's.</summary>
+/// <summary>
+/// Large reads would evict many small ones from the store's cache, so hot large objects are kept in the kernel's page cache.
+/// </summary>
 public sealed class LargeReadTests
 {
     private const int Length = 1 << 20;
     private const int ReadsMax = 1000;
     private static readonly PgId Pg = new(1, 0);
     private static readonly ObjectId Id = new(1, "", "a");
-    private static readonly StoreOptions Options = TemporaryStore.Small with { CacheBytesMax = 4 << 20 };
+    private static readonly StoreOptions Options = TemporaryStore.Small with { MaxCacheBytes = 4 << 20 };
 
     [Fact]
-    public async Task A_large_object_that_is_read_often_comes_from_memory_and_is_what_was_written_last()
+    public async Task A_frequently_read_large_object_is_served_from_memory_with_its_latest_content()
     {
         using var storage = new FaultStorage();
         ObjectStore.Create(storage, TemporaryStore.Identity, Options);
@@ -35,15 +37,15 @@ public sealed class LargeReadTests
         };
 
         await ReadUntilCachedAsync();
-        Assert.True(reads > 0, "it was never read from the disk");
+        Assert.True(reads > 0, "the object was never read from disk");
 
-        // Of what is in the cache a part is no longer true.
+        // Make part of the cached data stale.
         random.NextBytes(content.AsSpan(300_000, 200_000));
         await store.SubmitAsync(
             Pg, new StoreTransaction().Add(new WriteData(Id, 300_000, content.AsMemory(300_000, 200_000))), CancellationToken.None);
         await ReadUntilCachedAsync();
 
-        storage.IsPageCacheWrong = true;
+        storage.IsPageCacheCorrupt = true;
         await ReadAsync();
         await store.DisposeAsync();
 
@@ -51,7 +53,7 @@ public sealed class LargeReadTests
         {
             for (int before = -1, count = 0; before != reads; count++)
             {
-                Assert.True(count < ReadsMax, "it is always read from the disk");
+                Assert.True(count < ReadsMax, "the object is never cached");
                 before = reads;
                 await ReadAsync();
             }

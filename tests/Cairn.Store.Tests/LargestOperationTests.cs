@@ -4,45 +4,47 @@ using Cairn.Objects.Transactions;
 
 namespace Cairn.Store.Tests;
 
-/// <summary>What <see cref="ObjectLimits"/> lets a client send, every store must take: a refusal would stop each OSD of the PG.</summary>
+/// <summary>
+/// Every store must accept whatever <see cref="ObjectLimits"/> allows a client to send, because a rejection would stop every OSD of the PG.
+/// </summary>
 public sealed class LargestOperationTests
 {
     private static readonly PgId Pg = new(1, 0);
     private static readonly StoreOptions Smallest = new() { CapacityBytes = 16 << 20 };
 
     [Fact]
-    public async Task The_smallest_store_takes_an_operation_of_as_many_attributes_as_are_allowed()
+    public async Task The_smallest_store_accepts_an_operation_with_the_maximum_attribute_size()
     {
         using var directory = new TemporaryStore(Smallest);
         await using ObjectStore store = await directory.OpenAsync(Smallest);
-        var id = new ObjectId(1, new string('n', ObjectLimits.NamespaceBytesMax), new string('o', ObjectLimits.NameBytesMax));
+        var id = new ObjectId(1, new string('n', ObjectLimits.MaxNamespaceBytes), new string('o', ObjectLimits.MaxNameBytes));
         await store.SubmitAsync(Pg, new StoreTransaction().Add(new CreateCollection()), CancellationToken.None);
         for (int i = 0; i < 2; i++)
         {
-            // The second time over what is there.
+            // The second iteration overwrites the existing attributes.
             await store.SubmitAsync(Pg, WithLog(
-                new StoreTransaction().Add(new SetOmap(id, "k", new byte[ObjectLimits.AttributeBytesMax]))), CancellationToken.None);
-            await store.SubmitAsync(Pg, WithLog(Xattrs(id)), CancellationToken.None);
+                new StoreTransaction().Add(new SetOmap(id, "k", new byte[ObjectLimits.MaxAttributeBytes]))), CancellationToken.None);
+            await store.SubmitAsync(Pg, WithLog(CreateMaxXattrs(id)), CancellationToken.None);
         }
     }
 
     /// <summary>
-    /// An OSD was away, and takes over all that its PG has logged meanwhile, of objects with the longest names: else it would stop at each
-    /// start.
+    /// An OSD that was down receives everything that its PG has logged in the meantime, with the longest object names. If this failed, the
+    /// OSD would stop at every startup.
     /// </summary>
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task A_small_store_takes_a_whole_log_at_once(bool separateFiles)
+    public async Task A_small_store_accepts_an_entire_PG_log_in_one_transaction(bool separateFiles)
     {
         StoreOptions options = new() { CapacityBytes = 256 << 20, SeparateFiles = separateFiles };
         using var directory = new TemporaryStore(options);
         var transaction = new StoreTransaction().Add(new CreateCollection());
         for (uint i = 1; i <= 2000; i++)
         {
-            transaction.Add(new SetLog(new Eversion(new Epoch(1), i), new byte[ObjectLimits.NameBytesMax]));
+            transaction.Add(new SetLog(new Eversion(new Epoch(1), i), new byte[ObjectLimits.MaxNameBytes]));
             transaction.Add(
-                new SetMeta($"missing/{i:d4}{new string('n', ObjectLimits.NameBytesMax)}", new byte[ObjectLimits.NameBytesMax]));
+                new SetMeta($"missing/{i:d4}{new string('n', ObjectLimits.MaxNameBytes)}", new byte[ObjectLimits.MaxNameBytes]));
         }
 
         for (int i = 0; i < 3; i++)
@@ -54,23 +56,23 @@ public sealed class LargestOperationTests
         }
     }
 
-    private static StoreTransaction Xattrs(ObjectId id)
+    private static StoreTransaction CreateMaxXattrs(ObjectId id)
     {
         var transaction = new StoreTransaction();
-        for (int left = ObjectLimits.AttributeBytesMax; left > 0; left -= ObjectLimits.XattrValueBytesMax)
+        for (int left = ObjectLimits.MaxAttributeBytes; left > 0; left -= ObjectLimits.MaxXattrValueBytes)
         {
-            transaction.Add(new SetXattr(id, $"x{left}", new byte[Math.Min(left, ObjectLimits.XattrValueBytesMax)]));
+            transaction.Add(new SetXattr(id, $"x{left}", new byte[Math.Min(left, ObjectLimits.MaxXattrValueBytes)]));
         }
 
         return transaction;
     }
 
     /// <summary>
-    /// What the PG adds: the log entry and the missing set name the object again; and small data, which shares the record.
+    /// Adds what the PG would add: the log entry and the missing set, which repeat the object name, and small writes that share the record.
     /// </summary>
     private static StoreTransaction WithLog(StoreTransaction transaction)
     {
-        ObjectId id = transaction.Ops.OfType<ObjectStoreOp>().First().Object;
+        ObjectId id = transaction.Ops.OfType<PerObjectStoreOp>().First().Object;
         for (int i = 0; i < 1000; i++)
         {
             transaction.Add(new WriteData(id, (127UL << 20) + ((ulong)i * 300), new byte[260]));

@@ -8,7 +8,7 @@ using Cairn.Store.Tests.Faults;
 
 namespace Cairn.Store.Tests;
 
-/// <summary>The PGs' logs in their blocks, against a sorted dictionary.</summary>
+/// <summary>Compares the block-based PG logs with a sorted dictionary.</summary>
 public sealed class LogTableTests : IDisposable
 {
     private readonly FaultStorage _storage = new();
@@ -31,44 +31,44 @@ public sealed class LogTableTests : IDisposable
     [InlineData(2)]
     [InlineData(3)]
     [InlineData(4)]
-    public void Whatever_is_done_to_a_log_it_lists_what_a_dictionary_does_and_a_checkpoint_has_it_as_it_was(int seed)
+    public void A_log_matches_a_dictionary_after_random_changes_and_checkpoints_are_consistent(int seed)
     {
         var random = new Random(seed);
         for (int checkpoint = 0; checkpoint < 8; checkpoint++)
         {
-            Change(random, random.Next(300));
-            string[] instant = Text(_model);
-            _engine.Catalog.Freeze();
-            while (_engine.Catalog.WriteFrozen(1))
+            ApplyRandomChanges(random, random.Next(300));
+            string[] frozen = FormatEntries(_model);
+            _engine.Catalog.FreezeForCheckpoint();
+            while (_engine.Catalog.FlushFrozenEntries(1))
             {
-                Change(random, random.Next(4));
+                ApplyRandomChanges(random, random.Next(4));
             }
 
-            _engine.Index.SortFrozen();
-            using var writer = new RunWriter(_storage, run: (ulong)checkpoint + 1);
-            while (_engine.Index.WriteFrozen(writer, 1))
+            _engine.Index.SortFrozenKeys();
+            using var writer = new IndexRunWriter(_storage, run: (ulong)checkpoint + 1);
+            while (_engine.Index.WriteFrozenRecords(writer, 1))
             {
-                Change(random, random.Next(4));
+                ApplyRandomChanges(random, random.Next(4));
             }
 
             _runs.Add(writer.Finish());
-            _engine.Index.Thaw();
-            Assert.Equal(instant, Text(ReadRuns()));
+            _engine.Index.Unfreeze();
+            Assert.Equal(frozen, FormatEntries(ReadRuns()));
         }
 
         _engine.Catalog.RemoveCollection(_collection);
-        Assert.Equal(0, _engine.Index.Count); // No block is left behind.
+        Assert.Equal(0, _engine.Index.Count); // No block is leaked.
     }
 
     [Fact]
-    public void A_log_that_is_appended_to_and_trimmed_has_one_index_record_for_some_fifty_entries()
+    public void A_log_that_is_appended_to_and_trimmed_uses_one_index_record_per_fifty_entries()
     {
         for (ulong i = 1; i <= 6000; i++)
         {
             _engine.Catalog.Log.Set(_collection, new Eversion(new Epoch(1), i), new byte[80]);
             if (i % 100 == 0 && i > 3000)
             {
-                _engine.Catalog.Log.RemoveThrough(_collection, new Eversion(new Epoch(1), i - 3000));
+                _engine.Catalog.Log.TrimTo(_collection, new Eversion(new Epoch(1), i - 3000));
             }
         }
 
@@ -77,7 +77,7 @@ public sealed class LogTableTests : IDisposable
     }
 
     [Fact]
-    public void Writing_to_a_log_allocates_next_to_nothing()
+    public void Appending_to_a_log_allocates_almost_nothing()
     {
         byte[] value = new byte[80];
         ulong last = 0;
@@ -88,14 +88,14 @@ public sealed class LogTableTests : IDisposable
                 _engine.Catalog.Log.Set(_collection, new Eversion(new Epoch(1), ++last), value);
                 if (last % 100 == 0 && last > 1000)
                 {
-                    _engine.Catalog.Log.RemoveThrough(_collection, new Eversion(new Epoch(1), last - 1000));
+                    _engine.Catalog.Log.TrimTo(_collection, new Eversion(new Epoch(1), last - 1000));
                 }
             }
         }
 
         Write(20_000);
         long least = long.MaxValue;
-        for (int i = 0; i < 3; i++) // FASTER takes a new page of 2 MiB in one of them at most.
+        for (int i = 0; i < 3; i++) // FASTER allocates a new 2 MiB page in at most one iteration.
         {
             long before = GC.GetAllocatedBytesForCurrentThread();
             Write(5000);
@@ -105,7 +105,7 @@ public sealed class LogTableTests : IDisposable
         Assert.InRange(least / 5000, 0, 20);
     }
 
-    private void Change(Random random, int count)
+    private void ApplyRandomChanges(Random random, int count)
     {
         LogTable log = _engine.Catalog.Log;
         for (; count > 0; count--)
@@ -129,7 +129,7 @@ public sealed class LogTableTests : IDisposable
                     _model.Remove(which);
                     break;
                 case < 99:
-                    log.RemoveThrough(_collection, any);
+                    log.TrimTo(_collection, any);
                     _model.Keys.TakeWhile(v => v <= any).ToList().ForEach(v => _model.Remove(v));
                     break;
                 case 99 when random.Next(5) == 0:
@@ -139,7 +139,7 @@ public sealed class LogTableTests : IDisposable
             }
         }
 
-        Assert.Equal(Text(_model), Text(_engine.Catalog.ListLog(_collection)));
+        Assert.Equal(FormatEntries(_model), FormatEntries(_engine.Catalog.ListLog(_collection)));
 
         void Set(Eversion version, int bytes)
         {
@@ -152,15 +152,15 @@ public sealed class LogTableTests : IDisposable
 
     private List<KeyValuePair<Eversion, byte[]>> ReadRuns()
     {
-        using var records = new RunMerger(_storage, _runs);
+        using var records = new IndexRunMerger(_storage, _runs);
         var blocks = new Collection(_collection.Id, _collection.Pg);
         var entries = new List<KeyValuePair<Eversion, byte[]>>();
-        while (records.Next())
+        while (records.MoveNext())
         {
-            if (records.Key.Kind == IndexKind.Log && !records.Removed)
+            if (records.Key.Kind == IndexRecordKind.Log && !records.IsTombstone)
             {
                 LogTable.Load(blocks, records.Key.Owner, records.Value);
-                LogTableBlock.List(records.Value, entries);
+                LogTableBlock.ReadEntries(records.Value, entries);
             }
         }
 
@@ -169,6 +169,6 @@ public sealed class LogTableTests : IDisposable
         return [.. entries.OrderBy(static e => e.Key)];
     }
 
-    private static string[] Text(IEnumerable<KeyValuePair<Eversion, byte[]>> entries) =>
+    private static string[] FormatEntries(IEnumerable<KeyValuePair<Eversion, byte[]>> entries) =>
         [.. entries.Select(static e => $"{e.Key} {e.Value.Length} {Crc32C.Compute(e.Value):x8}")];
 }

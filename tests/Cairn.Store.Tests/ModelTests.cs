@@ -3,34 +3,34 @@ using Cairn.Store.Tests.Model;
 
 namespace Cairn.Store.Tests;
 
-/// <summary>Random histories against dictionaries. A history that fails is made small before it is shown.</summary>
+/// <summary>Compares the store with a reference model on random histories. A failing history is minimized before it is reported.</summary>
 public sealed class ModelTests
 {
-    /// <summary>Runs that shrinking may take: each costs about what the failing one did.</summary>
+    /// <summary>The maximum number of runs for shrinking. Each costs about as much as the failing run.</summary>
     private const int ShrinkingRunsMax = 300;
 
-    /// <summary>So small that it fills up, refuses, and is cleaned.</summary>
-    private static readonly StoreOptions Crowded =
-        TemporaryStore.Small with { CapacityBytes = 6 << 20, WalBytesMax = 2 << 20, WalFileBytes = 256 << 10, StagedBytesMax = 512 << 10 };
+    /// <summary>Options for a store so small that it fills up, rejects writes and is cleaned.</summary>
+    private static readonly StoreOptions TinyOptions =
+        TemporaryStore.Small with { CapacityBytes = 6 << 20, MaxWalBytes = 2 << 20, WalFileBytes = 256 << 10, MaxStagedBytes = 512 << 10 };
 
     [Theory]
     [InlineData(1)]
     [InlineData(2)]
     [InlineData(3)]
     [InlineData(4)]
-    public async Task Does_what_the_model_does_over_restarts_and_checkpoints(int seed) =>
-        Assert.Equal(0, await RequireSame(seed, 600, TemporaryStore.Small));
+    public async Task The_store_matches_the_model_across_restarts_and_checkpoints(int seed) =>
+        Assert.Equal(0, await AssertMatchesModel(seed, 600, TemporaryStore.Small));
 
     [Theory]
     [InlineData(11)]
     [InlineData(12)]
-    public async Task Does_what_the_model_does_over_fullness_and_cleaning(int seed) =>
-        Assert.InRange(await RequireSame(seed, 600, Crowded), 1, 500);
+    public async Task The_store_matches_the_model_when_it_is_full_and_being_cleaned(int seed) =>
+        Assert.InRange(await AssertMatchesModel(seed, 600, TinyOptions), 1, 500);
 
     [Fact]
-    public async Task A_failing_history_is_shrunk_to_what_it_takes()
+    public async Task A_failing_history_is_shrunk_to_a_minimal_one()
     {
-        static bool Matters(IReadOnlyList<ModelStep> steps)
+        static bool HasFailurePattern(IReadOnlyList<ModelStep> steps)
         {
             List<StoreOp> ops = [.. steps.SelectMany(static s => s.Transaction.Ops)];
             int zero = ops.FindIndex(static op => op is ZeroData);
@@ -39,28 +39,29 @@ public sealed class ModelTests
         }
 
         List<ModelStep> steps = ModelStep.Generate(5, 400);
-        Assert.True(Matters(steps));
-        List<ModelStep> minimal = await new Shrinker(s => Task.FromResult(Matters(s)), int.MaxValue).Shrink(steps);
+        Assert.True(HasFailurePattern(steps));
+        List<ModelStep> minimal = await new HistoryShrinker(s => Task.FromResult(HasFailurePattern(s)), int.MaxValue).Shrink(steps);
         Assert.Equal(2, minimal.Sum(static s => s.Transaction.Ops.Count));
         Assert.InRange(minimal.Count, 1, 3);
         Assert.Single(minimal, static s => s.After != AfterStep.Nothing);
     }
 
-    /// <returns>How many transactions the store refused, full.</returns>
-    private static async Task<int> RequireSame(int seed, int count, StoreOptions options)
+    /// <returns>The number of transactions rejected because the store was full.</returns>
+    private static async Task<int> AssertMatchesModel(int seed, int count, StoreOptions options)
     {
         List<ModelStep> steps = ModelStep.Generate(seed, count);
-        var run = new ModelRun(options);
-        if (await run.FirstDifference(steps) is not { } difference)
+        var run = new ModelRunner(options);
+        if (await run.FindFirstDifference(steps) is not { } difference)
         {
             return run.Refused;
         }
 
-        var shrinker = new Shrinker(async s => await new ModelRun(options).FirstDifference(s) is not null, ShrinkingRunsMax);
-        List<ModelStep> minimal = await shrinker.Shrink(steps);
+        var historyShrinker = new HistoryShrinker(
+            async s => await new ModelRunner(options).FindFirstDifference(s) is not null, ShrinkingRunsMax);
+        List<ModelStep> minimal = await historyShrinker.Shrink(steps);
         Assert.Fail(
             $"seed {seed}, {difference}\nminimal "
-            + $"history:\n{string.Join('\n', minimal)}\n{await new ModelRun(options).FirstDifference(minimal)}");
+            + $"history:\n{string.Join('\n', minimal)}\n{await new ModelRunner(options).FindFirstDifference(minimal)}");
         return 0;
     }
 }

@@ -3,25 +3,25 @@ using System.Text.RegularExpressions;
 namespace Cairn.Store.Tests;
 
 /// <summary>
-/// The planted bugs of <c>mutants/*.patch</c>, that <c>scripts/soak store-mutants</c> requires the other tests to find, one by one. Here
-/// only that each still applies: a change of the engine that moves the ground under one moves the patch too.
+/// Checks that the mutants in <c>mutants/*.patch</c> still apply. <c>scripts/soak store-mutants</c> requires the other tests to detect each
+/// of them. A change to the code under a mutant must also update its patch.
 /// </summary>
 public sealed class MutantTests
 {
     private static readonly string Root = FindRoot();
 
     public static TheoryData<string> Names =>
-        [.. Directory.GetFiles(Folder, "*.patch").Select(p => Path.GetFileNameWithoutExtension(p)).Order(StringComparer.Ordinal)];
+        [.. Directory.GetFiles(PatchDirectory, "*.patch").Select(p => Path.GetFileNameWithoutExtension(p)).Order(StringComparer.Ordinal)];
 
-    private static string Folder => Path.Combine(Root, "tests", "Cairn.Store.Tests", "mutants");
+    private static string PatchDirectory => Path.Combine(Root, "tests", "Cairn.Store.Tests", "mutants");
 
     [Theory]
     [MemberData(nameof(Names))]
-    public void A_planted_bug_still_has_the_code_it_is_planted_in(string name)
+    public void Each_mutant_patch_still_applies(string name)
     {
         string source = "";
         int hunks = 0;
-        string patch = File.ReadAllText(Path.Combine(Folder, name + ".patch"));
+        string patch = File.ReadAllText(Path.Combine(PatchDirectory, name + ".patch"));
         foreach (string part in Regex.Split(patch, "^(?=--- a/|@@ )", RegexOptions.Multiline).Skip(1))
         {
             if (Regex.Match(part, @"^--- a/(\S+)") is { Success: true } file)
@@ -32,7 +32,7 @@ public sealed class MutantTests
 
             IEnumerable<string> old = part.TrimEnd('\n').Split('\n').Skip(1).Where(static line => !line.StartsWith('+')).Select(
                 static line => line.Length > 0 ? line[1..] : line);
-            // Once: else it could be planted elsewhere.
+            // The context must match exactly once; otherwise the patch could apply in the wrong place.
             Assert.Equal(2, source.Split(string.Join('\n', old)).Length);
             hunks++;
         }
@@ -48,6 +48,6 @@ public sealed class MutantTests
             directory = Path.GetDirectoryName(directory);
         }
 
-        return directory ?? throw new InvalidOperationException($"no Cluster.sln above {AppContext.BaseDirectory}");
+        return directory ?? throw new InvalidOperationException($"Cluster.sln not found in any parent of {AppContext.BaseDirectory}");
     }
 }

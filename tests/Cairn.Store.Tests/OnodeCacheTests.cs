@@ -7,13 +7,13 @@ namespace Cairn.Store.Tests;
 public sealed class OnodeCacheTests
 {
     private static readonly Collection Pg = new(1, new PgId(1, 0));
-    private readonly List<Onode> _dropped = [];
+    private readonly List<Onode> _evicted = [];
     private ulong _uid;
 
     [Fact]
-    public void An_object_is_found_in_its_own_collection_only()
+    public void An_object_is_found_only_in_its_own_collection()
     {
-        var cache = new OnodeCache(64, _dropped.Add);
+        var cache = new OnodeCache(64, _evicted.Add);
         Onode onode = Add(cache, "a");
         var other = new Collection(2, new PgId(1, 1));
 
@@ -21,58 +21,58 @@ public sealed class OnodeCacheTests
         Assert.Null(cache.Find(other, onode.Id));
         Assert.Null(cache.Find(Pg, new ObjectId(1, "", "b")));
 
-        onode.Collection = other; // As a split does.
+        onode.Collection = other; // As in a PG split.
         Assert.Same(onode, cache.Find(other, onode.Id));
         Assert.Null(cache.Find(Pg, onode.Id));
     }
 
-    /// <summary>A cache of four has four chains: each removal is from the front, the middle or the end of a long one.</summary>
+    /// <summary>A cache of size four has four chains, so each removal is from the front, middle or end of a long chain.</summary>
     [Fact]
-    public void Removing_one_leaves_the_others_of_its_chain()
+    public void Removing_an_onode_keeps_the_others_in_its_chain()
     {
-        var cache = new OnodeCache(4, _dropped.Add);
-        List<Onode> left = [.. Enumerable.Range(0, 100).Select(i => Add(cache, $"object {i}"))];
+        var cache = new OnodeCache(4, _evicted.Add);
+        List<Onode> remaining = [.. Enumerable.Range(0, 100).Select(i => Add(cache, $"object {i}"))];
         var random = new Random(7);
-        while (left.Count > 0)
+        while (remaining.Count > 0)
         {
-            int at = random.Next(left.Count);
-            Onode gone = left[at];
-            left.RemoveAt(at);
-            cache.Remove(gone);
-            Assert.Null(cache.Find(Pg, gone.Id));
-            Assert.All(left, onode => Assert.Same(onode, cache.Find(Pg, onode.Id)));
+            int at = random.Next(remaining.Count);
+            Onode removed = remaining[at];
+            remaining.RemoveAt(at);
+            cache.Remove(removed);
+            Assert.Null(cache.Find(Pg, removed.Id));
+            Assert.All(remaining, onode => Assert.Same(onode, cache.Find(Pg, onode.Id)));
         }
     }
 
-    /// <summary>50,000 onodes with the xattrs that one can have would be eleven gigabytes.</summary>
+    /// <summary>50,000 onodes with the maximum xattr size would take 11 GB.</summary>
     [Fact]
-    public void Onodes_with_many_xattrs_leave_room_for_fewer()
+    public void Onodes_with_large_xattrs_reduce_the_number_of_cached_onodes()
     {
-        var cache = new OnodeCache(1024, _dropped.Add);
+        var cache = new OnodeCache(1024, _evicted.Add);
         List<Onode> onodes = [.. Enumerable.Range(0, 200).Select(i => Add(cache, $"{i}"))];
         foreach (Onode onode in onodes)
         {
             onode.SetXattr("x", new byte[32 << 10]);
-            cache.Weigh(onode);
+            cache.UpdateWeight(onode);
         }
 
         cache.Trim();
-        Assert.Equal(200 - (1024 / 9), _dropped.Count); // Each counts as nine.
-        foreach (Onode onode in onodes.Except(_dropped))
+        Assert.Equal(200 - (1024 / 9), _evicted.Count); // Each weighs as much as nine onodes.
+        foreach (Onode onode in onodes.Except(_evicted))
         {
             cache.Remove(onode);
         }
 
-        _dropped.Clear();
+        _evicted.Clear();
         onodes = [.. Enumerable.Range(200, 1024).Select(i => Add(cache, $"{i}"))];
         cache.Trim();
-        Assert.Empty(_dropped);
+        Assert.Empty(_evicted);
     }
 
     [Fact]
-    public void What_was_looked_up_stays_when_others_leave()
+    public void A_recently_used_onode_stays_cached_while_others_are_evicted()
     {
-        var cache = new OnodeCache(4, _dropped.Add);
+        var cache = new OnodeCache(4, _evicted.Add);
         Onode used = Add(cache, "used");
         for (int i = 0; i < 20; i++)
         {
@@ -81,9 +81,9 @@ public sealed class OnodeCacheTests
             cache.Trim();
         }
 
-        Assert.NotEmpty(_dropped);
-        Assert.DoesNotContain(used, _dropped);
-        Assert.All(_dropped, onode => Assert.Null(cache.Find(Pg, onode.Id)));
+        Assert.NotEmpty(_evicted);
+        Assert.DoesNotContain(used, _evicted);
+        Assert.All(_evicted, onode => Assert.Null(cache.Find(Pg, onode.Id)));
     }
 
     private Onode Add(OnodeCache cache, string name)

@@ -2,12 +2,12 @@ using Cairn.Store.Devices;
 
 namespace Cairn.Store.Tests;
 
-/// <summary>A file written past the kernel's page cache and read by way of it, on a real file system.</summary>
+/// <summary>Tests direct writes combined with buffered reads on a real file system.</summary>
 public sealed class PageCacheTests : IDisposable
 {
     private const int Blocks = 64;
     private const int Length = Blocks * IBlockFile.BlockSize;
-    private readonly string _path = Path.Combine(DiskFolder.Create(), "device");
+    private readonly string _path = Path.Combine(DiskDirectory.Create(), "device");
     private readonly RawDevice _device;
 
     public PageCacheTests()
@@ -21,7 +21,7 @@ public sealed class PageCacheTests : IDisposable
     }
 
     [Fact]
-    public void It_never_gives_what_was_written_over()
+    public void A_buffered_read_never_returns_overwritten_data()
     {
         var random = new Random(1);
         byte[] content = new byte[Length];
@@ -31,43 +31,43 @@ public sealed class PageCacheTests : IDisposable
         {
             int from = random.Next(Blocks) * IBlockFile.BlockSize;
             int count = random.Next(1, Blocks - from / IBlockFile.BlockSize + 1) * IBlockFile.BlockSize;
-            Span<byte> some = memory.Span[..count];
+            Span<byte> buffer = memory.Span[..count];
             switch (random.Next(3))
             {
                 case 0:
-                    random.NextBytes(some);
-                    some.CopyTo(content.AsSpan(from));
-                    _device.Write(from, some);
+                    random.NextBytes(buffer);
+                    buffer.CopyTo(content.AsSpan(from));
+                    _device.Write(from, buffer);
                     break;
                 case 1:
-                    _device.ReadCached(from, some);
-                    Assert.True(some.SequenceEqual(content.AsSpan(from, count)));
+                    _device.ReadBuffered(from, buffer);
+                    Assert.True(buffer.SequenceEqual(content.AsSpan(from, count)));
                     break;
                 default:
-                    int copied = _device.ReadIfCached(from, some);
+                    int copied = _device.ReadIfCached(from, buffer);
                     cached += copied;
-                    Assert.True(some[..copied].SequenceEqual(content.AsSpan(from, copied)));
+                    Assert.True(buffer[..copied].SequenceEqual(content.AsSpan(from, copied)));
                     break;
             }
         }
 
-        Assert.True(cached > 0, "nothing ever came from the page cache");
+        Assert.True(cached > 0, "no read was served from the page cache");
     }
 
-    /// <summary>A reader that comes while a block is written must not leave the old one there.</summary>
+    /// <summary>A read that is concurrent with a write must not leave the old block in the cache.</summary>
     [Theory]
     [InlineData(false)]
-    [InlineData(true)] // Half by half, both under way at once.
-    public async Task Nor_does_it_when_it_was_read_while_it_was_written(bool isGroup)
+    [InlineData(true)] // Two halves, both in flight concurrently.
+    public async Task A_concurrent_buffered_read_does_not_leave_stale_data_in_the_cache(bool isGroup)
     {
         using var group = new WriteGroup();
         using var stop = new CancellationTokenSource();
         Task reader = Task.Run(() =>
         {
-            using var mine = new AlignedBuffer(Length);
+            using var readBuffer = new AlignedBuffer(Length);
             while (!stop.IsCancellationRequested)
             {
-                _device.ReadCached(0, mine.Span[..Length]);
+                _device.ReadBuffered(0, readBuffer.Span[..Length]);
             }
         });
 
@@ -77,9 +77,9 @@ public sealed class PageCacheTests : IDisposable
             memory.Span[..Length].Fill((byte)i);
             if (isGroup)
             {
-                _device.Write(0, [memory.Piece(Length / 2)], group);
-                _device.Write(Length / 2, [memory.Piece(Length / 2)], group);
-                group.End();
+                _device.Write(0, [memory.AsIoBuffer(Length / 2)], group);
+                _device.Write(Length / 2, [memory.AsIoBuffer(Length / 2)], group);
+                group.SubmitAndWait();
             }
             else
             {
@@ -87,7 +87,7 @@ public sealed class PageCacheTests : IDisposable
             }
 
             memory.Span[..Length].Clear();
-            _device.ReadCached(0, memory.Span[..Length]);
+            _device.ReadBuffered(0, memory.Span[..Length]);
             Assert.Equal(-1, memory.Span[..Length].IndexOfAnyExcept((byte)i));
         }
 
@@ -96,13 +96,13 @@ public sealed class PageCacheTests : IDisposable
     }
 
     [Fact]
-    public void What_is_forgotten_is_not_there_any_more()
+    public void An_invalidated_range_is_no_longer_cached()
     {
         using var memory = new AlignedBuffer(Length);
-        _device.Write(0, memory.Span[..Length]); // A hole is there at once.
-        _device.ReadCached(0, memory.Span[..Length]);
+        _device.Write(0, memory.Span[..Length]); // A hole would be readable without I/O.
+        _device.ReadBuffered(0, memory.Span[..Length]);
         Assert.Equal(Length, _device.ReadIfCached(0, memory.Span[..Length]));
-        _device.ForgetCached(IBlockFile.BlockSize, IBlockFile.BlockSize);
+        _device.InvalidateCache(IBlockFile.BlockSize, IBlockFile.BlockSize);
         Assert.Equal(0, _device.ReadIfCached(0, memory.Span[..Length]));
     }
 

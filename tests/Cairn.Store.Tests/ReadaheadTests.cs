@@ -6,55 +6,55 @@ using Cairn.Store.Tests.Faults;
 
 namespace Cairn.Store.Tests;
 
-/// <summary>Whoever reads an object from front to back finds the next piece in memory.</summary>
+/// <summary>A sequential reader finds the next piece in memory.</summary>
 public sealed class ReadaheadTests
 {
     private const int ObjectBytes = 2 << 20;
     private const int PieceBytes = 16 << 10;
     private static readonly PgId Pg = new(1, 0);
     private static readonly ObjectId Id = new(1, "", "a");
-    private static readonly StoreOptions Options = TemporaryStore.Small with { CacheBytesMax = 4 << 20, ReadaheadBytesMax = 256 << 10 };
+    private static readonly StoreOptions Options = TemporaryStore.Small with { MaxCacheBytes = 4 << 20, MaxReadaheadBytes = 256 << 10 };
 
     [Fact]
-    public async Task A_sequential_reader_goes_to_the_disk_for_few_of_its_reads()
+    public async Task A_sequential_reader_needs_few_disk_reads()
     {
-        (FaultStorage storage, byte[] content) = await Filled();
+        (FaultStorage storage, byte[] content) = await CreatePopulatedStorage();
         Assert.InRange(
             await CountReads(storage, content, Options, Enumerable.Range(0, ObjectBytes / PieceBytes)), 4, ObjectBytes / PieceBytes / 3);
     }
 
     [Fact]
-    public void A_reader_beyond_its_window_does_not_wait_for_the_task_that_read_it_to_end()
+    public void A_reader_past_its_window_does_not_wait_for_the_readahead_task()
     {
-        const ulong Size = 8 * ReadStream.WindowMin;
-        var stream = new ReadStream(ReadStream.WindowMin);
+        const ulong Size = 8 * ReadaheadState.MinWindow;
+        var stream = new ReadaheadState(ReadaheadState.MinWindow);
         (ulong from, ulong to) = stream.Advance(0, Size);
         Assert.True(to > from);
-        stream.UnderWay = new TaskCompletionSource().Task;
+        stream.Pending = new TaskCompletionSource().Task;
         Assert.Equal(default, stream.Advance(to - PieceBytes, Size));
         Assert.Equal(to, stream.Advance(to, Size).From);
     }
 
     [Fact]
-    public async Task Without_readahead_each_read_goes_to_the_disk()
+    public async Task Without_readahead_every_read_goes_to_the_disk()
     {
-        (FaultStorage storage, byte[] content) = await Filled();
-        StoreOptions without = Options with { ReadaheadBytesMax = 0 };
+        (FaultStorage storage, byte[] content) = await CreatePopulatedStorage();
+        StoreOptions without = Options with { MaxReadaheadBytes = 0 };
         Assert.Equal(ObjectBytes / PieceBytes, await CountReads(storage, content, without, Enumerable.Range(0, ObjectBytes / PieceBytes)));
     }
 
     [Fact]
-    public async Task A_reader_without_a_sequence_gets_what_it_asks_for_and_no_more()
+    public async Task A_non_sequential_reader_triggers_no_readahead()
     {
-        (FaultStorage storage, byte[] content) = await Filled();
+        (FaultStorage storage, byte[] content) = await CreatePopulatedStorage();
         List<int> pieces = [.. Enumerable.Range(0, ObjectBytes / PieceBytes).Reverse()];
         Assert.Equal(pieces.Count, await CountReads(storage, content, Options, pieces));
     }
 
     [Fact]
-    public async Task A_reader_gets_what_was_written_after_it_had_been_read_ahead()
+    public async Task A_reader_sees_data_written_after_the_readahead()
     {
-        (FaultStorage storage, byte[] content) = await Filled();
+        (FaultStorage storage, byte[] content) = await CreatePopulatedStorage();
         ObjectStore store = ObjectStore.Open(storage, Options);
         var random = new Random(2);
         for (int at = 0; at < ObjectBytes; at += PieceBytes)
@@ -62,13 +62,13 @@ public sealed class ReadaheadTests
             Assert.True((await Read(store, at)).AsSpan().SequenceEqual(content.AsSpan(at, PieceBytes)), $"at {at}");
             if (at + PieceBytes < ObjectBytes)
             {
-                // Small ones are staged and moved, large ones replace the extent: both right ahead of the reader.
-                byte[] over = new byte[at % (4 * PieceBytes) == 0 ? 64 << 10 : 5000];
-                random.NextBytes(over);
-                int length = Math.Min(over.Length, ObjectBytes - at - PieceBytes);
-                over.AsSpan(0, length).CopyTo(content.AsSpan(at + PieceBytes));
+                // Write just ahead of the reader. Small writes are staged and destaged, and large ones replace the extent.
+                byte[] overwrite = new byte[at % (4 * PieceBytes) == 0 ? 64 << 10 : 5000];
+                random.NextBytes(overwrite);
+                int length = Math.Min(overwrite.Length, ObjectBytes - at - PieceBytes);
+                overwrite.AsSpan(0, length).CopyTo(content.AsSpan(at + PieceBytes));
                 await store.SubmitAsync(Pg, new StoreTransaction().Add(
-                    new WriteData(Id, (ulong)(at + PieceBytes), over.AsMemory(0, length))), CancellationToken.None);
+                    new WriteData(Id, (ulong)(at + PieceBytes), overwrite.AsMemory(0, length))), CancellationToken.None);
             }
 
             if (at % (16 * PieceBytes) == 0)
@@ -81,9 +81,9 @@ public sealed class ReadaheadTests
     }
 
     [Fact]
-    public async Task A_block_that_cannot_be_read_ahead_is_an_error_to_its_reader_only()
+    public async Task A_readahead_error_fails_only_the_read_of_that_block()
     {
-        (FaultStorage storage, byte[] content) = await Filled();
+        (FaultStorage storage, byte[] content) = await CreatePopulatedStorage();
         ObjectStore store = ObjectStore.Open(storage, Options);
         await Read(store, 0);
         storage.Fault = (call, name) =>
@@ -93,7 +93,7 @@ public sealed class ReadaheadTests
                 throw new IOException($"{name}: injected");
             }
         };
-        await Assert.ThrowsAsync<ObjectCorruptException>(() => Read(store, PieceBytes)); // Starts to read ahead as well.
+        await Assert.ThrowsAsync<ObjectCorruptException>(() => Read(store, PieceBytes)); // This also starts a readahead.
         storage.Fault = null;
         Assert.False(store.Failed.IsCompleted);
         for (int at = PieceBytes; at < ObjectBytes; at += PieceBytes)
@@ -126,7 +126,7 @@ public sealed class ReadaheadTests
         return reads;
     }
 
-    private static async Task<(FaultStorage Storage, byte[] Content)> Filled()
+    private static async Task<(FaultStorage Storage, byte[] Content)> CreatePopulatedStorage()
     {
         var storage = new FaultStorage();
         ObjectStore.Create(storage, TemporaryStore.Identity, Options);

@@ -6,44 +6,44 @@ using Cairn.Store.Tests.Faults;
 
 namespace Cairn.Store.Tests;
 
-/// <summary>Commits and small reads that go through the caller's ring.</summary>
+/// <summary>Tests commits and small reads through the caller's ring.</summary>
 public sealed class RingTests
 {
     private static readonly PgId Pg = new(1, 0);
     private static readonly ObjectId Id = new(1, "", "a");
     private static readonly TimeSpan Limit = Hang.Limit;
-    private static readonly StoreOptions Options = TemporaryStore.Small with { CacheBytesMax = 0, InFlightTransactionsMax = 3 };
+    private static readonly StoreOptions Options = TemporaryStore.Small with { MaxCacheBytes = 0, MaxInFlightTransactions = 3 };
     private static readonly byte[] Data = [.. Enumerable.Range(0, 256 << 10).Select(static i => (byte)(i * 31 / 7))];
 
     [Fact]
-    public async Task A_loop_that_waits_for_room_does_not_wait_for_its_own_ring()
+    public async Task A_throttled_loop_does_not_deadlock_on_its_own_ring()
     {
         await using ObjectStore store = await OpenAsync(new FaultStorage());
-        var ring = new FaultRing(isAttended: false);
+        var ring = new FaultRing(isPolled: false);
         var sink = new Sink();
         await Task.Run(() => CommitUntil(store, ring, sink, () => ring.Writes >= 3)).WaitAsync(Limit);
 
-        // The last batch may be left on the ring, with nobody waiting for room.
-        await store.SubmitAsync(Pg, Small(0), CancellationToken.None).AsTask().WaitAsync(Limit);
+        // The last batch may remain on the ring if no submitter is throttled.
+        await store.SubmitAsync(Pg, CreateSmallTransaction(0), CancellationToken.None).AsTask().WaitAsync(Limit);
         Assert.Equal(sink.Submitted, sink.Durable);
     }
 
     [Theory]
     [InlineData(InjectedFault.Error)]
     [InlineData(InjectedFault.ShortWrite)]
-    public async Task A_write_that_fails_stops_the_store_and_one_that_was_cut_short_is_made_again(InjectedFault fault)
+    public async Task A_failed_write_stops_the_store_and_a_short_write_is_retried(InjectedFault fault)
     {
         var disk = new FaultStorage();
         ObjectStore store = await OpenAsync(disk);
         var ring = new FaultRing();
         var sink = new Sink();
         int failed = 0;
-        int durableThen = 0;
+        int durableAtFailure = 0;
         disk.Fault = (call, name) =>
         {
-            if (call == DiskCall.Write && DiskRing.Current == ring && HeldCalls.IsWal(name) && Interlocked.Increment(ref failed) == 1)
+            if (call == DiskCall.Write && DiskRing.Current == ring && CallBlocker.IsWal(name) && Interlocked.Increment(ref failed) == 1)
             {
-                durableThen = sink.Durable;
+                durableAtFailure = sink.Durable;
                 throw fault == InjectedFault.Error ? new IOException("injected") : new ShortWriteException(name);
             }
         };
@@ -51,21 +51,22 @@ public sealed class RingTests
         await store.DisposeAsync();
 
         Assert.Equal(fault == InjectedFault.Error, store.Failed.IsCompleted);
-        Assert.Equal(fault == InjectedFault.Error ? durableThen : sink.Submitted, sink.Durable);
-        await using ObjectStore again = ObjectStore.Open(new PowerCut(disk.Events).At(disk.Events.Count, seed: 1), Options);
+        Assert.Equal(fault == InjectedFault.Error ? durableAtFailure : sink.Submitted, sink.Durable);
+        await using ObjectStore again = ObjectStore.Open(
+            new PowerLossSimulator(disk.Events).CreateImageAt(disk.Events.Count, seed: 1), Options);
         Assert.Equal(sink.Durable, BitConverter.ToInt32(again.GetMeta(Pg, "n")));
     }
 
     [Fact]
-    public async Task A_read_is_right_or_an_error_whatever_the_disk_and_the_page_cache_do()
+    public async Task A_read_returns_correct_data_or_an_error_despite_disk_and_page_cache_faults()
     {
         var disk = new FaultStorage();
         await using ObjectStore store = await OpenAsync(disk);
         var ring = new FaultRing();
-        await AssertReadAsync(126_000, 9_000); // In two chunks.
+        await AssertReadAsync(126_000, 9_000); // This range spans two chunks.
         Assert.Equal(2, ring.Reads);
 
-        disk.IsPageCacheWrong = true;
+        disk.IsPageCacheCorrupt = true;
         await AssertReadAsync(8192, 4096);
 
         disk.Fault = static (call, name) => _ = call == DiskCall.Read ? throw new IOException($"{name}: injected") : 0;
@@ -75,20 +76,20 @@ public sealed class RingTests
 
         async Task AssertReadAsync(int offset, int length)
         {
-            using StoreBuffer? read = await ring.AsLoop(() => store.ReadAsync(Pg, Id, (ulong)offset, length, CancellationToken.None));
+            using StoreBuffer? read = await ring.RunOnLoop(() => store.ReadAsync(Pg, Id, (ulong)offset, length, CancellationToken.None));
             Assert.Equal(Data.AsMemory(offset, length), read!.Memory);
         }
     }
 
     [Fact]
-    public async Task A_store_that_is_closed_waits_for_a_read_in_the_pool()
+    public async Task Closing_the_store_waits_for_a_read_on_the_thread_pool()
     {
         var disk = new FaultStorage();
         ObjectStore store = await OpenAsync(disk);
-        using var held = new HeldCalls(
+        using var held = new CallBlocker(
             disk, static (call, name) => call == DiskCall.Read && name.StartsWith("data/", StringComparison.Ordinal));
-        Task<StoreBuffer?> read = store.ReadStoredAsync(Pg, Id, 0, Data.Length, CancellationToken.None).AsTask();
-        await held.ReachedAsync();
+        Task<StoreBuffer?> read = store.ReadUncachedAsync(Pg, Id, 0, Data.Length, CancellationToken.None).AsTask();
+        await held.WaitUntilBlockedAsync();
 
         // Closing makes a checkpoint, waits for reads, and then stops maintenance. This scheduler runs continuations in order, so closing
         // is past its checkpoint when ours completes. Unless it is waiting for the read, it has stopped maintenance, and the next fails.
@@ -101,7 +102,7 @@ public sealed class RingTests
             await store.CheckpointAsync(); // A request may still join the round that was running when maintenance was stopped.
         }).Unwrap().WaitAsync(Limit));
         bool hasWaited = failure is null && !closed.IsCompleted;
-        held.LetGo();
+        held.Release();
         Assert.True(hasWaited, "the store shut down while a read was in progress");
         using StoreBuffer? buffer = await read.WaitAsync(Limit);
         Assert.Equal(Data, buffer!.Memory);
@@ -109,12 +110,12 @@ public sealed class RingTests
     }
 
     [Fact]
-    public async Task The_kernels_ring_commits_and_reads()
+    public async Task The_kernel_ring_commits_and_reads()
     {
-        using KernelRing ring = MakeKernelRing();
-        using var folder = new TemporaryStore(Options, DiskFolder.Create());
+        using IoUringDiskRing ring = CreateKernelRing();
+        using var directory = new TemporaryStore(Options, DiskDirectory.Create());
         var sink = new Sink();
-        await using (ObjectStore store = await FillAsync(await folder.OpenAsync(Options)))
+        await using (ObjectStore store = await FillAsync(await directory.OpenAsync(Options)))
         {
             List<(int Offset, Task<StoreBuffer?> Read)> reads = [];
             DiskRing.Current = ring;
@@ -126,11 +127,11 @@ public sealed class RingTests
                 }
 
                 Assert.True(ring.IsBusy);
-                for (int commits = 0; commits < 20 || ring.IsBusy; ring.StandIn(waitMs: 10))
+                for (int commits = 0; commits < 20 || ring.IsBusy; ring.Poll(waitMs: 10))
                 {
                     if (!ring.IsBusy)
                     {
-                        store.Submit(Pg, Small(++sink.Submitted), sink, 0, more: true);
+                        store.Submit(Pg, CreateSmallTransaction(++sink.Submitted), sink, 0, more: true);
                         store.Kick();
                         commits += ring.IsBusy ? 1 : 0;
                     }
@@ -148,15 +149,15 @@ public sealed class RingTests
             }
         }
 
-        await using ObjectStore again = await folder.OpenAsync(Options);
+        await using ObjectStore again = await directory.OpenAsync(Options);
         Assert.Equal(sink.Submitted, BitConverter.ToInt32(again.GetMeta(Pg, "n")));
     }
 
-    private static KernelRing MakeKernelRing()
+    private static IoUringDiskRing CreateKernelRing()
     {
         try
         {
-            return new KernelRing();
+            return new IoUringDiskRing();
         }
         catch (IOException e)
         {
@@ -165,18 +166,21 @@ public sealed class RingTests
         }
     }
 
-    /// <summary>A commit goes to the ring only when the commit thread sleeps, so it may take some attempts.</summary>
-    private static void CommitUntil(ObjectStore store, FaultRing ring, Sink sink, Func<bool> isEnough) => ring.AsLoop(() =>
+    /// <summary>
+    /// Submits until the condition holds. A commit uses the ring only while the commit thread sleeps, so this may take several attempts.
+    /// </summary>
+    private static void CommitUntil(ObjectStore store, FaultRing ring, Sink sink, Func<bool> isDone) => ring.RunOnLoop(() =>
     {
-        while (!isEnough())
+        while (!isDone())
         {
-            store.Submit(Pg, Small(++sink.Submitted), sink, 0, more: true);
+            store.Submit(Pg, CreateSmallTransaction(++sink.Submitted), sink, 0, more: true);
             store.Kick();
             Thread.Yield();
         }
     });
 
-    private static StoreTransaction Small(int number) => new StoreTransaction().Add(new SetMeta("n", BitConverter.GetBytes(number)));
+    private static StoreTransaction CreateSmallTransaction(int number) =>
+        new StoreTransaction().Add(new SetMeta("n", BitConverter.GetBytes(number)));
 
     private static Task<ObjectStore> OpenAsync(FaultStorage disk)
     {
@@ -187,7 +191,7 @@ public sealed class RingTests
     private static async Task<ObjectStore> FillAsync(ObjectStore store)
     {
         await store.SubmitAsync(Pg, new StoreTransaction().Add(new CreateCollection()), CancellationToken.None);
-        await store.SubmitAsync(Pg, Small(0).Add(new WriteData(Id, 0, Data)), CancellationToken.None);
+        await store.SubmitAsync(Pg, CreateSmallTransaction(0).Add(new WriteData(Id, 0, Data)), CancellationToken.None);
         return store;
     }
 
@@ -199,6 +203,6 @@ public sealed class RingTests
 
         public int Durable => Volatile.Read(ref _durable);
 
-        public void Committed(PgId pg, ulong token) => Interlocked.Increment(ref _durable);
+        public void OnCommitted(PgId pg, ulong token) => Interlocked.Increment(ref _durable);
     }
 }

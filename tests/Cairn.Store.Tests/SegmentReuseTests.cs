@@ -8,7 +8,7 @@ using Cairn.Store.Tests.Faults;
 
 namespace Cairn.Store.Tests;
 
-/// <summary>Segments written anew while readers and caches still know what was there before.</summary>
+/// <summary>Tests reusing segments while readers and caches still refer to their old content.</summary>
 public sealed class SegmentReuseTests
 {
     private const int ObjectBytes = 64 << 10;
@@ -18,19 +18,19 @@ public sealed class SegmentReuseTests
     {
         CapacityBytes = 8 << 20,
         WalFileBytes = 256 << 10,
-        WalBytesMax = 1 << 20,
+        MaxWalBytes = 1 << 20,
         IndexMemoryBytes = 8 << 20,
-        CacheBytesMax = 16 << 20,
+        MaxCacheBytes = 16 << 20,
     };
 
     [Fact]
-    public async Task What_a_segment_held_in_its_former_life_is_not_read_from_the_cache()
+    public async Task Cached_content_of_an_earlier_segment_generation_is_not_returned()
     {
         ObjectStore store = await Create(new FaultStorage());
         var random = new Random(1);
         for (int i = 0; i < 300; i++)
         {
-            ObjectId id = Object(i % 20);
+            ObjectId id = GetObjectId(i % 20);
             byte[] written = await Write(store, id, random);
             Assert.True((await Read(store, id)).AsSpan().SequenceEqual(written), $"write {i}");
         }
@@ -39,25 +39,25 @@ public sealed class SegmentReuseTests
     }
 
     [Fact]
-    public async Task A_segment_is_not_written_anew_under_a_reader()
+    public async Task A_segment_is_not_reused_while_a_read_is_in_flight()
     {
         var storage = new FaultStorage();
         ObjectStore store = await Create(storage);
         var random = new Random(2);
-        ObjectId slow = Object(0);
+        ObjectId slow = GetObjectId(0);
         byte[] written = await Write(store, slow, random);
-        await store.DisposeAsync(); // The segment is sealed, and nothing cached.
+        await store.DisposeAsync(); // The segment is now sealed, and nothing is cached.
         store = ObjectStore.Open(storage, Options);
 
         using var reading = new SemaphoreSlim(0);
-        using var mayGoOn = new ManualResetEventSlim();
+        using var released = new ManualResetEventSlim();
         int reads = 0;
         storage.Fault = (call, name) =>
         {
             if (call == DiskCall.Read && name.StartsWith("data/", StringComparison.Ordinal) && Interlocked.Increment(ref reads) == 1)
             {
                 reading.Release();
-                mayGoOn.Wait();
+                released.Wait();
             }
         };
         Task<byte[]> read = Read(store, slow);
@@ -67,18 +67,18 @@ public sealed class SegmentReuseTests
         await store.CheckpointAsync();
         for (int i = 1; i <= 30; i++)
         {
-            await Write(store, Object(i), random);
+            await Write(store, GetObjectId(i), random);
         }
 
-        mayGoOn.Set();
+        released.Set();
         Assert.Equal(written, await read);
 
-        // What it has put into the cache is of the segment's former life.
+        // The data that the read has cached belongs to the segment's previous generation.
         await store.CheckpointAsync();
         await store.CheckpointAsync();
         for (int i = 0; i < 60; i++)
         {
-            ObjectId id = Object(i % 30);
+            ObjectId id = GetObjectId(i % 30);
             byte[] newer = await Write(store, id, random);
             Assert.True((await Read(store, id)).AsSpan().SequenceEqual(newer), $"write {i}");
         }
@@ -87,124 +87,126 @@ public sealed class SegmentReuseTests
     }
 
     [Fact]
-    public async Task A_segment_with_little_left_alive_is_not_written_anew()
+    public async Task A_segment_with_a_little_live_data_is_not_reused()
     {
         var storage = new FaultStorage();
         ObjectStore store = await Create(storage);
         var random = new Random(3);
-        ObjectId id = Object(0);
+        ObjectId id = GetObjectId(0);
         byte[] first = await Write(store, id, random);
-        byte[] over = new byte[20 << 10];
-        random.NextBytes(over);
-        await store.SubmitAsync(Pg, new StoreTransaction().Add(new WriteData(id, 0, over)), CancellationToken.None);
+        byte[] overwrite = new byte[20 << 10];
+        random.NextBytes(overwrite);
+        await store.SubmitAsync(Pg, new StoreTransaction().Add(new WriteData(id, 0, overwrite)), CancellationToken.None);
         await store.SubmitAsync(Pg, new StoreTransaction().Add(new TruncateData(id, 24 << 10)), CancellationToken.None);
-        byte[] wanted = [.. over, .. first[(20 << 10)..(24 << 10)]];
-        await store.DisposeAsync(); // The segment is sealed; of what it has, a block is alive.
+        byte[] expected = [.. overwrite, .. first[(20 << 10)..(24 << 10)]];
+        await store.DisposeAsync(); // The segment is now sealed, and one of its blocks is live.
 
         store = ObjectStore.Open(storage, Options);
         await store.CheckpointAsync();
         for (int i = 1; i <= 30; i++)
         {
-            await Write(store, Object(i), random);
+            await Write(store, GetObjectId(i), random);
         }
 
         await store.CheckpointAsync();
         await store.DisposeAsync();
         store = ObjectStore.Open(storage, Options);
-        Assert.Equal(wanted, await Read(store, id));
+        Assert.Equal(expected, await Read(store, id));
         await store.DisposeAsync();
     }
 
     [Fact]
-    public void A_segment_that_the_last_checkpoint_may_refer_to_is_not_free_before_the_next_is_durable()
+    public void A_segment_that_the_last_checkpoint_may_reference_is_not_freed_until_the_next_is_durable()
     {
         const int SegmentBytes = 512 << 10;
         using var segments = new SegmentTable(new FaultStorage(), SegmentBytes, slotCount: 16, otherBytes: 0);
         (Segment segment, int position) = segments.TryAllocate(AppendStream.Bulk, SegmentBytes)!.Value;
         var extent = new Extent(0, 4096, segment.Slot, position, 0, 4096, new uint[1]);
-        segments.Account(extent, +1);
-        Assert.NotNull(segments.TryAllocate(AppendStream.Bulk, 4096)); // The next segment: the first is sealed.
-        segments.Account(extent, -1);
+        segments.AdjustLiveBytes(extent, +1);
+        Assert.NotNull(segments.TryAllocate(AppendStream.Bulk, 4096)); // This opens the next segment and seals the first.
+        segments.AdjustLiveBytes(extent, -1);
 
         int free = segments.FreeSlots;
-        segments.MarkDead(checkpoint: 2);
+        segments.MarkDeadSegments(checkpoint: 2);
         Assert.Equal(free, segments.FreeSlots);
-        segments.FreeDead(checkpoint: 2);
+        segments.FreeDeadSegments(checkpoint: 2);
         Assert.Equal(free + 1, segments.FreeSlots);
     }
 
-    /// <summary>What overwrote its data may not be durable yet: a crash then needs what the checkpoint refers to.</summary>
+    /// <summary>The overwrite may not be durable yet, so a crash would need the data that the checkpoint references.</summary>
     [Fact]
-    public void A_file_of_the_WAL_that_the_checkpoint_refers_to_is_not_free_when_the_WAL_has_gone_on()
+    public void A_WAL_segment_that_the_checkpoint_references_is_not_freed_when_the_WAL_releases_it()
     {
         const int SegmentBytes = 512 << 10;
         using var segments = new SegmentTable(new FaultStorage(), SegmentBytes, slotCount: 16, otherBytes: 0);
-        Segment segment = segments.TryTakeForWal()!;
+        Segment segment = segments.TryAcquireForWal()!;
         var extent = new Extent(0, 4096, segment.Slot, 4096, 0, 4096, new uint[1]);
-        segments.Account(extent, +1);
+        segments.AdjustLiveBytes(extent, +1);
 
         int free = segments.FreeSlots;
-        segments.MarkDead(checkpoint: 2);
-        segments.Account(extent, -1);
-        segments.EndWal(segment.Slot, checkpoint: 2);
+        segments.MarkDeadSegments(checkpoint: 2);
+        segments.AdjustLiveBytes(extent, -1);
+        segments.ReleaseFromWal(segment.Slot, checkpoint: 2);
         Assert.Equal(free, segments.FreeSlots);
-        segments.MarkDead(checkpoint: 3);
-        segments.FreeDead(checkpoint: 3);
+        segments.MarkDeadSegments(checkpoint: 3);
+        segments.FreeDeadSegments(checkpoint: 3);
         Assert.Equal(free + 1, segments.FreeSlots);
     }
 
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public void Segments_are_written_over_for_the_WAL_ahead_of_need_and_only_where_a_file_system_notes_first_writes(bool notes)
+    public void WAL_segments_are_zeroed_in_advance_only_if_first_writes_are_expensive(bool hasFirstWritePenalty)
     {
         const int SegmentBytes = 512 << 10;
-        var storage = new FaultStorage { NotesFirstWrites = notes };
+        var storage = new FaultStorage { NotesFirstWrites = hasFirstWritePenalty };
         using var segments = new SegmentTable(storage, SegmentBytes, slotCount: 80, otherBytes: 0);
         int ahead = 0;
-        for (; segments.TakeForWritingAhead() is { } segment; ahead++)
+        for (; segments.AcquireForPrezeroing() is { } segment; ahead++)
         {
-            segments.GiveBack(segment, segments.PrepareForWal(segment));
+            segments.ReturnSlot(segment, segments.PrepareForWal(segment));
         }
 
-        int BytesWritten() => storage.Events.OfType<WriteEvent>().Sum(static e => e.Data.Length);
+        int GetBytesWritten() => storage.Events.OfType<WriteEvent>().Sum(static e => e.Data.Length);
         Assert.Equal(8, ahead);
-        Assert.Equal(notes ? 8 * SegmentBytes : 0, BytesWritten());
+        Assert.Equal(hasFirstWritePenalty ? 8 * SegmentBytes : 0, GetBytesWritten());
         for (int i = 0; i < 9; i++)
         {
-            segments.PrepareForWal(segments.TryTakeForWal()!);
+            segments.PrepareForWal(segments.TryAcquireForWal()!);
         }
 
-        Assert.Equal(notes ? 9 * SegmentBytes : 0, BytesWritten());
+        Assert.Equal(hasFirstWritePenalty ? 9 * SegmentBytes : 0, GetBytesWritten());
     }
 
-    /// <summary>Bulk data may be the first to use it, and the sync that covers that data does not say where the file is.</summary>
+    /// <summary>
+    /// Bulk data may be the first to use the segment, and the sync that covers that data does not persist the file's location.
+    /// </summary>
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public void A_segment_made_ahead_of_need_on_a_device_is_there_after_a_crash(bool forWal)
+    public void A_preallocated_segment_on_a_device_survives_a_crash(bool forWal)
     {
         var disk = new FaultStorage { NotesFirstWrites = false };
-        using var storage = new DeviceStorage(FaultDevice.Make(disk));
+        using var storage = new DeviceStorage(FaultDevice.Create(disk));
         using var segments = new SegmentTable(storage, segmentBytes: 512 << 10, slotCount: 40, otherBytes: 0);
-        segments.TryAllocate(AppendStream.Bulk, 4096); // It holds data.
-        Segment segment = (forWal ? segments.TakeForWritingAhead() : segments.TakeForPreparing())!;
-        segments.GiveBack(segment, forWal ? segments.PrepareForWal(segment) : segments.PrepareFile(segment));
+        segments.TryAllocate(AppendStream.Bulk, 4096); // Make the store non-empty.
+        Segment segment = (forWal ? segments.AcquireForPrezeroing() : segments.AcquireForPreallocation())!;
+        segments.ReturnSlot(segment, forWal ? segments.PrepareForWal(segment) : segments.PreallocateFile(segment));
 
         using var after = new DeviceStorage(disk.Copy().Open(FaultDevice.Name, create: false));
-        Assert.True(after.Exists(SegmentTable.NameOf(segment.Slot)));
+        Assert.True(after.Exists(SegmentTable.GetFileName(segment.Slot)));
     }
 
     [Fact]
-    public void There_are_as_many_segments_as_the_file_system_below_has_space_for()
+    public void The_slot_count_follows_the_free_space_of_the_file_system()
     {
         const int SegmentBytes = 512 << 10;
         var storage = new FaultStorage { FreeBytes = 24 * SegmentBytes };
         using var segments = new SegmentTable(storage, SegmentBytes, slotCount: 80, otherBytes: 4 * SegmentBytes);
-        segments.SealAllInUse();
+        segments.RebuildSegmentStates();
         Assert.Equal(20, segments.SlotCount);
         segments.TryAllocate(AppendStream.Bulk, SegmentBytes);
-        storage.FreeBytes = 0; // Others have filled it.
+        storage.FreeBytes = 0; // Other processes have filled the file system.
         Assert.Null(segments.TryAllocate(AppendStream.Bulk, SegmentBytes));
         Assert.Equal(1, segments.SlotCount);
         storage.FreeBytes = long.MaxValue;
@@ -212,11 +214,9 @@ public sealed class SegmentReuseTests
         Assert.Equal(80, segments.SlotCount);
     }
 
-    /// <summary>
-    /// Of what the file system says is free, some may be kept from this process. What comes on top of that is room all the same.
-    /// </summary>
+    /// <summary>Some of the reported free space may be unavailable to this process, but any space beyond that is usable.</summary>
     [Fact]
-    public void Having_run_out_of_space_once_does_not_make_a_store_small_for_ever()
+    public void Running_out_of_space_once_does_not_shrink_the_store_permanently()
     {
         const int SegmentBytes = 512 << 10;
         var storage = new FaultStorage { FreeBytes = 10 * SegmentBytes };
@@ -239,37 +239,37 @@ public sealed class SegmentReuseTests
         Assert.Equal(21, segments.SlotCount);
 
         storage.FreeBytes = 0;
-        segments.FollowFileSystem();
+        segments.RefreshAvailableSlots();
         storage.FreeBytes = long.MaxValue;
-        segments.FollowFileSystem();
+        segments.RefreshAvailableSlots();
         Assert.Equal(80, segments.SlotCount);
     }
 
-    /// <summary>Without them it could not even make room of its own garbage.</summary>
+    /// <summary>Without these slots, the store could not even reclaim its own garbage.</summary>
     [Fact]
-    public void What_cleaning_needs_is_there_when_others_take_the_rest_of_the_file_system()
+    public void The_slots_for_cleaning_remain_available_when_the_file_system_fills_up()
     {
         const int SegmentBytes = 512 << 10;
         var storage = new FaultStorage { FreeBytes = 48 * SegmentBytes };
         using var segments = new SegmentTable(storage, SegmentBytes, slotCount: 80, otherBytes: 0);
         segments.TryAllocate(AppendStream.Bulk, SegmentBytes);
-        while (segments.TakeForPreparing() is { } segment)
+        while (segments.AcquireForPreallocation() is { } segment)
         {
-            segments.GiveBack(segment, segments.PrepareFile(segment));
+            segments.ReturnSlot(segment, segments.PreallocateFile(segment));
         }
 
-        int needed = segments.SlotsLeftToCleaning;
+        int needed = segments.SlotsAvailableToCleaner;
         storage.FreeBytes = 0;
-        segments.FollowFileSystem();
+        segments.RefreshAvailableSlots();
         Assert.InRange(segments.FreeSlots, needed, int.MaxValue);
     }
 
     [Fact]
-    public async Task A_store_that_was_full_finds_out_by_itself_that_others_have_made_room()
+    public async Task A_full_store_detects_that_other_processes_have_freed_space()
     {
         var storage = new FaultStorage();
-        ObjectStore store = await Create(storage, TemporaryStore.Small with { IdleAfter = TimeSpan.FromMilliseconds(1) });
-        await Write(store, Object(0), new Random(4));
+        ObjectStore store = await Create(storage, TemporaryStore.Small with { IdleTimeout = TimeSpan.FromMilliseconds(1) });
+        await Write(store, GetObjectId(0), new Random(4));
         long planned = store.Usage.TotalBytes;
         storage.FreeBytes = 0;
         Assert.True(SpinWait.SpinUntil(() => store.Usage.TotalBytes < planned, Hang.Limit));
@@ -279,9 +279,9 @@ public sealed class SegmentReuseTests
     }
 
     [Fact]
-    public async Task A_store_that_nobody_writes_to_has_segments_ready_for_the_WAL()
+    public async Task An_idle_store_prepares_segments_for_the_WAL()
     {
-        var storage = new FaultStorage { SyncsAsOne = true };
+        var storage = new FaultStorage { HasSharedSync = true };
         using var ready = new SemaphoreSlim(0);
         storage.Fault = (call, name) =>
         {
@@ -290,32 +290,32 @@ public sealed class SegmentReuseTests
                 ready.Release();
             }
         };
-        ObjectStore store = await Create(storage, TemporaryStore.Small with { IdleAfter = TimeSpan.FromMilliseconds(1) });
+        ObjectStore store = await Create(storage, TemporaryStore.Small with { IdleTimeout = TimeSpan.FromMilliseconds(1) });
         for (int i = 0; i < 8; i++)
         {
-            Assert.True(await ready.WaitAsync(Hang.Limit), $"{i} segments were made ready, and no more");
+            Assert.True(await ready.WaitAsync(Hang.Limit), $"only {i} segments were prepared");
         }
 
         await store.DisposeAsync();
     }
 
     [Fact]
-    public async Task No_segment_is_made_ready_while_somebody_reads_from_the_disk()
+    public async Task No_segment_is_prepared_while_a_disk_read_is_in_flight()
     {
-        var storage = new FaultStorage { SyncsAsOne = true };
+        var storage = new FaultStorage { HasSharedSync = true };
         int ready = 0;
-        ObjectStore store = await Create(storage, TemporaryStore.Small with { IdleAfter = TimeSpan.FromMilliseconds(200) });
-        await Write(store, Object(0), new Random(4));
+        ObjectStore store = await Create(storage, TemporaryStore.Small with { IdleTimeout = TimeSpan.FromMilliseconds(200) });
+        await Write(store, GetObjectId(0), new Random(4));
         await store.CheckpointAsync();
-        using var held = new HeldCalls(storage, static (call, _) => call == DiskCall.Read);
-        Task<StoreBuffer?> read = store.ReadStoredAsync(Pg, Object(0), 0, ObjectBytes, CancellationToken.None).AsTask();
-        await held.ReachedAsync();
+        using var held = new CallBlocker(storage, static (call, _) => call == DiskCall.Read);
+        Task<StoreBuffer?> read = store.ReadUncachedAsync(Pg, GetObjectId(0), 0, ObjectBytes, CancellationToken.None).AsTask();
+        await held.WaitUntilBlockedAsync();
         storage.Fault += (call, name) =>
             Interlocked.Add(ref ready, call == DiskCall.Sync && name.StartsWith("data/", StringComparison.Ordinal) ? 1 : 0);
         int queries = storage.FreeBytesQueries;
         bool hasIdled = SpinWait.SpinUntil(() => storage.FreeBytesQueries > queries + 10 || Volatile.Read(ref ready) > 2, Hang.Limit);
-        bool wasWritten = Volatile.Read(ref ready) > 2; // Some may have begun before.
-        held.LetGo();
+        bool wasWritten = Volatile.Read(ref ready) > 2; // Some may have started earlier.
+        held.Release();
         (await read)!.Dispose();
         await store.DisposeAsync();
         Assert.True(hasIdled);
@@ -323,10 +323,10 @@ public sealed class SegmentReuseTests
     }
 
     [Fact]
-    public async Task Segments_that_large_writes_emptied_come_back_without_the_store_being_full_or_its_log_long()
+    public async Task Segments_emptied_by_large_writes_trigger_a_checkpoint_that_frees_them()
     {
         var storage = new FaultStorage();
-        ObjectStore store = await Create(storage, TemporaryStore.Small with { WalBytesMax = 64 << 20 });
+        ObjectStore store = await Create(storage, TemporaryStore.Small with { MaxWalBytes = 64 << 20 });
         using var checkpoint = new SemaphoreSlim(0);
         storage.Fault = (call, name) =>
         {
@@ -338,11 +338,11 @@ public sealed class SegmentReuseTests
         var random = new Random(4);
         for (int i = 0; i < 10 * (TemporaryStore.Small.SegmentBytes / ObjectBytes); i++)
         {
-            await Write(store, Object(0), random);
+            await Write(store, GetObjectId(0), random);
         }
 
         Assert.True(
-            await checkpoint.WaitAsync(Hang.Limit), "ten segments' worth was written over, and no checkpoint gave one back");
+            await checkpoint.WaitAsync(Hang.Limit), "no checkpoint ran after ten segments of data were overwritten");
         await store.DisposeAsync();
     }
 
@@ -369,5 +369,5 @@ public sealed class SegmentReuseTests
         return data!.Memory.ToArray();
     }
 
-    private static ObjectId Object(int number) => new(1, "", $"o{number}");
+    private static ObjectId GetObjectId(int number) => new(1, "", $"o{number}");
 }

@@ -6,31 +6,31 @@ namespace Cairn.Store.Tests;
 public sealed class StagingTests
 {
     [Fact]
-    public void A_blob_given_back_is_used_again_and_remembers_nothing()
+    public void A_released_blob_is_reused_with_its_state_reset()
     {
-        var buffers = new StagedBuffers(1 << 20);
+        var buffers = new StagedBlobPool(1 << 20);
         var table = new StagingTable();
-        StagedBlob first = buffers.Rent(new StagedId(1, 0), [1, 2, 3]);
+        StagedBlob first = buffers.Rent(new StagedWriteId(1, 0), [1, 2, 3]);
         table.Add(first);
-        table.Add(buffers.Rent(new StagedId(2, 0), [4]));
-        table.Refer(first.Id, 7, 0);
-        table.Refer(first.Id, 7, 1);
-        table.Forget(first.Id);
-        table.Forget(first.Id);
+        table.Add(buffers.Rent(new StagedWriteId(2, 0), [4]));
+        table.AddReference(first.Id, 7, 0);
+        table.AddReference(first.Id, 7, 1);
+        table.RemoveReference(first.Id);
+        table.RemoveReference(first.Id);
         table.Drop(table.Oldest!);
 
-        StagedBlob again = buffers.Rent(new StagedId(3, 1), [5, 6]);
+        StagedBlob again = buffers.Rent(new StagedWriteId(3, 1), [5, 6]);
         Assert.Same(first, again);
-        Assert.Equal((new StagedId(3, 1), 2, 0, 0, null), (again.Id, again.Length, again.Uses, again.ChunkCount, again.Newer));
+        Assert.Equal((new StagedWriteId(3, 1), 2, 0, 0, null), (again.Id, again.Length, again.ExtentRefs, again.ChunkCount, again.Newer));
         Assert.Equal([5, 6], again.Data.ToArray());
     }
 
     [Fact]
-    public void A_blob_goes_back_only_when_both_the_table_and_the_commit_let_go()
+    public void A_blob_returns_to_the_pool_only_after_both_the_table_and_the_commit_release_it()
     {
-        var buffers = new StagedBuffers(1 << 20);
+        var buffers = new StagedBlobPool(1 << 20);
         StagedBlob blob = buffers.Rent(default, [1]);
-        blob.Hold();
+        blob.AddRef();
         blob.Release();
         Assert.NotSame(blob, buffers.Rent(default, [2]));
         blob.Release();
@@ -38,9 +38,9 @@ public sealed class StagingTests
     }
 
     [Fact]
-    public void Idle_blobs_of_other_sizes_make_room_for_what_is_in_use()
+    public void Idle_blobs_of_other_sizes_are_evicted_in_favor_of_sizes_in_use()
     {
-        var buffers = new StagedBuffers(8 * 4096);
+        var buffers = new StagedBlobPool(8 * 4096);
         Release(RentMany(8, 4096));
         StagedBlob[] small = RentMany(128, 256);
         Release(small);
@@ -53,28 +53,28 @@ public sealed class StagingTests
     }
 
     [Fact]
-    public void Those_that_are_left_keep_their_place_while_later_ones_go()
+    public void Deferred_writes_keep_their_order_while_later_ones_are_dropped()
     {
-        var buffers = new StagedBuffers(1 << 20);
+        var buffers = new StagedBlobPool(1 << 20);
         var table = new StagingTable();
-        StagedBlob[] blobs = [.. Enumerable.Range(1, 5).Select(i => buffers.Rent(new StagedId((ulong)i, 0), [1]))];
+        StagedBlob[] blobs = [.. Enumerable.Range(1, 5).Select(i => buffers.Rent(new StagedWriteId((ulong)i, 0), [1]))];
         Array.ForEach(blobs, table.Add);
-        table.Leave(blobs[1]);
-        table.Leave(blobs[0]); // Whoever comes later from behind changes nothing.
+        table.DeferToDestager(blobs[1]);
+        table.DeferToDestager(blobs[0]); // Deferring an earlier write afterwards changes nothing.
         table.Drop(blobs[2]);
-        table.Leave(blobs[3]);
+        table.DeferToDestager(blobs[3]);
         table.Drop(blobs[4]);
-        table.Add(buffers.Rent(new StagedId(6, 0), [1]));
-        Assert.Equal([1, 2, 4, 6], Sequences());
+        table.Add(buffers.Rent(new StagedWriteId(6, 0), [1]));
+        Assert.Equal([1, 2, 4, 6], ListSequences());
 
         table.Drop(blobs[0]);
         table.Drop(blobs[1]);
         table.Drop(blobs[3]);
-        Assert.Equal(6UL, table.Next!.Id.Sequence);
-        table.Drop(table.Next);
-        Assert.Equal((null, null, 0L), (table.Oldest, table.Next, table.Bytes));
+        Assert.Equal(6UL, table.NextCandidate!.Id.Sequence);
+        table.Drop(table.NextCandidate);
+        Assert.Equal((null, null, 0L), (table.Oldest, table.NextCandidate, table.Bytes));
 
-        IEnumerable<ulong> Sequences()
+        IEnumerable<ulong> ListSequences()
         {
             for (StagedBlob? blob = table.Oldest; blob is not null; blob = blob.Newer)
             {
@@ -84,13 +84,13 @@ public sealed class StagingTests
     }
 
     [Fact]
-    public void Writes_of_a_byte_count_with_what_they_take_beside_it()
+    public void The_memory_use_of_one_byte_writes_includes_their_overhead()
     {
-        var buffers = new StagedBuffers(1 << 20);
+        var buffers = new StagedBlobPool(1 << 20);
         var table = new StagingTable();
         for (ulong i = 1; i <= 1000; i++)
         {
-            table.Add(buffers.Rent(new StagedId(i, 0), [1]));
+            table.Add(buffers.Rent(new StagedWriteId(i, 0), [1]));
         }
 
         Assert.Equal(1000, table.Bytes);

@@ -4,35 +4,35 @@ using Cairn.Store.Tests.Faults;
 
 namespace Cairn.Store.Tests;
 
-/// <summary>Stopping a store while it works.</summary>
+/// <summary>Tests stopping a busy store.</summary>
 public sealed class StopTests
 {
     private static readonly PgId Pg = new(1, 0);
 
     [Fact]
-    public async Task What_was_submitted_before_a_stop_becomes_durable_though_maintenance_has_ended()
+    public async Task Transactions_submitted_before_a_stop_become_durable_after_maintenance_has_exited()
     {
         var storage = new FaultStorage();
         ObjectStore.Create(storage, TemporaryStore.Identity, TemporaryStore.Small);
         ObjectStore store = ObjectStore.Open(storage, TemporaryStore.Small);
-        await store.CheckpointAsync(); // Maintenance has made a WAL file ready: the next commit takes it, and wants another.
+        await store.CheckpointAsync(); // Maintenance has prepared a WAL file. The next commit uses it and requests another.
 
-        // The commit's sync, not that of a spare: maintenance may still make one, and must be able to end.
-        using var syncing = new HeldCalls(storage, static (call, name) => call == DiskCall.Sync && HeldCalls.IsWal(name));
+        // Block only the commit's sync. Maintenance may still be creating a spare file, and must be able to exit.
+        using var syncing = new CallBlocker(storage, static (call, name) => call == DiskCall.Sync && CallBlocker.IsWal(name));
         Task first = store.SubmitAsync(
             Pg, new StoreTransaction().Add(new CreateCollection()).Add(SetNumber(1)), CancellationToken.None).AsTask();
-        await syncing.ReachedAsync();
+        await syncing.WaitUntilBlockedAsync();
         Task second = store.SubmitAsync(Pg, new StoreTransaction().Add(SetNumber(2)), CancellationToken.None).AsTask();
-        Task closed = store.CloseAsync().AsTask();
-        await store.MaintenanceEnded;
-        syncing.LetGo();
+        Task closed = store.CloseWithoutCheckpointAsync().AsTask();
+        await store.MaintenanceCompletion;
+        syncing.Release();
         await Task.WhenAll(first, second, closed);
         Assert.False(store.Failed.IsCompleted);
 
         storage.Fault = null;
         ObjectStore again = ObjectStore.Open(storage, TemporaryStore.Small);
         Assert.Equal([2], again.GetMeta(Pg, "n"));
-        await again.CloseAsync();
+        await again.CloseWithoutCheckpointAsync();
     }
 
     private static SetMeta SetNumber(byte number) => new("n", new[] { number });

@@ -12,46 +12,44 @@ namespace Cairn.Store.Tests;
 public sealed class StoreToolTests
 {
     [Fact]
-    public async Task A_pg_exported_from_one_store_is_the_same_imported_into_another()
+    public async Task A_pg_is_unchanged_by_export_and_import_into_another_store()
     {
         using var from = new TemporaryStore();
         using var to = new TemporaryStore();
-        string content = await Fill(from);
+        string content = await Populate(from);
         foreach (PgId pg in await StoreTool.ListPgsAsync(from.Directory, CancellationToken.None))
         {
             var archive = new MemoryStream();
-            await StoreTool.ExportAsync(from.Directory, pg, archive, CancellationToken.None);
+            await StoreTool.ExportPgAsync(from.Directory, pg, archive, CancellationToken.None);
             archive.Position = 0;
-            Assert.Equal(pg, await StoreTool.ImportAsync(to.Directory, archive, CancellationToken.None));
+            Assert.Equal(pg, await StoreTool.ImportPgAsync(to.Directory, archive, CancellationToken.None));
         }
 
         await using ObjectStore store = await to.OpenAsync();
-        Assert.Equal(content, await StoreText.Describe(store));
+        Assert.Equal(content, await StoreFormatter.Describe(store));
     }
 
     [Fact]
-    public async Task A_damaged_archive_is_refused_and_leaves_nothing_behind()
+    public async Task A_corrupt_archive_is_rejected_and_leaves_nothing_behind()
     {
         using var from = new TemporaryStore();
         using var to = new TemporaryStore();
-        await Fill(from);
+        await Populate(from);
         var archive = new MemoryStream();
         PgId pg = (await StoreTool.ListPgsAsync(from.Directory, CancellationToken.None))[0];
-        await StoreTool.ExportAsync(from.Directory, pg, archive, CancellationToken.None);
+        await StoreTool.ExportPgAsync(from.Directory, pg, archive, CancellationToken.None);
         byte[] damaged = archive.ToArray();
         damaged[damaged.Length / 2] ^= 1;
         await Assert.ThrowsAsync<MalformedDataException>(
-            () => StoreTool.ImportAsync(to.Directory, new MemoryStream(damaged), CancellationToken.None));
+            () => StoreTool.ImportPgAsync(to.Directory, new MemoryStream(damaged), CancellationToken.None));
         await Assert.ThrowsAsync<MalformedDataException>(() =>
-            StoreTool.ImportAsync(to.Directory, new MemoryStream(archive.ToArray()[..^5]), CancellationToken.None));
+            StoreTool.ImportPgAsync(to.Directory, new MemoryStream(archive.ToArray()[..^5]), CancellationToken.None));
         Assert.Empty(await StoreTool.ListPgsAsync(to.Directory, CancellationToken.None));
     }
 
-    /// <summary>
-    /// A copy that knows all of its past and has a part of its objects would be taken for one in which the others were removed.
-    /// </summary>
+    /// <summary>A replica with its full log but only some of its objects would look as if the other objects had been removed.</summary>
     [Fact]
-    public async Task An_import_that_is_cut_off_leaves_no_pg_and_can_be_repeated()
+    public async Task An_interrupted_import_leaves_no_pg_and_can_be_repeated()
     {
         using var from = new TemporaryStore();
         using var to = new TemporaryStore();
@@ -65,13 +63,13 @@ public sealed class StoreToolTests
                 pg, new StoreTransaction().Add(new WriteData(new ObjectId(1, "", $"o{i}"), 0, new byte[10])), CancellationToken.None);
         }
 
-        string content = await StoreText.Describe(store);
+        string content = await StoreFormatter.Describe(store);
         await store.DisposeAsync();
         var archive = new MemoryStream();
-        await StoreTool.ExportAsync(from.Directory, pg, archive, CancellationToken.None);
+        await StoreTool.ExportPgAsync(from.Directory, pg, archive, CancellationToken.None);
 
         store = await to.OpenAsync();
-        Task importing = PgArchive.ImportAsync(store, new Unfinished(archive.ToArray()[..^20]), CancellationToken.None);
+        Task importing = PgArchive.ImportAsync(store, new StallingStream(archive.ToArray()[..^20]), CancellationToken.None);
         while (!store.CollectionExists(pg) || store.ListObjects(pg, null, 100).Count < 19)
         {
             await Task.Yield();
@@ -79,17 +77,17 @@ public sealed class StoreToolTests
 
         Assert.Empty(store.ListMeta(pg, "", "\uffff"));
         await store.DisposeAsync();
-        Assert.False(importing.IsCompleted); // It was killed.
+        Assert.False(importing.IsCompleted); // This simulates a killed import.
 
         archive.Position = 0;
-        await StoreTool.ImportAsync(to.Directory, archive, CancellationToken.None);
+        await StoreTool.ImportPgAsync(to.Directory, archive, CancellationToken.None);
         store = await to.OpenAsync();
-        Assert.Equal(content, await StoreText.Describe(store));
+        Assert.Equal(content, await StoreFormatter.Describe(store));
         await store.DisposeAsync();
     }
 
     [Fact]
-    public async Task Dumps_are_json_that_names_what_is_there()
+    public async Task Dumps_are_JSON_that_describes_the_content_of_the_store()
     {
         using var directory = new TemporaryStore();
         var pg = new PgId(1, 0);
@@ -98,11 +96,11 @@ public sealed class StoreToolTests
         await store.SubmitAsync(
             pg, new StoreTransaction().Add(new CreateCollection()).Add(new WriteData(id, 0, "hello"u8.ToArray()))
                 .Add(new SetMeta("info", new byte[3])), CancellationToken.None);
-        await store.CloseAsync();
+        await store.CloseWithoutCheckpointAsync();
 
-        using JsonDocument o = Json(output => Assert.True(StoreTool.DumpObject(directory.Directory, pg, id, output)));
+        using JsonDocument o = DumpToJson(output => Assert.True(StoreTool.DumpObject(directory.Directory, pg, id, output)));
         Assert.Equal(5, o.RootElement.GetProperty("size").GetInt32());
-        using JsonDocument wal = Json(output => StoreTool.DumpWal(directory.Directory, output));
+        using JsonDocument wal = DumpToJson(output => StoreTool.DumpWal(directory.Directory, output));
         Assert.Equal("WriteData 1:a 0+5", wal.RootElement[0].GetProperty("ops")[1].GetString());
         var dumped = new MemoryStream();
         Assert.True(await StoreTool.DumpPgAsync(
@@ -118,20 +116,20 @@ public sealed class StoreToolTests
     public async Task A_benchmark_leaves_nothing_behind()
     {
         using var directory = new TemporaryStore();
-        string content = await Fill(directory);
+        string content = await Populate(directory);
         StoreBenchResult result = await StoreTool.BenchAsync(
             directory.Directory, 4096, writers: 4, TimeSpan.FromMilliseconds(50), CancellationToken.None);
         Assert.InRange(result.Writes, 4, long.MaxValue);
         Assert.Equal(result.Writes * 4096, result.Bytes);
         await using ObjectStore store = await directory.OpenAsync();
-        Assert.Equal(content, await StoreText.Describe(store));
+        Assert.Equal(content, await StoreFormatter.Describe(store));
     }
 
     [Fact]
-    public async Task Fsck_tells_of_files_that_are_not_the_stores()
+    public async Task Fsck_reports_files_that_do_not_belong_to_the_store()
     {
         using var directory = new TemporaryStore(TemporaryStore.Small with { SeparateFiles = true });
-        await Fill(directory);
+        await Populate(directory);
         await File.WriteAllTextAsync(Path.Combine(directory.Directory, "data", "notes.txt"), "hello");
         await File.WriteAllTextAsync(Path.Combine(directory.Directory, "data", "999999"), "hello");
         FsckReport report = StoreTool.Fsck(directory.Directory);
@@ -141,7 +139,7 @@ public sealed class StoreToolTests
     }
 
     [Fact]
-    public async Task Fsck_names_the_object_of_a_damaged_block()
+    public async Task Fsck_names_the_object_that_has_a_corrupt_block()
     {
         using var directory = new TemporaryStore(TemporaryStore.Small with { SeparateFiles = true });
         await using (ObjectStore store = await directory.OpenAsync())
@@ -167,7 +165,7 @@ public sealed class StoreToolTests
     }
 
     [Fact]
-    public async Task A_damaged_wal_is_refused_and_repair_says_what_it_costs()
+    public async Task A_corrupt_WAL_is_rejected_and_repair_reports_the_lost_transactions()
     {
         using var directory = new TemporaryStore(TemporaryStore.Small with { SeparateFiles = true });
         var pg = new PgId(1, 0);
@@ -178,25 +176,25 @@ public sealed class StoreToolTests
                 new SetMeta("n", Encoding.UTF8.GetBytes($"{i}"))), CancellationToken.None);
         }
 
-        await store.CloseAsync();
+        await store.CloseWithoutCheckpointAsync();
         string wal = Directory.GetFiles(Path.Combine(directory.Directory, "wal")).Order(StringComparer.Ordinal).First(
             f => !f.Contains('.', StringComparison.Ordinal));
         await using (FileStream file = File.OpenWrite(wal))
         {
-            file.Position = (4 * 4096) + 45; // The fifth batch, of which there is one a block.
+            file.Position = (4 * 4096) + 45; // The fifth batch; each batch takes one block.
             file.WriteByte(0xff);
         }
 
         StoreFailedException refused = await Assert.ThrowsAsync<StoreFailedException>(() => directory.OpenAsync());
         Assert.Contains("truncate-wal", refused.Message, StringComparison.Ordinal);
-        WalDamage damage = StoreTool.TruncateWal(directory.Directory);
-        Assert.Equal((5UL, 10UL), (damage.FirstLost, damage.LastLost));
+        WalCorruption corruption = StoreTool.TruncateWal(directory.Directory);
+        Assert.Equal((5UL, 10UL), (corruption.FirstLost, corruption.LastLost));
         await using ObjectStore repaired = await directory.OpenAsync();
         Assert.Equal("3", Encoding.UTF8.GetString(repaired.GetMeta(pg, "n")!));
     }
 
     [Fact]
-    public async Task A_store_is_made_once_and_opened_by_one()
+    public async Task A_store_cannot_be_created_or_opened_twice()
     {
         using var directory = new TemporaryStore();
         Assert.Throws<StoreFormatException>(() => ObjectStore.Create(directory.Directory, TemporaryStore.Identity, TemporaryStore.Small));
@@ -205,28 +203,28 @@ public sealed class StoreToolTests
         await Assert.ThrowsAsync<StoreInUseException>(() => directory.OpenAsync());
     }
 
-    private static async Task<string> Fill(TemporaryStore directory)
+    private static async Task<string> Populate(TemporaryStore directory)
     {
-        var history = new History(3);
+        var transactionGenerator = new TransactionGenerator(3);
         await using ObjectStore store = await directory.OpenAsync();
         for (int i = 0; i < 100; i++)
         {
-            (PgId pg, StoreTransaction transaction) = history.Next();
+            (PgId pg, StoreTransaction transaction) = transactionGenerator.Next();
             await store.SubmitAsync(pg, transaction, CancellationToken.None);
         }
 
-        return await StoreText.Describe(store);
+        return await StoreFormatter.Describe(store);
     }
 
-    private static JsonDocument Json(Action<Stream> dump)
+    private static JsonDocument DumpToJson(Action<Stream> dump)
     {
         var output = new MemoryStream();
         dump(output);
         return JsonDocument.Parse(output.ToArray());
     }
 
-    /// <summary>More is to come, and does not.</summary>
-    private sealed class Unfinished(byte[] bytes) : MemoryStream(bytes)
+    /// <summary>A stream that blocks forever at its end.</summary>
+    private sealed class StallingStream(byte[] bytes) : MemoryStream(bytes)
     {
         public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
         {

@@ -3,23 +3,23 @@ using Cairn.Store.Devices;
 
 namespace Cairn.Store.Tests;
 
-/// <summary>Writes that the disk gets together.</summary>
+/// <summary>Tests writes that are submitted to the disk together.</summary>
 public sealed class WriteGroupTests : IDisposable
 {
     private const int Block = IBlockFile.BlockSize;
 
-    private readonly string _folder = DiskFolder.Create();
+    private readonly string _directory = DiskDirectory.Create();
 
-    public void Dispose() => Directory.Delete(_folder, recursive: true);
+    public void Dispose() => Directory.Delete(_directory, recursive: true);
 
     [Theory]
     [InlineData(1, 2)]
     [InlineData(5, 3)]
-    [InlineData(40, 1)] // More than the kernel is asked for at a time.
-    [InlineData(2, 600)] // More pieces than one write takes.
-    public void All_are_written_when_it_ends(int writes, int pieces)
+    [InlineData(40, 1)] // More writes than are submitted to the kernel in one call.
+    [InlineData(2, 600)] // More pieces than fit in one write.
+    public void All_writes_are_done_when_the_group_completes(int writes, int pieces)
     {
-        using var storage = new DirectoryStorage(_folder);
+        using var storage = new DirectoryStorage(_directory);
         using IBlockFile file = storage.Open("file", create: true);
         using var group = new WriteGroup();
         for (int round = 0; round < 2; round++)
@@ -28,10 +28,10 @@ public sealed class WriteGroupTests : IDisposable
             RandomNumberGenerator.Fill(data.Span);
             for (int i = writes - 1; i >= 0; i--)
             {
-                file.Write((long)i * pieces * Block, Pieces(data, i * pieces, pieces), group);
+                file.Write((long)i * pieces * Block, CreatePieces(data, i * pieces, pieces), group);
             }
 
-            group.End();
+            group.SubmitAndWait();
 
             using var read = new AlignedBuffer(data.Capacity);
             file.Read(0, read.Span);
@@ -40,27 +40,27 @@ public sealed class WriteGroupTests : IDisposable
     }
 
     [Fact]
-    public void One_that_fails_is_told_when_all_others_have_ended()
+    public void A_failed_write_is_reported_after_all_others_have_completed()
     {
-        using var storage = new DirectoryStorage(_folder);
+        using var storage = new DirectoryStorage(_directory);
         using IBlockFile file = storage.Open("file", create: true);
         using var group = new WriteGroup();
         using var data = new AlignedBuffer(3 * Block);
         RandomNumberGenerator.Fill(data.Span);
-        file.Write(0, Pieces(data, 0, 1), group);
-        file.Write(Block + 1, Pieces(data, 1, 1), group); // Direct I/O refuses that place.
-        file.Write(2 * Block, Pieces(data, 2, 1), group);
+        file.Write(0, CreatePieces(data, 0, 1), group);
+        file.Write(Block + 1, CreatePieces(data, 1, 1), group); // Direct I/O rejects this unaligned offset.
+        file.Write(2 * Block, CreatePieces(data, 2, 1), group);
 
-        IOException refused = Assert.Throws<IOException>(group.End);
+        IOException refused = Assert.Throws<IOException>(group.SubmitAndWait);
 
         Assert.Contains("file", refused.Message, StringComparison.Ordinal);
         using var read = new AlignedBuffer(3 * Block);
         file.Read(0, read.Span);
         Assert.True(data.Span[..Block].SequenceEqual(read.Span[..Block]));
         Assert.True(data.Span[(2 * Block)..].SequenceEqual(read.Span[(2 * Block)..]));
-        group.End(); // Nothing is left in it.
+        group.SubmitAndWait(); // The group is now empty.
     }
 
-    private static unsafe BlockPiece[] Pieces(AlignedBuffer data, int first, int count) =>
-        [.. Enumerable.Range(first, count).Select(i => new BlockPiece((byte*)data.Pin(i * Block).Pointer, Block))];
+    private static unsafe IoBuffer[] CreatePieces(AlignedBuffer data, int first, int count) =>
+        [.. Enumerable.Range(first, count).Select(i => new IoBuffer((byte*)data.Pin(i * Block).Pointer, Block))];
 }

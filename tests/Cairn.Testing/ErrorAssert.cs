@@ -16,7 +16,7 @@ internal static class ErrorAssert
 
     /// <summary>Asserts that the output of a program contains the error.</summary>
     public static void Printed(ErrorCode expected, string output, params string[] mentions) =>
-        Mentions(output, [$"[{expected.Name()}]", .. mentions]);
+        Mentions(output, [$"[{expected.GetName()}]", .. mentions]);
 
     /// <summary>A number matches only as a complete number: "3" is not found in "13".</summary>
     public static void Mentions(string? message, params string[] mentions)

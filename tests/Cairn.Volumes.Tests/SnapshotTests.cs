@@ -11,36 +11,35 @@ public sealed class SnapshotTests
     private const int Objects = 4;
     private const int Block = 4096;
 
-    private static readonly TimeSpan Limit = VolumeWorld.Limit;
+    private static readonly TimeSpan Limit = VolumeTestContext.Limit;
 
     /// <summary>
-    /// Whatever is done to a volume, its clones and theirs: each snapshot stays what the volume was, and what changed between two leads
-    /// from one
-    /// to the other.
+    /// Under any sequence of operations on a volume and its descendant clones, each snapshot keeps its contents, and applying the diff
+    /// between two snapshots turns one into the other.
     /// </summary>
     [Fact]
-    public async Task Every_snapshot_is_what_the_volume_was()
+    public async Task Every_snapshot_preserves_the_contents_of_its_volume()
     {
         int seeds = int.Parse(Environment.GetEnvironmentVariable("CAIRN_VOLUME_SEEDS") ?? "12", CultureInfo.InvariantCulture);
         for (int seed = 0; seed < seeds; seed++)
         {
-            await using VolumeWorld world = new(looksForObjects: true);
-            Story story = new(world, new Random(seed));
+            await using VolumeTestContext world = new(queriesObjects: true);
+            RandomScenario randomScenario = new(world, new Random(seed));
             try
             {
-                await story.RunAsync(steps: 40).WaitAsync(Hang.Limit);
+                await randomScenario.RunAsync(steps: 40).WaitAsync(Hang.Limit);
             }
             catch (Exception e)
             {
-                throw new InvalidOperationException($"seed {seed}, after: {string.Join("; ", story.Done)}", e);
+                throw new InvalidOperationException($"seed {seed}, after: {string.Join("; ", randomScenario.History)}", e);
             }
         }
     }
 
     [Fact]
-    public async Task Snapshots_are_called_by_name_or_number_and_found_by_time()
+    public async Task Snapshots_can_be_found_by_name_by_ID_and_by_time()
     {
-        await using VolumeWorld world = new(looksForObjects: true);
+        await using VolumeTestContext world = new(queriesObjects: true);
         await using Volume volume = await world.CreateAsync(ObjectSize);
         VolumeSnapshot first = await world.Pool.Snapshots.CreateAsync("v", "first").WaitAsync(Limit);
         DateTimeOffset between = world.Time.GetUtcNow().AddMinutes(30);
@@ -60,9 +59,9 @@ public sealed class SnapshotTests
     }
 
     [Fact]
-    public async Task A_snapshot_with_a_clone_stays_until_that_is_independent()
+    public async Task A_snapshot_cannot_be_removed_until_its_clone_is_flattened()
     {
-        await using VolumeWorld world = new(looksForObjects: true);
+        await using VolumeTestContext world = new(queriesObjects: true);
         await using (Volume volume = await world.CreateAsync(ObjectSize * Objects))
         {
             await volume.WriteAsync(0, Bytes(7, ObjectSize * Objects)).AsTask().WaitAsync(Limit);
@@ -70,9 +69,9 @@ public sealed class SnapshotTests
 
         await world.Pool.Snapshots.CreateAsync("v", "s").WaitAsync(Limit);
         await world.Pool.Clones.CreateAsync("v", "s", "c").WaitAsync(Limit);
-        VolumeException refusal = await Assert.ThrowsAsync<VolumeException>(
+        VolumeException error = await Assert.ThrowsAsync<VolumeException>(
             () => world.Pool.Snapshots.RemoveAsync("v", ["s"]).WaitAsync(Limit));
-        Assert.Contains("data/c", refusal.Message, StringComparison.Ordinal);
+        Assert.Contains("data/c", error.Message, StringComparison.Ordinal);
         await Assert.ThrowsAsync<VolumeException>(() => world.Pool.RemoveAsync("v").WaitAsync(Limit));
         Assert.Equal("data/v@s", await world.Pool.Clones.FindOriginAsync(await world.Pool.GetAsync("c").WaitAsync(Limit)).WaitAsync(Limit));
 
@@ -83,11 +82,13 @@ public sealed class SnapshotTests
         Assert.Equal(Bytes(7, ObjectSize * Objects), await ReadAsync(await world.Pool.OpenAsync("c").WaitAsync(Limit)));
     }
 
-    /// <summary>A clone's old snapshot needs the parent for ever, whatever became of the clone and of newer snapshots since.</summary>
+    /// <summary>
+    /// An old snapshot of a clone always needs the parent, regardless of what happens to the clone and its newer snapshots.
+    /// </summary>
     [Fact]
-    public async Task What_an_old_snapshot_shows_of_the_parent_is_not_forgotten_with_newer_ones()
+    public async Task The_parent_overlap_of_an_old_snapshot_survives_the_removal_of_newer_snapshots()
     {
-        await using VolumeWorld world = new(looksForObjects: true);
+        await using VolumeTestContext world = new(queriesObjects: true);
         await using (Volume volume = await world.CreateAsync(ObjectSize * Objects))
         {
             await volume.WriteAsync(0, Bytes(7, ObjectSize * Objects)).AsTask().WaitAsync(Limit);
@@ -107,27 +108,27 @@ public sealed class SnapshotTests
         Assert.Equal(Bytes(7, ObjectSize * Objects), await ReadAsync(await world.Pool.Snapshots.OpenAsync("c", "a").WaitAsync(Limit)));
     }
 
-    /// <summary>The monitors go on with their schedule meanwhile, and know nothing of it.</summary>
+    /// <summary>The monitors keep running the snapshot schedule and are unaware of the restore.</summary>
     [Fact]
-    public async Task Snapshots_that_were_made_during_a_restore_are_none()
+    public async Task Snapshots_created_during_a_restore_are_unusable_and_are_removed()
     {
-        await using VolumeWorld world = new(looksForObjects: true);
-        await RestoreByHalfAsync(world);
-        VolumeException refusal = await Assert.ThrowsAsync<VolumeException>(() => world.Pool.Snapshots.CreateAsync("v").WaitAsync(Limit));
-        ErrorAssert.Is(ErrorCode.VolumeRestoring, refusal);
+        await using VolumeTestContext world = new(queriesObjects: true);
+        await InterruptRestoreAsync(world);
+        VolumeException error = await Assert.ThrowsAsync<VolumeException>(() => world.Pool.Snapshots.CreateAsync("v").WaitAsync(Limit));
+        ErrorAssert.Is(ErrorCode.VolumeRestoring, error);
 
         VolumeInfo info = await world.Pool.GetAsync("v").WaitAsync(Limit);
         SnapshotInfo scheduled = await world.Cluster.Pool.WithNamespace($"volume:{info.Id}").CreateSnapshotAsync().WaitAsync(Limit);
         await Assert.ThrowsAsync<VolumeException>(() => world.Pool.Snapshots.RestoreAsync("v", $"{scheduled.Id}").WaitAsync(Limit));
-        world.DecideAll(static _ => Fate.Answer);
+        world.SetOsdBehavior(static _ => FakeOsdAction.Reply);
         VolumeSnapshot before = await world.Pool.Snapshots.RestoreAsync("v", "s").WaitAsync(Limit);
         Assert.Equal(["s", before.Name], (await world.Pool.Snapshots.ListAsync("v").WaitAsync(Limit)).Select(static s => s.Name));
     }
 
     [Fact]
-    public async Task A_clone_becomes_independent_while_it_is_written()
+    public async Task A_clone_is_flattened_in_the_background_while_it_is_written()
     {
-        await using VolumeWorld world = new(looksForObjects: true);
+        await using VolumeTestContext world = new(queriesObjects: true);
         await using (Volume volume = await world.CreateAsync(ObjectSize * Objects))
         {
             await volume.WriteAsync(0, Bytes(7, ObjectSize * Objects)).AsTask().WaitAsync(Limit);
@@ -150,9 +151,9 @@ public sealed class SnapshotTests
     }
 
     [Fact]
-    public async Task What_each_snapshot_alone_holds_is_what_was_overwritten_around_it()
+    public async Task Snapshot_usage_counts_only_exclusively_referenced_data()
     {
-        await using VolumeWorld world = new(looksForObjects: true);
+        await using VolumeTestContext world = new(queriesObjects: true);
         await using Volume volume = await world.CreateAsync(ObjectSize * Objects);
         await volume.WriteAsync(0, Bytes(1, 10 * Block)).AsTask().WaitAsync(Limit);
         await world.Pool.Snapshots.CreateAsync("v", "a").WaitAsync(Limit);
@@ -160,20 +161,21 @@ public sealed class SnapshotTests
         await world.Pool.Snapshots.CreateAsync("v", "b").WaitAsync(Limit);
         await volume.WriteAsync(2 * Block, Bytes(3, 4 * Block)).AsTask().WaitAsync(Limit);
 
-        // "a" alone has three blocks; "b" one that was written after "a" and overwritten since. Three of the others both show.
+        // Only "a" references three blocks. Only "b" references one, which was written after "a" and has since been overwritten. Three
+        // other blocks are shared by both.
         Assert.Equal(
             [("a", 3L * Block), ("b", 1L * Block)],
-            (await world.Pool.Snapshots.GetUsageAsync("v").WaitAsync(Limit)).Select(static u => (u.Snapshot.Name, u.HeldBytes)));
+            (await world.Pool.Snapshots.GetUsageAsync("v").WaitAsync(Limit)).Select(static u => (u.Snapshot.Name, u.ExclusiveBytes)));
     }
 
     [Fact]
-    public async Task A_volume_that_is_half_restored_can_not_be_opened_and_the_restore_begun_again()
+    public async Task A_partially_restored_volume_cannot_be_opened_and_the_restore_can_be_restarted()
     {
-        await using VolumeWorld world = new(looksForObjects: true);
-        await RestoreByHalfAsync(world);
-        VolumeException refusal = await Assert.ThrowsAsync<VolumeException>(() => world.Pool.OpenAsync("v").WaitAsync(Limit));
-        ErrorAssert.Is(ErrorCode.VolumeRestoring, refusal, "cairn volume restore");
-        world.DecideAll(static _ => Fate.Answer);
+        await using VolumeTestContext world = new(queriesObjects: true);
+        await InterruptRestoreAsync(world);
+        VolumeException error = await Assert.ThrowsAsync<VolumeException>(() => world.Pool.OpenAsync("v").WaitAsync(Limit));
+        ErrorAssert.Is(ErrorCode.VolumeRestoring, error, "cairn volume restore");
+        world.SetOsdBehavior(static _ => FakeOsdAction.Reply);
         VolumeSnapshot before = await world.Pool.Snapshots.RestoreAsync("v", "s").WaitAsync(Limit);
         world.Time.Advance(TimeSpan.FromSeconds(1));
         Assert.Equal(1, (await ReadAsync(await world.Pool.OpenAsync("v").WaitAsync(Limit)))[0]);
@@ -181,8 +183,8 @@ public sealed class SnapshotTests
         Assert.Equal(2, (await ReadAsync(await world.Pool.OpenAsync("v").WaitAsync(Limit)))[0]);
     }
 
-    /// <summary>The volume "v" has 2 in its first block, and had 1 at snapshot "s".</summary>
-    private static async Task RestoreByHalfAsync(VolumeWorld world)
+    /// <summary>Leaves volume "v" partially restored. Its first block contains 2, and contained 1 at snapshot "s".</summary>
+    private static async Task InterruptRestoreAsync(VolumeTestContext world)
     {
         await using (Volume volume = await world.CreateAsync(ObjectSize))
         {
@@ -191,7 +193,7 @@ public sealed class SnapshotTests
             await volume.WriteAsync(0, Bytes(2, Block)).AsTask().WaitAsync(Limit);
         }
 
-        world.DecideAll(static op => op.Steps is [RestoreOp] ? Fate.RefuseAsTooLarge : Fate.Answer);
+        world.SetOsdBehavior(static op => op.Steps is [RollbackOp] ? FakeOsdAction.RejectAsTooLarge : FakeOsdAction.Reply);
         await Assert.ThrowsAsync<CairnException>(() => world.Pool.Snapshots.RestoreAsync("v", "s").WaitAsync(Limit));
     }
 
@@ -209,15 +211,15 @@ public sealed class SnapshotTests
         return all;
     }
 
-    /// <summary>Random work on a volume and its descendants, with a model of each.</summary>
-    private sealed class Story(VolumeWorld world, Random random)
+    /// <summary>Runs random operations on a volume and its descendants, and keeps a model of each.</summary>
+    private sealed class RandomScenario(VolumeTestContext world, Random random)
     {
         private readonly Dictionary<string, byte[]> _now = [];
         private readonly Dictionary<string, List<(string Label, long Id, byte[] Then)>> _snapshots = [];
         private Volume? _volume;
         private string _name = "v";
 
-        public List<string> Done { get; } = [];
+        public List<string> History { get; } = [];
 
         public async Task RunAsync(int steps)
         {
@@ -257,17 +259,17 @@ public sealed class SnapshotTests
                     break;
                 case 6 or 7:
                     Log("snapshot");
-                    VolumeSnapshot made = await world.Pool.Snapshots.CreateAsync(_name);
-                    _snapshots[_name].Add((made.Label, made.Id, [.. now]));
+                    VolumeSnapshot created = await world.Pool.Snapshots.CreateAsync(_name);
+                    _snapshots[_name].Add((created.Label, created.Id, [.. now]));
                     break;
-                case 8 when Any() is { } origin:
+                case 8 when PickSnapshot() is { } origin:
                     string clone = $"c{_now.Count}";
                     Log($"clone {_name}@{origin.Label} {clone}");
                     await world.Pool.Clones.CreateAsync(_name, origin.Label, clone);
                     (_now[clone], _snapshots[clone]) = ([.. origin.Then], []);
                     await SwitchAsync(clone);
                     break;
-                case 9 when Any() is { } target:
+                case 9 when PickSnapshot() is { } target:
                     Log($"restore {_name}@{target.Label}");
                     world.Time.Advance(TimeSpan.FromSeconds(1));
                     await _volume!.DisposeAsync();
@@ -302,13 +304,13 @@ public sealed class SnapshotTests
                     int end = offset + length == now.Length ? now.Length : (offset + length) & -Block;
                     now.AsSpan(Math.Min(start, end)..end).Clear();
                     break;
-                case 13 when Any() is { } gone && await TryRemoveAsync(gone.Label):
-                    _snapshots[_name].Remove(gone);
+                case 13 when PickSnapshot() is { } removed && await TryRemoveAsync(removed.Label):
+                    _snapshots[_name].Remove(removed);
                     break;
             }
         }
 
-        private (string Label, long Id, byte[] Then)? Any() =>
+        private (string Label, long Id, byte[] Then)? PickSnapshot() =>
             _snapshots[_name] is { Count: > 0 } all ? all[random.Next(all.Count)] : null;
 
         private async Task<bool> TryRemoveAsync(string snapshot)
@@ -321,7 +323,7 @@ public sealed class SnapshotTests
             }
             catch (VolumeException)
             {
-                return false; // A clone needs it.
+                return false; // A clone depends on it.
             }
         }
 
@@ -337,11 +339,11 @@ public sealed class SnapshotTests
         {
             (string Label, long Id, byte[] Then)[] all = [.. _snapshots[name].OrderBy(static s => s.Id)];
             await using Volume now = await world.Pool.OpenAsync(name, readOnly: true);
-            Same(_now[name], await ReadAsync(now), name);
+            AssertSameBytes(_now[name], await ReadAsync(now), name);
             for (int i = 0; i < all.Length; i++)
             {
                 await using Volume then = await world.Pool.Snapshots.OpenAsync(name, all[i].Label);
-                Same(all[i].Then, await ReadAsync(then), $"{name}@{all[i].Label}");
+                AssertSameBytes(all[i].Then, await ReadAsync(then), $"{name}@{all[i].Label}");
                 await CheckChangesAsync(now, all[i], _now[name]);
                 if (i > 0)
                 {
@@ -364,14 +366,14 @@ public sealed class SnapshotTests
                 _ = extent.IsData ? await later.ReadAsync(extent.Offset, part) : 0;
             }
 
-            Same(expected, rebuilt, $"{later.Info} from {since.Label}");
+            AssertSameBytes(expected, rebuilt, $"{later.Info} from {since.Label}");
         }
 
-        private static void Same(byte[] expected, byte[] found, string what) =>
+        private static void AssertSameBytes(byte[] expected, byte[] found, string what) =>
             Assert.True(
                 expected.AsSpan().SequenceEqual(found),
-                $"{what} has {found.Length} bytes, and differs from {expected.AsSpan().CommonPrefixLength(found)} on");
+                $"{what} has {found.Length} bytes and first differs at offset {expected.AsSpan().CommonPrefixLength(found)}");
 
-        private void Log(string what) => Done.Add(what);
+        private void Log(string what) => History.Add(what);
     }
 }

@@ -4,15 +4,15 @@ public sealed class VolumePoolTests
 {
     private const int ObjectSize = 64 << 10;
 
-    private static readonly TimeSpan Limit = VolumeWorld.Limit;
+    private static readonly TimeSpan Limit = VolumeTestContext.Limit;
 
     [Fact]
-    public async Task Volumes_are_made_listed_and_renamed()
+    public async Task Volumes_can_be_created_listed_and_renamed()
     {
-        await using VolumeWorld world = new();
+        await using VolumeTestContext world = new();
         Assert.Empty(await world.Pool.ListAsync().ToListAsync());
-        VolumeInfo made = await world.Pool.CreateAsync("db", 1000).WaitAsync(Limit);
-        Assert.Equal((4096, 4 << 20, "data/db"), (made.Size, made.ObjectSize, made.ToString()));
+        VolumeInfo created = await world.Pool.CreateAsync("db", 1000).WaitAsync(Limit);
+        Assert.Equal((4096, 4 << 20, "data/db"), (created.Size, created.ObjectSize, created.ToString()));
         await Assert.ThrowsAsync<VolumeExistsException>(() => world.Pool.CreateAsync("db", 5000).WaitAsync(Limit));
 
         await world.Pool.CreateAsync("web", 5000).WaitAsync(Limit);
@@ -21,17 +21,17 @@ public sealed class VolumePoolTests
         Assert.Equal(
             ["db.old", "web"],
             (await world.Pool.ListAsync().ToListAsync()).Select(static v => v.Name).Order(StringComparer.Ordinal));
-        Assert.Equal(made.Id, (await world.Pool.GetAsync("db.old").WaitAsync(Limit)).Id);
+        Assert.Equal(created.Id, (await world.Pool.GetAsync("db.old").WaitAsync(Limit)).Id);
         await Assert.ThrowsAsync<VolumeNotFoundException>(() => world.Pool.OpenAsync("db").WaitAsync(Limit));
     }
 
     [Fact]
-    public async Task Of_many_who_make_the_same_volume_one_does()
+    public async Task Only_one_of_many_concurrent_attempts_to_create_a_volume_succeeds()
     {
-        await using VolumeWorld world = new();
-        Exception?[] refusals = await Task.WhenAll(
+        await using VolumeTestContext world = new();
+        Exception?[] errors = await Task.WhenAll(
             Enumerable.Range(0, 20).Select(_ => Record.ExceptionAsync(() => world.Pool.CreateAsync("db", 4096)).AsTask())).WaitAsync(Limit);
-        Assert.Equal(19, refusals.Count(static e => e is VolumeExistsException));
+        Assert.Equal(19, errors.Count(static e => e is VolumeExistsException));
         Assert.Single(await world.Pool.ListAsync().ToListAsync());
     }
 
@@ -41,16 +41,16 @@ public sealed class VolumePoolTests
     [InlineData("a@b")]
     [InlineData("-a")]
     [InlineData("ä")]
-    public async Task Names_that_mean_something_elsewhere_are_refused(string name)
+    public async Task Names_with_special_characters_are_rejected(string name)
     {
-        await using VolumeWorld world = new();
+        await using VolumeTestContext world = new();
         await Assert.ThrowsAsync<VolumeException>(() => world.Pool.CreateAsync(name, 4096));
     }
 
     [Fact]
-    public async Task What_was_cut_off_is_not_there_when_the_volume_grows_again()
+    public async Task Data_removed_by_shrinking_does_not_reappear_when_the_volume_grows()
     {
-        await using VolumeWorld world = new();
+        await using VolumeTestContext world = new();
         await using (Volume volume = await world.CreateAsync(4 * ObjectSize))
         {
             byte[] ones = new byte[4 * ObjectSize];
@@ -60,9 +60,9 @@ public sealed class VolumePoolTests
         }
 
         await Assert.ThrowsAsync<VolumeException>(() => world.Pool.ResizeAsync("v", ObjectSize).WaitAsync(Limit));
-        world.Writers.OtherWriter = "client.host1";
+        world.Writers.OtherOwner = "client.host1";
         await Assert.ThrowsAsync<VolumeException>(() => world.Pool.ResizeAsync("v", ObjectSize, allowShrink: true).WaitAsync(Limit));
-        world.Writers.OtherWriter = null;
+        world.Writers.OtherOwner = null;
 
         int left = ObjectSize + 4096;
         await world.Pool.ResizeAsync("v", left, allowShrink: true).WaitAsync(Limit);
@@ -75,27 +75,27 @@ public sealed class VolumePoolTests
     }
 
     [Fact]
-    public async Task A_removed_volume_comes_back_as_it_was_also_under_another_name()
+    public async Task A_removed_volume_can_be_restored_unchanged_or_under_a_new_name()
     {
-        await using VolumeWorld world = new();
-        VolumeInfo made = await world.Pool.CreateAsync("db", 1 << 20).WaitAsync(Limit);
+        await using VolumeTestContext world = new();
+        VolumeInfo created = await world.Pool.CreateAsync("db", 1 << 20).WaitAsync(Limit);
         await world.Pool.RemoveAsync("db").WaitAsync(Limit);
         Assert.Empty(await world.Pool.ListAsync().ToListAsync());
-        Assert.Equal(made, Assert.Single(world.Pool.Trash.Volumes).Volume);
+        Assert.Equal(created, Assert.Single(world.Pool.Trash.Volumes).Volume);
 
         await world.Pool.CreateAsync("db", 4096).WaitAsync(Limit);
         await Assert.ThrowsAsync<VolumeExistsException>(() => world.Pool.Trash.RestoreAsync("db").WaitAsync(Limit));
         Assert.Single(world.Pool.Trash.Volumes);
         await world.Pool.Trash.RestoreAsync("db", "db.old").WaitAsync(Limit);
-        Assert.Equal(made with { Name = "db.old" }, await world.Pool.GetAsync("db.old").WaitAsync(Limit));
+        Assert.Equal(created with { Name = "db.old" }, await world.Pool.GetAsync("db.old").WaitAsync(Limit));
         Assert.Empty(world.Pool.Trash.Volumes);
         await Assert.ThrowsAsync<VolumeNotFoundException>(() => world.Pool.Trash.RestoreAsync("db").WaitAsync(Limit));
     }
 
     [Fact]
-    public async Task A_volume_that_changes_while_it_is_removed_is_gone_and_comes_back_as_it_was_last()
+    public async Task A_volume_that_changes_during_removal_is_removed_and_is_restored_with_its_latest_record()
     {
-        await using VolumeWorld world = new();
+        await using VolumeTestContext world = new();
         await world.Pool.CreateAsync("db", ObjectSize).WaitAsync(Limit);
         world.Volumes.BeforeTrash = async () =>
         {
@@ -108,9 +108,9 @@ public sealed class VolumePoolTests
     }
 
     [Fact]
-    public async Task Who_has_a_volume_open_hears_of_its_new_size()
+    public async Task An_open_volume_picks_up_its_new_size()
     {
-        await using VolumeWorld world = new();
+        await using VolumeTestContext world = new();
         await using Volume volume = await world.CreateAsync(ObjectSize);
         await world.Pool.ResizeAsync("v", 2 * ObjectSize).WaitAsync(Limit);
         Task grown = Task.Run(async () =>

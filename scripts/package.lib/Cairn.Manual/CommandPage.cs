@@ -2,59 +2,63 @@ using System.CommandLine;
 
 namespace Cairn.Manual;
 
-/// <summary>A program's page, made of the table by which it reads its command line: what stands here is what the program takes.</summary>
+/// <summary>
+/// Generates the man page of an executable from its command-line definition, so that the page always matches what it accepts.
+/// </summary>
 internal static class CommandPage
 {
-    public static string Of(RootCommand program, string name, int section, string version, params string[] seeAlso)
+    public static string Generate(RootCommand root, string name, int section, string version, params string[] seeAlso)
     {
-        Roff page = new(name, section, version, (program.Description ?? "").TrimEnd('.'));
-        Option[] everywhere = [.. Shown(program.Options).Where(static o => o.Recursive)];
-        Command[] commands = [.. Leaves(program)];
-        page.Heading("Synopsis");
-        if (program.Action is not null)
+        RoffWriter page = new(name, section, version, (root.Description ?? "").TrimEnd('.'));
+        Option[] globalOptions = [.. GetVisible(root.Options).Where(static o => o.Recursive)];
+        Command[] commands = [.. GetRunnableCommands(root)];
+        page.WriteHeading("Synopsis");
+        if (root.Action is not null)
         {
-            page.Paragraph($"{name} {Usage(program)}".Trim());
+            page.WriteParagraph($"{name} {FormatUsage(root)}".Trim());
         }
 
         if (commands.Length > 0)
         {
-            page.Paragraph($"{name} COMMAND [OPTION]...");
+            page.WriteParagraph($"{name} COMMAND [OPTION]...");
         }
 
-        Option[] own = [.. Shown(program.Options)];
-        if (program.Arguments.Count + own.Length > 0)
+        Option[] own = [.. GetVisible(root.Options)];
+        if (root.Arguments.Count + own.Length > 0)
         {
-            page.Heading("Options");
-            Items(page, program.Arguments, own);
+            page.WriteHeading("Options");
+            WriteItems(page, root.Arguments, own);
         }
 
         if (commands.Length > 0)
         {
-            page.Heading("Commands");
+            page.WriteHeading("Commands");
         }
 
         foreach (Command command in commands)
         {
-            page.Subheading($"{Roff.Bold($"{name} {PathOf(command)}")} {Roff.Italic(Usage(command))}".TrimEnd());
-            page.Paragraph(command.Description ?? "");
-            Items(page, command.Arguments, Shown(command.Options).Except(everywhere));
+            page.WriteSubheading($"{RoffWriter.Bold($"{name} {GetPath(command)}")} {RoffWriter.Italic(FormatUsage(command))}".TrimEnd());
+            page.WriteParagraph(command.Description ?? "");
+            WriteItems(page, command.Arguments, GetVisible(command.Options).Except(globalOptions));
         }
 
-        page.Heading("Files");
-        page.Item(Roff.Italic("/etc/cairn/cairn.conf"), "The cluster, and the daemons of this host: see cairn.conf(5).");
-        page.Item(Roff.Italic("/etc/cairn/tls"), "The certificate of the cluster's CA, and certificates and keys of who runs here.");
-        page.Heading("See also");
-        page.Paragraph(string.Join(", ", seeAlso.Append("/usr/share/doc/cairn/README.md")));
+        page.WriteHeading("Files");
+        page.WriteItem(
+            RoffWriter.Italic("/etc/cairn/cairn.conf"), "Configuration of the cluster and of this host's daemons. See cairn.conf(5).");
+        page.WriteItem(RoffWriter.Italic("/etc/cairn/tls"),
+            "The cluster's CA certificate, and the certificates and keys of this host's daemons and clients.");
+        page.WriteHeading("See also");
+        page.WriteParagraph(string.Join(", ", seeAlso.Append("/usr/share/doc/cairn/README.md")));
         return page.ToString();
     }
 
-    /// <summary>All that can be run; groups alone can't.</summary>
-    internal static IEnumerable<Command> Leaves(Command group) => group.Subcommands.Where(static c => !c.Hidden)
-        .SelectMany(static c => c.Action is null ? Leaves(c) : Leaves(c).Prepend(c));
+    /// <summary>Returns all commands that can be run, omitting pure groups.</summary>
+    internal static IEnumerable<Command> GetRunnableCommands(Command group) => group.Subcommands.Where(static c => !c.Hidden)
+        .SelectMany(static c => c.Action is null ? GetRunnableCommands(c) : GetRunnableCommands(c).Prepend(c));
 
-    internal static string PathOf(Command command) => string.Join(' ', Above(command).Reverse().Select(static c => c.Name));
+    internal static string GetPath(Command command) => string.Join(' ', GetSelfAndAncestors(command).Reverse().Select(static c => c.Name));
 
-    private static IEnumerable<Command> Above(Command command)
+    private static IEnumerable<Command> GetSelfAndAncestors(Command command)
     {
         for (Command? at = command; at is not (null or RootCommand); at = at.Parents.OfType<Command>().FirstOrDefault())
         {
@@ -62,37 +66,37 @@ internal static class CommandPage
         }
     }
 
-    private static string Usage(Command command) => string.Join(' ', Shown(command.Options)
-        .Where(static o => o.Required).Select(static o => $"{o.Name} {ValueOf(o)}")
+    private static string FormatUsage(Command command) => string.Join(' ', GetVisible(command.Options)
+        .Where(static o => o.Required).Select(static o => $"{o.Name} {FormatValue(o)}")
         .Concat(command.Arguments.Where(static a => !a.Hidden).Select(
             static a => (a.Arity.MinimumNumberOfValues, a.Arity.MaximumNumberOfValues) switch
             {
-                (0, 1) => $"[{Name(a)}]",
-                (0, _) => $"[{Name(a)}]...",
-                (_, 1) => Name(a),
-                _ => $"{Name(a)}...",
+                (0, 1) => $"[{FormatName(a)}]",
+                (0, _) => $"[{FormatName(a)}]...",
+                (_, 1) => FormatName(a),
+                _ => $"{FormatName(a)}...",
             })));
 
-    private static void Items(Roff page, IEnumerable<Argument> arguments, IEnumerable<Option> options)
+    private static void WriteItems(RoffWriter page, IEnumerable<Argument> arguments, IEnumerable<Option> options)
     {
         foreach (Argument argument in arguments.Where(static a => !a.Hidden))
         {
-            page.Item(Roff.Italic(Name(argument)), argument.Description ?? "");
+            page.WriteItem(RoffWriter.Italic(FormatName(argument)), argument.Description ?? "");
         }
 
         foreach (Option option in options)
         {
-            IEnumerable<string> aliases = option.Aliases.Where(static a => a.StartsWith('-') && a != "-?"); // Not those that Windows has.
-            string names = string.Join(", ", aliases.Append(option.Name).OrderBy(static n => n.Length).Select(Roff.Bold));
-            page.Item($"{names} {Roff.Italic(ValueOf(option))}", option.Description ?? "");
+            IEnumerable<string> aliases = option.Aliases.Where(static a => a.StartsWith('-') && a != "-?"); // Omit Windows-style aliases.
+            string names = string.Join(", ", aliases.Append(option.Name).OrderBy(static n => n.Length).Select(RoffWriter.Bold));
+            page.WriteItem($"{names} {RoffWriter.Italic(FormatValue(option))}", option.Description ?? "");
         }
     }
 
-    private static string Name(Argument argument) => (argument.HelpName ?? argument.Name).ToUpperInvariant();
+    private static string FormatName(Argument argument) => (argument.HelpName ?? argument.Name).ToUpperInvariant();
 
-    private static string ValueOf(Option option) =>
+    private static string FormatValue(Option option) =>
         option.Arity.MaximumNumberOfValues == 0 || option.ValueType == typeof(bool) ? ""
             : option.HelpName ?? option.Name.TrimStart('-').ToUpperInvariant();
 
-    private static IEnumerable<Option> Shown(IEnumerable<Option> options) => options.Where(static o => !o.Hidden);
+    private static IEnumerable<Option> GetVisible(IEnumerable<Option> options) => options.Where(static o => !o.Hidden);
 }

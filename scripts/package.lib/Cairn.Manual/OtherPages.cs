@@ -3,48 +3,47 @@ using Cairn.Hosting.Options;
 
 namespace Cairn.Manual;
 
-/// <summary>Pages of what has no command table.</summary>
+/// <summary>Generates the man pages that are not derived from a command-line definition.</summary>
 internal static class OtherPages
 {
-    public static string Configuration(string version)
+    public static string GenerateConfigPage(string version)
     {
-        Roff page = new("cairn.conf", 5, version, "configuration of Cairn's daemons and clients");
-        page.Heading("Description");
-        page.Paragraph(
-            "Sections are [global], those of a kind ([mon], [osd], [client]) and those of one daemon ([osd.3]); "
-            + "the last of them that has an option holds. "
-            + "Above the file stand variables (CAIRN_LOG_LEVEL), the command line, and what the monitors keep for all: "
-            + "see 'cairn config' in cairn(1). "
-            + "In values $name is a daemon's name (osd.3), $id what follows the dot in it, $host this host, "
-            + "and $cluster_dir the folder of this file.");
-        page.Heading("Options");
-        foreach (OptionView option in KnownOptions.All.Select(OptionView.Of))
+        RoffWriter page = new("cairn.conf", 5, version, "configuration file for Cairn daemons and clients");
+        page.WriteHeading("Description");
+        page.WriteParagraph(
+            "The file has a [global] section, sections for each entity type ([mon], [osd], [client]), and sections for individual daemons "
+            + "([osd.3]). The most specific section that sets an option takes precedence. The file is overridden by environment variables "
+            + "(such as CAIRN_LOG_LEVEL), the command line, and the central configuration stored by the monitors; see 'cairn config' in "
+            + "cairn(1). In values, $name expands to the daemon's name (osd.3), $id to the part after the dot, $host to the host name, "
+            + "and $cluster_dir to the directory that contains this file.");
+        page.WriteHeading("Options");
+        foreach (OptionView option in KnownOptions.All.Select(OptionView.From))
         {
             string[] facts =
             [
                 option.Default is null or "" ? "No default." : $"Default: {option.Default}.",
                 option.Allowed is "" ? "" : $"Allowed: {option.Allowed}.",
             ];
-            page.Item(Roff.Bold(option.Name), $"{option.Description} {string.Join(' ', facts)}".TrimEnd());
+            page.WriteItem(RoffWriter.Bold(option.Name), $"{option.Description} {string.Join(' ', facts)}".TrimEnd());
         }
 
-        page.Heading("See also");
-        page.Paragraph("cairn(1), cairn-mon(8), cairn-osd(8), cairn-nbd(8)");
+        page.WriteHeading("See also");
+        page.WriteParagraph("cairn(1), cairn-mon(8), cairn-osd(8), cairn-nbd(8)");
         return page.ToString();
     }
 
-    /// <summary>A script's page has what its --help prints: the comment at its beginning.</summary>
-    public static string Script(string path, string name, string version)
+    /// <summary>Generates a script's page from its leading comment, which is also what its --help prints.</summary>
+    public static string GenerateScriptPage(string path, string name, string version)
     {
         string[] help =
         [
             .. File.ReadLines(path).Skip(1).TakeWhile(static l => l.StartsWith('#')).Select(static l => l.TrimStart('#').TrimEnd()),
         ];
-        Roff page = new(name, 8, version, help[0].Trim().Split(". ")[0].TrimEnd('.'));
-        page.Heading("Description");
-        page.Verbatim(help);
-        page.Heading("See also");
-        page.Paragraph("cairn(1), cairn.conf(5), /usr/share/doc/cairn/README.md");
+        RoffWriter page = new(name, 8, version, help[0].Trim().Split(". ")[0].TrimEnd('.'));
+        page.WriteHeading("Description");
+        page.WriteVerbatim(help);
+        page.WriteHeading("See also");
+        page.WriteParagraph("cairn(1), cairn.conf(5), /usr/share/doc/cairn/README.md");
         return page.ToString();
     }
 }

@@ -2,22 +2,22 @@ using System.CommandLine;
 using Cairn.Hosting;
 using Cairn.Manual;
 
-// Cairn.Manual FOLDER SCRIPT...: writes the pages of all programs, and of these scripts, into FOLDER.
-string folder = args[0];
-string version = ProgramVersion.Text;
-Write("cairn.1", CommandPage.Of(
-    Cairn.Cli.Shell.CommandLine.Root(), "cairn", 1, version, "cairn.conf(5)", "cairn-mon(8)", "cairn-osd(8)", "cairn-nbd(8)"));
-Daemon("cairn-mon", Cairn.Monitor.Hosting.MonitorCommandLine.Build());
-Daemon("cairn-osd", Cairn.Osd.Commands.OsdCommandLine.Build());
-Daemon("cairn-nbd", Cairn.Nbd.Commands.NbdCommandLine.Build());
-Write("cairn.conf.5", OtherPages.Configuration(version));
+// Cairn.Manual DIRECTORY SCRIPT...: writes the man pages of all executables and of the given scripts to DIRECTORY.
+string directory = args[0];
+string version = ReleaseVersion.Text;
+Write("cairn.1", CommandPage.Generate(
+    Cairn.Cli.Shell.CommandLine.CreateRootCommand(), "cairn", 1, version, "cairn.conf(5)", "cairn-mon(8)", "cairn-osd(8)", "cairn-nbd(8)"));
+WriteDaemonPage("cairn-mon", Cairn.Monitor.Hosting.MonitorCommandLine.Build());
+WriteDaemonPage("cairn-osd", Cairn.Osd.Commands.OsdCommandLine.Build());
+WriteDaemonPage("cairn-nbd", Cairn.Nbd.Commands.NbdCommandLine.Build());
+Write("cairn.conf.5", OtherPages.GenerateConfigPage(version));
 foreach (string script in args[1..])
 {
     string name = Path.GetFileName(script);
-    Write($"{name}.8", OtherPages.Script(script, name, version));
+    Write($"{name}.8", OtherPages.GenerateScriptPage(script, name, version));
 }
 
-void Daemon(string name, RootCommand commands) =>
-    Write($"{name}.8", CommandPage.Of(commands, name, 8, version, "cairn(1)", "cairn.conf(5)"));
+void WriteDaemonPage(string name, RootCommand commands) =>
+    Write($"{name}.8", CommandPage.Generate(commands, name, 8, version, "cairn(1)", "cairn.conf(5)"));
 
-void Write(string name, string text) => File.WriteAllText(Path.Combine(folder, name), text);
+void Write(string name, string text) => File.WriteAllText(Path.Combine(directory, name), text);

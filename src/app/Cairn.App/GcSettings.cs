@@ -7,10 +7,11 @@ namespace Cairn.App;
 /// Garbage collector settings that differ from those compiled into the executable. The runtime reads them only at startup, so a daemon
 /// puts them into its environment and re-executes itself. Variables that the administrator has set are kept. Numbers are hexadecimal.
 /// </summary>
+/// <remarks>The names are case-sensitive, and the runtime silently ignores a misspelled one.</remarks>
 internal static class GcSettings
 {
     /// <summary>Clients wait during a collection, so survivors are promoted in small steps. See docs/experiments/035.</summary>
-    public static void ApplyForOsd() => Apply(("DOTNET_GCgen0MaxBudget", "800000"), ("DOTNET_GCgen1MaxBudget", "100000"));
+    public static void ApplyForOsd() => Apply(("DOTNET_GCGen0MaxBudget", "800000"), ("DOTNET_GCGen1MaxBudget", "100000"));
 
     /// <summary>
     /// The heap is rarely collected, so a background thread would only cost memory. With thousands of OSDs the PG statistics take
@@ -31,6 +32,6 @@ internal static class GcSettings
             CurrentProcess.Reexecute();
         }
 
-        Console.Error.WriteLine("warning: cannot re-execute the daemon; it runs with the default garbage collector settings");
+        Console.Error.WriteLine("warning: cannot re-execute the daemon; continuing with the default garbage collector settings");
     }
 }

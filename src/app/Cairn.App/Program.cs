@@ -1,4 +1,6 @@
 using System.CommandLine;
+using System.CommandLine.Invocation;
+using Cairn;
 using Cairn.App;
 using Cairn.Cli.Shell;
 using Cairn.Hosting;
@@ -8,25 +10,38 @@ using Cairn.Monitor.Hosting;
 using Cairn.Nbd.Commands;
 using Cairn.Osd.Commands;
 
-PrintableWriter.Protect();
+EscapingTextWriter.Install();
 if (args is ["--version"])
 {
-    Console.WriteLine(ProgramVersion.WithRuntime);
+    Console.WriteLine(ReleaseVersion.WithRuntime);
     return 0;
 }
 
-SystemAuthorities.TrustNone();
+SystemTrustStore.Disable();
 switch (CurrentProcess.Name)
 {
     case "cairn-osd":
         GcSettings.ApplyForOsd();
-        return await OsdCommandLine.RunAsync(args);
+        return await RunDaemonAsync(OsdCommandLine.Build());
     case "cairn-mon":
         GcSettings.ApplyForMonitor();
-        // The default timeout would terminate the monitor before its own shutdown timeout has expired.
-        return await MonitorCommandLine.Build().Parse(args).InvokeAsync(new InvocationConfiguration { ProcessTerminationTimeout = null });
+        return await RunDaemonAsync(MonitorCommandLine.Build());
     case "cairn-nbd":
-        return await NbdCommandLine.RunAsync(args);
+        return await RunDaemonAsync(NbdCommandLine.Build(), NbdCommandLine.ShutdownTimeout);
     default:
         return await CommandLine.RunAsync(args, StandardOutput.OpenText(), Console.Error);
+}
+
+// Without a timeout, a daemon limits its own shutdown. The library's default would terminate it sooner.
+async Task<int> RunDaemonAsync(RootCommand root, TimeSpan? shutdownTimeout = null)
+{
+    ParseResult parsed = root.Parse(args);
+    if (parsed.Action is ParseErrorAction)
+    {
+        string errors = string.Join(' ', parsed.Errors.Select(static e => e.Message));
+        await Console.Error.WriteLineAsync(ErrorCode.Usage.Format($"{root.HelpName}: {errors} See '{root.HelpName} --help'."));
+        return 2;
+    }
+
+    return await parsed.InvokeAsync(new InvocationConfiguration { ProcessTerminationTimeout = shutdownTimeout });
 }

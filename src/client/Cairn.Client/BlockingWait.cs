@@ -1,15 +1,15 @@
 namespace Cairn.Client;
 
-/// <summary>Lets a thread block until an operation is done.</summary>
+/// <summary>Extension methods that block a thread until an operation completes.</summary>
 /// <remarks>
-/// This works like <c>GetAwaiter().GetResult()</c> but uses less CPU, because it does not spin before it sleeps: no write finishes within
-/// the spin. That only helps threads of your own. A thread of .NET's pool waits in the usual way, because the pool must know that it is
-/// blocked in order to let another thread do its work.
+/// This works like <c>GetAwaiter().GetResult()</c> but uses less CPU, because it does not spin before sleeping: no write completes within
+/// the spin. This applies only to dedicated threads. A thread-pool thread waits in the usual way, because the pool must detect that it is
+/// blocked in order to inject another thread.
 /// </remarks>
 public static class BlockingWait
 {
-    /// <summary>Blocks the calling thread until the operation is done.</summary>
-    /// <exception cref="CairnException">The operation failed. The exception's type says how.</exception>
+    /// <summary>Blocks the calling thread until the operation completes.</summary>
+    /// <exception cref="CairnException">The operation failed. The exception type indicates the cause.</exception>
     public static T WaitForResult<T>(this Task<T> operation)
     {
         Wait(operation);
@@ -30,9 +30,9 @@ public static class BlockingWait
     {
         if (!operation.IsCompleted && !Thread.CurrentThread.IsThreadPoolThread)
         {
-            ThreadGate gate = ThreadGate.OfThisThread;
+            ThreadSemaphore gate = ThreadSemaphore.Current;
             operation.ConfigureAwait(false).GetAwaiter().UnsafeOnCompleted(gate.Open);
-            gate.Pass();
+            gate.Wait();
         }
     }
 }

@@ -5,10 +5,10 @@ namespace Cairn.Client;
 
 public sealed partial class CairnClient
 {
-    /// <summary>Returns the control over who may write a namespace, and over moving it into and out of the trash.</summary>
-    internal NamespaceControl ControlOf(PoolContext ns, string place = "") => new(this, ns, place);
+    /// <summary>Returns an object that controls a namespace's writers and moves it into and out of the trash.</summary>
+    internal NamespaceManager GetNamespaceManager(PoolContext ns, string endpoint = "") => new(this, ns, endpoint);
 
     /// <summary>Lists the namespaces of a pool that have a writer or are in the trash.</summary>
-    internal IReadOnlyList<NamespaceState> NamespacesIn(PoolContext pool) =>
+    internal IReadOnlyList<NamespaceState> GetNamespaces(PoolContext pool) =>
         [.. Map.Namespaces.Values.Where(n => n.Id.Pool == pool.PoolId)];
 }

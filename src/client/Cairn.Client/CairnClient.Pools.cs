@@ -3,44 +3,48 @@ using Cairn.Messaging.Wire;
 
 namespace Cairn.Client;
 
-// The pool operations that programs need. All other administration is done with `cairn`.
+// The pool operations that applications need. All other administration is done with `cairn`.
 public sealed partial class CairnClient
 {
     /// <summary>Creates a pool.</summary>
-    /// <param name="name">Its name: letters, digits, '.', '_' and '-'.</param>
-    /// <param name="copies">How many copies each object has. Null uses the cluster's default (<c>osd_pool_default_size</c>).</param>
-    /// <param name="pgNum">The number of placement groups. With null the cluster chooses, and adds more as the pool grows.</param>
-    /// <param name="cancellationToken">Ends the wait, not the operation.</param>
+    /// <param name="name">The pool name, which may contain letters, digits, '.', '_' and '-'.</param>
+    /// <param name="copies">
+    /// The number of replicas of each object, or null for the cluster's default (<c>osd_pool_default_size</c>).
+    /// </param>
+    /// <param name="pgNum">The number of placement groups. If null, the cluster chooses it and adds more as the pool grows.</param>
+    /// <param name="cancellationToken">Cancels the wait, but not the operation.</param>
     /// <returns>The context for reading and writing the pool's objects.</returns>
     /// <exception cref="CommandRefusedException">
-    /// The monitors refused it: <see cref="CairnStatus.Exists"/> if the name is taken.
+    /// The monitors rejected the command. The status is <see cref="CairnStatus.Exists"/> if the name is already in use.
     /// </exception>
     public async Task<PoolContext> CreatePoolAsync(
         string name, int? copies = null, int? pgNum = null, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(name);
-        PoolCreate create = new() { Name = name, Size = copies ?? 0, PgNum = (uint)ObjectOperation.Positive(pgNum ?? 0) };
-        await CommandAsync(new Command { PoolCreate = create }, cancellationToken).ConfigureAwait(false);
+        PoolCreate create = new() { Name = name, Size = copies ?? 0, PgNum = (uint)ObjectOperation.RequireNonNegative(pgNum ?? 0) };
+        await ExecuteCommandAsync(new Command { PoolCreate = create }, cancellationToken).ConfigureAwait(false);
         return await OpenPoolAsync(name, cancellationToken).ConfigureAwait(false);
     }
 
-    /// <summary>Removes a pool with all its data.</summary>
-    /// <param name="name">Its name.</param>
-    /// <param name="cancellationToken">Ends the wait, not the operation.</param>
-    /// <returns>A task that completes when the pool is gone.</returns>
-    /// <exception cref="CommandRefusedException">The monitors refused it: <see cref="CairnStatus.NotFound"/> if there is none.</exception>
+    /// <summary>Removes a pool and all its data.</summary>
+    /// <param name="name">The pool name.</param>
+    /// <param name="cancellationToken">Cancels the wait, but not the operation.</param>
+    /// <returns>A task that completes when the pool has been removed.</returns>
+    /// <exception cref="CommandRefusedException">
+    /// The monitors rejected the command. The status is <see cref="CairnStatus.NotFound"/> if the pool does not exist.
+    /// </exception>
     public Task RemovePoolAsync(string name, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(name);
-        return CommandAsync(new Command { PoolRemove = new PoolRemove { Name = name, ConfirmName = name } }, cancellationToken);
+        return ExecuteCommandAsync(new Command { PoolRemove = new PoolRemove { Name = name, ConfirmName = name } }, cancellationToken);
     }
 
-    /// <summary>Asks how full the cluster is, and what its pools hold.</summary>
-    /// <param name="cancellationToken">Ends the wait.</param>
-    /// <returns>What the OSDs last reported, some seconds ago.</returns>
+    /// <summary>Gets the space usage of the cluster and its pools.</summary>
+    /// <param name="cancellationToken">Cancels the wait.</param>
+    /// <returns>The usage last reported by the OSDs, which may be a few seconds old.</returns>
     public async Task<ClusterUsage> GetUsageAsync(CancellationToken cancellationToken = default)
     {
-        DfReply df = await AskAsync(
+        DfReply df = await AwaitMonitorCallAsync(
             Monitors.CallAsync(static (monitor, call) => monitor.DfAsync(new DfRequest(), call), cancellationToken)).ConfigureAwait(false);
         return new ClusterUsage(
             (long)df.CapacityBytes,

@@ -8,7 +8,7 @@ public sealed partial class CairnClient
 {
     /// <summary>Takes a snapshot of several namespaces at the same instant. They may belong to different pools.</summary>
     /// <param name="namespaces">The namespaces, at most 1,000.</param>
-    /// <param name="cancellationToken">Ends the wait; the snapshot may be made all the same.</param>
+    /// <param name="cancellationToken">Cancels the wait. The snapshot may still be created.</param>
     /// <returns>
     /// The snapshot. It contains every write that was acknowledged before the call, and nothing that this client sends from now on. If it
     /// contains a write, it also contains every write that was acknowledged before that one was sent, even by another client.
@@ -17,7 +17,9 @@ public sealed partial class CairnClient
     /// Operations on the namespaces pause for a few milliseconds, and the call waits until every PG of their pools is serving. Neither is
     /// needed for volumes that a single process writes.
     /// </remarks>
-    /// <exception cref="CommandRefusedException">The monitors refused it, as they do while a daemon runs an older program.</exception>
+    /// <exception cref="CommandRefusedException">
+    /// The monitors rejected the command, for example because a daemon runs an older release.
+    /// </exception>
     public Task<SnapshotInfo> CreateSnapshotAsync(IEnumerable<PoolContext> namespaces, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(namespaces);
@@ -25,14 +27,15 @@ public sealed partial class CairnClient
     }
 
     internal static async Task<SnapshotInfo> CreateSnapshotAsync(
-        IMonitorCommands monitors,
+        IMonitorCommandClient monitors,
         Objecter.OsdObjecter objecter,
         IReadOnlyList<PoolContext> namespaces,
         CancellationToken cancellationToken)
     {
         NamespaceId[] ids = [.. namespaces.Select(static n => new NamespaceId(n.PoolId, n.Namespace)).Distinct()];
         ArgumentOutOfRangeException.ThrowIfZero(ids.Length, nameof(namespaces));
-        ArgumentOutOfRangeException.ThrowIfGreaterThan(ids.Length, PauseOp.NamespacesMax, nameof(namespaces));
-        return PoolContext.InfoOf(await new SnapshotMaker(monitors, objecter, ids).MakeAsync(cancellationToken).ConfigureAwait(false));
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(ids.Length, PauseOp.MaxNamespaces, nameof(namespaces));
+        return PoolContext.ToSnapshotInfo(
+            await new SnapshotCoordinator(monitors, objecter, ids).CreateSnapshotAsync(cancellationToken).ConfigureAwait(false));
     }
 }

@@ -11,11 +11,11 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Client;
 
 /// <summary>
-/// A connection to a cluster. It follows the cluster's maps, and sends operations straight to the OSDs that hold the objects. It is
-/// thread-safe, and one is enough for a whole process. It connects on first use, so it can be created before the cluster is up.
+/// A connection to a cluster. It tracks the cluster's maps and sends operations directly to the OSDs that store the objects. It is
+/// thread-safe, and one instance is enough for an entire process. It connects on first use, so it can be created before the cluster is up.
 /// </summary>
 /// <remarks>Source: Ceph's librados, which also has a cluster handle and one I/O context for each pool.</remarks>
-public sealed partial class CairnClient : IMonitorCommands, IAsyncDisposable, IDisposable
+public sealed partial class CairnClient : IMonitorCommandClient, IAsyncDisposable, IDisposable
 {
     private readonly ILogger _logger;
     private readonly EntityIdentity _identity;
@@ -25,18 +25,18 @@ public sealed partial class CairnClient : IMonitorCommands, IAsyncDisposable, ID
     private bool _isSubscribed;
     private bool _isDisposed;
 
-    /// <summary>Makes a client that connects when it is first used.</summary>
-    /// <param name="options">How to reach the cluster, and as whom.</param>
+    /// <summary>Creates a client that connects on first use.</summary>
+    /// <param name="options">The cluster's address and the client's identity.</param>
     /// <exception cref="CairnException">
-    /// <see cref="CairnStatus.Misconfigured"/>: an option or the certificate is wrong or missing.
+    /// An option or the certificate is invalid or missing (<see cref="CairnStatus.Misconfigured"/>).
     /// </exception>
-    /// <exception cref="PlatformNotSupportedException">This is not Linux.</exception>
+    /// <exception cref="PlatformNotSupportedException">The operating system is not Linux.</exception>
     public CairnClient(CairnClientOptions options)
     {
         ArgumentNullException.ThrowIfNull(options);
         if (!OperatingSystem.IsLinux())
         {
-            throw new PlatformNotSupportedException("Cairn's client runs on Linux only");
+            throw new PlatformNotSupportedException("the Cairn client is supported only on Linux");
         }
 
         Config = options.LoadConfig();
@@ -48,30 +48,34 @@ public sealed partial class CairnClient : IMonitorCommands, IAsyncDisposable, ID
         _metrics = new ClientMetrics(_objecter);
     }
 
-    /// <summary>The id of this client in the cluster's blocklist. It is random, and new for every instance.</summary>
+    /// <summary>
+    /// The ID of this client instance, as used in the cluster's blocklist. It is random and different for every instance.
+    /// </summary>
     public ulong Id => _objecter.ClientId;
 
     internal Configuration.CairnConfig Config { get; }
 
-    /// <summary>Who this client is. Its certificate is renewed as long as the client is connected.</summary>
+    /// <summary>The client's identity. Its certificate is renewed for as long as the client is connected.</summary>
     internal EntityIdentity Identity => _identity;
 
     internal TimeProvider Time => _identity.Time;
 
-    /// <summary>The newest map received, or null before the first one.</summary>
-    internal OsdMap? NewestMap => _objecter.Map;
+    /// <summary>The latest map received, or null before the first one.</summary>
+    internal OsdMap? LatestMap => _objecter.Map;
 
-    /// <summary>The newest map. The client must be connected.</summary>
+    /// <summary>The latest map. The client must be connected.</summary>
     internal OsdMap Map => _objecter.Map!;
 
-    /// <summary>The session with the monitors, for calls other than <see cref="CommandAsync"/>.</summary>
+    /// <summary>The session with the monitors, for calls other than <see cref="ExecuteCommandAsync"/>.</summary>
     internal MonitorSession Monitors { get; private set; }
 
-    /// <summary>Creates a client and connects it at once. This suits programs that are useless without their cluster.</summary>
-    /// <param name="options">How to reach the cluster, and as whom.</param>
-    /// <param name="cancellationToken">Ends the attempt.</param>
+    /// <summary>Creates a client and connects it immediately. This suits applications that cannot work without the cluster.</summary>
+    /// <param name="options">The cluster's address and the client's identity.</param>
+    /// <param name="cancellationToken">Cancels the connection attempt.</param>
     /// <returns>The client.</returns>
-    /// <exception cref="CairnException">No monitor answered in time, they refused us, or the options are wrong.</exception>
+    /// <exception cref="CairnException">
+    /// No monitor responded in time, the monitors rejected the client, or the options are invalid.
+    /// </exception>
     public static async Task<CairnClient> ConnectAsync(CairnClientOptions options, CancellationToken cancellationToken = default)
     {
         CairnClient client = new(options);
@@ -88,22 +92,22 @@ public sealed partial class CairnClient : IMonitorCommands, IAsyncDisposable, ID
     }
 
     /// <summary>Connects now rather than on first use. Like every method that connects, it may be called again after a failure.</summary>
-    /// <param name="cancellationToken">Ends the attempt.</param>
-    /// <returns>A task that completes when the client knows the cluster's map.</returns>
+    /// <param name="cancellationToken">Cancels the connection attempt.</param>
+    /// <returns>A task that completes when the client has received the cluster's map.</returns>
     /// <exception cref="CairnException">
-    /// No monitor answered within <see cref="CairnClientOptions.ConnectTimeout"/>, or they refused us.
+    /// No monitor responded within <see cref="CairnClientOptions.ConnectTimeout"/>, or the monitors rejected the client.
     /// </exception>
     public Task ConnectAsync(CancellationToken cancellationToken = default) =>
         _objecter.Map is null ? WaitForFirstMapAsync(cancellationToken) : Task.CompletedTask;
 
     /// <summary>
-    /// Opens a pool by its name. Even a pool created a moment ago is found, because the client asks the monitors before it gives up.
+    /// Opens a pool by name. A pool that was just created is found too, because the client refreshes its map before it fails.
     /// </summary>
-    /// <param name="name">The pool's name.</param>
-    /// <param name="cancellationToken">Ends the wait.</param>
+    /// <param name="name">The pool name.</param>
+    /// <param name="cancellationToken">Cancels the wait.</param>
     /// <returns>The context for reading and writing the pool's objects.</returns>
-    /// <exception cref="PoolNotFoundException">There is no such pool.</exception>
-    /// <exception cref="CairnException">The pool is not in this client's map, and the monitors could not be asked.</exception>
+    /// <exception cref="PoolNotFoundException">The pool does not exist.</exception>
+    /// <exception cref="CairnException">The pool is not in this client's map, and the monitors could not be reached.</exception>
     public async Task<PoolContext> OpenPoolAsync(string name, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(name);
@@ -141,24 +145,27 @@ public sealed partial class CairnClient : IMonitorCommands, IAsyncDisposable, ID
     internal Task<OsdMap> WaitForMapAsync(Epoch epoch, CancellationToken cancellationToken = default) =>
         _objecter.WaitForMapAsync(epoch, cancellationToken);
 
-    /// <inheritdoc cref="IMonitorCommands.RefreshAsync"/>
+    /// <inheritdoc cref="IMonitorCommandClient.RefreshAsync"/>
     internal async Task RefreshAsync(CancellationToken cancellationToken) =>
-        await WaitForMapAsync(await AskAsync(Monitors.FindNewestEpochAsync(cancellationToken)).ConfigureAwait(false), cancellationToken)
+        await WaitForMapAsync(
+            await AwaitMonitorCallAsync(Monitors.GetLatestEpochAsync(cancellationToken)).ConfigureAwait(false), cancellationToken)
             .ConfigureAwait(false);
 
-    Task IMonitorCommands.RefreshAsync(CancellationToken cancellationToken) => RefreshAsync(cancellationToken);
+    Task IMonitorCommandClient.RefreshAsync(CancellationToken cancellationToken) => RefreshAsync(cancellationToken);
 
-    Task<CommandResult> IMonitorCommands.CommandAsync(Command command, CancellationToken cancellationToken) =>
-        CommandAsync(command, cancellationToken);
+    Task<CommandResult> IMonitorCommandClient.SubmitCommandAsync(Command command, CancellationToken cancellationToken) =>
+        ExecuteCommandAsync(command, cancellationToken);
 
-    /// <summary>Submits an administrative command to the monitors. It is retried with the same id until it is answered.</summary>
-    /// <returns>The result, once this client has the map that shows it.</returns>
-    /// <exception cref="CommandRefusedException">The monitors understood, and refused. Nothing was changed.</exception>
-    /// <exception cref="OperationTimeoutException">No quorum within <c>rados_mon_op_timeout</c>.</exception>
-    internal async Task<CommandResult> CommandAsync(Command command, CancellationToken cancellationToken = default)
+    /// <summary>Submits an administrative command to the monitors, retrying with the same ID until there is a response.</summary>
+    /// <returns>The result, once this client has the map that contains the change.</returns>
+    /// <exception cref="CommandRefusedException">The monitors rejected the command. Nothing was changed.</exception>
+    /// <exception cref="OperationTimeoutException">The monitors had no quorum within <c>rados_mon_op_timeout</c>.</exception>
+    internal async Task<CommandResult> ExecuteCommandAsync(Command command, CancellationToken cancellationToken = default)
     {
         await ConnectAsync(cancellationToken).ConfigureAwait(false);
-        CommandResult result = await AskAsync(Monitors.SubmitAsync(command, cancellationToken), isChange: true).ConfigureAwait(false);
+        CommandResult result =
+            await AwaitMonitorCallAsync(Monitors.SubmitCommandAsync(command, cancellationToken), isChange: true).ConfigureAwait(
+            false);
         if (result.Status != CommandStatus.Ok)
         {
             throw new CommandRefusedException(result);
@@ -168,13 +175,13 @@ public sealed partial class CairnClient : IMonitorCommands, IAsyncDisposable, ID
         return result;
     }
 
-    /// <summary>Awaits an answer of the monitors.</summary>
-    /// <param name="isChange">The request changes something, and may take effect even if no answer comes.</param>
-    internal static async Task<T> AskAsync<T>(Task<T> answer, bool isChange = false)
+    /// <summary>Awaits a call to the monitors and translates its errors.</summary>
+    /// <param name="isChange">Whether the request is a change, which may take effect even if no response arrives.</param>
+    internal static async Task<T> AwaitMonitorCallAsync<T>(Task<T> call, bool isChange = false)
     {
         try
         {
-            return await answer.ConfigureAwait(false);
+            return await call.ConfigureAwait(false);
         }
         catch (MonitorException e) when (isChange && e.Status == StatusCode.Unavailable)
         {
@@ -182,18 +189,18 @@ public sealed partial class CairnClient : IMonitorCommands, IAsyncDisposable, ID
         }
         catch (MonitorException e)
         {
-            throw MonitorErrors.Create(e);
+            throw MonitorErrorTranslator.Translate(e);
         }
     }
 
     private async Task WaitForFirstMapAsync(CancellationToken cancellationToken)
     {
-        await SubscribeAsync().ConfigureAwait(false);
+        await SubscribeToMapsAsync().ConfigureAwait(false);
         TimeSpan limit = Config.GetDuration("client_mount_timeout");
-        using CancellationTokenSource giveUp = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        Task<OsdMap> first = WaitForMapAsync(new Epoch(1), giveUp.Token);
+        using CancellationTokenSource abort = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        Task<OsdMap> first = WaitForMapAsync(new Epoch(1), abort.Token);
         long started = Time.GetTimestamp();
-        // Wait in short steps, to notice at once if the subscription is refused.
+        // Poll at short intervals to detect a rejected subscription promptly.
         while (!first.IsCompleted && Monitors.Fault is null && Time.GetElapsedTime(started) < limit)
         {
             await Task.WhenAny(first, Task.Delay(TimeSpan.FromMilliseconds(50), Time, cancellationToken)).ConfigureAwait(false);
@@ -201,23 +208,23 @@ public sealed partial class CairnClient : IMonitorCommands, IAsyncDisposable, ID
 
         if (!first.IsCompleted)
         {
-            await giveUp.CancelAsync().ConfigureAwait(false); // Nobody will await this wait any more.
+            await abort.CancelAsync().ConfigureAwait(false); // Cancel the wait, which is being abandoned.
             throw Monitors.Fault is { } fault
-                ? MonitorErrors.Create(fault)
+                ? MonitorErrorTranslator.Translate(fault)
                 : new CairnException(
                     CairnStatus.Unreachable,
-                    $"no monitor of {string.Join(", ", Config.MonitorHosts)} "
-                    + $"gave a map within {limit.TotalSeconds} s (client_mount_timeout)");
+                    $"timed out after {limit.TotalSeconds} s (client_mount_timeout) waiting for a map from the monitors at "
+                    + $"{string.Join(", ", Config.MonitorHosts)}");
         }
 
         await first.ConfigureAwait(false);
     }
 
     /// <summary>
-    /// Subscribes to maps once. If the monitors have refused the subscription, it tries again: an administrator may have granted access
+    /// Subscribes to maps once. If the monitors rejected the subscription, tries again, because an administrator may have granted access
     /// since.
     /// </summary>
-    private async Task SubscribeAsync()
+    private async Task SubscribeToMapsAsync()
     {
         MonitorSession? refused = null;
         lock (_lock)

@@ -8,7 +8,8 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace Cairn.Client;
 
 /// <summary>
-/// How to reach a cluster, and as whom. These options override the configuration file. If all are set, no file is needed.
+/// Specifies the cluster to connect to and the client's identity. These options override the configuration file. If all are set, no file is
+/// needed.
 /// </summary>
 public sealed record CairnClientOptions
 {
@@ -24,26 +25,26 @@ public sealed record CairnClientOptions
         Entity = config.Entity.ToString();
     }
 
-    /// <summary>Who the program is, such as <c>client.web</c>. <c>cairn auth issue client.web</c> makes its certificate.</summary>
+    /// <summary>The client's entity name, such as <c>client.web</c>. <c>cairn auth issue client.web</c> creates its certificate.</summary>
     public required string Entity { get; init; }
 
-    /// <summary>The cluster's configuration file, such as <c>/etc/cairn/cairn.conf</c>; null: there is none.</summary>
+    /// <summary>The cluster's configuration file, such as <c>/etc/cairn/cairn.conf</c>, or null to use none.</summary>
     public string? ConfigFile { get; init; }
 
     /// <summary>
-    /// Addresses of monitors, as <c>10.0.0.1:3300</c> (<c>mon_host</c>). One that answers is enough: it names the others.
+    /// The monitor addresses, such as <c>10.0.0.1:3300</c> (<c>mon_host</c>). One reachable monitor is enough, because it supplies the
+    /// addresses of the others.
     /// </summary>
     public IReadOnlyList<string>? Monitors { get; init; }
 
-    /// <summary>The cluster's id (<c>fsid</c>). Monitors of another cluster are rejected.</summary>
+    /// <summary>The cluster ID (<c>fsid</c>). Monitors of another cluster are rejected.</summary>
     public Guid? Fsid { get; init; }
 
-    /// <summary>The folder of <c>ca.crt</c>, <c>ENTITY.crt</c> and <c>ENTITY.key</c> (<c>tls_dir</c>).</summary>
+    /// <summary>The directory that contains <c>ca.crt</c>, <c>ENTITY.crt</c> and <c>ENTITY.key</c> (<c>tls_dir</c>).</summary>
     public string? TlsDirectory { get; init; }
 
     /// <summary>
-    /// The entity's certificate with its private key, for programs that don't keep them in files. <see cref="Authority"/> must be set with
-    /// it.
+    /// The entity's certificate with its private key, for applications that do not store them in files. Requires <see cref="Authority"/>.
     /// </summary>
     public X509Certificate2? Certificate { get; init; }
 
@@ -51,46 +52,48 @@ public sealed record CairnClientOptions
     public X509Certificate2? Authority { get; init; }
 
     /// <summary>
-    /// An operation fails if it gets no answer for this long, but may still be applied (<c>rados_osd_op_timeout</c>). With zero, the
-    /// default, it waits until an OSD can serve it.
+    /// The time after which an operation without a reply fails, although it may still be applied (<c>rados_osd_op_timeout</c>). If zero,
+    /// the default, the operation waits until an OSD can serve it.
     /// </summary>
     public TimeSpan? OperationTimeout { get; init; }
 
-    /// <summary>Longest wait for a monitor when connecting (<c>client_mount_timeout</c>).</summary>
+    /// <summary>The maximum time to wait for a monitor when connecting (<c>client_mount_timeout</c>).</summary>
     public TimeSpan? ConnectTimeout { get; init; }
 
-    /// <summary>Any other option by its name in the file; <c>cairn config help</c> lists them.</summary>
+    /// <summary>Any other options, by their names in the configuration file. <c>cairn config help</c> lists them.</summary>
     public IReadOnlyDictionary<string, string> Settings { get; init; } = new Dictionary<string, string>();
 
-    /// <summary>Where log lines go. When operations have waited for half a minute, a warning says what they are waiting for.</summary>
+    /// <summary>
+    /// The factory for the client's logger. When operations have been blocked for 30 seconds, a warning states what they are waiting for.
+    /// </summary>
     public ILoggerFactory LoggerFactory { get; init; } = NullLoggerFactory.Instance;
 
-    /// <summary>A configuration that is already loaded. Cairn's own programs use this.</summary>
+    /// <summary>An already loaded configuration. Used by Cairn's own executables.</summary>
     internal CairnConfig? Config { get; init; }
 
     internal TimeProvider Time { get; init; } = TimeProvider.System;
 
-    /// <summary>Options from a configuration file.</summary>
-    /// <param name="configFile">Such as <c>/etc/cairn/cairn.conf</c>.</param>
-    /// <param name="entity">Who the program is, such as <c>client.web</c>.</param>
-    /// <returns>The options; the file is read when a client is made of them.</returns>
+    /// <summary>Creates options that refer to a configuration file.</summary>
+    /// <param name="configFile">The path of the file, such as <c>/etc/cairn/cairn.conf</c>.</param>
+    /// <param name="entity">The client's entity name, such as <c>client.web</c>.</param>
+    /// <returns>The options. The file is read when a client is created from them.</returns>
     public static CairnClientOptions FromFile(string configFile, string entity) => new() { Entity = entity, ConfigFile = configFile };
 
     /// <summary>
-    /// Options for the cluster that <c>cairn</c> would use: the one in <c>$CAIRN_CONF</c>, else the one that <c>cairn dev up</c> created
-    /// here, else the one that this host belongs to (<c>/etc/cairn/cairn.conf</c>).
+    /// Creates options for the cluster that <c>cairn</c> would use: the one in <c>$CAIRN_CONF</c>, otherwise the one created by <c>cairn
+    /// dev up</c>, otherwise the one that this host belongs to (<c>/etc/cairn/cairn.conf</c>).
     /// </summary>
-    /// <param name="entity">Who the program is, such as <c>client.web</c>.</param>
-    /// <returns>The options; the file is read when a client is made of them.</returns>
-    public static CairnClientOptions Discover(string entity) => FromFile(ConfigFiles.Find(), entity);
+    /// <param name="entity">The client's entity name, such as <c>client.web</c>.</param>
+    /// <returns>The options. The file is read when a client is created from them.</returns>
+    public static CairnClientOptions Discover(string entity) => FromFile(ConfigFileLocator.Find(), entity);
 
     /// <exception cref="CairnException">The file or a required option is missing.</exception>
     internal CairnConfig LoadConfig()
     {
         try
         {
-            CairnConfig config = Config ?? CairnConfig.Load(ConfigFile, Entity, Overrides(), nameof(CairnClientOptions));
-            _ = (config.Fsid, config.MonitorHosts); // Without them there is nobody to connect to.
+            CairnConfig config = Config ?? CairnConfig.Load(ConfigFile, Entity, GetOverrides(), nameof(CairnClientOptions));
+            _ = (config.Fsid, config.MonitorHosts); // Fail early if either is missing: both are required to connect.
             return config;
         }
         catch (ConfigException e)
@@ -99,17 +102,17 @@ public sealed record CairnClientOptions
         }
     }
 
-    /// <exception cref="CairnException">The certificate is missing or wrong.</exception>
+    /// <exception cref="CairnException">The certificate is missing or invalid.</exception>
     internal EntityIdentity LoadIdentity(CairnConfig config)
     {
         try
         {
             return (Certificate, Authority) switch
             {
-                ({ } certificate, { } authority) => EntityIdentity.Of(config.Entity, certificate, authority, Time),
+                ({ } certificate, { } authority) => EntityIdentity.Create(config.Entity, certificate, authority, Time),
                 (null, null) => EntityIdentity.Load(config.TlsDirectory, config.Entity, time: Time),
                 _ => throw new IdentityException(
-                    ErrorCode.CertificateInvalid, $"{nameof(Certificate)} and {nameof(Authority)} belong together: one of them is not set"),
+                    ErrorCode.CertificateInvalid, $"{nameof(Certificate)} and {nameof(Authority)} must be set together"),
             };
         }
         catch (IdentityException e)
@@ -118,14 +121,14 @@ public sealed record CairnClientOptions
         }
     }
 
-    private IEnumerable<KeyValuePair<string, string>> Overrides()
+    private IEnumerable<KeyValuePair<string, string>> GetOverrides()
     {
         Dictionary<string, string> set = new(Settings);
         Set("mon_host", Monitors is null ? null : string.Join(',', Monitors));
         Set("fsid", Fsid?.ToString());
         Set("tls_dir", TlsDirectory);
-        Set("rados_osd_op_timeout", Seconds(OperationTimeout));
-        Set("client_mount_timeout", Seconds(ConnectTimeout));
+        Set("rados_osd_op_timeout", FormatSeconds(OperationTimeout));
+        Set("client_mount_timeout", FormatSeconds(ConnectTimeout));
         return set;
 
         void Set(string name, string? value)
@@ -137,6 +140,6 @@ public sealed record CairnClientOptions
         }
     }
 
-    private static string? Seconds(TimeSpan? time) =>
+    private static string? FormatSeconds(TimeSpan? time) =>
         time is { } set ? string.Create(System.Globalization.CultureInfo.InvariantCulture, $"{set.TotalSeconds:0.###}s") : null;
 }

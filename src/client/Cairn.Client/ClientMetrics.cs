@@ -3,9 +3,7 @@ using Cairn.Client.Objecter;
 
 namespace Cairn.Client;
 
-/// <summary>
-/// Publishes a client's metrics on the meter <c>Cairn.Client</c>. This costs nothing unless somebody listens.
-/// </summary>
+/// <summary>Publishes a client's metrics on the meter <c>Cairn.Client</c>. This costs nothing unless a listener is attached.</summary>
 internal sealed class ClientMetrics : IDisposable
 {
     private readonly Meter _meter = new("Cairn.Client");
@@ -13,11 +11,11 @@ internal sealed class ClientMetrics : IDisposable
     public ClientMetrics(OsdObjecter objecter)
     {
         _meter.CreateObservableGauge(
-            "cairn.client.operations.active", () => objecter.InFlight, "{operation}",
-            "Operations that were sent, or will be once their OSD can be reached.");
+            "cairn.client.operations.active", () => objecter.InFlightCount, "{operation}",
+            "Number of operations that are in flight or waiting for their OSD to become reachable.");
         _meter.CreateObservableGauge(
-            "cairn.client.operations.stalled", () => objecter.Stalled, "{operation}",
-            "Operations that have been waiting for half a minute or longer.");
+            "cairn.client.operations.stalled", () => objecter.StalledCount, "{operation}",
+            "Number of operations that have been waiting for 30 seconds or longer.");
     }
 
     public void Dispose() => _meter.Dispose();

@@ -1,6 +1,6 @@
 namespace Cairn.Client;
 
-/// <summary>An object that a listing found.</summary>
-/// <param name="Name">The object's name.</param>
-/// <param name="Namespace">The namespace in the pool. Empty: the default one.</param>
+/// <summary>An object returned by a listing.</summary>
+/// <param name="Name">The object name.</param>
+/// <param name="Namespace">The namespace within the pool. Empty for the default namespace.</param>
 public readonly record struct ListedObject(string Name, string Namespace);

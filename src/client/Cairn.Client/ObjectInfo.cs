@@ -2,9 +2,9 @@ using Cairn.Objects;
 
 namespace Cairn.Client;
 
-/// <summary>What is known of an object without reading its data.</summary>
-/// <param name="Size">Bytes of data.</param>
-/// <param name="Modified">When it was last written, by the clock of the OSD that led the write.</param>
+/// <summary>The metadata of an object.</summary>
+/// <param name="Size">The size of the data in bytes.</param>
+/// <param name="Modified">The time of the last write, by the clock of the primary OSD that handled it.</param>
 /// <param name="Version">The object's version.</param>
 public readonly record struct ObjectInfo(long Size, DateTimeOffset Modified, ObjectVersion Version)
 {

@@ -4,9 +4,9 @@ using Cairn.Objects;
 
 namespace Cairn.Client;
 
-/// <summary>The version of an object. Each change of the object gives it a higher one. Prints as <c>12'345</c>.</summary>
-/// <param name="Epoch">The epoch of the cluster's map under which the object was written.</param>
-/// <param name="Number">Grows with each write to the object's placement group.</param>
+/// <summary>The version of an object. Every change to the object increases it. It is formatted as <c>12'345</c>.</summary>
+/// <param name="Epoch">The epoch of the cluster map in which the object was written.</param>
+/// <param name="Number">A counter that increases with each write to the object's placement group.</param>
 public readonly record struct ObjectVersion(uint Epoch, ulong Number) : IComparable<ObjectVersion>
 {
     internal ObjectVersion(Eversion version)
@@ -16,10 +16,10 @@ public readonly record struct ObjectVersion(uint Epoch, ulong Number) : ICompara
 
     internal Eversion ToEversion() => new(new Epoch(Epoch), Number);
 
-    /// <summary>Reads what <see cref="ToString"/> wrote, such as an HTTP entity tag that came back.</summary>
-    /// <param name="text">The text, as <c>12'345</c>.</param>
+    /// <summary>Parses the output of <see cref="ToString"/>, for example from an HTTP entity tag.</summary>
+    /// <param name="text">The text, such as <c>12'345</c>.</param>
     /// <param name="version">The version, or the default value if the text is not a version.</param>
-    /// <returns>Whether the text is a version.</returns>
+    /// <returns>Whether the text is a valid version.</returns>
     public static bool TryParse(string? text, out ObjectVersion version)
     {
         version = default;
@@ -38,16 +38,16 @@ public readonly record struct ObjectVersion(uint Epoch, ulong Number) : ICompara
     /// <inheritdoc/>
     public int CompareTo(ObjectVersion other) => ToEversion().CompareTo(other.ToEversion());
 
-    /// <summary>Whether the first is the older.</summary>
+    /// <summary>Whether the first version is older than the second.</summary>
     public static bool operator <(ObjectVersion a, ObjectVersion b) => a.CompareTo(b) < 0;
 
-    /// <summary>Whether the first is the newer.</summary>
+    /// <summary>Whether the first version is newer than the second.</summary>
     public static bool operator >(ObjectVersion a, ObjectVersion b) => a.CompareTo(b) > 0;
 
-    /// <summary>Whether the first is not the newer.</summary>
+    /// <summary>Whether the first version is older than or equal to the second.</summary>
     public static bool operator <=(ObjectVersion a, ObjectVersion b) => a.CompareTo(b) <= 0;
 
-    /// <summary>Whether the first is not the older.</summary>
+    /// <summary>Whether the first version is newer than or equal to the second.</summary>
     public static bool operator >=(ObjectVersion a, ObjectVersion b) => a.CompareTo(b) >= 0;
 
     /// <inheritdoc/>

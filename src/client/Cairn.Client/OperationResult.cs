@@ -1,6 +1,6 @@
 namespace Cairn.Client;
 
-/// <summary>What a compound operation returned.</summary>
+/// <summary>The result of a compound operation.</summary>
 /// <param name="Version">The object's version after the operation, or the version that was read.</param>
-/// <param name="Steps">One for each step, in their order.</param>
+/// <param name="Steps">The output of each step, in order.</param>
 public sealed record OperationResult(ObjectVersion Version, IReadOnlyList<StepOutput> Steps);

@@ -4,96 +4,97 @@ using Cairn.Objects.Operations;
 
 namespace Cairn.Client;
 
-/// <summary>Xattrs (few, small) and omap (many, ordered) of objects.</summary>
+/// <summary>Access to the xattrs (few and small) and omap entries (many and ordered) of objects.</summary>
 /// <remarks>
-/// One operation sets or removes up to 224 KiB of them, and an object has no more xattrs than that; its omap may grow far larger.
+/// One operation can set or remove up to 224 KiB of them. That is also the limit for all xattrs of an object, whereas its omap may grow
+/// much larger.
 /// </remarks>
 public sealed partial class PoolContext
 {
     private const int OmapPageEntries = 1000;
 
-    /// <summary>Sets an xattr, creating the object as needed.</summary>
+    /// <summary>Sets an xattr, creating the object if necessary.</summary>
     /// <inheritdoc cref="CreateAsync" path="/returns"/>
     public Task<ObjectVersion> SetXattrAsync(
         string name, string xattr, ReadOnlyMemory<byte> value, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(xattr);
-        return ChangeAsync(name, new SetXattrOp(xattr, value), cancellationToken);
+        return ModifyAsync(name, new SetXattrOp(xattr, value), cancellationToken);
     }
 
-    /// <summary>Removes an xattr, if it is there.</summary>
+    /// <summary>Removes an xattr if it exists.</summary>
     /// <inheritdoc cref="CreateAsync" path="/returns"/>
     public Task<ObjectVersion> RemoveXattrAsync(string name, string xattr, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(xattr);
-        return ChangeAsync(name, new RemoveXattrOp(xattr), cancellationToken);
+        return ModifyAsync(name, new RemoveXattrOp(xattr), cancellationToken);
     }
 
     /// <summary>Reads an xattr.</summary>
-    /// <returns>Its value.</returns>
-    /// <exception cref="CairnException"><see cref="CairnStatus.NoData"/>: the object has no such xattr.</exception>
+    /// <returns>The value of the xattr.</returns>
+    /// <exception cref="CairnException">The object has no such xattr (<see cref="CairnStatus.NoData"/>).</exception>
     public async Task<byte[]> GetXattrAsync(string name, string xattr, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(xattr);
-        using OpAnswer answer = await SubmitAsync(name, [new GetXattrOp(xattr)], cancellationToken).ConfigureAwait(false);
-        return answer.Reply.Results[0].Data.ToArray();
+        using OpResponse response = await SubmitAsync(name, [new GetXattrOp(xattr)], cancellationToken).ConfigureAwait(false);
+        return response.Reply.Results[0].Data.ToArray();
     }
 
     /// <summary>Reads all xattrs.</summary>
-    /// <returns>Their values by their names.</returns>
+    /// <returns>The values, keyed by name.</returns>
     public async Task<IReadOnlyDictionary<string, byte[]>> GetXattrsAsync(string name, CancellationToken cancellationToken = default)
     {
-        using OpAnswer answer = await SubmitAsync(name, [new GetXattrsOp()], cancellationToken).ConfigureAwait(false);
-        return answer.Reply.Results[0].Values.ToDictionary(v => v.Key, v => v.Value.ToArray(), StringComparer.Ordinal);
+        using OpResponse response = await SubmitAsync(name, [new GetXattrsOp()], cancellationToken).ConfigureAwait(false);
+        return response.Reply.Results[0].Values.ToDictionary(v => v.Key, v => v.Value.ToArray(), StringComparer.Ordinal);
     }
 
-    /// <summary>Sets omap entries, creating the object as needed; others stay.</summary>
+    /// <summary>Sets omap entries, creating the object if necessary. Other entries are unchanged.</summary>
     /// <inheritdoc cref="CreateAsync" path="/returns"/>
     public Task<ObjectVersion> SetOmapAsync(
         string name, IEnumerable<KeyValuePair<string, ReadOnlyMemory<byte>>> entries, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(entries);
-        return ChangeAsync(name, new OmapSetOp([.. entries]), cancellationToken);
+        return ModifyAsync(name, new OmapSetOp([.. entries]), cancellationToken);
     }
 
-    /// <summary>Removes omap entries, those of them that are there.</summary>
+    /// <summary>Removes omap entries. Missing keys are ignored.</summary>
     /// <inheritdoc cref="CreateAsync" path="/returns"/>
     public Task<ObjectVersion> RemoveOmapKeysAsync(string name, IEnumerable<string> keys, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(keys);
-        return ChangeAsync(name, new OmapRemoveKeysOp([.. keys]), cancellationToken);
+        return ModifyAsync(name, new OmapRemoveKeysOp([.. keys]), cancellationToken);
     }
 
     /// <summary>Removes all omap entries.</summary>
     /// <inheritdoc cref="CreateAsync" path="/returns"/>
     public Task<ObjectVersion> ClearOmapAsync(string name, CancellationToken cancellationToken = default) =>
-        ChangeAsync(name, new OmapClearOp(), cancellationToken);
+        ModifyAsync(name, new OmapClearOp(), cancellationToken);
 
     /// <summary>Reads omap entries.</summary>
-    /// <returns>Those of the keys that are there, with their values.</returns>
+    /// <returns>The keys that exist, with their values.</returns>
     public async Task<IReadOnlyDictionary<string, byte[]>> GetOmapAsync(
         string name, IEnumerable<string> keys, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(keys);
-        using OpAnswer answer = await SubmitAsync(
+        using OpResponse response = await SubmitAsync(
             name, [new OmapGetKeysOp([.. keys.Distinct(StringComparer.Ordinal)])], cancellationToken).ConfigureAwait(false);
-        return answer.Reply.Results[0].Values.ToDictionary(v => v.Key, v => v.Value.ToArray(), StringComparer.Ordinal);
+        return response.Reply.Results[0].Values.ToDictionary(v => v.Key, v => v.Value.ToArray(), StringComparer.Ordinal);
     }
 
     /// <summary>Reads omap entries in the order of their keys' UTF-8 bytes.</summary>
-    /// <param name="name">The object's name.</param>
-    /// <param name="after">Those with keys after this one; null: from the first.</param>
-    /// <param name="max">At most this many, and fewer where the OSD says so.</param>
-    /// <param name="cancellationToken">Ends the wait.</param>
-    /// <returns>A page of them.</returns>
+    /// <param name="name">The object name.</param>
+    /// <param name="after">The key to start after, or null to start at the first key.</param>
+    /// <param name="max">The maximum number of entries to return. The OSD may return fewer.</param>
+    /// <param name="cancellationToken">Cancels the wait.</param>
+    /// <returns>A page of entries.</returns>
     public async Task<OmapPage> GetOmapRangeAsync(string name, string? after, int max, CancellationToken cancellationToken = default)
     {
-        using OpAnswer answer = await SubmitAsync(name, [new OmapGetRangeOp(after, max)], cancellationToken).ConfigureAwait(false);
-        StepResult result = answer.Reply.Results[0];
+        using OpResponse response = await SubmitAsync(name, [new OmapGetRangeOp(after, max)], cancellationToken).ConfigureAwait(false);
+        StepResult result = response.Reply.Results[0];
         return new OmapPage([.. result.Values.Select(v => new KeyValuePair<string, byte[]>(v.Key, v.Value.ToArray()))], result.More);
     }
 
-    /// <summary>Reads all omap entries in order. Not a snapshot: what changes meanwhile is seen or not.</summary>
+    /// <summary>Enumerates all omap entries in order. This is not a snapshot: concurrent changes may or may not be seen.</summary>
     /// <returns>The entries, read page by page.</returns>
     public async IAsyncEnumerable<KeyValuePair<string, byte[]>> EnumerateOmapAsync(
         string name, [EnumeratorCancellation] CancellationToken cancellationToken = default)

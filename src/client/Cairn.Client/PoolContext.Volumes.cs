@@ -7,30 +7,31 @@ using Cairn.Objects.Operations;
 
 namespace Cairn.Client;
 
-/// <summary>What volumes need beside what everybody has.</summary>
+/// <summary>The internal operations that volumes need in addition to the public API.</summary>
 public sealed partial class PoolContext
 {
-    /// <summary>Applies steps to an object, and looks at no result.</summary>
-    /// <param name="begunIn">
-    /// The epoch in which the caller took the namespace: once he has lost it, it is refused, though this process may write there again.
+    /// <summary>Applies steps to an object and discards the results.</summary>
+    /// <param name="startEpoch">
+    /// The epoch in which the caller acquired the namespace. Once that lock is lost, the operation is rejected, even if this process has
+    /// reacquired it.
     /// </param>
-    /// <param name="cancellationToken">From then on it is not sent again. It may be applied all the same.</param>
+    /// <param name="cancellationToken">Stops the operation from being resent. It may still be applied.</param>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
-    internal async ValueTask ApplyAsync(string name, IReadOnlyList<ObjectOp> steps, Epoch begunIn, CancellationToken cancellationToken)
+    internal async ValueTask ApplyAsync(string name, IReadOnlyList<ObjectOp> steps, Epoch startEpoch, CancellationToken cancellationToken)
     {
-        using OpAnswer answer = await SubmitAsync(name, steps, cancellationToken, begunIn).ConfigureAwait(false);
+        using OpResponse response = await SubmitAsync(name, steps, cancellationToken, startEpoch).ConfigureAwait(false);
     }
 
-    /// <inheritdoc cref="PoolSweep.FindObjectsAsync"/>
+    /// <inheritdoc cref="PoolScanner.FindObjectsAsync"/>
     internal Task<BitArray> FindObjectsAsync(IReadOnlyList<string> names, CancellationToken cancellationToken) =>
-        Sweep.FindObjectsAsync(names, cancellationToken);
+        Scanner.FindObjectsAsync(names, cancellationToken);
 
-    /// <summary>Where an object has data, within a range, exact to 4 KiB. All else of it reads as zeroes.</summary>
-    /// <exception cref="ObjectNotFoundException">There is none.</exception>
-    internal async Task<IReadOnlyList<StoredRange>> MapDataAsync(
+    /// <summary>Returns the allocated parts of a range of an object, with 4 KiB granularity. The rest reads as zeros.</summary>
+    /// <exception cref="ObjectNotFoundException">The object does not exist.</exception>
+    internal async Task<IReadOnlyList<StoredRange>> GetAllocatedRangesAsync(
         string name, ulong offset, ulong length, CancellationToken cancellationToken)
     {
-        using OpAnswer answer = await SubmitAsync(name, [new MapDataOp(offset, length)], cancellationToken).ConfigureAwait(false);
-        return StoredRange.Decode(answer.Reply.Results[0].Data.Span);
+        using OpResponse response = await SubmitAsync(name, [new MapExtentsOp(offset, length)], cancellationToken).ConfigureAwait(false);
+        return StoredRange.Decode(response.Reply.Results[0].Data.Span);
     }
 }

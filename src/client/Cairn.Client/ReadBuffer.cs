@@ -2,7 +2,7 @@ using Cairn.Messaging.DataPlane;
 
 namespace Cairn.Client;
 
-/// <summary>Data that was read, in a pooled buffer. The caller owns it, and must dispose it when done with the bytes.</summary>
+/// <summary>Data that was read, in a pooled buffer. The caller owns the buffer and must dispose it after using the data.</summary>
 public sealed class ReadBuffer : IDisposable
 {
     private PooledBuffer? _payload;

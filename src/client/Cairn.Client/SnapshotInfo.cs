@@ -4,5 +4,5 @@ namespace Cairn.Client;
 /// <param name="Id">
 /// The snapshot's number. It is the same in all namespaces of the snapshot, higher than that of any earlier one, and never reused.
 /// </param>
-/// <param name="Created">When it was taken, to the second, by the monitors' clock. This is meant for display.</param>
+/// <param name="Created">When the snapshot was taken, to the second, by the monitors' clock. Intended for display.</param>
 public sealed record SnapshotInfo(long Id, DateTimeOffset Created);

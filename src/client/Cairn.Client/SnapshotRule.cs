@@ -4,32 +4,32 @@ using Cairn.Maps.Snapshots;
 namespace Cairn.Client;
 
 /// <summary>
-/// A snapshot schedule. For example, "daily=7" takes one snapshot a day and keeps the newest seven. The period is hourly, daily, weekly,
-/// monthly, yearly, or a duration such as 15m. Periods are counted in UTC, and weeks begin on Monday.
+/// A rule of a snapshot schedule. For example, "daily=7" takes one snapshot a day and keeps the newest seven. The period is hourly, daily,
+/// weekly, monthly, yearly, or a duration such as 15m. Periods are in UTC, and weeks begin on Monday.
 /// </summary>
 public sealed record SnapshotRule
 {
-    internal SnapshotRule(KeepRule rule) => Rule = rule;
+    internal SnapshotRule(RetentionRule rule) => Rule = rule;
 
-    internal KeepRule Rule { get; }
+    internal RetentionRule Rule { get; }
 
-    /// <summary>Reads a rule as people write it.</summary>
-    /// <param name="text">Such as "hourly=24".</param>
+    /// <summary>Parses a rule.</summary>
+    /// <param name="text">The text, such as "hourly=24".</param>
     /// <returns>The rule.</returns>
-    /// <exception cref="FormatException">The text is not a rule.</exception>
+    /// <exception cref="FormatException">The text is not a valid rule.</exception>
     public static SnapshotRule Parse(string text) => TryParse(text, out SnapshotRule? rule) ? rule : throw new FormatException(
-        $"'{text}' is no rule for snapshots: expected one such as hourly=24, daily=7 or 15m=8, with at least 10 seconds between them");
+        $"invalid snapshot rule '{text}': expected a rule such as hourly=24, daily=7 or 15m=8, with a period of at least 10 seconds");
 
-    /// <summary>Reads a rule as people write it.</summary>
-    /// <param name="text">Such as "hourly=24".</param>
+    /// <summary>Tries to parse a rule.</summary>
+    /// <param name="text">The text, such as "hourly=24".</param>
     /// <param name="rule">The rule.</param>
-    /// <returns>False if the text is not a rule.</returns>
+    /// <returns>False if the text is not a valid rule.</returns>
     public static bool TryParse(string? text, [NotNullWhen(true)] out SnapshotRule? rule)
     {
-        rule = text is not null && KeepRule.TryParse(text, out KeepRule found) ? new SnapshotRule(found) : null;
+        rule = text is not null && RetentionRule.TryParse(text, out RetentionRule found) ? new SnapshotRule(found) : null;
         return rule is not null;
     }
 
-    /// <summary>Returns the rule as people write it.</summary>
+    /// <summary>Returns the rule in the form that <see cref="Parse"/> accepts.</summary>
     public override string ToString() => Rule.ToString();
 }

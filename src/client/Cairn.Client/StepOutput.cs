@@ -2,7 +2,7 @@ using Cairn.Objects.Operations;
 
 namespace Cairn.Client;
 
-/// <summary>What one step of a compound operation returned.</summary>
+/// <summary>The result of one step of a compound operation.</summary>
 public sealed record StepOutput
 {
     internal StepOutput(StepResult result)
@@ -13,15 +13,15 @@ public sealed record StepOutput
         More = result.More;
     }
 
-    /// <summary>What a read, or the query of one xattr, returned.</summary>
+    /// <summary>The data returned by a read, or the value of a single xattr.</summary>
     public ReadOnlyMemory<byte> Data { get; }
 
-    /// <summary>What <see cref="ObjectOperation.Stat"/> returned.</summary>
+    /// <summary>The result of <see cref="ObjectOperation.Stat"/>.</summary>
     public ObjectInfo? Info { get; }
 
-    /// <summary>Xattrs or omap entries, in the order of the keys' UTF-8 bytes.</summary>
+    /// <summary>The xattrs or omap entries, ordered by the UTF-8 bytes of their keys.</summary>
     public IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> Entries { get; }
 
-    /// <summary>The omap has more entries after these.</summary>
+    /// <summary>Whether the omap has more entries after these.</summary>
     public bool More { get; }
 }

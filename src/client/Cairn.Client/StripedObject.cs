@@ -6,49 +6,52 @@ using Cairn.Objects;
 namespace Cairn.Client;
 
 /// <summary>
-/// A file of any size in a pool. A small file is one plain object, and a larger one is striped over objects of 4 MiB. The first object has
-/// the file's name and holds its layout. The others are in the namespace NAMESPACE.stripes, so that listings of files don't show them.
+/// An object of any size. A small one is stored as a single plain object, and a larger one is striped across underlying objects that each
+/// hold one 4 MiB stripe unit. The first has the striped object's name and stores its layout. The others are in the namespace
+/// NAMESPACE.stripes, so that they do not appear in listings.
 /// </summary>
 /// <remarks>
-/// A file is replaced atomically. The new pieces are written beside the old ones, then one operation switches the first object to them, and
-/// then the old pieces are removed. A concurrent reader gets the old file or an error that it has changed, never a mixture. If two clients
-/// write at once, one of them wins completely. This class also reads, replaces and removes plain objects, whoever wrote them. A
-/// <see cref="PoolContext"/> throws a <see cref="StripedFileException"/> rather than mistake the first object of a striped file for the
-/// whole file.
+/// A striped object is replaced atomically: the new stripe units are written alongside the old ones, a single operation switches the first
+/// underlying object to them, and then the old ones are removed. A concurrent reader gets either the old data or an error stating that it
+/// has changed, never a mixture. If two clients write concurrently, one of them wins completely. This class also reads, replaces and
+/// removes plain objects written by any client. A <see cref="PoolContext"/> throws <see cref="StripedFileException"/> rather than treat the
+/// first stripe unit as the entire object.
 /// </remarks>
-/// <param name="pool">The pool and namespace of the file.</param>
-/// <param name="name">The file's name: at most 2022 bytes of UTF-8, in a namespace of at most 248.</param>
+/// <param name="pool">The pool and namespace of the object.</param>
+/// <param name="name">The object name: at most 2022 bytes of UTF-8, in a namespace of at most 248 bytes.</param>
 public sealed class StripedObject(PoolContext pool, string name)
 {
-    /// <summary>Ceph's usual object size: large enough for the disk, small enough to spread.</summary>
-    public const int ObjectSize = StripedFiles.PieceBytes;
+    /// <summary>Ceph's default object size: large enough for efficient disk I/O, and small enough to distribute well.</summary>
+    public const int ObjectSize = StripedObjectFormat.StripeUnitBytes;
 
-    /// <summary>The most data that one operation carries. A larger plain object can't be written in one go.</summary>
-    public const int PlainBytesLimit = ObjectLimits.OperationBytesMax;
+    /// <summary>The maximum amount of data in one operation. A larger plain object cannot be written in a single operation.</summary>
+    public const int PlainBytesLimit = ObjectLimits.MaxOperationBytes;
 
-    internal const int PiecesInFlight = 8;
+    internal const int MaxUnitsInFlight = 8;
 
     private static readonly IReadOnlyDictionary<string, byte[]> NoXattrs = new Dictionary<string, byte[]>();
 
-    private readonly PoolContext _pieces = pool.WithNamespace(StripesNamespace.Of(pool.Namespace));
+    private readonly PoolContext _stripes = pool.WithNamespace(StripesNamespace.GetName(pool.Namespace));
 
-    /// <summary>The file's name.</summary>
+    /// <summary>The object name.</summary>
     public string Name => name;
 
     /// <summary>
-    /// Files of up to this size are written as one plain object, which any client can read whole. Writing one takes that much memory. The
-    /// default is 4 MiB, and the maximum is <see cref="PlainBytesLimit"/>, which <c>cairn put</c> uses.
+    /// The maximum size that is written as a single plain object, which any client can read. Writing one needs that much memory. The
+    /// default is 4 MiB. The maximum is <see cref="PlainBytesLimit"/>, which <c>cairn put</c> uses.
     /// </summary>
     public int PlainBytesMax { get; init; } = ObjectSize;
 
-    /// <summary>Stores the whole file, reading the stream from its current position to its end.</summary>
-    /// <param name="source">The data. It stays open.</param>
-    /// <param name="xattrs">Xattrs to store with the file. Those of an earlier version stay unless they are given again.</param>
-    /// <param name="progress">Receives counts of bytes as they become durable.</param>
-    /// <param name="cancellationToken">
-    /// Cancelling leaves the old file. During the last step, it leaves either the old or the new one.
+    /// <summary>Uploads the object, reading the stream from its current position to its end.</summary>
+    /// <param name="source">The data. The stream is left open.</param>
+    /// <param name="xattrs">
+    /// The xattrs to store with the object. Those of an earlier version are kept unless they are specified again.
     /// </param>
-    /// <returns>Bytes written.</returns>
+    /// <param name="progress">Receives byte counts as data becomes durable.</param>
+    /// <param name="cancellationToken">
+    /// Cancels the upload, leaving the old version. During the last step, either the old or the new version may remain.
+    /// </param>
+    /// <returns>The number of bytes written.</returns>
     public async Task<long> UploadAsync(
         Stream source,
         IReadOnlyDictionary<string, byte[]>? xattrs = null,
@@ -56,115 +59,117 @@ public sealed class StripedObject(PoolContext pool, string name)
         CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(source);
-        CheckName();
+        ValidateName();
         if (xattrs?.ContainsKey(StripeLayout.Xattr) == true)
         {
             throw new CairnException(
-                CairnStatus.InvalidArgument, $"'{name}' can't be given the xattr '{StripeLayout.Xattr}': it tells where a striped file is");
+                CairnStatus.InvalidArgument,
+                $"cannot set the xattr '{StripeLayout.Xattr}' on '{name}': this xattr is reserved for the layout of striped objects");
         }
 
-        StripedWriter writer = new(pool, _pieces, name, PlainBytesMax, progress);
-        return await StoreAsync(writer, source, xattrs ?? NoXattrs, cancellationToken).ConfigureAwait(false);
+        StripedWriter writer = new(pool, _stripes, name, PlainBytesMax, progress);
+        return await WriteAndCleanUpAsync(writer, source, xattrs ?? NoXattrs, cancellationToken).ConfigureAwait(false);
     }
 
-    /// <summary>Fetches the file whole into a stream.</summary>
-    /// <param name="destination">Gets the data. It stays open.</param>
-    /// <param name="progress">Receives counts of bytes as they are written to the destination.</param>
-    /// <param name="cancellationToken">Cancels the download. Part of the file may have been written.</param>
+    /// <summary>Downloads the entire object to a stream.</summary>
+    /// <param name="destination">The stream that receives the data. It is left open.</param>
+    /// <param name="progress">Receives byte counts as data is written to the destination.</param>
+    /// <param name="cancellationToken">Cancels the download. Part of the data may have been written.</param>
     /// <returns>The same information that <see cref="StatAsync"/> returns.</returns>
-    /// <exception cref="ObjectNotFoundException">There is no such file.</exception>
+    /// <exception cref="ObjectNotFoundException">The object does not exist.</exception>
     public async Task<StripedInfo> DownloadToAsync(
         Stream destination, IProgress<long>? progress = null, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(destination);
         OperationResult head = await pool.OperateAsync(
             name, new ObjectOperation().Stat().GetXattrs().Read(0, ObjectSize), cancellationToken).ConfigureAwait(false);
-        StripedInfo info = Describe(head, out StripeLayout? layout);
+        StripedInfo info = BuildInfo(head, out StripeLayout? layout);
         ReadOnlyMemory<byte> first = head.Steps[2].Data;
-        if (layout is not null && head.Steps[0].Info!.Value.Size is var length && length != layout.PieceLength(0))
+        if (layout is not null && head.Steps[0].Info!.Value.Size is var length && length != layout.GetUnitLength(0))
         {
             throw new CairnException(
                 CairnStatus.IoError,
-                $"the first piece of '{name}' has {length} bytes, {layout.PieceLength(0)} are due: somebody took it for the whole file");
+                $"the first stripe unit of '{name}' has {length} bytes instead of {layout.GetUnitLength(0)}; "
+                + "a client has modified it as if it were a plain object");
         }
 
         await destination.WriteAsync(first, cancellationToken).ConfigureAwait(false);
         progress?.Report(first.Length);
-        FurtherPieces further = new(new FileContent(pool, _pieces, name, info, layout));
-        await further.CopyToAsync(destination, progress, cancellationToken).ConfigureAwait(false);
+        StripeUnitCopier remaining = new(new StripedObjectReader(pool, _stripes, name, info, layout));
+        await remaining.CopyToAsync(destination, progress, cancellationToken).ConfigureAwait(false);
         return info;
     }
 
-    /// <summary>Opens the file for random access, to read parts of a large file.</summary>
-    /// <param name="cancellationToken">Ends the wait.</param>
+    /// <summary>Opens the object for random access, to read parts of a large one.</summary>
+    /// <param name="cancellationToken">Cancels the wait.</param>
     /// <returns>
     /// A seekable stream of the current version. Once that version is replaced or removed, further reads fail with a
     /// <see cref="CairnException"/>.
     /// </returns>
-    /// <exception cref="ObjectNotFoundException">There is no such file.</exception>
+    /// <exception cref="ObjectNotFoundException">The object does not exist.</exception>
     public async Task<Stream> OpenReadAsync(CancellationToken cancellationToken = default)
     {
         OperationResult head = await pool.OperateAsync(
             name, new ObjectOperation().Stat().GetXattrs(), cancellationToken).ConfigureAwait(false);
-        StripedInfo info = Describe(head, out StripeLayout? layout);
-        return new ContentStream(new FileContent(pool, _pieces, name, info, layout));
+        StripedInfo info = BuildInfo(head, out StripeLayout? layout);
+        return new StripedReadStream(new StripedObjectReader(pool, _stripes, name, info, layout));
     }
 
-    /// <summary>Asks for size, time, version and xattrs.</summary>
-    /// <param name="cancellationToken">Ends the wait.</param>
-    /// <returns>What is known of the file.</returns>
-    /// <exception cref="ObjectNotFoundException">There is no such file.</exception>
+    /// <summary>Gets the object's size, modification time, version and xattrs.</summary>
+    /// <param name="cancellationToken">Cancels the wait.</param>
+    /// <returns>The object's metadata.</returns>
+    /// <exception cref="ObjectNotFoundException">The object does not exist.</exception>
     public async Task<StripedInfo> StatAsync(CancellationToken cancellationToken = default)
     {
         OperationResult head = await pool.OperateAsync(name, new ObjectOperation().Stat().GetXattrs(), cancellationToken)
             .ConfigureAwait(false);
-        return Describe(head, out _);
+        return BuildInfo(head, out _);
     }
 
-    /// <summary>Removes the file with all its pieces.</summary>
-    /// <param name="cancellationToken">Cancels the removal. Some pieces may be gone already, so remove the file again.</param>
-    /// <returns>A task that completes when all is gone.</returns>
-    /// <exception cref="ObjectNotFoundException">There is no such file.</exception>
+    /// <summary>Removes the striped object and all its underlying objects.</summary>
+    /// <param name="cancellationToken">
+    /// Cancels the removal. Some underlying objects may already have been removed, so repeat the call to finish.
+    /// </param>
+    /// <returns>A task that completes when all underlying objects have been removed.</returns>
+    /// <exception cref="ObjectNotFoundException">The object does not exist.</exception>
     public async Task RemoveAsync(CancellationToken cancellationToken = default)
     {
         while (true)
         {
-            // The pieces go first, so that a retry after a failure can still find them through the first object.
+            // Remove the first object last, so that a retry after a failure can still find the others through it.
             StripeLayout? layout = await StripeLayout.FindAsync(pool, name, cancellationToken).ConfigureAwait(false);
             if (layout is not null)
             {
-                await StripedWriter.RemovePiecesAsync(_pieces, name, layout, null, cancellationToken).ConfigureAwait(false);
+                await StripedWriter.RemoveUnitsAsync(_stripes, name, layout, null, cancellationToken).ConfigureAwait(false);
             }
 
             try
             {
-                await pool.OperateAsync(name, StripeLayout.AddCheck(new ObjectOperation(), layout).Remove(), cancellationToken)
+                await pool.OperateAsync(name, StripeLayout.AddLayoutAssertion(new ObjectOperation(), layout).Remove(), cancellationToken)
                     .ConfigureAwait(false);
                 return;
             }
             catch (ConditionFailedException)
             {
-                // It was replaced meanwhile.
+                // The object was replaced in the meantime.
             }
         }
     }
 
-    /// <summary>
-    /// Restores the file from a snapshot of its namespace, by rewriting it. If the file did not exist then, it is removed.
-    /// </summary>
-    /// <param name="snapshot">The snapshot's number.</param>
-    /// <param name="cancellationToken">As for <see cref="UploadAsync"/>.</param>
-    /// <returns>A task that completes when it is done.</returns>
-    /// <exception cref="SnapshotNotFoundException">There is no such snapshot.</exception>
+    /// <summary>Restores the object from a snapshot of its namespace, by rewriting it. If it did not exist then, it is removed.</summary>
+    /// <param name="snapshot">The snapshot number.</param>
+    /// <param name="cancellationToken">The same as for <see cref="UploadAsync"/>.</param>
+    /// <returns>A task that completes when the object has been restored.</returns>
+    /// <exception cref="SnapshotNotFoundException">The snapshot does not exist.</exception>
     public async Task RestoreAsync(long snapshot, CancellationToken cancellationToken = default)
     {
-        StripedObject then = new(pool.AtSnapshot(snapshot), name);
+        StripedObject snapshotObject = new(pool.AtSnapshot(snapshot), name);
         try
         {
-            StripedInfo info = await then.StatAsync(cancellationToken).ConfigureAwait(false);
-            await using Stream content = await then.OpenReadAsync(cancellationToken).ConfigureAwait(false);
-            StripedWriter writer = new(pool, _pieces, name, PlainBytesMax, progress: null) { ReplacesXattrs = true };
-            await StoreAsync(writer, content, info.Xattrs, cancellationToken).ConfigureAwait(false);
+            StripedInfo info = await snapshotObject.StatAsync(cancellationToken).ConfigureAwait(false);
+            await using Stream content = await snapshotObject.OpenReadAsync(cancellationToken).ConfigureAwait(false);
+            StripedWriter writer = new(pool, _stripes, name, PlainBytesMax, progress: null) { ReplacesXattrs = true };
+            await WriteAndCleanUpAsync(writer, content, info.Xattrs, cancellationToken).ConfigureAwait(false);
         }
         catch (ObjectNotFoundException)
         {
@@ -174,13 +179,13 @@ public sealed class StripedObject(PoolContext pool, string name)
             }
             catch (ObjectNotFoundException)
             {
-                // The file is absent, as it was at the snapshot.
+                // The object is absent, as it was at the snapshot.
             }
         }
     }
 
-    /// <returns>Bytes written.</returns>
-    private async Task<long> StoreAsync(
+    /// <returns>The number of bytes written.</returns>
+    private async Task<long> WriteAndCleanUpAsync(
         StripedWriter writer, Stream source, IReadOnlyDictionary<string, byte[]> xattrs, CancellationToken cancellationToken)
     {
         long size;
@@ -190,43 +195,43 @@ public sealed class StripedObject(PoolContext pool, string name)
         }
         catch
         {
-            await writer.RemoveWrittenAsync(cancellationToken.IsCancellationRequested).ConfigureAwait(false);
+            await writer.RemoveWrittenUnitsAsync(cancellationToken.IsCancellationRequested).ConfigureAwait(false);
             throw;
         }
 
         if (writer.Replaced is { } replaced)
         {
-            await StripedWriter.RemovePiecesAsync(_pieces, name, replaced, null, cancellationToken).ConfigureAwait(false);
+            await StripedWriter.RemoveUnitsAsync(_stripes, name, replaced, null, cancellationToken).ConfigureAwait(false);
         }
 
         return size;
     }
 
     /// <summary>
-    /// Applies one limit to files of all sizes. It leaves room for the longer names and namespace of a large file's pieces.
+    /// Applies the same name limit regardless of size. It allows for the longer names and namespace of the underlying objects.
     /// </summary>
-    private void CheckName()
+    private void ValidateName()
     {
-        int nameMax = ObjectLimits.NameBytesMax - StripeLayout.PieceSuffixBytes;
+        int nameMax = ObjectLimits.MaxNameBytes - StripeLayout.UnitSuffixBytes;
         if (Encoding.UTF8.GetByteCount(name) is var bytes && bytes > nameMax)
         {
-            throw new CairnException(CairnStatus.NameTooLong, $"the file's name has {bytes} bytes, at most {nameMax} are allowed");
+            throw new CairnException(CairnStatus.NameTooLong, $"the object name is {bytes} bytes long; the maximum is {nameMax}");
         }
 
-        if (Encoding.UTF8.GetByteCount(_pieces.Namespace) > ObjectLimits.NamespaceBytesMax)
+        if (Encoding.UTF8.GetByteCount(_stripes.Namespace) > ObjectLimits.MaxNamespaceBytes)
         {
             throw new CairnException(
                 CairnStatus.NameTooLong,
-                $"the namespace is too long for files: that of their pieces, '{_pieces.Namespace}', "
-                + $"may have {ObjectLimits.NamespaceBytesMax} bytes");
+                $"the namespace is too long for striped objects: the namespace of their underlying objects, '{_stripes.Namespace}', "
+                + $"must not exceed {ObjectLimits.MaxNamespaceBytes} bytes");
         }
     }
 
-    private StripedInfo Describe(OperationResult head, out StripeLayout? layout)
+    private StripedInfo BuildInfo(OperationResult head, out StripeLayout? layout)
     {
         Dictionary<string, byte[]> xattrs = head.Steps[1].Entries.ToDictionary(v => v.Key, v => v.Value.ToArray(), StringComparer.Ordinal);
         layout = xattrs.Remove(StripeLayout.Xattr, out byte[]? encoded) ? StripeLayout.Decode(encoded, name) : null;
         ObjectInfo first = head.Steps[0].Info!.Value;
-        return new StripedInfo(layout?.Size ?? first.Size, first.Modified, first.Version, 1 + (layout?.PieceCount ?? 0), xattrs);
+        return new StripedInfo(layout?.Size ?? first.Size, first.Modified, first.Version, 1 + (layout?.ExtraUnitCount ?? 0), xattrs);
     }
 }

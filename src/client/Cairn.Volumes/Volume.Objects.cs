@@ -5,199 +5,206 @@ using Cairn.Volumes.Directory;
 
 namespace Cairn.Volumes;
 
-// This part maps a volume's bytes to its objects.
+// This part of the class maps a volume's bytes to its objects.
 public sealed partial class Volume
 {
     internal const int SectorBytes = 4096;
 
-    /// <summary>A large operation works on this many objects at a time.</summary>
-    internal const int ObjectsAtATime = 32;
+    /// <summary>The number of objects that a large operation processes concurrently.</summary>
+    internal const int ObjectConcurrency = 32;
 
     private const int ZeroBytes = 1 << 20;
 
-    private static readonly Lazy<byte[]> s_zeroes = new(static () => new byte[ZeroBytes]);
+    private static readonly Lazy<byte[]> Zeroes = new(static () => new byte[ZeroBytes]);
 
-    /// <summary>Reads a piece that lies in one object.</summary>
-    /// <returns>The piece, which the caller must dispose.</returns>
+    /// <summary>Reads a range within a single object.</summary>
+    /// <returns>The data, which the caller must dispose.</returns>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    internal async ValueTask<VolumePiece> ReadPieceAsync(long offset, int length)
+    internal async ValueTask<ObjectChunk> ReadChunkAsync(long offset, int length)
     {
         long number = offset >> _shift;
-        long shown = Parent?.Size ?? 0;
-        if (_hold.IsAbsent(number))
+        long overlap = Parent?.Size ?? 0;
+        if (_exclusiveLock.IsObjectAbsent(number))
         {
-            return await ReadBelowAsync(offset, length, shown).ConfigureAwait(false);
+            return await ReadFromParentAsync(offset, length, overlap).ConfigureAwait(false);
         }
 
         try
         {
-            return new VolumePiece(
-                await _data.ReadBufferAsync(VolumeNames.ObjectName(number), InObject(offset), length).ConfigureAwait(false), length);
+            return new ObjectChunk(
+                await _data.ReadBufferAsync(VolumeNames.GetObjectName(number), GetOffsetInObject(offset), length).ConfigureAwait(false),
+                length);
         }
         catch (ObjectNotFoundException)
         {
-            return await ReadBelowAsync(offset, length, shown).ConfigureAwait(false);
+            return await ReadFromParentAsync(offset, length, overlap).ConfigureAwait(false);
         }
     }
 
-    /// <summary>Returns how many of the bytes from this offset on lie in the same object.</summary>
-    internal int PieceLength(long offset, long length) => (int)Math.Min(length, Info.ObjectSize - InObject(offset));
+    /// <summary>Returns how many of the bytes starting at this offset are in the same object.</summary>
+    internal int GetLengthInObject(long offset, long length) => (int)Math.Min(length, Info.ObjectSize - GetOffsetInObject(offset));
 
-    /// <summary>Waits as long as the volume's limits demand.</summary>
-    internal ValueTask WaitForTurnAsync(long bytes) => _throttle.IsOff ? ValueTask.CompletedTask : _throttle.WaitAsync(bytes);
+    /// <summary>Waits as long as the volume's QoS limits require.</summary>
+    internal ValueTask ThrottleAsync(long bytes) =>
+        _volumeThrottle.IsUnlimited ? ValueTask.CompletedTask : _volumeThrottle.WaitAsync(bytes);
 
-    /// <summary>Reads where the volume had no object. If a clone has left its parent since, it has the object by now.</summary>
-    /// <param name="shown">How much of the parent the volume showed before the object was looked for.</param>
-    private async ValueTask<VolumePiece> ReadBelowAsync(long offset, int length, long shown)
+    /// <summary>
+    /// Reads a range for which the volume had no object. If a clone has been flattened in the meantime, it now has the object.
+    /// </summary>
+    /// <param name="overlap">The parent overlap before the object was looked up.</param>
+    private async ValueTask<ObjectChunk> ReadFromParentAsync(long offset, int length, long overlap)
     {
         if (Parent is not { } parent)
         {
-            return new VolumePiece(null, length);
+            return new ObjectChunk(null, length);
         }
 
         try
         {
-            VolumePiece piece = await parent.ReadAsync(offset, length).ConfigureAwait(false);
-            if (parent.Size == shown)
+            ObjectChunk chunk = await parent.ReadAsync(offset, length).ConfigureAwait(false);
+            if (parent.Size == overlap)
             {
-                return piece;
+                return chunk;
             }
 
-            piece.Dispose();
+            chunk.Dispose();
         }
         catch (SnapshotNotFoundException)
         {
-            // The parent's snapshot may be removed as soon as the clone has all that it needs.
-            if (parent.Size == shown && !await CloneLayer.HasObjectAsync(offset >> _shift).ConfigureAwait(false))
+            // The parent snapshot may be removed as soon as the clone has been flattened.
+            if (parent.Size == overlap && !await CloneLayer.HasObjectAsync(offset >> _shift).ConfigureAwait(false))
             {
                 throw;
             }
         }
 
-        return await ReadPieceAsync(offset, length).ConfigureAwait(false);
+        return await ReadChunkAsync(offset, length).ConfigureAwait(false);
     }
 
-    internal long InObject(long offset) => offset & ((1L << _shift) - 1);
+    internal long GetOffsetInObject(long offset) => offset & ((1L << _shift) - 1);
 
     internal long CountObjects(long size) => (size + (1L << _shift) - 1) >> _shift;
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<int> ReadCoreAsync(long offset, Memory<byte> destination)
     {
-        await WaitForTurnAsync(destination.Length).ConfigureAwait(false);
-        if (PieceLength(offset, destination.Length) == destination.Length)
+        await ThrottleAsync(destination.Length).ConfigureAwait(false);
+        if (GetLengthInObject(offset, destination.Length) == destination.Length)
         {
-            using VolumePiece only = await ReadPieceAsync(offset, destination.Length).ConfigureAwait(false);
-            only.CopyTo(destination.Span);
+            using ObjectChunk chunk = await ReadChunkAsync(offset, destination.Length).ConfigureAwait(false);
+            chunk.CopyTo(destination.Span);
             return destination.Length;
         }
 
-        List<Task> pieces = [];
+        List<Task> tasks = [];
         for (int at = 0; at < destination.Length;)
         {
-            int length = PieceLength(offset + at, destination.Length - at);
-            pieces.Add(CopyPieceAsync(offset + at, destination.Slice(at, length)));
+            int length = GetLengthInObject(offset + at, destination.Length - at);
+            tasks.Add(ReadChunkIntoAsync(offset + at, destination.Slice(at, length)));
             at += length;
         }
 
-        await Task.WhenAll(pieces).ConfigureAwait(false);
+        await Task.WhenAll(tasks).ConfigureAwait(false);
         return destination.Length;
     }
 
-    private async Task CopyPieceAsync(long offset, Memory<byte> destination)
+    private async Task ReadChunkIntoAsync(long offset, Memory<byte> destination)
     {
-        using VolumePiece piece = await ReadPieceAsync(offset, destination.Length).ConfigureAwait(false);
-        piece.CopyTo(destination.Span);
+        using ObjectChunk chunk = await ReadChunkAsync(offset, destination.Length).ConfigureAwait(false);
+        chunk.CopyTo(destination.Span);
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
     private async ValueTask WriteCoreAsync(long offset, ReadOnlyMemory<byte> data)
     {
-        Writing.WriteOrder.Turn turn = _order.Enter(offset, data.Length);
+        Writing.WriteSequencer.Ticket ticket = _writeSequencer.Enter(offset, data.Length);
         try
         {
-            await turn.Begin.ConfigureAwait(false);
-            await WaitForTurnAsync(data.Length).ConfigureAwait(false);
-            await _hold.EnsureAsync(offset >> _shift, (offset + data.Length - 1) >> _shift).ConfigureAwait(false);
-            if (PieceLength(offset, data.Length) == data.Length)
+            await ticket.Ready.ConfigureAwait(false);
+            await ThrottleAsync(data.Length).ConfigureAwait(false);
+            await _exclusiveLock.EnsureAcquiredAsync(offset >> _shift, (offset + data.Length - 1) >> _shift).ConfigureAwait(false);
+            if (GetLengthInObject(offset, data.Length) == data.Length)
             {
-                await WritePieceAsync(offset, data).ConfigureAwait(false);
+                await WriteChunkAsync(offset, data).ConfigureAwait(false);
                 return;
             }
 
-            List<Task> pieces = [];
+            List<Task> tasks = [];
             for (int at = 0; at < data.Length;)
             {
-                int length = PieceLength(offset + at, data.Length - at);
-                pieces.Add(WritePieceAsync(offset + at, data.Slice(at, length)).AsTask());
+                int length = GetLengthInObject(offset + at, data.Length - at);
+                tasks.Add(WriteChunkAsync(offset + at, data.Slice(at, length)).AsTask());
                 at += length;
             }
 
-            await Task.WhenAll(pieces).ConfigureAwait(false);
+            await Task.WhenAll(tasks).ConfigureAwait(false);
         }
         finally
         {
-            _order.Leave(turn);
+            _writeSequencer.Exit(ticket);
         }
     }
 
-    private async ValueTask WriteStoredZeroesAsync(long offset, long length)
+    private async ValueTask WriteAllocatedZeroesAsync(long offset, long length)
     {
         for (long end = offset + length; offset < end;)
         {
-            int piece = (int)Math.Min(ZeroBytes - (offset & (ZeroBytes - 1)), end - offset);
-            await WriteCoreAsync(offset, s_zeroes.Value.AsMemory(0, piece)).ConfigureAwait(false);
-            offset += piece;
+            int chunk = (int)Math.Min(ZeroBytes - (offset & (ZeroBytes - 1)), end - offset);
+            await WriteCoreAsync(offset, Zeroes.Value.AsMemory(0, chunk)).ConfigureAwait(false);
+            offset += chunk;
         }
     }
 
-    /// <summary>Removes the objects that lie wholly in the range, and zeroes the parts of the others, as far as they exist.</summary>
-    /// <param name="isAdvice">Nobody relies on the zeroes.</param>
-    private async ValueTask ClearCoreAsync(long offset, long length, bool isAdvice = false)
+    /// <summary>
+    /// Removes the objects that are entirely within the range, and zeroes the affected parts of the others if they exist.
+    /// </summary>
+    /// <param name="isHint">Whether the request is only a discard hint, so that the caller does not rely on the zeros.</param>
+    private async ValueTask PunchHoleAsync(long offset, long length, bool isHint = false)
     {
-        // A volume may end within an object. A range that reaches that end covers the rest of the object, so the object can go. If the
-        // volume grows meanwhile, a write behind the old end has to wait.
+        // A volume may end in the middle of an object. A range that reaches that end covers the rest of the object, so the object can be
+        // removed. If the volume grows in the meantime, a write beyond the old end has to wait.
         long end = offset + length;
         long objectEnd = CountObjects(end) << _shift;
-        bool isToEnd = end >= Size;
-        Writing.WriteOrder.Turn turn = _order.Enter(offset, (isToEnd ? objectEnd : end) - offset);
+        bool reachesEnd = end >= Size;
+        Writing.WriteSequencer.Ticket ticket = _writeSequencer.Enter(offset, (reachesEnd ? objectEnd : end) - offset);
         try
         {
-            await turn.Begin.ConfigureAwait(false);
-            end = isToEnd && end >= Size ? objectEnd : end; // If it grew before, there may be something behind that end.
-            await WaitForTurnAsync(0).ConfigureAwait(false);
-            await _hold.EnsureAsync(offset >> _shift, (end - 1) >> _shift).ConfigureAwait(false);
+            await ticket.Ready.ConfigureAwait(false);
+            end = reachesEnd && end >= Size ? objectEnd : end; // If the volume has already grown, there may be data beyond that end.
+            await ThrottleAsync(0).ConfigureAwait(false);
+            await _exclusiveLock.EnsureAcquiredAsync(offset >> _shift, (end - 1) >> _shift).ConfigureAwait(false);
             await Parallel.ForEachAsync(
                 Parent is null
-                    ? _hold.ExistingAsync(offset >> _shift, CountObjects(end))
-                    : CloneLayer.ShownInAsync(Parent, offset, end),
-                new ParallelOptions { MaxDegreeOfParallelism = ObjectsAtATime },
-                (number, _) => ClearObjectAsync(number, offset, end, isAdvice)).ConfigureAwait(false);
+                    ? _exclusiveLock.ListExistingObjectsAsync(offset >> _shift, CountObjects(end))
+                    : CloneLayer.ListOwnOrInheritedObjectsAsync(Parent, offset, end),
+                new ParallelOptions { MaxDegreeOfParallelism = ObjectConcurrency },
+                (number, _) => PunchObjectHoleAsync(number, offset, end, isHint)).ConfigureAwait(false);
         }
         finally
         {
-            _order.Leave(turn);
+            _writeSequencer.Exit(ticket);
         }
     }
 
-    /// <summary>Removes what lies behind the volume's end, and was part of it once.</summary>
-    internal ValueTask ClearBehindAsync(long before) => before > Size ? ClearCoreAsync(Size, before - Size) : ValueTask.CompletedTask;
+    /// <summary>Removes the data beyond the volume's end after it has been shrunk.</summary>
+    internal ValueTask TrimBeyondEndAsync(long previousSize) =>
+        previousSize > Size ? PunchHoleAsync(Size, previousSize - Size) : ValueTask.CompletedTask;
 
-    private async ValueTask ClearObjectAsync(long number, long from, long to, bool isAdvice)
+    private async ValueTask PunchObjectHoleAsync(long number, long from, long to, bool isHint)
     {
         try
         {
-            await ClearObjectCoreAsync(number, from, to, isAdvice).ConfigureAwait(false);
+            await PunchObjectHoleCoreAsync(number, from, to, isHint).ConfigureAwait(false);
         }
-        catch (NoSpaceException) when (isAdvice)
+        catch (NoSpaceException) when (isHint)
         {
-            // In a full pool only removing works. If we waited here, we would never reach the objects whose removal makes room.
+            // In a full pool, only removals succeed. Waiting here would keep us from reaching the objects whose removal frees space.
         }
     }
 
-    private async ValueTask ClearObjectCoreAsync(long number, long from, long to, bool isAdvice)
+    private async ValueTask PunchObjectHoleCoreAsync(long number, long from, long to, bool isHint)
     {
-        if (await CloneLayer.TryHideAsync(number, from, to, isAdvice).ConfigureAwait(false))
+        if (await CloneLayer.TryZeroInheritedRangeAsync(number, from, to, isHint).ConfigureAwait(false))
         {
             return;
         }
@@ -206,54 +213,56 @@ public sealed partial class Volume
         long end = start + Info.ObjectSize;
         if (from <= start && to >= end)
         {
-            await ChangeAsync(number, new RemoveOp()).ConfigureAwait(false);
-            _hold.NoteRemoved(number);
+            await ModifyObjectAsync(number, new RemoveOp()).ConfigureAwait(false);
+            _exclusiveLock.MarkObjectRemoved(number);
             return;
         }
 
         from = Math.Max(from, start);
-        await ChangeAsync(number, new ZeroOp((ulong)(from - start), (ulong)(Math.Min(to, end) - from)), isAdvice).ConfigureAwait(false);
+        await ModifyObjectAsync(number, new ZeroOp((ulong)(from - start), (ulong)(Math.Min(to, end) - from)), isHint).ConfigureAwait(false);
     }
 
-    private ValueTask WritePieceAsync(long offset, ReadOnlyMemory<byte> data)
+    private ValueTask WriteChunkAsync(long offset, ReadOnlyMemory<byte> data)
     {
         if (Parent is not null)
         {
-            return CloneLayer.WriteOverParentAsync(offset, data);
+            return CloneLayer.WriteWithCopyUpAsync(offset, data);
         }
 
         long number = offset >> _shift;
-        _hold.NoteWritten(number);
-        return ChangeAsync(number, new WriteOp((ulong)InObject(offset), data));
+        _exclusiveLock.MarkObjectExists(number);
+        return ModifyObjectAsync(number, new WriteOp((ulong)GetOffsetInObject(offset), data));
     }
 
-    internal ValueTask ChangeAsync(long number, ObjectOp step, bool isAdvice = false) => ChangeAsync(number, [step], isAdvice);
+    internal ValueTask ModifyObjectAsync(long number, ObjectOp step, bool isHint = false) => ModifyObjectAsync(number, [step], isHint);
 
-    /// <summary>Applies steps to an object, all or none, however often it has to be tried.</summary>
-    /// <param name="isAdvice">Whether the change is only a hint, which is not worth waiting for if the pool is full.</param>
+    /// <summary>Applies steps to an object atomically, retrying as often as necessary.</summary>
+    /// <param name="isHint">Whether the change is only a hint, which is not worth waiting for if the pool is full.</param>
     /// <exception cref="NoSpaceException">The pool is full, and the change is only a hint.</exception>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
-    internal async ValueTask ChangeAsync(long number, IReadOnlyList<ObjectOp> steps, bool isAdvice = false)
+    internal async ValueTask ModifyObjectAsync(long number, IReadOnlyList<ObjectOp> steps, bool isHint = false)
     {
         while (true)
         {
             try
             {
-                await _data.ApplyAsync(VolumeNames.ObjectName(number), steps, _hold.Since, _hold.UntilLost).ConfigureAwait(false);
+                await _data.ApplyAsync(
+                    VolumeNames.GetObjectName(number), steps, _exclusiveLock.AcquiredEpoch, _exclusiveLock.LostToken).ConfigureAwait(false);
                 return;
             }
             catch (ObjectNotFoundException)
             {
                 return; // There was nothing to remove or to zero.
             }
-            catch (Exception refusal) when (refusal is FencedException || (refusal is OperationCanceledException && _hold.Lost.IsCompleted))
+            catch (Exception error)
+                when (error is FencedException || (error is OperationCanceledException && _exclusiveLock.Lost.IsCompleted))
             {
-                _hold.Lose();
-                throw new VolumeTakenException("another process has taken the volume over", refusal);
+                _exclusiveLock.MarkLost();
+                throw new VolumeLockException("the volume has been taken over by another process", error);
             }
-            catch (CairnException refusal) when (Writing.Patience.IsWorthWhile(refusal) && !(isAdvice && refusal is NoSpaceException))
+            catch (CairnException error) when (Writing.RetryPolicy.IsRetryable(error) && !(isHint && error is NoSpaceException))
             {
-                await _patience.WaitAsync(refusal).ConfigureAwait(false);
+                await _retryPolicy.WaitAsync(error).ConfigureAwait(false);
             }
         }
     }

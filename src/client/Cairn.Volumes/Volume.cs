@@ -8,24 +8,24 @@ using Cairn.Volumes.Writing;
 namespace Cairn.Volumes;
 
 /// <summary>
-/// A volume is a disk of any size in a pool. It is read and written at any offset and length, like a file. It is thread-safe, and many
-/// operations may be under way at once.
+/// A block device of any size, stored in a pool. It can be read and written at any offset and length, like a file. It is thread-safe, and
+/// many operations may be in flight concurrently.
 /// </summary>
 /// <remarks>
-/// A write that has returned is on stable media on all acting OSDs, so there is no cache to flush. Full pools, full quotas and outages are
-/// not errors. Operations wait for them to end, and <see cref="WaitsFor"/> says why. Writes that touch the same bytes are applied in the
-/// order of the calls. The first write takes the volume. From then on no other process can write it, until one takes it over in the same
-/// way. Buffers are lent until the call's task completes. Cancelling ends the wait but not the operation, so never use the buffers again
-/// after it.
+/// A completed write is durable on all acting OSDs, so there is no cache to flush. Full pools, exceeded quotas and outages are not errors:
+/// operations wait until the condition clears, and <see cref="WaitReason"/> gives the reason. Overlapping writes are applied in call order.
+/// The first write acquires the volume's exclusive lock. From then on, no other process can write to the volume unless it takes over the
+/// lock in the same way. Buffers are borrowed until the call's task completes. Cancellation ends the wait but not the operation, so never
+/// reuse the buffers of a canceled call.
 /// </remarks>
 public sealed partial class Volume : IAsyncDisposable
 {
     private readonly PoolContext _data;
-    private readonly Action<Volume> _closed;
-    private readonly VolumeHold _hold;
-    private readonly Patience _patience;
-    private readonly Throttle _throttle;
-    private readonly WriteOrder _order = new();
+    private readonly Action<Volume> _onClosed;
+    private readonly ExclusiveLock _exclusiveLock;
+    private readonly RetryPolicy _retryPolicy;
+    private readonly VolumeThrottle _volumeThrottle;
+    private readonly WriteSequencer _writeSequencer = new();
     private readonly int _shift;
     private VolumeInfo _info;
     private int _isClosed;
@@ -33,90 +33,96 @@ public sealed partial class Volume : IAsyncDisposable
     internal Volume(
         VolumeInfo info,
         PoolContext data,
-        IVolumeWriters writers,
+        IVolumeLockProvider lockProvider,
         TimeProvider time,
         bool isReadOnly,
-        Action<Volume> closed,
+        Action<Volume> onClosed,
         bool isShared = false)
     {
         _info = info;
         _data = data;
-        _closed = closed;
+        _onClosed = onClosed;
         _shift = int.Log2(info.ObjectSize);
-        _patience = new Patience(time);
-        _hold = new VolumeHold(writers, () => CountObjects(Info.Reach), _patience, isShared);
-        _throttle = new Throttle(time);
-        _throttle.Set(info.Limits);
+        _retryPolicy = new RetryPolicy(time);
+        _exclusiveLock = new ExclusiveLock(lockProvider, () => CountObjects(Info.DataEnd), _retryPolicy, isShared);
+        _volumeThrottle = new VolumeThrottle(time);
+        _volumeThrottle.SetLimits(info.Limits);
         IsReadOnly = isReadOnly;
         IsShared = isShared;
-        CloneLayer = new CloneLayer(this, data, _hold);
-        Extents = new ExtentMap(this, data, _hold);
-        Changes = new ChangeMap(this, data, _hold);
+        CloneLayer = new CloneLayer(this, data, _exclusiveLock);
+        Extents = new ExtentMapper(this, data, _exclusiveLock);
+        Changes = new VolumeDiffCalculator(this, data, _exclusiveLock);
     }
 
-    /// <summary>Describes the volume. A resize or rename by another process shows here within a second or two.</summary>
+    /// <summary>The volume's metadata. A resize or rename by another process is reflected within a second or two.</summary>
     public VolumeInfo Info => Volatile.Read(ref _info);
 
     /// <summary>Gets the size in bytes.</summary>
     public long Size => Info.Size;
 
-    /// <summary>Says whether the volume was opened only to read.</summary>
+    /// <summary>Whether the volume was opened read-only.</summary>
     public bool IsReadOnly { get; }
 
-    /// <summary>Says whether other processes may write the volume too. See <see cref="VolumePool.OpenSharedAsync"/>.</summary>
+    /// <summary>Whether other processes may write to the volume concurrently. See <see cref="VolumePool.OpenSharedAsync"/>.</summary>
     public bool IsShared { get; }
 
     /// <summary>
-    /// Says that clients who used the volume through this process may come back and write on. The process that serves them then must learn
-    /// whether others have written in between.
+    /// Whether clients that used the volume through this process may reconnect and continue writing. The process that serves them then must
+    /// be able to detect whether others have written in between.
     /// </summary>
-    internal bool UsersMayReturn { get; set; }
+    internal bool ClientsMayReconnect { get; set; }
 
-    /// <summary>Says in a sentence what operations wait for, such as space in the pool. It is null if they do not wait.</summary>
-    public string? WaitsFor => _patience.Reason;
+    /// <summary>
+    /// A sentence that describes what operations are waiting for, such as free space in the pool, or null if they are not waiting.
+    /// </summary>
+    public string? WaitReason => _retryPolicy.Reason;
 
-    /// <summary>Completes when another process has taken the volume over. Nothing that is written here is applied from then on: writes
-    /// fail with <see cref="VolumeTakenException"/>.</summary>
-    public Task Lost => _hold.Lost;
+    /// <summary>
+    /// Completes when another process has taken over the volume. From then on, no write from this process is applied, and writes fail with
+    /// <see cref="VolumeLockException"/>.
+    /// </summary>
+    public Task Lost => _exclusiveLock.Lost;
 
-    /// <summary>Gets the parent's data as this clone sees it. It is null if the volume is not a clone, or no longer is.</summary>
+    /// <summary>The parent's data as seen by this clone, or null if the volume is not a clone or has been flattened.</summary>
     internal ParentLayer? Parent { get; init; }
 
     /// <summary>
-    /// Opens what showed of the parent at a snapshot. It is null if there never was a parent, or nothing needs it any more.
+    /// Opens the parent as it was visible at a snapshot. Null if there never was a parent or nothing depends on it any more.
     /// </summary>
-    internal Func<long, CancellationToken, Task<ParentLayer?>>? ParentAt { get; init; }
+    internal Func<long, CancellationToken, Task<ParentLayer?>>? OpenParentAt { get; init; }
 
-    /// <summary>Makes a clone independent of its parent while it is in use. It is null if that is not to be done.</summary>
-    internal Independence? Independence { get; init; }
+    /// <summary>Flattens the clone while it is in use, or null if background flattening is disabled.</summary>
+    internal Flattener? Flattener { get; init; }
 
     internal CloneLayer CloneLayer { get; }
 
-    internal ExtentMap Extents { get; }
+    internal ExtentMapper Extents { get; }
 
-    internal ChangeMap Changes { get; }
+    internal VolumeDiffCalculator Changes { get; }
 
-    /// <summary>Reads into the caller's memory.</summary>
-    /// <returns>The number of bytes read. Where the volume ends, that is fewer than were asked for, or none.</returns>
+    /// <summary>Reads data into the caller's buffer.</summary>
+    /// <returns>The number of bytes read, which is less than requested, or 0, at the end of the volume.</returns>
     public ValueTask<int> ReadAsync(long offset, Memory<byte> destination, CancellationToken cancellationToken = default)
     {
         ArgumentOutOfRangeException.ThrowIfNegative(offset);
         cancellationToken.ThrowIfCancellationRequested();
         destination = destination[..(int)Math.Clamp(Size - offset, 0, destination.Length)];
-        return destination.IsEmpty ? ValueTask.FromResult(0) : Cancellable(ReadCoreAsync(offset, destination), cancellationToken);
+        return destination.IsEmpty ? ValueTask.FromResult(0) : WithCancellation(ReadCoreAsync(offset, destination), cancellationToken);
     }
 
-    /// <summary>Writes data, and returns when it is on stable media.</summary>
-    /// <exception cref="ArgumentOutOfRangeException">The write reaches past the volume's end.</exception>
-    /// <exception cref="VolumeTakenException">Another process has taken the volume over.</exception>
+    /// <summary>Writes data and returns when it is durable.</summary>
+    /// <exception cref="ArgumentOutOfRangeException">The write extends beyond the end of the volume.</exception>
+    /// <exception cref="VolumeLockException">Another process has taken over the volume.</exception>
     public ValueTask WriteAsync(long offset, ReadOnlyMemory<byte> data, CancellationToken cancellationToken = default)
     {
-        CheckChange(offset, data.Length);
+        ValidateWrite(offset, data.Length);
         cancellationToken.ThrowIfCancellationRequested();
-        return data.IsEmpty ? ValueTask.CompletedTask : Cancellable(WriteCoreAsync(offset, data), cancellationToken);
+        return data.IsEmpty ? ValueTask.CompletedTask : WithCancellation(WriteCoreAsync(offset, data), cancellationToken);
     }
 
-    /// <summary>Does nothing, because every write is already durable. It exists for programs that expect a disk to have it.</summary>
+    /// <summary>
+    /// Does nothing, because every write is already durable. It exists for applications that expect a disk to support flushing.
+    /// </summary>
     public ValueTask FlushAsync(CancellationToken cancellationToken = default)
     {
         ObjectDisposedException.ThrowIf(_isClosed != 0, this);
@@ -124,64 +130,69 @@ public sealed partial class Volume : IAsyncDisposable
     }
 
     /// <summary>
-    /// Gives back the space of bytes that nobody needs any more. They read as zeroes afterwards. Less than 4 KiB at each end may keep their
-    /// data, and so may any of the bytes in a full pool.
+    /// Releases the space of a range that is no longer needed. The range reads as zeros afterward. Less than 4 KiB at each end may keep its
+    /// data, as may any part of the range if the pool is full.
     /// </summary>
     /// <inheritdoc cref="WriteAsync" path="/exception"/>
     public ValueTask DiscardAsync(long offset, long length, CancellationToken cancellationToken = default)
     {
-        CheckChange(offset, length);
+        ValidateWrite(offset, length);
         cancellationToken.ThrowIfCancellationRequested();
-        // The store frees only whole blocks. Zeroing a part of one would take space.
+        // The store frees only complete blocks. Zeroing part of a block would consume space.
         long start = (offset + SectorBytes - 1) & -SectorBytes;
         long end = offset + length == Size ? Size : (offset + length) & -SectorBytes;
-        return start >= end ? ValueTask.CompletedTask : Cancellable(ClearCoreAsync(start, end - start, isAdvice: true), cancellationToken);
+        return start >= end
+            ? ValueTask.CompletedTask
+            : WithCancellation(PunchHoleAsync(start, end - start, isHint: true), cancellationToken);
     }
 
-    /// <summary>Makes these bytes read as zeroes, at almost no cost.</summary>
-    /// <param name="allocate">Zeroes are to be stored there like data, at the cost of writing them.</param>
+    /// <summary>Makes a range read as zeros, at almost no cost.</summary>
+    /// <param name="allocate">Whether to store the zeros like data, at the cost of writing them.</param>
     /// <inheritdoc cref="WriteAsync" path="/exception"/>
     public ValueTask WriteZeroesAsync(long offset, long length, bool allocate = false, CancellationToken cancellationToken = default)
     {
-        CheckChange(offset, length);
+        ValidateWrite(offset, length);
         cancellationToken.ThrowIfCancellationRequested();
         return length == 0 ? ValueTask.CompletedTask
-            : Cancellable(allocate ? WriteStoredZeroesAsync(offset, length) : ClearCoreAsync(offset, length), cancellationToken);
+            : WithCancellation(allocate ? WriteAllocatedZeroesAsync(offset, length) : PunchHoleAsync(offset, length), cancellationToken);
     }
 
     /// <summary>
-    /// Lists which parts of a range hold data, in order and without gaps. Neighbouring parts are never of the same kind. Writes that happen
-    /// meanwhile may or may not be seen.
+    /// Lists the data extents and holes in a range, in order and without gaps. Adjacent extents are never of the same kind. Concurrent
+    /// writes may or may not be reflected.
     /// </summary>
     public IAsyncEnumerable<VolumeExtent> MapAsync(
         long offset, long length, CancellationToken cancellationToken = default) =>
-        Extents.MapAsync(offset, length, cancellationToken);
+        Extents.GetExtentsAsync(offset, length, cancellationToken);
 
     /// <summary>
-    /// Lists the parts of a range that may have changed since a snapshot, in order and exact to 4 KiB. It reads no data, and its cost grows
-    /// only with the changes. Writes that happen meanwhile may or may not be seen.
+    /// Lists the extents in a range that may have changed since a snapshot, in order and with 4 KiB granularity. It reads no data, and its
+    /// cost depends only on the amount of change. Concurrent writes may or may not be reflected.
     /// </summary>
-    /// <param name="since">The snapshot's number (<see cref="VolumeSnapshot.Id"/>). Null lists all data that the volume holds.</param>
-    /// <param name="offset">Where to begin.</param>
-    /// <param name="length">How far to go.</param>
-    /// <param name="cancellationToken">Ends it.</param>
+    /// <param name="since">The snapshot ID (<see cref="VolumeSnapshot.Id"/>), or null to list all data in the volume.</param>
+    /// <param name="offset">The start of the range.</param>
+    /// <param name="length">The length of the range.</param>
+    /// <param name="cancellationToken">A token that cancels the operation.</param>
     /// <returns>
-    /// The changed parts. Neighbours of the same kind are joined. A part that is not data is zero now, and may have been data then.
+    /// The changed extents. Adjacent extents of the same kind are merged. An extent that is not data is now zero and may have contained
+    /// data at the snapshot.
     /// </returns>
-    /// <exception cref="SnapshotNotFoundException">There is no such snapshot any more.</exception>
+    /// <exception cref="SnapshotNotFoundException">The snapshot no longer exists.</exception>
     public IAsyncEnumerable<VolumeExtent> MapChangesAsync(
         long? since, long offset, long length, CancellationToken cancellationToken = default) =>
-        Changes.MapChangesAsync(since, offset, length, cancellationToken);
+        Changes.GetChangedExtentsAsync(since, offset, length, cancellationToken);
 
-    /// <summary>Takes the volume now, instead of at the first write.</summary>
-    /// <param name="objection">See <see cref="IVolumeWriters.TakeAsync"/>.</param>
-    /// <exception cref="VolumeTakenException">It was taken from this process before, or something speaks against taking it.</exception>
-    internal Task TakeAsync(Func<NamespaceState, string?>? objection = null) => _hold.TakeAsync(objection);
+    /// <summary>Acquires the exclusive lock now instead of at the first write.</summary>
+    /// <param name="getRefusalReason">See <see cref="IVolumeLockProvider.AcquireAsync"/>.</param>
+    /// <exception cref="VolumeLockException">This process has previously lost the lock, or the takeover was refused.</exception>
+    internal Task AcquireLockAsync(Func<NamespaceState, string?>? getRefusalReason = null) => _exclusiveLock.AcquireAsync(getRefusalReason);
 
-    /// <summary>Opens a seekable stream at the volume's first byte. The stream does not grow. Closing it leaves the volume open.</summary>
+    /// <summary>
+    /// Opens a seekable stream positioned at the start of the volume. The stream cannot grow. Closing it leaves the volume open.
+    /// </summary>
     public Stream OpenStream() => new VolumeStream(this);
 
-    /// <summary>Waits for the writes under way, and lets others write the volume.</summary>
+    /// <summary>Waits for in-flight writes and releases the exclusive lock.</summary>
     public async ValueTask DisposeAsync()
     {
         if (Interlocked.Exchange(ref _isClosed, 1) != 0)
@@ -189,31 +200,31 @@ public sealed partial class Volume : IAsyncDisposable
             return;
         }
 
-        _patience.End();
-        await _order.WhenIdleAsync().ConfigureAwait(false);
-        await EndClonesAsync().ConfigureAwait(false);
-        await _hold.ReleaseAsync(UsersMayReturn).ConfigureAwait(false);
-        _closed(this);
+        _retryPolicy.Cancel();
+        await _writeSequencer.WhenIdleAsync().ConfigureAwait(false);
+        await CloseParentAsync().ConfigureAwait(false);
+        await _exclusiveLock.ReleaseAsync(ClientsMayReconnect).ConfigureAwait(false);
+        _onClosed(this);
     }
 
-    /// <summary>Notes that another process has taken the volume.</summary>
-    internal void Lose() => _hold.Lose();
+    /// <summary>Records that another process has taken over the volume.</summary>
+    internal void MarkLockLost() => _exclusiveLock.MarkLost();
 
-    /// <summary>Applies what another process has changed, such as the size or the limits.</summary>
+    /// <summary>Applies changes made by another process, such as a new size or new limits.</summary>
     internal void Update(VolumeInfo info)
     {
         Volatile.Write(ref _info, info);
-        _throttle.Set(info.Limits);
+        _volumeThrottle.SetLimits(info.Limits);
     }
 
-    /// <summary>Ends the background copying and closes the parent. All writes must have ended before.</summary>
-    private async ValueTask EndClonesAsync()
+    /// <summary>Stops background flattening and closes the parent. All writes must have completed.</summary>
+    private async ValueTask CloseParentAsync()
     {
-        await (Independence?.EndAsync() ?? Task.CompletedTask).ConfigureAwait(false);
+        await (Flattener?.StopAsync() ?? Task.CompletedTask).ConfigureAwait(false);
         await (Parent?.DisposeAsync() ?? ValueTask.CompletedTask).ConfigureAwait(false);
     }
 
-    private void CheckChange(long offset, long length)
+    private void ValidateWrite(long offset, long length)
     {
         ObjectDisposedException.ThrowIf(_isClosed != 0, this);
         ArgumentOutOfRangeException.ThrowIfNegative(offset);
@@ -221,21 +232,21 @@ public sealed partial class Volume : IAsyncDisposable
         if (length > Size - offset)
         {
             throw new ArgumentOutOfRangeException(
-                nameof(offset), $"{length} bytes at {offset} reach past the end of {Info}, which has {Size}");
+                nameof(offset), $"the range of {length} bytes at offset {offset} extends beyond the end of volume {Info} ({Size} bytes)");
         }
 
         if (IsReadOnly)
         {
-            throw new VolumeException(ErrorCode.VolumeReadOnly, $"volume {Info} was opened only to read");
+            throw new VolumeException(ErrorCode.VolumeReadOnly, $"volume {Info} is open read-only");
         }
     }
 
-    private static ValueTask Cancellable(ValueTask operation, CancellationToken cancellationToken) =>
+    private static ValueTask WithCancellation(ValueTask operation, CancellationToken cancellationToken) =>
         cancellationToken.CanBeCanceled && !operation.IsCompleted
             ? new ValueTask(operation.AsTask().WaitAsync(cancellationToken))
             : operation;
 
-    private static ValueTask<int> Cancellable(ValueTask<int> operation, CancellationToken cancellationToken) =>
+    private static ValueTask<int> WithCancellation(ValueTask<int> operation, CancellationToken cancellationToken) =>
         cancellationToken.CanBeCanceled && !operation.IsCompleted
             ? new ValueTask<int>(operation.AsTask().WaitAsync(cancellationToken))
             : operation;

@@ -6,127 +6,128 @@ using Cairn.Volumes.Snapshots;
 
 namespace Cairn.Volumes;
 
-/// <summary>Makes volumes that begin as a snapshot of another, and makes them independent. It is thread-safe.</summary>
+/// <summary>Creates cloned volumes from snapshots, and flattens them. It is thread-safe.</summary>
 public sealed class VolumeClones
 {
-    private const int ObjectsBroughtUpAtOnce = 16;
+    private const int CopyUpConcurrency = 16;
 
     private readonly VolumePool _pool;
 
     internal VolumeClones(VolumePool pool) => _pool = pool;
 
     /// <summary>
-    /// Makes a volume that begins as a snapshot of another. That is quick, whatever its size. The clone can be written like any volume.
-    /// What it has in common with the snapshot is stored once. While somebody writes it, it copies what it lacks, and then is independent.
+    /// Creates a cloned volume from a snapshot. This is fast regardless of the volume's size. The clone is writable like any other volume,
+    /// and data that it shares with the snapshot is stored only once. While a client writes to the clone, it is flattened in the
+    /// background.
     /// </summary>
     /// <param name="volume">The volume that has the snapshot.</param>
-    /// <param name="snapshot">The snapshot's name or number.</param>
-    /// <param name="newName">What the new volume is to be called.</param>
-    /// <param name="into">The pool for the clone, opened by the same client. Null means this pool.</param>
+    /// <param name="snapshot">The snapshot's name or ID.</param>
+    /// <param name="newName">The name of the new volume.</param>
+    /// <param name="into">The pool for the clone, opened by the same client, or null to use this pool.</param>
     /// <param name="cancellationToken">Cancels the wait. The volume may still be created.</param>
-    /// <exception cref="VolumeExistsException">There is one of this name.</exception>
-    /// <exception cref="VolumeNotFoundException">There is no such volume, or no such snapshot of it.</exception>
+    /// <exception cref="VolumeExistsException">A volume with this name already exists.</exception>
+    /// <exception cref="VolumeNotFoundException">The volume or the snapshot does not exist.</exception>
     public async Task<VolumeInfo> CreateAsync(
         string volume, string snapshot, string newName, VolumePool? into = null, CancellationToken cancellationToken = default)
     {
         into ??= _pool;
-        VolumeNames.Check(newName);
+        VolumeNames.Validate(newName);
         StoredVolume parent = await _pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false);
-        parent.RequireUnderstood(isAtSnapshot: true);
+        parent.EnsureUsable(isAtSnapshot: true);
         VolumeSnapshot origin = await _pool.Snapshots.FindAsync(parent, snapshot, cancellationToken).ConfigureAwait(false);
-        PastSize then = SizeHistory.At(parent.Record, (ulong)origin.Id);
+        SizeHistoryEntry sizes = SizeHistory.GetAtSnapshot(parent.Record, (ulong)origin.Id);
         VolumeRecord record = new()
         {
             Id = VolumeNames.NewId(),
             Name = newName,
-            Size = then.Size,
+            Size = sizes.Size,
             ObjectSize = parent.Record.ObjectSize,
             CreatedUnixMs = _pool.Time.GetUtcNow().ToUnixTimeMilliseconds(),
-            Needs = { StoredVolume.NeedsParent },
-            Parent = new VolumeParent { Pool = _pool.Id, Id = parent.Record.Id, Snapshot = (ulong)origin.Id, Size = then.Size },
+            RequiredFeatures = { StoredVolume.ParentFeature },
+            Parent = new VolumeParent { Pool = _pool.Id, Id = parent.Record.Id, Snapshot = (ulong)origin.Id, Size = sizes.Size },
         };
         SnapshotChild child = new() { Pool = into.Id, Id = record.Id };
 
-        // We note that the snapshot is needed, make the clone, and then check both again. A process that removes the snapshot may have
-        // found no such clone until then, and may have dropped the note.
-        await _pool.SnapshotRecords.ChangeAsync(
+        // Register the child on the snapshot, create the clone, and then check both again. Until the clone exists, a process that is
+        // removing the snapshot may not find it and may drop the registration.
+        await _pool.SnapshotRecords.UpdateAsync(
             parent.Record.Id,
             (ulong)origin.Id,
-            known =>
+            snapshotRecord =>
             {
-                known.Children.Add(child);
-                return known.Removing ? throw VolumeSnapshots.BeingRemoved(origin) : Task.CompletedTask;
+                snapshotRecord.Children.Add(child);
+                return snapshotRecord.Removing ? throw VolumeSnapshots.CreateBeingRemovedException(origin) : Task.CompletedTask;
             },
             cancellationToken).ConfigureAwait(false);
         try
         {
-            await VolumeSnapshots.AdoptAsync(_pool.DataOf(parent), origin, cancellationToken).ConfigureAwait(false);
+            await VolumeSnapshots.DetachFromScheduleAsync(_pool.GetDataContext(parent), origin, cancellationToken).ConfigureAwait(false);
             await into.Directory.AddAsync(record, cancellationToken).ConfigureAwait(false);
             await _pool.GetByIdAsync(parent.Record.Id, cancellationToken).ConfigureAwait(false);
-            await _pool.SnapshotRecords.ChangeAsync(
+            await _pool.SnapshotRecords.UpdateAsync(
                 parent.Record.Id,
                 (ulong)origin.Id,
-                known =>
+                snapshotRecord =>
                 {
-                    known.ClonesMade++;
-                    return known.Removing || !known.Children.Contains(child)
-                        ? throw VolumeSnapshots.BeingRemoved(origin)
+                    snapshotRecord.CloneCount++;
+                    return snapshotRecord.Removing || !snapshotRecord.Children.Contains(child)
+                        ? throw VolumeSnapshots.CreateBeingRemovedException(origin)
                         : Task.CompletedTask;
                 },
                 cancellationToken).ConfigureAwait(false);
         }
         catch (Exception e) when (e is VolumeException or CairnException { MayBeApplied: false })
         {
-            await into.Clones.WithdrawAsync(record.Id).ConfigureAwait(false);
-            await ForgetChildAsync(record.Parent, child).ConfigureAwait(false);
+            await into.Clones.RemoveIncompleteCloneAsync(record.Id).ConfigureAwait(false);
+            await RemoveChildAsync(record.Parent, child).ConfigureAwait(false);
             throw;
         }
 
         return StoredVolume.ToInfo(record, into.Name);
     }
 
-    /// <summary>Takes a clone that could not be completed out of the directory. Nobody has been told of it yet.</summary>
-    private async Task WithdrawAsync(string id)
+    /// <summary>Removes an incomplete clone from the directory. Its creation has not been reported to the caller yet.</summary>
+    private async Task RemoveIncompleteCloneAsync(string id)
     {
-        while (await _pool.Directory.FindAsync(id, CancellationToken.None).ConfigureAwait(false) is { } made
-            && !await _pool.Directory.TryRemoveAsync(made, CancellationToken.None).ConfigureAwait(false))
+        while (await _pool.Directory.FindAsync(id, CancellationToken.None).ConfigureAwait(false) is { } created
+            && !await _pool.Directory.TryRemoveAsync(created, CancellationToken.None).ConfigureAwait(false))
         {
-            // Somebody has just changed its record.
+            // Another client has just changed its record; retry.
         }
     }
 
     /// <summary>
-    /// Makes a clone independent of its parent now. Nobody may write it meanwhile. A process that writes a clone makes it independent by
-    /// itself.
+    /// Flattens a cloned volume now, so that it no longer depends on its parent. No other client may write to it in the meantime. A process
+    /// that writes to a clone flattens it automatically.
     /// </summary>
     /// <param name="name">The clone's name.</param>
-    /// <param name="progress">Receives how many bytes of the parent the clone has by now.</param>
-    /// <param name="cancellationToken">Stops the copying. The next attempt continues from there.</param>
-    /// <exception cref="VolumeException">Somebody writes it.</exception>
+    /// <param name="progress">Receives the number of bytes copied from the parent.</param>
+    /// <param name="cancellationToken">Stops the copy-up. The next attempt resumes where this one stopped.</param>
+    /// <exception cref="VolumeException">Another client is writing to the volume.</exception>
     public async Task FlattenAsync(string name, IProgress<long>? progress = null, CancellationToken cancellationToken = default)
     {
         StoredVolume stored = await _pool.Directory.GetAsync(name, cancellationToken).ConfigureAwait(false);
-        _pool.RequireUnused(name, stored.Record.Id, "made independent now");
+        _pool.RequireNotInUse(name, stored.Record.Id, "flattened");
         await using Volume volume = await _pool.OpenAsync(name, readOnly: false, cancellationToken).ConfigureAwait(false);
         if (volume.Parent is { } parent)
         {
-            await volume.TakeAsync(_ => _pool.FindUse(name, stored.Record.Id, "made independent now")).ConfigureAwait(false);
+            await volume.AcquireLockAsync(_ => _pool.DescribeLockConflict(name, stored.Record.Id, "flattened")).ConfigureAwait(false);
             await Parallel.ForEachAsync(
-                parent.ListAsync(0, long.MaxValue, cancellationToken),
-                new ParallelOptions { MaxDegreeOfParallelism = ObjectsBroughtUpAtOnce, CancellationToken = cancellationToken },
+                parent.ListObjectsAsync(0, long.MaxValue, cancellationToken),
+                new ParallelOptions { MaxDegreeOfParallelism = CopyUpConcurrency, CancellationToken = cancellationToken },
                 async (number, _) =>
                 {
-                    await volume.CloneLayer.BringUpAsync(number).ConfigureAwait(false);
+                    await volume.CloneLayer.CopyUpAsync(number).ConfigureAwait(false);
                     progress?.Report(volume.Info.ObjectSize);
                 }).ConfigureAwait(false);
         }
 
-        await LeaveParentAsync(volume, cancellationToken).ConfigureAwait(false);
+        await DetachParentAsync(volume, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>
-    /// Finds the snapshot that a clone began as, such as "vms/base@golden". The result is null if the volume is not a clone, or if its
-    /// origin can't be found.
+    /// Finds the parent snapshot of a cloned volume, such as "vms/base@golden". Returns null if the volume is not a clone or its parent
+    /// cannot be found.
     /// </summary>
     public async Task<string?> FindOriginAsync(VolumeInfo clone, CancellationToken cancellationToken = default)
     {
@@ -136,13 +137,13 @@ public sealed class VolumeClones
             return null;
         }
 
-        VolumePool pool = _pool.InPool(parent.Pool);
+        VolumePool pool = _pool.OpenPoolById(parent.Pool);
         return await pool.Directory.FindAsync(parent.Id, cancellationToken).ConfigureAwait(false) is { } volume
             ? $"{await pool.Snapshots.FindAsync(volume, $"{parent.Snapshot}", cancellationToken).ConfigureAwait(false)}"
             : null;
     }
 
-    /// <param name="size">Says how many bytes of the parent show.</param>
+    /// <param name="size">The parent overlap in bytes.</param>
     internal async Task<ParentLayer?> OpenParentAsync(VolumeRecord record, ulong size, CancellationToken cancellationToken)
     {
         if (record.Parent is not { } parent || size == 0)
@@ -150,24 +151,27 @@ public sealed class VolumeClones
             return null;
         }
 
-        VolumePool pool = _pool.InPool(parent.Pool);
+        VolumePool pool = _pool.OpenPoolById(parent.Pool);
         StoredVolume stored = await pool.Directory.FindAsync(parent.Id, cancellationToken).ConfigureAwait(false)
             ?? throw new VolumeException(
-                ErrorCode.DataCorrupt, $"volume '{record.Name}' is a clone, and its parent {parent.Id} is no more in pool '{pool.Name}'");
+                ErrorCode.DataCorrupt,
+                $"the parent of cloned volume '{record.Name}' (ID {parent.Id}) no longer exists in pool '{pool.Name}'");
         VolumeSnapshot snapshot = await pool.Snapshots.FindAsync(stored, $"{parent.Snapshot}", cancellationToken).ConfigureAwait(false);
-        return new ParentLayer(await pool.Snapshots.OpenAtAsync(stored, snapshot, cancellationToken).ConfigureAwait(false), (long)size);
+        return new ParentLayer(
+            await pool.Snapshots.OpenAtSnapshotAsync(stored, snapshot, cancellationToken).ConfigureAwait(false), (long)size);
     }
 
-    internal async Task<ParentLayer?> OpenParentAtAsync(string id, long snapshot, CancellationToken cancellationToken) =>
+    internal async Task<ParentLayer?> OpenParentAtSnapshotAsync(string id, long snapshot, CancellationToken cancellationToken) =>
         (await _pool.Directory.FindAsync(id, cancellationToken).ConfigureAwait(false))?.Record is { } record
-            ? await OpenParentAsync(record, SizeHistory.At(record, (ulong)snapshot).ParentSize, cancellationToken).ConfigureAwait(false)
+            ? await OpenParentAsync(
+                record, SizeHistory.GetAtSnapshot(record, (ulong)snapshot).ParentSize, cancellationToken).ConfigureAwait(false)
             : null;
 
-    /// <summary>Records that a clone has its own objects for everything that its parent has.</summary>
-    internal async Task LeaveParentAsync(Volume clone, CancellationToken cancellationToken)
+    /// <summary>Records that a clone has been flattened and no longer needs its parent's data.</summary>
+    internal async Task DetachParentAsync(Volume clone, CancellationToken cancellationToken)
     {
         VolumeParent? parent = null;
-        VolumeRecord after = await _pool.ChangeSizeAsync(
+        VolumeRecord after = await _pool.UpdateSizeAsync(
             clone.Info.Name,
             record =>
             {
@@ -180,11 +184,11 @@ public sealed class VolumeClones
             cancellationToken).ConfigureAwait(false);
         if (parent is not null && after.Parent is null)
         {
-            await ForgetChildAsync(parent, new SnapshotChild { Pool = _pool.Id, Id = after.Id }).ConfigureAwait(false);
+            await RemoveChildAsync(parent, new SnapshotChild { Pool = _pool.Id, Id = after.Id }).ConfigureAwait(false);
         }
     }
 
-    private Task ForgetChildAsync(VolumeParent parent, SnapshotChild child) => _pool.InPool(parent.Pool).SnapshotRecords.ChangeAsync(
+    private Task RemoveChildAsync(VolumeParent parent, SnapshotChild child) => _pool.OpenPoolById(parent.Pool).SnapshotRecords.UpdateAsync(
         parent.Id,
         parent.Snapshot,
         record =>
@@ -195,12 +199,13 @@ public sealed class VolumeClones
         CancellationToken.None);
 
     /// <summary>
-    /// Requires that no clone needs a snapshot, and forgets those that no longer do. The cluster may have removed some of them by itself,
-    /// when their time in the trash was over.
+    /// Throws if any clone depends on a snapshot, and unregisters the children that no longer do. The cluster may have purged some of them
+    /// automatically when their time in the trash expired.
     /// </summary>
-    /// <param name="what">What is to be done to the snapshot, or the volume: "removed".</param>
-    /// <exception cref="VolumeException">Others need it.</exception>
-    internal async Task RequireNoClonesAsync(StoredVolume volume, SnapshotRecord snapshot, string what, CancellationToken cancellationToken)
+    /// <param name="action">The action on the snapshot or volume, for the error message, such as "removed".</param>
+    /// <exception cref="VolumeException">Cloned volumes depend on the snapshot.</exception>
+    internal async Task RequireNoClonesAsync(
+        StoredVolume volume, SnapshotRecord snapshot, string action, CancellationToken cancellationToken)
     {
         List<string> clones = [];
         foreach (SnapshotChild child in snapshot.Children.ToArray())
@@ -208,7 +213,7 @@ public sealed class VolumeClones
             VolumePool pool;
             try
             {
-                pool = _pool.InPool(child.Pool);
+                pool = _pool.OpenPoolById(child.Pool);
             }
             catch (PoolNotFoundException)
             {
@@ -217,12 +222,12 @@ public sealed class VolumeClones
             }
 
             StoredVolume? stored = await pool.Directory.FindAsync(child.Id, cancellationToken).ConfigureAwait(false);
-            string place = stored is null ? " (in the trash)" : "";
-            stored ??= pool.Cluster.Trash.FirstOrDefault(t => t.Volume.Record.Id == child.Id && !t.IsGoing)?.Volume;
+            string trashSuffix = stored is null ? " (in the trash)" : "";
+            stored ??= pool.Cluster.Trash.FirstOrDefault(t => t.Volume.Record.Id == child.Id && !t.IsBeingDeleted)?.Volume;
             VolumeRecord? clone = stored?.Record.Clone();
             if (clone is not null)
             {
-                SizeHistory.Prune(clone, pool.SnapshotsOf(clone.Id));
+                SizeHistory.Prune(clone, pool.GetSnapshotIds(clone.Id));
             }
 
             if (clone?.Parent is null)
@@ -231,7 +236,7 @@ public sealed class VolumeClones
             }
             else
             {
-                clones.Add($"{pool.Name}/{clone.Name}{(clone.Parent.Size == 0 ? " (for its older snapshots)" : place)}");
+                clones.Add($"{pool.Name}/{clone.Name}{(clone.Parent.Size == 0 ? " (through its older snapshots)" : trashSuffix)}");
             }
         }
 
@@ -239,14 +244,15 @@ public sealed class VolumeClones
         {
             throw new VolumeException(
                 ErrorCode.VolumeHasClones,
-                $"'{volume.Record.Name}@{(snapshot.Name.Length > 0 ? snapshot.Name : snapshot.Snapshot)}' can't be {what}: "
-                + $"{string.Join(", ", clones)} began as it, and need(s) it. 'cairn volume flatten' makes a clone independent; "
-                + "the snapshots that it had before have to be removed");
+                $"snapshot '{volume.Record.Name}@{(snapshot.Name.Length > 0 ? snapshot.Name : snapshot.Snapshot)}' cannot be {action} "
+                + $"because cloned volumes depend on it: {string.Join(", ", clones)}. Flatten them with 'cairn volume flatten', "
+                + "and remove any snapshots of them that were taken before they were flattened");
         }
     }
 
     /// <summary>
-    /// Requires that no clone needs a volume. This is checked before its removal, and again once nobody can find it to clone it.
+    /// Throws if any clone depends on a volume. This is checked before the volume is removed, and again once it can no longer be found and
+    /// cloned.
     /// </summary>
     internal async Task RequireNoClonesAsync(StoredVolume volume, CancellationToken cancellationToken)
     {

@@ -1,7 +1,7 @@
 namespace Cairn.Volumes;
 
 /// <summary>
-/// What was asked of a volume can't be done. The message is one sentence for people, and nothing was changed, unless it says so.
+/// A volume operation failed. The message is one user-facing sentence. Nothing was changed unless the message says otherwise.
 /// </summary>
 public class VolumeException(ErrorCode code, string message, Exception? inner = null) : IOException(message, inner), IHasErrorCode
 {
@@ -9,14 +9,15 @@ public class VolumeException(ErrorCode code, string message, Exception? inner = 
     public ErrorCode Code { get; } = code;
 }
 
-/// <summary>There is no such volume.</summary>
+/// <summary>The volume does not exist.</summary>
 public sealed class VolumeNotFoundException(string message, ErrorCode code = ErrorCode.VolumeNotFound) : VolumeException(code, message);
 
-/// <summary>Another volume already has the name.</summary>
+/// <summary>A volume with this name already exists.</summary>
 public sealed class VolumeExistsException(string message, ErrorCode code = ErrorCode.VolumeExists) : VolumeException(code, message);
 
 /// <summary>
-/// Another process writes this volume now: from the moment on at which it took the volume over, nothing that we write is applied.
+/// This process lost, or could not acquire, the volume's exclusive lock. After a takeover by another process, no write from this process is
+/// applied.
 /// </summary>
-public sealed class VolumeTakenException(string message, Exception? inner = null, ErrorCode code = ErrorCode.VolumeFenced)
+public sealed class VolumeLockException(string message, Exception? inner = null, ErrorCode code = ErrorCode.VolumeFenced)
     : VolumeException(code, message, inner);

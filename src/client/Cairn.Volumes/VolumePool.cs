@@ -10,24 +10,26 @@ namespace Cairn.Volumes;
 /// <summary>Manages the volumes of a pool. It is thread-safe, and one instance is enough for a process.</summary>
 public sealed class VolumePool
 {
-    /// <summary>Disks are read and written in blocks of this size: a volume has a whole number of them.</summary>
+    /// <summary>The block size for disk I/O. A volume's size is a multiple of it.</summary>
     public const int BlockBytes = 4096;
 
-    /// <summary>A volume has at most 1 EiB.</summary>
-    private const long SizeMax = 1L << 60;
+    /// <summary>The maximum volume size, 1 EiB.</summary>
+    private const long MaxSize = 1L << 60;
 
-    /// <summary>Ceph uses the same size. It keeps the objects of a large volume few, and each is still copied quickly.</summary>
-    private const int ObjectBytesUsual = 4 << 20;
+    /// <summary>
+    /// The same default as in Ceph. It keeps the object count of a large volume low, while each object can still be copied quickly.
+    /// </summary>
+    private const int DefaultObjectBytes = 4 << 20;
 
-    private const int ObjectBytesMin = 64 << 10;
-    private const int ObjectBytesMax = 32 << 20;
+    private const int MinObjectBytes = 64 << 10;
+    private const int MaxObjectBytes = 32 << 20;
 
-    private readonly OpenVolumes _open;
+    private readonly OpenVolumeTracker _openVolumes;
 
-    internal VolumePool(PoolContext pool, IVolumeCluster cluster, TimeProvider time)
+    internal VolumePool(PoolContext pool, IVolumeMonitorClient cluster, TimeProvider time)
     {
         Directory = new VolumeDirectory(pool);
-        _open = new OpenVolumes(Directory, time);
+        _openVolumes = new OpenVolumeTracker(Directory, time);
         Cluster = cluster;
         Time = time;
         SnapshotRecords = new SnapshotDirectory(Directory);
@@ -36,16 +38,16 @@ public sealed class VolumePool
         Trash = new VolumeTrash(this);
     }
 
-    /// <summary>The pool's name.</summary>
+    /// <summary>The pool name.</summary>
     public string Name => Directory.Pool.PoolName;
 
     /// <summary>Manages the snapshots of the volumes.</summary>
     public VolumeSnapshots Snapshots { get; }
 
-    /// <summary>Manages volumes that begin as a snapshot of another.</summary>
+    /// <summary>Manages cloned volumes.</summary>
     public VolumeClones Clones { get; }
 
-    /// <summary>Holds the volumes that were removed.</summary>
+    /// <summary>Manages removed volumes.</summary>
     public VolumeTrash Trash { get; }
 
     internal long Id => Directory.Pool.PoolId;
@@ -54,45 +56,48 @@ public sealed class VolumePool
 
     internal SnapshotDirectory SnapshotRecords { get; }
 
-    internal IVolumeCluster Cluster { get; }
+    internal IVolumeMonitorClient Cluster { get; }
 
     internal TimeProvider Time { get; }
 
-    /// <summary>Opens a pool for its volumes.</summary>
-    /// <exception cref="PoolNotFoundException">There is none.</exception>
+    /// <summary>Opens a pool for volume operations.</summary>
+    /// <exception cref="PoolNotFoundException">The pool does not exist.</exception>
     public static Task<VolumePool> OpenAsync(CairnClient client, string pool, CancellationToken cancellationToken = default) =>
-        OpenAsync(client, pool, place: "", cancellationToken);
+        OpenAsync(client, pool, serverAddress: "", cancellationToken);
 
-    /// <param name="place">Where clients of this process look for their volumes when they have lost them; empty: nowhere.</param>
+    /// <param name="serverAddress">
+    /// The address at which this process's clients reconnect after losing their volumes, or an empty string if there is none.
+    /// </param>
     /// <inheritdoc cref="OpenAsync(CairnClient, string, CancellationToken)"/>
-    internal static async Task<VolumePool> OpenAsync(CairnClient client, string pool, string place, CancellationToken cancellationToken)
+    internal static async Task<VolumePool> OpenAsync(
+        CairnClient client, string pool, string serverAddress, CancellationToken cancellationToken)
     {
         PoolContext context = await client.OpenPoolAsync(pool, cancellationToken).ConfigureAwait(false);
-        return new VolumePool(context, new VolumeCluster(client, context, place), client.Time);
+        return new VolumePool(context, new VolumeMonitorClient(client, context, serverAddress), client.Time);
     }
 
-    /// <summary>Makes a volume. It takes no space until something is written.</summary>
-    /// <param name="name">Letters, digits, '-', '_' and '.'.</param>
-    /// <param name="size">In bytes, rounded up to whole blocks of 4 KiB.</param>
-    /// <param name="objectSize">The size of its objects in bytes, a power of two from 64 KiB to 32 MiB. 0 selects 4 MiB.</param>
+    /// <summary>Creates a thin-provisioned volume. It uses no space until data is written.</summary>
+    /// <param name="name">The name, which may contain letters, digits, '-', '_' and '.'.</param>
+    /// <param name="size">The size in bytes, rounded up to a multiple of 4 KiB.</param>
+    /// <param name="objectSize">The object size in bytes, a power of two from 64 KiB to 32 MiB. 0 selects 4 MiB.</param>
     /// <param name="cancellationToken">Cancels the wait. The volume may still be created.</param>
-    /// <exception cref="VolumeExistsException">There is one of this name.</exception>
-    /// <exception cref="VolumeException">The name or a size is not possible.</exception>
+    /// <exception cref="VolumeExistsException">A volume with this name already exists.</exception>
+    /// <exception cref="VolumeException">The name, size or object size is invalid.</exception>
     public async Task<VolumeInfo> CreateAsync(string name, long size, int objectSize = 0, CancellationToken cancellationToken = default)
     {
-        VolumeNames.Check(name);
-        objectSize = objectSize == 0 ? ObjectBytesUsual : objectSize;
-        if (objectSize is < ObjectBytesMin or > ObjectBytesMax || !int.IsPow2(objectSize))
+        VolumeNames.Validate(name);
+        objectSize = objectSize == 0 ? DefaultObjectBytes : objectSize;
+        if (objectSize is < MinObjectBytes or > MaxObjectBytes || !int.IsPow2(objectSize))
         {
             throw new VolumeException(
-                ErrorCode.InvalidArgument, $"a volume's objects have 64 KiB to 32 MiB, a power of two, not {objectSize} bytes");
+                ErrorCode.InvalidArgument, $"invalid object size {objectSize}: it must be a power of two between 64 KiB and 32 MiB");
         }
 
         VolumeRecord record = new()
         {
             Id = VolumeNames.NewId(),
             Name = name,
-            Size = (ulong)RoundSize(size),
+            Size = (ulong)ValidateAndAlignSize(size),
             ObjectSize = (uint)objectSize,
             CreatedUnixMs = Time.GetUtcNow().ToUnixTimeMilliseconds(),
         };
@@ -110,37 +115,40 @@ public sealed class VolumePool
         }
     }
 
-    /// <summary>Describes a volume.</summary>
-    /// <exception cref="VolumeNotFoundException">There is none of this name.</exception>
+    /// <summary>Returns a volume's metadata.</summary>
+    /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
     public async Task<VolumeInfo> GetAsync(string name, CancellationToken cancellationToken = default) =>
         (await Directory.GetAsync(name, cancellationToken).ConfigureAwait(false)).ToInfo(Name);
 
     /// <inheritdoc cref="GetAsync"/>
     internal async Task<VolumeInfo> GetByIdAsync(string id, CancellationToken cancellationToken) =>
         (await Directory.ReadAsync([id], cancellationToken).ConfigureAwait(false)).GetValueOrDefault(id)?.ToInfo(Name)
-        ?? throw new VolumeNotFoundException($"volume {id} is no more in pool '{Name}'");
+        ?? throw new VolumeNotFoundException($"volume {id} no longer exists in pool '{Name}'");
 
-    /// <summary>Names the process that writes a volume now, such as "client.host1 on host1". The text is empty if nobody does.</summary>
-    public string WriterOf(VolumeInfo volume) => Cluster.WritersOf(volume.Id).OtherWriter ?? "";
+    /// <summary>
+    /// Describes the owner of a volume's exclusive lock, such as "client.host1 on host1". Returns an empty string if no other process owns
+    /// it.
+    /// </summary>
+    public string GetLockOwner(VolumeInfo volume) => Cluster.GetLockProvider(volume.Id).OtherOwner ?? "";
 
-    /// <summary>Opens a volume. Only the first write takes it from another writer.</summary>
-    /// <exception cref="VolumeNotFoundException">There is none of this name.</exception>
+    /// <summary>Opens a volume. The exclusive lock is acquired, if necessary from another process, only on the first write.</summary>
+    /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
     public Task<Volume> OpenAsync(string name, bool readOnly = false, CancellationToken cancellationToken = default) =>
         OpenAsync(name, readOnly, isShared: false, cancellationToken);
 
     /// <summary>
-    /// Opens a volume to write it together with other processes that open it this way, as a cluster file system does. They see each other's
-    /// writes at once, and must agree among themselves who writes what. The first write takes the volume from a writer that does not share
-    /// it. A writer that does not share it takes it from all of them.
+    /// Opens a volume for writing concurrently with other processes that open it this way, as a cluster file system does. They see each
+    /// other's writes immediately and must coordinate their writes themselves. The first write takes over the lock from an exclusive owner,
+    /// and an exclusive writer takes it over from all shared writers.
     /// </summary>
-    /// <exception cref="VolumeNotFoundException">There is none of this name.</exception>
+    /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
     public Task<Volume> OpenSharedAsync(string name, CancellationToken cancellationToken = default) =>
         OpenAsync(name, readOnly: false, isShared: true, cancellationToken);
 
     internal async Task<Volume> OpenAsync(string name, bool readOnly, bool isShared, CancellationToken cancellationToken)
     {
         StoredVolume stored = await Directory.GetAsync(name, cancellationToken).ConfigureAwait(false);
-        stored.RequireUnderstood();
+        stored.EnsureUsable();
         string id = stored.Record.Id;
         ParentLayer? parent = await Clones.OpenParentAsync(
             stored.Record, stored.Record.Parent?.Size ?? 0, cancellationToken).ConfigureAwait(false);
@@ -148,43 +156,43 @@ public sealed class VolumePool
         {
             throw new VolumeException(
                 ErrorCode.InvalidArgument,
-                $"volume '{name}' is a clone, and can be shared once it is independent: 'cairn volume flatten {Name}/{name}' makes it so");
+                $"cannot share volume '{name}' because it is a clone; flatten it first with 'cairn volume flatten {Name}/{name}'");
         }
 
         Volume? volume = null;
         volume = new Volume(
             stored.ToInfo(Name),
-            VolumeNames.DataOf(Directory.Pool, id),
-            new CheckedWriters(
-                Cluster.WritersOf(id, isShared), () => FindObjectionAsync(stored.Record, parent), () => volume!.Lose()),
+            VolumeNames.GetDataContext(Directory.Pool, id),
+            new ValidatingLockProvider(
+                Cluster.GetLockProvider(id, isShared), () => GetReopenReasonAsync(stored.Record, parent), () => volume!.MarkLockLost()),
             Time,
             readOnly,
-            _open.Remove,
+            _openVolumes.Remove,
             isShared)
         {
             Parent = parent,
-            ParentAt = stored.Record.Parent is null ? null : (snapshot, ct) => Clones.OpenParentAtAsync(id, snapshot, ct),
-            Independence = parent is null ? null : new Independence(Time, ct => Clones.LeaveParentAsync(volume!, ct)),
+            OpenParentAt = stored.Record.Parent is null ? null : (snapshot, ct) => Clones.OpenParentAtSnapshotAsync(id, snapshot, ct),
+            Flattener = parent is null ? null : new Flattener(Time, ct => Clones.DetachParentAsync(volume!, ct)),
         };
-        _open.Add(volume);
+        _openVolumes.Add(volume);
         return volume;
     }
 
-    /// <summary>Gives a volume another name. Processes that have it open are not disturbed.</summary>
-    /// <exception cref="VolumeExistsException">The new name is another's.</exception>
-    /// <exception cref="VolumeNotFoundException">No volume has the old name.</exception>
+    /// <summary>Renames a volume. Processes that have it open are not interrupted.</summary>
+    /// <exception cref="VolumeExistsException">A volume with the new name already exists.</exception>
+    /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
     public Task RenameAsync(string name, string newName, CancellationToken cancellationToken = default)
     {
-        VolumeNames.Check(newName);
+        VolumeNames.Validate(newName);
         return Directory.RenameAsync(name, newName, cancellationToken);
     }
 
-    /// <summary>Sets how much of the cluster a volume may take. The process that serves it obeys within a second or two.</summary>
+    /// <summary>Sets a volume's I/O rate limits. The process that serves the volume applies them within a second or two.</summary>
     public async Task<VolumeInfo> SetLimitsAsync(string name, VolumeLimits limits, CancellationToken cancellationToken = default)
     {
         ArgumentOutOfRangeException.ThrowIfNegative(limits.OperationsPerSecond);
         ArgumentOutOfRangeException.ThrowIfNegative(limits.BytesPerSecond);
-        VolumeRecord changed = await Directory.ChangeAsync(
+        VolumeRecord changed = await Directory.UpdateAsync(
             name,
             record =>
             {
@@ -195,145 +203,150 @@ public sealed class VolumePool
         return StoredVolume.ToInfo(changed, Name);
     }
 
-    /// <summary>Changes a volume's size. Processes that have it open may use the added space at once.</summary>
-    /// <param name="name">Its name.</param>
-    /// <param name="size">In bytes, rounded up to whole blocks of 4 KiB.</param>
+    /// <summary>Resizes a volume. Processes that have it open can use the added space immediately.</summary>
+    /// <param name="name">The volume's name.</param>
+    /// <param name="size">The new size in bytes, rounded up to a multiple of 4 KiB.</param>
     /// <param name="allowShrink">
-    /// Whether the volume may shrink, which loses the data beyond the new end. It must not be in use then.
+    /// Whether the volume may shrink, which discards the data beyond the new end. The volume must not be in use in that case.
     /// </param>
-    /// <param name="cancellationToken">Ends the wait; a volume that was to shrink may be smaller already.</param>
-    /// <exception cref="VolumeException">The volume would shrink, and that was not allowed.</exception>
+    /// <param name="cancellationToken">Cancels the wait. A volume that was being shrunk may already be smaller.</param>
+    /// <exception cref="VolumeException">The volume would shrink, and shrinking was not allowed.</exception>
     public async Task<VolumeInfo> ResizeAsync(
         string name, long size, bool allowShrink = false, CancellationToken cancellationToken = default)
     {
-        size = RoundSize(size);
-        VolumeRecord now = (await Directory.GetAsync(name, cancellationToken).ConfigureAwait(false)).Record;
-        if (size < (long)now.Size && !allowShrink)
+        size = ValidateAndAlignSize(size);
+        VolumeRecord current = (await Directory.GetAsync(name, cancellationToken).ConfigureAwait(false)).Record;
+        if (size < (long)current.Size && !allowShrink)
         {
             throw new VolumeException(
                 ErrorCode.ConfirmationRequired,
-                $"volume '{name}' has {now.Size} bytes: what lies behind the first {size} would be lost. "
-                + "If that is meant, allow it to shrink (--allow-shrink)");
+                $"cannot shrink volume '{name}' from {current.Size} bytes: data beyond byte {size} would be lost; "
+                + "use --allow-shrink to proceed");
         }
 
-        if (size < (long)now.Size || now.SizeBefore > 0)
+        if (size < (long)current.Size || current.PreviousSize > 0)
         {
-            await CutAsync(name, Math.Min(size, (long)now.Size), cancellationToken).ConfigureAwait(false);
+            await ShrinkAsync(name, Math.Min(size, (long)current.Size), cancellationToken).ConfigureAwait(false);
         }
 
-        VolumeRecord changed = await ChangeSizeAsync(
+        VolumeRecord changed = await UpdateSizeAsync(
             name, record => record.Size = Math.Max(record.Size, (ulong)size), cancellationToken).ConfigureAwait(false);
         return StoredVolume.ToInfo(changed, Name);
     }
 
     /// <summary>
-    /// Puts a volume into the trash. That is quick, whatever its size. The cluster removes the data by itself when the time is over.
+    /// Moves a volume to the trash. This is fast regardless of its size. The cluster removes the data automatically when the retention
+    /// period expires.
     /// </summary>
-    /// <param name="name">Its name.</param>
-    /// <param name="keep">
-    /// Says how long it can be restored, by the cluster's own time. Zero removes it for good. Null means
-    /// <see cref="VolumeTrash.TrashTime"/>.
+    /// <param name="name">The volume's name.</param>
+    /// <param name="retention">
+    /// How long the volume can be restored, by the cluster's clock. Zero removes it permanently, and null selects
+    /// <see cref="VolumeTrash.DefaultRetention"/>.
     /// </param>
-    /// <param name="cancellationToken">Ends the wait; it may be removed all the same.</param>
-    /// <exception cref="VolumeException">Somebody writes it.</exception>
-    public Task RemoveAsync(string name, TimeSpan? keep = null, CancellationToken cancellationToken = default) =>
-        Trash.AddAsync(name, keep, cancellationToken);
+    /// <param name="cancellationToken">Cancels the wait. The volume may still be removed.</param>
+    /// <exception cref="VolumeException">Another client is writing to the volume.</exception>
+    public Task RemoveAsync(string name, TimeSpan? retention = null, CancellationToken cancellationToken = default) =>
+        Trash.AddAsync(name, retention, cancellationToken);
 
     /// <summary>
-    /// Takes a volume from the process that writes it, so that none of its further writes is applied. The next writer gets the volume. If
-    /// nobody writes it, clients that once had it may write on, even if nobody can tell whether they know what others have written since.
+    /// Breaks a volume's exclusive lock, so that no further write from its owner is applied and the next writer can acquire it. If the
+    /// volume is not locked, clients that previously had it may resume writing, even though they may be unaware of what others have written
+    /// since.
     /// </summary>
     public async Task ReleaseAsync(string name, CancellationToken cancellationToken = default) =>
-        await Cluster.FenceOffAsync(
+        await Cluster.BreakLockAsync(
             (await Directory.GetAsync(name, cancellationToken).ConfigureAwait(false)).Record.Id, cancellationToken).ConfigureAwait(false);
 
-    /// <summary>Tells the open volumes at once what has just changed. Otherwise they learn it within a second.</summary>
-    internal Task UpdateAsync() => _open.UpdateAsync(CancellationToken.None);
+    /// <summary>Refreshes the open volumes immediately. Otherwise they pick up changes within a second.</summary>
+    internal Task RefreshOpenVolumesAsync() => _openVolumes.RefreshAsync(CancellationToken.None);
 
-    /// <summary>Changes a volume's size in its record: snapshots keep the one that they have.</summary>
-    internal async Task<VolumeRecord> ChangeSizeAsync(string name, Action<VolumeRecord> change, CancellationToken cancellationToken)
+    /// <summary>Updates a volume's size in its record. Existing snapshots keep their sizes.</summary>
+    internal async Task<VolumeRecord> UpdateSizeAsync(string name, Action<VolumeRecord> change, CancellationToken cancellationToken)
     {
-        await Directory.Pool.RefreshAsync(cancellationToken).ConfigureAwait(false);
-        return await Directory.ChangeAsync(
+        await Directory.Pool.RefreshMapAsync(cancellationToken).ConfigureAwait(false);
+        return await Directory.UpdateAsync(
             name,
-            record => SizeHistory.Change(record, SnapshotsOf(record.Id), r =>
+            record => SizeHistory.Update(record, GetSnapshotIds(record.Id), r =>
             {
                 change(r);
                 if (r.Parent is { } parent)
                 {
-                    parent.Size = Math.Min(parent.Size, r.Size); // What is cut off does not come back when it grows.
+                    parent.Size = Math.Min(parent.Size, r.Size); // Parent data that is cut off does not reappear when the volume grows.
                 }
             }),
             cancellationToken).ConfigureAwait(false);
     }
 
-    internal PoolContext DataOf(StoredVolume volume) => VolumeNames.DataOf(Directory.Pool, volume.Record.Id);
+    internal PoolContext GetDataContext(StoredVolume volume) => VolumeNames.GetDataContext(Directory.Pool, volume.Record.Id);
 
-    /// <summary>Returns the numbers of a volume's snapshots in ascending order, as far as this client has heard.</summary>
-    internal ulong[] SnapshotsOf(string id) => [.. VolumeNames.DataOf(Directory.Pool, id).GetSnapshots().Select(static s => (ulong)s.Id)];
+    /// <summary>Returns the IDs of a volume's snapshots in ascending order, according to this client's map.</summary>
+    internal ulong[] GetSnapshotIds(string id) =>
+        [.. VolumeNames.GetDataContext(Directory.Pool, id).GetSnapshots().Select(static s => (ulong)s.Id)];
 
-    internal VolumePool InPool(long pool) => pool != Id && Directory.Pool.InPool(pool) is var other
-        ? new VolumePool(other, Cluster.InPool(other), Time)
+    internal VolumePool OpenPoolById(long pool) => pool != Id && Directory.Pool.OpenPool(pool) is var other
+        ? new VolumePool(other, Cluster.WithPool(other), Time)
         : this;
 
     /// <summary>
-    /// Makes a volume end earlier, and removes the data behind the new end. Otherwise that data would show when it grows again.
+    /// Shrinks a volume and removes the data beyond the new end, which would otherwise reappear when the volume grows again.
     /// </summary>
-    private async Task CutAsync(string name, long size, CancellationToken cancellationToken)
+    private async Task ShrinkAsync(string name, long size, CancellationToken cancellationToken)
     {
         StoredVolume stored = await Directory.GetAsync(name, cancellationToken).ConfigureAwait(false);
-        stored.RequireUnderstood();
-        RequireUnused(name, stored.Record.Id, "made smaller");
+        stored.EnsureUsable();
+        RequireNotInUse(name, stored.Record.Id, "shrunk");
         await using Volume volume = new(
-            stored.ToInfo(Name), DataOf(stored), Cluster.WritersOf(stored.Record.Id), Time, isReadOnly: false, static _ => { });
-        await volume.TakeAsync(_ => FindUse(name, stored.Record.Id, "made smaller")).ConfigureAwait(false);
-        VolumeRecord cut = await ChangeSizeAsync(
+            stored.ToInfo(Name), GetDataContext(stored), Cluster.GetLockProvider(stored.Record.Id), Time, isReadOnly: false,
+            static _ => { });
+        await volume.AcquireLockAsync(_ => DescribeLockConflict(name, stored.Record.Id, "shrunk")).ConfigureAwait(false);
+        VolumeRecord shrunk = await UpdateSizeAsync(
             name,
             record =>
             {
-                record.SizeBefore = Math.Max(record.SizeBefore, record.Size);
+                record.PreviousSize = Math.Max(record.PreviousSize, record.Size);
                 record.Size = (ulong)size;
             },
             cancellationToken).ConfigureAwait(false);
-        volume.Update(StoredVolume.ToInfo(cut, Name));
-        await volume.ClearBehindAsync((long)cut.SizeBefore).ConfigureAwait(false); // Of a parent nothing shows there any more.
-        await ChangeSizeAsync(name, static record => record.SizeBefore = 0, cancellationToken).ConfigureAwait(false);
+        volume.Update(StoredVolume.ToInfo(shrunk, Name));
+        // No parent data is visible in that range any more.
+        await volume.TrimBeyondEndAsync((long)shrunk.PreviousSize).ConfigureAwait(false);
+        await UpdateSizeAsync(name, static record => record.PreviousSize = 0, cancellationToken).ConfigureAwait(false);
     }
 
     /// <param name="parent">The parent as it was opened with that record.</param>
-    /// <returns>The reason why a process that opened the volume by this record must not begin to write it, or null if it may.</returns>
-    private async Task<string?> FindObjectionAsync(VolumeRecord opened, ParentLayer? parent)
+    /// <returns>The reason why a process that opened the volume with this record must not start writing to it, or null if it may.</returns>
+    private async Task<string?> GetReopenReasonAsync(VolumeRecord opened, ParentLayer? parent)
     {
-        VolumeRecord? now = (await Directory.FindAsync(opened.Id, CancellationToken.None).ConfigureAwait(false))?.Record;
-        if (now is not null && ShownParent(now) is null && now.Restores == opened.Restores)
+        VolumeRecord? current = (await Directory.FindAsync(opened.Id, CancellationToken.None).ConfigureAwait(false))?.Record;
+        if (current is not null && GetActiveParent(current) is null && current.RestoreCount == opened.RestoreCount)
         {
-            parent?.Leave(); // It became independent, as when a machine moves to another host while it is copied.
+            parent?.Detach(); // It was flattened, for example by the previous host of a virtual machine that migrated during the flatten.
         }
 
-        return now is null ? null // It was removed: what may be done then the map says.
-            : now.Restoring > 0 || now.Restores != opened.Restores
-                ? $"volume '{now.Name}' was restored to a snapshot since it was opened here: open it anew"
-            : ShownParent(now) is { } shown && !shown.Equals(ShownParent(opened))
-                ? $"volume '{now.Name}' shows less of its parent than when it was opened here: open it anew"
+        return current is null ? null // It was removed, and the map determines what is still allowed.
+            : current.RestoringSnapshot > 0 || current.RestoreCount != opened.RestoreCount
+                ? $"volume '{current.Name}' was restored to a snapshot after this process opened it; reopen the volume"
+            : GetActiveParent(current) is { } activeParent && !activeParent.Equals(GetActiveParent(opened))
+                ? $"the parent overlap of volume '{current.Name}' was reduced after this process opened it; reopen the volume"
             : null;
 
-        static VolumeParent? ShownParent(VolumeRecord record) => record.Parent is { Size: > 0 } parent ? parent : null;
+        static VolumeParent? GetActiveParent(VolumeRecord record) => record.Parent is { Size: > 0 } parent ? parent : null;
     }
 
-    internal void RequireUnused(string name, string id, string what)
+    internal void RequireNotInUse(string name, string id, string action)
     {
-        if (FindUse(name, id, what) is { } why)
+        if (DescribeLockConflict(name, id, action) is { } reason)
         {
-            throw new VolumeException(ErrorCode.VolumeInUse, why);
+            throw new VolumeException(ErrorCode.VolumeInUse, reason);
         }
     }
 
-    /// <returns>Null if nobody else writes the volume.</returns>
-    internal string? FindUse(string name, string id, string what) => Cluster.WritersOf(id).OtherWriter is { } other
-        ? $"volume '{name}' is in use by {other}, and can't be {what}: 'cairn volume release' takes it from there"
+    /// <returns>The error message, or null if no other process is writing to the volume.</returns>
+    internal string? DescribeLockConflict(string name, string id, string action) => Cluster.GetLockProvider(id).OtherOwner is { } other
+        ? $"volume '{name}' cannot be {action} because it is in use by {other}; run 'cairn volume release' to break the lock"
         : null;
 
-    private static long RoundSize(long size) => size is > 0 and <= SizeMax
+    private static long ValidateAndAlignSize(long size) => size is > 0 and <= MaxSize
         ? (size + BlockBytes - 1) & -BlockBytes
-        : throw new VolumeException(ErrorCode.InvalidArgument, $"a volume has 1 byte to 1 EiB, not {size} bytes");
+        : throw new VolumeException(ErrorCode.InvalidArgument, $"invalid volume size {size}: it must be between 1 byte and 1 EiB");
 }

@@ -6,125 +6,127 @@ using Cairn.Volumes.Snapshots;
 
 namespace Cairn.Volumes;
 
-// This part takes a volume back to what it was.
+// This part of the class restores a volume to a snapshot.
 public sealed partial class VolumeSnapshots
 {
-    private const string BeforeRestore = "before-restore-";
+    private const string BeforeRestorePrefix = "before-restore-";
 
     /// <summary>
-    /// Makes a volume what it was at a snapshot. Nobody may use it meanwhile, since that would corrupt a mounted file system. A restore
-    /// that is interrupted must be begun again. Until then nobody can open the volume.
+    /// Rolls a volume back to a snapshot. The volume must not be in use, because that would corrupt a mounted file system. An interrupted
+    /// restore must be restarted, and the volume cannot be opened until then.
     /// </summary>
-    /// <param name="volume">Its name.</param>
-    /// <param name="snapshot">The snapshot to go back to.</param>
-    /// <param name="progress">Receives how many bytes have been restored.</param>
-    /// <param name="cancellationToken">Interrupts the restore, which must then be begun again.</param>
-    /// <returns>A snapshot of the volume as it was until now, which is the way back.</returns>
-    /// <exception cref="VolumeException">Somebody uses the volume.</exception>
-    /// <exception cref="VolumeNotFoundException">There is no such volume, or no such snapshot of it.</exception>
+    /// <param name="volume">The volume's name.</param>
+    /// <param name="snapshot">The snapshot to roll back to.</param>
+    /// <param name="progress">Receives the number of bytes restored.</param>
+    /// <param name="cancellationToken">Interrupts the restore, which must then be restarted.</param>
+    /// <returns>A snapshot of the volume from just before the restore, with which the restore can be undone.</returns>
+    /// <exception cref="VolumeException">The volume is in use.</exception>
+    /// <exception cref="VolumeNotFoundException">The volume or the snapshot does not exist.</exception>
     public async Task<VolumeSnapshot> RestoreAsync(
         string volume, string snapshot, IProgress<long>? progress = null, CancellationToken cancellationToken = default)
     {
         StoredVolume stored = await _pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false);
         VolumeSnapshot target = await FindAsync(stored, snapshot, cancellationToken).ConfigureAwait(false);
         await using Volume current = new(
-            stored.ToInfo(_pool.Name), _pool.DataOf(stored), _pool.Cluster.WritersOf(stored.Record.Id), _pool.Time,
+            stored.ToInfo(_pool.Name), _pool.GetDataContext(stored), _pool.Cluster.GetLockProvider(stored.Record.Id), _pool.Time,
             isReadOnly: false, static _ => { });
-        await current.TakeAsync(_ => _pool.FindUse(volume, stored.Record.Id, "restored")).ConfigureAwait(false);
-        // Another process may have begun to restore the volume before we took it.
+        await current.AcquireLockAsync(_ => _pool.DescribeLockConflict(volume, stored.Record.Id, "restored")).ConfigureAwait(false);
+        // Another process may have started restoring the volume before we acquired the lock.
         stored = await _pool.Directory.FindAsync(stored.Record.Id, cancellationToken).ConfigureAwait(false) ?? stored;
-        VolumeSnapshot before = await KeepBeforeAsync(stored, cancellationToken).ConfigureAwait(false);
+        VolumeSnapshot before = await EnsurePreRestoreSnapshotAsync(stored, cancellationToken).ConfigureAwait(false);
         if (target.Id > before.Id)
         {
             throw new VolumeException(
                 ErrorCode.VolumeRestoring,
-                $"snapshot {target} was made while the volume was being restored: a part of it is of another time");
+                $"cannot restore snapshot {target}: it was created during a restore and is inconsistent");
         }
 
-        // From here on nobody opens the volume or removes the snapshot. A remover first marks the snapshot, and then looks here.
-        await _pool.Directory.ChangeAsync(
-            volume, record => MarkRestoring(record, (ulong)target.Id), cancellationToken).ConfigureAwait(false);
+        // From here on, no client can open the volume or remove the snapshot. A removal first marks the snapshot and then checks this
+        // record.
+        await _pool.Directory.UpdateAsync(
+            volume, record => SetRestoringSnapshot(record, (ulong)target.Id), cancellationToken).ConfigureAwait(false);
         try
         {
-            // A process that has just begun to write could not know of the restore, and goes on.
-            await _pool.Directory.Pool.RefreshAsync(cancellationToken).ConfigureAwait(false);
-            _pool.RequireUnused(volume, stored.Record.Id, "restored");
+            // A process that has just started writing could not have known about the restore, and takes precedence.
+            await _pool.Directory.Pool.RefreshMapAsync(cancellationToken).ConfigureAwait(false);
+            _pool.RequireNotInUse(volume, stored.Record.Id, "restored");
             if (await _pool.SnapshotRecords.GetAsync(stored.Record.Id, (ulong)target.Id, cancellationToken).ConfigureAwait(false)
                 is { Removing: true })
             {
-                throw BeingRemoved(target);
+                throw CreateBeingRemovedException(target);
             }
 
-            await AdoptAsync(_pool.DataOf(stored), target, cancellationToken).ConfigureAwait(false);
+            await DetachFromScheduleAsync(_pool.GetDataContext(stored), target, cancellationToken).ConfigureAwait(false);
         }
         catch
         {
-            await _pool.Directory.ChangeAsync(
-                volume, record => MarkRestoring(record, stored.Record.Restoring), CancellationToken.None).ConfigureAwait(false);
+            await _pool.Directory.UpdateAsync(
+                volume, record => SetRestoringSnapshot(record, stored.Record.RestoringSnapshot), CancellationToken.None).ConfigureAwait(
+                    false);
             throw;
         }
 
         await current.Changes.RestoreObjectsAsync(target.Id, progress, cancellationToken).ConfigureAwait(false);
-        await RemoveMixturesAsync(stored, before, cancellationToken).ConfigureAwait(false);
-        await _pool.ChangeSizeAsync(
+        await RemoveInconsistentSnapshotsAsync(stored, before, cancellationToken).ConfigureAwait(false);
+        await _pool.UpdateSizeAsync(
             volume,
             record =>
             {
-                PastSize then = SizeHistory.At(record, (ulong)target.Id);
-                (record.Size, record.SizeBefore) = (then.Size, then.SizeBefore);
+                SizeHistoryEntry sizes = SizeHistory.GetAtSnapshot(record, (ulong)target.Id);
+                (record.Size, record.PreviousSize) = (sizes.Size, sizes.PreviousSize);
                 if (record.Parent is { } parent)
                 {
-                    parent.Size = then.ParentSize;
+                    parent.Size = sizes.ParentSize;
                 }
 
-                MarkRestoring(record, 0);
-                record.Restores++;
+                SetRestoringSnapshot(record, 0);
+                record.RestoreCount++;
             },
             cancellationToken).ConfigureAwait(false);
         return before;
     }
 
-    /// <summary>Finds the newest snapshot of a volume that was made at or before a time.</summary>
-    /// <exception cref="VolumeNotFoundException">There is none so old.</exception>
+    /// <summary>Finds the newest snapshot of a volume that was created at or before a given time.</summary>
+    /// <exception cref="VolumeNotFoundException">No snapshot is that old.</exception>
     public async Task<VolumeSnapshot> FindAsync(string volume, DateTimeOffset at, CancellationToken cancellationToken = default)
     {
         IReadOnlyList<VolumeSnapshot> all = await ListAsync(volume, cancellationToken).ConfigureAwait(false);
         return all.LastOrDefault(s => s.Created <= at) ?? throw new VolumeNotFoundException(
-            $"volume '{volume}' has no snapshot from before {at.ToLocalTime():yyyy-MM-dd HH:mm:ss}"
-            + (all.Count > 0 ? $": the oldest is of {all[0].Created.ToLocalTime():yyyy-MM-dd HH:mm:ss}" : ""),
+            $"volume '{volume}' has no snapshot taken at or before {at.ToLocalTime():yyyy-MM-ddTHH:mm:sszzz}"
+            + (all.Count > 0 ? $"; the oldest was created at {all[0].Created.ToLocalTime():yyyy-MM-ddTHH:mm:sszzz}" : ""),
             ErrorCode.SnapshotNotFound);
     }
 
-    /// <summary>Removes the snapshots that the schedule made during the restore. They mix the old data with the restored data.</summary>
-    private async Task RemoveMixturesAsync(StoredVolume volume, VolumeSnapshot before, CancellationToken cancellationToken)
+    /// <summary>Removes the scheduled snapshots that were created during the restore, because they mix old and restored data.</summary>
+    private async Task RemoveInconsistentSnapshotsAsync(StoredVolume volume, VolumeSnapshot before, CancellationToken cancellationToken)
     {
-        await _pool.Directory.Pool.RefreshAsync(cancellationToken).ConfigureAwait(false);
-        string[] mixtures =
+        await _pool.Directory.Pool.RefreshMapAsync(cancellationToken).ConfigureAwait(false);
+        string[] inconsistent =
         [
-            .. _pool.SnapshotsOf(volume.Record.Id).Where(s => s > (ulong)before.Id)
+            .. _pool.GetSnapshotIds(volume.Record.Id).Where(s => s > (ulong)before.Id)
                 .Select(static s => s.ToString(CultureInfo.InvariantCulture)),
         ];
-        if (mixtures.Length > 0)
+        if (inconsistent.Length > 0)
         {
-            await RemoveAsync(volume.Record.Name, mixtures, cancellationToken).ConfigureAwait(false);
+            await RemoveAsync(volume.Record.Name, inconsistent, cancellationToken).ConfigureAwait(false);
         }
     }
 
-    /// <summary>Makes a snapshot of the volume before it changes. A restore that is begun again reuses the first one.</summary>
-    private async Task<VolumeSnapshot> KeepBeforeAsync(StoredVolume volume, CancellationToken cancellationToken)
+    /// <summary>Creates a snapshot of the volume before it is changed. A restarted restore reuses the first one.</summary>
+    private async Task<VolumeSnapshot> EnsurePreRestoreSnapshotAsync(StoredVolume volume, CancellationToken cancellationToken)
     {
-        if (volume.Record.Restoring > 0
+        if (volume.Record.RestoringSnapshot > 0
             && (await ListAsync(volume.Record.Name, cancellationToken).ConfigureAwait(false))
-                .LastOrDefault(static s => s.Name.StartsWith(BeforeRestore, StringComparison.Ordinal)) is { } known)
+                .LastOrDefault(static s => s.Name.StartsWith(BeforeRestorePrefix, StringComparison.Ordinal)) is { } existing)
         {
-            return known;
+            return existing;
         }
 
         string time = _pool.Time.GetLocalNow().ToString("yyyy-MM-dd'T'HH.mm.ss.fff", CultureInfo.InvariantCulture);
-        return await CreateAsync(volume.Record.Name, BeforeRestore + time, cancellationToken).ConfigureAwait(false);
+        return await CreateAsync(volume.Record.Name, BeforeRestorePrefix + time, cancellationToken).ConfigureAwait(false);
     }
 
-    internal static async Task AdoptAsync(PoolContext data, VolumeSnapshot snapshot, CancellationToken cancellationToken)
+    internal static async Task DetachFromScheduleAsync(PoolContext data, VolumeSnapshot snapshot, CancellationToken cancellationToken)
     {
         try
         {
@@ -132,17 +134,17 @@ public sealed partial class VolumeSnapshots
         }
         catch (CommandRefusedException e) when (e.Status == CairnStatus.NotFound)
         {
-            throw new VolumeNotFoundException($"snapshot {snapshot} was removed a moment ago", ErrorCode.SnapshotNotFound);
+            throw new VolumeNotFoundException($"snapshot {snapshot} was removed concurrently", ErrorCode.SnapshotNotFound);
         }
     }
 
-    private static void MarkRestoring(VolumeRecord record, ulong snapshot)
+    private static void SetRestoringSnapshot(VolumeRecord record, ulong snapshot)
     {
-        record.Restoring = snapshot;
-        record.Needs.Remove(StoredVolume.NeedsRestore);
+        record.RestoringSnapshot = snapshot;
+        record.RequiredFeatures.Remove(StoredVolume.RestoreFeature);
         if (snapshot > 0)
         {
-            record.Needs.Add(StoredVolume.NeedsRestore);
+            record.RequiredFeatures.Add(StoredVolume.RestoreFeature);
         }
     }
 }

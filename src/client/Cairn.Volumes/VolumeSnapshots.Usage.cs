@@ -4,20 +4,20 @@ using Cairn.Volumes.Snapshots;
 
 namespace Cairn.Volumes;
 
-// This part finds out how much space snapshots take.
+// This part of the class calculates the space used by snapshots.
 public sealed partial class VolumeSnapshots
 {
-    private const int SnapshotsAtOnce = 8;
-    private const int ObjectsMappedAtOnce = 16;
+    private const int SnapshotConcurrency = 8;
+    private const int MapConcurrency = 16;
 
     /// <summary>
-    /// Finds out how much data each snapshot of a volume holds alone. That is what was written just before it and overwritten before the
-    /// next one. The cost grows with the changes.
+    /// Calculates how much data each snapshot of a volume references exclusively: the data written since the previous snapshot and
+    /// overwritten before the next. The cost is proportional to the amount of change.
     /// </summary>
     /// <param name="volume">The volume's name.</param>
-    /// <param name="cancellationToken">Ends it.</param>
-    /// <returns>All snapshots, from the oldest on.</returns>
-    /// <exception cref="VolumeNotFoundException">There is no such volume.</exception>
+    /// <param name="cancellationToken">A token that cancels the operation.</param>
+    /// <returns>The usage of all snapshots, oldest first.</returns>
+    /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
     public async Task<IReadOnlyList<SnapshotUsage>> GetUsageAsync(string volume, CancellationToken cancellationToken = default)
     {
         StoredVolume stored = await _pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false);
@@ -26,41 +26,42 @@ public sealed partial class VolumeSnapshots
         await Parallel.ForAsync(
             0,
             usage.Length,
-            new ParallelOptions { MaxDegreeOfParallelism = SnapshotsAtOnce, CancellationToken = cancellationToken },
+            new ParallelOptions { MaxDegreeOfParallelism = SnapshotConcurrency, CancellationToken = cancellationToken },
             async (i, ct) =>
             {
-                await using Volume then = At(snapshots[i]);
-                await using Volume next = At(i + 1 < snapshots.Count ? snapshots[i + 1] : null);
+                await using Volume current = OpenAt(snapshots[i]);
+                await using Volume next = OpenAt(i + 1 < snapshots.Count ? snapshots[i + 1] : null);
                 long? before = i > 0 ? snapshots[i - 1].Id : null;
                 usage[i] = new SnapshotUsage(
-                    snapshots[i], await SumHeldAsync(then, next, snapshots[i].Id, before, ct).ConfigureAwait(false));
+                    snapshots[i], await SumExclusiveBytesAsync(current, next, snapshots[i].Id, before, ct).ConfigureAwait(false));
             }).ConfigureAwait(false);
         return usage;
 
-        Volume At(VolumeSnapshot? snapshot)
+        Volume OpenAt(VolumeSnapshot? snapshot)
         {
-            PoolContext data = snapshot is null ? _pool.DataOf(stored) : _pool.DataOf(stored).AtSnapshot(snapshot.Id);
+            PoolContext data = snapshot is null ? _pool.GetDataContext(stored) : _pool.GetDataContext(stored).AtSnapshot(snapshot.Id);
             return new Volume(
-                snapshot?.Volume ?? stored.ToInfo(_pool.Name), data, new SnapshotReaders(data), _pool.Time,
+                snapshot?.Volume ?? stored.ToInfo(_pool.Name), data, new ReadOnlyLockProvider(data), _pool.Time,
                 isReadOnly: true, static _ => { });
         }
     }
 
-    private static async Task<long> SumHeldAsync(Volume then, Volume next, long id, long? before, CancellationToken cancellationToken)
+    private static async Task<long> SumExclusiveBytesAsync(
+        Volume current, Volume next, long id, long? before, CancellationToken cancellationToken)
     {
-        long held = 0;
+        long exclusiveBytes = 0;
         await Parallel.ForEachAsync(
-            await next.Changes.ChangedObjectsAsync(id, cancellationToken).ConfigureAwait(false),
-            new ParallelOptions { MaxDegreeOfParallelism = ObjectsMappedAtOnce, CancellationToken = cancellationToken },
+            await next.Changes.ListChangedObjectsAsync(id, cancellationToken).ConfigureAwait(false),
+            new ParallelOptions { MaxDegreeOfParallelism = MapConcurrency, CancellationToken = cancellationToken },
             async (number, _) =>
             {
-                RangeSet data = await then.Changes.MapOwnAsync(number).ConfigureAwait(false);
-                data = data.IsEmpty ? data : data.And(await next.Changes.MapDifferenceAsync(number, id).ConfigureAwait(false));
+                RangeSet data = await current.Changes.GetAllocatedRangesAsync(number).ConfigureAwait(false);
+                data = data.IsEmpty ? data : data.Intersect(await next.Changes.GetChangedRangesAsync(number, id).ConfigureAwait(false));
                 data = data.IsEmpty || before is not { } since
                     ? data
-                    : data.And(await then.Changes.MapDifferenceAsync(number, since).ConfigureAwait(false));
-                Interlocked.Add(ref held, data.Length);
+                    : data.Intersect(await current.Changes.GetChangedRangesAsync(number, since).ConfigureAwait(false));
+                Interlocked.Add(ref exclusiveBytes, data.Length);
             }).ConfigureAwait(false);
-        return held;
+        return exclusiveBytes;
     }
 }

@@ -7,110 +7,119 @@ using Cairn.Volumes.Snapshots;
 
 namespace Cairn.Volumes;
 
-/// <summary>Makes, finds, opens, restores and removes the snapshots of a pool's volumes. It is thread-safe.</summary>
-/// <remarks>A call takes either the name of a snapshot or its number.</remarks>
+/// <summary>Creates, finds, opens, restores and removes the snapshots of a pool's volumes. It is thread-safe.</summary>
+/// <remarks>Methods accept either the name or the ID of a snapshot.</remarks>
 public sealed partial class VolumeSnapshots
 {
-    private const int RemovedAtATime = 32;
+    private const int RemoveConcurrency = 32;
 
-    private static readonly TimeSpan s_answerMax = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan PropagationTimeout = TimeSpan.FromSeconds(5);
 
     private readonly VolumePool _pool;
 
     internal VolumeSnapshots(VolumePool pool) => _pool = pool;
 
-    /// <summary>Takes snapshots of several volumes at one instant. If several hosts write them, these wait for some milliseconds.</summary>
-    /// <param name="volumes">Pools of one client, and names of volumes there: at most 1,000.</param>
-    /// <param name="name">The snapshots' name: letters, digits, '-', '_', '.', '+' and ':'. With null, they have only their number.</param>
-    /// <param name="cancellationToken">Ends the wait; they may be made all the same.</param>
+    /// <summary>
+    /// Creates a crash-consistent group snapshot of several volumes. If several hosts are writing to them, their writes pause for a few
+    /// milliseconds.
+    /// </summary>
+    /// <param name="volumes">Up to 1,000 volumes, each given by its pool and name. All pools must belong to the same client.</param>
+    /// <param name="name">
+    /// The name of the snapshots, which may contain letters, digits, '-', '_', '.', '+' and ':'. If null, they have only an ID.
+    /// </param>
+    /// <param name="cancellationToken">Cancels the wait. The snapshots may still be created.</param>
     /// <returns>
-    /// The snapshots, in the order of the volumes. They contain every write that was answered before the call. If they contain a write,
-    /// they also contain every write that was answered before it was sent, on whichever host.
+    /// The snapshots, in the order of the volumes. They contain every write that was acknowledged before the call. If they contain a write,
+    /// they also contain every write that was acknowledged, on any host, before that write was sent.
     /// </returns>
-    /// <exception cref="VolumeNotFoundException">There is no such volume. No snapshot was made.</exception>
-    /// <exception cref="VolumeExistsException">A volume has a snapshot of this name.</exception>
-    public static async Task<IReadOnlyList<VolumeSnapshot>> CreateTogetherAsync(
+    /// <exception cref="VolumeNotFoundException">A volume does not exist. No snapshot was created.</exception>
+    /// <exception cref="VolumeExistsException">A volume already has a snapshot with this name.</exception>
+    public static async Task<IReadOnlyList<VolumeSnapshot>> CreateGroupAsync(
         IReadOnlyList<(VolumePool Pool, string Volume)> volumes, string? name = null, CancellationToken cancellationToken = default)
     {
         ArgumentOutOfRangeException.ThrowIfZero(volumes.Count);
         if (name is not null)
         {
-            VolumeNames.CheckSnapshot(name);
+            VolumeNames.ValidateSnapshot(name);
         }
 
         List<(VolumePool Pool, StoredVolume Volume)> all = [];
         foreach ((VolumePool pool, string volume) in volumes.Distinct())
         {
             StoredVolume stored = await pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false);
-            if (stored.Record.Restoring > 0 && name?.StartsWith(BeforeRestore, StringComparison.Ordinal) != true)
+            if (stored.Record.RestoringSnapshot > 0 && name?.StartsWith(BeforeRestorePrefix, StringComparison.Ordinal) != true)
             {
                 throw new VolumeException(
-                    ErrorCode.VolumeRestoring, $"volume '{volume}' is being restored: until that is done, a part of it is of another time");
+                    ErrorCode.VolumeRestoring,
+                    $"cannot create a snapshot of volume '{volume}': it is being restored, "
+                    + "and its data is inconsistent until the restore completes");
             }
 
-            await pool.Snapshots.RequireFreeAsync(stored, name, cancellationToken).ConfigureAwait(false);
+            await pool.Snapshots.RequireUnusedNameAsync(stored, name, cancellationToken).ConfigureAwait(false);
             all.Add((pool, stored));
         }
 
-        SnapshotInfo made = await all[0].Pool.Directory.Pool.CreateSnapshotAsync(
-            [.. all.Select(static v => v.Pool.DataOf(v.Volume))], cancellationToken).ConfigureAwait(false);
+        SnapshotInfo created = await all[0].Pool.Directory.Pool.CreateSnapshotAsync(
+            [.. all.Select(static v => v.Pool.GetDataContext(v.Volume))], cancellationToken).ConfigureAwait(false);
         await Task.WhenAll(
-            all.DistinctBy(static v => v.Pool.Id).Select(v => v.Pool.Snapshots.WhenAllKnowAsync(v.Volume, cancellationToken)))
+            all.DistinctBy(static v => v.Pool.Id).Select(v => v.Pool.Snapshots.WaitForPrimariesAsync(v.Volume, cancellationToken)))
             .ConfigureAwait(false);
         foreach ((VolumePool pool, StoredVolume volume) in all)
         {
             if (name is not null
-                && !await pool.SnapshotRecords.TryNameAsync(
-                    volume.Record.Id, (ulong)made.Id, name, cancellationToken).ConfigureAwait(false))
+                && !await pool.SnapshotRecords.TrySetNameAsync(
+                    volume.Record.Id, (ulong)created.Id, name, cancellationToken).ConfigureAwait(false))
             {
                 throw new VolumeExistsException(
-                    $"somebody has just made another snapshot '{name}' of volume '{volume.Record.Name}': this one is there as {made.Id}",
+                    $"another client concurrently created snapshot '{name}' of volume '{volume.Record.Name}'; "
+                    + $"this snapshot was created without a name and has ID {created.Id}",
                     ErrorCode.SnapshotExists);
             }
         }
 
-        return [.. all.Select(v => v.Pool.Snapshots.Describe(v.Volume, made, new SnapshotRecord { Name = name ?? "" }))];
+        return [.. all.Select(v => v.Pool.Snapshots.ToVolumeSnapshot(v.Volume, created, new SnapshotRecord { Name = name ?? "" }))];
     }
 
-    /// <summary>Keeps a volume as it is.</summary>
-    /// <inheritdoc cref="CreateTogetherAsync" path="/exception"/>
+    /// <summary>Creates a snapshot of a volume.</summary>
+    /// <inheritdoc cref="CreateGroupAsync" path="/exception"/>
     public async Task<VolumeSnapshot> CreateAsync(
         string volume, string? name = null, CancellationToken cancellationToken = default) =>
-        (await CreateTogetherAsync([(_pool, volume)], name, cancellationToken).ConfigureAwait(false))[0];
+        (await CreateGroupAsync([(_pool, volume)], name, cancellationToken).ConfigureAwait(false))[0];
 
     /// <summary>Lists the snapshots of a volume, oldest first.</summary>
-    /// <exception cref="VolumeNotFoundException">There is no such volume.</exception>
+    /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
     public async Task<IReadOnlyList<VolumeSnapshot>> ListAsync(string volume, CancellationToken cancellationToken = default)
     {
         StoredVolume stored = await _pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false);
-        await _pool.Directory.Pool.RefreshAsync(cancellationToken).ConfigureAwait(false);
+        await _pool.Directory.Pool.RefreshMapAsync(cancellationToken).ConfigureAwait(false);
         IReadOnlyDictionary<ulong, SnapshotRecord> records = await _pool.SnapshotRecords.ListAsync(
             stored.Record.Id, cancellationToken).ConfigureAwait(false);
-        return [.. _pool.DataOf(stored).GetSnapshots().Select(s => Describe(stored, s, records.GetValueOrDefault((ulong)s.Id)))];
+        return [.. _pool.GetDataContext(stored).GetSnapshots().Select(
+            s => ToVolumeSnapshot(stored, s, records.GetValueOrDefault((ulong)s.Id)))];
     }
 
     /// <summary>Finds a snapshot of a volume.</summary>
-    /// <exception cref="VolumeNotFoundException">There is no such volume, or no such snapshot of it.</exception>
+    /// <exception cref="VolumeNotFoundException">The volume or the snapshot does not exist.</exception>
     public async Task<VolumeSnapshot> GetAsync(string volume, string snapshot, CancellationToken cancellationToken = default) =>
         await FindAsync(
             await _pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false),
             snapshot, cancellationToken).ConfigureAwait(false);
 
-    /// <summary>Opens a volume as it was, to read it.</summary>
+    /// <summary>Opens a snapshot of a volume for reading.</summary>
     /// <inheritdoc cref="GetAsync" path="/exception"/>
     public async Task<Volume> OpenAsync(string volume, string snapshot, CancellationToken cancellationToken = default)
     {
         StoredVolume stored = await _pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false);
         VolumeSnapshot found = await FindAsync(stored, snapshot, cancellationToken).ConfigureAwait(false);
-        return await OpenAtAsync(stored, found, cancellationToken).ConfigureAwait(false);
+        return await OpenAtSnapshotAsync(stored, found, cancellationToken).ConfigureAwait(false);
     }
 
-    /// <summary>Removes snapshots. It returns at once; the cluster frees in the background what nothing else shows.</summary>
+    /// <summary>Removes snapshots. It returns immediately, and the cluster trims the unreferenced data in the background.</summary>
     /// <param name="volume">The volume's name.</param>
-    /// <param name="snapshots">The snapshots to remove. If one can't be removed, none is.</param>
-    /// <param name="cancellationToken">Ends the wait; they may be removed all the same.</param>
-    /// <exception cref="VolumeException">Clones need one of them.</exception>
-    /// <exception cref="VolumeNotFoundException">There is no such volume, or no such snapshot of it.</exception>
+    /// <param name="snapshots">The snapshots to remove. If one cannot be removed, none is.</param>
+    /// <param name="cancellationToken">Cancels the wait. The snapshots may still be removed.</param>
+    /// <exception cref="VolumeException">Cloned volumes depend on one of the snapshots.</exception>
+    /// <exception cref="VolumeNotFoundException">The volume or one of the snapshots does not exist.</exception>
     public async Task RemoveAsync(
         string volume, IReadOnlyCollection<string> snapshots, CancellationToken cancellationToken = default)
     {
@@ -121,82 +130,86 @@ public sealed partial class VolumeSnapshots
             all.Add(await FindAsync(stored, snapshot, cancellationToken).ConfigureAwait(false));
         }
 
-        List<SnapshotRecord> going = [];
+        List<SnapshotRecord> markedRecords = [];
         bool isSent = false;
         try
         {
-            // Nobody can begin to need them from then on.
+            // Once they are marked, nothing new can depend on them.
             await Parallel.ForEachAsync(
                 all,
-                new ParallelOptions { MaxDegreeOfParallelism = RemovedAtATime, CancellationToken = cancellationToken },
+                new ParallelOptions { MaxDegreeOfParallelism = RemoveConcurrency, CancellationToken = cancellationToken },
                 async (snapshot, _) =>
                 {
-                    // This must not be cancelled when another snapshot can't be removed. Nobody would know then whether this one is marked.
-                    SnapshotRecord marked = await MarkAsync(stored, snapshot, cancellationToken).ConfigureAwait(false);
-                    lock (going)
+                    // This must not be canceled when another snapshot cannot be removed, or it would be unknown whether this one is marked.
+                    SnapshotRecord marked = await MarkRemovingAsync(stored, snapshot, cancellationToken).ConfigureAwait(false);
+                    lock (markedRecords)
                     {
-                        going.Add(marked);
+                        markedRecords.Add(marked);
                     }
                 }).ConfigureAwait(false);
-            StoredVolume now = await _pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false);
-            if (now.Record.Restoring > 0 && all.Any(s => (ulong)s.Id == now.Record.Restoring))
+            StoredVolume current = await _pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false);
+            if (current.Record.RestoringSnapshot > 0 && all.Any(s => (ulong)s.Id == current.Record.RestoringSnapshot))
             {
                 throw new VolumeException(
-                    ErrorCode.VolumeRestoring, $"volume '{volume}' is being restored to snapshot {now.Record.Restoring}");
+                    ErrorCode.VolumeRestoring, $"volume '{volume}' is being restored to snapshot {current.Record.RestoringSnapshot}");
             }
 
             isSent = true;
-            await _pool.DataOf(stored).RemoveSnapshotsAsync(all.Select(static s => s.Id), cancellationToken).ConfigureAwait(false);
+            await _pool.GetDataContext(stored).RemoveSnapshotsAsync(all.Select(static s => s.Id), cancellationToken).ConfigureAwait(false);
         }
         catch (Exception e) when (!isSent || e is CairnException { IsTransient: false })
         {
-            // If no answer came, the snapshots may still go, so they stay marked. Removing them again finishes the job.
-            await UnmarkAsync(stored, going).ConfigureAwait(false);
+            // If there was no reply, the snapshots may still be removed, so they stay marked. Retrying the removal completes it.
+            await UnmarkRemovingAsync(stored, markedRecords).ConfigureAwait(false);
             throw;
         }
 
-        await _pool.SnapshotRecords.ForgetAsync(stored.Record.Id, going, cancellationToken).ConfigureAwait(false);
+        await _pool.SnapshotRecords.RemoveRecordsAsync(stored.Record.Id, markedRecords, cancellationToken).ConfigureAwait(false);
     }
 
-    /// <summary>Returns the rules by which the monitors make and remove snapshots of a volume. No client has to run for that.</summary>
-    /// <exception cref="VolumeNotFoundException">There is no such volume.</exception>
+    /// <summary>
+    /// Returns the schedule by which the monitors create and remove snapshots of a volume. No client needs to be running for that.
+    /// </summary>
+    /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
     public async Task<IReadOnlyList<SnapshotRule>> GetRulesAsync(string volume, CancellationToken cancellationToken = default) =>
-        _pool.DataOf(await _pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false)).GetSnapshotRules();
+        _pool.GetDataContext(await _pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false)).GetSnapshotRules();
 
     /// <inheritdoc cref="PoolContext.SetSnapshotRulesAsync"/>
     /// <param name="volume">The volume's name.</param>
-    /// <exception cref="VolumeNotFoundException">There is no such volume.</exception>
+    /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
     public async Task SetRulesAsync(
         string volume, IEnumerable<SnapshotRule> rules, CancellationToken cancellationToken = default) =>
-        await _pool.DataOf(await _pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false))
+        await _pool.GetDataContext(await _pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false))
             .SetSnapshotRulesAsync(rules, cancellationToken).ConfigureAwait(false);
 
     /// <summary>
-    /// Waits until every primary of the pool knows the newest snapshot, so that no write that begins later is in it. A PG that does not
-    /// answer can't be written either. It knows the snapshot by the time it can.
+    /// Waits until every primary of the pool knows about the newest snapshot, so that no later write is included in it. A PG that does not
+    /// respond cannot be written to either, and will know about the snapshot by the time it can.
     /// </summary>
-    private async Task WhenAllKnowAsync(StoredVolume volume, CancellationToken cancellationToken)
+    private async Task WaitForPrimariesAsync(StoredVolume volume, CancellationToken cancellationToken)
     {
-        using TimeoutSource limit = new(s_answerMax, _pool.Time, cancellationToken);
+        using TimeoutSource timeout = new(PropagationTimeout, _pool.Time, cancellationToken);
         try
         {
-            await _pool.DataOf(volume).FindObjectsAsync([], limit.Token).ConfigureAwait(false);
+            await _pool.GetDataContext(volume).FindObjectsAsync([], timeout.Token).ConfigureAwait(false);
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {
-            // The snapshot is made all the same.
+            // The snapshot has been created regardless.
         }
     }
 
-    internal async Task<Volume> OpenAtAsync(StoredVolume stored, VolumeSnapshot snapshot, CancellationToken cancellationToken)
+    internal async Task<Volume> OpenAtSnapshotAsync(StoredVolume stored, VolumeSnapshot snapshot, CancellationToken cancellationToken)
     {
-        stored.RequireUnderstood(isAtSnapshot: true);
-        PoolContext data = _pool.DataOf(stored).AtSnapshot(snapshot.Id);
-        return new Volume(snapshot.Volume, data, new SnapshotReaders(data), _pool.Time, isReadOnly: true, static _ => { })
+        stored.EnsureUsable(isAtSnapshot: true);
+        PoolContext data = _pool.GetDataContext(stored).AtSnapshot(snapshot.Id);
+        return new Volume(snapshot.Volume, data, new ReadOnlyLockProvider(data), _pool.Time, isReadOnly: true, static _ => { })
         {
             Parent = await _pool.Clones.OpenParentAsync(
-                stored.Record, SizeHistory.At(stored.Record, (ulong)snapshot.Id).ParentSize, cancellationToken).ConfigureAwait(false),
-            ParentAt = stored.Record.Parent is null ? null : (earlier, ct) => _pool.Clones.OpenParentAtAsync(stored.Record.Id, earlier, ct),
+                stored.Record, SizeHistory.GetAtSnapshot(stored.Record, (ulong)snapshot.Id).ParentSize, cancellationToken).ConfigureAwait(
+                    false),
+            OpenParentAt = stored.Record.Parent is null ? null : (earlier, ct) =>
+                _pool.Clones.OpenParentAtSnapshotAsync(stored.Record.Id, earlier, ct),
         };
     }
 
@@ -205,91 +218,91 @@ public sealed partial class VolumeSnapshots
         ulong? id = ulong.TryParse(snapshot, NumberStyles.None, CultureInfo.InvariantCulture, out ulong number)
             ? number
             : await _pool.SnapshotRecords.FindAsync(volume.Record.Id, snapshot, cancellationToken).ConfigureAwait(false);
-        SnapshotInfo? found = Look();
+        SnapshotInfo? found = FindInMap();
         if (found is null)
         {
-            // It may have been made a moment ago, elsewhere.
-            await _pool.Directory.Pool.RefreshAsync(cancellationToken).ConfigureAwait(false);
-            found = Look();
+            // Another client may have just created it.
+            await _pool.Directory.Pool.RefreshMapAsync(cancellationToken).ConfigureAwait(false);
+            found = FindInMap();
         }
 
         return found is null
             ? throw new VolumeNotFoundException($"volume '{volume.Record.Name}' has no snapshot '{snapshot}'", ErrorCode.SnapshotNotFound)
-            : Describe(
+            : ToVolumeSnapshot(
                 volume,
                 found,
                 await _pool.SnapshotRecords.GetAsync(volume.Record.Id, (ulong)found.Id, cancellationToken).ConfigureAwait(false));
 
-        SnapshotInfo? Look() => id is null ? null : _pool.DataOf(volume).GetSnapshots().FirstOrDefault(s => (ulong)s.Id == id);
+        SnapshotInfo? FindInMap() => id is null ? null : _pool.GetDataContext(volume).GetSnapshots().FirstOrDefault(s => (ulong)s.Id == id);
     }
 
-    private async Task RequireFreeAsync(StoredVolume volume, string? name, CancellationToken cancellationToken)
+    private async Task RequireUnusedNameAsync(StoredVolume volume, string? name, CancellationToken cancellationToken)
     {
         if (name is null || await _pool.SnapshotRecords.FindAsync(volume.Record.Id, name, cancellationToken).ConfigureAwait(false)
-            is not { } taken)
+            is not { } existingId)
         {
             return;
         }
 
-        await _pool.Directory.Pool.RefreshAsync(cancellationToken).ConfigureAwait(false);
-        if (_pool.SnapshotsOf(volume.Record.Id).Contains(taken))
+        await _pool.Directory.Pool.RefreshMapAsync(cancellationToken).ConfigureAwait(false);
+        if (_pool.GetSnapshotIds(volume.Record.Id).Contains(existingId))
         {
-            throw new VolumeExistsException($"volume '{volume.Record.Name}' has a snapshot '{name}' already", ErrorCode.SnapshotExists);
+            throw new VolumeExistsException($"snapshot '{name}' of volume '{volume.Record.Name}' already exists", ErrorCode.SnapshotExists);
         }
 
         // An earlier removal of that snapshot was interrupted, and left its name behind.
-        await _pool.SnapshotRecords.ForgetAsync(
-            volume.Record.Id, [new SnapshotRecord { Snapshot = taken, Name = name }], cancellationToken).ConfigureAwait(false);
+        await _pool.SnapshotRecords.RemoveRecordsAsync(
+            volume.Record.Id, [new SnapshotRecord { Snapshot = existingId, Name = name }], cancellationToken).ConfigureAwait(false);
     }
 
-    private VolumeSnapshot Describe(StoredVolume volume, SnapshotInfo snapshot, SnapshotRecord? record)
+    private VolumeSnapshot ToVolumeSnapshot(StoredVolume volume, SnapshotInfo snapshot, SnapshotRecord? record)
     {
-        PastSize then = SizeHistory.At(volume.Record, (ulong)snapshot.Id);
-        VolumeSnapshot described = new()
+        SizeHistoryEntry sizes = SizeHistory.GetAtSnapshot(volume.Record, (ulong)snapshot.Id);
+        VolumeSnapshot result = new()
         {
             Id = snapshot.Id,
             Name = record?.Name ?? "",
             Created = snapshot.Created,
             Clones = record?.Children.Count ?? 0,
-            IsScheduled = _pool.DataOf(volume).IsScheduled(snapshot.Id),
+            IsScheduled = _pool.GetDataContext(volume).IsScheduled(snapshot.Id),
             Volume = volume.ToInfo(_pool.Name),
         };
-        return described with
+        return result with
         {
-            Volume = described.Volume with
+            Volume = result.Volume with
             {
-                Size = (long)then.Size, Reach = (long)Math.Max(then.Size, then.SizeBefore), Snapshot = described.Label,
+                Size = (long)sizes.Size, DataEnd = (long)Math.Max(sizes.Size, sizes.PreviousSize), Snapshot = result.Label,
             },
         };
     }
 
     /// <summary>
-    /// Forgets the snapshot records of volumes that are gone. The cluster removes a volume whose time in the trash is over, but it does not
-    /// know about these records.
+    /// Removes the snapshot records of volumes that no longer exist. The cluster purges a volume when its time in the trash expires, but
+    /// does not know about these records.
     /// </summary>
-    internal async Task ForgetRemovedAsync(CancellationToken cancellationToken)
+    internal async Task RemoveOrphanedRecordsAsync(CancellationToken cancellationToken)
     {
         await foreach (string id in _pool.SnapshotRecords.ListVolumesAsync(cancellationToken).ConfigureAwait(false))
         {
-            if (!_pool.Cluster.Trash.Any(t => t.Volume.Record.Id == id && !t.IsGoing)
+            if (!_pool.Cluster.Trash.Any(t => t.Volume.Record.Id == id && !t.IsBeingDeleted)
                 && await _pool.Directory.FindAsync(id, cancellationToken).ConfigureAwait(false) is null)
             {
                 IReadOnlyDictionary<ulong, SnapshotRecord> all =
                     await _pool.SnapshotRecords.ListAsync(id, cancellationToken).ConfigureAwait(false);
-                await _pool.SnapshotRecords.ForgetAsync(id, all.Values, cancellationToken).ConfigureAwait(false);
+                await _pool.SnapshotRecords.RemoveRecordsAsync(id, all.Values, cancellationToken).ConfigureAwait(false);
             }
         }
     }
 
-    internal static VolumeException BeingRemoved(VolumeSnapshot snapshot) => new(
+    internal static VolumeException CreateBeingRemovedException(VolumeSnapshot snapshot) => new(
         ErrorCode.SnapshotRemoving,
-        $"snapshot {snapshot} is being removed. If nobody does it any more, 'cairn volume snapshot rm' brings it to its end");
+        $"snapshot {snapshot} is being removed. If the removal was interrupted, run 'cairn volume snapshot rm' to complete it");
 
-    /// <summary>Marks a snapshot, so that nothing new can come to depend on it.</summary>
-    private async Task<SnapshotRecord> MarkAsync(StoredVolume volume, VolumeSnapshot snapshot, CancellationToken cancellationToken)
+    /// <summary>Marks a snapshot as being removed, so that nothing new can depend on it.</summary>
+    private async Task<SnapshotRecord> MarkRemovingAsync(StoredVolume volume, VolumeSnapshot snapshot, CancellationToken cancellationToken)
     {
         SnapshotRecord marked = new();
-        await _pool.SnapshotRecords.ChangeAsync(
+        await _pool.SnapshotRecords.UpdateAsync(
             volume.Record.Id,
             (ulong)snapshot.Id,
             async record =>
@@ -302,13 +315,13 @@ public sealed partial class VolumeSnapshots
         return marked;
     }
 
-    private async Task UnmarkAsync(StoredVolume volume, IEnumerable<SnapshotRecord> marked)
+    private async Task UnmarkRemovingAsync(StoredVolume volume, IEnumerable<SnapshotRecord> marked)
     {
-        foreach (SnapshotRecord one in marked)
+        foreach (SnapshotRecord entry in marked)
         {
-            await _pool.SnapshotRecords.ChangeAsync(
+            await _pool.SnapshotRecords.UpdateAsync(
                 volume.Record.Id,
-                one.Snapshot,
+                entry.Snapshot,
                 static record =>
                 {
                     record.Removing = false;

@@ -2,7 +2,7 @@ using Cairn.Client;
 
 namespace Cairn.Volumes;
 
-/// <summary>A volume with a position.</summary>
+/// <summary>A seekable stream over a volume.</summary>
 internal sealed class VolumeStream(Volume volume) : Stream
 {
     private long _position;
@@ -48,7 +48,7 @@ internal sealed class VolumeStream(Volume volume) : Stream
 
     public override void Flush()
     {
-        // What was written is durable.
+        // Completed writes are already durable.
     }
 
     public override long Seek(long offset, SeekOrigin origin) => Position = offset + origin switch
@@ -58,5 +58,6 @@ internal sealed class VolumeStream(Volume volume) : Stream
         _ => 0,
     };
 
-    public override void SetLength(long value) => throw new NotSupportedException("a volume's size is changed with VolumePool.ResizeAsync");
+    public override void SetLength(long value) =>
+        throw new NotSupportedException("use VolumePool.ResizeAsync to change the size of a volume");
 }

@@ -4,36 +4,37 @@ using Cairn.Volumes.Format;
 
 namespace Cairn.Volumes;
 
-/// <summary>A volume that was removed, and can be restored until its time is over.</summary>
-/// <param name="Volume">As it was.</param>
+/// <summary>A removed volume, which can be restored until its retention period expires.</summary>
+/// <param name="Volume">The volume's metadata at the time of removal.</param>
 /// <param name="Removed">The time of removal, by the monitors' clock.</param>
-/// <param name="IsGoing">Whether its data is being removed, so that it can't be restored any more.</param>
-public sealed record TrashedVolume(VolumeInfo Volume, DateTimeOffset Removed, bool IsGoing);
+/// <param name="IsBeingDeleted">Whether its data is being deleted, in which case it can no longer be restored.</param>
+public sealed record TrashedVolume(VolumeInfo Volume, DateTimeOffset Removed, bool IsBeingDeleted);
 
-/// <summary>Keeps the removed volumes of a pool for a time, so that they can be restored. It is thread-safe.</summary>
+/// <summary>Retains the removed volumes of a pool for a time, so that they can be restored. It is thread-safe.</summary>
 public sealed class VolumeTrash
 {
-    /// <summary>A removed volume is kept this long by default.</summary>
-    public static readonly TimeSpan TrashTime = TimeSpan.FromDays(7);
+    /// <summary>The default retention period of a removed volume.</summary>
+    public static readonly TimeSpan DefaultRetention = TimeSpan.FromDays(7);
 
     private readonly VolumePool _pool;
 
     internal VolumeTrash(VolumePool pool) => _pool = pool;
 
-    /// <summary>Lists the volumes in the trash, as far as this client has heard.</summary>
+    /// <summary>The volumes in the trash, according to this client's map.</summary>
     public IReadOnlyList<TrashedVolume> Volumes =>
-        [.. _pool.Cluster.Trash.Select(t => new TrashedVolume(t.Volume.ToInfo(_pool.Name), t.Since, t.IsGoing))];
+        [.. _pool.Cluster.Trash.Select(t => new TrashedVolume(t.Volume.ToInfo(_pool.Name), t.Since, t.IsBeingDeleted))];
 
     /// <inheritdoc cref="VolumePool.RemoveAsync"/>
-    internal async Task AddAsync(string name, TimeSpan? keep, CancellationToken cancellationToken)
+    internal async Task AddAsync(string name, TimeSpan? retention, CancellationToken cancellationToken)
     {
         StoredVolume volume = await _pool.Directory.GetAsync(name, cancellationToken).ConfigureAwait(false);
         await _pool.Clones.RequireNoClonesAsync(volume, cancellationToken).ConfigureAwait(false);
-        bool isForGood = keep == TimeSpan.Zero;
-        volume = await MoveToTrashAsync(volume, isForGood ? TrashTime : keep ?? TrashTime, cancellationToken).ConfigureAwait(false);
+        bool isPermanent = retention == TimeSpan.Zero;
+        volume = await MoveToTrashAsync(
+            volume, isPermanent ? DefaultRetention : retention ?? DefaultRetention, cancellationToken).ConfigureAwait(false);
         try
         {
-            // A clone may have been made since the first look.
+            // A clone may have been created since the first check.
             await _pool.Clones.RequireNoClonesAsync(volume, cancellationToken).ConfigureAwait(false);
         }
         catch (VolumeException)
@@ -42,22 +43,22 @@ public sealed class VolumeTrash
             throw;
         }
 
-        await (isForGood ? _pool.Cluster.PurgeAsync(volume.Record.Id, cancellationToken) : Task.CompletedTask).ConfigureAwait(false);
-        await _pool.Snapshots.ForgetRemovedAsync(cancellationToken).ConfigureAwait(false);
+        await (isPermanent ? _pool.Cluster.PurgeAsync(volume.Record.Id, cancellationToken) : Task.CompletedTask).ConfigureAwait(false);
+        await _pool.Snapshots.RemoveOrphanedRecordsAsync(cancellationToken).ConfigureAwait(false);
     }
 
-    /// <summary>Takes a volume out of the trash.</summary>
-    /// <param name="nameOrId">Its name, or, if several had it, its id.</param>
-    /// <param name="newName">The name for the restored volume. Null keeps the old one.</param>
-    /// <param name="cancellationToken">Ends the wait; it may be restored all the same.</param>
-    /// <exception cref="VolumeNotFoundException">There is no such volume in the trash.</exception>
-    /// <exception cref="VolumeExistsException">Another volume has the name by now.</exception>
+    /// <summary>Restores a volume from the trash.</summary>
+    /// <param name="nameOrId">The volume's name, or its ID if several volumes had that name.</param>
+    /// <param name="newName">The name for the restored volume, or null to keep the old one.</param>
+    /// <param name="cancellationToken">Cancels the wait. The volume may still be restored.</param>
+    /// <exception cref="VolumeNotFoundException">The volume is not in the trash.</exception>
+    /// <exception cref="VolumeExistsException">Another volume now has this name.</exception>
     public async Task<VolumeInfo> RestoreAsync(string nameOrId, string? newName = null, CancellationToken cancellationToken = default)
     {
-        VolumeRecord record = FindTrashed(nameOrId).Clone();
+        VolumeRecord record = GetTrashedRecord(nameOrId).Clone();
         record.Name = newName ?? record.Name;
-        VolumeNames.Check(record.Name);
-        // The entry comes first. If the name is taken by now, or if we are interrupted, the trash still has the volume.
+        VolumeNames.Validate(record.Name);
+        // Add the directory entry first. If the name is in use or we are interrupted, the volume is still in the trash.
         if (!(await _pool.Directory.ReadAsync([record.Id], cancellationToken).ConfigureAwait(false)).ContainsKey(record.Id))
         {
             await _pool.Directory.AddAsync(record, cancellationToken).ConfigureAwait(false);
@@ -69,7 +70,7 @@ public sealed class VolumeTrash
         }
         catch (CommandRefusedException)
         {
-            // The data is being removed, so the entry would promise a volume that is not there.
+            // The data is being deleted, so the entry would refer to a volume that no longer exists.
             await _pool.Directory.TryRemoveAsync(
                 await _pool.Directory.GetAsync(record.Name, cancellationToken).ConfigureAwait(false),
                 cancellationToken).ConfigureAwait(false);
@@ -79,20 +80,20 @@ public sealed class VolumeTrash
         return StoredVolume.ToInfo(record, _pool.Name);
     }
 
-    /// <summary>Has the data of a volume in the trash removed now.</summary>
-    /// <exception cref="VolumeNotFoundException">There is no such volume in the trash.</exception>
+    /// <summary>Starts deleting the data of a volume in the trash immediately.</summary>
+    /// <exception cref="VolumeNotFoundException">The volume is not in the trash.</exception>
     public Task PurgeAsync(string nameOrId, CancellationToken cancellationToken = default) =>
-        _pool.Cluster.PurgeAsync(FindTrashed(nameOrId).Id, cancellationToken);
+        _pool.Cluster.PurgeAsync(GetTrashedRecord(nameOrId).Id, cancellationToken);
 
-    /// <returns>The volume as it was last.</returns>
-    private async Task<StoredVolume> MoveToTrashAsync(StoredVolume volume, TimeSpan keep, CancellationToken cancellationToken)
+    /// <returns>The volume's final record.</returns>
+    private async Task<StoredVolume> MoveToTrashAsync(StoredVolume volume, TimeSpan retention, CancellationToken cancellationToken)
     {
         string id = volume.Record.Id;
         while (true)
         {
-            if (!_pool.Cluster.Trash.Any(t => t.Volume.Record.Id == id)) // Else somebody was interrupted here.
+            if (!_pool.Cluster.Trash.Any(t => t.Volume.Record.Id == id)) // Otherwise an earlier removal was interrupted here.
             {
-                await _pool.Cluster.TrashAsync(volume, keep, cancellationToken).ConfigureAwait(false);
+                await _pool.Cluster.MoveToTrashAsync(volume, retention, cancellationToken).ConfigureAwait(false);
             }
 
             if (await _pool.Directory.TryRemoveAsync(volume, cancellationToken).ConfigureAwait(false)
@@ -101,24 +102,24 @@ public sealed class VolumeTrash
                 return volume;
             }
 
-            // The volume was resized or renamed a moment ago. The trash has its older record, and a restore would bring that back.
+            // The volume has just been resized or renamed. The trash has its older record, which a restore would bring back.
             await _pool.Cluster.RestoreAsync(id, cancellationToken).ConfigureAwait(false);
             volume = changed;
         }
     }
 
-    private VolumeRecord FindTrashed(string nameOrId)
+    private VolumeRecord GetTrashedRecord(string nameOrId)
     {
         VolumeRecord[] found =
             [.. _pool.Cluster.Trash.Select(static t => t.Volume.Record).Where(r => r.Id == nameOrId || r.Name == nameOrId)];
         return found switch
         {
             [var one] => one,
-            [] => throw new VolumeNotFoundException($"the trash of pool '{_pool.Name}' has no volume '{nameOrId}'"),
+            [] => throw new VolumeNotFoundException($"volume '{nameOrId}' is not in the trash of pool '{_pool.Name}'"),
             _ => throw new VolumeException(
                 ErrorCode.InvalidArgument,
-                $"several volumes in the trash were called '{nameOrId}': "
-                + $"name one by its id ({string.Join(", ", found.Select(static r => r.Id))})"),
+                $"several volumes in the trash are named '{nameOrId}'; "
+                + $"specify one by its ID ({string.Join(", ", found.Select(static r => r.Id))})"),
         };
     }
 }

@@ -5,7 +5,7 @@ using Cairn.Common.Checksums;
 
 namespace Cairn.Common;
 
-/// <summary>CRC-32C (Castagnoli), the checksum of everything Cairn stores or sends.</summary>
+/// <summary>CRC-32C (Castagnoli), the checksum used for all data that Cairn stores or sends.</summary>
 /// <remarks>
 /// Reflected polynomial 0x82F63B78, initial value and final XOR 0xFFFFFFFF, as in iSCSI (RFC 3720): "123456789" gives 0xE3069283.
 /// </remarks>
@@ -13,19 +13,19 @@ public static class Crc32C
 {
     public static uint Compute(ReadOnlySpan<byte> data) => Append(0, data);
 
-    /// <summary>The CRC of what <paramref name="crc"/> covers followed by <paramref name="data"/>.</summary>
+    /// <summary>Returns the CRC of the data that <paramref name="crc"/> covers, followed by <paramref name="data"/>.</summary>
     public static uint Append(uint crc, ReadOnlySpan<byte> data)
     {
         uint state = ~crc;
-        if (Pclmulqdq.V512.IsSupported && data.Length >= FoldingCrc32C.WideBytesMin)
+        if (Pclmulqdq.V512.IsSupported && data.Length >= FoldingCrc32C.MinWideBytes)
         {
-            state = FoldingCrc32C.UpdateWide(state, ref data);
+            state = FoldingCrc32C.Update512(state, ref data);
         }
-        else if (Pclmulqdq.V256.IsSupported && data.Length >= FoldingCrc32C.BytesMin)
+        else if (Pclmulqdq.V256.IsSupported && data.Length >= FoldingCrc32C.MinBytes)
         {
-            state = FoldingCrc32C.Update(state, ref data);
+            state = FoldingCrc32C.Update256(state, ref data);
         }
-        else if (InterleavedCrc32C.IsSupported && data.Length >= InterleavedCrc32C.BytesMin)
+        else if (InterleavedCrc32C.IsSupported && data.Length >= InterleavedCrc32C.MinBytes)
         {
             state = InterleavedCrc32C.Update(state, ref data);
         }

@@ -12,7 +12,7 @@ public enum EntityType : byte
 /// </summary>
 public readonly record struct EntityName(EntityType Type, string Id)
 {
-    private const int IdCharsMax = 64;
+    private const int MaxIdChars = 64;
 
     public static EntityName Osd(int id) => new(EntityType.Osd, id.ToString(System.Globalization.CultureInfo.InvariantCulture));
 
@@ -20,7 +20,7 @@ public readonly record struct EntityName(EntityType Type, string Id)
 
     public static EntityName Client(string id) => new(EntityType.Client, id);
 
-    /// <summary>The section of the configuration that holds for all of its kind.</summary>
+    /// <summary>The name of the configuration section that applies to all entities of this type.</summary>
     public string TypeName => Type switch
     {
         EntityType.Osd => "osd",
@@ -32,10 +32,10 @@ public readonly record struct EntityName(EntityType Type, string Id)
 
     public override string ToString() => $"{TypeName}.{Id}";
 
-    /// <exception cref="FormatException">Not of the form TYPE.ID.</exception>
+    /// <exception cref="FormatException">The text is not of the form TYPE.ID.</exception>
     public static EntityName Parse(string text) => TryParse(text, out EntityName name)
         ? name
-        : throw new FormatException($"'{text}' is no entity name: expected client.NAME, osd.NUMBER or mon.NAME");
+        : throw new FormatException($"invalid entity name '{text}': expected mon.NAME, osd.NUMBER or client.NAME");
 
     public static bool TryParse(string? text, out EntityName name)
     {
@@ -54,13 +54,13 @@ public readonly record struct EntityName(EntityType Type, string Id)
             "client" => EntityType.Client,
             _ => null,
         };
-        // An id becomes part of file names, so it must not contain anything that could escape the folder.
-        if (type is null || id.Length is 0 or > IdCharsMax || !id.All(static c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_'))
+        // An ID becomes part of file names, so it must not contain anything that could escape the directory.
+        if (type is null || id.Length is 0 or > MaxIdChars || !id.All(static c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_'))
         {
             return false;
         }
 
-        // An OSD has only one spelling. "osd.07" would count as osd.7, even after the keys of osd.7 were revoked.
+        // An OSD name has only one valid spelling. Otherwise "osd.07" would be accepted as osd.7 even after the keys of osd.7 were revoked.
         if (type == EntityType.Osd && (!int.TryParse(id, System.Globalization.NumberStyles.None, null, out _) || id is ['0', _, ..]))
         {
             return false;

@@ -4,37 +4,38 @@ using System.Runtime.CompilerServices;
 namespace Cairn.Common;
 
 /// <summary>
-/// What must be true, checked in Release too: a wrong OSD must stop, since the cluster repairs a down one, not a wrong one.
+/// Assertions that are also checked in Release builds. A misbehaving OSD must stop, because the cluster can recover from a down OSD but not
+/// from an incorrect one.
 /// </summary>
 public static class Invariant
 {
-    /// <exception cref="InvariantException"><paramref name="condition"/> is false: a bug.</exception>
+    /// <exception cref="InvariantException"><paramref name="condition"/> is false, which indicates a bug.</exception>
     public static void Require(
         [DoesNotReturnIf(false)] bool condition,
-        string? what = null,
+        string? message = null,
         [CallerArgumentExpression(nameof(condition))] string expression = "")
     {
         if (!condition)
         {
-            Fail(what, expression);
+            Fail(message, expression);
         }
     }
 
     /// <inheritdoc cref="Require(bool, string?, string)"/>
     public static void Require(
         [DoesNotReturnIf(false)] bool condition,
-        [InterpolatedStringHandlerArgument(nameof(condition))] ref FailureText what,
+        [InterpolatedStringHandlerArgument(nameof(condition))] ref AssertionMessageHandler message,
         [CallerArgumentExpression(nameof(condition))] string expression = "")
     {
         if (!condition)
         {
-            Fail(what.ToStringAndClear(), expression);
+            Fail(message.ToStringAndClear(), expression);
         }
     }
 
     [DoesNotReturn]
-    private static void Fail(string? what, string expression) =>
-        throw new InvariantException(what is null ? $"must hold: {expression}" : $"{what} (must hold: {expression})");
+    private static void Fail(string? message, string expression) =>
+        throw new InvariantException(message is null ? $"assertion failed: {expression}" : $"{message} (assertion failed: {expression})");
 }
 
 /// <summary>Signals a bug. It is never caught except to stop the daemon.</summary>

@@ -1,9 +1,11 @@
 namespace Cairn.Crush;
 
-/// <summary>How a bucket picks one of its items. The numbers are Ceph's.</summary>
+/// <summary>How a bucket selects one of its items. The values are the same as in Ceph.</summary>
 public enum BucketAlgorithm : byte
 {
-    /// <summary>Picks by a permutation. It is fast, but needs equal weights, and moves nearly all data when the size changes.</summary>
+    /// <summary>
+    /// Selects by a permutation. It is fast, but requires equal weights, and moves nearly all data when the size changes.
+    /// </summary>
     Uniform = 1,
 
     /// <summary>Walks a list from the newest item back. That is optimal for adding items, and poor for removing them.</summary>

@@ -2,11 +2,11 @@ using System.Collections.Immutable;
 
 namespace Cairn.Crush;
 
-/// <summary>Weights and ids that straw2 uses in place of the hierarchy's own. A balancer corrects placement with them.</summary>
-/// <param name="Buckets">By bucket id.</param>
+/// <summary>Weights and ids that straw2 uses instead of those in the hierarchy. A balancer uses them to correct placement.</summary>
+/// <param name="Buckets">The replacements, by bucket id.</param>
 public sealed record ChooseArgs(ImmutableSortedDictionary<int, ChooseArg> Buckets)
 {
-    /// <summary>The set for pools that have none of their own.</summary>
+    /// <summary>The id of the weight set for pools that do not have their own.</summary>
     public const long DefaultSet = -1;
 
     public bool Equals(ChooseArgs? other) => other is not null && Buckets.SequenceEqual(other.Buckets);
@@ -18,7 +18,8 @@ public sealed record ChooseArgs(ImmutableSortedDictionary<int, ChooseArg> Bucket
 public sealed record ChooseArg
 {
     /// <summary>
-    /// One list of weights, as long as the bucket, for each position; positions past the last use the last. Empty: the bucket's own.
+    /// One list of weights per position, each with one weight per item. Positions beyond the last use the last list. If empty, the bucket's
+    /// own weights are used.
     /// </summary>
     public ImmutableArray<ImmutableArray<uint>> WeightSet { get; init; } = [];
 

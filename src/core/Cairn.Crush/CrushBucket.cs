@@ -2,25 +2,26 @@ using System.Collections.Immutable;
 
 namespace Cairn.Crush;
 
-/// <summary>A node of the hierarchy: a host, a rack, a root.</summary>
+/// <summary>A node of the hierarchy, such as a host, rack or root.</summary>
 public sealed record CrushBucket
 {
-    /// <summary>The id is negative. It is an input of the hash, so changing it changes placement.</summary>
+    /// <summary>The bucket's id, which is negative. It is an input of the hash, so changing it changes placement.</summary>
     public required int Id { get; init; }
 
     public required string Name { get; init; }
 
     /// <summary>
-    /// A key of <see cref="CrushMap.Types"/>; 0, the type of devices, is accepted in a text and makes a bucket nothing can be placed in.
+    /// A key of <see cref="CrushMap.Types"/>. The device type, 0, is accepted in the text format, but nothing can be placed in such a
+    /// bucket.
     /// </summary>
     public required int Type { get; init; }
 
     public BucketAlgorithm Algorithm { get; init; } = BucketAlgorithm.Straw2;
 
-    /// <summary>The hash function: 0 is rjenkins1, the only one there is. Under any other number every hash is 0, as in Ceph.</summary>
+    /// <summary>The hash function. Only 0 (rjenkins1) is defined; with any other value every hash is 0, as in Ceph.</summary>
     public byte Hash { get; init; }
 
-    /// <summary>The order of the items matters to every algorithm but straw2. There it only breaks ties.</summary>
+    /// <summary>The bucket's items. Their order matters to every algorithm except straw2, where it only breaks ties.</summary>
     public ImmutableArray<CrushItem> Items { get; init; } = [];
 
     /// <summary>The sum of the items' weights, in 16.16 fixed point.</summary>

@@ -1,4 +1,4 @@
 namespace Cairn.Crush;
 
-/// <summary>A disk as CRUSH knows it: OSD number, name, and device class if it has one.</summary>
+/// <summary>A device in a CRUSH map: its OSD id, name and optional device class.</summary>
 public sealed record CrushDevice(int Id, string Name, string? Class = null);

@@ -5,7 +5,7 @@ namespace Cairn.Crush;
 /// <summary>One level of a location: the bucket <paramref name="Name"/> of type <paramref name="Type"/>.</summary>
 public readonly record struct CrushLocation(string Type, string Name)
 {
-    /// <summary>Reads <c>root=default rack=r1 host=a</c>.</summary>
+    /// <summary>Parses a location such as <c>root=default rack=r1 host=a</c>.</summary>
     /// <exception cref="CrushException">A part is not <c>type=name</c>, or a type appears twice.</exception>
     public static ImmutableArray<CrushLocation> ParseAll(string text)
     {
@@ -16,13 +16,15 @@ public readonly record struct CrushLocation(string Type, string Name)
             if (equals <= 0 || equals == part.Length - 1)
             {
                 throw new CrushException(
-                    ErrorCode.CrushLocationInvalid, $"'{part}' is not a location: expected type=name, as in root=default host=a");
+                    ErrorCode.CrushLocationInvalid,
+                    $"invalid CRUSH location '{part}': expected TYPE=NAME pairs, such as root=default host=a");
             }
 
             var location = new CrushLocation(part[..equals], part[(equals + 1)..]);
             if (parts.Any(p => p.Type == location.Type))
             {
-                throw new CrushException(ErrorCode.CrushLocationInvalid, $"the location names type '{location.Type}' twice");
+                throw new CrushException(
+                    ErrorCode.CrushLocationInvalid, $"the CRUSH location specifies type '{location.Type}' more than once");
             }
 
             parts.Add(location);

@@ -4,10 +4,10 @@ using Cairn.Crush.Mapping;
 
 namespace Cairn.Crush;
 
-/// <summary>A CRUSH hierarchy with its rules and tunables. Immutable; <see cref="CrushEditor"/> makes the next one.</summary>
+/// <summary>An immutable CRUSH hierarchy with its rules and tunables. Use <see cref="CrushEditor"/> to derive a modified map.</summary>
 /// <remarks>
-/// Device classes are trees of their own: for each root and class a <em>shadow</em> bucket such as <c>default~ssd</c> holds only the
-/// devices of the class, and a rule that takes <c>default class ssd</c> starts there. Shadows live among <see cref="Buckets"/>, since
+/// Each device class has its own tree: for each root and class, a <em>shadow</em> bucket such as <c>default~ssd</c> holds only the devices
+/// of that class, and a rule that takes <c>default class ssd</c> starts there. Shadow buckets are stored in <see cref="Buckets"/>, since
 /// their ids are inputs of the hash and must survive an edit.
 /// </remarks>
 public sealed partial record CrushMap
@@ -22,7 +22,7 @@ public sealed partial record CrushMap
 
     public ImmutableSortedDictionary<int, CrushDevice> Devices { get; init; } = ImmutableSortedDictionary<int, CrushDevice>.Empty;
 
-    /// <summary>The names of the types, by number. Type 0 is that of devices.</summary>
+    /// <summary>The type names, by id. Type 0 is the device type.</summary>
     public ImmutableSortedDictionary<int, string> Types { get; init; } = ImmutableSortedDictionary<int, string>.Empty;
 
     /// <summary>All buckets by id, including the shadow buckets.</summary>
@@ -30,13 +30,13 @@ public sealed partial record CrushMap
 
     public ImmutableSortedDictionary<int, CrushRule> Rules { get; init; } = ImmutableSortedDictionary<int, CrushRule>.Empty;
 
-    /// <summary>Device class number to name.</summary>
+    /// <summary>The device class names, by id.</summary>
     public ImmutableSortedDictionary<int, string> Classes { get; init; } = ImmutableSortedDictionary<int, string>.Empty;
 
     /// <summary>The shadow bucket of a bucket and a class.</summary>
     public ImmutableSortedDictionary<ShadowKey, int> Shadows { get; init; } = ImmutableSortedDictionary<ShadowKey, int>.Empty;
 
-    /// <summary>Weight sets by number: a pool's own, or <see cref="Crush.ChooseArgs.DefaultSet"/>.</summary>
+    /// <summary>The weight sets, by pool id or <see cref="Crush.ChooseArgs.DefaultSet"/>.</summary>
     public ImmutableSortedDictionary<long, ChooseArgs> ChooseArgs { get; init; } = ImmutableSortedDictionary<long, ChooseArgs>.Empty;
 
     public CrushMap()
@@ -56,18 +56,20 @@ public sealed partial record CrushMap
         ChooseArgs = other.ChooseArgs;
     }
 
-    /// <summary>Gets the mapper that computes placements by this map. It is built on first use.</summary>
+    /// <summary>Gets the mapper that computes placements with this map. It is built on first use.</summary>
     public CrushMapper Mapper => _mapper ??= new CrushMapper(this);
 
     /// <summary>Gets a view that looks up names, parents and shadow buckets in both directions.</summary>
     public CrushTree Tree => _tree ??= new CrushTree(this, KnownIndex);
 
-    /// <summary>What the editor knew of names and parents when it made this map. It saves <see cref="Tree"/> the work.</summary>
+    /// <summary>
+    /// The editor's index of names and parents when it created this map, so that <see cref="Tree"/> does not have to rebuild it.
+    /// </summary>
     internal CrushIndex? KnownIndex { get; init; }
 
     public CrushRule? FindRule(string name) => Rules.Values.FirstOrDefault(r => r.Name == name);
 
-    /// <summary>Returns the number of the type with this name, or null.</summary>
+    /// <summary>Returns the id of the type with this name, or null.</summary>
     public int? FindType(string name)
     {
         foreach ((int id, string typeName) in Types)

@@ -2,7 +2,7 @@ using System.Collections.Immutable;
 
 namespace Cairn.Crush;
 
-/// <summary>What kind of pool a rule is for. The numbers are Ceph's.</summary>
+/// <summary>The type of pool that a rule is for. The values are the same as in Ceph.</summary>
 public enum CrushRuleType
 {
     Replicated = 1,
@@ -18,7 +18,7 @@ public sealed record CrushRule
 
     public CrushRuleType Type { get; init; } = CrushRuleType.Replicated;
 
-    /// <summary>Pool sizes the rule was written for. Kept for the text form; later Ceph releases ignore it.</summary>
+    /// <summary>The minimum pool size that the rule was written for. Kept for the text format; later Ceph releases ignore it.</summary>
     public int MinSize { get; init; } = 1;
 
     public int MaxSize { get; init; } = 10;

@@ -1,6 +1,6 @@
 namespace Cairn.Crush;
 
-/// <summary>What a step of a rule does. The numbers are Ceph's.</summary>
+/// <summary>The operation of a rule step. The values are the same as in Ceph.</summary>
 public enum CrushOp
 {
     Noop = 0,
@@ -19,9 +19,9 @@ public enum CrushOp
 }
 
 /// <summary>One step of a rule.</summary>
-/// <param name="Op">What it does.</param>
-/// <param name="Arg1">The item of a take (a shadow bucket, if a class was named), the count of a choose, the value of a set.</param>
-/// <param name="Arg2">The type of a choose.</param>
+/// <param name="Op">The operation.</param>
+/// <param name="Arg1">The item of a take (a shadow bucket if a class was specified), the count of a choose, or the value of a set.</param>
+/// <param name="Arg2">The bucket type of a choose.</param>
 public readonly record struct CrushStep(CrushOp Op, int Arg1 = 0, int Arg2 = 0)
 {
     public bool IsChoose => Op is CrushOp.ChooseFirstN or CrushOp.ChooseIndep or CrushOp.ChooseLeafFirstN or CrushOp.ChooseLeafIndep;

@@ -2,21 +2,24 @@ using System.Collections.Immutable;
 
 namespace Cairn.Crush;
 
-/// <summary>Looks up names, parents and roots in a map's hierarchy. Shadow buckets appear only where they are asked for.</summary>
+/// <summary>
+/// Looks up names, parents and roots in a map's hierarchy. Shadow buckets are excluded unless they are explicitly requested.
+/// </summary>
 public sealed class CrushTree
 {
     private readonly CrushMap _map;
     private readonly HashSet<int> _shadows;
 
     /// <param name="map">The map.</param>
-    /// <param name="known">The index of the map that this one was derived from. It is reused if it still matches.</param>
-    internal CrushTree(CrushMap map, CrushIndex? known)
+    /// <param name="previousIndex">The index of the map that this one was derived from. It is reused if it still matches.</param>
+    internal CrushTree(CrushMap map, CrushIndex? previousIndex)
     {
         _map = map;
-        Index = known?.Fits(map) != true ? new CrushIndex(map)
-            : known.IsWorn ? new CrushIndex(map) { Basis = known.Basis, Edited = known.Edited }
-            : known;
-        _shadows = Index.Basis is { } basis && basis.Holds(map) ? basis.ShadowIds : [.. map.Shadows.Values];
+        Index = previousIndex?.Matches(map) != true ? new CrushIndex(map)
+            : previousIndex.NeedsRebuild
+                ? new CrushIndex(map) { Baseline = previousIndex.Baseline, EditedBuckets = previousIndex.EditedBuckets }
+            : previousIndex;
+        _shadows = Index.Baseline is { } basis && basis.IsValidFor(map) ? basis.ShadowIds : [.. map.Shadows.Values];
     }
 
     internal CrushIndex Index { get; }
@@ -24,58 +27,62 @@ public sealed class CrushTree
     public bool IsShadow(int id) => _shadows.Contains(id);
 
     /// <summary>Lists all buckets except the shadow buckets, by ascending id.</summary>
-    public IEnumerable<CrushBucket> RealBuckets => _map.Buckets.Values.Where(b => !IsShadow(b.Id));
+    public IEnumerable<CrushBucket> RegularBuckets => _map.Buckets.Values.Where(b => !IsShadow(b.Id));
 
-    /// <summary>Lists the real buckets that have no real parent, by ascending id.</summary>
-    public IEnumerable<CrushBucket> Roots => RealBuckets.Where(b => ParentsOf(b.Id).Length == 0);
+    /// <summary>Lists the regular buckets that have no regular parent, by ascending id.</summary>
+    public IEnumerable<CrushBucket> Roots => RegularBuckets.Where(b => FindRegularParents(b.Id).Length == 0);
 
-    /// <summary>Returns the id of a device or bucket (a shadow too, as <c>default~ssd</c>), or null.</summary>
+    /// <summary>Returns the id of a device or bucket (including shadow buckets such as <c>default~ssd</c>), or null.</summary>
     public int? FindItem(string name) => Index.Find(name);
 
     public CrushBucket? FindBucket(string name) => FindItem(name) is int id && id < 0 ? _map.Buckets[id] : null;
 
-    /// <summary>Returns the name of a device or bucket; a device without one is called <c>osd.N</c>.</summary>
-    public string NameOf(int id) =>
+    /// <summary>Returns the name of a device or bucket. An unnamed device is reported as <c>osd.N</c>.</summary>
+    public string GetName(int id) =>
         id < 0 ? _map.Buckets.TryGetValue(id, out CrushBucket? bucket) ? bucket.Name : $"bucket{-1 - id}"
         : _map.Devices.TryGetValue(id, out CrushDevice? device) ? device.Name : $"osd.{id}";
 
-    public int TypeOf(int id) => id < 0 && _map.Buckets.TryGetValue(id, out CrushBucket? bucket) ? bucket.Type : 0;
+    public int GetTypeId(int id) => id < 0 && _map.Buckets.TryGetValue(id, out CrushBucket? bucket) ? bucket.Type : 0;
 
-    public string TypeNameOf(int id) => _map.Types.TryGetValue(TypeOf(id), out string? name) ? name : $"type{TypeOf(id)}";
+    public string GetTypeName(int id) => _map.Types.TryGetValue(GetTypeId(id), out string? name) ? name : $"type{GetTypeId(id)}";
 
-    /// <summary>Returns the real buckets that hold the item. A linked item has more than one.</summary>
-    public ImmutableArray<int> RealParentsOf(int id) => [.. ParentsOf(id)];
+    /// <summary>Returns the regular buckets that contain the item. A linked item has more than one.</summary>
+    public ImmutableArray<int> GetParents(int id) => [.. FindRegularParents(id)];
 
-    /// <summary>Returns the item or its nearest ancestor of this type, or null. Of several parents, it follows the first.</summary>
-    public int? AncestorOfType(int id, int type)
+    /// <summary>
+    /// Returns the item or its nearest ancestor of this type, or null. If there are several parents, the first is followed.
+    /// </summary>
+    public int? FindAncestorOfType(int id, int type)
     {
-        for (int? at = id; at is int here; at = FirstParentOf(here))
+        for (int? at = id; at is int current; at = FindFirstParent(current))
         {
-            if (TypeOf(here) == type)
+            if (GetTypeId(current) == type)
             {
-                return here;
+                return current;
             }
         }
 
         return null;
     }
 
-    /// <summary>Returns where the item is, from the nearest bucket to the root: <c>host=a rack=r1 root=default</c>.</summary>
-    public ImmutableArray<CrushLocation> LocationOf(int id)
+    /// <summary>Returns the item's location, from the nearest bucket to the root: <c>host=a rack=r1 root=default</c>.</summary>
+    public ImmutableArray<CrushLocation> GetLocation(int id)
     {
         var location = ImmutableArray.CreateBuilder<CrushLocation>();
-        for (int? at = FirstParentOf(id); at is int here; at = FirstParentOf(here))
+        for (int? at = FindFirstParent(id); at is int current; at = FindFirstParent(current))
         {
-            location.Add(new CrushLocation(TypeNameOf(here), NameOf(here)));
+            location.Add(new CrushLocation(GetTypeName(current), GetName(current)));
         }
 
         return location.ToImmutable();
     }
 
-    /// <summary>Returns the 16.16 weight of an item in its first parent, or of a root. It is null for a device in no bucket.</summary>
-    public uint? WeightOf(int id)
+    /// <summary>
+    /// Returns the 16.16 weight of an item in its first parent, or of a root. Returns null for a device that is in no bucket.
+    /// </summary>
+    public uint? GetWeight(int id)
     {
-        if (FirstParentOf(id) is int parent)
+        if (FindFirstParent(id) is int parent)
         {
             CrushBucket bucket = _map.Buckets[parent];
             return bucket.Items[bucket.IndexOf(id)].Weight;
@@ -88,8 +95,8 @@ public sealed class CrushTree
     public bool IsInSubtree(int root, int id) =>
         root == id || (root < 0 && _map.Buckets.TryGetValue(root, out CrushBucket? bucket) && bucket.Items.Any(i => IsInSubtree(i.Id, id)));
 
-    /// <summary>Returns the devices below an item, each once, ascending.</summary>
-    public ImmutableSortedSet<int> DevicesUnder(int id)
+    /// <summary>Returns the distinct devices below an item, in ascending order.</summary>
+    public ImmutableSortedSet<int> GetDevicesUnder(int id)
     {
         var devices = ImmutableSortedSet.CreateBuilder<int>();
         Collect(id);
@@ -111,13 +118,13 @@ public sealed class CrushTree
         }
     }
 
-    private int[] ParentsOf(int id) => Array.FindAll(Index.ParentsOf(id), p => !IsShadow(p));
+    private int[] FindRegularParents(int id) => Array.FindAll(Index.GetParents(id), p => !IsShadow(p));
 
-    private int? FirstParentOf(int id)
+    private int? FindFirstParent(int id)
     {
-        foreach (int parent in Index.ParentsOf(id))
+        foreach (int parent in Index.GetParents(id))
         {
-            // A shadow's parents are shadows, a real item's first parent must be real.
+            // The parent of a shadow bucket must be a shadow bucket, and that of a regular item a regular bucket.
             if (IsShadow(parent) == IsShadow(id))
             {
                 return parent;

@@ -7,7 +7,7 @@ public sealed record CrushTunables
 
     public int ChooseLocalFallbackTries { get; init; }
 
-    /// <summary>How often a whole descent is retried. The mapper makes one more attempt than this.</summary>
+    /// <summary>How many times a full descent is retried. The mapper makes one more attempt than this.</summary>
     public int ChooseTotalTries { get; init; } = 50;
 
     public int ChooseLeafDescendOnce { get; init; } = 1;
@@ -16,29 +16,34 @@ public sealed record CrushTunables
 
     public int ChooseLeafStable { get; init; } = 1;
 
-    /// <summary>How straw lengths (of <see cref="BucketAlgorithm.Straw"/>) come from weights: 0 has known flaws, 1 mends them.</summary>
+    /// <summary>
+    /// How the straw lengths of <see cref="BucketAlgorithm.Straw"/> are computed from weights. Version 0 has known flaws, which version 1
+    /// fixes.
+    /// </summary>
     public int StrawCalcVersion { get; init; } = 1;
 
-    /// <summary>Bit set of the algorithms new buckets may use; kept for the text form.</summary>
+    /// <summary>A bit set of the algorithms that new buckets may use. Kept for the text format.</summary>
     public int AllowedBucketAlgorithms { get; init; } = ModernAlgorithms;
 
-    /// <summary>uniform, list, straw and straw2, the set Ceph gives new maps; 22 (no straw2) is the legacy one.</summary>
+    /// <summary>
+    /// The algorithms that Ceph allows in new maps: uniform, list, straw and straw2. The legacy set, 22, excludes straw2.
+    /// </summary>
     public const int ModernAlgorithms = (1 << 1) | (1 << 2) | (1 << 4) | (1 << 5);
 
     public const int LegacyAlgorithms = (1 << 1) | (1 << 2) | (1 << 4);
 
-    /// <summary>The tunables that apply when a map's text names none.</summary>
-    public static CrushTunables Legacy { get; } = Profile(2, 5, 19, 0, 0, 0, 0, LegacyAlgorithms);
+    /// <summary>The tunables that apply when a map's text specifies none.</summary>
+    public static CrushTunables Legacy { get; } = CreateProfile(2, 5, 19, 0, 0, 0, 0, LegacyAlgorithms);
 
     public static CrushTunables Argonaut => Legacy;
 
-    public static CrushTunables Bobtail { get; } = Profile(0, 0, 50, 1, 0, 0, 0, LegacyAlgorithms);
+    public static CrushTunables Bobtail { get; } = CreateProfile(0, 0, 50, 1, 0, 0, 0, LegacyAlgorithms);
 
-    public static CrushTunables Firefly { get; } = Profile(0, 0, 50, 1, 1, 0, 0, LegacyAlgorithms);
+    public static CrushTunables Firefly { get; } = CreateProfile(0, 0, 50, 1, 1, 0, 0, LegacyAlgorithms);
 
-    public static CrushTunables Hammer { get; } = Profile(0, 0, 50, 1, 1, 0, 1, ModernAlgorithms);
+    public static CrushTunables Hammer { get; } = CreateProfile(0, 0, 50, 1, 1, 0, 1, ModernAlgorithms);
 
-    public static CrushTunables Jewel { get; } = Profile(0, 0, 50, 1, 1, 1, 1, ModernAlgorithms);
+    public static CrushTunables Jewel { get; } = CreateProfile(0, 0, 50, 1, 1, 1, 1, ModernAlgorithms);
 
     /// <summary>The tunables of a new map.</summary>
     public static CrushTunables Optimal => Jewel;
@@ -54,7 +59,7 @@ public sealed record CrushTunables
         _ => null,
     };
 
-    private static CrushTunables Profile(
+    private static CrushTunables CreateProfile(
         int localTries, int fallback, int total, int once, int varyR, int stable, int straw, int algorithms) =>
         new()
     {

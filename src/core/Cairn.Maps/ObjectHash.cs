@@ -4,16 +4,18 @@ using System.Text;
 
 namespace Cairn.Maps;
 
-/// <summary>Maps an object's name to a 32-bit hash and on to a PG, with Ceph's rjenkins string hash and <c>stable_mod</c>.</summary>
+/// <summary>Maps an object name to a 32-bit hash and then to a PG, using Ceph's rjenkins string hash and <c>stable_mod</c>.</summary>
 /// <remarks>
-/// Source: Bob Jenkins, "A hash function for hash table lookup" (1996), as Ceph applies it; held to <c>crush-vectors/hash</c> and
+/// Source: Bob Jenkins, "A hash function for hash table lookup" (1996), as Ceph applies it. Verified against <c>crush-vectors/hash</c> and
 /// <c>osdmap</c>.
 /// </remarks>
 public static class ObjectHash
 {
     private const byte NamespaceSeparator = 0x1f;
 
-    /// <summary>The hash that places an object: of its name, or of namespace, byte 0x1f and name. Bytes are UTF-8.</summary>
+    /// <summary>
+    /// Computes the placement hash of an object from the UTF-8 bytes of its name, or of its namespace, the byte 0x1f and its name.
+    /// </summary>
     public static uint Compute(string nspace, string name)
     {
         int max = Encoding.UTF8.GetMaxByteCount(nspace.Length + name.Length + 1);
@@ -36,7 +38,7 @@ public static class ObjectHash
         return hash;
     }
 
-    /// <summary>The same hash, for a namespace and name that are already UTF-8.</summary>
+    /// <summary>Computes the same hash from a namespace and name that are already UTF-8.</summary>
     public static uint Compute(ReadOnlySpan<byte> nspace, ReadOnlySpan<byte> name)
     {
         if (nspace.IsEmpty)
@@ -51,7 +53,7 @@ public static class ObjectHash
         return Rjenkins(bytes);
     }
 
-    /// <summary>The bare string hash.</summary>
+    /// <summary>Computes the raw string hash.</summary>
     public static uint Rjenkins(ReadOnlySpan<byte> key)
     {
         uint a = 0x9e3779b9, b = a, c = 0;
@@ -67,7 +69,7 @@ public static class ObjectHash
         c += total;
         for (int i = key.Length - 1; i >= 0; i--)
         {
-            // Byte 8 of the tail goes to the second byte of c: its first holds the length.
+            // Byte 8 of the tail goes into the second byte of c, because the first byte holds the length.
             uint value = key[i];
             if (i >= 8)
             {
@@ -90,8 +92,9 @@ public static class ObjectHash
     /// <summary>Maps a hash to one of <paramref name="count"/> PGs so that raising the count splits PGs and moves nothing else.</summary>
     public static uint StableMod(uint hash, uint count, uint mask) => (hash & mask) < count ? hash & mask : hash & (mask >> 1);
 
-    /// <summary>The smallest 2^n - 1 that is at least <paramref name="count"/> - 1.</summary>
-    public static uint MaskFor(uint count) => count <= 1 ? 0 : uint.MaxValue >> System.Numerics.BitOperations.LeadingZeroCount(count - 1);
+    /// <summary>Returns the smallest 2^n - 1 that is at least <paramref name="count"/> - 1.</summary>
+    public static uint GetPgNumMask(uint count) =>
+        count <= 1 ? 0 : uint.MaxValue >> System.Numerics.BitOperations.LeadingZeroCount(count - 1);
 
     private static void Mix(ref uint a, ref uint b, ref uint c)
     {

@@ -10,38 +10,41 @@ namespace Cairn.Maps;
 
 public sealed partial record OsdMap
 {
-    /// <summary>The map of the next epoch.</summary>
+    /// <summary>Applies an incremental and returns the map of the next epoch.</summary>
     /// <exception cref="OsdMapMismatchException">
-    /// It is of another cluster or epoch, or its CRC is not the result's. Fetch the full map.
+    /// The incremental belongs to another cluster or epoch, or its CRC does not match the result. The caller must fetch the full map.
     /// </exception>
-    /// <exception cref="ForeignMapException">It is of another history: it goes on from another map of this epoch.</exception>
-    /// <exception cref="MapFormatException">Its parts are not valid.</exception>
+    /// <exception cref="DivergentMapException">
+    /// The incremental belongs to a divergent history: its parent is a different map of this epoch.
+    /// </exception>
+    /// <exception cref="MapFormatException">The incremental contains invalid data.</exception>
     public OsdMap Apply(OsdMapIncremental incremental)
     {
         if (incremental.Fsid != Fsid)
         {
-            throw new OsdMapMismatchException($"incremental {incremental.Epoch} is of cluster {incremental.Fsid}, the map of {Fsid}");
+            throw new OsdMapMismatchException(
+                $"incremental {incremental.Epoch} belongs to cluster {incremental.Fsid}, but the map belongs to cluster {Fsid}");
         }
 
         if (incremental.Epoch != Epoch.Next)
         {
-            throw new OsdMapMismatchException($"incremental {incremental.Epoch} does not follow map {Epoch}");
+            throw new OsdMapMismatchException($"incremental {incremental.Epoch} does not follow epoch {Epoch}");
         }
 
         if (incremental.Parent != 0 ? incremental.Parent != Digest : Parent != 0)
         {
-            throw new ForeignMapException($"incremental {incremental.Epoch} goes on from another map than {Point}, which we have");
+            throw new DivergentMapException($"incremental {incremental.Epoch} does not descend from the local map {Version}");
         }
 
-        OsdMap next = MapFormatException.Guard("OSDMap incremental", incremental.Wire, Apply);
+        OsdMap next = MapFormatException.DecodeOrThrow("OSDMap incremental", incremental.Wire, Apply);
         uint crc = next.ComputeCrc();
         if (crc != incremental.FullCrc)
         {
             throw new OsdMapMismatchException(
-                $"incremental {incremental.Epoch} gave a map of CRC {crc:x8} where {incremental.FullCrc:x8} is due");
+                $"incremental {incremental.Epoch} produced a map with CRC {crc:x8}, expected {incremental.FullCrc:x8}");
         }
 
-        return next.Named(incremental.Digest);
+        return next.WithDigest(incremental.Digest);
     }
 
     private OsdMap Apply(Wire.OsdMapDelta delta) => this with
@@ -49,14 +52,14 @@ public sealed partial record OsdMap
         Epoch = new Epoch(delta.Epoch),
         ModifiedUnixMs = delta.ModifiedUnixMs,
         Flags = delta.HasFlags ? (OsdMapFlags)delta.Flags : Flags,
-        Osds = ApplyOsds(delta),
+        Osds = ApplyOsdChanges(delta),
         Pools = Pools.RemoveRange(delta.RemovedPools).SetItems(delta.Pools.Select(p => KeyValuePair.Create(p.Id, PoolCodec.FromWire(p)))),
         MaxPoolId = delta.HasMaxPoolId ? delta.MaxPoolId : MaxPoolId,
         Crush = delta.HasCrush ? CrushCodec.Decode(delta.Crush) : Crush,
-        PgTemp = ApplyPgs(PgTemp, delta.PgTemp, PoolCodec.OsdsOf),
-        PrimaryTemp = ApplyPgs(PrimaryTemp, delta.PrimaryTemp, PoolCodec.OsdOf),
-        PgUpmap = ApplyPgs(PgUpmap, delta.PgUpmap, PoolCodec.OsdsOf),
-        PgUpmapItems = ApplyPgs(PgUpmapItems, delta.PgUpmapItems, PoolCodec.ItemsOf),
+        PgTemp = ApplyPgOverrides(PgTemp, delta.PgTemp, PoolCodec.DecodeOsds),
+        PrimaryTemp = ApplyPgOverrides(PrimaryTemp, delta.PrimaryTemp, PoolCodec.DecodeOsd),
+        PgUpmap = ApplyPgOverrides(PgUpmap, delta.PgUpmap, PoolCodec.DecodeOsds),
+        PgUpmapItems = ApplyPgOverrides(PgUpmapItems, delta.PgUpmapItems, PoolCodec.DecodeUpmapItems),
         Blocklist = Blocklist.RemoveRange(delta.RemovedBlocklist)
             .SetItems(delta.Blocklist.Select(b => KeyValuePair.Create(b.Entity, b.UntilUnixMs))),
         Auth = Auth.RemoveRange(delta.RemovedAuth)
@@ -68,32 +71,32 @@ public sealed partial record OsdMap
         BackfillfullRatio = delta.HasBackfillfullRatio ? delta.BackfillfullRatio : BackfillfullRatio,
         Parent = delta.Parent,
         Milestone = delta.HasMilestone ? delta.Milestone : Milestone,
-        RemovedPools = delta.RemovedPoolRanges.Count > 0 ? IdRanges.FromWire(delta.RemovedPoolRanges) : RemovedPools,
+        RemovedPools = delta.RemovedPoolRanges.Count > 0 ? IdRangeSet.FromWire(delta.RemovedPoolRanges) : RemovedPools,
         Monitors = delta.Monitors is { } monitors ? MonitorMap.FromWire(monitors) : Monitors,
         Namespaces = NamespaceCodec.Apply(Namespaces, delta.Namespaces),
-        NamespacesForgottenIn = delta.HasNamespacesForgottenIn ? new Epoch(delta.NamespacesForgottenIn) : NamespacesForgottenIn,
+        NamespacesPrunedIn = delta.HasNamespacesPrunedIn ? new Epoch(delta.NamespacesPrunedIn) : NamespacesPrunedIn,
         Snapshots = SnapshotSetCodec.Apply(Snapshots, delta.Snapshots),
         NewestSnapshot = delta.HasNewestSnapshot ? delta.NewestSnapshot : NewestSnapshot,
-        SnapshotsMadeIn = delta.HasSnapshotsMadeIn ? new Epoch(delta.SnapshotsMadeIn) : SnapshotsMadeIn,
-        SnapshotTrims = ApplyTrims(SnapshotTrims, delta.SnapshotTrims),
-        SnapshotSchedules = ScheduleCodec.Apply(SnapshotSchedules, delta.SnapshotSchedules),
-        Keys = delta.Keys is { } keys ? KeyBook.FromWire(keys) : Keys,
+        LastSnapshotEpoch = delta.HasLastSnapshotEpoch ? new Epoch(delta.LastSnapshotEpoch) : LastSnapshotEpoch,
+        SnapshotTrims = ApplySnapshotTrims(SnapshotTrims, delta.SnapshotTrims),
+        SnapshotSchedules = SnapshotScheduleCodec.Apply(SnapshotSchedules, delta.SnapshotSchedules),
+        Revocations = delta.Keys is { } keys ? RevocationList.FromWire(keys) : Revocations,
     };
 
-    internal static ImmutableSortedDictionary<long, Epoch> ApplyTrims(
+    internal static ImmutableSortedDictionary<long, Epoch> ApplySnapshotTrims(
         ImmutableSortedDictionary<long, Epoch> old, IReadOnlyCollection<Wire.SnapshotTrim> changes) => changes.Count == 0
         ? old
         : old.RemoveRange(changes.Select(static t => t.Pool))
             .AddRange(changes.Where(static t => t.Since != 0).Select(static t => KeyValuePair.Create(t.Pool, new Epoch(t.Since))));
 
-    private ImmutableArray<OsdState?> ApplyOsds(Wire.OsdMapDelta delta)
+    private ImmutableArray<OsdState?> ApplyOsdChanges(Wire.OsdMapDelta delta)
     {
         if (delta.Osds.Count == 0 && delta.RemovedOsds.Count == 0 && !delta.HasMaxOsd)
         {
             return Osds;
         }
 
-        var osds = new OsdState?[delta.HasMaxOsd ? MapLimits.RequireMaxOsd(delta.MaxOsd) : Osds.Length];
+        var osds = new OsdState?[delta.HasMaxOsd ? MapLimits.ValidateMaxOsd(delta.MaxOsd) : Osds.Length];
         Osds.AsSpan(0, Math.Min(Osds.Length, osds.Length)).CopyTo(osds);
         foreach (uint id in delta.RemovedOsds)
         {
@@ -108,15 +111,17 @@ public sealed partial record OsdMap
         return ImmutableArray.Create(osds);
     }
 
-    private static ImmutableSortedDictionary<PgId, T> ApplyPgs<T>(
+    private static ImmutableSortedDictionary<PgId, T> ApplyPgOverrides<T>(
         ImmutableSortedDictionary<PgId, T> old, IEnumerable<Wire.PgOsds> changes, Func<Wire.PgOsds, T> decode)
     {
-        ImmutableSortedDictionary<PgId, T> now = old;
+        ImmutableSortedDictionary<PgId, T> updated = old;
         foreach (Wire.PgOsds change in changes)
         {
-            now = change.Osds.Count == 0 ? now.Remove(PoolCodec.PgOf(change)) : now.SetItem(PoolCodec.PgOf(change), decode(change));
+            updated = change.Osds.Count == 0
+                ? updated.Remove(PoolCodec.DecodePg(change))
+                : updated.SetItem(PoolCodec.DecodePg(change), decode(change));
         }
 
-        return now;
+        return updated;
     }
 }

@@ -6,16 +6,18 @@ public sealed partial record OsdMap
 {
     private DerivedState? _derived;
 
-    /// <summary>The 16.16 override weights by OSD id, in the form that CRUSH takes. An id without an OSD has 0.</summary>
+    /// <summary>The 16.16 override weights by OSD ID, in the form that CRUSH expects. An unused ID has weight 0.</summary>
     internal ReadOnlySpan<uint> Weights => Derived.Weights;
 
-    internal bool AnyPrimaryAffinity => Derived.AnyPrimaryAffinity;
+    internal bool HasPrimaryAffinity => Derived.HasPrimaryAffinity;
 
-    // `with` copies the field; it holds as long as the OSDs are the same array.
+    // `with` copies this field. It stays valid as long as the OSD array is the same instance.
     private DerivedState Derived => _derived is { } derived && derived.Osds == Osds ? derived : _derived = new DerivedState(Osds);
 
-    /// <summary>Whether CRUSH is known to give the same answers in both maps. OSDs that go down or come up make no difference.</summary>
-    public bool HasCrushAnswersOf(OsdMap other) =>
+    /// <summary>
+    /// Whether CRUSH is known to produce the same results for both maps. OSDs going down or coming up make no difference.
+    /// </summary>
+    public bool HasSameCrushInputs(OsdMap other) =>
         ReferenceEquals(Crush, other.Crush) && ReferenceEquals(Pools, other.Pools) && Weights.SequenceEqual(other.Weights);
 
     /// <summary>Two maps are equal if their canonical encodings are.</summary>
@@ -35,7 +37,7 @@ public sealed partial record OsdMap
                 if (osds[i] is { } osd)
                 {
                     Weights[i] = osd.Weight;
-                    AnyPrimaryAffinity |= osd.PrimaryAffinity != OsdState.FullWeight;
+                    HasPrimaryAffinity |= osd.PrimaryAffinity != OsdState.FullWeight;
                 }
             }
         }
@@ -44,6 +46,6 @@ public sealed partial record OsdMap
 
         public uint[] Weights { get; }
 
-        public bool AnyPrimaryAffinity { get; }
+        public bool HasPrimaryAffinity { get; }
     }
 }

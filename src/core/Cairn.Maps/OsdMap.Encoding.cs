@@ -8,26 +8,27 @@ public sealed partial record OsdMap
     private MapEncoding? _encoding;
 
     private MapEncoding Encoding =>
-        _encoding is { } known && ReferenceEquals(known.Map, this) ? known : _encoding = new MapEncoding(this, _encoding);
+        _encoding is { } cached && ReferenceEquals(cached.Map, this) ? cached : _encoding = new MapEncoding(this, _encoding);
 
-    /// <summary>The canonical encoding: equal maps, equal bytes.</summary>
+    /// <summary>Returns the canonical encoding. Equal maps encode to identical bytes.</summary>
     public byte[] Encode() => Encoding.ToArray();
 
     /// <summary>
-    /// The CRC-32C by which programs of every age check what an incremental gave: of the part of the encoding that all know.
+    /// Computes the CRC-32C that every release uses to verify the result of an incremental. It covers only the part of the encoding that
+    /// all releases know.
     /// </summary>
     public uint ComputeCrc() => Encoding.ComputeCrc();
 
-    /// <exception cref="MapFormatException">The bytes are no OSDMap.</exception>
+    /// <exception cref="MapFormatException">The bytes are not a valid OSDMap.</exception>
     public static OsdMap Decode(ReadOnlySpan<byte> bytes) =>
-        MapFormatException.Guard(
+        MapFormatException.DecodeOrThrow(
             "OSDMap",
             bytes.ToArray(),
-            static b => OsdMapDecoder.FromWire(Wire.OsdMapFull.Parser.ParseFrom(b)).Named(MapEncoding.DigestOf(b)));
+            static b => OsdMapDecoder.FromWire(Wire.OsdMapFull.Parser.ParseFrom(b)).WithDigest(MapEncoding.ComputeDigest(b)));
 
     /// <summary>
-    /// As the other, of a map that a program encoded which may not have known all of it: its digest is that of the whole.
+    /// Decodes a map that may have been re-encoded by a release that dropped unknown fields. The given digest is that of the complete map.
     /// </summary>
-    /// <exception cref="MapFormatException">The bytes are no OSDMap.</exception>
-    public static OsdMap Decode(ReadOnlySpan<byte> bytes, ulong digest) => Decode(bytes).Named(digest);
+    /// <exception cref="MapFormatException">The bytes are not a valid OSDMap.</exception>
+    public static OsdMap Decode(ReadOnlySpan<byte> bytes, ulong digest) => Decode(bytes).WithDigest(digest);
 }

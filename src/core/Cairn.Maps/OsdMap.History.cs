@@ -4,70 +4,67 @@ namespace Cairn.Maps;
 
 public sealed partial record OsdMap
 {
-    /// <summary>The monitors keep the digest of one in this many epochs for years.</summary>
-    public const uint MilestoneEvery = 1024;
+    /// <summary>The number of epochs between milestones, whose digests the monitors retain for years.</summary>
+    public const uint MilestoneInterval = 1024;
 
-    // `with` copies this field, so it is valid only for the map that it names.
-    private DigestOf? _digest;
+    // `with` copies this field, so it is valid only for the instance that it refers to.
+    private CachedDigest? _digest;
 
     /// <summary>
-    /// The digest of the map before, which this one descends from; 0 in the first one, and in those of monitors that did not name it yet.
+    /// The digest of the previous map, from which this one descends. It is 0 in the first map and in maps from monitors that predate this
+    /// field.
     /// </summary>
     public ulong Parent { get; init; }
 
-    /// <summary>The digest of the map of <see cref="MilestoneEpoch"/>; 0: not known.</summary>
+    /// <summary>The digest of the map at <see cref="MilestoneEpoch"/>, or 0 if it is unknown.</summary>
     public ulong Milestone { get; init; }
 
-    /// <summary>Pools whose data may go: the map states it. See <see cref="HasRemoved"/>.</summary>
-    public IdRanges RemovedPools { get; init; } = IdRanges.None;
+    /// <summary>The pools that were explicitly removed, whose data can be deleted. See <see cref="IsPoolRemoved"/>.</summary>
+    public IdRangeSet RemovedPools { get; init; } = IdRangeSet.None;
 
-    /// <summary>Names this map and, since it covers <see cref="Parent"/>, all that came before it. Never 0.</summary>
-    public ulong Digest => _digest is { } known && ReferenceEquals(known.Map, this)
-        ? known.Value
-        : (_digest = new DigestOf(this, Encoding.ComputeDigest())).Value;
+    /// <summary>A digest that identifies this map and, because it covers <see cref="Parent"/>, its entire history. Never 0.</summary>
+    public ulong Digest => _digest is { } cached && ReferenceEquals(cached.Map, this)
+        ? cached.Value
+        : (_digest = new CachedDigest(this, Encoding.ComputeDigest())).Value;
 
-    public MapPoint Point => new(Epoch, Digest);
+    public MapVersion Version => new(Epoch, Digest);
 
-    /// <summary>The newest epoch before this one that is a multiple of <see cref="MilestoneEvery"/>.</summary>
-    public Epoch MilestoneEpoch => new(Epoch.Value == 0 ? 0 : (Epoch.Value - 1) / MilestoneEvery * MilestoneEvery);
+    /// <summary>The newest epoch before this one that is a multiple of <see cref="MilestoneInterval"/>.</summary>
+    public Epoch MilestoneEpoch => new(Epoch.Value == 0 ? 0 : (Epoch.Value - 1) / MilestoneInterval * MilestoneInterval);
 
-    /// <summary>
-    /// Whether a pool was removed. One that the map merely does not have, it may never have heard of: its data must stay.
-    /// </summary>
-    public bool HasRemoved(long pool) => Parent != 0
+    /// <summary>Whether a pool was removed. A pool that is merely absent may be unknown to this map, so its data must be kept.</summary>
+    public bool IsPoolRemoved(long pool) => Parent != 0
         ? RemovedPools.Contains(pool)
-        : pool <= MaxPoolId && !Pools.ContainsKey(pool); // Older monitors gave ids in ascending order, too.
+        : pool <= MaxPoolId && !Pools.ContainsKey(pool); // Older monitors also assigned IDs in ascending order.
 
-    /// <summary>This map as the successor of another, whose digest it then has.</summary>
-    public OsdMap Succeeding(OsdMap before)
+    /// <summary>Returns this map as the successor of another, with that map's digest as its parent.</summary>
+    public OsdMap AsSuccessorOf(OsdMap previous)
     {
-        IdRanges removed = RemovedPools;
-        if (before.Parent == 0)
+        IdRangeSet removed = RemovedPools;
+        if (previous.Parent == 0)
         {
-            // The first that states what older maps only lack.
-            for (long id = 1; id <= before.MaxPoolId; id++)
+            // This is the first map to list removed pools explicitly. Older maps only omit them.
+            for (long id = 1; id <= previous.MaxPoolId; id++)
             {
-                removed = before.Pools.ContainsKey(id) ? removed : removed.Add(id);
+                removed = previous.Pools.ContainsKey(id) ? removed : removed.Add(id);
             }
         }
 
         return this with
         {
-            Epoch = before.Epoch.Next,
-            Parent = before.Digest,
-            Milestone = before.Epoch.Value % MilestoneEvery == 0 ? before.Digest : before.Milestone,
+            Epoch = previous.Epoch.Next,
+            Parent = previous.Digest,
+            Milestone = previous.Epoch.Value % MilestoneInterval == 0 ? previous.Digest : previous.Milestone,
             RemovedPools = removed,
         };
     }
 
-    /// <summary>
-    /// Takes over the digest that came with the map: it may have parts that a newer program knows, and this one does not.
-    /// </summary>
-    private OsdMap Named(ulong digest)
+    /// <summary>Adopts the digest that was sent with the map, which may cover fields that only a newer release knows.</summary>
+    private OsdMap WithDigest(ulong digest)
     {
-        _digest = digest == 0 ? null : new DigestOf(this, digest);
+        _digest = digest == 0 ? null : new CachedDigest(this, digest);
         return this;
     }
 
-    private sealed record DigestOf(OsdMap Map, ulong Value);
+    private sealed record CachedDigest(OsdMap Map, ulong Value);
 }

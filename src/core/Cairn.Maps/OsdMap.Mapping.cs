@@ -8,19 +8,21 @@ public sealed partial record OsdMap
     /// <param name="hash">The hash of the object's name and namespace, from <see cref="ObjectHash.Compute"/>.</param>
     public PgId ObjectToPg(long pool, uint hash)
     {
-        Pool found = RequirePool(pool);
-        return new PgId(pool, ObjectHash.StableMod(hash, found.PgNum, ObjectHash.MaskFor(found.PgNum)));
+        Pool found = GetPoolOrThrow(pool);
+        return new PgId(pool, ObjectHash.StableMod(hash, found.PgNum, ObjectHash.GetPgNumMask(found.PgNum)));
     }
 
     /// <inheritdoc cref="ObjectToPg(long, uint)"/>
     public PgId ObjectToPg(long pool, string nspace, string name) => ObjectToPg(pool, ObjectHash.Compute(nspace, name));
 
     /// <summary>
-    /// Finds out which OSDs hold a PG, and which one serves it. The sets are empty if the pool does not exist, or if the PG is beyond its
+    /// Returns the OSDs that store a PG and the one that serves it. The sets are empty if the pool does not exist or the PG is beyond its
     /// <c>pg_num</c>.
     /// </summary>
-    public PgMapping MapPg(PgId pg) => PgPlacement.Place(this, pg);
+    public PgMapping MapPg(PgId pg) => PgPlacement.ComputeMapping(this, pg);
 
-    private Pool RequirePool(long pool) =>
-        Pools.TryGetValue(pool, out Pool? found) ? found : throw new ArgumentException($"there is no pool {pool} in {Epoch}", nameof(pool));
+    private Pool GetPoolOrThrow(long pool) =>
+        Pools.TryGetValue(pool, out Pool? found)
+            ? found
+            : throw new ArgumentException($"pool {pool} does not exist in {Epoch}", nameof(pool));
 }

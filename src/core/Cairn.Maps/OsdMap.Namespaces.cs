@@ -6,61 +6,65 @@ namespace Cairn.Maps;
 public sealed partial record OsdMap
 {
     // `with` copies this field. It stays valid as long as the namespaces are the same.
-    private RemovalsOf? _removals;
+    private PurgeEpochCache? _removals;
 
-    /// <summary>The namespaces that have state in the map: who may write them, and whether they are to be removed.</summary>
+    /// <summary>The namespaces that have state in the map: their writers, and whether they are being removed.</summary>
     public ImmutableSortedDictionary<NamespaceId, NamespaceState> Namespaces { get; init; } =
         ImmutableSortedDictionary<NamespaceId, NamespaceState>.Empty;
 
     /// <summary>
-    /// The newest epoch in which one that had been removed was forgotten. Who goes by an older map may have seen it alive, and must not
-    /// bring it back.
+    /// The most recent epoch in which the state of a removed namespace was pruned. A client with an older map may have seen that namespace
+    /// before its removal and must not resurrect it.
     /// </summary>
-    public Epoch NamespacesForgottenIn { get; init; }
+    public Epoch NamespacesPrunedIn { get; init; }
 
     public NamespaceState? FindNamespace(long pool, string name) => Namespaces.GetValueOrDefault(new NamespaceId(pool, name));
 
     /// <summary>
-    /// Why a client's process may not write in a namespace, whatever its capabilities are; null: nothing speaks against it. It never ends
-    /// by itself, and no clock plays a part.
+    /// Returns the reason why a client process is fenced from writing a namespace, regardless of its capabilities, or null if it is not. A
+    /// fence never expires and does not depend on clocks.
     /// </summary>
-    /// <param name="begunIn">The epoch of the map by which it decided to write.</param>
-    public string? FenceAgainst(long pool, string ns, string entity, ulong incarnation, Epoch begunIn)
+    /// <param name="startedIn">The epoch of the map with which the client started the write.</param>
+    public string? GetFenceReason(long pool, string ns, string entity, ulong incarnation, Epoch startedIn)
     {
-        bool isVolume = VolumeNamespace.IsOne(ns);
+        bool isVolume = VolumeNamespace.IsVolume(ns);
         if (Namespaces.IsEmpty && !isVolume)
         {
             return null;
         }
 
-        return FindNamespace(pool, StripesNamespace.OwnerOf(ns)) is { } state ? state.FenceAgainst(entity, incarnation, begunIn)
-            : isVolume ? VolumeNamespace.UntakenText(ns)
+        return FindNamespace(pool, StripesNamespace.GetParentNamespace(ns)) is { } state
+            ? state.GetFenceReason(entity, incarnation, startedIn)
+            : isVolume ? VolumeNamespace.FormatNotLockedError(ns)
             : null;
     }
 
-    /// <summary>Whether the objects of a namespace are to be removed.</summary>
-    public bool IsGoing(long pool, string ns) =>
-        !Namespaces.IsEmpty && FindNamespace(pool, StripesNamespace.OwnerOf(ns)) is { Removal.IsGoing: true };
+    /// <summary>Whether the objects of a namespace are being purged.</summary>
+    public bool IsNamespacePurging(long pool, string ns) =>
+        !Namespaces.IsEmpty && FindNamespace(pool, StripesNamespace.GetParentNamespace(ns)) is { Removal.IsBeingDeleted: true };
 
-    /// <summary>The epoch in which the last of a pool's namespaces that go began to go; none: there are none.</summary>
-    public Epoch NewestRemovalIn(long pool)
+    /// <summary>
+    /// Returns the latest epoch in which the purge of one of the pool's namespaces started, or none if no namespace is being purged.
+    /// </summary>
+    public Epoch GetLastPurgeEpoch(long pool)
     {
-        RemovalsOf removals = _removals is { } known && ReferenceEquals(known.Namespaces, Namespaces)
-            ? known
-            : _removals = new RemovalsOf(Namespaces);
+        PurgeEpochCache removals = _removals is { } cached && ReferenceEquals(cached.Namespaces, Namespaces)
+            ? cached
+            : _removals = new PurgeEpochCache(Namespaces);
         return removals.NewestByPool.GetValueOrDefault(pool);
     }
 
-    private sealed class RemovalsOf
+    private sealed class PurgeEpochCache
     {
-        public RemovalsOf(ImmutableSortedDictionary<NamespaceId, NamespaceState> namespaces)
+        public PurgeEpochCache(ImmutableSortedDictionary<NamespaceId, NamespaceState> namespaces)
         {
             Namespaces = namespaces;
             foreach (NamespaceState state in namespaces.Values)
             {
-                if (state.Removal is { IsGoing: true } removal && removal.GoingSince > NewestByPool.GetValueOrDefault(state.Id.Pool))
+                if (state.Removal is { IsBeingDeleted: true } removal
+                    && removal.PurgeStartedIn > NewestByPool.GetValueOrDefault(state.Id.Pool))
                 {
-                    NewestByPool[state.Id.Pool] = removal.GoingSince;
+                    NewestByPool[state.Id.Pool] = removal.PurgeStartedIn;
                 }
             }
         }

@@ -6,7 +6,7 @@ namespace Cairn.Maps;
 
 public sealed partial record OsdMap
 {
-    /// <summary>Namespaces whose snapshots the monitors make and remove by themselves.</summary>
+    /// <summary>The namespaces whose snapshots the monitors create and remove automatically.</summary>
     public ImmutableSortedDictionary<NamespaceId, SnapshotSchedule> SnapshotSchedules { get; init; } =
         ImmutableSortedDictionary<NamespaceId, SnapshotSchedule>.Empty;
 }

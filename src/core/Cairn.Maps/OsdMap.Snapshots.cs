@@ -10,31 +10,32 @@ public sealed partial record OsdMap
     public ImmutableSortedDictionary<NamespaceId, SnapshotSet> Snapshots { get; init; } =
         ImmutableSortedDictionary<NamespaceId, SnapshotSet>.Empty;
 
-    /// <summary>The highest number that a snapshot was ever given: none is used twice.</summary>
+    /// <summary>The highest snapshot ID ever assigned. IDs are never reused.</summary>
     public ulong NewestSnapshot { get; init; }
 
-    /// <summary>The epoch that made it. Whoever has heard of it must not be served by an older map.</summary>
-    public Epoch SnapshotsMadeIn { get; init; }
-
     /// <summary>
-    /// Pools whose OSDs may still hold what only removed snapshots showed, with the epoch in which the last of those was removed.
+    /// The epoch in which the newest snapshot was created. A client that has seen it must not be served from an older map.
     /// </summary>
+    public Epoch LastSnapshotEpoch { get; init; }
+
+    /// <summary>The pools whose OSDs may still store clones of removed snapshots, with the epoch of the most recent removal.</summary>
     public ImmutableSortedDictionary<long, Epoch> SnapshotTrims { get; init; } = ImmutableSortedDictionary<long, Epoch>.Empty;
 
     /// <summary>
-    /// The newest epoch from which on a pool's OSDs have something to clear away: namespaces that go, or what removed snapshots showed.
+    /// Returns the latest epoch in which a pool's OSDs were given trimming work: a namespace to purge, or clones of removed snapshots.
     /// </summary>
-    public Epoch NewestClearingIn(long pool)
+    public Epoch GetLastTrimEpoch(long pool)
     {
-        Epoch removal = NewestRemovalIn(pool);
+        Epoch removal = GetLastPurgeEpoch(pool);
         Epoch trim = SnapshotTrims.IsEmpty ? Epoch.None : SnapshotTrims.GetValueOrDefault(pool);
         return trim > removal ? trim : removal;
     }
 
     /// <summary>
-    /// Those by which an object of the namespace is kept. Asked for every write: without any in the map it costs nothing.
+    /// Returns the snapshots that apply to the objects of a namespace. This is called for every write and costs nothing if the map has no
+    /// snapshots.
     /// </summary>
-    public SnapshotSet SnapshotsOf(long pool, string ns) => Snapshots.IsEmpty
+    public SnapshotSet GetSnapshots(long pool, string ns) => Snapshots.IsEmpty
         ? SnapshotSet.Empty
-        : Snapshots.GetValueOrDefault(new NamespaceId(pool, StripesNamespace.OwnerOf(ns)), SnapshotSet.Empty);
+        : Snapshots.GetValueOrDefault(new NamespaceId(pool, StripesNamespace.GetParentNamespace(ns)), SnapshotSet.Empty);
 }

@@ -6,7 +6,8 @@ using Google.Protobuf;
 namespace Cairn.Maps;
 
 /// <summary>
-/// Takes the map of one epoch to the next. Carries the CRC-32C of the map it must produce, so that divergence shows at once.
+/// The changes from the map of one epoch to the next. It carries the CRC-32C of the map that it must produce, so divergence is detected
+/// immediately.
 /// </summary>
 public sealed class OsdMapIncremental
 {
@@ -27,28 +28,28 @@ public sealed class OsdMapIncremental
     /// <summary>The CRC-32C of the resulting map: <see cref="OsdMap.ComputeCrc"/>.</summary>
     public uint FullCrc => Wire.FullCrc;
 
-    /// <summary>The digest of the map that it goes on from; 0: of monitors that did not name it yet.</summary>
+    /// <summary>The digest of the map that it applies to, or 0 if it comes from monitors that predate this field.</summary>
     public ulong Parent => Wire.Parent;
 
-    /// <summary>That of the resulting map; 0 as <see cref="Parent"/>.</summary>
+    /// <summary>The digest of the resulting map, or 0 if <see cref="Parent"/> is 0.</summary>
     public ulong Digest => Wire.Digest;
 
     internal Wire.OsdMapDelta Wire { get; }
 
     public ReadOnlyMemory<byte> Encode() => _encoded;
 
-    /// <exception cref="MapFormatException">The bytes are no incremental.</exception>
+    /// <exception cref="MapFormatException">The bytes are not a valid incremental.</exception>
     public static OsdMapIncremental Decode(ReadOnlySpan<byte> bytes) =>
-        MapFormatException.Guard(
+        MapFormatException.DecodeOrThrow(
             "OSDMap incremental", bytes.ToArray(), static b => new OsdMapIncremental(Maps.Wire.OsdMapDelta.Parser.ParseFrom(b), b));
 
-    /// <summary>The incremental that makes <paramref name="next"/> of <paramref name="previous"/>.</summary>
+    /// <summary>Computes the incremental that transforms <paramref name="previous"/> into <paramref name="next"/>.</summary>
     /// <param name="previous">The map of some epoch e.</param>
     /// <param name="next">The map of epoch e + 1, of the same cluster.</param>
-    public static OsdMapIncremental Between(OsdMap previous, OsdMap next)
+    public static OsdMapIncremental FromDiff(OsdMap previous, OsdMap next)
     {
-        Invariant.Require(previous.Fsid == next.Fsid, "an incremental stays within a cluster");
-        Invariant.Require(next.Epoch == previous.Epoch.Next, "an incremental takes one epoch to the next");
+        Invariant.Require(previous.Fsid == next.Fsid, "both maps of an incremental must belong to the same cluster");
+        Invariant.Require(next.Epoch == previous.Epoch.Next, "the maps of an incremental must have consecutive epochs");
         Wire.OsdMapDelta wire = OsdMapDiff.Compute(previous, next);
         wire.FullCrc = next.ComputeCrc();
         wire.Digest = next.Parent == 0 ? 0 : next.Digest;

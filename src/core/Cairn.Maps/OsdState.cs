@@ -2,7 +2,7 @@ using System.Collections.Immutable;
 
 namespace Cairn.Maps;
 
-/// <summary>What the map knows of one OSD.</summary>
+/// <summary>The state of one OSD in the map.</summary>
 public sealed record OsdState
 {
     /// <summary>The 16.16 override weight of an OSD that is fully in.</summary>
@@ -12,18 +12,18 @@ public sealed record OsdState
 
     public bool Up { get; init; }
 
-    /// <summary>Whether the OSD was created but has never booted, so that it can't hold data that is needed.</summary>
+    /// <summary>Whether the OSD was created but has never booted, in which case it cannot hold any needed data.</summary>
     public bool New { get; init; } = true;
 
-    /// <summary>Whether the monitors, not an admin, marked the OSD out. If so, it is marked in again when it boots.</summary>
+    /// <summary>Whether the OSD was marked out automatically by the monitors. If so, it is marked in again when it boots.</summary>
     public bool AutoOut { get; init; }
 
     public bool Destroyed { get; init; }
 
-    /// <summary>Reweight, 16.16: 0 is out, <see cref="FullWeight"/> fully in.</summary>
+    /// <summary>The reweight in 16.16 fixed point: 0 is out, and <see cref="FullWeight"/> is fully in.</summary>
     public uint Weight { get; init; }
 
-    /// <summary>16.16, at most <see cref="FullWeight"/>.</summary>
+    /// <summary>The primary affinity in 16.16 fixed point, at most <see cref="FullWeight"/>.</summary>
     public uint PrimaryAffinity { get; init; } = FullWeight;
 
     public Epoch UpFrom { get; init; }
@@ -34,26 +34,29 @@ public sealed record OsdState
 
     public Epoch LostAt { get; init; }
 
-    /// <summary>The epoch in which the OSD's current disk was added. Data that the same id held on an earlier disk is gone.</summary>
+    /// <summary>
+    /// The epoch in which the OSD's current disk was added. Data that the same ID stored on an earlier disk no longer exists.
+    /// </summary>
     public Epoch CreatedIn { get; init; }
 
     /// <summary>
-    /// Start of the last interval at whose end the OSD was known clean (stopped after a flush); as Ceph's <c>last_clean_begin</c>.
+    /// The start of the last interval at whose end the OSD was known to be clean (stopped after a flush). Equivalent to Ceph's
+    /// <c>last_clean_begin</c>.
     /// </summary>
     public Epoch LastCleanBegin { get; init; }
 
     public Epoch LastCleanEnd { get; init; }
 
-    /// <summary>host:port of the data plane for clients and OSDs (one port for both).</summary>
+    /// <summary>The host:port of the data plane, shared by clients and OSDs.</summary>
     public string DataAddress { get; init; } = "";
 
     /// <summary>
-    /// host:port of the data plane on the cluster network, for heartbeats and all else that other OSDs send. Without such a network it is
-    /// <see cref="DataAddress"/>.
+    /// The host:port of the data plane on the cluster network, used for heartbeats and all other traffic between OSDs. Without a cluster
+    /// network, it equals <see cref="DataAddress"/>.
     /// </summary>
     public string HeartbeatAddress { get; init; } = "";
 
-    /// <summary>host:port of its gRPC services.</summary>
+    /// <summary>The host:port of the OSD's gRPC services.</summary>
     public string AdminAddress { get; init; } = "";
 
     public bool In => Weight > 0;

@@ -2,7 +2,9 @@ using System.Globalization;
 
 namespace Cairn.Maps;
 
-/// <summary>A placement group: pool and placement seed. Prints as Ceph does: <c>1.2f</c>, the seed in hexadecimal.</summary>
+/// <summary>
+/// The ID of a placement group: its pool and placement seed. It is formatted as in Ceph, with the seed in hexadecimal: <c>1.2f</c>.
+/// </summary>
 public readonly record struct PgId(long Pool, uint Seed) : IComparable<PgId>
 {
     public int CompareTo(PgId other) => Pool != other.Pool ? Pool.CompareTo(other.Pool) : Seed.CompareTo(other.Seed);

@@ -4,34 +4,34 @@ using Cairn.Crush.Mapping;
 
 namespace Cairn.Maps;
 
-/// <summary>Finds the up set and the acting set of a PG. The result is the same as Ceph's, to the last bit.</summary>
+/// <summary>Computes the up set and the acting set of a PG. The result is identical to Ceph's.</summary>
 /// <remarks>
-/// CRUSH gives the raw set, from which OSDs that do not exist are dropped. Upmaps are applied next. Dropping the OSDs that are down gives
-/// the up set. Primary affinity and the temp entries come last. A replicated pool closes the gaps. An erasure-coded pool keeps a hole,
-/// because each place is a shard there.
+/// CRUSH produces the raw set, from which nonexistent OSDs are dropped. Upmaps are applied next. Dropping the down OSDs yields the up set.
+/// Primary affinity and the temp entries are applied last. A replicated pool closes the gaps. An erasure-coded pool keeps holes, because
+/// each position is a shard.
 /// </remarks>
 public static class PgPlacement
 {
     private const int Hole = CrushMap.NoItem;
 
-    public static PgMapping Place(OsdMap map, PgId pg)
+    public static PgMapping ComputeMapping(OsdMap map, PgId pg)
     {
         if (!map.Pools.TryGetValue(pg.Pool, out Pool? pool) || pg.Seed >= pool.PgNum)
         {
-            return new PgMapping([], OsdId.Nobody, [], OsdId.Nobody);
+            return new PgMapping([], OsdId.NoPrimary, [], OsdId.NoPrimary);
         }
 
-        Span<int> up = stackalloc int[map.MaxPlaces(pool)];
-        int count = map.MapUp(pool, pg, up, out int upPrimary);
-        return map.ApplyTemps(pool, pg, up[..count], upPrimary);
+        Span<int> up = stackalloc int[map.GetMaxSetSize(pool)];
+        int count = map.ComputeUpSet(pool, pg, up, out int upPrimary);
+        return map.ApplyTempMappings(pool, pg, up[..count], upPrimary);
     }
 
-    /// <summary>Takes the up set of a PG to all of its mapping.</summary>
-    public static PgMapping ApplyTemps(this OsdMap map, Pool pool, PgId pg, ReadOnlySpan<int> up, int upPrimary)
+    /// <summary>Computes the full mapping of a PG from its up set.</summary>
+    public static PgMapping ApplyTempMappings(this OsdMap map, Pool pool, PgId pg, ReadOnlySpan<int> up, int upPrimary)
     {
-        ImmutableArray<OsdId> upSet = ToSet(up);
-        ImmutableArray<OsdId> acting = map.TempSet(pool, pg);
-        int actingPrimary = FirstReal(acting);
+        ImmutableArray<OsdId> upSet = ToOsdIds(up);
+        ImmutableArray<OsdId> acting = map.GetPgTempOsds(pool, pg);
+        int actingPrimary = FindFirstOsd(acting);
         if (acting.IsEmpty)
         {
             (acting, actingPrimary) = (upSet, upPrimary);
@@ -46,7 +46,7 @@ public static class PgPlacement
     }
 
     /// <summary>Returns the length of the longest set that a PG of the pool may have. Upmaps can be longer than the pool's size.</summary>
-    public static int MaxPlaces(this OsdMap map, Pool pool)
+    public static int GetMaxSetSize(this OsdMap map, Pool pool)
     {
         int max = pool.Size;
         foreach (ImmutableArray<OsdId> upmap in map.PgUpmap.Values)
@@ -57,32 +57,32 @@ public static class PgPlacement
         return max;
     }
 
-    /// <summary>Asks CRUSH for the OSDs of a PG, and drops those that do not exist.</summary>
-    public static int MapRaw(this OsdMap map, Pool pool, PgId pg, Span<int> raw)
+    /// <summary>Runs CRUSH for a PG and drops the OSDs that do not exist.</summary>
+    public static int ComputeRawSet(this OsdMap map, Pool pool, PgId pg, Span<int> raw)
     {
-        int count = map.Crush.Mapper.Map(pool.CrushRule, CrushInput(pool, pg), raw[..pool.Size], map.Weights, pool.Id);
-        return map.Drop(pool, raw, count, mustBeUp: false);
+        int count = map.Crush.Mapper.Map(pool.CrushRule, GetCrushInput(pool, pg), raw[..pool.Size], map.Weights, pool.Id);
+        return map.RemoveUnavailableOsds(pool, raw, count, mustBeUp: false);
     }
 
-    /// <summary>Writes the up set of a PG into <paramref name="up"/>, which has <see cref="MaxPlaces"/> places.</summary>
-    /// <returns>Its length, holes included.</returns>
-    public static int MapUp(this OsdMap map, Pool pool, PgId pg, Span<int> up, out int primary)
+    /// <summary>Writes the up set of a PG into <paramref name="up"/>, whose length must be <see cref="GetMaxSetSize"/>.</summary>
+    /// <returns>The length of the set, including holes.</returns>
+    public static int ComputeUpSet(this OsdMap map, Pool pool, PgId pg, Span<int> up, out int primary)
     {
-        int count = map.MapRaw(pool, pg, up);
-        return map.RawToUp(pool, pg, up, count, out primary);
+        int count = map.ComputeRawSet(pool, pg, up);
+        return map.ConvertRawToUp(pool, pg, up, count, out primary);
     }
 
-    /// <summary>Takes a raw set to the up set, in place.</summary>
-    public static int RawToUp(this OsdMap map, Pool pool, PgId pg, Span<int> set, int count, out int primary)
+    /// <summary>Converts a raw set to the up set, in place.</summary>
+    public static int ConvertRawToUp(this OsdMap map, Pool pool, PgId pg, Span<int> set, int count, out int primary)
     {
         if (map.PgUpmap.Count > 0 || map.PgUpmapItems.Count > 0)
         {
             count = map.ApplyUpmap(pg, set, count);
         }
 
-        count = map.Drop(pool, set, count, mustBeUp: true);
-        primary = FirstReal(set[..count]);
-        if (map.AnyPrimaryAffinity)
+        count = map.RemoveUnavailableOsds(pool, set, count, mustBeUp: true);
+        primary = FindFirstOsd(set[..count]);
+        if (map.HasPrimaryAffinity)
         {
             map.ApplyPrimaryAffinity(pool, pg, set[..count], ref primary);
         }
@@ -91,16 +91,16 @@ public static class PgPlacement
     }
 
     /// <summary>
-    /// Returns the input that CRUSH maps for a PG, which is its seed cut to <c>pgp_num</c>. The pool is hashed in, so that pools do not lie
-    /// on top of each other.
+    /// Returns the CRUSH input for a PG, which is its seed reduced to <c>pgp_num</c>. The pool ID is hashed in so that pools do not overlap
+    /// on the same OSDs.
     /// </summary>
-    public static uint CrushInput(Pool pool, PgId pg)
+    public static uint GetCrushInput(Pool pool, PgId pg)
     {
-        uint seed = ObjectHash.StableMod(pg.Seed, pool.PgpNum, ObjectHash.MaskFor(pool.PgpNum));
+        uint seed = ObjectHash.StableMod(pg.Seed, pool.PgpNum, ObjectHash.GetPgNumMask(pool.PgpNum));
         return pool.Flags.HasFlag(PoolFlags.HashPsPool) ? CrushHash.Hash(seed, (uint)pool.Id) : seed + (uint)pool.Id;
     }
 
-    public static int Drop(this OsdMap map, Pool pool, Span<int> set, int count, bool mustBeUp)
+    public static int RemoveUnavailableOsds(this OsdMap map, Pool pool, Span<int> set, int count, bool mustBeUp)
     {
         int kept = 0;
         for (int i = 0; i < count; i++)
@@ -128,7 +128,7 @@ public static class PgPlacement
             {
                 if (map.IsOut(osd))
                 {
-                    return count; // The whole upmap is void, and its items with it.
+                    return count; // The entire upmap is ignored, including its items.
                 }
             }
 
@@ -159,12 +159,12 @@ public static class PgPlacement
 
     private static void ApplyPrimaryAffinity(this OsdMap map, Pool pool, PgId pg, Span<int> set, ref int primary)
     {
-        if (!map.HasLoweredAffinity(set))
+        if (!map.HasNonDefaultAffinity(set))
         {
             return;
         }
 
-        uint input = CrushInput(pool, pg);
+        uint input = GetCrushInput(pool, pg);
         int chosen = -1;
         for (int i = 0; i < set.Length; i++)
         {
@@ -180,7 +180,7 @@ public static class PgPlacement
                 break;
             }
 
-            chosen = chosen < 0 ? i : chosen; // Declined; it serves if all do.
+            chosen = chosen < 0 ? i : chosen; // Rejected, but used as the fallback if all are rejected.
         }
 
         if (chosen < 0)
@@ -196,7 +196,7 @@ public static class PgPlacement
         }
     }
 
-    private static bool HasLoweredAffinity(this OsdMap map, ReadOnlySpan<int> set)
+    private static bool HasNonDefaultAffinity(this OsdMap map, ReadOnlySpan<int> set)
     {
         foreach (int osd in set)
         {
@@ -209,7 +209,7 @@ public static class PgPlacement
         return false;
     }
 
-    private static ImmutableArray<OsdId> TempSet(this OsdMap map, Pool pool, PgId pg)
+    private static ImmutableArray<OsdId> GetPgTempOsds(this OsdMap map, Pool pool, PgId pg)
     {
         if (!map.PgTemp.TryGetValue(pg, out ImmutableArray<OsdId> temp))
         {
@@ -224,7 +224,7 @@ public static class PgPlacement
         return [.. temp.Where(map.IsUp)];
     }
 
-    public static ImmutableArray<OsdId> ToSet(ReadOnlySpan<int> osds)
+    public static ImmutableArray<OsdId> ToOsdIds(ReadOnlySpan<int> osds)
     {
         var set = ImmutableArray.CreateBuilder<OsdId>(osds.Length);
         foreach (int osd in osds)
@@ -235,7 +235,7 @@ public static class PgPlacement
         return set.MoveToImmutable();
     }
 
-    private static int FirstReal(ReadOnlySpan<int> set)
+    private static int FindFirstOsd(ReadOnlySpan<int> set)
     {
         foreach (int osd in set)
         {
@@ -248,7 +248,7 @@ public static class PgPlacement
         return -1;
     }
 
-    private static int FirstReal(ImmutableArray<OsdId> set)
+    private static int FindFirstOsd(ImmutableArray<OsdId> set)
     {
         foreach (OsdId osd in set)
         {

@@ -21,7 +21,7 @@ public enum PoolFlags : uint
     NoDeepScrub = 1 << 10,
 }
 
-/// <summary>A pool: how many PGs, how many copies, which CRUSH rule.</summary>
+/// <summary>A pool and its settings, such as the PG count, the replica count and the CRUSH rule.</summary>
 public sealed record Pool
 {
     public required long Id { get; init; }
@@ -30,10 +30,10 @@ public sealed record Pool
 
     public PoolType Type { get; init; } = PoolType.Replicated;
 
-    /// <summary>Copies (or shards) of each object.</summary>
+    /// <summary>The number of replicas (or shards) of each object.</summary>
     public required int Size { get; init; }
 
-    /// <summary>With fewer acting OSDs than this, a PG serves no I/O.</summary>
+    /// <summary>The minimum number of acting OSDs that a PG needs to serve I/O.</summary>
     public required int MinSize { get; init; }
 
     public required uint PgNum { get; init; }
@@ -48,7 +48,7 @@ public sealed record Pool
 
     public Epoch LastChange { get; init; }
 
-    /// <summary>Bytes stored (before replication) above which writes are refused; 0 means no limit.</summary>
+    /// <summary>The number of stored bytes (before replication) above which writes are rejected, or 0 for no limit.</summary>
     public ulong QuotaMaxBytes { get; init; }
 
     public ulong QuotaMaxObjects { get; init; }

@@ -4,12 +4,12 @@ using Cairn.Crush;
 namespace Cairn.Maps;
 
 /// <summary>
-/// All PGs of a pool, mapped: what a daemon or client keeps of an epoch, and takes to the next with <see cref="Update"/>.
+/// The mappings of all PGs of a pool. A daemon or client caches this for one epoch and advances it to the next with <see cref="Update"/>.
 /// </summary>
 /// <remarks>
-/// CRUSH's raw result is kept apart from what upmaps, down OSDs, affinity and temp entries make of it, because it rarely changes between
-/// epochs. An OSD that goes down or up does not change it. An OSD whose override weight falls changes only the PGs that were mapped to it:
-/// CRUSH accepts an OSD if its weight is above some hash, so it rejects again whatever it rejected before.
+/// The raw CRUSH result is stored separately from the effects of upmaps, down OSDs, affinity and temp entries, because it rarely changes
+/// between epochs. An OSD going down or coming up does not change it. Lowering an OSD's override weight changes only the PGs that were
+/// mapped to that OSD: CRUSH accepts an OSD if its weight exceeds a hash value, so every earlier rejection still stands.
 /// </remarks>
 public sealed class PoolMapping
 {
@@ -18,7 +18,7 @@ public sealed class PoolMapping
     private readonly int[] _up;
     private readonly int[] _upCounts;
     private readonly int[] _upPrimaries;
-    private readonly int _places;
+    private readonly int _maxSetSize;
 
     private PoolMapping(OsdMap map, Pool pool, int[] crush, int[] crushCounts, bool mustBeUp = true)
     {
@@ -26,52 +26,53 @@ public sealed class PoolMapping
         Pool = pool;
         _crush = crush;
         _crushCounts = crushCounts;
-        _places = map.MaxPlaces(pool);
-        _up = new int[pool.PgNum * _places];
+        _maxSetSize = map.GetMaxSetSize(pool);
+        _up = new int[pool.PgNum * _maxSetSize];
         _upCounts = new int[pool.PgNum];
         _upPrimaries = new int[pool.PgNum];
         for (uint seed = 0; seed < pool.PgNum; seed++)
         {
-            ComputeUp(seed, mustBeUp);
+            ComputeUpSet(seed, mustBeUp);
         }
     }
 
     /// <summary>Reuses a mapping for a later map in which nothing that affects placement has changed.</summary>
-    private PoolMapping(PoolMapping same, OsdMap map)
+    private PoolMapping(PoolMapping source, OsdMap map)
     {
-        (Map, Pool, _places) = (map, same.Pool, same._places);
-        (_crush, _crushCounts) = (same._crush, same._crushCounts);
-        (_up, _upCounts, _upPrimaries) = (same._up, same._upCounts, same._upPrimaries);
+        (Map, Pool, _maxSetSize) = (map, source.Pool, source._maxSetSize);
+        (_crush, _crushCounts) = (source._crush, source._crushCounts);
+        (_up, _upCounts, _upPrimaries) = (source._up, source._upCounts, source._upPrimaries);
     }
 
     public OsdMap Map { get; }
 
     public Pool Pool { get; }
 
-    /// <summary>How many PGs CRUSH was run for: all of them, or those that <see cref="Update"/> had to recompute.</summary>
-    public int Recomputed { get; private init; }
+    /// <summary>The number of PGs for which CRUSH was run: all of them, or those that <see cref="Update"/> had to recompute.</summary>
+    public int RecomputedCount { get; private init; }
 
     /// <summary>The mapping of a PG, by seed.</summary>
-    public PgMapping this[uint seed] => Map.ApplyTemps(Pool, new PgId(Pool.Id, seed), UpOf(seed), _upPrimaries[seed]);
+    public PgMapping this[uint seed] => Map.ApplyTempMappings(Pool, new PgId(Pool.Id, seed), GetUpSet(seed), _upPrimaries[seed]);
 
-    /// <summary>The mapping of a PG in another map, without running CRUSH.</summary>
-    /// <param name="map">One of which <see cref="OsdMap.HasCrushAnswersOf"/> holds with <see cref="Map"/>.</param>
-    /// <param name="seed">The PG.</param>
-    public PgMapping In(OsdMap map, uint seed)
+    /// <summary>Returns the mapping of a PG in another map, without running CRUSH.</summary>
+    /// <param name="map">A map for which <see cref="OsdMap.HasSameCrushInputs"/> is true with respect to <see cref="Map"/>.</param>
+    /// <param name="seed">The seed of the PG.</param>
+    public PgMapping RecomputeMapping(OsdMap map, uint seed)
     {
         var pg = new PgId(Pool.Id, seed);
-        Span<int> set = stackalloc int[map.MaxPlaces(Pool)];
+        Span<int> set = stackalloc int[map.GetMaxSetSize(Pool)];
         _crush.AsSpan((int)seed * Pool.Size, _crushCounts[seed]).CopyTo(set);
-        int count = map.RawToUp(Pool, pg, set, map.Drop(Pool, set, _crushCounts[seed], mustBeUp: false), out int primary);
-        return map.ApplyTemps(Pool, pg, set[..count], primary);
+        int count = map.ConvertRawToUp(
+            Pool, pg, set, map.RemoveUnavailableOsds(Pool, set, _crushCounts[seed], mustBeUp: false), out int primary);
+        return map.ApplyTempMappings(Pool, pg, set[..count], primary);
     }
 
-    /// <summary>Whether a PG is served by its up set, and has the same mapping as in an earlier epoch. It allocates nothing.</summary>
-    public bool IsAt(uint seed, PgMapping earlier)
+    /// <summary>Whether a PG is served by its up set and has the same mapping as in an earlier epoch. Does not allocate.</summary>
+    public bool IsUnchanged(uint seed, PgMapping earlier)
     {
-        ReadOnlySpan<int> up = UpOf(seed);
+        ReadOnlySpan<int> up = GetUpSet(seed);
         bool isSame = earlier.Up == earlier.Acting && earlier.Up.Length == up.Length
-            && earlier.UpPrimary == UpPrimaryOf(seed) && earlier.ActingPrimary == earlier.UpPrimary;
+            && earlier.UpPrimary == GetUpPrimary(seed) && earlier.ActingPrimary == earlier.UpPrimary;
         for (int i = 0; isSame && i < up.Length; i++)
         {
             isSame = earlier.Up[i].Value == up[i];
@@ -81,10 +82,10 @@ public sealed class PoolMapping
         return isSame && !Map.PgTemp.ContainsKey(pg) && !Map.PrimaryTemp.ContainsKey(pg);
     }
 
-    /// <summary>The up set of a PG; <see cref="CrushMap.NoItem"/> is a hole. Nothing is allocated.</summary>
-    public ReadOnlySpan<int> UpOf(uint seed) => _up.AsSpan((int)seed * _places, _upCounts[seed]);
+    /// <summary>Returns the up set of a PG, in which <see cref="CrushMap.NoItem"/> is a hole. Does not allocate.</summary>
+    public ReadOnlySpan<int> GetUpSet(uint seed) => _up.AsSpan((int)seed * _maxSetSize, _upCounts[seed]);
 
-    public OsdId UpPrimaryOf(uint seed) => new(_upPrimaries[seed]);
+    public OsdId GetUpPrimary(uint seed) => new(_upPrimaries[seed]);
 
     /// <param name="map">The map.</param>
     /// <param name="pool">The pool, which must exist in the map.</param>
@@ -103,14 +104,14 @@ public sealed class PoolMapping
         var inputs = new uint[found.PgNum];
         for (uint seed = 0; seed < found.PgNum; seed++)
         {
-            inputs[seed] = PgPlacement.CrushInput(found, new PgId(pool, seed));
+            inputs[seed] = PgPlacement.GetCrushInput(found, new PgId(pool, seed));
         }
 
         map.Crush.Mapper.MapMany(found.CrushRule, inputs, found.Size, crush, counts, map.Weights, pool);
-        return new PoolMapping(map, found, crush, counts, mustBeUp) { Recomputed = inputs.Length };
+        return new PoolMapping(map, found, crush, counts, mustBeUp) { RecomputedCount = inputs.Length };
     }
 
-    /// <summary>The mapping in a later map. Only what may have changed is recomputed.</summary>
+    /// <summary>Returns the mapping for a later map, recomputing only what may have changed.</summary>
     /// <param name="next">A map that still has the pool.</param>
     public PoolMapping Update(OsdMap next)
     {
@@ -119,12 +120,12 @@ public sealed class PoolMapping
             && ReferenceEquals(next.PgUpmap, Map.PgUpmap) && ReferenceEquals(next.PgUpmapItems, Map.PgUpmapItems);
         if (isSame)
         {
-            return new PoolMapping(this, next); // This is common: most snapshots make an epoch of their own.
+            return new PoolMapping(this, next); // This is common, because most snapshots create their own epoch.
         }
 
         bool samePlacement = ReferenceEquals(Map.Crush, next.Crush) && pool.PgNum == Pool.PgNum && pool.PgpNum == Pool.PgpNum
             && pool.Size == Pool.Size && pool.CrushRule == Pool.CrushRule && pool.Type == Pool.Type && pool.Flags == Pool.Flags;
-        if (!samePlacement || !TryFindLowered(next, out HashSet<int> lowered))
+        if (!samePlacement || !TryFindLoweredWeights(next, out HashSet<int> lowered))
         {
             return Compute(next, Pool.Id);
         }
@@ -136,11 +137,11 @@ public sealed class PoolMapping
 
         int[] crush = [.. _crush];
         int[] counts = [.. _crushCounts];
-        List<int> affected = FindAffected(lowered);
+        List<int> affected = FindAffectedPgs(lowered);
         var inputs = new uint[affected.Count];
         for (int i = 0; i < inputs.Length; i++)
         {
-            inputs[i] = PgPlacement.CrushInput(pool, new PgId(pool.Id, (uint)affected[i]));
+            inputs[i] = PgPlacement.GetCrushInput(pool, new PgId(pool.Id, (uint)affected[i]));
         }
 
         var results = new int[inputs.Length * pool.Size];
@@ -152,11 +153,11 @@ public sealed class PoolMapping
             counts[affected[i]] = resultCounts[i];
         }
 
-        return new PoolMapping(next, pool, crush, counts) { Recomputed = inputs.Length };
+        return new PoolMapping(next, pool, crush, counts) { RecomputedCount = inputs.Length };
     }
 
-    // False if some in-weight rose, which may draw any PG to that OSD.
-    private bool TryFindLowered(OsdMap next, out HashSet<int> lowered)
+    // Returns false if any override weight increased, which can move any PG to that OSD.
+    private bool TryFindLoweredWeights(OsdMap next, out HashSet<int> lowered)
     {
         lowered = [];
         ReadOnlySpan<uint> old = Map.Weights;
@@ -179,7 +180,7 @@ public sealed class PoolMapping
         return true;
     }
 
-    private List<int> FindAffected(HashSet<int> lowered)
+    private List<int> FindAffectedPgs(HashSet<int> lowered)
     {
         var affected = new List<int>();
         for (int seed = 0; seed < _crushCounts.Length; seed++)
@@ -197,15 +198,15 @@ public sealed class PoolMapping
         return affected;
     }
 
-    private void ComputeUp(uint seed, bool mustBeUp)
+    private void ComputeUpSet(uint seed, bool mustBeUp)
     {
         var pg = new PgId(Pool.Id, seed);
-        Span<int> set = _up.AsSpan((int)seed * _places, _places);
+        Span<int> set = _up.AsSpan((int)seed * _maxSetSize, _maxSetSize);
         int count = _crushCounts[seed];
         _crush.AsSpan((int)seed * Pool.Size, count).CopyTo(set);
-        count = Map.Drop(Pool, set, count, mustBeUp: false);
+        count = Map.RemoveUnavailableOsds(Pool, set, count, mustBeUp: false);
         _upCounts[seed] = mustBeUp
-            ? Map.RawToUp(Pool, pg, set, count, out _upPrimaries[seed])
+            ? Map.ConvertRawToUp(Pool, pg, set, count, out _upPrimaries[seed])
             : Map.ApplyUpmap(pg, set, count);
     }
 }

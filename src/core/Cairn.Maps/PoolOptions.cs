@@ -4,99 +4,104 @@ using System.Globalization;
 namespace Cairn.Maps;
 
 /// <summary>
-/// What can be set of a pool, a line each: monitors check values by it, and <c>cairn pool get</c> and <c>set</c> know them from here. A new
-/// one needs no more than its line and whoever obeys it, since its value is kept as text in <see cref="Pool.Options"/>.
+/// The table of pool options. The monitors validate values against it, and <c>cairn pool get</c> and <c>set</c> are driven by it. A new
+/// option needs only an entry here and the code that uses it, because its value is stored as text in <see cref="Pool.Options"/>.
 /// </summary>
 public static class PoolOptions
 {
     private const string AutoscaleName = "pg_autoscale_mode";
 
-    /// <summary>How often a PG's copies compare their objects' metadata.</summary>
+    /// <summary>How often the replicas of a PG compare their object metadata.</summary>
     public static readonly PoolOption ScrubInterval =
-        new("scrub_min_interval", PoolUnit.Seconds, "Time between two scrubs of a PG; 0: osd_scrub_min_interval.")
+        new("scrub_min_interval", PoolOptionUnit.Seconds, "Interval between scrubs of a PG (0 uses osd_scrub_min_interval).")
         {
-            Since = ProgramRules.ScrubIntervals,
+            MinFeatureLevel = FeatureLevel.ScrubIntervals,
         };
 
-    /// <summary>How often a PG's copies compare all data.</summary>
+    /// <summary>How often the replicas of a PG compare all data.</summary>
     public static readonly PoolOption DeepScrubInterval =
-        new("deep_scrub_interval", PoolUnit.Seconds, "Time between two deep scrubs of a PG; 0: osd_deep_scrub_interval.")
+        new("deep_scrub_interval", PoolOptionUnit.Seconds, "Interval between deep scrubs of a PG (0 uses osd_deep_scrub_interval).")
         {
-            Since = ProgramRules.ScrubIntervals,
+            MinFeatureLevel = FeatureLevel.ScrubIntervals,
         };
 
-    /// <summary>Whether the leading monitor gives the pool more PGs as it grows: "on" or "off".</summary>
+    /// <summary>Whether the leader increases the pool's PG count as the pool grows: "on" or "off".</summary>
     public static readonly PoolOption AutoscaleMode =
-        new(AutoscaleName, PoolUnit.Name, "Whether the pool gets more PGs as it grows: on or off.")
+        new(AutoscaleName, PoolOptionUnit.Name, "Increase pg_num automatically as the pool grows: on or off.")
         {
-            Since = ProgramRules.Operations,
-            Field = static (p, _) => IsAutoscaled(p) ? "on" : "off",
+            MinFeatureLevel = FeatureLevel.Operations,
+            Getter = static (p, _) => IsAutoscaled(p) ? "on" : "off",
         };
 
     /// <summary>All options, in display order.</summary>
     public static readonly ImmutableArray<PoolOption> All =
     [
-        new("size", PoolUnit.None, "Copies of each object.") { Field = static (p, _) => Text(p.Size) },
-        new("min_size", PoolUnit.None, "Fewer copies than this, and a PG takes no I/O.") { Field = static (p, _) => Text(p.MinSize) },
-        new("pg_num", PoolUnit.None, "Placement groups. It only grows.") { Field = static (p, _) => Text(p.PgNum) },
-        new("pgp_num", PoolUnit.None, "Placement groups that are placed on their own: follows pg_num.")
+        new("size", PoolOptionUnit.None, "Number of replicas of each object.") { Getter = static (p, _) => Format(p.Size) },
+        new("min_size", PoolOptionUnit.None,
+            "Minimum number of replicas that a PG needs to serve I/O.") { Getter = static (p, _) => Format(p.MinSize) },
+        new("pg_num", PoolOptionUnit.None,
+            "Number of placement groups. Cannot be decreased.") { Getter = static (p, _) => Format(p.PgNum) },
+        new("pgp_num", PoolOptionUnit.None,
+            "Effective number of placement groups used to calculate data placement. Raised automatically to match pg_num.")
         {
-            Field = static (p, _) => Text(p.PgpNum),
+            Getter = static (p, _) => Format(p.PgpNum),
         },
         AutoscaleMode,
-        new("crush_rule", PoolUnit.Name, "The CRUSH rule that places its PGs.")
+        new("crush_rule", PoolOptionUnit.Name, "CRUSH rule that places the pool's PGs.")
         {
-            Field = static (p, map) => map.Crush.Rules.TryGetValue(p.CrushRule, out var rule) ? rule.Name : Text(p.CrushRule),
+            Getter = static (p, map) => map.Crush.Rules.TryGetValue(p.CrushRule, out var rule) ? rule.Name : Format(p.CrushRule),
         },
-        new("quota_max_bytes", PoolUnit.Bytes, "Most data, copies not counted; 0: no limit.")
+        new("quota_max_bytes", PoolOptionUnit.Bytes, "Maximum number of bytes stored in the pool, before replication (0 means no limit).")
         {
-            Field = static (p, _) => Text(p.QuotaMaxBytes),
-            With = static (p, value) => p with { QuotaMaxBytes = value },
+            Getter = static (p, _) => Format(p.QuotaMaxBytes),
+            Setter = static (p, value) => p with { QuotaMaxBytes = value },
         },
-        new("quota_max_objects", PoolUnit.None, "Most objects; 0: no limit.")
+        new("quota_max_objects", PoolOptionUnit.None, "Maximum number of objects in the pool (0 means no limit).")
         {
-            Field = static (p, _) => Text(p.QuotaMaxObjects),
-            With = static (p, value) => p with { QuotaMaxObjects = value },
+            Getter = static (p, _) => Format(p.QuotaMaxObjects),
+            Setter = static (p, value) => p with { QuotaMaxObjects = value },
         },
-        Flag("nodelete", PoolFlags.NoDelete, "The pool can't be removed."),
-        Flag("nopgchange", PoolFlags.NoPgChange, "pg_num and pgp_num can't be changed."),
-        Flag("nosizechange", PoolFlags.NoSizeChange, "size can't be changed."),
-        Flag("noscrub", PoolFlags.NoScrub, "No scrub begins by itself."),
-        Flag("nodeep-scrub", PoolFlags.NoDeepScrub, "No deep scrub begins by itself."),
+        CreateFlagOption("nodelete", PoolFlags.NoDelete, "Prevent removal of the pool."),
+        CreateFlagOption("nopgchange", PoolFlags.NoPgChange, "Prevent changes to pg_num and pgp_num."),
+        CreateFlagOption("nosizechange", PoolFlags.NoSizeChange, "Prevent changes to the pool's size (replica count)."),
+        CreateFlagOption("noscrub", PoolFlags.NoScrub, "Disable scheduled scrubs."),
+        CreateFlagOption("nodeep-scrub", PoolFlags.NoDeepScrub, "Disable scheduled deep scrubs."),
         ScrubInterval,
         DeepScrubInterval,
     ];
 
-    /// <param name="rules">
-    /// The rules of the log entry that names the option. An entry from before the option existed must keep its old meaning.
+    /// <param name="featureLevel">
+    /// The feature level of the log entry that names the option. An entry that predates the option must keep its original meaning.
     /// </param>
-    /// <returns>Null if there is no such option.</returns>
-    public static PoolOption? Find(string name, uint rules = uint.MaxValue) => All.FirstOrDefault(o => o.Name == name && o.Since <= rules);
+    /// <returns>The option, or null if it does not exist.</returns>
+    public static PoolOption? Find(string name, uint featureLevel = uint.MaxValue) =>
+        All.FirstOrDefault(o => o.Name == name && o.MinFeatureLevel <= featureLevel);
 
-    /// <summary>All of a pool's settings by name, including unknown ones that are kept for other software.</summary>
-    public static IEnumerable<KeyValuePair<string, string>> Of(Pool pool, OsdMap map) =>
-        All.Select(o => KeyValuePair.Create(o.Name, o.ValueOf(pool, map))).Concat(pool.Options.Where(static o => Find(o.Key) is null));
+    /// <summary>Returns all settings of a pool by name, including unknown ones that are stored for other software.</summary>
+    public static IEnumerable<KeyValuePair<string, string>> GetAll(Pool pool, OsdMap map) =>
+        All.Select(o => KeyValuePair.Create(o.Name, o.GetValue(pool, map))).Concat(pool.Options.Where(static o => Find(o.Key) is null));
 
     /// <summary>
-    /// Whether the autoscaler may change the pool. It may not change pools that are older than it: a person may have chosen their number.
+    /// Whether the autoscaler is allowed to change the pool. It leaves pools that predate it alone, because an administrator may have
+    /// chosen their PG count.
     /// </summary>
     public static bool IsAutoscaled(Pool pool) => pool.Options.GetValueOrDefault(AutoscaleName) == "on";
 
-    /// <summary>The pool with the autoscaler switched on or off.</summary>
+    /// <summary>Returns the pool with the autoscaler enabled or disabled.</summary>
     public static Pool WithAutoscale(Pool pool, bool isOn) =>
         pool with { Options = isOn ? pool.Options.SetItem(AutoscaleName, "on") : pool.Options.Remove(AutoscaleName) };
 
-    private static PoolOption Flag(string name, PoolFlags flag, string help) => new(name, PoolUnit.Flag, help)
+    private static PoolOption CreateFlagOption(string name, PoolFlags flag, string help) => new(name, PoolOptionUnit.Flag, help)
     {
-        Field = (p, _) => p.Flags.HasFlag(flag) ? "true" : "false",
-        With = (p, value) => p with { Flags = value == 0 ? p.Flags & ~flag : p.Flags | flag },
+        Getter = (p, _) => p.Flags.HasFlag(flag) ? "true" : "false",
+        Setter = (p, value) => p with { Flags = value == 0 ? p.Flags & ~flag : p.Flags | flag },
     };
 
-    private static string Text(IFormattable value) => value.ToString(null, CultureInfo.InvariantCulture);
+    private static string Format(IFormattable value) => value.ToString(null, CultureInfo.InvariantCulture);
 }
 
 /// <summary>The kind of value that a pool option has.</summary>
-public enum PoolUnit
+public enum PoolOptionUnit
 {
     /// <summary>A number.</summary>
     None,
@@ -107,36 +112,37 @@ public enum PoolUnit
 }
 
 /// <summary>A setting of a pool.</summary>
-/// <param name="Help">One sentence for people.</param>
-public sealed record PoolOption(string Name, PoolUnit Unit, string Help)
+/// <param name="Help">A one-sentence description for help output.</param>
+public sealed record PoolOption(string Name, PoolOptionUnit Unit, string Help)
 {
     /// <summary>
-    /// The first version of the monitors' rules (<see cref="ProgramRules"/>) by which the name means this. Required of all that are added.
+    /// The first feature level (<see cref="FeatureLevel"/>) at which the name refers to this option. Required for every new option.
     /// </summary>
-    public uint Since { get; init; }
+    public uint MinFeatureLevel { get; init; }
 
     /// <summary>Reads the value, if the pool has a field for it.</summary>
-    public Func<Pool, OsdMap, string>? Field { get; init; }
+    public Func<Pool, OsdMap, string>? Getter { get; init; }
 
-    /// <summary>Sets that field. Only options that accept any number have this.</summary>
-    public Func<Pool, ulong, Pool>? With { get; init; }
+    /// <summary>Sets the pool's field for this option. Only options that accept any number have a setter.</summary>
+    public Func<Pool, ulong, Pool>? Setter { get; init; }
 
-    /// <summary>The current value, or 0 if it is not set.</summary>
-    public string ValueOf(Pool pool, OsdMap map) => Field?.Invoke(pool, map) ?? NumberOf(pool).ToString(CultureInfo.InvariantCulture);
+    /// <summary>Returns the current value, or 0 if it is not set.</summary>
+    public string GetValue(Pool pool, OsdMap map) =>
+        Getter?.Invoke(pool, map) ?? GetNumericValue(pool).ToString(CultureInfo.InvariantCulture);
 
     /// <summary>
-    /// The value of one without a field. What was kept under its name before there was such an option may be no number: it
-    /// counts as not set.
+    /// Returns the value of an option that has no field. A value stored under its name before the option existed may not be numeric, and is
+    /// then treated as unset.
     /// </summary>
-    public ulong NumberOf(Pool pool) =>
+    public ulong GetNumericValue(Pool pool) =>
         pool.Options.TryGetValue(Name, out string? text)
             && ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out ulong value)
             ? value
             : 0;
 
     /// <summary>Returns the pool with this option set to a new value.</summary>
-    public Pool Set(Pool pool, ulong value) =>
-        With?.Invoke(pool, value)
+    public Pool SetValue(Pool pool, ulong value) =>
+        Setter?.Invoke(pool, value)
         ?? pool with
         {
             Options = value == 0 ? pool.Options.Remove(Name) : pool.Options.SetItem(Name, value.ToString(CultureInfo.InvariantCulture)),

@@ -2,8 +2,8 @@ using System.Globalization;
 
 namespace Cairn.Metrics;
 
-/// <summary>All numbers of one name.</summary>
-/// <param name="help">One sentence on what the numbers mean, with the unit if the name lacks it.</param>
+/// <summary>All samples of one metric name.</summary>
+/// <param name="help">A one-sentence description of the metric, including the unit if the name lacks it.</param>
 public sealed class MetricFamily(string name, MetricKind kind, string help)
 {
     private readonly List<MetricSample> _samples = [];
@@ -18,30 +18,30 @@ public sealed class MetricFamily(string name, MetricKind kind, string help)
 
     public void Add(double value, params (string Name, string Value)[] labels) => _samples.Add(new MetricSample("", labels, value));
 
-    /// <summary>Of a summary.</summary>
-    public void AddSum(double sum, long count, params (string Name, string Value)[] labels)
+    /// <summary>Adds the sum and count samples of a summary.</summary>
+    public void AddSummary(double sum, long count, params (string Name, string Value)[] labels)
     {
         _samples.Add(new MetricSample("_sum", labels, sum));
         _samples.Add(new MetricSample("_count", labels, count));
     }
 
-    /// <summary>Of a histogram.</summary>
+    /// <summary>Adds the bucket, sum and count samples of a histogram.</summary>
     /// <param name="buckets">For each bound in ascending order, the number of values above the previous bound and up to this one.</param>
-    /// <param name="count">The number of all values, including those above the last bound.</param>
+    /// <param name="count">The total number of values, including those above the last bound.</param>
     public void AddHistogram(
         IEnumerable<(double Bound, long Count)> buckets, double sum, long count, params (string Name, string Value)[] labels)
     {
-        long below = 0;
+        long cumulative = 0;
         foreach ((double bound, long inBucket) in buckets)
         {
-            below += inBucket;
-            AddBucket(bound.ToString(CultureInfo.InvariantCulture), below);
+            cumulative += inBucket;
+            AddBucket(bound.ToString(CultureInfo.InvariantCulture), cumulative);
         }
 
-        // Other threads count while these are read, so the buckets may already add up to more than the total.
-        long all = Math.Max(below, count);
+        // Other threads update the counters while they are read, so the buckets may already add up to more than the total.
+        long all = Math.Max(cumulative, count);
         AddBucket("+Inf", all);
-        AddSum(sum, all, labels);
+        AddSummary(sum, all, labels);
 
         void AddBucket(string bound, long upToBound) => _samples.Add(new MetricSample("_bucket", [.. labels, ("le", bound)], upToBound));
     }

@@ -3,15 +3,15 @@ namespace Cairn.Metrics;
 /// <summary>The type of a metric, as Prometheus defines it.</summary>
 public enum MetricKind
 {
-    /// <summary>It goes up and down.</summary>
+    /// <summary>A value that can go up and down.</summary>
     Gauge,
 
-    /// <summary>The value only grows. It starts again at 0 when its process restarts.</summary>
+    /// <summary>A value that only increases. It resets to 0 when its process restarts.</summary>
     Counter,
 
-    /// <summary>The metric has a sum and a count of observations.</summary>
+    /// <summary>A sum and a count of observations.</summary>
     Summary,
 
-    /// <summary>The metric is a summary that also counts the observations up to each of several bounds.</summary>
+    /// <summary>A summary that also counts the observations up to each of several bounds.</summary>
     Histogram,
 }

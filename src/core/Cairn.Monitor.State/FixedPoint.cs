@@ -1,6 +1,6 @@
 namespace Cairn.Monitor.State;
 
-/// <summary>Weights as CRUSH and the map keep them: 16.16 fixed point.</summary>
+/// <summary>Converts weights to and from the 16.16 fixed-point format that CRUSH and the map use.</summary>
 public static class FixedPoint
 {
     private const double One = 0x10000;

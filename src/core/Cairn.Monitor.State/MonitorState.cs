@@ -9,28 +9,29 @@ using Cairn.Monitor.State.Wire;
 namespace Cairn.Monitor.State;
 
 /// <summary>
-/// What the monitors agree on: the cluster map with its history, and what goes with it. Immutable; log entries take it on,
-/// the same entries to the same state on every monitor, for ever: the only clock is the entry's stamp.
+/// The replicated state of the monitors: the cluster map, its history, and related data. It is immutable and advanced by log entries. The
+/// same entries always produce the same state on every monitor, because the only clock is the entry's timestamp.
 /// </summary>
 public sealed record MonitorState
 {
     public static MonitorState Empty { get; } = new();
 
-    /// <summary>The newest map; null until the first leader has made epoch 1.</summary>
+    /// <summary>The latest map, or null until the first leader has created epoch 1.</summary>
     public OsdMap? Map { get; init; }
 
     public MapHistory History { get; init; } = MapHistory.Empty;
 
     /// <summary>
-    /// The digest of every epoch, long after its map is forgotten: so that an OSD's map is known as one of this history, or of another.
+    /// The digests of past epochs, retained long after their maps are trimmed, so that an OSD's map can be attributed to this history or to
+    /// a divergent one.
     /// </summary>
-    public PastDigests Digests { get; init; } = PastDigests.None;
+    public MapDigestHistory Digests { get; init; } = MapDigestHistory.None;
 
-    /// <summary>What is known of OSDs beyond the map.</summary>
+    /// <summary>The per-OSD state that is not part of the map.</summary>
     public ImmutableSortedDictionary<OsdId, OsdRecord> Osds { get; init; } = ImmutableSortedDictionary<OsdId, OsdRecord>.Empty;
 
-    /// <summary>The answers to recent commands, so that a resent command is not applied twice.</summary>
-    public CommandMemory Commands { get; init; } = CommandMemory.Empty;
+    /// <summary>The results of recent commands, so that a resent command is not applied twice.</summary>
+    public CommandResultCache Commands { get; init; } = CommandResultCache.Empty;
 
     public ImmutableSortedDictionary<ConfigKey, string> Config { get; init; } = ImmutableSortedDictionary<ConfigKey, string>.Empty;
 
@@ -40,43 +41,44 @@ public sealed record MonitorState
     /// <summary>The cluster log: who ran which command, and when the health changed.</summary>
     public ClusterLog Log { get; init; } = ClusterLog.Empty;
 
-    /// <summary>Daemons that crashed.</summary>
-    public CrashBook Crashes { get; init; } = CrashBook.Empty;
+    /// <summary>The crash reports of daemons.</summary>
+    public CrashReportStore Crashes { get; init; } = CrashReportStore.Empty;
 
-    /// <summary>The wall clock time of the leader that wrote the newest entry. It is only shown to people.</summary>
+    /// <summary>The wall clock time of the leader that wrote the latest entry. For display only.</summary>
     public long StampUnixMs { get; init; }
 
     /// <summary>
-    /// The cluster's own time as of the newest entry. Bans, mutes, and all else that lasts for a while go by it: it is a sum of spans that
-    /// leaders counted, so that no wall clock ends them early. It began as Unix time, and what passes while no monitor runs is not in it.
+    /// The cluster time as of the latest entry. Blocklist entries, mutes and all other timed state expire by it. It is the sum of the
+    /// intervals that leaders measured, so a wall clock jump cannot expire them early. It started as Unix time, but does not advance while
+    /// no monitor is running.
     /// </summary>
     public long ClockMs { get; init; }
 
     /// <summary>
-    /// The newest version of <see cref="Applying.Rules"/> that an entry went by. 0: a snapshot of a program that did not note it.
+    /// The highest feature level (see <see cref="Applying.FeatureGates"/>) at which an entry was applied, or 0 for a snapshot from a
+    /// release that did not record it.
     /// </summary>
-    public uint Rules { get; init; }
+    public uint ActiveFeatureLevel { get; init; }
 
-    /// <summary>It only saves the next epoch some work, and is in no snapshot.</summary>
-    internal PgTempAudit Temps { get; init; } = PgTempAudit.None;
+    /// <summary>A cache that speeds up the next epoch. It is not included in snapshots.</summary>
+    internal RedundantPgTempFinder PgTempCache { get; init; } = RedundantPgTempFinder.None;
 
     public Epoch Epoch => Map?.Epoch ?? Epoch.None;
 
-    /// <summary>Applies a log entry, which makes at most one new epoch.</summary>
+    /// <summary>Applies a log entry, which creates at most one new epoch.</summary>
     public AppliedEntry Apply(LogEntry entry) => EntryApplier.Apply(this, entry);
 
     /// <summary>
-    /// The newest version of <see cref="Applying.Rules"/> that every OSD's program understands, as far as it
-    /// has said so: one that is down counts too.
+    /// The highest feature level (see <see cref="Applying.FeatureGates"/>) that all OSDs, including down ones, have announced support for.
     /// </summary>
-    public uint RulesOfOsds => Map is null ? 0 : Enumerable.Range(0, Map.Osds.Length)
+    public uint MinOsdFeatureLevel => Map is null ? 0 : Enumerable.Range(0, Map.Osds.Length)
         .Where(i => Map.Osds[i] is { Destroyed: false })
-        .Select(i => Math.Max(OsdRecordOf(new OsdId(i)).Rules, ProgramRules.Unannounced))
-        .DefaultIfEmpty(Rules)
+        .Select(i => Math.Max(GetOsdRecord(new OsdId(i)).FeatureLevel, FeatureLevel.Unannounced))
+        .DefaultIfEmpty(ActiveFeatureLevel)
         .Min();
 
     /// <summary>The OSDs whose hosts are in maintenance.</summary>
     public IEnumerable<OsdId> InMaintenance => Osds.Where(static o => o.Value.InMaintenance).Select(static o => o.Key);
 
-    public OsdRecord OsdRecordOf(OsdId osd) => Osds.GetValueOrDefault(osd, OsdRecord.None);
+    public OsdRecord GetOsdRecord(OsdId osd) => Osds.GetValueOrDefault(osd, OsdRecord.None);
 }

@@ -2,21 +2,22 @@ using System.Collections.Immutable;
 
 namespace Cairn.Monitor.State;
 
-/// <summary>What the monitors know of an OSD beyond the map: nothing that OSDs or clients need.</summary>
+/// <summary>The monitors' state for an OSD that is not part of the map, because OSDs and clients do not need it.</summary>
 public sealed record OsdRecord
 {
     public static OsdRecord None { get; } = new();
 
-    /// <summary>When it was marked down; 0 while up.</summary>
+    /// <summary>When the OSD was marked down, or 0 while it is up.</summary>
     public long DownSinceUnixMs { get; init; }
 
     /// <summary>
-    /// The times within the flap period when the OSD was marked down for not answering, ascending. Stops and crashes don't count.
+    /// The times within the flap period at which the OSD was marked down as unresponsive, in ascending order. Clean stops and crashes are
+    /// not included.
     /// </summary>
     public ImmutableArray<long> FlapDownsUnixMs { get; init; } = [];
 
-    /// <summary>The OSD may not boot before this time.</summary>
-    public long HoldUntilUnixMs { get; init; }
+    /// <summary>The time before which the OSD is not allowed to boot.</summary>
+    public long BootDelayedUntilUnixMs { get; init; }
 
     /// <summary>The weight to restore when the OSD is marked in again.</summary>
     public uint WeightBeforeOut { get; init; }
@@ -24,24 +25,22 @@ public sealed record OsdRecord
     /// <summary>Identifies the process that booted last.</summary>
     public ulong Incarnation { get; init; }
 
-    /// <summary>
-    /// The newest version of the cluster's rules that its program understands, as it said when it booted. 0: it has not said.
-    /// </summary>
-    public uint Rules { get; init; }
+    /// <summary>The feature level that the OSD announced when it booted, or 0 if it announced none.</summary>
+    public uint FeatureLevel { get; init; }
 
-    /// <summary>Whether the OSD has its own noout flag, so that it stays in however long it is down.</summary>
+    /// <summary>Whether the OSD has its own noout flag, so that it stays in no matter how long it is down.</summary>
     public bool NoOut { get; init; }
 
     /// <summary>
-    /// Whether the OSD's host is in maintenance. The OSD stays in, but counts as gone when deciding whether others may stop.
+    /// Whether the OSD's host is in maintenance. The OSD stays in, but is treated as down when deciding whether others can be stopped.
     /// </summary>
     public bool InMaintenance { get; init; }
 
     public bool Equals(OsdRecord? other) =>
-        other is not null && DownSinceUnixMs == other.DownSinceUnixMs && HoldUntilUnixMs == other.HoldUntilUnixMs
-        && WeightBeforeOut == other.WeightBeforeOut && Incarnation == other.Incarnation && Rules == other.Rules
+        other is not null && DownSinceUnixMs == other.DownSinceUnixMs && BootDelayedUntilUnixMs == other.BootDelayedUntilUnixMs
+        && WeightBeforeOut == other.WeightBeforeOut && Incarnation == other.Incarnation && FeatureLevel == other.FeatureLevel
         && NoOut == other.NoOut && InMaintenance == other.InMaintenance
         && FlapDownsUnixMs.AsSpan().SequenceEqual(other.FlapDownsUnixMs.AsSpan());
 
-    public override int GetHashCode() => HashCode.Combine(DownSinceUnixMs, HoldUntilUnixMs, Incarnation);
+    public override int GetHashCode() => HashCode.Combine(DownSinceUnixMs, BootDelayedUntilUnixMs, Incarnation);
 }

@@ -24,8 +24,8 @@ public enum StateEventKind
     Namespace,
 }
 
-/// <summary>An event that is worth showing to an operator.</summary>
-/// <param name="Osd">The OSD it is about, or <see cref="OsdId.Nobody"/>.</param>
+/// <summary>A state change that is reported to administrators.</summary>
+/// <param name="Osd">The affected OSD, or <see cref="OsdId.NoPrimary"/>.</param>
 public sealed record StateEvent(StateEventKind Kind, HealthSeverity Severity, string Message, Epoch Epoch, OsdId Osd)
 {
     /// <summary>The timestamp of the log entry.</summary>

@@ -2,10 +2,10 @@ using Google.Protobuf;
 
 namespace Cairn.Monitor.State;
 
-/// <summary>UUIDs on the wire: 16 bytes in the order of RFC 4122.</summary>
+/// <summary>Converts UUIDs to and from their wire format: 16 bytes in RFC 4122 order.</summary>
 public static class WireGuid
 {
-    /// <summary>Returns the id, or the empty id if the bytes are not a UUID.</summary>
+    /// <summary>Returns the UUID, or the empty UUID if the bytes are not a valid one.</summary>
     public static Guid Read(ByteString bytes) => bytes.Length == 16 ? new Guid(bytes.Span, bigEndian: true) : Guid.Empty;
 
     public static ByteString Write(Guid id)

@@ -4,12 +4,12 @@ using Cairn.Maps;
 namespace Cairn.Objects;
 
 /// <summary>
-/// An object's identity: pool, namespace, name, snapshot. Its order is Ceph's: by bit-reversed hash, so that a PG split in two
-/// stays two contiguous ranges, then by namespace, name and snapshot.
+/// Identifies an object by pool, namespace, name and snapshot. The sort order is the same as in Ceph: by bit-reversed hash, so that
+/// splitting a PG yields two contiguous ranges, then by namespace, name and snapshot.
 /// </summary>
 public sealed class ObjectId : IEquatable<ObjectId>, IComparable<ObjectId>
 {
-    /// <summary>The newest state of an object, not a snapshot of it.</summary>
+    /// <summary>The snapshot id of the head, the current version of an object.</summary>
     public const ulong Head = ulong.MaxValue;
 
     public ObjectId(long pool, string nspace, string name, ulong snapshot = Head)
@@ -17,7 +17,7 @@ public sealed class ObjectId : IEquatable<ObjectId>, IComparable<ObjectId>
     {
     }
 
-    /// <summary>For decoders that have the hash at hand; it must be the right one.</summary>
+    /// <summary>Creates an id from a precomputed hash, for decoders. The hash must match the namespace and name.</summary>
     public ObjectId(long pool, string nspace, string name, ulong snapshot, uint hash)
     {
         Pool = pool;
@@ -27,8 +27,8 @@ public sealed class ObjectId : IEquatable<ObjectId>, IComparable<ObjectId>
         Hash = hash;
     }
 
-    /// <summary>A cursor that is not an object, and sorts before all objects with this hash.</summary>
-    public static ObjectId Before(long pool, uint hash) => new(pool, "", "", 0, hash);
+    /// <summary>Returns a cursor that sorts before all objects with this hash. It does not identify an object.</summary>
+    public static ObjectId CreateCursorBefore(long pool, uint hash) => new(pool, "", "", 0, hash);
 
     public long Pool { get; }
 
@@ -39,18 +39,19 @@ public sealed class ObjectId : IEquatable<ObjectId>, IComparable<ObjectId>
     public ulong Snapshot { get; }
 
     /// <summary>
-    /// The object with all its snapshots, named by its head: to a PG one unit. They share its log entries, versions, place in line, missing
-    /// item, and turn in backfill and scrub. All hash alike and lie side by side, the head last.
+    /// The id of the object's head. A PG treats the head and its clones as one unit: they share log entries, versions, an operation queue
+    /// and a missing item, and are backfilled and scrubbed together. They have the same hash and sort next to each other, with the head
+    /// last.
     /// </summary>
-    public ObjectId Family => At(Head);
+    public ObjectId HeadId => AtSnapshot(Head);
 
-    /// <summary>The same object at a snapshot, or its head.</summary>
-    public ObjectId At(ulong snapshot) => Snapshot == snapshot ? this : new ObjectId(Pool, Namespace, Name, snapshot, Hash);
+    /// <summary>Returns the id of the same object at a snapshot, or of its head.</summary>
+    public ObjectId AtSnapshot(ulong snapshot) => Snapshot == snapshot ? this : new ObjectId(Pool, Namespace, Name, snapshot, Hash);
 
-    /// <summary>The rjenkins hash of namespace and name, which decides the object's PG.</summary>
+    /// <summary>The rjenkins hash of the namespace and name, which determines the object's PG.</summary>
     public uint Hash { get; }
 
-    public uint SortHash => SortHashOf(Hash);
+    public uint SortHash => GetSortHash(Hash);
 
     public bool Equals(ObjectId? other) =>
         other is not null && Hash == other.Hash && Pool == other.Pool && Snapshot == other.Snapshot
@@ -78,8 +79,8 @@ public sealed class ObjectId : IEquatable<ObjectId>, IComparable<ObjectId>
     public override string ToString() =>
         $"{Pool}:{(Namespace.Length == 0 ? "" : Namespace + "/")}{Name}{(Snapshot == Head ? "" : $"@{Snapshot:x}")}";
 
-    /// <summary>The sort key for a hash, which is the hash with its bits reversed.</summary>
-    public static uint SortHashOf(uint hash) => ReverseBits(hash);
+    /// <summary>Returns the sort key for a hash: the hash with its bits reversed.</summary>
+    public static uint GetSortHash(uint hash) => ReverseBits(hash);
 
     private static uint ReverseBits(uint v)
     {

@@ -2,13 +2,13 @@ using System.Buffers.Binary;
 
 namespace Cairn.Objects;
 
-/// <summary>A part of an object's data that a store has; in bytes.</summary>
+/// <summary>A byte range of an object's data that is allocated in a store.</summary>
 public readonly record struct StoredRange(ulong Offset, ulong Length)
 {
     private const int EncodedBytes = 16;
 
-    /// <summary>So many ranges are told apart, whatever lies between them.</summary>
-    private const int SmallGapsMax = 64;
+    /// <summary>Up to this many ranges are kept separate, however small the gaps between them.</summary>
+    private const int MaxSmallGaps = 64;
 
     private const ulong BlockBytes = 4096;
 
@@ -40,35 +40,35 @@ public readonly record struct StoredRange(ulong Offset, ulong Length)
     }
 
     /// <summary>
-    /// Puts ranges in order, and joins those that meet. If there are many, those nearer to each other than a block are one, too: each costs
-    /// something, and holes that small give no room back.
+    /// Sorts ranges and merges adjacent ones. If there are many, ranges less than a block apart are merged as well, because each range has
+    /// a cost and such small holes free no space.
     /// </summary>
-    public static IReadOnlyList<StoredRange> Join(IEnumerable<StoredRange> ranges)
+    public static IReadOnlyList<StoredRange> Merge(IEnumerable<StoredRange> ranges)
     {
-        List<StoredRange> joined = Join([.. ranges.OrderBy(static r => r.Offset)], apart: 1);
-        return joined.Count <= SmallGapsMax ? joined : Join(joined, BlockBytes);
+        List<StoredRange> merged = Merge([.. ranges.OrderBy(static r => r.Offset)], minGap: 1);
+        return merged.Count <= MaxSmallGaps ? merged : Merge(merged, BlockBytes);
     }
 
-    /// <param name="apart">Ranges with fewer than this many bytes between them are merged.</param>
-    private static List<StoredRange> Join(List<StoredRange> ranges, ulong apart)
+    /// <param name="minGap">Ranges with fewer than this many bytes between them are merged.</param>
+    private static List<StoredRange> Merge(List<StoredRange> ranges, ulong minGap)
     {
-        List<StoredRange> joined = [];
+        List<StoredRange> merged = [];
         foreach (StoredRange next in ranges)
         {
-            if (joined.Count > 0 && next.Offset < joined[^1].End + apart)
+            if (merged.Count > 0 && next.Offset < merged[^1].End + minGap)
             {
-                joined[^1] = new StoredRange(joined[^1].Offset, Math.Max(joined[^1].End, next.End) - joined[^1].Offset);
+                merged[^1] = new StoredRange(merged[^1].Offset, Math.Max(merged[^1].End, next.End) - merged[^1].Offset);
             }
             else
             {
-                joined.Add(next);
+                merged.Add(next);
             }
         }
 
-        return joined;
+        return merged;
     }
 
-    /// <summary>Appends a range that lies after all others, and merges it with the last one if they touch.</summary>
+    /// <summary>Appends a range that comes after all others, merging it with the last one if they are adjacent.</summary>
     public static void Append(List<StoredRange> ranges, ulong offset, ulong end)
     {
         if (ranges.Count > 0 && ranges[^1].End == offset)

@@ -1,8 +1,11 @@
 namespace Cairn.Objects;
 
-/// <summary>Orders strings as their UTF-8 bytes would be: the order of omap keys and listings that every language agrees on.</summary>
+/// <summary>
+/// Compares strings by their UTF-8 bytes, which gives omap keys and listings the same order in every programming language.
+/// </summary>
 /// <remarks>
-/// UTF-16 ordinal order differs only where a surrogate meets a unit above the surrogates, so those are moved past each other.
+/// UTF-16 ordinal order differs only when a surrogate is compared with a code unit above the surrogate range, so the two ranges are
+/// swapped.
 /// </remarks>
 public sealed class Utf8Order : IComparer<string>
 {
@@ -14,8 +17,8 @@ public sealed class Utf8Order : IComparer<string>
         int common = a.CommonPrefixLength(b);
         return common == a.Length || common == b.Length
             ? a.Length.CompareTo(b.Length)
-            : Rank(a[common]).CompareTo(Rank(b[common]));
+            : GetRank(a[common]).CompareTo(GetRank(b[common]));
     }
 
-    private static int Rank(char c) => c >= '\uE000' ? c - 0x800 : c >= '\uD800' ? c + 0x2000 : c;
+    private static int GetRank(char c) => c >= '\uE000' ? c - 0x800 : c >= '\uD800' ? c + 0x2000 : c;
 }

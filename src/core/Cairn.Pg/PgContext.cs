@@ -15,23 +15,23 @@ using Cairn.Pg.Storage;
 namespace Cairn.Pg;
 
 /// <summary>
-/// The state that all parts of a PG share: its identity, its place in the map, its log and info, the time, and the effect list. It is
-/// changed in place. A part that needs another part gets it through its constructor.
+/// The state that all components of a PG share: its identity, mapping, log and info, the time, and the effect list. It is modified in
+/// place. A component that needs another one receives it through its constructor.
 /// </summary>
 internal abstract class PgContext
 {
     private const int RecountBatch = 1024;
 
-    /// <summary>This is well below the 500 epochs that monitors keep at least.</summary>
-    private const uint SaveEveryEpochs = 64;
+    /// <summary>This is well below the minimum of 500 epochs that monitors retain.</summary>
+    private const uint SaveIntervalEpochs = 64;
 
     /// <summary>A PG gets an input at least once a second, so a longer gap means that the process was stalled.</summary>
-    private const long StillMinMs = 1_500;
+    private const long MinStallMs = 1_500;
 
     private static readonly PgTime NoTime = new(0, 0);
 
-    private long _stillMs;
-    private long _stillUntilMs = long.MinValue;
+    private long _stallMs;
+    private long _stallUntilMs = long.MinValue;
 
     private ImmutableSortedSet<OsdId> _backfillTargets = [];
 
@@ -42,7 +42,7 @@ internal abstract class PgContext
         Tracker = tracker;
         Log = stored.Log;
         Missing = stored.Missing;
-        Past = stored.Past;
+        PastIntervals = stored.Past;
         StoredEpoch = stored.Epoch;
         PgInfo info = stored.Info;
         History = info.History;
@@ -51,8 +51,8 @@ internal abstract class PgContext
         LastIntervalStarted = info.LastIntervalStarted;
         ObjectCount = info.ObjectCount;
         Bytes = info.Bytes;
-        Durability = new DurabilityQueue(this, OnWritten);
-        Reads = new DataReads(this);
+        Durability = new CommitCallbackQueue(this, OnWriteDurable);
+        Reads = new ReadTracker(this);
     }
 
     public PgId Id { get; }
@@ -81,7 +81,7 @@ internal abstract class PgContext
 
     public MissingSet Missing { get; private set; }
 
-    public PastIntervals Past { get; set; }
+    public PastIntervals PastIntervals { get; set; }
 
     public PgHistory History { get; set; }
 
@@ -107,21 +107,23 @@ internal abstract class PgContext
 
     public ImmutableSortedSet<OsdId> BackfillTargets => _backfillTargets;
 
-    public DurabilityQueue Durability { get; }
+    public CommitCallbackQueue Durability { get; }
 
-    public DataReads Reads { get; }
+    public ReadTracker Reads { get; }
 
     /// <summary>How full this OSD's store is.</summary>
-    public StoreRoom Room { get; protected set; }
+    public StoreFullness Fullness { get; protected set; }
 
     public PgTime Now { get; private set; } = NoTime;
 
     public long NowMs => Now.MonotonicMs;
 
-    /// <summary>See <see cref="StatsChanged"/>.</summary>
-    public bool AreStatsNew { get; set; }
+    /// <summary>See <see cref="MarkStatsDirty"/>.</summary>
+    public bool AreStatsDirty { get; set; }
 
-    /// <summary>Counts the inputs. It identifies the writes of the current input, which the catalog can't show yet.</summary>
+    /// <summary>
+    /// The serial number of the current input. It identifies the writes of this input, which are not visible in the catalog yet.
+    /// </summary>
     public ulong InputSerial { get; private set; }
 
     public EffectList Effects { get; private set; } = null!;
@@ -130,19 +132,19 @@ internal abstract class PgContext
 
     public bool HasMinSize => Interval.ActingCount >= Pool.MinSize;
 
-    /// <summary>Whether the PG has as many complete copies as the pool's size, so that its past intervals no longer matter.</summary>
+    /// <summary>Whether the PG has as many complete replicas as the pool's size, so that its past intervals no longer matter.</summary>
     public bool IsClean { get; set; }
 
-    public bool HasUpThru => Map.Osd(Whoami) is { } self && self.UpThru >= Interval.Since;
+    public bool HasUpThru => Map.GetOsd(Whoami) is { } self && self.UpThru >= Interval.Since;
 
-    /// <summary>If the process was stalled a moment ago, how long a request may have waited because of that; otherwise 0.</summary>
-    public long StoodStillMs => NowMs <= _stillUntilMs ? _stillMs : 0;
+    /// <summary>How long a request may have been delayed because the process stalled recently, or 0 if it did not.</summary>
+    public long RecentStallMs => NowMs <= _stallUntilMs ? _stallMs : 0;
 
     public void BeginInput(PgTime now, EffectList effects)
     {
-        if (Now != NoTime && now.MonotonicMs - NowMs is > StillMinMs and var still)
+        if (Now != NoTime && now.MonotonicMs - NowMs is > MinStallMs and var stall)
         {
-            (_stillMs, _stillUntilMs) = (still, now.MonotonicMs + still);
+            (_stallMs, _stallUntilMs) = (stall, now.MonotonicMs + stall);
         }
 
         Now = now;
@@ -152,17 +154,17 @@ internal abstract class PgContext
     }
 
     /// <summary>Marks the stats as changed. They are published at the end of this input.</summary>
-    public void StatsChanged() => AreStatsNew = true;
+    public void MarkStatsDirty() => AreStatsDirty = true;
 
     /// <summary>Makes recovery choose its next work again, because something it depends on has changed.</summary>
-    public abstract void Reconsider();
+    public abstract void ReevaluateRecovery();
 
     /// <summary>Stores the PG's history and sends it to the replicas.</summary>
     public abstract void ShareHistory();
 
-    public void Send(OsdId to, PgMessage message) => Effects.Add(new Send(to, message));
+    public void Send(OsdId to, PgMessage message) => Effects.Add(new SendMessage(to, message));
 
-    public void Tell(PgEventLevel level, string text) => Effects.Add(new PgEvent(level, $"pg {Id} {text}"));
+    public void LogEvent(PgEventLevel level, string text) => Effects.Add(new PgEvent(level, $"pg {Id} {text}"));
 
     public void WakeAt(long atMs) => Effects.Add(new WakeAt(atMs));
 
@@ -184,31 +186,31 @@ internal abstract class PgContext
         Bytes = Bytes,
     };
 
-    /// <summary>Stores the info with a transaction's other changes.</summary>
-    /// <param name="then">Runs when the transaction is durable, unless the interval has ended.</param>
-    public void Save(StoreTransaction transaction, Action? then = null)
+    /// <summary>Persists the info together with a transaction's other changes.</summary>
+    /// <param name="onDurable">Runs when the transaction is durable, unless the interval has ended.</param>
+    public void Save(StoreTransaction transaction, Action? onDurable = null)
     {
         StoredEpoch = Map.Epoch;
-        PgStorage.AddInfo(transaction, BuildInfo(), StoredEpoch, Pool.PgNum, Past);
-        Durability.Persist(transaction, then);
+        PgStorage.AddInfo(transaction, BuildInfo(), StoredEpoch, Pool.PgNum, PastIntervals);
+        Durability.Persist(transaction, onDurable);
     }
 
-    /// <param name="then">Runs when the transaction is durable, even if the interval has ended.</param>
-    public void SaveFinally(StoreTransaction transaction, Action then)
+    /// <param name="onDurable">Runs when the transaction is durable, even if the interval has ended.</param>
+    public void SaveAcrossIntervals(StoreTransaction transaction, Action onDurable)
     {
         StoredEpoch = Map.Epoch;
-        PgStorage.AddInfo(transaction, BuildInfo(), StoredEpoch, Pool.PgNum, Past);
-        Durability.PersistFinally(transaction, then);
+        PgStorage.AddInfo(transaction, BuildInfo(), StoredEpoch, Pool.PgNum, PastIntervals);
+        Durability.PersistAcrossIntervals(transaction, onDurable);
     }
 
     /// <summary>
-    /// After a restart all maps since the stored epoch are needed, and monitors do not keep them for ever: a PG in peace saves itself now
-    /// and then, few of them at each epoch.
+    /// Persists the PG periodically even if it is idle, because a restart needs all maps since the stored epoch and monitors eventually
+    /// trim them. The saves are staggered, so that only a few PGs save in each epoch.
     /// </summary>
-    public void SaveIfOld()
+    public void SaveIfStale()
     {
         uint phase = Id.Seed + (uint)Id.Pool;
-        if ((Map.Epoch.Value + phase) / SaveEveryEpochs != (StoredEpoch.Value + phase) / SaveEveryEpochs)
+        if ((Map.Epoch.Value + phase) / SaveIntervalEpochs != (StoredEpoch.Value + phase) / SaveIntervalEpochs)
         {
             Save(new StoreTransaction());
         }
@@ -216,40 +218,44 @@ internal abstract class PgContext
 
     public PriorSet BuildPriorSet()
     {
-        HashSet<OsdId> lacking = [.. Peers.All.Where(static p => !p.Info.IsWhole).Select(static p => p.Osd)];
+        HashSet<OsdId> withMissing = [.. Peers.All.Where(static p => !p.Info.HasNoMissing).Select(static p => p.Osd)];
         if (!Missing.IsEmpty)
         {
-            lacking.Add(Whoami);
+            withMissing.Add(Whoami);
         }
 
-        return PriorSet.Build(Map, Interval, Past, History.LastEpochStarted, lacking);
+        return PriorSet.Build(Map, Interval, PastIntervals, History.LastEpochStarted, withMissing);
     }
 
-    /// <summary>Chooses the authority and the acting set. Returns null if no known copy can be the authority.</summary>
+    /// <summary>Chooses the authoritative log and the acting set. Returns null if no known replica is eligible.</summary>
     public ActingChoice? ChooseActing()
     {
         List<(OsdId, PgInfo)> copies = [(Whoami, BuildInfo()), .. Peers.All.Select(static p => (p.Osd, p.Info))];
         copies =
         [
-            .. copies.Select(c => WasGivenUp(c.Item1, c.Item2) ? (c.Item1, c.Item2 with { LastBackfill = BackfillCursor.Nothing }) : c),
+            .. copies.Select(c => WasMarkedLost(c.Item1, c.Item2) ? (c.Item1, c.Item2 with { LastBackfill = BackfillCursor.Start }) : c),
         ];
 
-        // If an older release is to be primary, choose by its rules. Otherwise it would hand the role straight back, over and over.
-        bool ChoosesAsWe(OsdId osd) => osd == Whoami || Peers[osd].Knows >= PgProtocol.Changes;
-        OsdId? found = ActingChoice.FindAuthority(copies, Whoami);
-        found = found is { } whole && !ChoosesAsWe(whole) ? ActingChoice.FindAuthority(copies, Whoami, isWholeFirst: false) : found;
+        // If the primary will run an older release, choose as it would. Otherwise it would hand the role straight back, in an endless
+        // loop.
+        bool SupportsDeltaRecovery(OsdId osd) => osd == Whoami || Peers[osd].ProtocolVersion >= PgProtocol.DeltaRecovery;
+        OsdId? found = ActingChoice.FindBestInfo(copies, Whoami);
+        found = found is { } candidate && !SupportsDeltaRecovery(candidate)
+            ? ActingChoice.FindBestInfo(copies, Whoami, preferNoMissing: false)
+            : found;
         return found is { } authority
-            ? ActingChoice.Make(authority, copies, Interval, Pool.Size, ChoosesAsWe(authority) ? Options.PrimaryBehindMax : int.MaxValue)
+            ? ActingChoice.Calculate(
+                authority, copies, Interval, Pool.Size, SupportsDeltaRecovery(authority) ? Options.MaxPrimaryBehind : int.MaxValue)
             : null;
     }
 
-    public void AdoptHistory(PgHistory history, PastIntervals past)
+    public void MergeHistory(PgHistory history, PastIntervals past)
     {
         History = History.MergeWith(history, Now.UnixMs);
-        Past = Past.MergeWith(past);
+        PastIntervals = PastIntervals.MergeWith(past);
     }
 
-    public void MarkStarted(Epoch epoch, Epoch interval)
+    public void SetLastEpochStarted(Epoch epoch, Epoch interval)
     {
         LastEpochStarted = epoch;
         LastIntervalStarted = interval;
@@ -258,93 +264,96 @@ internal abstract class PgContext
     public void SetBackfillTargets(ImmutableSortedSet<OsdId> targets)
     {
         _backfillTargets = targets;
-        Replicas = [.. Interval.Acting.Where(o => o.IsReal && o != Whoami), .. targets];
+        Replicas = [.. Interval.Acting.Where(o => o.IsValid && o != Whoami), .. targets];
     }
 
-    public Peer PeerOrEmpty(OsdId osd)
+    public Peer GetOrAddPeer(OsdId osd)
     {
         if (!Peers.Contains(osd))
         {
-            Peers.Hear(osd, new PgInfo { Pg = Id }, Map.Epoch);
+            Peers.SetInfo(osd, new PgInfo { Pg = Id }, Map.Epoch);
         }
 
         return Peers[osd];
     }
 
-    /// <summary>Whether the copy can catch up by our log, without a backfill.</summary>
-    public bool CanContinueByLog(Peer peer) => peer.Info.CanGoOnFrom(Log.Tail) && !WasGivenUp(peer.Osd, peer.Info);
+    /// <summary>Whether the peer can catch up from our log, without a backfill.</summary>
+    public bool CanRecoverFromLog(Peer peer) => peer.Info.IsContiguousWith(Log.Tail) && !WasMarkedLost(peer.Osd, peer.Info);
 
     /// <summary>
-    /// An admin declared the OSD lost, the PG went on without what only that had, and now it is back with all of it. By its numbers
-    /// alone its log may seem to fit: it is to be filled anew.
+    /// Whether the OSD was marked lost, the PG continued without the writes that only it had, and it has now returned with them. Its log
+    /// may appear to match by version numbers alone, so it must be backfilled from the start.
     /// </summary>
-    private bool WasGivenUp(OsdId osd, PgInfo info) =>
-        info.LastEpochStarted < History.LastEpochStarted && Map.Osd(osd) is { } state && state.LostAt > info.LastEpochStarted;
+    private bool WasMarkedLost(OsdId osd, PgInfo info) =>
+        info.LastEpochStarted < History.LastEpochStarted && Map.GetOsd(osd) is { } state && state.LostAt > info.LastEpochStarted;
 
     /// <summary>
-    /// Asks a copy for what it lacks, and for enough of its log to see what in it is divergent: nothing, if our log has its newest entry;
-    /// else all that ours covers. How deep the divergence goes can't be told from its info: a copy may have taken over another's divergent
-    /// entries in an interval that never took writes.
+    /// Queries a peer for its missing set, and for enough of its log to find divergent entries: none if our log contains its newest entry,
+    /// otherwise everything that ours covers. The depth of the divergence cannot be derived from its info, because a replica may have
+    /// adopted another's divergent entries in an interval that never accepted writes.
     /// </summary>
     public void QueryMissing(Peer peer) =>
-        Send(peer.Osd, new PgQuery(QueryKind.Log, IsCommonPoint(peer.Info.LastUpdate) ? peer.Info.LastUpdate : Log.Tail)
+        Send(peer.Osd, new PgQuery(QueryKind.Log, IsCommonVersion(peer.Info.LastUpdate) ? peer.Info.LastUpdate : Log.Tail)
         {
             Pg = Id, Epoch = Map.Epoch,
         });
 
     /// <summary>Whether every log that has this version agrees with ours up to it.</summary>
-    public bool IsCommonPoint(Eversion version) => version <= Log.Tail || Log.Contains(version);
+    public bool IsCommonVersion(Eversion version) => version <= Log.Tail || Log.Contains(version);
 
-    /// <summary>Works out what a copy will lack once it has adopted our log.</summary>
-    public void LearnMissing(Peer peer, PgLogReply reply)
+    /// <summary>Computes the missing set that a peer will have once it has adopted our log.</summary>
+    public void ComputePeerMissing(Peer peer, PgLogReply reply)
     {
         PgLog log = PgLog.From(reply.Log);
         var missing = new MissingSet(reply.Missing);
-        LogMergeOutcome outcome = LogMerge.Merge(log, missing, reply.Info.LastBackfill, Log.After(reply.Log.Tail));
-        peer.Learn(reply.Info, missing, outcome.Common);
+        LogMergeResult result = LogMerger.Merge(log, missing, reply.Info.LastBackfill, Log.GetSegmentAfter(reply.Log.Tail));
+        peer.SetMissing(reply.Info, missing, result.CommonVersion);
     }
 
-    public void Note(LogMergeOutcome outcome)
+    public void LogMergeSummary(LogMergeResult result)
     {
-        if (outcome.Divergent.Count > 0 || outcome.Cases != LogMergeCases.None)
+        if (result.Divergent.Count > 0 || result.Cases != LogMergeCases.None)
         {
-            Tell(
-                outcome.Divergent.Count > 0 ? PgEventLevel.Info : PgEventLevel.Debug,
-                $"merges a log: {outcome.Added.Count} entries added, "
-                + $"{outcome.Divergent.Count} divergent undone after {outcome.Common}: {outcome.Cases}");
+            LogEvent(
+                result.Divergent.Count > 0 ? PgEventLevel.Info : PgEventLevel.Debug,
+                $"merged log: {result.Added.Count} entries added, {result.Divergent.Count} divergent entries after "
+                + $"{result.CommonVersion} rolled back ({result.Cases})");
         }
     }
 
-    /// <summary>Takes over the authority's counts. After a merge this copy has the same objects, counting those that are missing.</summary>
-    public void AdoptCounts(PgInfo authority)
+    /// <summary>
+    /// Adopts the object and byte counts of the authoritative replica. After a merge, this replica has the same objects, including those
+    /// that are missing.
+    /// </summary>
+    public void CopyAuthoritativeStats(PgInfo authority)
     {
         if (LastBackfill.IsComplete)
         {
             ObjectCount = authority.ObjectCount;
             Bytes = authority.Bytes;
-            DistrustCounts(authority.History.MustRecount);
+            InvalidateStats(authority.History.MustRecount);
         }
     }
 
-    /// <summary>Keeps wrong counts marked for a recount. The PG may have been clean since, but with another copy's counts.</summary>
-    protected void DistrustCounts(bool areWrong)
+    /// <summary>Keeps invalid counts marked for a recount. The PG may have been clean since, but with another replica's counts.</summary>
+    protected void InvalidateStats(bool areInvalid)
     {
-        if (areWrong && !History.MustRecount)
+        if (areInvalid && !History.MustRecount)
         {
             History = History with { LastEpochMiscounted = History.LastEpochClean };
         }
     }
 
-    public void StartBeingFilled(LogSegment log)
+    public void ResetForBackfill(LogSegment log)
     {
         Log = PgLog.From(log, Now);
         Missing = new MissingSet();
-        LastBackfill = BackfillCursor.Nothing;
+        LastBackfill = BackfillCursor.Start;
         ObjectCount = 0;
         Bytes = 0;
     }
 
-    public void Recount()
+    public void RecomputeStats()
     {
         (ObjectCount, Bytes) = (0, 0);
         IReadOnlyList<(ObjectId Id, ObjectStat Stat)> batch;
@@ -352,15 +361,15 @@ internal abstract class PgContext
         do
         {
             batch = Catalog.ListObjects(Id, after, RecountBatch);
-            ObjectCount += batch.Count(static o => !o.Stat.IsGone);
+            ObjectCount += batch.Count(static o => !o.Stat.IsWhiteout);
             Bytes += batch.Sum(static o => (long)o.Stat.Size);
             after = batch.Count > 0 ? batch[^1].Id : after;
         }
         while (batch.Count == RecountBatch);
     }
 
-    /// <summary>Sets what stays with this PG after a split.</summary>
-    public void Keep(MissingSet missing, long objectCount, long bytes)
+    /// <summary>Sets the missing set and counts that remain with this PG after a split.</summary>
+    public void ApplySplit(MissingSet missing, long objectCount, long bytes)
     {
         Missing = missing;
         ObjectCount = objectCount;
@@ -368,10 +377,10 @@ internal abstract class PgContext
     }
 
     /// <summary>Called when the writes up to this version are durable on this OSD.</summary>
-    protected abstract void OnWritten(Eversion version);
+    protected abstract void OnWriteDurable(Eversion version);
 
-    /// <summary>Forgets all peers at the end of an interval. They must report and be activated again.</summary>
-    protected void ForgetPeers()
+    /// <summary>Discards all peers at the end of an interval. They must report and be activated again.</summary>
+    protected void ClearPeers()
     {
         Peers.Clear();
         _backfillTargets = [];

@@ -6,27 +6,27 @@ using Cairn.Pg.Admin;
 using Cairn.Pg.Backfill;
 using Cairn.Pg.Clients;
 using Cairn.Pg.Effects;
-using Cairn.Pg.Gates;
-using Cairn.Pg.Healing;
 using Cairn.Pg.Info;
 using Cairn.Pg.Inputs;
 using Cairn.Pg.Intervals;
 using Cairn.Pg.Leases;
+using Cairn.Pg.Locking;
 using Cairn.Pg.Messages;
 using Cairn.Pg.Missing;
 using Cairn.Pg.Peering;
 using Cairn.Pg.Recovery;
-using Cairn.Pg.Removal;
+using Cairn.Pg.RecoveryControl;
 using Cairn.Pg.Reservations;
 using Cairn.Pg.Scrub;
 using Cairn.Pg.Stats;
 using Cairn.Pg.Storage;
+using Cairn.Pg.Trimming;
 using Cairn.Pg.Writes;
 
 namespace Cairn.Pg;
 
-/// <summary>Holds the parts of one PG, and takes them through interval and state changes together.</summary>
-internal sealed class PgCore : PgContext, IWriteWatcher
+/// <summary>Holds the components of one PG, and coordinates them across interval and state changes.</summary>
+internal sealed class PgCore : PgContext, IWriteObserver
 {
     private PeeringState _state;
 
@@ -34,139 +34,140 @@ internal sealed class PgCore : PgContext, IWriteWatcher
         : base(id, environment, tracker, stored)
     {
         _state = new Reset(this);
-        Gates = new ObjectGates(this, TryRun);
+        ObjectLocks = new ObjectLockTable(this, TryRun);
         Lease = new ReadLease(this, AreReadsWaiting, OnReadable);
-        Replication = new Replication(this, Gates, this);
-        Replica = new ReplicaWrites(this);
-        Receiver = new PushReceiver(this);
+        WriteReplicator = new WriteReplicator(this, ObjectLocks, this);
+        ReplicaWrites = new ReplicaWriteHandler(this);
+        PushReceiver = new PushReceiver(this);
         BackfillReceiver = new BackfillReceiver(this);
         RemoteReservation = new ReplicaReservation(this);
-        Sources = new ObjectSources(this, Gates);
-        Recovery = new ObjectRecoveries(this, Gates, Receiver);
-        Order = new RecoveryOrder(this, Gates, Replication, Sources, Recovery);
-        Backfills = new BackfillTasks(this, Gates, Replication, Recovery, Order, MayBackfill);
-        Scrub = new Scrubber(this, Gates, Replication, Sources, stored.Findings);
-        Progress = new RecoveryProgress(this, Lease, Replication, Sources, Recovery, Order, Backfills, Scrub);
-        Clients = new ClientOps(this, Gates, Lease, Replication, Order, Progress);
-        Clearing = new Clearing(this, Gates, Replication, Progress);
-        Admin = new AdminCommands(this, Gates, Replication, Sources, Recovery, Progress, Scrub);
-        Stats = new StatsReporter(this, Lease, Sources, Recovery, Backfills, Progress, Scrub, Clearing, Clients);
+        MissingLocator = new MissingLocator(this, ObjectLocks);
+        Recovery = new RecoveryManager(this, ObjectLocks, PushReceiver);
+        RecoveryScheduler = new RecoveryScheduler(this, ObjectLocks, WriteReplicator, MissingLocator, Recovery);
+        Backfills = new BackfillManager(this, ObjectLocks, WriteReplicator, Recovery, RecoveryScheduler, CanBackfill);
+        Scrub = new Scrubber(this, ObjectLocks, WriteReplicator, MissingLocator, stored.Findings);
+        RecoveryCoordinator = new RecoveryCoordinator(
+            this, Lease, WriteReplicator, MissingLocator, Recovery, RecoveryScheduler, Backfills, Scrub);
+        Clients = new ClientOpDispatcher(this, ObjectLocks, Lease, WriteReplicator, RecoveryScheduler, RecoveryCoordinator);
+        SnapshotTrimmer = new SnapshotTrimmer(this, ObjectLocks, WriteReplicator, RecoveryCoordinator);
+        Admin = new AdminCommandHandler(this, ObjectLocks, WriteReplicator, MissingLocator, Recovery, RecoveryCoordinator, Scrub);
+        Stats = new StatsReporter(this, Lease, MissingLocator, Recovery, Backfills, RecoveryCoordinator, Scrub, SnapshotTrimmer, Clients);
     }
 
     public override PeeringState State => _state;
 
-    public ObjectGates Gates { get; }
+    public ObjectLockTable ObjectLocks { get; }
 
     public ReadLease Lease { get; }
 
-    public Replication Replication { get; }
+    public WriteReplicator WriteReplicator { get; }
 
-    public ReplicaWrites Replica { get; }
+    public ReplicaWriteHandler ReplicaWrites { get; }
 
-    public PushReceiver Receiver { get; }
+    public PushReceiver PushReceiver { get; }
 
     public BackfillReceiver BackfillReceiver { get; }
 
     public ReplicaReservation RemoteReservation { get; }
 
-    public ObjectSources Sources { get; }
+    public MissingLocator MissingLocator { get; }
 
-    public ObjectRecoveries Recovery { get; }
+    public RecoveryManager Recovery { get; }
 
-    public RecoveryOrder Order { get; }
+    public RecoveryScheduler RecoveryScheduler { get; }
 
-    public BackfillTasks Backfills { get; }
+    public BackfillManager Backfills { get; }
 
     public Scrubber Scrub { get; }
 
-    public RecoveryProgress Progress { get; }
+    public RecoveryCoordinator RecoveryCoordinator { get; }
 
-    public ClientOps Clients { get; }
+    public ClientOpDispatcher Clients { get; }
 
-    public Clearing Clearing { get; }
+    public SnapshotTrimmer SnapshotTrimmer { get; }
 
-    public AdminCommands Admin { get; }
+    public AdminCommandHandler Admin { get; }
 
     public StatsReporter Stats { get; }
 
-    public void Become(PeeringState state)
+    public void TransitionTo(PeeringState state)
     {
         _state = state;
-        StatsChanged();
+        MarkStatsDirty();
         state.Enter();
     }
 
-    /// <summary>Ends everything that was under way in the interval before.</summary>
+    /// <summary>Cancels all work of the previous interval.</summary>
     public void EndInterval(PastInterval ended)
     {
-        Past = Past.Add(ended);
-        History = Tracker.Stamp(History);
+        PastIntervals = PastIntervals.Add(ended);
+        History = Tracker.UpdateHistory(History);
         Durability.EndInterval();
         Reads.EndInterval();
         Lease.EndInterval();
-        Progress.EndInterval();
+        RecoveryCoordinator.EndInterval();
         Recovery.EndInterval();
-        Receiver.EndInterval();
+        PushReceiver.EndInterval();
         RemoteReservation.EndInterval();
         Scrub.EndInterval();
-        Clearing.EndInterval();
-        Replication.EndInterval();
-        Replica.EndInterval();
+        SnapshotTrimmer.EndInterval();
+        WriteReplicator.EndInterval();
+        ReplicaWrites.EndInterval();
         Clients.EndInterval();
-        ForgetPeers();
+        ClearPeers();
         _state = new Reset(this);
-        StatsChanged();
+        MarkStatsDirty();
     }
 
     /// <summary>
-    /// What this copy logged in intervals before must be on stable media before it tells anybody: others would take it over as something
-    /// they miss, and if this copy then lost it, it would be unfound for ever.
+    /// Starts peering once everything that this replica logged in earlier intervals is durable. Otherwise peers could adopt those entries
+    /// as missing objects, and if this replica then lost them, the objects would be permanently unfound.
     /// </summary>
-    /// <param name="then">Runs once peering has begun.</param>
-    public void StartInterval(Action then)
+    /// <param name="onStarted">Runs once peering has begun.</param>
+    public void StartInterval(Action onStarted)
     {
         bool isAllDurable = Durability is { Count: 0, IsHeld: false };
-        Replicas = [.. Interval.Acting.Where(o => o.IsReal && o != Whoami)];
-        Save(new StoreTransaction(), isAllDurable ? null : () => Begin(then));
+        Replicas = [.. Interval.Acting.Where(o => o.IsValid && o != Whoami)];
+        Save(new StoreTransaction(), isAllDurable ? null : () => BeginPeering(onStarted));
         if (isAllDurable)
         {
-            Begin(then);
+            BeginPeering(onStarted);
         }
     }
 
-    private void Begin(Action then)
+    private void BeginPeering(Action onStarted)
     {
-        Become(IsPrimary ? new GetInfo(this) : new Stray(this));
+        TransitionTo(IsPrimary ? new GetInfo(this) : new Stray(this));
         Clients.OnIntervalStarted();
-        then();
+        onStarted();
     }
 
-    public void OnRoom(StoreRoom room)
+    public void OnFullnessChanged(StoreFullness fullness)
     {
-        bool isFullnessNew = (room == StoreRoom.Full) != (Room == StoreRoom.Full);
-        Room = room;
+        bool isFullnessNew = (fullness == StoreFullness.Full) != (Fullness == StoreFullness.Full);
+        Fullness = fullness;
         if (isFullnessNew)
         {
-            Replica.OnRoom();
-            Clients.OnFull();
+            ReplicaWrites.OnFullnessChanged();
+            Clients.OnReplicaFull();
         }
 
-        RemoteReservation.OnRoom();
-        Progress.OnRoom();
+        RemoteReservation.OnFullnessChanged();
+        RecoveryCoordinator.OnFullnessChanged();
     }
 
-    public void Hear(OsdId from, PgNotify message)
+    public void ProcessNotify(OsdId from, PgNotify message)
     {
-        Peers.Hear(from, message.Info, message.Epoch);
-        Peers[from].Knows = message.Knows;
+        Peers.SetInfo(from, message.Info, message.Epoch);
+        Peers[from].ProtocolVersion = message.ProtocolVersion;
         bool mustRecount = History.MustRecount;
-        AdoptHistory(message.Info.History, message.PastIntervals);
-        DistrustCounts(mustRecount);
-        Lease.Inherit(message.Leases);
+        MergeHistory(message.Info.History, message.PastIntervals);
+        InvalidateStats(mustRecount);
+        Lease.MergeBounds(message.Leases);
     }
 
     /// <summary>Merges the history that the active primary has sent.</summary>
-    public void TakeHistory(PgHistory history)
+    public void MergePrimaryHistory(PgHistory history)
     {
         bool mustRecount = History.MustRecount;
         History = History.MergeWith(history, Now.UnixMs) with
@@ -175,10 +176,10 @@ internal sealed class PgCore : PgContext, IWriteWatcher
         };
         if (History.LastIntervalClean == Interval.Since)
         {
-            Past = PastIntervals.None;
+            PastIntervals = PastIntervals.None;
             if (mustRecount)
             {
-                Recount();
+                RecomputeStats();
             }
         }
 
@@ -188,13 +189,13 @@ internal sealed class PgCore : PgContext, IWriteWatcher
     /// <summary>
     /// Records that all members have durably activated. From now on peering can ignore the intervals before this activation.
     /// </summary>
-    public void ShareActivation(Epoch started)
+    public void OnAllActivated(Epoch started)
     {
         History = History with { LastEpochStarted = started, LastIntervalStarted = Interval.Since };
         ShareHistory();
     }
 
-    public override void Reconsider() => Progress.Evaluate();
+    public override void ReevaluateRecovery() => RecoveryCoordinator.ScheduleWork();
 
     public override void ShareHistory()
     {
@@ -207,53 +208,53 @@ internal sealed class PgCore : PgContext, IWriteWatcher
         Scrub.ShareFindings();
     }
 
-    public void RemoveSelf(string why)
+    public void RemoveSelf(string reason)
     {
         if (!IsRemoved)
         {
             IsRemoved = true;
             _state = new Reset(this);
-            Tell(PgEventLevel.Info, $"removes itself: {why}");
+            LogEvent(PgEventLevel.Info, $"is being removed from this OSD: {reason}");
             Durability.EndInterval(); // Otherwise callbacks of earlier transactions would write after the removal.
-            Progress.EndInterval();
+            RecoveryCoordinator.EndInterval();
             RemoteReservation.EndInterval();
             Scrub.EndInterval();
-            Clearing.EndInterval();
-            Durability.PersistFinally(new StoreTransaction().Add(new RemoveCollection()), () => Effects.Add(new PgRemoved()));
+            SnapshotTrimmer.EndInterval();
+            Durability.PersistAcrossIntervals(new StoreTransaction().Add(new RemoveCollection()), () => Effects.Add(new PgRemoved()));
         }
     }
 
-    void IWriteWatcher.OnLogged(ObjectId id) => Scrub.OnWrite(id);
+    void IWriteObserver.OnLogged(ObjectId id) => Scrub.OnWrite(id);
 
-    void IWriteWatcher.OnCommitted(ObjectId id)
+    void IWriteObserver.OnCommitted(ObjectId id)
     {
         Clients.OnCommitted(id);
-        Backfills.OnQuiet(id);
+        Backfills.OnObjectQuiesced(id);
     }
 
-    void IWriteWatcher.OnAllCommitted() => Scrub.OnCommitted();
+    void IWriteObserver.OnCommitsProcessed() => Scrub.OnCommitted();
 
-    void IWriteWatcher.OnTakenBack(InFlightWrite write) => Clients.TakeBack(write);
+    void IWriteObserver.OnInterrupted(InFlightWrite write) => Clients.Requeue(write);
 
-    void IWriteWatcher.OnReplicaFull() => Clients.OnFull();
+    void IWriteObserver.OnReplicaFull() => Clients.OnReplicaFull();
 
-    private bool TryRun(WaitingOp op, ObjectId id, ObjectGate gate) => Clients.TryRun(op, id, gate);
+    private bool TryRun(WaitingOp op, ObjectId id, ObjectLockState lockState) => Clients.TryRun(op, id, lockState);
 
-    private bool MayBackfill() => Progress.MayBackfill;
+    private bool CanBackfill() => RecoveryCoordinator.CanBackfill;
 
     private bool AreReadsWaiting() => Clients.HasReadsWaiting;
 
     private void OnReadable() => Clients.OnReadable();
 
-    protected override void OnWritten(Eversion version)
+    protected override void OnWriteDurable(Eversion version)
     {
         if (IsPrimary)
         {
-            Replication.OnDurableHere(version);
+            WriteReplicator.OnDurableLocally(version);
         }
         else
         {
-            Replica.OnDurable(version);
+            ReplicaWrites.OnDurable(version);
         }
     }
 }

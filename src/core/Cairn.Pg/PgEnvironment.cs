@@ -3,12 +3,14 @@ using Cairn.Objects.Transactions;
 
 namespace Cairn.Pg;
 
-/// <summary>Up and acting set of a PG in a map: <c>map.MapPg(pg)</c>, or the shell's cache of it.</summary>
+/// <summary>Returns the up and acting sets of a PG in a map: <c>map.MapPg(pg)</c>, or the shell's cache of it.</summary>
 public delegate PgMapping PgMapper(OsdMap map, PgId pg);
 
-/// <summary>The things outside itself that a PG may read. None of them blocks.</summary>
-/// <param name="Whoami">The OSD that this copy of the PG lives on.</param>
-/// <param name="Catalog">Reflects every transaction of a <see cref="Effects.Persist"/> that the shell has carried out.</param>
+/// <summary>The external state that a PG may read. None of it blocks.</summary>
+/// <param name="Whoami">The OSD that hosts this replica of the PG.</param>
+/// <param name="Catalog">
+/// The catalog, which reflects every <see cref="Effects.PersistTransaction"/> transaction that the shell has submitted.
+/// </param>
 public sealed record PgEnvironment(OsdId Whoami, IObjectCatalog Catalog, PgMapper Mapper, PgOptions Options)
 {
     /// <summary>

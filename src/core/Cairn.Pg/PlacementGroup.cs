@@ -19,8 +19,8 @@ using Cairn.Pg.Storage;
 namespace Cairn.Pg;
 
 /// <summary>
-/// One copy of one PG, as a deterministic state machine. An input, the time and the catalog's contents decide the new state and the
-/// effects. It does no I/O itself. Only one thread may call it at a time, with inputs in the order they happened.
+/// One replica of one PG, as a deterministic state machine. The input, the time and the catalog's contents determine the new state and the
+/// effects. It does no I/O itself. Only one thread may call it at a time, with inputs in the order in which they occurred.
 /// </summary>
 public sealed class PlacementGroup
 {
@@ -31,7 +31,7 @@ public sealed class PlacementGroup
     private OsdMap? _mapWithoutPool;
 
     /// <summary>A change of the store's fullness that arrived while the PG was ignoring inputs.</summary>
-    private StoreRoomChanged? _missedRoom;
+    private StoreFullnessChanged? _deferredFullness;
 
     private PlacementGroup(PgCore core)
     {
@@ -46,11 +46,11 @@ public sealed class PlacementGroup
 
     public bool IsPrimary => _core.IsPrimary;
 
-    /// <summary>Whether this copy is the primary and has finished peering.</summary>
+    /// <summary>Whether this OSD is the primary and has finished peering.</summary>
     public bool IsActive => _core.IsActive;
 
     /// <summary>
-    /// Whether the map neither has the PG's pool nor says that it was removed. The PG then keeps its data but does nothing.
+    /// Whether the map neither contains the PG's pool nor records its removal. The PG then keeps its data but stays inactive.
     /// </summary>
     public bool IsOrphan { get; private set; }
 
@@ -58,28 +58,31 @@ public sealed class PlacementGroup
 
     public PgInfo Info => _core.BuildInfo();
 
-    /// <summary>Bad copies that scrubs of this primary found and nobody repaired since, for <c>pg list-inconsistent</c>.</summary>
+    /// <summary>
+    /// The inconsistent objects that this primary's scrubs have found and that have not been repaired, for <c>pg list-inconsistent</c>.
+    /// </summary>
     public IReadOnlyList<InconsistentObject> Inconsistencies => _core.Scrub.Inconsistencies;
 
-    /// <summary>Whether this copy is the primary but can't serve clients at the moment.</summary>
-    public bool LetsClientsWait => _core.Clients.MustWait;
+    /// <summary>Whether this OSD is the primary but cannot serve clients at the moment.</summary>
+    public bool IsBlockingClients => _core.Clients.MustWait;
 
     /// <summary>
-    /// No copy that the primary knows of has the object's newest version: requests for it wait until one turns up, or for an admin.
+    /// Whether no peer known to the primary has the object's newest version. Requests for it wait until one appears or an administrator
+    /// marks it lost.
     /// </summary>
     public bool IsUnfound(ObjectId? id) =>
-        id is not null && _core.Missing.TryGet(id, out MissingItem item) && _core.Sources.Find(id, item.Need) is null;
+        id is not null && _core.Missing.TryGet(id, out MissingItem item) && _core.MissingLocator.FindSource(id, item.Need) is null;
 
     /// <summary>The objects for which <see cref="IsUnfound"/> is true, for <c>pg query</c>. It is empty until the PG is active.</summary>
-    public IEnumerable<ObjectId> Unfound => IsActive ? _core.Sources.Unfound.Select(static m => m.Object) : [];
+    public IEnumerable<ObjectId> Unfound => IsActive ? _core.MissingLocator.Unfound.Select(static m => m.Object) : [];
 
     internal PgCore Core => _core;
 
     /// <summary>
-    /// A new, empty copy at the epoch of <paramref name="map"/>. On the epoch a pool is created: with a history that has only
-    /// <see cref="PgHistory.EpochCreated"/>, and no past intervals; later: with what <see cref="PastIntervals.Build"/> gave.
+    /// Creates an empty PG at the epoch of <paramref name="map"/>. In the epoch that creates the pool, pass a history with only
+    /// <see cref="PgHistory.EpochCreated"/> and no past intervals; later, pass the result of <see cref="PastIntervals.Build"/>.
     /// </summary>
-    /// <remarks>Carry out the effects, feed later epochs, then <see cref="ActMap"/>.</remarks>
+    /// <remarks>Execute the effects, deliver any later epochs, then <see cref="ActMap"/>.</remarks>
     public static PlacementGroup Create(
         PgId pg, OsdMap map, PgHistory history, PastIntervals past, PgEnvironment environment, PgTime now, EffectList effects)
     {
@@ -89,7 +92,7 @@ public sealed class PlacementGroup
             tracker.Restore(history);
         }
 
-        var info = new PgInfo { Pg = pg, History = tracker.Stamp(history) };
+        var info = new PgInfo { Pg = pg, History = tracker.UpdateHistory(history) };
         var core = new PgCore(
             pg, environment, tracker, new StoredPg(info, map.Epoch, tracker.Pool.PgNum, past, new PgLog(), new MissingSet()));
         core.BeginInput(now, effects);
@@ -98,76 +101,77 @@ public sealed class PlacementGroup
     }
 
     /// <summary>
-    /// A new copy to handle a message with <see cref="PgMessage.CreatesPg"/> (a stray's notify to a primary without the PG; a primary's
-    /// order to activate). Not if the pool is gone or has fewer PGs in the current map.
+    /// Creates a PG to handle a message with <see cref="PgMessage.CreatesPg"/>: a stray's notify to a primary that does not have the PG, or
+    /// a primary's activation. Do not call this if the pool has been removed or has fewer PGs in the current map.
     /// </summary>
-    /// <param name="map">The map of the message's epoch. Feed later epochs, then <see cref="ActMap"/>, then the message.</param>
-    public static PlacementGroup CreateFor(PgMessage message, OsdMap map, PgEnvironment environment, PgTime now, EffectList effects)
+    /// <param name="map">The map of the message's epoch. Deliver any later epochs, then <see cref="ActMap"/>, then the message.</param>
+    public static PlacementGroup CreateForMessage(PgMessage message, OsdMap map, PgEnvironment environment, PgTime now, EffectList effects)
     {
         var (history, past) = message switch
         {
             PgNotify notify => (notify.Info.History, notify.PastIntervals),
             PgActivate activate => (activate.Info.History, activate.PastIntervals),
-            _ => throw new ArgumentException($"{message.GetType().Name} does not create a PG", nameof(message)),
+            _ => throw new ArgumentException($"cannot create a PG from a {message.GetType().Name} message", nameof(message)),
         };
         return Create(message.Pg, map, history, past, environment, now, effects);
     }
 
-    /// <summary>The reply to a message for a PG that this OSD has no copy of, or null if none is needed.</summary>
-    public static PgMessage? AnswerForAbsent(PgMessage message, OsdMap map)
+    /// <summary>Creates the reply to a message for a PG that does not exist on this OSD, or returns null if none is needed.</summary>
+    public static PgMessage? CreateReplyForAbsentPg(PgMessage message, OsdMap map)
     {
-        var nothing = new PgInfo { Pg = message.Pg };
+        var emptyInfo = new PgInfo { Pg = message.Pg };
         return message switch
         {
-            PgQuery { Kind: QueryKind.Info } => new PgNotify(nothing, PastIntervals.None, []) { Pg = message.Pg, Epoch = map.Epoch },
-            PgQuery { Kind: QueryKind.Log } => new PgLogReply(nothing, new LogSegment(Eversion.Zero, Eversion.Zero, [], []), [])
+            PgQuery { Kind: QueryKind.Info } => new PgNotify(emptyInfo, PastIntervals.None, []) { Pg = message.Pg, Epoch = map.Epoch },
+            PgQuery { Kind: QueryKind.Log } => new PgLogReply(emptyInfo, new LogSegment(Eversion.Zero, Eversion.Zero, [], []), [])
             {
                 Pg = message.Pg,
                 Epoch = map.Epoch,
             },
-            Pull pull => new PullRefused(pull.Object, pull.Version, "it has no copy of the PG") { Pg = message.Pg, Epoch = map.Epoch },
+            Pull pull =>
+                new PullRefused(pull.Object, pull.Version, "the PG does not exist on that OSD") { Pg = message.Pg, Epoch = map.Epoch },
             _ => null,
         };
     }
 
     /// <summary>
-    /// The epoch to <see cref="Load"/> a stored PG at; null if the collection holds no whole PG (a split that was cut off: its parent
-    /// repeats it).
+    /// Returns the epoch at which to <see cref="Load"/> a stored PG, or null if the collection is left over from an interrupted split,
+    /// which its parent will repeat.
     /// </summary>
-    public static Epoch? StoredEpochOf(IObjectCatalog catalog, PgId pg) => PgStorage.ReadStoredEpoch(catalog, pg);
+    public static Epoch? GetStoredEpoch(IObjectCatalog catalog, PgId pg) => PgStorage.ReadStoredEpoch(catalog, pg);
 
-    /// <summary>Loads a copy from the store. Carry out the effects, feed later epochs, then <see cref="ActMap"/>.</summary>
+    /// <summary>Loads a PG from the store. Execute the effects, deliver any later epochs, then <see cref="ActMap"/>.</summary>
     /// <param name="map">
-    /// The map of the epoch that <see cref="StoredEpochOf"/> returned. If that is no longer kept, pass the oldest map, and then feed that
-    /// one as well.
+    /// The map of the epoch that <see cref="GetStoredEpoch"/> returned. If that has been trimmed, pass the oldest map, and then deliver
+    /// that one as well.
     /// </param>
     public static PlacementGroup Load(PgId pg, OsdMap map, PgEnvironment environment, PgTime now, EffectList effects)
     {
         StoredPg stored = PgStorage.Read(environment.Catalog, pg, now);
-        Invariant.Require(stored.Epoch <= map.Epoch, $"pg {pg} is loaded at the epoch it was stored at, or the oldest since");
+        Invariant.Require(stored.Epoch <= map.Epoch, $"pg {pg} must not be loaded at an epoch earlier than its stored epoch");
         if (stored.Epoch < map.Epoch)
         {
-            (stored, map) = MapGap.Cross(stored, map);
+            (stored, map) = MapGapHandler.SkipGap(stored, map);
         }
 
         var tracker = new IntervalTracker(pg, map, environment.Mapper);
         tracker.Restore(stored.Info.History);
         var core = new PgCore(pg, environment, tracker, stored);
         core.BeginInput(now, effects);
-        if (PgStorage.ConvertOldLog(environment.Catalog, pg) is { } conversion)
+        if (PgStorage.ConvertLegacyLog(environment.Catalog, pg) is { } conversion)
         {
             core.Durability.Persist(conversion, null);
         }
 
-        core.Lease.AssumeWorst();
+        core.Lease.AssumePriorLeases();
         return new PlacementGroup(core);
     }
 
     public void Handle(PgInput input, PgTime now, EffectList effects)
     {
         _core.BeginInput(now, effects);
-        bool takesPart = !_core.IsRemoved && (_mapWithoutPool is null || input is MapAdvanced or ActMap);
-        if (takesPart || input is Persisted or SplitDurable)
+        bool acceptsInput = !_core.IsRemoved && (_mapWithoutPool is null || input is MapAdvanced or ActMap);
+        if (acceptsInput || input is Persisted or SplitDurable)
         {
             Dispatch(input);
         }
@@ -175,9 +179,9 @@ public sealed class PlacementGroup
         {
             effects.Add(new DropClientOp(late.ConnectionToken, late.Op.Id, Map.Epoch));
         }
-        else if (input is StoreRoomChanged room)
+        else if (input is StoreFullnessChanged fullness)
         {
-            _missedRoom = room;
+            _deferredFullness = fullness;
         }
 
         _core.Stats.PublishIfChanged();
@@ -214,17 +218,17 @@ public sealed class PlacementGroup
             case SplitDurable:
                 _core.Durability.Release();
                 break;
-            case StoreRoomChanged changed:
-                _core.OnRoom(changed.Room);
+            case StoreFullnessChanged changed:
+                _core.OnFullnessChanged(changed.Fullness);
                 break;
-            case GiveWay:
-                _core.Clients.GiveWay();
+            case BackoffRequested:
+                _core.Clients.SendBackoffs();
                 break;
             case AdminCommand command:
                 _core.Admin.OnCommand(command);
                 break;
             default:
-                throw new ArgumentException($"unknown input {input.GetType().Name}", nameof(input));
+                throw new ArgumentException($"unknown PG input type {input.GetType().Name}", nameof(input));
         }
     }
 
@@ -232,32 +236,32 @@ public sealed class PlacementGroup
     {
         switch (input)
         {
-            case ReservationGranted { Side: ReservationSide.Local }:
-                _core.Progress.OnLocalGranted();
+            case ReservationGranted { Kind: ReservationKind.Local }:
+                _core.RecoveryCoordinator.OnLocalGranted();
                 break;
-            case ReservationGranted { Side: ReservationSide.Remote }:
+            case ReservationGranted { Kind: ReservationKind.Remote }:
                 _core.RemoteReservation.OnGranted();
                 break;
-            case ReservationGranted { Side: ReservationSide.Scrub }:
+            case ReservationGranted { Kind: ReservationKind.Scrub }:
                 _core.Scrub.OnReserved();
                 break;
-            case ReservationGranted { Side: ReservationSide.Removal }:
-                _core.Clearing.OnReserved();
+            case ReservationGranted { Kind: ReservationKind.Removal }:
+                _core.SnapshotTrimmer.OnReserved();
                 break;
-            case ReservationRevoked { Side: ReservationSide.Local }:
-                _core.Progress.OnLocalRevoked();
+            case ReservationRevoked { Kind: ReservationKind.Local }:
+                _core.RecoveryCoordinator.OnLocalRevoked();
                 break;
-            case ReservationRevoked { Side: ReservationSide.Remote }:
+            case ReservationRevoked { Kind: ReservationKind.Remote }:
                 _core.RemoteReservation.OnRevoked();
                 break;
             default:
-                throw new ArgumentException($"no reservation ends by {input}", nameof(input));
+                throw new ArgumentException($"unexpected reservation event {input}", nameof(input));
         }
     }
 
     private void OnMapAdvanced(OsdMap map)
     {
-        Invariant.Require(map.Epoch == Map.Epoch.Next, $"pg {Id} is told every epoch in order");
+        Invariant.Require(map.Epoch == Map.Epoch.Next, $"pg {Id} must receive every epoch in order");
         bool hasPool = map.Pools.ContainsKey(Id.Pool);
         _mapWithoutPool = hasPool ? null : map;
         if (!hasPool)
@@ -274,7 +278,7 @@ public sealed class PlacementGroup
 
         _core.EndInterval(ended);
         _intervalStarting = _intervalStarted = false;
-        PgId[] children = [.. PgSplit.ChildrenOf(Id, pgNum, _core.Pool.PgNum)];
+        PgId[] children = [.. PgSplit.GetChildren(Id, pgNum, _core.Pool.PgNum)];
         if (children.Length > 0 && Id.Seed < pgNum)
         {
             ImmutableArray<PgCore> cores = PgSplitter.Split(_core, children);
@@ -286,16 +290,16 @@ public sealed class PlacementGroup
     {
         if (_mapWithoutPool is { } map)
         {
-            OnPoolGone(map);
+            OnPoolMissing(map);
             return;
         }
 
         if (_intervalStarted)
         {
-            _core.Peers.ForgetGone(Map);
+            _core.Peers.RemoveStale(Map);
             _core.State.OnActMap();
-            _core.SaveIfOld();
-            GoOn();
+            _core.SaveIfStale();
+            ResumeWaitingWork();
         }
         else if (!_intervalStarting)
         {
@@ -303,38 +307,39 @@ public sealed class PlacementGroup
             _core.StartInterval(() =>
             {
                 _intervalStarted = true;
-                GoOn();
+                ResumeWaitingWork();
             });
         }
     }
 
-    private void OnPoolGone(OsdMap map)
+    private void OnPoolMissing(OsdMap map)
     {
-        if (map.HasRemoved(Id.Pool))
+        if (map.IsPoolRemoved(Id.Pool))
         {
-            _core.Clients.RefuseAll();
+            _core.Clients.RejectAll();
             _core.RemoveSelf("its pool was removed");
         }
         else if (!IsOrphan)
         {
             IsOrphan = true;
-            _core.Tell(PgEventLevel.Error,
-                $"map {map.Epoch} has no pool {Id.Pool}, and does not say that it was removed: the data stays, and serves nobody");
+            _core.LogEvent(PgEventLevel.Error,
+                $"is orphaned: map epoch {map.Epoch} does not contain pool {Id.Pool} and does not record its removal; "
+                + "the data is kept but not served");
         }
     }
 
     // Resumes whatever was waiting for this map, or for peering to begin.
-    private void GoOn()
+    private void ResumeWaitingWork()
     {
-        if (_missedRoom is { } missed)
+        if (_deferredFullness is { } missed)
         {
-            _missedRoom = null;
-            _core.OnRoom(missed.Room);
+            _deferredFullness = null;
+            _core.OnFullnessChanged(missed.Fullness);
         }
 
         _router.OnActMap();
         _core.Clients.OnActMap();
-        _core.Clearing.GoOn();
+        _core.SnapshotTrimmer.RunNextBatch();
     }
 
     private void OnTick()
@@ -346,10 +351,10 @@ public sealed class PlacementGroup
 
         _core.State.OnTick();
         _core.Lease.OnTick();
-        _core.Replication.OnTick();
+        _core.WriteReplicator.OnTick();
         _core.Recovery.OnTick();
         _core.Scrub.OnTick();
-        _core.Clearing.GoOn();
+        _core.SnapshotTrimmer.RunNextBatch();
         _core.Clients.OnTick();
         _core.Stats.OnTick();
     }

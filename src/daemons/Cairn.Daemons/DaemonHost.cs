@@ -14,44 +14,40 @@ using Microsoft.Extensions.Logging.Console;
 
 namespace Cairn.Daemons;
 
-/// <summary>
-/// What every daemon's process has in common: gRPC over mutual TLS, and structured log lines on stderr, which the journal takes.
-/// </summary>
+/// <summary>The hosting code common to all daemons: gRPC over mutual TLS, and structured logging to stderr for the journal.</summary>
 public static class DaemonHost
 {
     /// <summary>Creates a host that serves gRPC at the address. The caller adds services and maps them.</summary>
     /// <param name="guard">Creates the guard that checks each call.</param>
-    /// <param name="admitsStrangers">Whether it serves some calls to peers without a certificate.</param>
+    /// <param name="allowAnonymous">Whether some calls are served to peers without a certificate.</param>
     public static WebApplicationBuilder CreateBuilder(
         HostPort grpcAddress,
         EntityIdentity identity,
-        ClientShares shares,
-        Func<IServiceProvider, PeerGuard> guard,
-        bool admitsStrangers = false)
+        GrpcClientLimiter limiter,
+        Func<IServiceProvider, PeerAuthInterceptor> guard,
+        bool allowAnonymous = false)
     {
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions { ApplicationName = "cairn" });
         builder.WebHost.UseKestrelCore().UseKestrelHttpsConfiguration();
         builder.WebHost.ConfigureKestrel(kestrel =>
-            kestrel.ListenGrpc(new IPEndPoint(IPAddress.Parse(grpcAddress.Host), grpcAddress.Port), identity, shares, admitsStrangers));
-        builder.Services.AddSingleton(shares);
+            kestrel.ListenGrpc(new IPEndPoint(IPAddress.Parse(grpcAddress.Host), grpcAddress.Port), identity, limiter, allowAnonymous));
+        builder.Services.AddSingleton(limiter);
         AddLogging(builder.Logging, identity.Time);
         builder.Services.AddRouting();
         builder.Services.AddSingleton(guard);
         builder.Services.AddGrpc(grpc =>
         {
-            grpc.MaxReceiveMessageSize = GrpcChannels.MessageBytesMax;
-            grpc.MaxSendMessageSize = GrpcChannels.MessageBytesMax;
-            grpc.Interceptors.Add<PeerGuard>();
+            grpc.MaxReceiveMessageSize = GrpcChannelFactory.MaxMessageBytes;
+            grpc.MaxSendMessageSize = GrpcChannelFactory.MaxMessageBytes;
+            grpc.Interceptors.Add<PeerAuthInterceptor>();
         });
-        // Cairn never compresses. An attacker could make a daemon unpack a thousand times what was sent, before the caller is checked.
-        // PostConfigure runs after AddGrpc has set its defaults.
+        // Cairn never uses compression. An attacker could otherwise make a daemon decompress a thousand times what was sent before the
+        // caller is authorized. PostConfigure runs after AddGrpc has set its defaults.
         builder.Services.PostConfigure<GrpcServiceOptions>(static grpc => grpc.CompressionProviders.Clear());
         return builder;
     }
 
-    /// <summary>
-    /// Creates a host that serves gRPC to local programs through a Unix socket. The file's permissions control access.
-    /// </summary>
+    /// <summary>Creates a host that serves gRPC to local processes over a Unix socket. The file's permissions control access.</summary>
     public static WebApplicationBuilder CreateLocalBuilder(string socketPath, TimeProvider time)
     {
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions { ApplicationName = "cairn" });
@@ -64,18 +60,18 @@ public static class DaemonHost
         return builder;
     }
 
-    /// <summary>Where the host listens, once it is started.</summary>
-    public static HostPort BoundAddress(this WebApplication host)
+    /// <summary>Returns the address that a started host listens on.</summary>
+    public static HostPort GetBoundAddress(this WebApplication host)
     {
         string url = host.Services.GetRequiredService<IServer>().Features.Get<IServerAddressesFeature>()!.Addresses.First();
         var uri = new Uri(url);
         return new HostPort(uri.IdnHost, uri.Port);
     }
 
-    /// <summary>The least severe line that this process writes. May change at any time.</summary>
+    /// <summary>The minimum log level of this process. It may change at any time.</summary>
     public static LogLevel MinimumLevel { get; private set; } = LogLevel.Information;
 
-    /// <summary>From now on no line is written that is less severe than <c>log_level</c>.</summary>
+    /// <summary>Applies the <c>log_level</c> option.</summary>
     public static void SetMinimumLevel(CairnConfig config) => MinimumLevel = config.GetText("log_level") switch
     {
         "trace" => LogLevel.Trace,
@@ -93,9 +89,9 @@ public static class DaemonHost
         logging.AddFilter("Microsoft", LogLevel.Warning);
         logging.AddFilter("Grpc", LogLevel.Warning);
         logging.AddFilter("System", LogLevel.Warning);
-        logging.AddProvider(new RecentLines(time));
+        logging.AddProvider(new RecentLogBuffer(time));
         logging.AddSystemdConsole(static options => options.TimestampFormat = "yyyy-MM-ddTHH:mm:ss.fff ");
-        // stdout is for what a person asked a program to print.
+        // stdout is reserved for output that the user requested.
         logging.Services.Configure<ConsoleLoggerOptions>(static options => options.LogToStandardErrorThreshold = LogLevel.Trace);
     }
 }

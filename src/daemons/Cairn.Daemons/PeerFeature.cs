@@ -2,5 +2,7 @@ using Cairn.Security;
 
 namespace Cairn.Daemons;
 
-/// <summary>What the peer's certificate says, read once for all calls of a connection. A stranger's connection has none.</summary>
+/// <summary>
+/// The credential from the peer's certificate, read once for all calls on a connection. Anonymous connections do not have this feature.
+/// </summary>
 internal sealed record PeerFeature(Credential Credential);

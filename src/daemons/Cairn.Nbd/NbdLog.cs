@@ -2,54 +2,54 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Nbd;
 
-/// <summary>What the server logs. Ids 5000 to 5999.</summary>
+/// <summary>Log messages of the NBD server (event IDs 5000 to 5999).</summary>
 internal static partial class NbdLog
 {
     [LoggerMessage(5001, LogLevel.Information, "serving volumes at {Address}")]
     public static partial void Listening(this ILogger logger, string address);
 
-    [LoggerMessage(5002, LogLevel.Information, "{Client} uses volume {Volume}")]
-    public static partial void ClientCame(this ILogger logger, string client, string volume);
+    [LoggerMessage(5002, LogLevel.Information, "{Client} opened volume {Volume}")]
+    public static partial void ClientConnected(this ILogger logger, string client, string volume);
 
-    [LoggerMessage(5003, LogLevel.Information, "{Client} has left volume {Volume}")]
-    public static partial void ClientLeft(this ILogger logger, string client, string volume);
+    [LoggerMessage(5003, LogLevel.Information, "{Client} closed volume {Volume}")]
+    public static partial void ClientDisconnected(this ILogger logger, string client, string volume);
 
-    [LoggerMessage(5004, LogLevel.Warning, "{Client} was refused: {Reason}")]
-    public static partial void ClientRefused(this ILogger logger, string client, string reason);
+    [LoggerMessage(5004, LogLevel.Warning, "rejected {Client}: {Reason}")]
+    public static partial void ClientRejected(this ILogger logger, string client, string reason);
 
-    [LoggerMessage(5005, LogLevel.Warning, "volume {Volume} waits, and its users with it: {Reason}")]
-    public static partial void VolumeWaits(this ILogger logger, string volume, string reason);
+    [LoggerMessage(5005, LogLevel.Warning, "I/O on volume {Volume} is blocked: {Reason}")]
+    public static partial void VolumeBlocked(this ILogger logger, string volume, string reason);
 
-    [LoggerMessage(5006, LogLevel.Information, "volume {Volume} goes on")]
-    public static partial void VolumeGoesOn(this ILogger logger, string volume);
+    [LoggerMessage(5006, LogLevel.Information, "I/O on volume {Volume} has resumed")]
+    public static partial void VolumeResumed(this ILogger logger, string volume);
 
-    [LoggerMessage(5007, LogLevel.Error, "nothing more is written to volume {Volume} for a client that wants to: {Reason}")]
-    public static partial void VolumeLost(this ILogger logger, string volume, string reason);
+    [LoggerMessage(5007, LogLevel.Error, "rejected a write to volume {Volume} and disconnected the client: {Reason}")]
+    public static partial void WriteRejected(this ILogger logger, string volume, string reason);
 
-    [LoggerMessage(5008, LogLevel.Information, "stopping")]
+    [LoggerMessage(5008, LogLevel.Information, "shutting down")]
     public static partial void Stopping(this ILogger logger);
 
-    [LoggerMessage(5009, LogLevel.Debug, "{Client} is gone: {Reason}")]
-    public static partial void ClientBroke(this ILogger logger, string client, string reason);
+    [LoggerMessage(5009, LogLevel.Debug, "lost the connection to {Client}: {Reason}")]
+    public static partial void ConnectionLost(this ILogger logger, string client, string reason);
 
-    [LoggerMessage(5010, LogLevel.Information, "{Volume} is /dev/nbd{Device}")]
-    public static partial void DeviceMade(this ILogger logger, int device, string volume);
+    [LoggerMessage(5010, LogLevel.Information, "attached {Volume} as /dev/nbd{Device}")]
+    public static partial void DeviceAttached(this ILogger logger, int device, string volume);
 
-    [LoggerMessage(5011, LogLevel.Information, "going on with /dev/nbd{Device}, which is {Volume}")]
+    [LoggerMessage(5011, LogLevel.Information, "resumed serving /dev/nbd{Device} ({Volume})")]
     public static partial void DeviceResumed(this ILogger logger, int device, string volume);
 
-    [LoggerMessage(5012, LogLevel.Information, "{Volume} is /dev/nbd{Device} no more")]
-    public static partial void DeviceEnded(this ILogger logger, int device, string volume);
+    [LoggerMessage(5012, LogLevel.Information, "detached {Volume} from /dev/nbd{Device}")]
+    public static partial void DeviceDetached(this ILogger logger, int device, string volume);
 
-    [LoggerMessage(5013, LogLevel.Information, "/dev/nbd{Device}, which is {Volume}, has {Size} bytes now")]
-    public static partial void DeviceSized(this ILogger logger, int device, string volume, long size);
+    [LoggerMessage(5013, LogLevel.Information, "resized /dev/nbd{Device} ({Volume}) to {Size} bytes")]
+    public static partial void DeviceResized(this ILogger logger, int device, string volume, long size);
 
-    [LoggerMessage(5014, LogLevel.Warning, "/dev/nbd{Device}, which is {Volume}: {Reason}")]
-    public static partial void DeviceTrouble(this ILogger logger, int device, string volume, string reason);
+    [LoggerMessage(5014, LogLevel.Warning, "error on /dev/nbd{Device} ({Volume}): {Reason}")]
+    public static partial void DeviceError(this ILogger logger, int device, string volume, string reason);
 
-    [LoggerMessage(5015, LogLevel.Warning, "{Danger}")]
-    public static partial void MayWaitForItself(this ILogger logger, string danger);
+    [LoggerMessage(5015, LogLevel.Warning, "{Warning}")]
+    public static partial void ReclaimProtectionUnavailable(this ILogger logger, string warning);
 
     [LoggerMessage(5016, LogLevel.Warning, "waiting for the cluster: {Reason}")]
-    public static partial void WaitsForCluster(this ILogger logger, string reason);
+    public static partial void WaitingForCluster(this ILogger logger, string reason);
 }

@@ -11,61 +11,64 @@ using Cairn.Osd.Tracing;
 using Cairn.Pg.Messages;
 using Cairn.Security;
 using Microsoft.Extensions.Logging;
-using Reach = Cairn.Messaging.Wire.Reach;
+using DialBackResult = Cairn.Messaging.Wire.DialBackResult;
 
 namespace Cairn.Osd;
 
-/// <summary>Receives the frames of clients and other OSDs, and gives each to the shard that has its PG.</summary>
+/// <summary>Receives frames from clients and other OSDs, and dispatches each to the shard that owns its PG.</summary>
 internal sealed class DataPlaneEndpoint(
     OsdId whoami,
     ShardSet shards,
-    RecentMaps maps,
-    ClientDirectory clients,
+    SharedMapCache maps,
+    ClientCapsCache clients,
     OsdClock clock,
-    DialBack dialBack,
-    Action<Epoch> wantMap,
+    DialBackProber dialBackProber,
+    Action<Epoch> requestMap,
     ILogger logger) : IFrameHandler
 {
-    private long _settled;
+    private long _lastConnectionId;
 
     public void OnFrame(DataConnection connection, Frame frame, PooledBuffer payload)
     {
         switch (frame)
         {
-            case OsdOpFrame { Op: var op } when IsAhead(op.NeededEpoch) && clients.Of(connection.Credential).MayNothing(maps.Newest):
-                // It must not hold room while it waits for a map that may never come.
-                wantMap(op.NeededEpoch);
-                connection.TurnDown(new OpRejectedFrame(op.Id, op.MapEpoch, maps.Newest.Epoch), payload);
+            case OsdOpFrame { Op: var op }
+                when IsFutureEpoch(op.RequiredEpoch) && clients.Get(connection.Credential).HasNoAccess(maps.Newest):
+                // The request must not hold buffer space while it waits for a map that may never arrive.
+                requestMap(op.RequiredEpoch);
+                connection.Reject(new OpRejectedFrame(op.Id, op.MapEpoch, maps.Newest.Epoch), payload);
                 return;
             case OsdOpFrame { Op: var op }:
-                Settle(connection);
-                shards.Of(op.Pg).Post(new ClientWork(new ClientRequest(op, connection, payload, clock.MonotonicUs)));
+                AssignToShardLoop(connection);
+                shards.GetShard(op.Pg).Post(new ClientRequestWorkItem(new ClientRequest(op, connection, payload, clock.MonotonicUs)));
                 return;
-            case PassedOverFrame request when IsAhead(request.MapEpoch):
-                // A newer map, which the client has already, may allow it. So the client has to ask again until this OSD has that map, too.
-                wantMap(request.MapEpoch);
-                connection.TurnDown(new OpRejectedFrame(request.Id, request.MapEpoch, maps.Newest.Epoch), payload);
+            case DiscardedOpFrame request when IsFutureEpoch(request.MapEpoch):
+                // A newer map, which the client already has, may allow the request. The client must therefore retry until this OSD also has
+                // that map.
+                requestMap(request.MapEpoch);
+                connection.Reject(new OpRejectedFrame(request.Id, request.MapEpoch, maps.Newest.Epoch), payload);
                 return;
-            case PassedOverFrame request:
-                connection.TurnDown(new OsdOpReplyFrame(Refuse(connection.Credential, request)), payload);
+            case DiscardedOpFrame request:
+                connection.Reject(new OsdOpReplyFrame(CreateErrorReply(connection.Credential, request)), payload);
                 return;
-            case PgMessageFrame message when IsFrom(connection, message.From):
-                Settle(connection);
-                Deliver(connection, message, payload);
+            case PgMessageFrame message when IsPeerOsd(connection, message.From):
+                AssignToShardLoop(connection);
+                DispatchPgMessage(connection, message, payload);
                 return;
-            case PingFrame { DialBack: true } ping when IsFrom(connection, ping.From):
-                _ = DialBackAsync(connection, ping);
+            case PingFrame { DialBack: true } ping when IsPeerOsd(connection, ping.From):
+                _ = ProbeAndReplyAsync(connection, ping);
                 break;
             case PingFrame ping:
-                connection.Send(ReplyTo(ping, Reach.NotTried), payload);
-                WantIfNewer(ping.Epoch);
+                connection.Send(CreatePingReply(ping, DialBackResult.NotTried), payload);
+                RequestMapIfNewer(ping.Epoch);
                 return;
             case MapNoticeFrame notice:
-                WantIfNewer(notice.Epoch);
+                RequestMapIfNewer(notice.Epoch);
                 break;
             default:
                 connection.Close(
-                    new FrameFormatException($"{connection.Peer} sent a {frame.GetType().Name}, which an OSD does not take from it"));
+                    new FrameFormatException(
+                        $"unexpected {frame.GetType().Name} from {connection.Peer}: not allowed for this type of peer"));
                 break;
         }
 
@@ -74,51 +77,51 @@ internal sealed class DataPlaneEndpoint(
 
     public void OnClosed(DataConnection connection, Exception? reason)
     {
-        // The requests of a client that has disconnected are carried out all the same. Their answers are dropped.
+        // Requests from a disconnected client are still executed, but their replies are dropped.
     }
 
-    private OsdOpReply Refuse(Credential client, PassedOverFrame request)
+    private OsdOpReply CreateErrorReply(Credential client, DiscardedOpFrame request)
     {
-        const int Max = ObjectLimits.OperationBytesMax;
-        bool isBanned = !maps.IsEmpty && clients.Of(client).IsBanned(maps.Newest, request.Id.Client);
+        const int Max = ObjectLimits.MaxOperationBytes;
+        bool isBlocklisted = !maps.IsEmpty && clients.Get(client).IsBlocklisted(maps.Newest, request.Id.Client);
         (OpStatus status, string message) =
             request.PayloadLength > Max
-                ? (OpStatus.TooLarge, $"the operation carries {request.PayloadLength} bytes, at most {Max} are allowed")
-            : isBanned ? (OpStatus.Blocklisted, $"{client.Name} is on the blocklist")
+                ? (OpStatus.TooLarge, $"the operation payload of {request.PayloadLength} bytes exceeds the limit of {Max} bytes")
+            : isBlocklisted ? (OpStatus.Blocklisted, $"{client.Name} is blocklisted")
             : (OpStatus.PermissionDenied,
-                client.RevocationIn(maps.IsEmpty ? null : maps.Newest) ?? $"{client.Name} has no capability for OSDs");
+                client.GetRevocationReason(maps.IsEmpty ? null : maps.Newest) ?? $"{client.Name} has no OSD capabilities");
         return new OsdOpReply(request.Id, status, default, [], message);
     }
 
-    private async Task DialBackAsync(DataConnection connection, PingFrame ping) =>
-        connection.Send(ReplyTo(ping, await dialBack.TryAsync(ping.From)));
+    private async Task ProbeAndReplyAsync(DataConnection connection, PingFrame ping) =>
+        connection.Send(CreatePingReply(ping, await dialBackProber.ProbeAsync(ping.From)));
 
-    private PingReplyFrame ReplyTo(PingFrame ping, Reach reach) =>
-        new(whoami, maps.Newest.Epoch, ping.Stamp, (ulong)clock.MonotonicMs * 1_000_000, reach);
+    private PingReplyFrame CreatePingReply(PingFrame ping, DialBackResult result) =>
+        new(whoami, maps.Newest.Epoch, ping.Stamp, (ulong)clock.MonotonicMs * 1_000_000, result);
 
-    private bool IsAhead(Epoch epoch) => !maps.IsEmpty && epoch > maps.Newest.Epoch;
+    private bool IsFutureEpoch(Epoch epoch) => !maps.IsEmpty && epoch > maps.Newest.Epoch;
 
-    // A connection moves to the loop of a shard with its first operation. Connections for heartbeats stay: a shard that waits for its disk
-    // must not silence the OSD.
-    private void Settle(DataConnection connection)
+    // A connection moves to a shard's loop with its first operation. Heartbeat connections do not move, because a shard that is blocked on
+    // its disk must not make the OSD appear dead.
+    private void AssignToShardLoop(DataConnection connection)
     {
         if (connection.Tag is null)
         {
-            connection.Tag = new PeerConnection(Interlocked.Increment(ref _settled), () => connection.Close());
-            connection.MoveTo(shards.NextLoop());
+            connection.Tag = new PeerConnection(Interlocked.Increment(ref _lastConnectionId), () => connection.Close());
+            connection.MoveToEventLoop(shards.GetNextLoop());
         }
     }
 
-    private static bool IsFrom(DataConnection connection, OsdId from) =>
+    private static bool IsPeerOsd(DataConnection connection, OsdId from) =>
         connection.Peer.IsOsd && connection.Peer.Id == from.Value.ToString(CultureInfo.InvariantCulture);
 
-    private void Deliver(DataConnection connection, PgMessageFrame frame, PooledBuffer payload)
+    private void DispatchPgMessage(DataConnection connection, PgMessageFrame frame, PooledBuffer payload)
     {
         try
         {
             ReadOnlyMemory<byte> data = frame.Data.Count > 0 ? frame.Data[0] : default;
             PgMessage message = PgMessageCodec.Decode(frame.Body.Span, data, frame.Details.Span);
-            // Without large data, a decoded message no longer needs the payload.
+            // A decoded message without bulk data no longer needs the payload.
             IDisposable owner = payload;
             if (data.IsEmpty)
             {
@@ -126,9 +129,9 @@ internal sealed class DataPlaneEndpoint(
                 owner = PooledBuffer.Empty;
             }
 
-            shards.Of(frame.Pg).Post(new MessageWork(frame.From, message, data, owner, (PeerConnection)connection.Tag!)
+            shards.GetShard(frame.Pg).Post(new PeerMessageWorkItem(frame.From, message, data, owner, (PeerConnection)connection.Tag!)
             {
-                Span = OsdSpans.BeginReplica(frame.Trace),
+                Span = ShardTracer.StartReplicaSpan(frame.Trace),
             });
         }
         catch (FormatException e)
@@ -139,11 +142,11 @@ internal sealed class DataPlaneEndpoint(
         }
     }
 
-    private void WantIfNewer(Epoch epoch)
+    private void RequestMapIfNewer(Epoch epoch)
     {
         if (epoch > maps.Newest.Epoch)
         {
-            wantMap(epoch);
+            requestMap(epoch);
         }
     }
 }

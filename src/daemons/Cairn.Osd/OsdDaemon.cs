@@ -32,150 +32,157 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Osd;
 
-/// <summary>One OSD from its start to its end: opens the store, catches up with the maps, boots, serves, and stops in order.</summary>
+/// <summary>
+/// Manages the lifecycle of one OSD: opens the store, catches up with the maps, boots, serves requests, and shuts down cleanly.
+/// </summary>
 internal sealed class OsdDaemon : IAsyncDisposable
 {
-    /// <summary>The metrics port of osd.0. Every other OSD adds its id. The other ports of 10,000 OSDs end just below.</summary>
+    /// <summary>The metrics port of osd.0; other OSDs add their ID. The other ports of 10,000 OSDs end just below it.</summary>
     private const int MetricsPort = 26800;
 
-    /// <summary>Busy clients wait for memory all the time, but only briefly. Only a longer wait is reported.</summary>
-    private const long ShortagePatienceMs = 5000;
+    /// <summary>The minimum wait for memory that is reported. Busy clients wait briefly all the time.</summary>
+    private const long ShortageThresholdMs = 5000;
 
-    private readonly OptionsInForce _central;
-    private readonly Reservations _reservations;
+    private readonly OsdConfigTracker _configTracker;
+    private readonly ReservationManager _reservationManager;
     private readonly ShardServices _services;
     private volatile OsdOptions _options;
     private readonly IObjectStore _store;
-    private readonly OsdMemory _memory;
-    private readonly Preemption _preemption = new();
+    private readonly OsdMemoryManager _memory;
+    private readonly SchedulingPolicyTuner _schedulingPolicyTuner = new();
     private readonly ILogger _logger;
     private readonly MonitorSession _monitors;
     private readonly MapFetcher _fetcher;
-    private readonly RecentMaps _maps = new();
+    private readonly SharedMapCache _maps = new();
     private readonly OsdMap? _storedMap;
-    private readonly StoredMap _mapStore;
-    private readonly MapFollower _follower;
-    private uint _monitorsNoted;
+    private readonly PersistentMapStore _mapStore;
+    private readonly MapDistributor _follower;
+    private uint _savedMonitorsVersion;
     private readonly OsdClock _clock;
     private readonly ShardSet _shards = new();
-    private readonly ClientDirectory _clients = new();
-    private readonly StatsBoard _board = new();
+    private readonly ClientCapsCache _clients = new();
+    private readonly PgStatsTable _pgStats = new();
     private readonly EntityIdentity _identity;
-    private readonly KeptOut _keptOut;
-    private readonly Func<string, Task> _lastWords;
-    private readonly DiskPace _pace;
+    private readonly RejectionLog _rejectionLog;
+    private readonly Func<string, Task> _reportExitReason;
+    private readonly DiskLatencyTracker _diskLatency;
     private readonly string _disk;
     private readonly MetricsEndpoint _metrics;
-    private readonly TraceExport _traces;
-    private readonly StoreSpace _space;
-    private readonly PeerLinks _peers;
+    private readonly TraceExporter _traces;
+    private readonly StoreSpacePolicy _space;
+    private readonly PeerLinkManager _peers;
     private readonly HeartbeatService _heartbeats;
-    private readonly MonitorReports _reports;
+    private readonly MonitorRequestBatcher _reports;
     private readonly OsdStatsReporter _statsReporter;
     private readonly DataListener _listener;
     private readonly DataListener? _clusterListener;
-    private readonly BootKeeper _boot;
-    private readonly TaskCompletionSource<string> _outdated = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private readonly TaskCompletionSource<string> _fatal = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly BootManager _boot;
+    private readonly TaskCompletionSource<string> _restartRequired = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource<string> _fatalError = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly CancellationTokenSource _stopping = new();
     private Task _loops = Task.CompletedTask;
-    private Task _servesMetrics = Task.CompletedTask;
+    private Task _metricsTask = Task.CompletedTask;
 
-    /// <param name="lastWords">Tells the monitors why the OSD is ending.</param>
+    /// <param name="reportExitReason">Reports the OSD's exit reason to the monitors.</param>
     public OsdDaemon(
         OsdOptions options,
-        OptionsInForce central,
+        OsdConfigTracker configTracker,
         IObjectStore store,
-        OsdMemory memory,
+        OsdMemoryManager memory,
         EntityIdentity identity,
         MonitorSession monitors,
         DataPlaneOptions dataPlane,
-        Func<string, Task> lastWords,
+        Func<string, Task> reportExitReason,
         ILoggerFactory loggers)
     {
         _identity = identity;
         _clock = new OsdClock(identity.Time);
-        _keptOut = dataPlane.KeptOut;
-        _lastWords = lastWords;
+        _rejectionLog = dataPlane.RejectionLog;
+        _reportExitReason = reportExitReason;
         _options = options;
-        _central = central;
+        _configTracker = configTracker;
         _store = store;
-        _pace = new DiskPace(store);
-        _disk = DeviceClass.DiskOf(options.DataDirectory);
+        _diskLatency = new DiskLatencyTracker(store);
+        _disk = DeviceClassDetector.GetDiskPath(options.DataDirectory);
         _memory = memory;
         _monitors = monitors;
         _logger = loggers.CreateLogger("Cairn.Osd");
         _metrics = new MetricsEndpoint(
             options.AdminAddress.Host,
-            () => MetricsEndpoint.AddressOf(_central.Options.Config, options.AdminAddress, MetricsPort + options.Id.Value),
-            new Dictionary<string, Func<CancellationToken, Task<MetricsReply>>> { ["/metrics"] = _ => Task.FromResult(Measure()) },
+            () => MetricsEndpoint.GetConfiguredAddress(_configTracker.Options.Config, options.AdminAddress, MetricsPort + options.Id.Value),
+            new Dictionary<string, Func<CancellationToken, Task<MetricsReply>>> { ["/metrics"] = _ => Task.FromResult(CollectMetrics()) },
             Time,
             _logger);
-        _traces = new TraceExport(options.Id, options.Fsid, _logger);
-        _traces.SendTo(options.Traces.Endpoint);
-        _storedMap = StoredMap.Read(store);
-        _mapStore = new StoredMap(store);
+        _traces = new TraceExporter(options.Id, options.Fsid, _logger);
+        _traces.SetEndpoint(options.Traces.Endpoint);
+        _storedMap = PersistentMapStore.ReadNewest(store);
+        _mapStore = new PersistentMapStore(store);
         _fetcher = new MapFetcher(monitors);
-        dataPlane = dataPlane with { Objection = ObjectionTo, MayAsk = MayAsk };
+        dataPlane = dataPlane with { RefusalReason = GetRefusalReason, HasCapabilities = HasAnyAccess };
         var connector = new DataConnector(dataPlane);
-        HostPort? clusterAddress = PeerRoutes.ChooseAddress(options.ClusterNetworks, options.DataAddress, PeerRoutes.ListOwnAddresses());
-        var routes = new PeerRoutes(HasClusterNetwork: clusterAddress is not null);
-        _peers = new PeerLinks(options.Id, connector, _logger, routes);
+        HostPort? clusterAddress = PeerAddressSelector.SelectClusterAddress(
+            options.ClusterNetworks, options.DataAddress, PeerAddressSelector.ListLocalAddresses());
+        var addressSelector = new PeerAddressSelector(HasClusterNetwork: clusterAddress is not null);
+        _peers = new PeerLinkManager(options.Id, connector, _logger, addressSelector);
         // Heartbeats avoid local sockets, because they have to notice a failed network.
-        var overNetwork = new DataConnector(dataPlane with { LocalSockets = false });
+        var networkConnector = new DataConnector(dataPlane with { LocalSockets = false });
         _heartbeats = new HeartbeatService(
-            options.Id, overNetwork, monitors, _maps, _clock, options.HeartbeatInterval, options.HeartbeatGrace, routes, _logger);
-        _follower = new MapFollower(
-            options.Id, _maps, _mapStore, _shards, _fetcher, OnMap, reason => _outdated.TrySetResult(reason), Time, _logger);
-        _reports = new MonitorReports(options.Id, monitors, _maps, _logger);
+            options.Id, networkConnector, monitors, _maps, _clock, options.HeartbeatInterval, options.HeartbeatGrace, addressSelector,
+            _logger);
+        _follower = new MapDistributor(
+            options.Id, _maps, _mapStore, _shards, _fetcher, OnMap, reason => _restartRequired.TrySetResult(reason), Time, _logger);
+        _reports = new MonitorRequestBatcher(options.Id, monitors, _maps, _logger);
         _statsReporter = new OsdStatsReporter(
-            options.Id, _board, _shards, monitors, _maps, _clock, DescribeOsd, () => _options.ReportInterval, TakeOptionsAsync, _logger);
-        _board.StateChanged = _statsReporter.ReportSoon;
+            options.Id, _pgStats, _shards, monitors, _maps, _clock, BuildOsdStat, () => _options.ReportInterval, ApplyOptionsAsync,
+            _logger);
+        _pgStats.StateChanged = _statsReporter.ScheduleReport;
         var endpoint = new DataPlaneEndpoint(
-            options.Id, _shards, _maps, _clients, _clock, new DialBack(overNetwork, _maps, routes), _follower.Want, _logger);
-        RequestBudget = new ReceiveBudget(options.RequestBytesMax, options.RequestsMax, Time);
-        _listener = Listen(options.DataAddress, dataPlane, endpoint);
-        _clusterListener = clusterAddress is { } back ? Listen(back, dataPlane, endpoint) : null;
-        _boot = new BootKeeper(
+            options.Id, _shards, _maps, _clients, _clock, new DialBackProber(networkConnector, _maps, addressSelector),
+            _follower.RequestMap,
+            _logger);
+        RequestBudget = new ReceiveBudget(options.MaxRequestBytes, options.MaxRequests, Time);
+        _listener = CreateListener(options.DataAddress, dataPlane, endpoint);
+        _clusterListener = clusterAddress is { } backAddress ? CreateListener(backAddress, dataPlane, endpoint) : null;
+        _boot = new BootManager(
             options, store.Identity.OsdUuid, store, monitors, _heartbeats, _listener.Address, _clusterListener?.Address, _logger);
-        _space = new StoreSpace(store, _maps, Time, _logger);
-        _reservations = new Reservations(_shards, options.BackfillsMax);
-        ShardServices services = _services = NewShardServices(options);
-        _shards.Start(options.ShardCount, options.UsesIoUring, (loop, number) => new Shard(services, number, loop, OnBug));
+        _space = new StoreSpacePolicy(store, _maps, Time, _logger);
+        _reservationManager = new ReservationManager(_shards, options.MaxBackfills);
+        ShardServices services = _services = CreateShardServices(options);
+        _shards.Start(options.ShardCount, options.UsesIoUring, (loop, number) => new Shard(services, number, loop, OnUnhandledException));
     }
 
-    /// <summary>Completes, with the reason, when the OSD must stop at once.</summary>
-    public Task<string> Fatal => _fatal.Task;
+    /// <summary>Completes with the reason when the OSD must stop immediately.</summary>
+    public Task<string> FatalError => _fatalError.Task;
 
-    /// <summary>The exception behind <see cref="Fatal"/>, if the cause was a bug.</summary>
-    public Exception? Bug { get; private set; }
+    /// <summary>The exception that caused <see cref="FatalError"/>, if the cause was a bug.</summary>
+    public Exception? FatalException { get; private set; }
 
     /// <summary>
-    /// Completes, with the reason, when the OSD has to restart to catch up: it was away for longer than the monitors keep maps.
+    /// Completes with the reason when the OSD must restart to catch up, because the monitors have trimmed maps that it missed.
     /// </summary>
-    public Task<string> Outdated => _outdated.Task;
+    public Task<string> RestartRequired => _restartRequired.Task;
 
     public OsdId Id => _options.Id;
 
     public TimeProvider Time => _clock.Time;
 
-    /// <summary>The configuration that is currently in force.</summary>
-    public ConfigInForce Config => _central.Options;
+    /// <summary>The effective configuration.</summary>
+    public EffectiveConfig Config => _configTracker.Options;
 
     public TimeSpan OpComplaintTime => _options.OpComplaintTime;
 
     public Guid Fsid => _options.Fsid;
 
-    /// <summary>Limits the memory held by clients' requests, whether they came over the data plane or over gRPC.</summary>
+    /// <summary>Limits the memory held by client requests, whether they arrived on the data plane or over gRPC.</summary>
     public ReceiveBudget RequestBudget { get; }
 
-    public StatsBoard Stats => _board;
+    public PgStatsTable Stats => _pgStats;
 
     public SlowOpHistory SlowOps => _services.SlowOps;
 
     public ShardSet Shards => _shards;
 
-    public RecentMaps Maps => _maps;
+    public SharedMapCache Maps => _maps;
 
     /// <summary>
     /// The newest map, or the stored one while the OSD still waits for the monitors. Null if the OSD has never had a map.
@@ -183,82 +190,83 @@ internal sealed class OsdDaemon : IAsyncDisposable
     public OsdMap? NewestMap => _maps.IsEmpty ? _storedMap : _maps.Newest;
 
     /// <summary>Returns <see cref="NewestMap"/> together with some of the maps before it.</summary>
-    public MapUpdate KnownMaps() => _maps.IsEmpty ? StoredMap.ReadAll(_store)! : _maps.ToUpdate();
+    public MapUpdate GetKnownMaps() => _maps.IsEmpty ? PersistentMapStore.ReadAll(_store)! : _maps.ToMapUpdate();
 
     public OsdClock Clock => _clock;
 
     public string State => _stopping.IsCancellationRequested ? "stopping" : _boot.IsUp ? "active" : "booting";
 
     /// <summary>
-    /// Returns why a peer's certificate is not accepted here, or null if it is. Clients are limited by their capabilities instead. Monitors
-    /// have nothing to ask of an OSD.
+    /// Returns the reason why a peer's certificate is rejected, or null if it is accepted. Clients are restricted by their capabilities
+    /// instead. Monitors have no reason to connect to an OSD.
     /// </summary>
-    public string? ObjectionTo(Credential peer) => peer.Name.Type switch
+    public string? GetRefusalReason(Credential peer) => peer.Name.Type switch
     {
         EntityType.Client => null,
-        EntityType.Monitor => $"{peer.Name} has no business here: OSDs serve clients and each other",
+        EntityType.Monitor => $"{peer.Name} is not allowed to connect: OSDs accept only clients and other OSDs",
         _ => _maps.IsEmpty
-            ? $"osd.{_options.Id.Value} has no map yet that could tell whether there is an {peer.Name}"
-            : Roster.Objection(peer, _maps.Newest),
+            ? $"osd.{_options.Id.Value} cannot verify {peer.Name}: it has not received a map yet"
+            : CertificateValidator.GetRefusalReason(peer, _maps.Newest),
     };
 
-    /// <summary>Returns why all gRPC calls of this peer are refused, or null if they are not.</summary>
-    public string? ObjectionToCall(Credential peer) => ObjectionTo(peer) ?? peer.RevocationIn(NewestMap);
+    /// <summary>Returns the reason why all gRPC calls from this peer are rejected, or null if they are not.</summary>
+    public string? GetRpcRefusalReason(Credential peer) => GetRefusalReason(peer) ?? peer.GetRevocationReason(NewestMap);
 
-    /// <summary>Whether there is anything that this entity may ask this OSD for, as far as the newest map here says.</summary>
-    public bool MayAsk(Credential entity) =>
-        ObjectionTo(entity) is null && (_maps.IsEmpty || !_clients.Of(entity).MayNothing(_maps.Newest));
+    /// <summary>Whether the entity is allowed to make any request to this OSD, according to the newest local map.</summary>
+    public bool HasAnyAccess(Credential entity) =>
+        GetRefusalReason(entity) is null && (_maps.IsEmpty || !_clients.Get(entity).HasNoAccess(_maps.Newest));
 
-    /// <summary>Whether the entity may write anything. Nobody else has data to send.</summary>
-    public bool MayWrite(Credential entity) =>
-        MayAsk(entity) && (_maps.IsEmpty || _clients.Of(entity).CapsIn(_maps.Newest).AllowsAnywhere(Access.Write));
+    /// <summary>Whether the entity is allowed to write anything. No other entity has data to send.</summary>
+    public bool CanWrite(Credential entity) =>
+        HasAnyAccess(entity) && (_maps.IsEmpty || _clients.Get(entity).GetCaps(_maps.Newest).AllowsAnyObject(Access.Write));
 
-    /// <summary>Catches up, boots, and serves. Returns when the map has this OSD up.</summary>
-    /// <param name="adminAddress">Where its gRPC services listen.</param>
-    /// <exception cref="OsdStartException">The cluster does not know this OSD.</exception>
+    /// <summary>Catches up with the maps, boots, and starts serving. Returns when the OSD is marked up.</summary>
+    /// <param name="adminAddress">The address of the OSD's gRPC services.</param>
+    /// <exception cref="OsdStartException">This OSD does not exist in the cluster.</exception>
     public async Task StartAsync(HostPort adminAddress, CancellationToken cancellationToken)
     {
-        _servesMetrics = GuardAsync(_metrics.RunAsync(_stopping.Token));
-        var loader = new PgLoader(_store, _fetcher, stopping => _statsReporter.ReportMapAsync(_storedMap, stopping), Time, _logger);
-        (IReadOnlyList<OsdMap> maps, IReadOnlyList<(PgId Pg, OsdMap Map)> stored) = await loader.FindAsync(_storedMap, cancellationToken);
+        _metricsTask = SuperviseAsync(_metrics.RunAsync(_stopping.Token));
+        var loader = new PgLoader(_store, _fetcher, stopping => _statsReporter.VerifyMapHistoryAsync(_storedMap, stopping), Time, _logger);
+        (IReadOnlyList<OsdMap> maps,
+            IReadOnlyList<(PgId Pg, OsdMap Map)> stored) = await loader.LoadPgsAndMapsAsync(_storedMap, cancellationToken);
         OsdMap newest = maps[^1];
-        RequireKnown(newest);
-        _mapStore.Keep(newest);
-        _maps.Start(maps);
+        ValidateOwnMapEntry(newest);
+        _mapStore.Save(newest);
+        _maps.Initialize(maps);
         _peers.SetMap(newest);
         foreach ((PgId pg, OsdMap map) in stored)
         {
-            _shards.Of(pg).Post(new LoadWork(pg, map));
+            _shards.GetShard(pg).Post(new LoadPgWorkItem(pg, map));
         }
 
-        _shards.PostAll(new StartWork(MapView.Of(newest, _options.Id, null)));
+        _shards.PostToAllShards(new InitialMapWorkItem(LocalPgMapping.Create(newest, _options.Id, null)));
         _logger.Started(_options.Id.Value, stored.Count, newest.Epoch, _listener.Address.ToString(), adminAddress.ToString());
-        _monitors.Subscribe(newest, _follower, holdsData: true);
+        _monitors.Subscribe(newest, _follower, isOsd: true);
         _loops = Task.WhenAll(
-            GuardAsync(_heartbeats.RunAsync(_stopping.Token)),
-            GuardAsync(_reports.RunAsync(_stopping.Token)),
-            GuardAsync(_statsReporter.RunAsync(_stopping.Token)),
-            GuardAsync(TickAsync(_stopping.Token)),
-            GuardAsync(WatchDiskAsync(_stopping.Token)),
-            GuardAsync(WatchStoreAsync(_stopping.Token)));
+            SuperviseAsync(_heartbeats.RunAsync(_stopping.Token)),
+            SuperviseAsync(_reports.RunAsync(_stopping.Token)),
+            SuperviseAsync(_statsReporter.RunAsync(_stopping.Token)),
+            SuperviseAsync(RunTickLoopAsync(_stopping.Token)),
+            SuperviseAsync(RunDiskWatchdogAsync(_stopping.Token)),
+            SuperviseAsync(AbortOnStoreFailureAsync(_stopping.Token)));
 
-        // Others send work to an OSD as soon as it is up, so it must not boot before its PGs have caught up with the map.
-        await Task.WhenAny(_shards.RestAsync(), _fatal.Task).WaitAsync(cancellationToken);
-        if (!_fatal.Task.IsCompleted)
+        // Peers send work to an OSD as soon as it is up, so it must not boot before its PGs have caught up with the map.
+        await Task.WhenAny(_shards.DrainAsync(), _fatalError.Task).WaitAsync(cancellationToken);
+        if (!_fatalError.Task.IsCompleted)
         {
             await _boot.BootAsync(_maps, adminAddress, cancellationToken);
         }
     }
 
-    /// <summary>Has the map show this OSD down first, so that others take over its PGs before its sockets close.</summary>
+    /// <summary>Stops the OSD. It is marked down first, so that other OSDs take over its PGs before its sockets close.</summary>
     public async ValueTask DisposeAsync()
     {
         _logger.Stopping();
         await _boot.StopAsync(_maps);
-        await _shards.RestAsync();
+        await _shards.DrainAsync();
         await _stopping.CancelAsync();
         await _loops;
-        await _servesMetrics;
+        await _metricsTask;
         _heartbeats.CloseAll();
         _peers.CloseAll();
         await _listener.DisposeAsync();
@@ -269,7 +277,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
         _traces.Dispose();
     }
 
-    private ShardServices NewShardServices(OsdOptions options) => new()
+    private ShardServices CreateShardServices(OsdOptions options) => new()
     {
         Whoami = options.Id,
         Store = _store,
@@ -278,205 +286,207 @@ internal sealed class OsdDaemon : IAsyncDisposable
         Maps = _maps,
         Peers = _peers,
         Monitors = _reports,
-        Stats = _board,
+        Stats = _pgStats,
         Scheduling = options.Scheduling,
         OpComplaintMs = (long)options.OpComplaintTime.TotalMilliseconds,
         RequestBudget = RequestBudget,
         Clients = _clients,
         TraceRatio = options.Traces.Ratio,
         SlowOps = new SlowOpHistory { ThresholdUs = (long)options.OpHistoryThreshold.TotalMicroseconds },
-        Reservations = _reservations,
+        ReservationManager = _reservationManager,
         Shards = _shards,
         Clock = _clock,
         Logger = _logger,
         FetchHistory = (pg, from) => _ = _follower.FetchHistoryAsync(pg, from),
-        WantMap = _follower.Want,
+        RequestMap = _follower.RequestMap,
     };
 
-    private DataListener Listen(HostPort address, DataPlaneOptions dataPlane, DataPlaneEndpoint endpoint) => new(
+    private DataListener CreateListener(HostPort address, DataPlaneOptions dataPlane, DataPlaneEndpoint endpoint) => new(
         dataPlane,
         new System.Net.IPEndPoint(System.Net.IPAddress.Parse(address.Host), address.Port),
         _ => endpoint,
         peer => peer.IsOsd ? null : RequestBudget,
         _logger);
 
-    private void OnMap(MapView view)
+    private void OnMap(LocalPgMapping view)
     {
         _peers.SetMap(view.Map);
         _heartbeats.SetPeers(view.Map, view.PgPeers);
-        _listener.CloseRefused();
-        _clusterListener?.CloseRefused();
-        if (view.Map.Monitors.Version > _monitorsNoted)
+        _listener.CloseUnauthorizedConnections();
+        _clusterListener?.CloseUnauthorizedConnections();
+        if (view.Map.Monitors.Version > _savedMonitorsVersion)
         {
-            _monitorsNoted = view.Map.Monitors.Version;
+            _savedMonitorsVersion = view.Map.Monitors.Version;
             MonitorAddressFile.Write(_options.DataDirectory, view.Map.Monitors);
         }
 
-        if (view.Map.Osd(_options.Id) is not { } self || self.Uuid != _store.Identity.OsdUuid)
+        if (view.Map.GetOsd(_options.Id) is not { } self || self.Uuid != _store.Identity.OsdUuid)
         {
-            StopWith(
+            Abort(
                 ErrorCode.OsdNotFound,
-                $"map {view.Map.Epoch} no longer has osd.{_options.Id.Value} with our uuid: it was removed or replaced");
+                $"osd.{_options.Id.Value} was removed or replaced: map epoch {view.Map.Epoch} no longer lists it with this store's UUID");
             return;
         }
 
-        if (_identity.Credential.RevocationIn(view.Map) is { } revocation)
+        if (_identity.Credential.GetRevocationReason(view.Map) is { } revocation)
         {
-            StopWith(ErrorCode.CertificateRejected, revocation);
+            Abort(ErrorCode.CertificateRejected, revocation);
             return;
         }
 
         _boot.OnMap(view.Map, self);
     }
 
-    private void RequireKnown(OsdMap map)
+    private void ValidateOwnMapEntry(OsdMap map)
     {
         int id = _options.Id.Value;
-        if (Roster.Objection(EntityName.Osd(id), map) is { } why)
+        if (CertificateValidator.GetRefusalReason(EntityName.Osd(id), map) is { } reason)
         {
-            throw new OsdStartException(ErrorCode.OsdNotFound, why);
+            throw new OsdStartException(ErrorCode.OsdNotFound, reason);
         }
 
-        OsdState self = map.Osd(_options.Id)!;
+        OsdState self = map.GetOsd(_options.Id)!;
         if (self.Uuid != _store.Identity.OsdUuid)
         {
             throw new OsdStartException(
                 ErrorCode.StoreMismatch,
-                $"the cluster's osd.{id} has uuid {self.Uuid}, the store in {_options.DataDirectory} is that of {_store.Identity.OsdUuid}");
+                $"osd.{id} has UUID {self.Uuid} in the cluster map, but the store in {_options.DataDirectory} has UUID "
+                + $"{_store.Identity.OsdUuid}");
         }
     }
 
-    private async Task TickAsync(CancellationToken stopping)
+    private async Task RunTickLoopAsync(CancellationToken stopping)
     {
         using var timer = new PeriodicTimer(TimeSpan.FromSeconds(1), Time);
         while (await timer.WaitForNextTickAsync(stopping))
         {
-            _shards.PostAll(TickWork.Everyone);
+            _shards.PostToAllShards(TickWorkItem.AllPgs);
             _memory.Tick();
-            _pace.Tick();
-            _preemption.Tick();
+            _diskLatency.Tick();
+            _schedulingPolicyTuner.Tick();
         }
     }
 
-    /// <summary>Runs in its own loop, so that nothing that waits for the store can block it.</summary>
-    private async Task WatchDiskAsync(CancellationToken stopping)
+    /// <summary>Runs the disk watchdog in its own loop, so that it cannot be blocked by anything that waits for the store.</summary>
+    private async Task RunDiskWatchdogAsync(CancellationToken stopping)
     {
-        var disk = new DiskWatch((int)Math.Ceiling(_options.DiskTimeout.TotalSeconds));
+        var disk = new DiskWatchdog((int)Math.Ceiling(_options.DiskTimeout.TotalSeconds));
         using var timer = new PeriodicTimer(TimeSpan.FromSeconds(1), Time);
         while (await timer.WaitForNextTickAsync(stopping))
         {
-            _store.Kick(); // Transactions held back by a long loop iteration would otherwise seem to wait for the disk.
+            _store.Kick(); // Transactions deferred by a long loop iteration would otherwise appear to be waiting for the disk.
             if (disk.IsHung(_store.DurableSequence, _store.HasPending, _store.IsLocked))
             {
-                HungDisk.End(
+                HungDiskHandler.KillProcess(
                     "cairn-osd",
-                    $"the disk of {_options.DataDirectory} has taken nothing for {_options.DiskTimeout.TotalSeconds:0} s: "
-                    + "ending, so that others take over",
-                    _lastWords);
+                    $"the disk that holds {_options.DataDirectory} has not completed a write for {_options.DiskTimeout.TotalSeconds:0} s; "
+                    + "exiting so that other OSDs can take over",
+                    _reportExitReason);
             }
         }
     }
 
-    private async Task WatchStoreAsync(CancellationToken stopping)
+    private async Task AbortOnStoreFailureAsync(CancellationToken stopping)
     {
         StoreFailedException failure = await _store.Failed.WaitAsync(stopping);
-        StopWith(ErrorCode.StoreFailed, $"the store failed: {failure.Message}");
+        Abort(ErrorCode.StoreFailed, $"the store failed: {failure.Message}");
     }
 
     /// <summary>Applies the options that can change at run time. Each shard picks them up when it reaches the posted work.</summary>
-    private async Task TakeOptionsAsync(ulong digest, CancellationToken stopping)
+    private async Task ApplyOptionsAsync(ulong digest, CancellationToken stopping)
     {
-        if (!await _central.RefreshAsync(digest, stopping))
+        if (!await _configTracker.RefreshAsync(digest, stopping))
         {
             return;
         }
 
-        OsdOptions options = _options = OsdOptions.From(_central.Options.Config, _options.Id.Value);
-        DaemonHost.SetMinimumLevel(_central.Options.Config);
-        RequestBudget.Resize(options.RequestBytesMax, options.RequestsMax);
+        OsdOptions options = _options = OsdOptions.From(_configTracker.Options.Config, _options.Id.Value);
+        DaemonHost.SetMinimumLevel(_configTracker.Options.Config);
+        RequestBudget.Resize(options.MaxRequestBytes, options.MaxRequests);
         _services.PgOptions = options.Pg;
         _services.Scheduling = options.Scheduling;
         _services.OpComplaintMs = (long)options.OpComplaintTime.TotalMilliseconds;
         _services.SlowOps.ThresholdUs = (long)options.OpHistoryThreshold.TotalMicroseconds;
         _services.TraceRatio = options.Traces.Ratio;
-        _traces.SendTo(options.Traces.Endpoint);
-        _reservations.Resize(options.BackfillsMax);
-        _shards.PostAll(new QueryWork(static shard => shard.TakeOptions()));
+        _traces.SetEndpoint(options.Traces.Endpoint);
+        _reservationManager.SetMaxBackfills(options.MaxBackfills);
+        _shards.PostToAllShards(new CallbackWorkItem(static shard => shard.ApplyOptions()));
     }
 
-    private OsdStat DescribeOsd()
+    private OsdStat BuildOsdStat()
     {
-        if (RequestBudget.DescribeShortage(ShortagePatienceMs) is { } shortage)
+        if (RequestBudget.GetStarvationWarning(ShortageThresholdMs) is { } shortage)
         {
-            _keptOut.Note(shortage);
+            _rejectionLog.Record(shortage);
         }
 
         StoreUsage usage = _store.Usage;
         var stat = new OsdStat
         {
             Osd = _options.Id.Value,
-            UpFrom = _maps.Newest.Osd(_options.Id)?.UpFrom.Value ?? 0,
+            UpFrom = _maps.Newest.GetOsd(_options.Id)?.UpFrom.Value ?? 0,
             CapacityBytes = (ulong)usage.TotalBytes,
             UsedBytes = (ulong)usage.UsedBytes,
             AvailableBytes = (ulong)Math.Max(0, usage.TotalBytes - usage.UsedBytes),
             StoredBytes = (ulong)usage.DataBytes,
             Full = _space.IsFull,
-            Pgs = (uint)_shards.All.Sum(static s => s.Counts.Pgs),
-            ReadErrors = (ulong)_shards.All.Sum(static s => s.Counts.ReadErrors),
-            SlowOps = (uint)_shards.All.Sum(static s => s.Counts.SlowOps),
-            OldestOpMs = (ulong)_shards.All.Max(static s => s.Counts.OldestOpMs),
-            SlowestHeartbeatMs = (ulong)_heartbeats.TakeSlowestMs(),
-            ScrubIntervalMs = (ulong)_options.Pg.ScrubTimes.IntervalMs,
-            DeepScrubIntervalMs = (ulong)_options.Pg.ScrubTimes.DeepIntervalMs,
-            Version = ProgramVersion.Text,
-            Rules = ProgramRules.Newest,
-            KeptOut = { _keptOut.Reasons },
-            CertificateEndsUnixMs = _identity.EndsUnixMs,
-            CaEndsUnixMs = _identity.AuthorityEndsUnixMs,
-            OrphanedPgs = (uint)_shards.All.Sum(static s => s.Counts.Orphans),
+            Pgs = (uint)_shards.All.Sum(static s => s.Stats.Pgs),
+            ReadErrors = (ulong)_shards.All.Sum(static s => s.Stats.ReadErrors),
+            SlowOps = (uint)_shards.All.Sum(static s => s.Stats.SlowOps),
+            OldestOpMs = (ulong)_shards.All.Max(static s => s.Stats.OldestOpMs),
+            SlowestHeartbeatMs = (ulong)_heartbeats.GetAndResetMaxResponseMs(),
+            ScrubIntervalMs = (ulong)_options.Pg.ScrubTimeOptions.IntervalMs,
+            DeepScrubIntervalMs = (ulong)_options.Pg.ScrubTimeOptions.DeepIntervalMs,
+            Version = ReleaseVersion.Text,
+            FeatureLevel = FeatureLevel.Latest,
+            RejectionReasons = { _rejectionLog.Reasons },
+            CertificateExpiryUnixMs = _identity.ExpiresUnixMs,
+            CaExpiryUnixMs = _identity.CaExpiresUnixMs,
+            OrphanedPgs = (uint)_shards.All.Sum(static s => s.Stats.Orphans),
             MetricsAddress = _metrics.Address,
             MetricsProblem = _metrics.Problem,
             Host = Environment.MachineName,
             Disk = _disk,
         };
-        _pace.Describe(stat);
+        _diskLatency.PopulateOsdStat(stat);
         stat.DiskIo = _shards.DiskIo;
         stat.SlowPeers.AddRange(_heartbeats.ListSlowPeers());
         stat.HeartbeatPeers.AddRange(_heartbeats.Peers.Select(static o => o.Value));
         return stat;
     }
 
-    private MetricsReply Measure()
+    private MetricsReply CollectMetrics()
     {
         string name = $"osd.{_options.Id.Value}";
-        MetricPage page = new OsdMetrics(name).Describe(
-            _store.Usage, [.. _shards.All.Select(static s => s.Counts)], [.. _shards.All.Select(static s => s.Answers)], _board.Recovered);
+        MetricPage page = new OsdMetrics(name).BuildPage(
+            _store.Usage, [.. _shards.All.Select(static s => s.Stats)], [.. _shards.All.Select(static s => s.OpCounters)],
+            _pgStats.Recovered);
         ProcessMetrics.AddTo(page, name);
-        return MetricsReply.Of(page);
+        return MetricsReply.FromPages(page);
     }
 
-    private void OnBug(Exception e)
+    private void OnUnhandledException(Exception e)
     {
         if (e is StoreFailedException)
         {
-            StopWith(ErrorCode.StoreFailed, $"the store failed: {e.Message}");
+            Abort(ErrorCode.StoreFailed, $"the store failed: {e.Message}");
             return;
         }
 
-        _logger.Fatal(e.Message, e);
-        Bug ??= e;
-        _fatal.TrySetResult(ErrorCode.Internal.Format(e.Message));
+        _logger.FatalError(e.Message, e);
+        FatalException ??= e;
+        _fatalError.TrySetResult(ErrorCode.Internal.Format(e.Message));
     }
 
-    private void StopWith(ErrorCode code, string reason)
+    private void Abort(ErrorCode code, string reason)
     {
-        if (_fatal.TrySetResult(code.Format(reason)))
+        if (_fatalError.TrySetResult(code.Format(reason)))
         {
-            _logger.Fatal(reason, null);
+            _logger.FatalError(reason, null);
         }
     }
 
-    private async Task GuardAsync(Task loop)
+    private async Task SuperviseAsync(Task loop)
     {
         try
         {
@@ -488,12 +498,12 @@ internal sealed class OsdDaemon : IAsyncDisposable
         }
         catch (Exception e)
         {
-            OnBug(e);
+            OnUnhandledException(e);
         }
     }
 }
 
-/// <summary>The OSD can't start; the message says why.</summary>
+/// <summary>The OSD cannot start. The message gives the reason.</summary>
 internal sealed class OsdStartException(ErrorCode code, string message, Exception? inner = null) : Exception(message, inner), IHasErrorCode
 {
     public ErrorCode Code { get; } = code;

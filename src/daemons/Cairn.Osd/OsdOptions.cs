@@ -10,12 +10,12 @@ using Cairn.Store;
 
 namespace Cairn.Osd;
 
-/// <summary>What an OSD takes from its configuration.</summary>
+/// <summary>The OSD's options, parsed from its configuration.</summary>
 internal sealed record OsdOptions
 {
-    // By default there is one shard for every two processors, because the store's threads and the host's other OSDs need processors too.
-    // With more than eight shards, the store's lock is the bottleneck.
-    private const int ShardsMax = 8;
+    // The default is one shard per two CPUs, because the store's threads and the host's other OSDs also need CPU time. With more than eight
+    // shards, the store's lock is the bottleneck.
+    private const int MaxShards = 8;
 
     public required OsdId Id { get; init; }
 
@@ -27,13 +27,15 @@ internal sealed record OsdOptions
 
     public required long MemoryTarget { get; init; }
 
-    /// <summary>The limit for buffers of the network and of large reads, used or idle. Above it, no buffer is kept in the pool.</summary>
-    public long NetworkBytesMax => MemoryTarget / 6;
+    /// <summary>
+    /// The memory limit for rented and idle network and large-read buffers. Above it, buffers are not returned to the pool.
+    /// </summary>
+    public long MaxNetworkBytes => MemoryTarget / 6;
 
-    /// <summary>Null: the store is in a file of the data directory, or in several.</summary>
+    /// <summary>The block device, or null if the store is in one or more files in the data directory.</summary>
     public required string? StoreBlock { get; init; }
 
-    /// <summary>Null: the log and the index are stored with the data.</summary>
+    /// <summary>The fast device, or null if the WAL and index are stored with the data.</summary>
     public required string? StoreFastDevice { get; init; }
 
     /// <summary><c>osd_store_separate_files</c>.</summary>
@@ -43,7 +45,7 @@ internal sealed record OsdOptions
 
     public required HostPort AdminAddress { get; init; }
 
-    /// <summary><c>cluster_network</c>; empty if OSDs reach each other as clients do.</summary>
+    /// <summary><c>cluster_network</c>; empty if OSDs communicate over the public network.</summary>
     public required IReadOnlyList<IPNetwork> ClusterNetworks { get; init; }
 
     /// <summary>Pairs of bucket type and name, from the root down.</summary>
@@ -57,11 +59,11 @@ internal sealed record OsdOptions
 
     public required TimeSpan ReportInterval { get; init; }
 
-    public required long RequestBytesMax { get; init; }
+    public required long MaxRequestBytes { get; init; }
 
-    public required int RequestsMax { get; init; }
+    public required int MaxRequests { get; init; }
 
-    public required int BackfillsMax { get; init; }
+    public required int MaxBackfills { get; init; }
 
     public required TimeSpan OpComplaintTime { get; init; }
 
@@ -78,7 +80,7 @@ internal sealed record OsdOptions
 
     public required PgOptions Pg { get; init; }
 
-    /// <exception cref="ConfigException">An option has no usable value.</exception>
+    /// <exception cref="ConfigException">An option has an invalid value.</exception>
     public static OsdOptions From(CairnConfig config, int id) => new()
     {
         Id = new OsdId(id),
@@ -88,20 +90,20 @@ internal sealed record OsdOptions
         MemoryTarget = config.GetBytes("osd_memory_target"),
         StoreBlock = config.GetText("osd_store_block") is { Length: > 0 } device ? device : null,
         StoreFastDevice = config.GetText("osd_store_db") is { Length: > 0 } fast ? fast : null,
-        StoreSeparateFiles = config.GetFlag("osd_store_separate_files"),
+        StoreSeparateFiles = config.GetBool("osd_store_separate_files"),
         DataAddress = config.GetAddress("osd_addr"),
         AdminAddress = config.GetAddress("osd_admin_addr"),
-        ClusterNetworks = OptionValue.Networks(config.GetText("cluster_network")),
-        CrushLocation = OptionValue.Location(config.GetText("crush_location")),
+        ClusterNetworks = OptionValueParser.ParseNetworks(config.GetText("cluster_network")),
+        CrushLocation = OptionValueParser.ParseLocation(config.GetText("crush_location")),
         HeartbeatInterval = config.GetDuration("osd_heartbeat_interval"),
         HeartbeatGrace = Max(config.GetDuration("osd_heartbeat_grace"), 3 * config.GetDuration("osd_heartbeat_interval")),
         ReportInterval = config.GetDuration("osd_mon_report_interval"),
-        RequestBytesMax = Math.Min(config.GetBytes("osd_client_message_size_cap"), config.GetBytes("osd_memory_target") / 4),
-        RequestsMax = config.GetInt("osd_client_message_cap"),
+        MaxRequestBytes = Math.Min(config.GetBytes("osd_client_message_size_cap"), config.GetBytes("osd_memory_target") / 4),
+        MaxRequests = config.GetInt("osd_client_message_cap"),
         ShardCount = config.GetInt("osd_op_num_shards") is > 0 and var shards ? shards
-            : Math.Clamp(Environment.ProcessorCount / 2, 1, ShardsMax),
-        UsesIoUring = config.GetFlag("osd_io_uring"),
-        BackfillsMax = RecoveringPgs(config),
+            : Math.Clamp(Environment.ProcessorCount / 2, 1, MaxShards),
+        UsesIoUring = config.GetBool("osd_io_uring"),
+        MaxBackfills = GetMaxRecoveringPgs(config),
         DiskTimeout = config.GetDuration("osd_disk_timeout"),
         OpComplaintTime = config.GetDuration("osd_op_complaint_time"),
         OpHistoryThreshold = config.GetDuration("osd_op_history_slow_op_threshold"),
@@ -111,13 +113,13 @@ internal sealed record OsdOptions
         {
             Limits = OpLimits.Default with
             {
-                ObjectBytesMax = (ulong)config.GetBytes("osd_max_object_size"),
-                OperationBytesMax = (int)config.GetBytes("osd_max_write_size"),
-                NameBytesMax = config.GetInt("osd_max_object_name_len"),
+                MaxObjectBytes = (ulong)config.GetBytes("osd_max_object_size"),
+                MaxOperationBytes = (int)config.GetBytes("osd_max_write_size"),
+                MaxNameBytes = config.GetInt("osd_max_object_name_len"),
             },
-            RecoveryMaxActive = config.GetInt("osd_recovery_max_active") / RecoveringPgs(config),
-            LogBytesMax = config.GetBytes("osd_memory_target") / 4,
-            ScrubTimes = new ScrubTimes
+            RecoveryMaxActive = config.GetInt("osd_recovery_max_active") / GetMaxRecoveringPgs(config),
+            MaxLogBytes = config.GetBytes("osd_memory_target") / 4,
+            ScrubTimeOptions = new ScrubTimeOptions
             {
                 IntervalMs = (long)config.GetDuration("osd_scrub_min_interval").TotalMilliseconds,
                 DeepIntervalMs = (long)config.GetDuration("osd_deep_scrub_interval").TotalMilliseconds,
@@ -131,14 +133,15 @@ internal sealed record OsdOptions
         new StoreOptions { CapacityBytes = StoreBytes, BlockDevice = StoreBlock, SeparateFiles = StoreSeparateFiles }.WithMemoryTarget(
             MemoryTarget) with
     {
-        ReadArrays = new NetworkArrays(),
+        ReadBufferPool = new NetworkBufferPoolAdapter(),
         FastDevice = StoreFastDevice,
     };
 
     /// <summary>
-    /// How many PGs may recover at once. They share the limit on recovering objects equally, so there must not be more PGs than objects.
+    /// Returns the number of PGs that may recover concurrently. They share the limit on recovering objects equally, so there must not be
+    /// more PGs than objects.
     /// </summary>
-    private static int RecoveringPgs(CairnConfig config) =>
+    private static int GetMaxRecoveringPgs(CairnConfig config) =>
         Math.Min(config.GetInt("osd_max_backfills"), config.GetInt("osd_recovery_max_active"));
 
     private static TimeSpan Max(TimeSpan a, TimeSpan b) => a > b ? a : b;

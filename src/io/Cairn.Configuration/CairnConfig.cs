@@ -4,8 +4,8 @@ using Cairn.Common;
 namespace Cairn.Configuration;
 
 /// <summary>
-/// The options of one entity. In rising order: defaults, the file's [global], [TYPE] and [TYPE.ID], the environment
-/// (<c>CAIRN_OPTION_NAME</c>), the command line, central options. Everything is checked when loaded.
+/// The configuration of one entity. Sources, from lowest to highest precedence: defaults, the file's [global], [TYPE] and [TYPE.ID]
+/// sections, the environment (<c>CAIRN_OPTION_NAME</c>), the command line, and the central configuration. All values are validated on load.
 /// </summary>
 public sealed class CairnConfig
 {
@@ -29,16 +29,16 @@ public sealed class CairnConfig
         _origins = origins;
     }
 
-    /// <summary>The file, absolute; null if there is none.</summary>
+    /// <summary>The absolute path of the configuration file, or null if there is none.</summary>
     public string? Path { get; }
 
     public EntityName Entity { get; }
 
-    /// <summary>The monitors of all [mon.X] sections, by name: the members of a new cluster.</summary>
+    /// <summary>The monitors defined by [mon.X] sections, sorted by name. They are the initial members of a new cluster.</summary>
     /// <remarks>Empty in the client library, which does not validate the options of monitors.</remarks>
     public IReadOnlyList<MonitorMember> InitialMembers { get; }
 
-    /// <summary>The OSDs that the file has sections of: those of its host.</summary>
+    /// <summary>The OSDs that have a section in the file, which are the OSDs on this host.</summary>
     public IReadOnlyList<EntityName> Osds { get; private init; } = [];
 
     public Guid Fsid => Guid.Parse(GetText("fsid"));
@@ -47,12 +47,12 @@ public sealed class CairnConfig
 
     public string TlsDirectory => GetText("tls_dir");
 
-    /// <param name="path">The INI file; null: no file, only overrides and defaults.</param>
-    /// <param name="entityName">Whose options: <c>osd.0</c>.</param>
-    /// <param name="overrides">Options that override those of the file.</param>
-    /// <param name="origin">Where they come from, for messages.</param>
+    /// <param name="path">The INI file, or null to use only overrides and defaults.</param>
+    /// <param name="entityName">The entity to load options for, such as <c>osd.0</c>.</param>
+    /// <param name="overrides">Options that override the values in the file.</param>
+    /// <param name="origin">The source of the overrides, for error messages.</param>
     /// <param name="catalog">The options to validate against; by default, those of the client library.</param>
-    /// <exception cref="ConfigException">The file can't be read, or something in it is unknown or malformed.</exception>
+    /// <exception cref="ConfigException">The file cannot be read, or contains an unknown or malformed entry.</exception>
     public static CairnConfig Load(
         string? path,
         string entityName,
@@ -64,7 +64,7 @@ public sealed class CairnConfig
         if (!EntityName.TryParse(entityName, out EntityName entity))
         {
             throw new ConfigException(
-                ErrorCode.InvalidName, $"'{entityName}' is no entity name: expected client.NAME, osd.NUMBER or mon.NAME");
+                ErrorCode.InvalidName, $"invalid entity name '{entityName}': expected mon.NAME, osd.NUMBER or client.NAME");
         }
 
         string? fullPath = path is null ? null : System.IO.Path.GetFullPath(path);
@@ -86,7 +86,7 @@ public sealed class CairnConfig
         sources.AddFile(lines);
         sources.Add(environment, "environment");
         sources.Add(overrides, origin);
-        IReadOnlyList<MonitorMember> members = catalog.Find("mon_addr") is null ? [] : sources.Members(lines);
+        IReadOnlyList<MonitorMember> members = catalog.Find("mon_addr") is null ? [] : sources.ParseMonitorMembers(lines);
         return new CairnConfig(catalog, path, entity, members, sources.Values, sources.Origins)
         {
             Osds =
@@ -97,9 +97,9 @@ public sealed class CairnConfig
         };
     }
 
-    /// <summary>Returns a copy with the monitors' central options, which override all others.</summary>
+    /// <summary>Returns a copy with the central configuration from the monitors applied. It overrides all other sources.</summary>
     /// <exception cref="ConfigException">An option is unknown or malformed.</exception>
-    public CairnConfig WithCentral(IEnumerable<KeyValuePair<string, string>> options)
+    public CairnConfig WithCentralOptions(IEnumerable<KeyValuePair<string, string>> options)
     {
         ConfigSources sources = new(_catalog, Path, Entity, _values, _origins);
         sources.Add(options, "monitors");
@@ -110,32 +110,32 @@ public sealed class CairnConfig
     public bool IsSet(string name) => _values.ContainsKey(name);
 
     /// <summary>
-    /// Where the value comes from: <c>FILE:LINE</c>, <c>environment</c>, <c>command line</c>, <c>monitors</c> or <c>default</c>.
+    /// Returns the source of the value: <c>FILE:LINE</c>, <c>environment</c>, <c>command line</c>, <c>monitors</c> or <c>default</c>.
     /// </summary>
-    public string OriginOf(string name) => _origins.GetValueOrDefault(name, "default");
+    public string GetOrigin(string name) => _origins.GetValueOrDefault(name, "default");
 
-    /// <summary>The value as text, with <c>$name</c> and its like expanded.</summary>
+    /// <summary>Returns the value as text, with metavariables such as <c>$name</c> expanded.</summary>
     /// <exception cref="ConfigException">The option has no default and is not set.</exception>
     public string GetText(string name)
     {
-        ConfigOption option = _catalog.Find(name) ?? throw new ArgumentException($"no such option: {name}", nameof(name));
+        ConfigOption option = _catalog.Find(name) ?? throw new ArgumentException($"unknown option '{name}'", nameof(name));
         return _values.TryGetValue(option.Name, out string? value) ? value
-            : option.Default is { } text ? ConfigSources.Expand(text, Path, Entity)
+            : option.Default is { } text ? ConfigSources.ExpandMetavariables(text, Path, Entity)
             : throw new ConfigException(
                 ErrorCode.OptionMissing, $"option '{option.Name}' is not set for {Entity}{(Path is null ? "" : $" in {Path}")}");
     }
 
-    public long GetNumber(string name) => OptionValue.Number(GetText(name));
+    public long GetInt64(string name) => OptionValueParser.ParseInteger(GetText(name));
 
-    public int GetInt(string name) => checked((int)GetNumber(name));
+    public int GetInt(string name) => checked((int)GetInt64(name));
 
-    public double GetRatio(string name) => OptionValue.Ratio(GetText(name));
+    public double GetRatio(string name) => OptionValueParser.ParseRatio(GetText(name));
 
-    public bool GetFlag(string name) => OptionValue.Flag(GetText(name));
+    public bool GetBool(string name) => OptionValueParser.ParseBool(GetText(name));
 
-    public TimeSpan GetDuration(string name) => OptionValue.Duration(GetText(name));
+    public TimeSpan GetDuration(string name) => OptionValueParser.ParseDuration(GetText(name));
 
-    public long GetBytes(string name) => OptionValue.Bytes(GetText(name));
+    public long GetBytes(string name) => OptionValueParser.ParseBytes(GetText(name));
 
     public HostPort GetAddress(string name) => HostPort.Parse(GetText(name));
 
@@ -147,7 +147,7 @@ public sealed class CairnConfig
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            throw new ConfigException(ErrorCode.ConfigUnreadable, $"can't read the configuration {path}: {e.Message}", e);
+            throw new ConfigException(ErrorCode.ConfigUnreadable, $"cannot read configuration file {path}: {e.Message}", e);
         }
     }
 }

@@ -3,7 +3,7 @@ using Cairn.Common;
 
 namespace Cairn.Configuration;
 
-/// <summary>Gathers one entity's values from all sources, and checks each where it is set.</summary>
+/// <summary>Collects the option values of one entity from all sources and validates each value where it is set.</summary>
 internal sealed class ConfigSources(OptionCatalog catalog, string? path, EntityName entity)
 {
     private const string EnvironmentPrefix = "CAIRN_";
@@ -24,14 +24,17 @@ internal sealed class ConfigSources(OptionCatalog catalog, string? path, EntityN
 
     public Dictionary<string, string> Origins { get; } = [];
 
-    /// <summary>Checks every line, including other daemons' sections, so that a mistake is found before that daemon starts.</summary>
+    /// <summary>
+    /// Adds the file's options. Every line is validated, including the sections of other daemons, so that errors are found before those
+    /// daemons start.
+    /// </summary>
     public void AddFile(IReadOnlyList<IniLine> lines)
     {
         Dictionary<(string Section, string Name), int> seen = [];
         foreach (IniLine line in lines)
         {
             string where = $"{path}:{line.LineNumber}";
-            if (Check(line.Name, line.Value, where) is not { } option)
+            if (Validate(line.Name, line.Value, where) is not { } option)
             {
                 continue;
             }
@@ -40,14 +43,15 @@ internal sealed class ConfigSources(OptionCatalog catalog, string? path, EntityN
             {
                 throw new ConfigException(
                     ErrorCode.OptionMisplaced,
-                    $"{where}: option '{option.Name}' belongs in the section of one daemon, such as [mon.a], not in [{line.Section}]");
+                    $"{where}: option '{option.Name}' must be set in a daemon-specific section such as [mon.a], not in [{line.Section}]");
             }
 
             if (!seen.TryAdd((line.Section, option.Name), line.LineNumber))
             {
                 throw new ConfigException(
                     ErrorCode.ConfigSyntax,
-                    $"{where}: option '{option.Name}' stands twice in [{line.Section}], first in line {seen[(line.Section, option.Name)]}");
+                    $"{where}: option '{option.Name}' is set twice in [{line.Section}] (first on line "
+                    + $"{seen[(line.Section, option.Name)]})");
             }
         }
 
@@ -64,8 +68,8 @@ internal sealed class ConfigSources(OptionCatalog catalog, string? path, EntityN
     {
         foreach ((string name, string value) in options)
         {
-            Check(OptionCatalog.Normalize(name), value, origin);
-            Set(OptionCatalog.Normalize(name), value, origin);
+            Validate(OptionCatalog.NormalizeName(name), value, origin);
+            Set(OptionCatalog.NormalizeName(name), value, origin);
         }
     }
 
@@ -85,27 +89,30 @@ internal sealed class ConfigSources(OptionCatalog catalog, string? path, EntityN
         }
     }
 
-    public IReadOnlyList<MonitorMember> Members(IReadOnlyList<IniLine> lines)
+    public IReadOnlyList<MonitorMember> ParseMonitorMembers(IReadOnlyList<IniLine> lines)
     {
         List<MonitorMember> members = [];
         foreach (var section in lines.Where(l => l.Section.StartsWith("mon.", StringComparison.Ordinal))
             .GroupBy(l => l.Section).OrderBy(g => g.Key, StringComparer.Ordinal))
         {
             EntityName monitor = EntityName.Parse(section.Key);
-            HostPort Address(string option) => HostPort.Parse(Expand(
+            HostPort GetAddress(string option) => HostPort.Parse(ExpandMetavariables(
                 section.FirstOrDefault(l => l.Name == option) is { Name: not null } line
                     ? line.Value
-                    : throw new ConfigException(ErrorCode.OptionMissing, $"{path}: section [{section.Key}] lacks the option '{option}'"),
+                    : throw new ConfigException(
+                        ErrorCode.OptionMissing, $"{path}: section [{section.Key}] is missing the required option '{option}'"),
                 path,
                 monitor));
-            members.Add(new MonitorMember(monitor.Id, Address("mon_addr"), Address("mon_raft_addr")));
+            members.Add(new MonitorMember(monitor.Id, GetAddress("mon_addr"), GetAddress("mon_raft_addr")));
         }
 
         return members;
     }
 
-    /// <summary>Expands <c>$id</c>, <c>$name</c>, <c>$type</c>, <c>$host</c> and <c>$cluster_dir</c> (the file's folder).</summary>
-    public static string Expand(string value, string? path, EntityName entity) =>
+    /// <summary>
+    /// Expands <c>$id</c>, <c>$name</c>, <c>$type</c>, <c>$host</c> and <c>$cluster_dir</c> (the directory of the configuration file).
+    /// </summary>
+    public static string ExpandMetavariables(string value, string? path, EntityName entity) =>
         !value.Contains('$', StringComparison.Ordinal)
             ? value
             : value
@@ -118,39 +125,39 @@ internal sealed class ConfigSources(OptionCatalog catalog, string? path, EntityN
 
     private void Set(string name, string value, string origin)
     {
-        Values[name] = Expand(value, path, entity);
+        Values[name] = ExpandMetavariables(value, path, entity);
         Origins[name] = origin;
     }
 
     /// <returns>Null for an option of another program. A near miss of a known name is treated as a typo instead.</returns>
-    private ConfigOption? Check(string name, string value, string where)
+    private ConfigOption? Validate(string name, string value, string where)
     {
-        if (catalog.Find(name) is null && catalog.HasForeignPrefix(name) && Nearest(name) is "")
+        if (catalog.Find(name) is null && catalog.HasIgnoredPrefix(name) && FormatSuggestion(name) is "")
         {
             return null;
         }
 
         ConfigOption option = catalog.Find(name)
-            ?? throw new ConfigException(ErrorCode.OptionUnknown, $"{where}: unknown option '{name}'{Nearest(name)}");
+            ?? throw new ConfigException(ErrorCode.OptionUnknown, $"{where}: unknown option '{name}'{FormatSuggestion(name)}");
         try
         {
-            OptionValue.Check(option, Expand(value, path, entity));
+            OptionValueParser.Validate(option, ExpandMetavariables(value, path, entity));
             return option;
         }
         catch (FormatException e)
         {
-            throw new ConfigException(ErrorCode.OptionInvalid, $"{where}: option '{name}' = '{value}': {e.Message}", e);
+            throw new ConfigException(ErrorCode.OptionInvalid, $"{where}: invalid value '{value}' for option '{name}': {e.Message}", e);
         }
     }
 
-    private string Nearest(string name)
+    private string FormatSuggestion(string name)
     {
-        string? nearest = catalog.All.Select(o => o.Name).FirstOrDefault(o => Distance(o, name) <= 2);
-        return nearest is null ? "" : $" (did you mean '{nearest}'?)";
+        string? closest = catalog.All.Select(o => o.Name).FirstOrDefault(o => GetEditDistance(o, name) <= 2);
+        return closest is null ? "" : $" (did you mean '{closest}'?)";
     }
 
-    /// <summary>Levenshtein's edit distance.</summary>
-    private static int Distance(string a, string b)
+    /// <summary>Computes the Levenshtein edit distance.</summary>
+    private static int GetEditDistance(string a, string b)
     {
         int[] row = [.. Enumerable.Range(0, b.Length + 1)];
         for (int i = 1; i <= a.Length; i++)

@@ -7,11 +7,11 @@ namespace Cairn.Configuration;
 /// <summary>An address as written in configurations and maps: <c>host:port</c>, <c>10.0.0.1:6800</c>, <c>[::1]:6800</c>.</summary>
 public readonly record struct HostPort(string Host, int Port)
 {
-    /// <exception cref="FormatException">Not HOST:PORT.</exception>
+    /// <exception cref="FormatException">The text is not of the form HOST:PORT.</exception>
     public static HostPort Parse(string text) =>
         TryParse(text, out HostPort address)
             ? address
-            : throw new FormatException($"'{text}' is no HOST:PORT (an IPv6 host stands in brackets)");
+            : throw new FormatException($"invalid address '{text}': expected HOST:PORT, with an IPv6 address in brackets");
 
     public static bool TryParse(string? text, out HostPort address)
     {
@@ -46,8 +46,8 @@ public readonly record struct HostPort(string Host, int Port)
     public static IReadOnlyList<HostPort> ParseList(string text) =>
         [.. text.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries).Select(Parse)];
 
-    /// <summary>The address to bind or connect to.</summary>
-    /// <exception cref="SocketException">The host has no address.</exception>
+    /// <summary>Resolves the address to an endpoint to bind or connect to.</summary>
+    /// <exception cref="SocketException">The host name cannot be resolved.</exception>
     public async ValueTask<IPEndPoint> ResolveAsync(CancellationToken cancellationToken)
     {
         if (IPAddress.TryParse(Host, out IPAddress? address))

@@ -1,4 +1,4 @@
 namespace Cairn.Configuration;
 
-/// <summary>One <c>option = value</c> of the file.</summary>
+/// <summary>One <c>option = value</c> line of the configuration file.</summary>
 internal readonly record struct IniLine(string Section, string Name, string Value, int LineNumber);

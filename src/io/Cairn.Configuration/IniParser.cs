@@ -3,8 +3,8 @@ using Cairn.Common;
 namespace Cairn.Configuration;
 
 /// <summary>
-/// Reads the INI form of Ceph's configuration: sections, <c>name = value</c>, comments from <c>#</c> or <c>;</c> at a line's start or after
-/// a blank.
+/// Parses Ceph-style INI configuration: sections, <c>name = value</c> lines, and comments that start with <c>#</c> or <c>;</c> at the
+/// beginning of a line or after whitespace.
 /// </summary>
 internal static class IniParser
 {
@@ -16,7 +16,7 @@ internal static class IniParser
         foreach (string raw in text.Split('\n'))
         {
             number++;
-            string line = WithoutComment(raw).Trim();
+            string line = StripComment(raw).Trim();
             if (line.Length == 0)
             {
                 continue;
@@ -24,12 +24,12 @@ internal static class IniParser
 
             if (line[0] == '[')
             {
-                section = line.Length > 2 && line[^1] == ']' && IsSection(line[1..^1].Trim())
+                section = line.Length > 2 && line[^1] == ']' && IsValidSectionName(line[1..^1].Trim())
                     ? line[1..^1].Trim()
                     : throw new ConfigException(
                         ErrorCode.ConfigSyntax,
-                        $"{path}:{number}: '{line}' is no section: expected [global], [mon], [osd], [client] or one daemon's, such as "
-                        + "[osd.0]");
+                        $"{path}:{number}: invalid section '{line}': expected [global], [mon], [osd], "
+                        + "[client] or a daemon section such as [osd.0]");
                 continue;
             }
 
@@ -43,18 +43,19 @@ internal static class IniParser
             {
                 throw new ConfigException(
                     ErrorCode.ConfigSyntax,
-                    $"{path}:{number}: option '{line[..equals].Trim()}' stands before any section, such as [global]");
+                    $"{path}:{number}: option '{line[..equals].Trim()}' must be inside a section, such as [global]");
             }
 
-            lines.Add(new IniLine(section, OptionCatalog.Normalize(line[..equals]), Unquote(line[(equals + 1)..].Trim()), number));
+            lines.Add(new IniLine(section, OptionCatalog.NormalizeName(line[..equals]), Unquote(line[(equals + 1)..].Trim()), number));
         }
 
         return lines;
     }
 
-    private static bool IsSection(string name) => name is "global" or "mon" or "osd" or "client" || EntityName.TryParse(name, out _);
+    private static bool IsValidSectionName(string name) =>
+        name is "global" or "mon" or "osd" or "client" || EntityName.TryParse(name, out _);
 
-    private static string WithoutComment(string line)
+    private static string StripComment(string line)
     {
         bool quoted = false;
         for (int i = 0; i < line.Length; i++)

@@ -1,4 +1,4 @@
 namespace Cairn.Configuration;
 
-/// <summary>A monitor as its section <c>[mon.NAME]</c> describes it.</summary>
+/// <summary>A monitor as defined by its <c>[mon.NAME]</c> section.</summary>
 public sealed record MonitorMember(string Name, HostPort Address, HostPort RaftAddress);

@@ -2,34 +2,39 @@ namespace Cairn.Configuration;
 
 public sealed partial class OptionCatalog
 {
-    public static IEnumerable<ConfigOption> Common() =>
+    public static IEnumerable<ConfigOption> DefineCommonOptions() =>
     [
-        new("fsid", OptionKind.Guid, null, "The cluster's id. Everything that belongs to another cluster is refused."),
-        new("mon_host", OptionKind.AddressList, null, "gRPC addresses of the monitors, comma separated."),
+        new("fsid", OptionKind.Guid, null,
+            "Unique ID (UUID) of the cluster. Peers and data that belong to a different cluster are rejected."),
+        new("mon_host", OptionKind.AddressList, null,
+            "Comma-separated list of monitor addresses (HOST:PORT) that daemons and clients use to connect to the cluster."),
         new(
             "ms_mode",
             OptionKind.Choice,
             "crc",
-            "Data plane: 'secure' is TLS 1.3, 'crc' the same authentication and then plain frames with checksums, for trusted networks.")
+            "Connection mode of the data plane. 'secure' encrypts all traffic with TLS 1.3. 'crc' authenticates peers with the same "
+            + "certificates but sends checksummed frames unencrypted; use it only on trusted networks.")
         {
             Choices = ["crc", "secure"],
         },
         new("ms_local_sockets", OptionKind.Flag, "true",
-            "Data plane, mode crc: peers on the same machine are reached through Unix sockets, which cost less than TCP."),
+            "Use Unix domain sockets instead of TCP for data-plane connections within a host, which reduces CPU usage. "
+            + "Applies only if ms_mode is 'crc'."),
         new("tls_dir", OptionKind.Text, "$cluster_dir/tls",
-            "Folder of ca.crt, and of NAME.crt and NAME.key for each entity that runs here."),
+            "Directory that contains the CA certificate (ca.crt), and the certificate and key (NAME.crt, "
+            + "NAME.key) of each entity on this host."),
         new("log_level", OptionKind.Choice, "info",
-            "Least severe log line that is written.")
+            "Minimum severity of the messages that are logged.")
         {
             Choices = ["trace", "debug", "info", "warning", "error"],
         },
         new("metrics", OptionKind.Flag, "true",
-            "Whether daemons tell Prometheus how they are: /metrics over plain HTTP, for everybody who can reach it."),
+            "Serve Prometheus metrics at /metrics. The endpoint uses plain HTTP and requires no authentication."),
         new("metrics_addr", OptionKind.Address, null,
-            "Where a daemon serves metrics. Not set: where it serves gRPC, at port 9283 (monitors) or 26800 + N (osd.N); "
-            + "on loopback, at any free port."),
+            "Address on which a daemon serves metrics. If not set, the daemon uses the IP address of its gRPC service with port 9283 "
+            + "(monitors) or 26800 + N (osd.N), or any free port if that is a loopback address."),
         new("ms_connect_timeout", OptionKind.Duration, "5s",
-            "Longest time to connect and authenticate a data-plane connection.")
+            "Time allowed to establish and authenticate a data-plane connection.")
         {
             Min = 0.05, Max = 300,
         },
@@ -37,28 +42,30 @@ public sealed partial class OptionCatalog
             "ms_tcp_user_timeout",
             OptionKind.Duration,
             "10s",
-            "Unacknowledged data for this long ends a connection: the peer's host is gone (TCP_USER_TIMEOUT). A client's, six times as "
-            + "long.")
+            "Time that sent data may remain unacknowledged before the peer's host is considered dead and the connection is closed "
+            + "(TCP_USER_TIMEOUT). Clients wait six times as long.")
         {
             Min = 1, Max = 3600,
         },
         new("ms_tcp_keepalive_idle", OptionKind.Duration, "15s",
-            "An idle connection is probed after this time; three lost probes end it.")
+            "Time a connection may be idle before TCP keepalive probes are sent. The connection is closed after three unanswered probes.")
         {
             Min = 1, Max = 7200,
         },
         new("ms_max_connections", OptionKind.Number, "16384",
-            "Data-plane connections a daemon keeps at a time; more are refused.")
+            "Maximum number of concurrent data-plane connections to a daemon. A quarter of them are reserved for OSDs. At the limit, "
+            + "new connections are rejected or displace those of the client with the most connections.")
         {
             Min = 8, Max = 1_000_000,
         },
         new("ms_max_control_connections", OptionKind.Number, "2048",
-            "gRPC connections of clients that a daemon keeps at a time. When all are taken, the client that has most loses one.")
+            "Maximum number of concurrent gRPC connections from clients to a daemon. At the limit, "
+            + "the daemon closes a connection from the client with the most connections.")
         {
             Min = 8, Max = 1_000_000,
         },
         new("ms_send_queue_bytes", OptionKind.Bytes, "64MiB",
-            "Answers queued for one slow client, above which no more of its requests are read.")
+            "Maximum amount of reply data queued for one slow client. Above this limit, the daemon stops reading that client's requests.")
         {
             Min = 1 << 20, Max = 1L << 34,
         },

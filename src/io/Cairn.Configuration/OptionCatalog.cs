@@ -10,14 +10,15 @@ public sealed partial class OptionCatalog(IEnumerable<ConfigOption> options, par
 
     /// <summary>The catalog of the client library, which shares its configuration file with the daemons but not their options.</summary>
     public static OptionCatalog ForClients { get; } = new(
-        Common().Concat(Client()), "mon_", "osd_", "balancer_", "upmap_", "crush_", "cluster_network", "target_max_misplaced_ratio");
+        DefineCommonOptions().Concat(DefineClientOptions()), "mon_", "osd_", "balancer_", "upmap_", "crush_", "cluster_network",
+        "target_max_misplaced_ratio");
 
     public IEnumerable<ConfigOption> All => _byName.Values.OrderBy(o => o.Name, StringComparer.Ordinal);
 
-    public ConfigOption? Find(string name) => _byName.GetValueOrDefault(Normalize(name));
+    public ConfigOption? Find(string name) => _byName.GetValueOrDefault(NormalizeName(name));
 
-    /// <summary>As in Ceph, blanks, dashes and underscores in names are the same.</summary>
-    public static string Normalize(string name) => name.Trim().Replace(' ', '_').Replace('-', '_');
+    /// <summary>Normalizes an option name. As in Ceph, spaces, dashes and underscores are equivalent.</summary>
+    public static string NormalizeName(string name) => name.Trim().Replace(' ', '_').Replace('-', '_');
 
-    internal bool HasForeignPrefix(string name) => foreignPrefixes.Any(p => name.StartsWith(p, StringComparison.Ordinal));
+    internal bool HasIgnoredPrefix(string name) => foreignPrefixes.Any(p => name.StartsWith(p, StringComparison.Ordinal));
 }

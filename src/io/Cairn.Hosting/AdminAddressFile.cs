@@ -3,7 +3,8 @@ using Cairn.Configuration;
 namespace Cairn.Hosting;
 
 /// <summary>
-/// A file in an OSD's data directory with its admin address. The map has the address too, but whoever rebuilds lost monitors has no map.
+/// A file in an OSD's data directory that contains its admin address. The address is also in the map, but no map is available when lost
+/// monitors are being rebuilt.
 /// </summary>
 public static class AdminAddressFile
 {
@@ -17,11 +18,11 @@ public static class AdminAddressFile
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            // An OSD serves without it, also on a disk that others have filled.
+            // The OSD can run without this file, for example when other processes have filled the disk.
         }
     }
 
-    /// <returns>Null if there is no such file. The address may be stale.</returns>
+    /// <returns>The address, which may be stale, or null if the file does not exist.</returns>
     public static HostPort? Read(string directory)
     {
         try

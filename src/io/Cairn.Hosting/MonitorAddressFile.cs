@@ -19,11 +19,11 @@ public static class MonitorAddressFile
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            // The disk may be full. The configuration file's addresses may be enough.
+            // The disk may be full. The addresses in the configuration file may be sufficient.
         }
     }
 
-    /// <returns>None if there is no such file.</returns>
+    /// <returns>The addresses, or an empty list if the file does not exist.</returns>
     public static IReadOnlyList<HostPort> Read(string directory)
     {
         try

@@ -4,7 +4,7 @@ using System.Runtime.InteropServices;
 
 namespace Cairn.Linux;
 
-/// <summary>The Linux calls that an event loop is made of, with their names and numbers from the kernel's headers.</summary>
+/// <summary>The Linux system calls used by an event loop, with constants from the kernel headers.</summary>
 public static class Epoll
 {
     public const uint Readable = 0x1;
@@ -19,7 +19,7 @@ public static class Epoll
     public const int InProgress = 115;
 
     /// <summary>MSG_DONTWAIT | MSG_NOSIGNAL.</summary>
-    public const int NeverBlock = 0x40 | 0x4000;
+    public const int DontWait = 0x40 | 0x4000;
 
     private const int SocketLevel = 1;
     private const int CloseOnExec = 0x80000;
@@ -29,89 +29,91 @@ public static class Epoll
     private const int Modify = 3;
 
     // struct epoll_event is packed on x86-64 only.
-    private static readonly int s_dataOffset = RuntimeInformation.ProcessArchitecture == Architecture.X64 ? 4 : 8;
+    private static readonly int DataOffset = RuntimeInformation.ProcessArchitecture == Architecture.X64 ? 4 : 8;
 
-    public static int EventBytes { get; } = s_dataOffset + sizeof(ulong);
+    public static int EventBytes { get; } = DataOffset + sizeof(ulong);
 
-    public static int Create() => Check(Libc.epoll_create1(CloseOnExec));
+    public static int Create() => ThrowIfFailed(Libc.epoll_create1(CloseOnExec));
 
-    public static int CreateWaker() => Check(Libc.eventfd(0, CloseOnExec | NonBlocking));
+    public static int CreateEventFd() => ThrowIfFailed(Libc.eventfd(0, CloseOnExec | NonBlocking));
 
-    public static void Register(int epoll, int descriptor, uint events, ulong data) => Control(epoll, Add, descriptor, events, data);
+    public static void Register(int epoll, int descriptor, uint events, ulong data) => EpollCtl(epoll, Add, descriptor, events, data);
 
-    /// <summary>Changes which events a socket is watched for. Those that are ready by then are reported again.</summary>
-    public static void Change(int epoll, int descriptor, uint events, ulong data) => Control(epoll, Modify, descriptor, events, data);
+    /// <summary>Changes the events that a socket is monitored for. Events that are already pending are reported again.</summary>
+    public static void Update(int epoll, int descriptor, uint events, ulong data) => EpollCtl(epoll, Modify, descriptor, events, data);
 
-    public static unsafe void Unregister(int epoll, int descriptor) => Check(Libc.epoll_ctl(epoll, Delete, descriptor, null));
+    public static unsafe void Unregister(int epoll, int descriptor) => ThrowIfFailed(Libc.epoll_ctl(epoll, Delete, descriptor, null));
 
-    /// <returns>Events written to <paramref name="events"/>; 0 when interrupted.</returns>
+    /// <returns>The number of events written to <paramref name="events"/>, or 0 if the call was interrupted.</returns>
     public static unsafe int Wait(int epoll, Span<byte> events, int timeoutMs)
     {
         fixed (byte* start = events)
         {
             int count = Libc.epoll_wait(epoll, start, events.Length / EventBytes, timeoutMs);
-            return count >= 0 ? count : Marshal.GetLastPInvokeError() == Interrupted ? 0 : Check(count);
+            return count >= 0 ? count : Marshal.GetLastPInvokeError() == Interrupted ? 0 : ThrowIfFailed(count);
         }
     }
 
-    public static (uint Events, ulong Data) EventAt(ReadOnlySpan<byte> events, int index)
+    public static (uint Events, ulong Data) GetEvent(ReadOnlySpan<byte> events, int index)
     {
         ReadOnlySpan<byte> record = events.Slice(index * EventBytes, EventBytes);
-        return (BinaryPrimitives.ReadUInt32LittleEndian(record), BinaryPrimitives.ReadUInt64LittleEndian(record[s_dataOffset..]));
+        return (BinaryPrimitives.ReadUInt32LittleEndian(record), BinaryPrimitives.ReadUInt64LittleEndian(record[DataOffset..]));
     }
 
-    public static unsafe void Wake(int waker)
+    public static unsafe void SignalEventFd(int eventFd)
     {
         ulong one = 1;
-        // This fails only when the counter is full, and then the loop is awake.
-        _ = Libc.write(waker, (byte*)&one, sizeof(ulong));
+        // This fails only if the counter is full, in which case the loop is already awake.
+        _ = Libc.write(eventFd, (byte*)&one, sizeof(ulong));
     }
 
-    /// <returns>Bytes received, 0 at the end of the stream, or -1: see the error.</returns>
+    /// <returns>The number of bytes received, 0 at the end of the stream, or -1 on error.</returns>
     public static unsafe int Receive(int socket, Span<byte> buffer, out int error)
     {
         fixed (byte* start = buffer)
         {
-            nint received = Libc.recv(socket, start, buffer.Length, NeverBlock);
+            nint received = Libc.recv(socket, start, buffer.Length, DontWait);
             error = received < 0 ? Marshal.GetLastPInvokeError() : 0;
             return (int)received;
         }
     }
 
-    /// <returns>Bytes sent, or -1: see the error.</returns>
+    /// <returns>The number of bytes sent, or -1 on error.</returns>
     public static unsafe int Send(int socket, ReadOnlySpan<byte> bytes, out int error)
     {
         fixed (byte* start = bytes)
         {
-            nint sent = Libc.send(socket, start, bytes.Length, NeverBlock);
+            nint sent = Libc.send(socket, start, bytes.Length, DontWait);
             error = sent < 0 ? Marshal.GetLastPInvokeError() : 0;
             return (int)sent;
         }
     }
 
-    /// <summary>Sends what lies at these addresses, as if it were one piece.</summary>
+    /// <summary>Sends several buffers in one vectored call.</summary>
     public static unsafe long Send(int socket, ReadOnlySpan<IoVector> parts, out int error)
     {
         fixed (IoVector* start = parts)
         {
             var message = new MessageHeader { Parts = start, PartCount = parts.Length };
-            nint sent = Libc.sendmsg(socket, &message, NeverBlock);
+            nint sent = Libc.sendmsg(socket, &message, DontWait);
             error = sent < 0 ? Marshal.GetLastPInvokeError() : 0;
             return sent;
         }
     }
 
-    /// <summary>Sends bytes of a file, which the kernel need not copy. The socket is one that does not block.</summary>
-    /// <returns>Bytes sent, 0 at the file's end, or -1: see the error.</returns>
+    /// <summary>Sends part of a file without copying it through user space. The socket must be non-blocking.</summary>
+    /// <returns>The number of bytes sent, 0 at the end of the file, or -1 on error.</returns>
     public static unsafe int SendFile(int socket, SafeHandle file, long offset, int length, out int error)
     {
-        NoPipeSignal.Ensure();
+        SigpipeSuppressor.EnsureInitialized();
         nint sent = Libc.sendfile(socket, file, &offset, length);
         error = sent < 0 ? Marshal.GetLastPInvokeError() : 0;
         return (int)sent;
     }
 
-    /// <returns>0, or the error: <see cref="InProgress"/> when it goes on.</returns>
+    /// <returns>
+    /// 0 on success, otherwise the error number, which is <see cref="InProgress"/> if the connection is still being established.
+    /// </returns>
     public static unsafe int Connect(int socket, ReadOnlySpan<byte> address)
     {
         fixed (byte* start = address)
@@ -121,29 +123,32 @@ public static class Epoll
     }
 
     /// <summary>
-    /// Sets how many bytes must have arrived before a socket counts as readable. At the end of the stream fewer are enough.
+    /// Sets the number of bytes that must be available before a socket is reported as readable. At the end of the stream, fewer are enough.
     /// </summary>
-    /// <remarks>This is a hint. If the kernel refuses it, the socket counts as readable earlier.</remarks>
-    public static unsafe void SetLowWater(int socket, int bytes)
+    /// <remarks>This is a hint. If the kernel rejects it, the socket is reported as readable earlier.</remarks>
+    public static unsafe void SetReceiveLowWatermark(int socket, int bytes)
     {
         const int ReceiveLowWater = 18;
         _ = Libc.setsockopt(socket, SocketLevel, ReceiveLowWater, &bytes, sizeof(int));
     }
 
-    /// <summary>Whether both directions of a socket have ended. Asked of the kernel: the event may wait for its turn.</summary>
+    /// <summary>
+    /// Whether both directions of a socket are shut down. Queries the kernel directly, because the epoll event may not have been processed
+    /// yet.
+    /// </summary>
     public static unsafe bool HasHungUp(SafeHandle socket)
     {
-        bool isHeld = false;
+        bool hasRef = false;
         try
         {
-            socket.DangerousAddRef(ref isHeld);
-            // No event is asked for but those that are always told of: an error, or the end of both directions.
-            var asked = new PollRecord { Descriptor = (int)socket.DangerousGetHandle() };
-            return Libc.poll(ref asked, 1, 0) > 0;
+            socket.DangerousAddRef(ref hasRef);
+            // Request no events, so only those that are always reported remain: an error or a hangup.
+            var request = new PollDescriptor { Descriptor = (int)socket.DangerousGetHandle() };
+            return Libc.poll(ref request, 1, 0) > 0;
         }
         finally
         {
-            if (isHeld)
+            if (hasRef)
             {
                 socket.DangerousRelease();
             }
@@ -152,8 +157,8 @@ public static class Epoll
 
     public static void Shutdown(int socket) => _ = Libc.shutdown(socket, 2);
 
-    /// <summary>What became of a connect that was in progress.</summary>
-    public static unsafe int PendingError(int socket)
+    /// <summary>Returns the result of a non-blocking connect.</summary>
+    public static unsafe int GetSocketError(int socket)
     {
         const int Error = 4;
         int value = 0;
@@ -161,7 +166,7 @@ public static class Epoll
         return Libc.getsockopt(socket, SocketLevel, Error, &value, &length) == 0 ? value : Marshal.GetLastPInvokeError();
     }
 
-    public static IOException Failure(int error) => new(Marshal.GetPInvokeErrorMessage(error), ToSocketException(error));
+    public static IOException ToIOException(int error) => new(Marshal.GetPInvokeErrorMessage(error), ToSocketException(error));
 
     public static SocketException ToSocketException(int error) => new((int)(error switch
     {
@@ -175,28 +180,30 @@ public static class Epoll
         _ => SocketError.SocketError,
     }));
 
-    private static int Check(int result) => result >= 0 ? result : throw Failure(Marshal.GetLastPInvokeError());
+    private static int ThrowIfFailed(int result) => result >= 0 ? result : throw ToIOException(Marshal.GetLastPInvokeError());
 
-    private static unsafe void Control(int epoll, int operation, int descriptor, uint events, ulong data)
+    private static unsafe void EpollCtl(int epoll, int operation, int descriptor, uint events, ulong data)
     {
         byte* record = stackalloc byte[16];
         var span = new Span<byte>(record, 16);
         BinaryPrimitives.WriteUInt32LittleEndian(span, events);
-        BinaryPrimitives.WriteUInt64LittleEndian(span[s_dataOffset..], data);
-        Check(Libc.epoll_ctl(epoll, operation, descriptor, record));
+        BinaryPrimitives.WriteUInt64LittleEndian(span[DataOffset..], data);
+        ThrowIfFailed(Libc.epoll_ctl(epoll, operation, descriptor, record));
     }
 
-    /// <summary>Unlike the other calls, <c>sendfile</c> can't be told not to end the process when the peer is gone.</summary>
-    private static class NoPipeSignal
+    /// <summary>
+    /// Ignores SIGPIPE. Unlike the other calls, <c>sendfile</c> has no flag to suppress the signal when the peer has disconnected.
+    /// </summary>
+    private static class SigpipeSuppressor
     {
         private const int PipeSignal = 13;
         private const int Ignore = 1;
 
-        static NoPipeSignal() => _ = Libc.signal(PipeSignal, Ignore);
+        static SigpipeSuppressor() => _ = Libc.signal(PipeSignal, Ignore);
 
-        public static void Ensure()
+        public static void EnsureInitialized()
         {
-            // The first call has the constructor run.
+            // The first call triggers the static constructor.
         }
     }
 }

@@ -19,14 +19,21 @@ public struct FileStatus
     public long Blocks;
 
     [FieldOffset(128)]
-    public uint OwnMajor;
+    public uint RdevMajor;
 
     [FieldOffset(132)]
-    public uint OwnMinor;
+    public uint RdevMinor;
 
     [FieldOffset(136)]
     public uint Major;
 
     [FieldOffset(140)]
     public uint Minor;
+
+    /// <summary>Whether the path is a socket. A symbolic link is not followed.</summary>
+    public static bool IsSocket(string path)
+    {
+        const int WorkingDirectory = -100, NoFollow = 0x100, WantType = 1, TypeMask = 0xF000, SocketType = 0xC000;
+        return Libc.statx(WorkingDirectory, path, NoFollow, WantType, out FileStatus status) == 0 && (status.Mode & TypeMask) == SocketType;
+    }
 }

@@ -118,7 +118,7 @@ public static unsafe partial class Libc
     public static partial int getpeername(int socket, byte* address, ref int length);
 
     [LibraryImport("libc")]
-    public static partial int poll(ref PollRecord records, nuint count, int timeoutMs);
+    public static partial int poll(ref PollDescriptor records, nuint count, int timeoutMs);
 
     [LibraryImport("libc", SetLastError = true)]
     public static partial int epoll_create1(int flags);

@@ -6,17 +6,19 @@ using Cairn.Maps;
 
 namespace Cairn.Security;
 
-/// <summary>What a certificate says about its holder. The map uses both parts to decide whether it is revoked.</summary>
-/// <param name="Name">To whom it was issued.</param>
-/// <param name="Generation">It is 0 if the certificate was issued before revocation existed, or before there was a cluster.</param>
+/// <summary>The identity stated in a certificate. The map uses both parts to determine whether it has been revoked.</summary>
+/// <param name="Name">The entity to which the certificate was issued.</param>
+/// <param name="Generation">
+/// The key generation. It is 0 if the certificate was issued before revocation was introduced or before the cluster existed.
+/// </param>
 public readonly record struct Credential(EntityName Name, uint Generation = 0)
 {
-    /// <summary>The attribute generationQualifier of X.520. Older programs read only the common name, and ignore this.</summary>
+    /// <summary>The X.520 generationQualifier attribute. Older releases read only the common name and ignore it.</summary>
     private const string GenerationOid = "2.5.4.44";
     private const string CommonNameOid = "2.5.4.3";
 
-    /// <summary>Reads a certificate's subject, without asking who has issued it.</summary>
-    /// <returns>False if the subject names no entity, or its generation is not a number.</returns>
+    /// <summary>Reads a certificate's subject without verifying its issuer.</summary>
+    /// <returns>False if the subject is not an entity name or its generation is not a number.</returns>
     public static bool TryRead(X509Certificate2 certificate, out Credential credential)
     {
         try
@@ -53,8 +55,8 @@ public readonly record struct Credential(EntityName Name, uint Generation = 0)
     }
 
     /// <summary>Returns a message with advice if the map has revoked this credential, and null otherwise.</summary>
-    public string? RevocationIn(OsdMap? map) =>
-        map is { Keys.Generations.IsEmpty: false } ? map.Keys.ObjectionTo(Name.ToString(), Generation) : null;
+    public string? GetRevocationReason(OsdMap? map) =>
+        map is { Revocations.Generations.IsEmpty: false } ? map.Revocations.GetRevocationMessage(Name.ToString(), Generation) : null;
 
     /// <summary>Builds a certificate's subject from this credential.</summary>
     internal X500DistinguishedName ToSubject()

@@ -8,185 +8,195 @@ using Cairn.Maps;
 namespace Cairn.Security;
 
 /// <summary>
-/// Who we are, with the key that proves it, and the authorities whose word on others counts. Name, key and generation stay the same for
-/// the life of a process. The certificate and the authorities may change, so they are read anew for each connection.
+/// The identity of this process: its certificate, its private key, and the CAs it trusts. The name, key and generation are fixed for the
+/// life of the process. The certificate and the trusted CAs may change, so they are read again for each connection.
 /// </summary>
 public sealed class EntityIdentity : IDisposable
 {
-    /// <summary>ECDSA P-256: the data plane's signatures have 64 bytes.</summary>
+    /// <summary>ECDSA P-256, because data-plane signatures are 64 bytes long.</summary>
     private const int KeyBits = 256;
 
-    /// <summary>Renewal starts three times as early as the health warning, which is meant for when renewal fails.</summary>
-    private static readonly TimeSpan RenewalAhead = TimeSpan.FromDays(90);
+    /// <summary>Renewal starts three times as early as the health warning, which is meant to appear only if renewal fails.</summary>
+    private static readonly TimeSpan RenewalWindow = TimeSpan.FromDays(90);
 
     private readonly Lock _gate = new();
     private readonly IdentityFiles? _files;
-    private volatile Proof _proof;
-    private volatile Authorities _authorities;
+    private volatile CertificateState _certificateState;
+    private volatile TrustedCas _trustedCas;
     private volatile OsdMap? _map;
 
     private EntityIdentity(
-        Credential credential, X509Certificate2 certificate, Authorities authorities, IdentityFiles? files, TimeProvider time)
+        Credential credential, X509Certificate2 certificate, TrustedCas trustedCas, IdentityFiles? files, TimeProvider time)
     {
         Time = time;
         Credential = credential;
-        _proof = new Proof(certificate);
-        _authorities = authorities;
+        _certificateState = new CertificateState(certificate);
+        _trustedCas = trustedCas;
         _files = files;
     }
 
     /// <summary>The clock of the program that holds this identity. Its sessions and connections use it too.</summary>
     public TimeProvider Time { get; }
 
-    /// <summary>Raised when the certificate or the authorities have changed.</summary>
+    /// <summary>Raised when the certificate or the trusted CAs have changed.</summary>
     public event Action? Changed;
 
     public EntityName Name => Credential.Name;
 
-    /// <summary>What the certificate says of us.</summary>
+    /// <summary>The credential in this entity's certificate.</summary>
     public Credential Credential { get; }
 
-    /// <summary>With its private key.</summary>
-    public X509Certificate2 Certificate => _proof.Certificate;
+    /// <summary>The certificate, with its private key.</summary>
+    public X509Certificate2 Certificate => _certificateState.Certificate;
 
-    public SslStreamCertificateContext TlsContext => _proof.TlsContext;
+    public SslStreamCertificateContext TlsContext => _certificateState.TlsContext;
 
-    /// <summary>The CAs that we trust.</summary>
-    public Authorities Authorities => _authorities;
+    /// <summary>The trusted CAs.</summary>
+    public TrustedCas TrustedCas => _trustedCas;
 
-    /// <summary>The reason why the newest change could not be saved. The change then lasts only as long as this process.</summary>
-    public string? WhyNotKept { get; private set; }
+    /// <summary>The reason why the latest change could not be saved, in which case it lasts only until this process exits.</summary>
+    public string? SaveError { get; private set; }
 
-    /// <summary>The time when our certificate expires. No peer accepts us after that.</summary>
-    public long EndsUnixMs => new DateTimeOffset(Certificate.NotAfter).ToUnixTimeMilliseconds();
+    /// <summary>The time at which the certificate expires. No peer accepts this entity after that.</summary>
+    public long ExpiresUnixMs => new DateTimeOffset(Certificate.NotAfter).ToUnixTimeMilliseconds();
 
-    /// <summary>The time when our copy of the CA's certificate expires. We accept no peer after that.</summary>
-    public long AuthorityEndsUnixMs => new DateTimeOffset(_authorities.Current.NotAfter).ToUnixTimeMilliseconds();
+    /// <summary>The time at which the local copy of the CA certificate expires. No peer is accepted after that.</summary>
+    public long CaExpiresUnixMs => new DateTimeOffset(_trustedCas.Current.NotAfter).ToUnixTimeMilliseconds();
 
-    /// <summary>Whether the certificate has expired, and must be renewed before any peer accepts us.</summary>
-    public bool HasEnded => Certificate.NotAfter <= Time.GetUtcNow().LocalDateTime;
+    /// <summary>Whether the certificate has expired and must be renewed before any peer accepts it.</summary>
+    public bool IsExpired => Certificate.NotAfter <= Time.GetUtcNow().LocalDateTime;
 
     /// <summary>Whether the certificate was issued by the current CA.</summary>
-    public bool IsOfCurrentAuthority => Certificate.Issuer == _authorities.Current.Subject;
+    public bool IsIssuedByCurrentCa => Certificate.Issuer == _trustedCas.Current.Subject;
 
-    /// <summary>Whether the certificate expires soon, or comes from a CA that is being retired.</summary>
+    /// <summary>Whether the certificate expires soon or was issued by a CA that is being retired.</summary>
     public bool IsRenewalDue =>
-        !IsForOneCommand && (Certificate.NotAfter <= Time.GetUtcNow().LocalDateTime + RenewalAhead || !IsOfCurrentAuthority);
+        !IsEphemeral && (Certificate.NotAfter <= Time.GetUtcNow().LocalDateTime + RenewalWindow || !IsIssuedByCurrentCa);
 
-    private bool IsForOneCommand => Credential.Generation == uint.MaxValue;
+    private bool IsEphemeral => Credential.Generation == uint.MaxValue;
 
     /// <summary>Loads ca.crt, NAME.crt and NAME.key. An expired certificate is accepted, since the monitors renew it.</summary>
-    /// <param name="dataDirectory">Where a daemon keeps its renewed certificate. A client has none, and writes beside its key.</param>
-    /// <exception cref="IdentityException">A file is missing or unreadable, or they do not belong together.</exception>
+    /// <param name="dataDirectory">
+    /// The directory in which a daemon stores its renewed certificate. Null for a client, which stores it next to its key.
+    /// </param>
+    /// <exception cref="IdentityException">A file is missing or unreadable, or the files do not match.</exception>
     public static EntityIdentity Load(string tlsDirectory, EntityName name, string? dataDirectory = null, TimeProvider? time = null)
     {
         time ??= TimeProvider.System;
         IdentityFiles files = new(tlsDirectory, name, dataDirectory);
-        (X509Certificate2 certificate, Authorities authorities) = files.Read();
-        Credential credential = Check(name, certificate, authorities, files.CertificatePath, time);
-        return new EntityIdentity(credential, certificate, authorities, files, time);
+        (X509Certificate2 certificate, TrustedCas trustedCas) = files.Read();
+        Credential credential = Validate(name, certificate, trustedCas, files.CertificatePath, time);
+        return new EntityIdentity(credential, certificate, trustedCas, files, time);
     }
 
     /// <summary>Creates an identity from certificates in memory. The caller keeps ownership of them.</summary>
-    /// <param name="certificate">With its private key.</param>
-    /// <exception cref="IdentityException">They do not belong together, or are not the entity's.</exception>
-    public static EntityIdentity Of(EntityName name, X509Certificate2 certificate, X509Certificate2 authority, TimeProvider? time = null)
+    /// <param name="certificate">The certificate, with its private key.</param>
+    /// <exception cref="IdentityException">The certificates do not match, or were not issued to the entity.</exception>
+    public static EntityIdentity Create(
+        EntityName name, X509Certificate2 certificate, X509Certificate2 authority, TimeProvider? time = null)
     {
         time ??= TimeProvider.System;
-        Authorities authorities = new(0, [new X509Certificate2(authority)]);
-        Credential credential = Check(name, certificate, authorities, $"the certificate of {name}", time);
-        return new EntityIdentity(credential, new X509Certificate2(certificate), authorities, null, time);
+        TrustedCas trustedCas = new(0, [new X509Certificate2(authority)]);
+        Credential credential = Validate(name, certificate, trustedCas, $"the certificate for {name}", time);
+        return new EntityIdentity(credential, new X509Certificate2(certificate), trustedCas, null, time);
     }
 
-    /// <summary>Checks that one of the authorities issued the certificate and that it is valid today, and reads its holder.</summary>
+    /// <summary>
+    /// Verifies that one of the trusted CAs issued the certificate and that it is currently valid, and reads its credential.
+    /// </summary>
     public static bool TryVerify(
-        Authorities authorities, X509Certificate2 certificate, out Credential holder, out string error, TimeProvider? time = null)
+        TrustedCas trustedCas, X509Certificate2 certificate, out Credential holder, out string error, TimeProvider? time = null)
     {
         holder = default;
-        if (!authorities.HaveIssued(certificate, atAnyTime: false, out error))
+        if (!trustedCas.IsIssuerOf(certificate, ignoreValidityPeriod: false, out error))
         {
-            error = authorities.HaveIssued(certificate, atAnyTime: true, out string wrong)
-                ? DescribeTime(certificate, authorities, time ?? TimeProvider.System)
-                : $"the certificate is not one of this cluster's CA: {wrong}";
+            error = trustedCas.IsIssuerOf(certificate, ignoreValidityPeriod: true, out string chainError)
+                ? FormatValidityError(certificate, trustedCas, time ?? TimeProvider.System)
+                : $"the certificate was not issued by this cluster's CA: {chainError}";
             return false;
         }
 
-        error = Credential.TryRead(certificate, out holder) ? "" : $"the certificate's subject '{certificate.Subject}' is no entity";
+        error = Credential.TryRead(certificate, out holder)
+            ? ""
+            : $"the certificate's subject '{certificate.Subject}' is not an entity name";
         return error.Length == 0;
     }
 
-    private static ErrorCode CodeOfUnusable(Authorities authorities, X509Certificate2 certificate) =>
-        !authorities.HaveIssued(certificate, atAnyTime: true, out _) ? ErrorCode.CertificateUntrusted
-        : !authorities.HaveIssued(certificate, atAnyTime: false, out _) ? ErrorCode.CertificateExpired
+    private static ErrorCode GetVerificationErrorCode(TrustedCas trustedCas, X509Certificate2 certificate) =>
+        !trustedCas.IsIssuerOf(certificate, ignoreValidityPeriod: true, out _) ? ErrorCode.CertificateUntrusted
+        : !trustedCas.IsIssuerOf(certificate, ignoreValidityPeriod: false, out _) ? ErrorCode.CertificateExpired
         : ErrorCode.CertificateInvalid;
 
-    /// <summary>Checks that the cluster CA issued the certificate and that it is valid today, and reads its holder.</summary>
+    /// <summary>Verifies that the cluster CA issued the certificate and that it is currently valid, and reads its credential.</summary>
     public bool TryVerify(X509Certificate2 certificate, out Credential holder, out string error) =>
-        TryVerify(_authorities, certificate, out holder, out error, Time);
+        TryVerify(_trustedCas, certificate, out holder, out error, Time);
 
-    /// <summary>Learns from a map which CAs there are, and which daemons' certificates are revoked.</summary>
-    public void Follow(OsdMap map)
+    /// <summary>Updates the trusted CAs and the revoked daemon certificates from a map.</summary>
+    public void ApplyMap(OsdMap map)
     {
         _map = map;
-        if (map.Keys.Authorities is { } listed && listed.Version > _authorities.Version)
+        if (map.Revocations.TrustedCas is { } listed && listed.Version > _trustedCas.Version)
         {
-            Take(null, Authorities.Of(listed));
+            Update(null, TrustedCas.From(listed));
         }
     }
 
-    /// <summary>Switches to a renewed certificate, and to the authorities if they are newer than ours.</summary>
-    /// <param name="renewed">A certificate for our key. With null, only the authorities change.</param>
-    /// <exception cref="IdentityException">The certificate is not ours, or is not valid.</exception>
-    public void Take(X509Certificate2? renewed, Authorities authorities)
+    /// <summary>Switches to a renewed certificate, and to the given CAs if they are newer than the current ones.</summary>
+    /// <param name="renewed">A certificate for this entity's key, or null to update only the trusted CAs.</param>
+    /// <exception cref="IdentityException">The certificate is invalid or belongs to a different identity.</exception>
+    public void Update(X509Certificate2? renewed, TrustedCas trustedCas)
     {
         lock (_gate)
         {
-            authorities = _authorities.Merge(authorities);
+            trustedCas = _trustedCas.Merge(trustedCas);
             if (renewed is not null)
             {
-                if (!TryVerify(authorities, renewed, out Credential holder, out string error, Time)
-                    || holder != Credential || !PemFiles.HaveSameKey(renewed, Certificate))
+                if (!TryVerify(trustedCas, renewed, out Credential holder, out string error, Time)
+                    || holder != Credential || !PemFile.HaveSameKey(renewed, Certificate))
                 {
                     throw new IdentityException(
                         ErrorCode.CertificateInvalid,
-                        $"the renewed certificate is of no use: {(error.Length > 0 ? error : "it is another's")}");
+                        $"cannot use the renewed certificate: {(error.Length > 0 ? error : "it belongs to a different identity")}");
                 }
 
                 using ECDsa key = Certificate.GetECDsaPrivateKey()!;
-                // The old one is not disposed: handshakes may be using it.
-                _proof = new Proof(renewed.CopyWithPrivateKey(key));
+                // The old certificate is not disposed, because handshakes may still be using it.
+                _certificateState = new CertificateState(renewed.CopyWithPrivateKey(key));
             }
 
-            _authorities = authorities;
-            Keep();
+            _trustedCas = trustedCas;
+            Save();
         }
 
         Changed?.Invoke();
     }
 
     /// <summary>
-    /// Says that a daemon's certificate is void by the map that we follow; null: it is not. Clients are told so in the answers to what
-    /// they ask, since a refused connection would only make them try again.
+    /// Returns the reason if the current map revokes a daemon's certificate, and null otherwise. Clients learn of a revocation from the
+    /// replies to their requests instead, because a rejected connection would only make them retry.
     /// </summary>
-    public string? ObjectionTo(Credential peer) => peer.Name.Type == EntityType.Client ? null : peer.RevocationIn(_map);
+    public string? GetRefusalReason(Credential peer) => peer.Name.Type == EntityType.Client ? null : peer.GetRevocationReason(_map);
 
     /// <summary>
-    /// For TLS stacks: accepts peers of this cluster that <paramref name="accept"/> takes. Host names mean nothing here: the entity does.
+    /// Creates a TLS validation callback that accepts peers of this cluster for which <paramref name="accept"/> returns true. The entity
+    /// name is verified, not the host name.
     /// </summary>
-    public RemoteCertificateValidationCallback ValidatePeer(Func<Credential, bool> accept) => (_, certificate, _, _) =>
+    public RemoteCertificateValidationCallback CreatePeerValidator(Func<Credential, bool> accept) => (_, certificate, _, _) =>
         certificate is X509Certificate2 peer && TryVerify(peer, out Credential holder, out _) && accept(holder);
 
     public void Dispose() => Certificate.Dispose();
 
-    /// <param name="certificate">Given. It need not be of a CA that is trusted here.</param>
-    internal static EntityIdentity ForOneCommand(EntityName name, X509Certificate2 certificate, Authorities trusted, TimeProvider time) =>
+    /// <param name="certificate">
+    /// The certificate, which the identity takes ownership of. It need not be issued by a CA that is trusted on this host.
+    /// </param>
+    internal static EntityIdentity CreateEphemeral(EntityName name, X509Certificate2 certificate, TrustedCas trusted, TimeProvider time) =>
         new(new Credential(name, uint.MaxValue), certificate, trusted, null, time);
 
     /// <summary>Signs with the entity's key: ECDSA P-256 over SHA-256, 64 bytes.</summary>
     internal byte[] Sign(ReadOnlySpan<byte> data)
     {
         using ECDsa key = Certificate.GetECDsaPrivateKey()
-            ?? throw new IdentityException(ErrorCode.CertificateInvalid, $"the certificate of {Name} has no ECDSA key");
+            ?? throw new IdentityException(ErrorCode.CertificateInvalid, $"the certificate for {Name} has no ECDSA key");
         return key.SignData(data, HashAlgorithmName.SHA256);
     }
 
@@ -196,12 +206,12 @@ public sealed class EntityIdentity : IDisposable
         return key is not null && key.VerifyData(data, signature, HashAlgorithmName.SHA256);
     }
 
-    /// <summary>Describes our certificate's period of validity, and the current time.</summary>
-    internal string DescribeTime() => DescribeTime(Certificate, _authorities, Time);
+    /// <summary>Describes the certificate's validity period and the current time.</summary>
+    internal string FormatValidityError() => FormatValidityError(Certificate, _trustedCas, Time);
 
-    /// <param name="source">Names the certificate in messages.</param>
-    private static Credential Check(
-        EntityName name, X509Certificate2 certificate, Authorities authorities, string source, TimeProvider time)
+    /// <param name="source">The name of the certificate, for error messages.</param>
+    private static Credential Validate(
+        EntityName name, X509Certificate2 certificate, TrustedCas trustedCas, string source, TimeProvider time)
     {
         using (ECDsa? key = certificate.GetECDsaPrivateKey())
         {
@@ -209,53 +219,55 @@ public sealed class EntityIdentity : IDisposable
             {
                 throw new IdentityException(
                     ErrorCode.CertificateInvalid,
-                    $"{source}: its key is {(key is null ? "no" : $"an {key.KeySize} bit")} ECDSA key; "
-                    + $"{KeyBits} bits are due, as 'cairn auth issue' makes them");
+                    $"{source}: the key is {(key is null ? "not an" : $"a {key.KeySize}-bit")} ECDSA key; "
+                    + $"a {KeyBits}-bit ECDSA key is required, as created by 'cairn auth issue'");
             }
         }
 
         DateTime now = time.GetUtcNow().LocalDateTime;
-        bool isUsable = TryVerify(authorities, certificate, out Credential holder, out string error, time)
-            || (certificate.NotAfter <= now && now < authorities.Current.NotAfter
-                && authorities.HaveIssued(certificate, atAnyTime: true, out _) && Credential.TryRead(certificate, out holder));
-        string advice = isUsable || authorities.HaveIssued(certificate, atAnyTime: true, out _) ? ""
-            : $". If the CA was changed, run 'cairn auth issue {name} --keep-old' where its key is, or join with a token";
-        return !isUsable ? throw new IdentityException(CodeOfUnusable(authorities, certificate), $"{source}: {error}{advice}")
+        bool isUsable = TryVerify(trustedCas, certificate, out Credential holder, out string error, time)
+            || (certificate.NotAfter <= now && now < trustedCas.Current.NotAfter
+                && trustedCas.IsIssuerOf(certificate, ignoreValidityPeriod: true, out _) && Credential.TryRead(certificate, out holder));
+        string advice = isUsable || trustedCas.IsIssuerOf(certificate, ignoreValidityPeriod: true, out _) ? ""
+            : $". If the CA has been rotated, run 'cairn auth issue {name} --keep-old' on the host that has the CA key, "
+                + "or rejoin with a token from 'cairn auth token'";
+        return !isUsable ? throw new IdentityException(GetVerificationErrorCode(trustedCas, certificate), $"{source}: {error}{advice}")
             : holder.Name != name ? throw new IdentityException(
                 ErrorCode.CertificateInvalid, $"{source} was issued to {holder.Name}, not to {name}")
             : holder;
     }
 
-    // The certificate was really issued in the past. If it starts in the future, our clock is behind or the issuer's was ahead.
-    private static string DescribeTime(X509Certificate2 certificate, Authorities authorities, TimeProvider time)
+    // The certificate was necessarily issued in the past. If it is not yet valid, the local clock is behind or the issuer's was ahead.
+    private static string FormatValidityError(X509Certificate2 certificate, TrustedCas trustedCas, TimeProvider time)
     {
-        X509Certificate2 authority = authorities.All.FirstOrDefault(a => a.Subject == certificate.Issuer) ?? authorities.Current;
+        X509Certificate2 authority = trustedCas.All.FirstOrDefault(a => a.Subject == certificate.Issuer) ?? trustedCas.Current;
         DateTime now = time.GetUtcNow().UtcDateTime;
         DateTime from = new[] { certificate.NotBefore, authority.NotBefore }.Max().ToUniversalTime();
         DateTime to = new[] { certificate.NotAfter, authority.NotAfter }.Min().ToUniversalTime();
         string times = string.Create(
             CultureInfo.InvariantCulture,
-            $"the certificate holds from {from:yyyy-MM-dd HH:mm} to {to:yyyy-MM-dd HH:mm} UTC, "
-            + $"and this host's clock says {now:yyyy-MM-dd HH:mm}");
+            $"the certificate is valid from {from:yyyy-MM-dd HH:mm} to {to:yyyy-MM-dd HH:mm} UTC, "
+            + $"but this host's clock shows {now:yyyy-MM-dd HH:mm}");
         return now < from
-            ? $"{times}: the clock is probably wrong ('timedatectl' shows and sets it)"
-            : $"{times}: if the clock is right ('timedatectl' tells), the certificate has ended, and 'cairn auth issue' makes a new one";
+            ? $"{times}; the clock is probably wrong (check and set it with 'timedatectl')"
+            : $"{times}; if the clock is correct (check with 'timedatectl'), the certificate has expired; "
+                + "run 'cairn auth issue' to create a new one";
     }
 
-    private void Keep()
+    private void Save()
     {
         try
         {
-            _files?.Write(Certificate, _authorities);
-            WhyNotKept = null;
+            _files?.Write(Certificate, _trustedCas);
+            SaveError = null;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or IdentityException)
         {
-            WhyNotKept = e.Message;
+            SaveError = e.Message;
         }
     }
 
-    private sealed record Proof(X509Certificate2 Certificate)
+    private sealed record CertificateState(X509Certificate2 Certificate)
     {
         public SslStreamCertificateContext TlsContext { get; } = SslStreamCertificateContext.Create(Certificate, null, offline: true);
     }

@@ -4,10 +4,10 @@ using Cairn.Common;
 namespace Cairn.Security;
 
 /// <summary>
-/// Where an identity is kept. Renewing it never changes the key, so only certificates are written. A client writes them in the place of
-/// the old ones. A daemon may not write there, and keeps them in one file of its own folder.
+/// The files that store an identity. Renewal never changes the key, so only certificates are written. A client overwrites the old ones. A
+/// daemon has no permission to do that and stores them in one file in its data directory.
 /// </summary>
-/// <param name="dataDirectory">A daemon's own folder. It is null for a client.</param>
+/// <param name="dataDirectory">The daemon's data directory, or null for a client.</param>
 internal sealed class IdentityFiles(string tlsDirectory, EntityName name, string? dataDirectory)
 {
     public string CertificatePath { get; } = Path.Combine(tlsDirectory, $"{name}.crt");
@@ -15,47 +15,47 @@ internal sealed class IdentityFiles(string tlsDirectory, EntityName name, string
     private string? RenewedPath => dataDirectory is null ? null : Path.Combine(dataDirectory, "renewed.crt");
 
     /// <exception cref="IdentityException">A file is missing or unreadable.</exception>
-    public (X509Certificate2 Certificate, Authorities Authorities) Read()
+    public (X509Certificate2 Certificate, TrustedCas TrustedCas) Read()
     {
         string keyPath = Path.Combine(tlsDirectory, $"{name}.key");
-        X509Certificate2 issued = PemFiles.Read(CertificatePath, path => X509Certificate2.CreateFromPemFile(path, keyPath));
-        Authorities authorities = Authorities.Read(tlsDirectory);
+        X509Certificate2 issued = PemFile.Read(CertificatePath, path => X509Certificate2.CreateFromPemFile(path, keyPath));
+        TrustedCas trustedCas = TrustedCas.Read(tlsDirectory);
         if (!File.Exists(RenewedPath))
         {
-            return (issued, authorities);
+            return (issued, trustedCas);
         }
 
-        // The file has the daemon's certificate first, and then those of the CAs.
-        Authorities kept = PemFiles.Read(RenewedPath, static path => Authorities.Parse(File.ReadAllText(path)));
-        if (kept.All.Count < 2 || !PemFiles.HaveSameKey(kept.All[0], issued))
+        // The file contains the daemon's certificate, followed by the CA certificates.
+        TrustedCas saved = PemFile.Read(RenewedPath, static path => TrustedCas.Parse(File.ReadAllText(path)));
+        if (saved.All.Count < 2 || !PemFile.HaveSameKey(saved.All[0], issued))
         {
-            return (issued, authorities); // The daemon has been given another key since.
+            return (issued, trustedCas); // The daemon has since been given a different key.
         }
 
         issued.Dispose();
         return (
-            PemFiles.Read(RenewedPath, path => X509Certificate2.CreateFromPemFile(path, keyPath)),
-            authorities.Merge(kept with { All = [.. kept.All.Skip(1)] }));
+            PemFile.Read(RenewedPath, path => X509Certificate2.CreateFromPemFile(path, keyPath)),
+            trustedCas.Merge(saved with { All = [.. saved.All.Skip(1)] }));
     }
 
-    /// <exception cref="IOException">The files can't be written.</exception>
-    /// <exception cref="UnauthorizedAccessException">They are somebody else's.</exception>
-    /// <exception cref="IdentityException">Those that are there can't be read any more.</exception>
-    public void Write(X509Certificate2 certificate, Authorities authorities)
+    /// <exception cref="IOException">The files cannot be written.</exception>
+    /// <exception cref="UnauthorizedAccessException">The files belong to another user.</exception>
+    /// <exception cref="IdentityException">The existing files can no longer be read.</exception>
+    public void Write(X509Certificate2 certificate, TrustedCas trustedCas)
     {
         string pem = certificate.ExportCertificatePem() + "\n";
         if (RenewedPath is not null)
         {
-            PemFiles.Replace(RenewedPath, pem + authorities.ToPem(), isSecret: false);
+            PemFile.Replace(RenewedPath, pem + trustedCas.ToPem(), isSecret: false);
             return;
         }
 
-        PemFiles.WriteAuthorities(tlsDirectory, authorities);
+        PemFile.WriteTrustedCas(tlsDirectory, trustedCas);
         // Another process may have renewed it further, or the client may have been given another key.
-        using X509Certificate2 there = PemFiles.Read(CertificatePath, X509CertificateLoader.LoadCertificateFromFile);
-        if (PemFiles.HaveSameKey(there, certificate) && !there.Equals(certificate) && there.NotBefore <= certificate.NotBefore)
+        using X509Certificate2 existing = PemFile.Read(CertificatePath, X509CertificateLoader.LoadCertificateFromFile);
+        if (PemFile.HaveSameKey(existing, certificate) && !existing.Equals(certificate) && existing.NotBefore <= certificate.NotBefore)
         {
-            PemFiles.Replace(CertificatePath, pem, isSecret: false);
+            PemFile.Replace(CertificatePath, pem, isSecret: false);
         }
     }
 }

@@ -11,122 +11,125 @@ namespace Cairn.Store;
 public interface IObjectStore : IObjectCatalog, IAsyncDisposable
 {
     /// <summary>Smaller writes are copied when they are submitted. Larger ones may be written straight from the caller's buffer.</summary>
-    const int LentBytesMin = 16 << 10;
+    const int MinBorrowedBytes = 16 << 10;
 
     /// <summary>The cluster and OSD this store belongs to, as written by mkfs.</summary>
     StoreIdentity Identity { get; }
 
     /// <summary>
-    /// Applies a transaction whole or not at all. When this returns, every read sees it; <paramref name="sink"/> is told when it is
-    /// on stable media. Transactions of one PG become durable in the order submitted.
+    /// Applies a transaction atomically. It is visible to all reads when this method returns, and <paramref name="sink"/> is notified when
+    /// it is on stable storage. The transactions of one PG become durable in submission order.
     /// </summary>
     /// <param name="transaction">
-    /// The store borrows the data of writes of at least <see cref="LentBytesMin"/> bytes. Don't change it until the sink is told.
+    /// The transaction. The store borrows the data of writes of at least <see cref="MinBorrowedBytes"/> bytes, so it must not be modified
+    /// until the sink is notified.
     /// </param>
     /// <exception cref="StoreFullException">
-    /// Free space is under the reserve and the transaction is not one that frees space. Nothing was changed.
+    /// Free space is below the reserve and the transaction does not free space. Nothing was changed.
     /// </exception>
-    /// <exception cref="StoreFailedException">The disk failed before; the store refuses all further work.</exception>
-    /// <param name="isRead">
-    /// Whether clients read these objects from this store, as they do on a PG's primary. Small data then stays in the cache if there is
-    /// room.
+    /// <exception cref="StoreFailedException">The disk has failed, and the store rejects all further operations.</exception>
+    /// <param name="shouldCache">
+    /// Whether clients read these objects from this store, as they do on a PG's primary. If so, small writes stay in the cache if they fit.
     /// </param>
     /// <param name="more">
-    /// Whether the caller has more to submit at once, and will then call <see cref="Kick"/>. The store does not start a disk write for this
-    /// transaction alone.
+    /// Whether the caller will submit more transactions immediately and then call <see cref="Kick"/>. If so, the store does not start a
+    /// disk write for this transaction alone.
     /// </param>
-    void Submit(PgId pg, StoreTransaction transaction, ICommitSink sink, ulong token, bool isRead = false, bool more = false);
+    void Submit(PgId pg, StoreTransaction transaction, ICommitSink sink, ulong token, bool shouldCache = false, bool more = false);
 
-    /// <summary>Starts writing the transactions that were submitted with more to come.</summary>
+    /// <summary>Starts writing the transactions that were deferred because more were expected.</summary>
     void Kick();
 
     /// <summary>
-    /// As <see cref="Submit"/>; completes when durable. Cancelling ends the wait, not the write, and not the loan of its data.
+    /// Like <see cref="Submit"/>, but completes when the transaction is durable. Cancellation ends only the wait: the write continues, and
+    /// its data is still borrowed.
     /// </summary>
     ValueTask SubmitAsync(PgId pg, StoreTransaction transaction, CancellationToken cancellationToken);
 
-    /// <summary>Reads data with every block's checksum verified. Reads fewer bytes at the end of the object.</summary>
+    /// <summary>Reads data and verifies the checksum of every block. Returns fewer bytes at the end of the object.</summary>
     /// <returns>A buffer that the caller owns, or null if the object does not exist.</returns>
     /// <exception cref="ObjectCorruptException">A block does not match its checksum, or the disk could not read it.</exception>
     ValueTask<StoreBuffer?> ReadAsync(PgId pg, ObjectId id, ulong offset, int length, CancellationToken cancellationToken);
 
     /// <summary>
-    /// As <see cref="ReadAsync"/>, for an answer to a process of this machine: bytes that the kernel has in memory may be unread yet
-    /// (<see cref="SummedMemory.UnreadOf"/>). Only their receiver verifies those; if they are wrong, <see cref="ReadAsync"/> finds the
-    /// right ones, or that there are none.
+    /// Like <see cref="ReadAsync"/>, for a reply to a process on this host. Reading data that is in the page cache may be deferred
+    /// (<see cref="ChecksummedMemory.GetDeferredData"/>), in which case only the receiver verifies it. If verification fails,
+    /// <see cref="ReadAsync"/> either returns the correct data or reports the corruption.
     /// </summary>
-    ValueTask<StoreBuffer?> ReadToSendAsync(PgId pg, ObjectId id, ulong offset, int length, CancellationToken cancellationToken);
+    ValueTask<StoreBuffer?> ReadForSendAsync(PgId pg, ObjectId id, ulong offset, int length, CancellationToken cancellationToken);
 
     /// <summary>
-    /// As <see cref="ReadAsync"/>, to check what is on the disk: neither from the cache, which would hide what the disk has lost, nor into
-    /// it.
+    /// Like <see cref="ReadAsync"/>, for verifying the data on disk. It neither reads from the cache, which would hide corruption, nor
+    /// fills it.
     /// </summary>
-    ValueTask<StoreBuffer?> ReadStoredAsync(PgId pg, ObjectId id, ulong offset, int length, CancellationToken cancellationToken);
+    ValueTask<StoreBuffer?> ReadUncachedAsync(PgId pg, ObjectId id, ulong offset, int length, CancellationToken cancellationToken);
 
-    /// <summary>Number of the last transaction that is on the disk.</summary>
+    /// <summary>The sequence number of the last durable transaction.</summary>
     ulong DurableSequence { get; }
 
     /// <summary>Whether any transactions are not durable yet.</summary>
     bool HasPending { get; }
 
-    /// <summary>Whether the store's lock can't be taken within half a second. The call may block for that long.</summary>
+    /// <summary>Whether the store's lock cannot be acquired within half a second. The call may block for that long.</summary>
     bool IsLocked { get; }
 
     StoreUsage Usage { get; }
 
-    /// <summary>How long the disk takes to make a batch of transactions durable.</summary>
+    /// <summary>The time that the disk takes to make a batch of transactions durable.</summary>
     LatencyMeter CommitLatency { get; }
 
-    /// <summary>How long reads from the disk take. Reads from the kernel's page cache don't count.</summary>
+    /// <summary>The latency of disk reads. Reads served from the kernel's page cache are excluded.</summary>
     LatencyMeter ReadLatency { get; }
 
-    /// <summary>Completes, with the reason, when the disk failed and the daemon must stop.</summary>
+    /// <summary>Completes with the reason when the disk has failed and the daemon must stop.</summary>
     Task<StoreFailedException> Failed { get; }
 }
 
-/// <summary>Is told of durable transactions on the store's commit thread, so it must return at once.</summary>
+/// <summary>Receives commit notifications. It is called on the store's commit thread and must not block.</summary>
 public interface ICommitSink
 {
-    void Committed(PgId pg, ulong token);
+    void OnCommitted(PgId pg, ulong token);
 }
 
 public sealed record StoreIdentity(Guid Fsid, Guid OsdUuid, int OsdId);
 
-/// <param name="TotalBytes">Space the store may use.</param>
+/// <param name="TotalBytes">The space available to the store.</param>
 /// <param name="UsedBytes">
-/// Live data, WAL and index. Overwritten data that is not cleaned yet does not count, since the cleaner frees it when needed.
+/// The space used by live data, the WAL and the index. Overwritten data that has not been cleaned yet is excluded, since the cleaner
+/// reclaims it on demand.
 /// </param>
-/// <param name="DataBytes">Object data as its readers count it: holes do not, clones do.</param>
+/// <param name="DataBytes">The logical size of the object data, excluding holes and including clones.</param>
 public readonly record struct StoreUsage(long TotalBytes, long UsedBytes, long DataBytes, long ObjectCount)
 {
     public double UsedRatio => TotalBytes == 0 ? 1 : (double)UsedBytes / TotalBytes;
 }
 
 /// <summary>Bytes in a pooled array. The receiver owns the buffer, and must dispose or abandon it exactly once.</summary>
-public sealed class StoreBuffer(byte[] array, int start, int length, Action<byte[]> release, Action<byte[]>? forget = null) : IDisposable
+public sealed class StoreBuffer(byte[] array, int start, int length, Action<byte[]> release, Action<byte[]>? abandon = null) : IDisposable
 {
     private Action<byte[]>? _release = release;
-    private SummedMemory? _summed;
-    private UnreadBytes? _unread;
+    private ChecksummedMemory? _checksummed;
+    private DeferredRead? _deferred;
 
     /// <summary>
-    /// The bytes. They carry their blocks' checksums (<see cref="SummedMemory"/>) if all came from the disk as they were written.
+    /// The data. It carries its block checksums (<see cref="ChecksummedMemory"/>) if all of it was read from disk in the units in which it
+    /// was written.
     /// </summary>
-    public ReadOnlyMemory<byte> Memory => _summed?.Memory ?? array.AsMemory(start, length);
+    public ReadOnlyMemory<byte> Memory => _checksummed?.Memory ?? array.AsMemory(start, length);
 
-    internal void KnowSums(uint[] sums) => _summed = new SummedMemory(array, start, length, sums);
+    internal void SetChecksums(uint[] checksums) => _checksummed = new ChecksummedMemory(array, start, length, checksums);
 
-    internal void KnowWhere(UnreadBytes unread, uint[] sums)
+    internal void SetDeferredData(DeferredRead deferred, uint[] checksums)
     {
-        _unread = unread;
-        _summed = new SummedMemory(array, start, length, sums, unread);
+        _deferred = deferred;
+        _checksummed = new ChecksummedMemory(array, start, length, checksums, deferred);
     }
 
     public void Dispose()
     {
         if (Interlocked.Exchange(ref _release, null) is { } release)
         {
-            _unread?.Dispose();
+            _deferred?.Dispose();
             release(array);
         }
     }
@@ -136,25 +139,25 @@ public sealed class StoreBuffer(byte[] array, int start, int length, Action<byte
     {
         if (Interlocked.Exchange(ref _release, null) is not null)
         {
-            _unread?.ReadBeforeItGoes();
-            forget?.Invoke(array);
+            _deferred?.ReadAndRelease();
+            abandon?.Invoke(array);
         }
     }
 }
 
-/// <summary>The store has no room left. Removing objects still works.</summary>
+/// <summary>The store is full. Objects can still be removed.</summary>
 public sealed class StoreFullException(string message) : IOException(message), IHasErrorCode
 {
     public ErrorCode Code => ErrorCode.NoSpace;
 }
 
-/// <summary>The disk failed a write or the files are damaged beyond what the WAL can heal. The daemon must stop.</summary>
+/// <summary>A disk write failed, or the store's files are corrupt and cannot be recovered from the WAL. The daemon must stop.</summary>
 public sealed class StoreFailedException(string message, Exception? inner = null) : IOException(message, inner), IHasErrorCode
 {
     public ErrorCode Code => ErrorCode.StoreFailed;
 }
 
-/// <summary>The bytes on disk are not those that were written.</summary>
+/// <summary>The data on disk differs from what was written.</summary>
 public sealed class ObjectCorruptException(string message, Exception? inner = null) : IOException(message, inner), IHasErrorCode
 {
     public ErrorCode Code => ErrorCode.DataCorrupt;

@@ -3,36 +3,36 @@ using System.Diagnostics;
 namespace Cairn.Store;
 
 /// <summary>
-/// How long the disk takes, for who looks now and then. To note a time costs one store into a ring, without a lock: of several
-/// at once some may be lost.
+/// Samples disk latency for periodic polling. Recording a sample is a single lock-free store into a ring buffer, so concurrent samples may
+/// be lost.
 /// </summary>
 public sealed class LatencyMeter
 {
-    /// <summary>This many of the newest samples are enough for a median.</summary>
-    private const int Kept = 128;
+    /// <summary>The number of recent samples retained, which is enough for a median.</summary>
+    private const int MaxSamples = 128;
 
-    private readonly uint[] _newestUs = new uint[Kept];
-    private uint _noted;
-    private uint _taken;
+    private readonly uint[] _samplesUs = new uint[MaxSamples];
+    private uint _recorded;
+    private uint _consumed;
 
-    /// <param name="begun">The <see cref="Stopwatch"/> timestamp when the disk operation began.</param>
-    public void Note(long begun)
+    /// <param name="startedAt">The <see cref="Stopwatch"/> timestamp when the disk operation began.</param>
+    public void Record(long startedAt)
     {
-        uint at = _noted;
-        _newestUs[at % Kept] = (uint)Math.Clamp(Stopwatch.GetElapsedTime(begun).TotalMicroseconds, 1, uint.MaxValue);
-        Volatile.Write(ref _noted, at + 1);
+        uint at = _recorded;
+        _samplesUs[at % MaxSamples] = (uint)Math.Clamp(Stopwatch.GetElapsedTime(startedAt).TotalMicroseconds, 1, uint.MaxValue);
+        Volatile.Write(ref _recorded, at + 1);
     }
 
-    /// <summary>The median of the times noted since the last call, in microseconds; 0 if there were none.</summary>
-    public long TakeMedianUs()
+    /// <summary>Returns the median of the samples recorded since the last call, in microseconds, or 0 if there were none.</summary>
+    public long GetMedianUsAndReset()
     {
-        uint noted = Volatile.Read(ref _noted);
-        uint count = Math.Min(noted - _taken, Kept);
-        _taken = noted;
+        uint recorded = Volatile.Read(ref _recorded);
+        uint count = Math.Min(recorded - _consumed, MaxSamples);
+        _consumed = recorded;
         uint[] times = new uint[count];
         for (uint i = 0; i < count; i++)
         {
-            times[i] = _newestUs[(noted - 1 - i) % Kept];
+            times[i] = _samplesUs[(recorded - 1 - i) % MaxSamples];
         }
 
         Array.Sort(times);

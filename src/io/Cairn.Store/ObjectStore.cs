@@ -14,17 +14,17 @@ using Cairn.Store.Transactions;
 namespace Cairn.Store;
 
 /// <summary>
-/// One disk's objects. Recent writes are in a WAL and data is in segments. An index of it all lives in memory and on disk, and is
-/// checkpointed in the background. See the project's README for the design and the format.
+/// The object store of one disk. Recent writes are in a WAL, and data is in log-structured segments. The index is kept in memory and on
+/// disk, and is checkpointed in the background. See the project's README for the design and the on-disk format.
 /// </summary>
 public sealed class ObjectStore : IObjectStore
 {
-    private const int SegmentBytesMin = 512 << 10;
-    private const int WalFileBytesMin = 256 << 10;
+    private const int MinSegmentBytes = 512 << 10;
+    private const int MinWalFileBytes = 256 << 10;
     private readonly EngineContext _engine;
     private readonly CommitQueue _commits;
     private readonly MaintenanceLoop _maintenance;
-    private readonly TransactionIntake _intake;
+    private readonly TransactionSubmitter _submitter;
     private int _disposed;
 
     private ObjectStore(EngineContext engine)
@@ -32,9 +32,9 @@ public sealed class ObjectStore : IObjectStore
         _engine = engine;
         _commits = new CommitQueue(engine, () => _maintenance?.WakeIfNeeded());
         _maintenance = new MaintenanceLoop(engine, _commits);
-        _intake = new TransactionIntake(engine, _commits, _maintenance.Wake);
+        _submitter = new TransactionSubmitter(engine, _commits, _maintenance.Wake);
         View = new StoreView(engine);
-        _maintenance.Start(_intake);
+        _maintenance.Start(_submitter);
     }
 
     public StoreIdentity Identity => _engine.Superblock.Identity;
@@ -45,8 +45,8 @@ public sealed class ObjectStore : IObjectStore
     /// The OSD reads this before each write, so it takes no lock. Data that is being moved may be counted twice or not at all.
     /// </remarks>
     public StoreUsage Usage => new(
-        _intake.SpaceLimit,
-        _intake.UsedBytes,
+        _submitter.SpaceLimit,
+        _submitter.UsedBytes,
         _engine.Catalog.DataBytes,
         _engine.Catalog.ObjectCount);
 
@@ -62,70 +62,72 @@ public sealed class ObjectStore : IObjectStore
     {
         get
         {
-            if (!Monitor.TryEnter(_engine.Gate, TimeSpan.FromSeconds(0.5)))
+            if (!Monitor.TryEnter(_engine.StoreLock, TimeSpan.FromSeconds(0.5)))
             {
                 return true;
             }
 
-            Monitor.Exit(_engine.Gate);
+            Monitor.Exit(_engine.StoreLock);
             return false;
         }
     }
 
-    /// <summary>Bytes written to the disk since the store was opened, for whatever reason.</summary>
+    /// <summary>The total number of bytes written to the disk since the store was opened.</summary>
     public long BytesWritten => _commits.BytesWritten + _maintenance.BytesWritten;
 
-    /// <summary>Memory of the data cache.</summary>
+    /// <summary>The memory used by the data cache.</summary>
     public long CacheBytes
     {
         get
         {
-            lock (_engine.Gate)
+            lock (_engine.StoreLock)
             {
                 return _engine.Cache.Bytes;
             }
         }
     }
 
-    /// <summary>How many 4 KiB units were evicted from the data cache since the store was opened.</summary>
+    /// <summary>The number of 4 KiB units evicted from the data cache since the store was opened.</summary>
     public long CacheEvictions
     {
         get
         {
-            lock (_engine.Gate)
+            lock (_engine.StoreLock)
             {
                 return _engine.Cache.Evictions;
             }
         }
     }
 
-    /// <summary>Sets a new limit for the data cache. Memory above it is returned to the operating system before this returns.</summary>
-    public void BoundCache(long bytesMax)
+    /// <summary>
+    /// Sets a new limit for the data cache. Memory above the limit is released to the operating system before this method returns.
+    /// </summary>
+    public void SetCacheLimit(long maxBytes)
     {
-        lock (_engine.Gate)
+        lock (_engine.StoreLock)
         {
-            _engine.Cache.BytesMax = bytesMax;
+            _engine.Cache.MaxBytes = maxBytes;
         }
 
         for (bool more = true; more;)
         {
-            lock (_engine.Gate)
+            lock (_engine.StoreLock)
             {
-                more = _engine.Cache.DropSlab();
+                more = _engine.Cache.ShrinkByOneSlab();
             }
         }
     }
 
     /// <summary>
-    /// Makes a new, empty store (mkfs): in a file of the directory, or on the options' block device, of which it takes the whole.
+    /// Creates an empty store (mkfs), either in a file in the directory or on the entire block device specified in the options.
     /// </summary>
-    /// <exception cref="StoreFormatException">The directory has a store, or the device is not empty.</exception>
+    /// <exception cref="StoreFormatException">The directory already contains a store, or the device is not empty.</exception>
     public static void Create(string directory, StoreIdentity identity, StoreOptions options)
     {
-        using IBlockStorage storage = StorageLocation.Create(directory, identity, options);
+        using IBlockStorage storage = BlockStorageFactory.Create(directory, identity, options);
         if (options.BlockDevice is not null && storage is DeviceStorage device)
         {
-            // The index's scratch files, spare WAL files and runs being merged need space outside the capacity.
+            // Index spill files, spare WAL files and runs being merged need space beyond the capacity.
             options = options with { CapacityBytes = device.CapacityBytes / 16 * 15 };
         }
         else if (options.BlockDevice is not null && storage is SplitStorage split)
@@ -134,18 +136,18 @@ public sealed class ObjectStore : IObjectStore
         }
 
         Create(storage, identity, options);
-        StorageLocation.Finish(directory);
+        BlockStorageFactory.CompleteCreation(directory);
     }
 
-    /// <summary>Opens a store and recovers it. Afterwards it has every transaction that was ever acknowledged, in full.</summary>
-    /// <exception cref="StoreFormatException">There is no store, or it has another format version.</exception>
-    /// <exception cref="StoreInUseException">Another process has it open.</exception>
-    /// <exception cref="StoreFailedException">It is damaged beyond what the WAL can heal.</exception>
+    /// <summary>Opens a store and runs crash recovery. Afterwards it contains every acknowledged transaction in full.</summary>
+    /// <exception cref="StoreFormatException">There is no store, or it has an unsupported format version.</exception>
+    /// <exception cref="StoreInUseException">Another process has the store open.</exception>
+    /// <exception cref="StoreFailedException">The store is corrupt and cannot be recovered from the WAL.</exception>
     public static Task<ObjectStore> OpenAsync(string directory, StoreOptions options, CancellationToken cancellationToken) =>
-        Task.Run(() => Open(StorageLocation.Open(directory), options), cancellationToken);
+        Task.Run(() => Open(BlockStorageFactory.Open(directory), options), cancellationToken);
 
-    public void Submit(PgId pg, StoreTransaction transaction, ICommitSink sink, ulong token, bool isRead = false, bool more = false) =>
-        _intake.Submit(pg, transaction, sink, token, isRead, more);
+    public void Submit(PgId pg, StoreTransaction transaction, ICommitSink sink, ulong token, bool shouldCache = false, bool more = false) =>
+        _submitter.Submit(pg, transaction, sink, token, shouldCache, more);
 
     public void Kick() => _commits.Kick();
 
@@ -172,15 +174,15 @@ public sealed class ObjectStore : IObjectStore
     }
 
     public ValueTask<StoreBuffer?> ReadAsync(PgId pg, ObjectId id, ulong offset, int length, CancellationToken cancellationToken) =>
-        View.ReadAsync(pg, id, offset, length, UseOfCache.Random, cancellationToken);
+        View.ReadAsync(pg, id, offset, length, CacheMode.Random, cancellationToken);
 
-    public ValueTask<StoreBuffer?> ReadToSendAsync(PgId pg, ObjectId id, ulong offset, int length, CancellationToken cancellationToken) =>
-        View.ReadAsync(pg, id, offset, length, UseOfCache.RandomToSend, cancellationToken);
+    public ValueTask<StoreBuffer?> ReadForSendAsync(PgId pg, ObjectId id, ulong offset, int length, CancellationToken cancellationToken) =>
+        View.ReadAsync(pg, id, offset, length, CacheMode.RandomForSend, cancellationToken);
 
-    public ValueTask<StoreBuffer?> ReadStoredAsync(PgId pg, ObjectId id, ulong offset, int length, CancellationToken cancellationToken) =>
-        View.ReadAsync(pg, id, offset, length, UseOfCache.None, cancellationToken);
+    public ValueTask<StoreBuffer?> ReadUncachedAsync(PgId pg, ObjectId id, ulong offset, int length, CancellationToken cancellationToken) =>
+        View.ReadAsync(pg, id, offset, length, CacheMode.Bypass, cancellationToken);
 
-    /// <summary>Completes when everything submitted before is in a durable checkpoint.</summary>
+    /// <summary>Completes when all previously submitted transactions are in a durable checkpoint.</summary>
     public Task CheckpointAsync() => _maintenance.CheckpointAsync();
 
     public bool CollectionExists(PgId pg) => View.CollectionExists(pg);
@@ -189,9 +191,10 @@ public sealed class ObjectStore : IObjectStore
 
     public bool TryStat(PgId pg, ObjectId id, out ObjectStat stat) => View.TryStat(pg, id, out stat);
 
-    public IReadOnlyList<StoredRange> ListData(PgId pg, ObjectId id, ulong offset, ulong length) => View.ListData(pg, id, offset, length);
+    public IReadOnlyList<StoredRange> ListAllocatedRanges(PgId pg, ObjectId id, ulong offset, ulong length) =>
+        View.ListAllocatedRanges(pg, id, offset, length);
 
-    public IReadOnlyList<StoredRange> ListChanges(PgId pg, ObjectId kept) => View.ListChanges(pg, kept);
+    public IReadOnlyList<StoredRange> ListChangedRanges(PgId pg, ObjectId clone) => View.ListChangedRanges(pg, clone);
 
     public byte[]? GetXattr(PgId pg, ObjectId id, string name) => View.GetXattr(pg, id, name);
 
@@ -210,7 +213,7 @@ public sealed class ObjectStore : IObjectStore
 
     public IReadOnlyList<KeyValuePair<Eversion, byte[]>> ListLog(PgId pg) => View.ListLog(pg);
 
-    /// <summary>Makes everything durable, checkpoints so that the next start is quick, and closes.</summary>
+    /// <summary>Makes all transactions durable, writes a checkpoint to speed up the next startup, and closes the store.</summary>
     public async ValueTask DisposeAsync()
     {
         if (Interlocked.Exchange(ref _disposed, 1) != 0)
@@ -226,7 +229,7 @@ public sealed class ObjectStore : IObjectStore
             }
             catch (StoreFailedException)
             {
-                // The disk failed on the way: the next start replays the WAL.
+                // The disk failed during the checkpoint. The next startup replays the WAL.
             }
         }
 
@@ -235,12 +238,12 @@ public sealed class ObjectStore : IObjectStore
         {
             if (!_engine.HasFailed)
             {
-                _maintenance.LeaveWalBehind();
+                _maintenance.TrimWalOnShutdown();
             }
         }
         catch (IOException e)
         {
-            _engine.Fail(e); // Nothing is lost: the next start reads more of the WAL.
+            _engine.Fail(e); // Nothing is lost: the next startup replays more of the WAL.
         }
 
         _engine.Dispose();
@@ -251,29 +254,30 @@ public sealed class ObjectStore : IObjectStore
         long capacity = options.CapacityBytes;
         if (capacity < 16 << 20 && options.SegmentBytes == 0)
         {
-            throw new ArgumentException($"a store of {capacity} bytes is too small: at least 16 MiB");
+            throw new ArgumentException($"a store of {capacity} bytes is too small; the minimum is 16 MiB");
         }
 
-        int segmentBytes = options.SegmentBytes > 0 ? options.SegmentBytes : PowerOfTwoWithin(capacity / 256, 1 << 20, 32 << 20);
+        int segmentBytes = options.SegmentBytes > 0 ? options.SegmentBytes : ClampToPowerOfTwo(capacity / 256, 1 << 20, 32 << 20);
         int walFileBytes = options.WalFileBytes > 0
             ? options.WalFileBytes
-            : Math.Min(PowerOfTwoWithin(capacity / 128, 1 << 20, 16 << 20), segmentBytes);
-        if (!BitOperations.IsPow2(segmentBytes) || segmentBytes < SegmentBytesMin
-            || walFileBytes % IBlockFile.BlockSize != 0 || walFileBytes < WalFileBytesMin)
+            : Math.Min(ClampToPowerOfTwo(capacity / 128, 1 << 20, 16 << 20), segmentBytes);
+        if (!BitOperations.IsPow2(segmentBytes) || segmentBytes < MinSegmentBytes
+            || walFileBytes % IBlockFile.BlockSize != 0 || walFileBytes < MinWalFileBytes)
         {
             throw new ArgumentException(
-                $"segments are a power of two of at least {SegmentBytesMin} bytes, WAL files blocks of at least {WalFileBytesMin}");
+                $"the segment size must be a power of two of at least {MinSegmentBytes} bytes, "
+                + $"and the WAL file size must be a multiple of the block size and at least {MinWalFileBytes} bytes");
         }
 
         ulong salt = BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(8));
         new Manifest(Checkpoint: 0, Sequence: 0, WalFile: 1, WalSequence: 1, NextRun: 1, Runs: []).Write(storage);
-        foreach (string folder in (string[])["wal", "data", "index"])
+        foreach (string subdirectory in (string[])["wal", "data", "index"])
         {
-            storage.Open(folder + "/.keep", create: true).Dispose();
-            storage.SyncDirectory(folder);
+            storage.Open(subdirectory + "/.keep", create: true).Dispose();
+            storage.SyncDirectory(subdirectory);
         }
 
-        // The superblock goes last, because without it there is no store.
+        // Write the superblock last: the store does not exist until it has one.
         new Superblock(identity, salt, capacity, segmentBytes, walFileBytes).Write(storage);
     }
 
@@ -282,7 +286,7 @@ public sealed class ObjectStore : IObjectStore
         EngineContext engine;
         try
         {
-            (storage as SplitStorage)?.Renew();
+            (storage as SplitStorage)?.RotatePairingToken();
             engine = StoreLoader.Load(storage, options, destage: true);
         }
         catch
@@ -299,10 +303,10 @@ public sealed class ObjectStore : IObjectStore
     internal StoreView View { get; }
 
     /// <summary>Completes when a shutdown has only commits left to finish.</summary>
-    internal Task MaintenanceEnded => _maintenance.Ended;
+    internal Task MaintenanceCompletion => _maintenance.Completion;
 
-    /// <summary>Closes without a checkpoint. It is like a kill, except that the threads are stopped.</summary>
-    internal async ValueTask CloseAsync()
+    /// <summary>Closes the store without a checkpoint. This is like a crash, except that the threads are stopped.</summary>
+    internal async ValueTask CloseWithoutCheckpointAsync()
     {
         _disposed = 1;
         await StopAsync();
@@ -316,6 +320,6 @@ public sealed class ObjectStore : IObjectStore
         await _commits.DisposeAsync();
     }
 
-    private static int PowerOfTwoWithin(long value, int min, int max) =>
+    private static int ClampToPowerOfTwo(long value, int min, int max) =>
         (int)Math.Clamp((long)BitOperations.RoundUpToPowerOf2((ulong)value), min, max);
 }

@@ -1,120 +1,123 @@
 namespace Cairn.Store;
 
-/// <summary>How one store is laid out and how much memory it takes. Section <c>[osd]</c>.</summary>
+/// <summary>The layout and memory limits of a store. Configured in the <c>[osd]</c> section.</summary>
 public sealed record StoreOptions
 {
-    /// <summary><c>osd_store_size</c>: bytes the store may use. Fixed at mkfs.</summary>
+    /// <summary><c>osd_store_size</c>: the capacity of the store in bytes. Fixed at mkfs.</summary>
     public long CapacityBytes { get; init; } = 10L << 30;
 
     /// <summary>
-    /// <c>osd_store_block</c>: the block device to make the store on, whole; null makes it in one sparse file of the data directory. Read
-    /// by mkfs only.
+    /// <c>osd_store_block</c>: the block device for the store, which uses all of it. If null, the store is created in a sparse file in the
+    /// data directory. Used only by mkfs.
     /// </summary>
     public string? BlockDevice { get; init; }
 
     /// <summary>
-    /// <c>osd_store_db</c>: a fast block device for the WAL and the index, whole; null keeps them with the data. Read by mkfs only.
+    /// <c>osd_store_db</c>: a dedicated fast block device for the WAL and the index. If null, they are stored with the data. Used only by
+    /// mkfs.
     /// </summary>
     public string? FastDevice { get; init; }
 
     /// <summary>
-    /// <c>osd_store_separate_files</c>: without a block device, WAL, segments and index are files of their own, as in stores made before
-    /// there was a choice. A large write then takes two syncs, one of its data and one of the WAL. Read by mkfs only.
+    /// <c>osd_store_separate_files</c>: whether a store without a block device keeps its WAL, segments and index in separate files (the
+    /// legacy layout). A large write then takes two syncs, one for its data and one for the WAL. Used only by mkfs.
     /// </summary>
     public bool SeparateFiles { get; init; }
 
     /// <summary>
-    /// Bytes of one data segment, a power of two; 0 chooses by capacity. Fixed at mkfs. Small segments are cleaned in small steps,
-    /// large ones make fewer files: a 256th of the capacity, within 1 and 32 MiB. Some ten of them are always idle or half full.
+    /// The size of a data segment, a power of two. Fixed at mkfs. 0 selects 1/256 of the capacity, between 1 and 32 MiB. Small segments are
+    /// cleaned in smaller steps, while large ones need fewer files. About ten segments are always idle or half full.
     /// </summary>
     public int SegmentBytes { get; init; }
 
-    /// <summary>Bytes of one WAL file; 0 chooses by capacity. Fixed at mkfs. A record fits in half of it.</summary>
+    /// <summary>The size of a WAL file; 0 selects it based on the capacity. Fixed at mkfs. A record must fit in half a file.</summary>
     public int WalFileBytes { get; init; }
 
     /// <summary>
-    /// A checkpoint starts when this much WAL was written since the last one. That bounds the replay after a crash to about a second.
+    /// The amount of WAL written since the last checkpoint that triggers the next one. This limits replay after a crash to about a second.
     /// </summary>
-    public long WalBytesMax { get; init; } = 256L << 20;
+    public long MaxWalBytes { get; init; } = 256L << 20;
 
     /// <summary>
-    /// Transactions since the last checkpoint that start the next: small ones take longer to replay than their bytes tell, 30 us each where
-    /// the index is larger than memory. As many as there are of 4 KiB writes in 256 MiB.
+    /// The number of transactions since the last checkpoint that triggers the next one. Small transactions take longer to replay than their
+    /// size suggests: 30 us each if the index exceeds memory. The default equals the number of 4 KiB writes in 256 MiB.
     /// </summary>
-    public int WalTransactionsMax { get; init; } = 64 << 10;
+    public int MaxWalTransactions { get; init; } = 64 << 10;
 
     /// <summary>
-    /// Idle time after which the WAL's last batch is sealed by an empty one. Until then its damage cannot be told from a torn write. Ten
-    /// seals a second at most cost a disk nothing.
+    /// The idle time after which the last WAL batch is sealed with an empty one. Until then, corruption in it cannot be distinguished from
+    /// a torn write. At most ten seals per second is a negligible load.
     /// </summary>
-    public TimeSpan WalSealAfter { get; init; } = TimeSpan.FromMilliseconds(100);
-
-    /// <summary>After this long without writes or reads from the disk, the store does background work that would slow them down.</summary>
-    public TimeSpan IdleAfter { get; init; } = TimeSpan.FromSeconds(1);
+    public TimeSpan WalSealDelay { get; init; } = TimeSpan.FromMilliseconds(100);
 
     /// <summary>
-    /// Writes of at least this many bytes go to a segment first and the WAL only names them. Measured: 4 MiB through a log runs at a
-    /// seventh of the disk.
+    /// The time without disk reads or writes after which the store starts background work that would otherwise slow them down.
     /// </summary>
-    public int BulkBytesMin { get; init; } = 64 << 10;
-
-    /// <summary>Memory for small writes, held until their data is moved from the WAL to segments. Submit waits above it.</summary>
-    public long StagedBytesMax { get; init; } = 48L << 20;
+    public TimeSpan IdleTimeout { get; init; } = TimeSpan.FromSeconds(1);
 
     /// <summary>
-    /// Transactions after which whole small objects need that memory no more. An object that is written piece by piece gets its next piece
-    /// within them.
+    /// The minimum size of a bulk write, which goes directly to a segment and is only referenced by the WAL. Measured: 4 MiB writes through
+    /// a log reach only a seventh of the disk's throughput.
     /// </summary>
-    internal int SettleAfter { get; init; } = 64;
-
-    /// <summary>Bytes submitted and not durable yet. Submit waits above it.</summary>
-    public long InFlightBytesMax { get; init; } = 64L << 20;
-
-    /// <summary>Transactions submitted and not durable yet. Submit waits above it.</summary>
-    public int InFlightTransactionsMax { get; init; } = 4096;
-
-    /// <summary>Memory for the buffers of large reads, in use and idle. Above this, idle buffers are not kept.</summary>
-    public long ReadBytesMax { get; init; } = 32L << 20;
-
-    /// <summary>The pool of arrays for large reads. If null, the store uses its own, within <see cref="ReadBytesMax"/>.</summary>
-    public IReadArrays? ReadArrays { get; init; }
-
-    /// <summary>Memory for data that was recently read or moved.</summary>
-    public long CacheBytesMax { get; init; } = 64L << 20;
+    public int MinBulkBytes { get; init; } = 64 << 10;
 
     /// <summary>
-    /// How far ahead of a sequential reader the disk is read, at most; below 128 KiB not at all. A sixteenth of the cache bounds it too.
+    /// The memory limit for small writes that have not yet been destaged from the WAL to segments. Submit blocks above it.
     /// </summary>
-    public int ReadaheadBytesMax { get; init; } = 1 << 20;
+    public long MaxStagedBytes { get; init; } = 48L << 20;
 
-    /// <summary>Memory for the index's records. The rest are on disk.</summary>
+    /// <summary>
+    /// The number of transactions after which a small, fully written object is destaged in place. An object that is written piece by piece
+    /// normally receives its next piece within this window.
+    /// </summary>
+    internal int InPlaceDestageDelay { get; init; } = 64;
+
+    /// <summary>The maximum number of bytes submitted but not yet durable. Submit blocks above it.</summary>
+    public long MaxInFlightBytes { get; init; } = 64L << 20;
+
+    /// <summary>The maximum number of transactions submitted but not yet durable. Submit blocks above it.</summary>
+    public int MaxInFlightTransactions { get; init; } = 4096;
+
+    /// <summary>The memory limit for the rented and idle buffers of large reads. Idle buffers are released above it.</summary>
+    public long MaxReadBytes { get; init; } = 32L << 20;
+
+    /// <summary>The pool of arrays for large reads. If null, the store uses its own, limited by <see cref="MaxReadBytes"/>.</summary>
+    public IReadBufferPool? ReadBufferPool { get; init; }
+
+    /// <summary>The memory limit for caching recently read or destaged data.</summary>
+    public long MaxCacheBytes { get; init; } = 64L << 20;
+
+    /// <summary>The maximum readahead window, which is also limited to 1/16 of the cache. Values below 128 KiB disable readahead.</summary>
+    public int MaxReadaheadBytes { get; init; } = 1 << 20;
+
+    /// <summary>The memory limit for index records. The rest spill to disk.</summary>
     public long IndexMemoryBytes { get; init; } = 64L << 20;
 
-    /// <summary>For a process that opens many stores with these options, one after the other; null otherwise.</summary>
+    /// <summary>The index pool of a process that opens many stores in sequence with these options; otherwise null.</summary>
     internal Index.IndexPool? IndexPool { get; init; }
 
-    /// <summary>How many decoded onodes are cached.</summary>
-    public int OnodesCached { get; init; } = 16 << 10;
+    /// <summary>The maximum number of decoded onodes in the cache.</summary>
+    public int OnodeCacheSize { get; init; } = 16 << 10;
 
     /// <summary>
-    /// Part of the space that data may not fill, so that removing and metadata still work and cleaning stays cheap. Measured, random 4 KiB
-    /// overwrites of a store 80 % full: with 0.05 3.4 bytes written for each, with 0.1 3.1, with 0.15 2.9.
+    /// The fraction of the space that data may not use, so that deletes and metadata updates still work and cleaning stays cheap. Measured
+    /// write amplification for random 4 KiB overwrites of a store that is 80% full: 3.4 at 0.05, 3.1 at 0.1, and 2.9 at 0.15.
     /// </summary>
     public double ReserveRatio { get; init; } = 0.15;
 
     /// <summary>
-    /// Divides a process's memory target: an eighth each for the index and for data in flight, a 16th for staged data with its spare arrays
-    /// and for answers to large reads, a 32nd for aligned copies, onodes by number. They are bounds, seldom all reached at once. The cache
-    /// begins with an eighth; its owner gives it what all else leaves (<see cref="ObjectStore.BoundCache"/>). Beside them are the network's
-    /// buffers, in which data in flight is, the PGs, the program, garbage, and what grows with the objects (about 20 bytes each).
+    /// Derives the limits from a process's memory target: 1/8 each for the index and in-flight data, 1/16 each for staged data (including
+    /// spare arrays) and large read buffers, 1/32 for aligned copies, and a proportional onode count. These limits are rarely all reached
+    /// together. The cache starts at 1/8, and the owner then assigns it the remaining memory (<see cref="ObjectStore.SetCacheLimit"/>). Not
+    /// included are the network buffers that hold in-flight data, the PGs, the executable, garbage, and about 20 bytes per object.
     /// </summary>
     public StoreOptions WithMemoryTarget(long bytes) => this with
     {
-        CacheBytesMax = bytes / 8,
+        MaxCacheBytes = bytes / 8,
         IndexMemoryBytes = bytes / 8,
-        InFlightBytesMax = bytes / 8,
-        StagedBytesMax = bytes / 16,
-        ReadBytesMax = bytes / 16,
-        OnodesCached = (int)Math.Min(bytes / (10 << 10), 1 << 20),
+        MaxInFlightBytes = bytes / 8,
+        MaxStagedBytes = bytes / 16,
+        MaxReadBytes = bytes / 16,
+        OnodeCacheSize = (int)Math.Min(bytes / (10 << 10), 1 << 20),
     };
 }

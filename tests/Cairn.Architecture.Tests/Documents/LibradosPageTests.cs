@@ -5,31 +5,31 @@ namespace Cairn.Architecture.Tests.Documents;
 public sealed partial class LibradosPageTests
 {
     [Fact]
-    public void Each_member_that_the_page_names_is_there()
+    public void Every_member_that_the_page_mentions_exists()
     {
         string api = string.Concat(new[] { "Shipped", "Unshipped" }.Select(static kind =>
             File.ReadAllText(Path.Combine(ProjectFile.Root, $"src/client/Cairn.Client/PublicAPI.{kind}.txt"))));
         string[] named =
         [
-            .. Counterpart().Matches(Page.Of("docs/librados.md").Text)
+            .. CounterpartPattern().Matches(MarkdownPage.Get("docs/librados.md").Text)
                 .SelectMany(static row => Code().Matches(row.Groups[1].Value))
-                .SelectMany(static code => Member().Matches(Quoted().Replace(code.Value, "")))
+                .SelectMany(static code => MemberPattern().Matches(QuotedPattern().Replace(code.Value, "")))
                 .Select(static m => m.Value).Distinct(),
         ];
         Assert.NotEmpty(named);
         Assert.All(named, name => Assert.Matches($@"\b{name}\b", api));
     }
 
-    /// <summary>What stands in the second column.</summary>
+    /// <summary>Matches the second column of a table row.</summary>
     [GeneratedRegex(@"^\| `(?:lib)?rados.*? \| (.*) \|$", RegexOptions.Multiline)]
-    private static partial Regex Counterpart();
+    private static partial Regex CounterpartPattern();
 
     [GeneratedRegex("`[^`]+`")]
     private static partial Regex Code();
 
     [GeneratedRegex("\"[^\"]*\"")]
-    private static partial Regex Quoted();
+    private static partial Regex QuotedPattern();
 
     [GeneratedRegex(@"\b[A-Z]\w+")]
-    private static partial Regex Member();
+    private static partial Regex MemberPattern();
 }

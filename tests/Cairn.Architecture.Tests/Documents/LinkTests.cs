@@ -2,14 +2,14 @@ namespace Cairn.Architecture.Tests.Documents;
 
 public sealed class LinkTests
 {
-    public static TheoryData<string> Pages => [.. Page.All.Select(static p => p.Path)];
+    public static TheoryData<string> Pages => [.. MarkdownPage.All.Select(static p => p.Path)];
 
     [Theory]
     [MemberData(nameof(Pages))]
-    public void Each_link_of_a_document_leads_to_a_file_and_its_heading(string path)
+    public void Every_link_in_a_document_points_to_an_existing_file_and_heading(string path)
     {
-        Page page = Page.Of(path);
-        Assert.All(page.Links, link =>
+        MarkdownPage markdownPage = MarkdownPage.Get(path);
+        Assert.All(markdownPage.Links, link =>
         {
             string[] parts = link.Split('#');
             string file = parts[0];
@@ -19,20 +19,21 @@ public sealed class LinkTests
                 : Path.GetRelativePath(ProjectFile.Root, Path.Combine(ProjectFile.Root, Path.GetDirectoryName(path)!, file));
             Assert.True(
                 File.Exists(Path.Combine(ProjectFile.Root, target)) || Directory.Exists(Path.Combine(ProjectFile.Root, target)),
-                $"{path} links to {link}, which is not there");
+                $"{path} links to {link}, which does not exist");
             Assert.True(
-                heading is null || Page.Of(target).Anchors.Contains(heading), $"{path} links to {link}, and there is no such heading");
+                heading is null || MarkdownPage.Get(target).Anchors.Contains(heading),
+                $"{path} links to {link}, but that heading does not exist");
         });
     }
 
     [Fact]
-    public void Each_document_for_users_can_be_reached_from_the_README()
+    public void Every_user_document_is_reachable_from_the_README()
     {
         HashSet<string> reached = ["README.md"];
         Queue<string> open = new(reached);
         while (open.TryDequeue(out string? path))
         {
-            foreach (string link in Page.Of(path).Links.Select(static l => l.Split('#')[0])
+            foreach (string link in MarkdownPage.Get(path).Links.Select(static l => l.Split('#')[0])
                 .Where(static l => l.EndsWith(".md", StringComparison.Ordinal)))
             {
                 string target = Path.GetRelativePath(ProjectFile.Root, Path.Combine(ProjectFile.Root, Path.GetDirectoryName(path)!, link));
@@ -44,6 +45,6 @@ public sealed class LinkTests
         }
 
         Assert.Empty(
-            Page.All.Select(static p => p.Path).Where(static p => p.StartsWith("docs/", StringComparison.Ordinal)).Except(reached));
+            MarkdownPage.All.Select(static p => p.Path).Where(static p => p.StartsWith("docs/", StringComparison.Ordinal)).Except(reached));
     }
 }

@@ -2,8 +2,8 @@ using System.Text.RegularExpressions;
 
 namespace Cairn.Architecture.Tests.Tidy;
 
-/// <summary>A C# file of the repository.</summary>
-/// <param name="Path">From the repository's root on.</param>
+/// <summary>A C# file in the repository.</summary>
+/// <param name="Path">The path relative to the repository root.</param>
 internal sealed partial record SourceFile(string Path, string[] Lines)
 {
     public static IReadOnlyList<SourceFile> All { get; } =
@@ -14,25 +14,26 @@ internal sealed partial record SourceFile(string Path, string[] Lines)
 
     public string Name => System.IO.Path.GetFileName(Path);
 
-    /// <summary>"Cairn.Pg/Peering" of "src/core/Cairn.Pg/Peering/GetInfo.cs".</summary>
-    public string Folder
+    /// <summary>The directory starting at the project, such as "Cairn.Pg/Peering" for "src/core/Cairn.Pg/Peering/GetInfo.cs".</summary>
+    public string ProjectDirectory
     {
         get
         {
-            string folder = System.IO.Path.GetDirectoryName(Path)!;
-            return folder[Math.Max(0, folder.IndexOf("Cairn.", StringComparison.Ordinal))..];
+            string directory = System.IO.Path.GetDirectoryName(Path)!;
+            return directory[Math.Max(0, directory.IndexOf("Cairn.", StringComparison.Ordinal))..];
         }
     }
 
-    /// <summary>Null: top-level statements, or attributes of the assembly.</summary>
-    public string? Namespace => Lines.Select(static l => NamespaceLine().Match(l)).FirstOrDefault(static m => m.Success)?.Groups[1].Value;
+    /// <summary>The namespace, or null for top-level statements and assembly attributes.</summary>
+    public string? Namespace =>
+        Lines.Select(static l => NamespacePattern().Match(l)).FirstOrDefault(static m => m.Success)?.Groups[1].Value;
 
-    /// <summary>The types that are in no other, each with how many lines it has here.</summary>
-    public IEnumerable<(string Type, int Lines)> Types()
+    /// <summary>Returns the top-level types, each with its number of lines in this file.</summary>
+    public IEnumerable<(string Type, int Lines)> GetTypes()
     {
         for (int i = 0; i < Lines.Length; i++)
         {
-            if (TypeLine().Match(Lines[i]) is { Success: true } type)
+            if (TypePattern().Match(Lines[i]) is { Success: true } type)
             {
                 int end = Lines[i].EndsWith(';') ? i
                     : Array.FindIndex(Lines, i, static l => l is "}" or ");" || l.EndsWith(") { }", StringComparison.Ordinal));
@@ -42,8 +43,8 @@ internal sealed partial record SourceFile(string Path, string[] Lines)
     }
 
     [GeneratedRegex(@"^namespace ([\w.]+);")]
-    private static partial Regex NamespaceLine();
+    private static partial Regex NamespacePattern();
 
     [GeneratedRegex(@"^(?:[a-z]+ )*(?:class|struct|interface|enum|record(?: struct| class)?) (\w+)")]
-    private static partial Regex TypeLine();
+    private static partial Regex TypePattern();
 }

@@ -2,7 +2,7 @@ using System.Text.RegularExpressions;
 
 namespace Cairn.Architecture.Tests.Tidy;
 
-/// <summary>In-process tests wait for events, bounded only by <see cref="Hang.Limit"/>, so that a slow machine cannot fail them.</summary>
+/// <summary>In-process tests wait for events, bounded only by <see cref="Hang.Limit"/>, so that a slow host cannot fail them.</summary>
 public sealed class TestTimeoutTests
 {
     /// <summary>Directories and files that may depend on real time.</summary>
@@ -11,7 +11,7 @@ public sealed class TestTimeoutTests
         "tests/Cairn.Cluster.Tests/", // Polls real daemons.
         "tests/Cairn.Monitor.Tests/", // Polls real daemons.
         "tests/Cairn.Messaging.Tests/ControlPlane/FakeMonitor.cs", // Aborts open calls on shutdown; nothing fails if the timer fires.
-        "tests/Cairn.Messaging.Tests/ControlPlane/GrpcChannelsTests.cs", // An outage must outlast a timer inside the gRPC library.
+        "tests/Cairn.Messaging.Tests/ControlPlane/GrpcChannelFactoryTests.cs", // An outage must outlast a timer inside the gRPC library.
         "tests/Cairn.Store.Tests/FaultInjectionTests.cs", // Injects disk latency.
         "tests/Cairn.Store.Tests/Faults/FaultStorage.cs", // Stalls a disk call briefly to vary the interleaving.
     ];

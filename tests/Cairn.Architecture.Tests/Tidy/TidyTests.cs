@@ -1,60 +1,68 @@
 namespace Cairn.Architecture.Tests.Tidy;
 
-/// <summary>How the tree looks. What a person would have to point out in a review, and to remember, a test does better.</summary>
-/// <remarks>Source of the idea: TigerBeetle, <c>src/tidy.zig</c>.</remarks>
+/// <summary>Enforces source layout rules, so that reviewers do not have to remember and point them out.</summary>
+/// <remarks>Based on TigerBeetle's <c>src/tidy.zig</c>.</remarks>
 public sealed class TidyTests
 {
-    /// <summary>As .editorconfig says. Longer lines are not read to their end.</summary>
-    private const int ColumnsMax = 140;
+    /// <summary>The limit from .editorconfig. Longer lines are hard to read.</summary>
+    private const int MaxColumns = 140;
 
-    /// <summary>What one reads in a sitting.</summary>
-    private const int TypeLinesMax = 600;
+    /// <summary>About as much as can be read in one sitting.</summary>
+    private const int MaxTypeLines = 600;
 
     [Fact]
     public void No_line_is_longer_than_140_columns()
     {
         string[] found =
         [
-            .. SourceFile.All.SelectMany(static f => f.Lines.Select((l, i) => (Place: $"{f.Path}:{i + 1}", l.Length)))
-                .Where(static l => l.Length > ColumnsMax).Select(static l => l.Place),
+            .. SourceFile.All.SelectMany(static f => f.Lines.Select((l, i) => (Location: $"{f.Path}:{i + 1}", l.Length)))
+                .Where(static l => l.Length > MaxColumns).Select(static l => l.Location),
         ];
         Assert.True(found.Length == 0, string.Join('\n', found));
     }
 
+    /// <summary>The SDK's style analyzers could check this, but they take longer than all other analyzers together.</summary>
     [Fact]
-    public void No_type_is_longer_than_600_lines_with_all_its_files()
+    public void Namespaces_are_file_scoped() => Assert.Empty(SourceFile.All
+        .Where(static f => f.Lines.Any(static l => l.StartsWith("namespace ", StringComparison.Ordinal) && !l.EndsWith(';')))
+        .Select(static f => f.Path));
+
+    [Fact]
+    public void No_type_is_longer_than_600_lines_across_all_of_its_files()
     {
-        var found = SourceFile.All.SelectMany(static f => f.Types()).GroupBy(static t => t.Type)
+        var found = SourceFile.All.SelectMany(static f => f.GetTypes()).GroupBy(static t => t.Type)
             .Select(static t => (Type: t.Key, Lines: t.Sum(static p => p.Lines)))
-            .Where(static t => t.Lines > TypeLinesMax);
+            .Where(static t => t.Lines > MaxTypeLines);
         Assert.Empty(found);
     }
 
     [Fact]
-    public void A_namespace_is_a_folder() => Assert.Empty(
-        SourceFile.All.Where(static f => f.Namespace is { } name && name != f.Folder.Replace('/', '.')
-                && !(Debts.FoldersOfOneNamespace.Contains(f.Folder) && f.Folder.StartsWith(name, StringComparison.Ordinal)))
+    public void Namespaces_match_directories() => Assert.Empty(
+        SourceFile.All.Where(static f => f.Namespace is { } name && name != f.ProjectDirectory.Replace('/', '.')
+                && !(TidyExceptions.SharedNamespaceDirectories.Contains(f.ProjectDirectory)
+                    && f.ProjectDirectory.StartsWith(name, StringComparison.Ordinal)))
             .Select(static f => $"{f.Path} is in {f.Namespace}"));
 
-    /// <summary>Who searches by name is to find one.</summary>
+    /// <summary>A search by file name should find exactly one file.</summary>
     [Fact]
-    public void No_two_files_of_the_product_have_one_name() => Assert.Empty(
+    public void Product_source_files_have_unique_names() => Assert.Empty(
         SourceFile.All.Where(static f => f.Path.StartsWith("src/", StringComparison.Ordinal) && f.Name != "Program.cs")
             .GroupBy(static f => f.Name).Where(static f => f.Count() > 1)
             .Select(static f => string.Join(", ", f.Select(static s => s.Path))));
 
-    /// <summary>A debt that is paid must not be made again.</summary>
+    /// <summary>An exception that is no longer needed must be removed, so that it cannot be reused.</summary>
     [Fact]
-    public void What_is_listed_as_a_debt_is_one() => Assert.All(Debts.FoldersOfOneNamespace, static folder => Assert.Contains(
-        SourceFile.All, f => f.Folder == folder && f.Namespace is { } name && name != folder.Replace('/', '.')));
+    public void Every_listed_exception_still_applies() =>
+        Assert.All(TidyExceptions.SharedNamespaceDirectories, static directory => Assert.Contains(
+        SourceFile.All, f => f.ProjectDirectory == directory && f.Namespace is { } name && name != directory.Replace('/', '.')));
 
-    /// <summary>Libraries for applications bring their texts along; the build fails where one is missing.</summary>
+    /// <summary>Libraries for applications ship with XML documentation, and the build fails if any is missing.</summary>
     [Theory]
     [InlineData("Cairn.Client")]
     [InlineData("Cairn.Volumes")]
     public void The_public_API_of_a_library_is_documented(string project)
     {
-        string text = File.ReadAllText(ProjectFile.Under("src")[project]);
+        string text = File.ReadAllText(ProjectFile.FindProjects("src")[project]);
         Assert.Contains("<GenerateDocumentationFile>true</GenerateDocumentationFile>", text, StringComparison.Ordinal);
         Assert.DoesNotContain("CS1591", text, StringComparison.Ordinal);
     }

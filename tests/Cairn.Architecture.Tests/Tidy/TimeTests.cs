@@ -22,7 +22,8 @@ public sealed class TimeTests
         .Select(static f => (OpCode)f.GetValue(null)!).ToDictionary(static o => o.Value, static o => o.OperandType);
 
     private static readonly string[] Uses =
-        [.. Arrows.Direct.Keys.SelectMany(static p => Assembly.Load(Arrows.AssemblyOf(p)).GetTypes()).SelectMany(UsesIn).Distinct()];
+        [.. ProjectDependencies.Direct.Keys.SelectMany(static p => Assembly.Load(ProjectDependencies.GetAssemblyName(p)).GetTypes())
+            .SelectMany(UsesIn).Distinct()];
 
     [Fact]
     public void Product_code_does_not_use_the_system_clock()

@@ -7,7 +7,7 @@ using Cairn.Maps;
 
 namespace Cairn.Benchmarks.Crush;
 
-/// <summary>Clusters of equal racks, hosts and OSDs: the maps Ceph's own figures were taken on.</summary>
+/// <summary>Builds clusters of identical racks, hosts and OSDs, like the maps that the Ceph figures were measured on.</summary>
 public static class BenchMaps
 {
     public const int Replicated = 0;
@@ -52,8 +52,8 @@ public static class BenchMaps
         return editor.ToMap();
     }
 
-    /// <summary>All OSDs up and in, one pool of size 3.</summary>
-    public static OsdMap Cluster(int racks, int hosts, int osds, uint pgNum)
+    /// <summary>Builds a map with all OSDs up and in, and one pool of size 3.</summary>
+    public static OsdMap BuildCluster(int racks, int hosts, int osds, uint pgNum)
     {
         int count = racks * hosts * osds;
         var states = new OsdState?[count];
@@ -62,7 +62,7 @@ public static class BenchMaps
             string host = string.Create(CultureInfo.InvariantCulture, $"10.{i / osds / 250 % 250}.{i / osds % 250}.{i % 250}");
             states[i] = new OsdState
             {
-                // Random in a real cluster; here as incompressible, and the same each run.
+                // Random in a real cluster. These are equally incompressible, but the same in each run.
                 Uuid = new Guid(
                     (int)CrushHash.Hash((uint)i, 1), (short)i, 7, [.. BitConverter.GetBytes(0x9e3779b97f4a7c15UL * (ulong)(i + 1))]),
                 Up = true,

@@ -3,12 +3,15 @@ using Cairn.Maps;
 
 namespace Cairn.Benchmarks.Crush;
 
-/// <summary>What a new epoch costs: 10,000 OSDs, a pool of 500,000 PGs of size 3, on one core. Reported: time for the whole pool.</summary>
-/// <remarks>Goal: under 1 s from nothing. Ceph's <c>osdmaptool</c> makes 131,000 PGs/s on such a map (3.8 s).</remarks>
+/// <summary>
+/// Measures the cost of a new epoch with 10,000 OSDs and a pool of 500,000 PGs of size 3, on one core. Reports the time for the entire
+/// pool.
+/// </summary>
+/// <remarks>Goal: under 1 s from scratch. Ceph's <c>osdmaptool</c> maps 131,000 PGs/s on such a map (3.8 s).</remarks>
 [MemoryDiagnoser]
 public class PoolMappingBenchmarks
 {
-    private readonly OsdMap _map = BenchMaps.Cluster(25, 20, 20, pgNum: 500_000);
+    private readonly OsdMap _map = BenchMaps.BuildCluster(25, 20, 20, pgNum: 500_000);
     private OsdMap _oneOut = null!;
     private OsdMap _oneDown = null!;
     private PoolMapping _mapping = null!;
@@ -23,11 +26,11 @@ public class PoolMappingBenchmarks
     }
 
     [Benchmark]
-    public int WholePool() => PoolMapping.Compute(_map, 1).Recomputed;
+    public int MapEntirePool() => PoolMapping.Compute(_map, 1).RecomputedCount;
 
     [Benchmark]
-    public int AfterOneOsdIsMarkedOut() => _mapping.Update(_oneOut).Recomputed;
+    public int AfterOneOsdIsMarkedOut() => _mapping.Update(_oneOut).RecomputedCount;
 
     [Benchmark]
-    public int AfterOneOsdIsDown() => _mapping.Update(_oneDown).Recomputed;
+    public int AfterOneOsdIsDown() => _mapping.Update(_oneDown).RecomputedCount;
 }

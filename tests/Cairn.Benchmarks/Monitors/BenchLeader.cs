@@ -4,11 +4,11 @@ using Cairn.Maps.Stats;
 using Cairn.Metrics;
 using Cairn.Monitor.State;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Autoscaling;
 using Cairn.Monitor.State.Balancing;
 using Cairn.Monitor.State.Health;
 using Cairn.Monitor.State.Liveness;
 using Cairn.Monitor.State.Metrics;
-using Cairn.Monitor.State.Splitting;
 using Cairn.Monitor.State.Stats;
 using Cairn.Monitor.State.Wire;
 using Google.Protobuf;
@@ -16,7 +16,7 @@ using Google.Protobuf;
 namespace Cairn.Benchmarks.Monitors;
 
 /// <summary>
-/// A leading monitor without Raft and gRPC: the real state machine and the real judges, each called as often as <c>cairn-mon</c> calls it.
+/// A leader monitor without Raft and gRPC: the real state machine and the real policies, each called as often as <c>cairn-mon</c> calls it.
 /// </summary>
 internal sealed class BenchLeader
 {
@@ -30,10 +30,10 @@ internal sealed class BenchLeader
 
     private readonly Queue<Change> _waiting = new();
     private readonly ClusterStats _stats = new();
-    private readonly FailureJudge _failures = new();
-    private readonly SilenceJudge _silence = new();
+    private readonly OsdFailureDetector _failures = new();
+    private readonly ReportTimeoutDetector _silence = new();
     private MonitorState _state = MonitorState.Empty;
-    private ClusterMapping? _places;
+    private ClusterMapping? _mapping;
 
     public BenchLeader()
     {
@@ -41,7 +41,7 @@ internal sealed class BenchLeader
         Commit();
     }
 
-    public CostSheet Costs { get; } = new();
+    public CpuCostTracker Costs { get; } = new();
 
     public long NowMs { get; private set; } = 60_000;
 
@@ -55,21 +55,21 @@ internal sealed class BenchLeader
     public void Propose(Command command)
     {
         command.Id = WireGuid.Write(Guid.NewGuid());
-        Propose(new Change { Command = command, Sender = new Sender { Who = "client.admin" } });
+        Propose(new Change { Command = command, Sender = new Sender { Entity = "client.admin" } });
     }
 
-    /// <summary>Takes in reports, as the bytes that came over the network.</summary>
-    public void Hear(IReadOnlyList<(byte[] Osd, byte[][] Pgs)> reports) => Costs.Measure("reports", () =>
+    /// <summary>Processes reports in their wire encoding.</summary>
+    public void Receive(IReadOnlyList<(byte[] Osd, byte[][] Pgs)> reports) => Costs.Measure("reports", () =>
     {
         foreach ((byte[] osd, byte[][] pgs) in reports)
         {
-            _stats.Report(Map, OsdStat.Parser.ParseFrom(osd), Array.ConvertAll(pgs, PgStat.Parser.ParseFrom), NowMs);
+            _stats.Record(Map, OsdStat.Parser.ParseFrom(osd), Array.ConvertAll(pgs, PgStat.Parser.ParseFrom), NowMs);
         }
 
         return true;
     });
 
-    public void Hear(IReadOnlyList<FailureReport> failures) => Costs.Measure("failures", () =>
+    public void Receive(IReadOnlyList<FailureReport> failures) => Costs.Measure("failures", () =>
     {
         foreach (FailureReport failure in failures)
         {
@@ -79,65 +79,67 @@ internal sealed class BenchLeader
         return true;
     });
 
-    /// <summary>Lets a tenth of a second pass, in which one entry is committed.</summary>
+    /// <summary>Advances time by a tenth of a second, in which one entry is committed.</summary>
     public void Step()
     {
         NowMs += StepMs;
-        Every(500, "liveness", JudgeOsds);
-        Every(5000, "health", Health);
-        Every(15_000, "metrics", Scrape);
-        Every(60_000, "balancer", Balance);
-        Every(60_000, "autoscaler", () => AutoscaleJudge.Judge(Map, Pgs(), _stats.Fullest(Map), new AutoscaleOptions()));
+        RunPeriodically(500, "liveness", CheckOsds);
+        RunPeriodically(5000, "health", EvaluateHealth);
+        RunPeriodically(15_000, "metrics", Scrape);
+        RunPeriodically(60_000, "balancer", Balance);
+        RunPeriodically(
+            60_000, "autoscaler", () => PgAutoscaler.CreatePlans(Map, GetPgs(), _stats.GetFullestOsd(Map), new AutoscaleOptions()));
         Costs.Measure("log", Commit);
     }
 
-    public HealthReport Health() => HealthJudge.Judge(Input());
+    public HealthReport EvaluateHealth() => HealthEvaluator.Evaluate(BuildHealthInput());
 
-    private void Every<T>(long intervalMs, string duty, Func<T> work)
+    private void RunPeriodically<T>(long intervalMs, string task, Func<T> work)
     {
         if (NowMs % intervalMs == 0)
         {
-            Costs.Measure(duty, work);
+            Costs.Measure(task, work);
         }
     }
 
-    private bool JudgeOsds()
+    private bool CheckOsds()
     {
         _stats.Prune(Map);
-        IEnumerable<OsdMarkDown> reported = _failures.Judge(Map, Liveness, NowMs);
-        foreach (OsdMarkDown down in reported.Concat(_silence.Judge(Map, _stats, _failures, Liveness, NowMs)))
+        IEnumerable<OsdMarkDown> reported = _failures.Evaluate(Map, Liveness, NowMs);
+        foreach (OsdMarkDown down in reported.Concat(_silence.Evaluate(Map, _stats, _failures, Liveness, NowMs)))
         {
             Propose(new Change { OsdMarkDown = down });
         }
 
-        foreach (OsdMarkOut gone in OutJudge.Judge(_state, Liveness, NowMs, leadingForMs: NowMs))
+        foreach (OsdMarkOut gone in AutoOutPolicy.Evaluate(_state, Liveness, NowMs, leaderForMs: NowMs))
         {
             Propose(new Change { OsdMarkOut = gone });
         }
 
-        return ProgramJudge.Judge(_state, Map, _stats).IsEmpty && PgpNumJudge.Judge(Map, Pgs).IsEmpty;
+        return OsdFeatureLevelDetector.FindChanges(_state, Map, _stats).IsEmpty && PgpNumPolicy.Evaluate(Map, GetPgs).IsEmpty;
     }
 
     private int Scrape()
     {
-        HealthInput input = Input();
-        return PrometheusText.Write([ClusterMetrics.Of(input, HealthJudge.Judge(input), "a", NowMs)!]).Length;
+        HealthInput input = BuildHealthInput();
+        return PrometheusText.Format([ClusterMetrics.Collect(input, HealthEvaluator.Evaluate(input), "a", NowMs)!]).Length;
     }
 
-    /// <summary>The plan is made and not carried out: the simulated OSDs move no data.</summary>
-    private BalancerPlan Balance() => BalancerJudge.Judge(Map, Pgs(), new BalancerOptions());
+    /// <summary>Computes a plan without executing it, because the simulated OSDs move no data.</summary>
+    private BalancerPlan Balance() => BalancerPolicy.CreatePlan(Map, GetPgs(), new BalancerOptions());
 
-    private HealthInput Input() => new(_state, Map, Pgs(), _stats, ["a"], ["a"], PoolSizeDefault: 3, LeaderForMs: NowMs);
+    private HealthInput BuildHealthInput() => new(_state, Map, GetPgs(), _stats, ["a"], ["a"], DefaultPoolSize: 3, LeaderForMs: NowMs);
 
-    private PgView[] Pgs()
+    private PgView[] GetPgs()
     {
-        _places = ReferenceEquals(_places?.Map, Map) ? _places : ClusterMapping.Of(Map, _places);
-        return _stats.Pgs(_places!, NowMs, StaleAfterMs);
+        _mapping = ReferenceEquals(_mapping?.Map, Map) ? _mapping : ClusterMapping.Compute(Map, _mapping);
+        return _stats.GetPgViews(_mapping!, NowMs, StaleAfterMs);
     }
 
     private bool Commit()
     {
-        LogEntry entry = new() { StampUnixMs = NowMs, ClockMs = NowMs, Rules = Rules.Newest, Limits = new Limits { PgsPerOsdMax = 250 } };
+        LogEntry entry = new() { StampUnixMs = NowMs, ClockMs = NowMs, FeatureLevel = FeatureGates.Latest,
+            Limits = new Limits { PgsPerOsdMax = 250 } };
         while (entry.Changes.Count < ChangesPerEntryMax && _waiting.TryDequeue(out Change? change))
         {
             entry.Changes.Add(change);

@@ -4,9 +4,7 @@ using Cairn.Objects.Transactions;
 
 namespace Cairn.Benchmarks.Pg;
 
-/// <summary>
-/// The cheapest store there can be, so that what is measured is the PG: it knows which object has which version, and nothing else.
-/// </summary>
+/// <summary>A minimal store, so that only the PG is measured. It tracks the version of each object and nothing else.</summary>
 internal sealed class FlatCatalog : IObjectCatalog
 {
     private readonly Dictionary<ObjectId, ObjectStat> _stats = [];
@@ -33,9 +31,9 @@ internal sealed class FlatCatalog : IObjectCatalog
 
     public bool TryStat(PgId pg, ObjectId id, out ObjectStat stat) => _stats.TryGetValue(id, out stat);
 
-    public IReadOnlyList<StoredRange> ListChanges(PgId pg, ObjectId kept) => [];
+    public IReadOnlyList<StoredRange> ListChangedRanges(PgId pg, ObjectId kept) => [];
 
-    public IReadOnlyList<StoredRange> ListData(PgId pg, ObjectId id, ulong offset, ulong length) => [];
+    public IReadOnlyList<StoredRange> ListAllocatedRanges(PgId pg, ObjectId id, ulong offset, ulong length) => [];
 
     public byte[]? GetXattr(PgId pg, ObjectId id, string name) => null;
 

@@ -8,50 +8,52 @@ namespace Cairn.Cli.Tests.Bench;
 
 public sealed class BenchCommandsTests
 {
-    private static readonly TimeSpan Patience = Hang.Limit;
+    private static readonly TimeSpan WaitTimeout = Hang.Limit;
 
     [Fact]
-    public async Task What_an_interrupted_run_left_can_be_cleaned_away()
+    public async Task Bench_clean_removes_the_objects_of_an_interrupted_run()
     {
-        await using CommandWorld world = new();
+        await using CliFixture world = new();
         var written = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         foreach (FakeOsd osd in world.Cluster.Osds)
         {
-            osd.Decide = op =>
+            osd.ChooseAction = op =>
             {
                 _ = op.IsWrite && world.Cluster.Objects.Count >= 10 && written.TrySetResult();
-                return Fate.Answer;
+                return FakeOsdAction.Reply;
             };
         }
 
         using Process bench = world.Start("exec \"$0\" bench write -p data --size 4KiB --seconds 600s --conf \"$1\"");
-        await written.Task.WaitAsync(Patience);
+        await written.Task.WaitAsync(WaitTimeout);
         using Process kill = Process.Start("kill", [bench.Id.ToString(CultureInfo.InvariantCulture)]);
-        await bench.WaitForExitAsync().WaitAsync(Patience);
+        await bench.WaitForExitAsync().WaitAsync(WaitTimeout);
         Assert.Equal(ExitCode.Interrupted, bench.ExitCode);
         Assert.Equal(0, (await world.RunAsync("bench", "clean", "-p", "data")).Code);
         Assert.Equal(0, world.Cluster.Objects.Count);
     }
 
     [Fact]
-    public async Task Without_a_time_every_piece_has_its_turn_once()
+    public async Task A_zero_duration_accesses_every_chunk_once()
     {
-        await using CommandWorld world = new();
+        await using CliFixture world = new();
         string[] once = ["-p", "data", "--seconds", "0s", "--format", "json"];
         Assert.Equal(0, (await world.RunAsync(["bench", "write", "--size", "4KiB", "--objects", "20", "--keep", .. once])).Code);
-        Assert.Contains("\"ops\":20,", (await world.RunAsync(["bench", "read", .. once]).WaitAsync(Patience)).Output);
+        Assert.Contains("\"ops\":20,", (await world.RunAsync(["bench", "read", .. once]).WaitAsync(WaitTimeout)).Output);
         Assert.Contains("\"ops\":30,", (
-            await world.RunAsync(["bench", "mixed", "--size", "4KiB", "--objects", "30", .. once]).WaitAsync(Patience)).Output);
+            await world.RunAsync(["bench", "mixed", "--size", "4KiB", "--objects", "30", .. once]).WaitAsync(WaitTimeout)).Output);
     }
 
     [Fact]
-    public async Task Overwrites_that_are_lost_are_found()
+    public async Task Verification_detects_lost_overwrites()
     {
-        await using CommandWorld world = new();
+        await using CliFixture world = new();
         int writes = 0;
         foreach (FakeOsd osd in world.Cluster.Osds)
         {
-            osd.Decide = op => op.Steps is [WriteFullOp] && Interlocked.Increment(ref writes) > 20 ? Fate.Lie : Fate.Answer;
+            osd.ChooseAction = op => op.Steps is [WriteFullOp] && Interlocked.Increment(ref writes) > 20
+                ? FakeOsdAction.AckWithoutApplying
+                : FakeOsdAction.Reply;
         }
 
         string[] overwrite =
@@ -60,17 +62,17 @@ public sealed class BenchCommandsTests
     }
 
     [Fact]
-    public async Task Fewer_than_one_object_is_refused()
+    public async Task An_object_count_below_one_is_rejected()
     {
-        await using CommandWorld world = new();
+        await using CliFixture world = new();
         Assert.Equal(ExitCode.Usage, (
             await world.RunAsync("bench", "write", "-p", "data", "--objects", "-5", "--pattern", "random", "--seconds", "10ms")).Code);
     }
 
     [Fact]
-    public async Task A_run_leaves_the_objects_of_others_alone()
+    public async Task A_run_does_not_touch_the_objects_of_other_runs()
     {
-        await using CommandWorld world = new();
+        await using CliFixture world = new();
         string[] write = ["bench", "write", "-p", "data", "--size", "4KiB", "--objects", "20", "--seconds", "0s"];
         Assert.Equal(0, (await world.RunAsync([.. write, "--keep"])).Code);
         Assert.Equal(0, (await world.RunAsync(write)).Code);
@@ -78,9 +80,9 @@ public sealed class BenchCommandsTests
     }
 
     [Fact]
-    public async Task What_is_kept_takes_the_place_of_what_was()
+    public async Task A_run_with_keep_replaces_the_objects_of_the_previous_run()
     {
-        await using CommandWorld world = new();
+        await using CliFixture world = new();
         string[] write = ["bench", "write", "-p", "data", "--size", "4KiB", "--seconds", "0s", "--keep"];
         Assert.Equal(0, (await world.RunAsync([.. write, "--objects", "20", "--namespaces", "2"])).Code);
         Assert.Equal(0, (await world.RunAsync([.. write, "--objects", "5"])).Code);
@@ -89,18 +91,18 @@ public sealed class BenchCommandsTests
     }
 
     [Fact]
-    public async Task Of_what_was_kept_only_that_goes_which_is_not_written_over()
+    public async Task A_run_with_keep_removes_only_the_old_objects_that_it_does_not_overwrite()
     {
-        await using CommandWorld world = new();
+        await using CliFixture world = new();
         string[] write = ["bench", "write", "-p", "data", "--size", "4KiB", "--seconds", "0s", "--keep"];
         Assert.Equal(0, (await world.RunAsync([.. write, "--objects", "20"])).Code);
         int removed = 0;
         foreach (FakeOsd osd in world.Cluster.Osds)
         {
-            osd.Decide = op =>
+            osd.ChooseAction = op =>
             {
                 Interlocked.Add(ref removed, op.Steps.Count(static step => step is RemoveOp));
-                return Fate.Answer;
+                return FakeOsdAction.Reply;
             };
         }
 
@@ -110,36 +112,36 @@ public sealed class BenchCommandsTests
     }
 
     [Fact]
-    public async Task A_run_that_is_stopped_while_nothing_can_be_written_says_what_it_leaves()
+    public async Task A_run_interrupted_while_writes_are_blocked_names_the_objects_left_behind()
     {
-        await using CommandWorld world = new();
-        var asked = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        await using CliFixture world = new();
+        var writeReceived = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         foreach (FakeOsd osd in world.Cluster.Osds)
         {
-            osd.Decide = op =>
+            osd.ChooseAction = op =>
             {
-                _ = op.IsWrite && asked.TrySetResult();
-                return op.IsWrite ? Fate.Swallow : Fate.Answer;
+                _ = op.IsWrite && writeReceived.TrySetResult();
+                return op.IsWrite ? FakeOsdAction.Ignore : FakeOsdAction.Reply;
             };
         }
 
         using Process bench = world.Start("exec \"$0\" bench write -p data --size 4KiB --name mine --conf \"$1\" 2>&1");
-        await asked.Task.WaitAsync(Patience);
+        await writeReceived.Task.WaitAsync(WaitTimeout);
         using Process kill = Process.Start("kill", [bench.Id.ToString(CultureInfo.InvariantCulture)]);
-        Assert.Contains("'mine.0'", await bench.StandardOutput.ReadToEndAsync().WaitAsync(Patience));
+        Assert.Contains("'mine.0'", await bench.StandardOutput.ReadToEndAsync().WaitAsync(WaitTimeout));
     }
 
     [Fact]
-    public async Task A_warm_up_that_would_leave_nothing_to_measure_is_refused()
+    public async Task A_warm_up_that_would_leave_nothing_to_measure_is_rejected()
     {
-        await using CommandWorld world = new();
+        await using CliFixture world = new();
         string[] write = ["bench", "write", "-p", "data", "--size", "4KiB", "--objects", "20", "--seconds", "0s", "--warm-up", "100ms"];
         Assert.Contains("--warm-up", (await world.RunAsync(write)).Error);
     }
     [Fact]
-    public async Task More_at_a_time_than_memory_holds_is_refused()
+    public async Task An_in_flight_size_above_the_memory_limit_is_rejected()
     {
-        await using CommandWorld world = new();
+        await using CliFixture world = new();
         ErrorAssert.Printed(
             ErrorCode.LimitExceeded, (await world.RunAsync("bench", "write", "-p", "data", "--in-flight", "4096")).Error, "4.0 GiB");
     }

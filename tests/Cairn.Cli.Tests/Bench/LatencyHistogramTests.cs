@@ -6,7 +6,7 @@ namespace Cairn.Cli.Tests.Bench;
 public sealed class LatencyHistogramTests
 {
     [Fact]
-    public void A_percentile_is_right_to_two_percent() =>
+    public void Percentiles_are_accurate_to_two_percent() =>
         Gen.Long[0, 30_000_000].Array[1, 500].Select(Gen.Double[0.01, 1]).Sample((values, share) =>
         {
             LatencyHistogram histogram = new();
@@ -16,11 +16,11 @@ public sealed class LatencyHistogramTests
             }
 
             long exact = values.Order().ElementAt((int)Math.Ceiling(share * values.Length) - 1);
-            Assert.InRange(histogram.Percentile(share), exact, exact * 1.02);
+            Assert.InRange(histogram.GetPercentile(share), exact, exact * 1.02);
         });
 
     [Fact]
-    public void Merging_counts_what_both_counted()
+    public void Merging_combines_the_samples_of_both_histograms()
     {
         LatencyHistogram one = new();
         LatencyHistogram other = new();
@@ -30,11 +30,11 @@ public sealed class LatencyHistogramTests
         Assert.Equal(2, one.Count);
         Assert.Equal(20, one.MeanMicroseconds);
         Assert.Equal(30, one.MaxMicroseconds);
-        Assert.Equal(10, one.Percentile(0.5));
+        Assert.Equal(10, one.GetPercentile(0.5));
     }
 
     [Fact]
-    public void The_bars_hold_all_that_was_measured_each_below_its_bound() =>
+    public void The_buckets_count_every_sample_below_its_bound() =>
         Gen.Long[0, 30_000_000].Array[1, 500].Sample(values =>
         {
             LatencyHistogram histogram = new();
@@ -44,7 +44,7 @@ public sealed class LatencyHistogramTests
             }
 
             long below = 0;
-            foreach ((long bound, long count) in histogram.ByPowersOfTwo())
+            foreach ((long bound, long count) in histogram.GroupByPowersOfTwo())
             {
                 below += count;
                 Assert.Equal(values.Count(v => v < bound), below);
@@ -54,5 +54,5 @@ public sealed class LatencyHistogramTests
         });
 
     [Fact]
-    public void Nothing_measured_is_zero() => Assert.Equal(0, new LatencyHistogram().Percentile(0.99));
+    public void The_percentile_of_an_empty_histogram_is_zero() => Assert.Equal(0, new LatencyHistogram().GetPercentile(0.99));
 }

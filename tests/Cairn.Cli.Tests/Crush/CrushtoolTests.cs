@@ -6,8 +6,8 @@ using Cairn.Crush.Binary;
 namespace Cairn.Cli.Tests.Crush;
 
 /// <summary>
-/// Golden output of <c>crushtool --test</c> of Ceph 16.2.15. The first line of a file in <c>Golden</c> is the map and the options; the map
-/// was compiled (<c>crushtool -c</c>) before.
+/// Compares with golden output from <c>crushtool --test</c> of Ceph 16.2.15. The first line of each file in <c>Golden</c> gives the map and
+/// the options. The map was compiled with <c>crushtool -c</c> first.
 /// </summary>
 public sealed class CrushtoolTests
 {
@@ -18,7 +18,7 @@ public sealed class CrushtoolTests
 
     [Theory]
     [MemberData(nameof(Runs))]
-    public async Task Crush_test_prints_what_crushtool_prints_of_a_text(string run)
+    public async Task Crush_test_matches_crushtool_for_a_text_map(string run)
     {
         (string map, string[] options, string expected) = Read(run);
         Assert.Equal(expected, await TestAsync(map, options));
@@ -26,39 +26,40 @@ public sealed class CrushtoolTests
 
     [Theory]
     [MemberData(nameof(Runs))]
-    public async Task Crush_test_prints_the_same_of_the_compiled_map(string run)
+    public async Task Crush_test_matches_crushtool_for_a_compiled_map(string run)
     {
         (string map, string[] options, string expected) = Read(run);
-        using TempFolder folder = new();
-        string compiled = Path.Combine(folder.Path, "compiled");
-        Assert.Equal(ExitCode.Done, await CommandLine.RunAsync(
+        using TestDirectory directory = new();
+        string compiled = Path.Combine(directory.Path, "compiled");
+        Assert.Equal(ExitCode.Success, await CommandLine.RunAsync(
             ["crush", "compile", map, "--binary", "-o", compiled], TextWriter.Null, TextWriter.Null));
         Assert.True(CrushBinary.IsBinary(await File.ReadAllBytesAsync(compiled, TestContext.Current.CancellationToken)));
         Assert.Equal(expected, await TestAsync(compiled, options));
     }
 
     [Fact]
-    public async Task Crush_compare_turns_shares_into_bytes_and_time()
+    public async Task Crush_compare_estimates_bytes_and_time()
     {
-        using TempFolder folder = new();
-        string before = Path.Combine(folder.Path, "before");
-        string after = Path.Combine(folder.Path, "after");
-        Assert.Equal(ExitCode.Done, await CommandLine.RunAsync(
+        using TestDirectory directory = new();
+        string before = Path.Combine(directory.Path, "before");
+        string after = Path.Combine(directory.Path, "after");
+        Assert.Equal(ExitCode.Success, await CommandLine.RunAsync(
             ["crush", "build", "--num-osds", "8", "host", "straw2", "1", "root", "straw2", "0", "-o", before],
             TextWriter.Null,
             TextWriter.Null));
-        Assert.Equal(ExitCode.Done, await CommandLine.RunAsync(
+        Assert.Equal(ExitCode.Success, await CommandLine.RunAsync(
             ["crush", "build", "--num-osds", "16", "host", "straw2", "1", "root", "straw2", "0", "-o", after],
             TextWriter.Null,
             TextWriter.Null));
         using StringWriter output = new();
         using StringWriter error = new();
         string[] line = ["crush", "compare", before, after, "--num-rep", "1", "--bytes", "1TiB", "--rate", "100MiB"];
-        Assert.Equal(ExitCode.Done, await CommandLine.RunAsync(line, output, error));
+        Assert.Equal(ExitCode.Success, await CommandLine.RunAsync(line, output, error));
         string[] lines = output.ToString().Split(Environment.NewLine);
-        Assert.StartsWith("ideal           50.0000 %", lines[0], StringComparison.Ordinal);
+        Assert.StartsWith("ideal           50.0000%", lines[0], StringComparison.Ordinal);
         double share = double.Parse(
-            lines[1].Split(' ', StringSplitOptions.RemoveEmptyEntries)[1], System.Globalization.CultureInfo.InvariantCulture) / 100;
+            lines[1].Split(' ', StringSplitOptions.RemoveEmptyEntries)[1].TrimEnd('%'),
+            System.Globalization.CultureInfo.InvariantCulture) / 100;
         Assert.InRange(share, 0.49, 0.51);
         Assert.Equal(
             FormattableString.Invariant($"{share * 1024:N0}"),
@@ -67,18 +68,18 @@ public sealed class CrushtoolTests
         Assert.StartsWith("time            01:2", lines[5], StringComparison.Ordinal);
 
         using StringWriter json = new();
-        Assert.Equal(ExitCode.Done, await CommandLine.RunAsync([.. line, "--format", "json"], json, error));
+        Assert.Equal(ExitCode.Success, await CommandLine.RunAsync([.. line, "--format", "json"], json, error));
         using JsonDocument compared = JsonDocument.Parse(json.ToString());
         Assert.Equal(0.5, compared.RootElement.GetProperty("movement").GetProperty("ideal").GetDouble(), 4);
         Assert.Equal(share, compared.RootElement.GetProperty("moved_bytes").GetInt64() / (double)(1L << 40), 3);
     }
 
     [Fact]
-    public async Task Crush_tree_is_there_for_people_and_as_JSON()
+    public async Task Crush_tree_supports_plain_and_JSON_output()
     {
-        using TempFolder folder = new();
-        string map = Path.Combine(folder.Path, "map");
-        Assert.Equal(ExitCode.Done, await CommandLine.RunAsync(
+        using TestDirectory directory = new();
+        string map = Path.Combine(directory.Path, "map");
+        Assert.Equal(ExitCode.Success, await CommandLine.RunAsync(
             ["crush", "build", "--num-osds", "1", "host", "straw2", "0", "-o", map], TextWriter.Null, TextWriter.Null));
         using StringWriter plain = new();
         using StringWriter json = new();
@@ -105,7 +106,7 @@ public sealed class CrushtoolTests
         using StringWriter output = new();
         using StringWriter error = new();
         int code = await CommandLine.RunAsync(["crush", "test", "-i", map, .. options], output, error);
-        Assert.True(code == ExitCode.Done, error.ToString());
+        Assert.True(code == ExitCode.Success, error.ToString());
         return output.ToString();
     }
 }

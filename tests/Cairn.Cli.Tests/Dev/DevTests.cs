@@ -12,11 +12,11 @@ namespace Cairn.Cli.Tests.Dev;
 public sealed class DevTests
 {
     [Fact]
-    public void The_configuration_of_a_dev_cluster_is_one_that_daemons_accept()
+    public void Daemons_accept_the_configuration_of_a_dev_cluster()
     {
-        using TempFolder folder = new();
-        DevCluster cluster = Cluster(folder);
-        DevConf.Write(cluster, DevConf.RandomAddress(), [new("mon_osd_down_out_interval", "10s")]);
+        using TestDirectory directory = new();
+        DevCluster cluster = Cluster(directory);
+        DevConfigWriter.Write(cluster, DevConfigWriter.PickRandomLoopbackAddress(), [new("mon_osd_down_out_interval", "10s")]);
 
         CairnConfig monitor = KnownOptions.LoadConfig(cluster.ConfPath, "mon.a");
         Assert.Equal(cluster.Fsid, monitor.Fsid);
@@ -27,21 +27,21 @@ public sealed class DevTests
     }
 
     [Fact]
-    public void An_OSD_added_later_has_a_host_of_its_own()
+    public void An_OSD_added_later_gets_its_own_host()
     {
-        using TempFolder folder = new();
-        DevCluster cluster = Cluster(folder);
-        DevConf.Write(cluster, DevConf.RandomAddress(), []);
-        File.AppendAllText(cluster.ConfPath, DevConf.OsdSection(new DevDaemon { Name = "osd.2" }));
+        using TestDirectory directory = new();
+        DevCluster cluster = Cluster(directory);
+        DevConfigWriter.Write(cluster, DevConfigWriter.PickRandomLoopbackAddress(), []);
+        File.AppendAllText(cluster.ConfPath, DevConfigWriter.FormatOsdSection(new DevDaemon { Name = "osd.2" }));
         Assert.Equal("root=default host=host2", KnownOptions.LoadConfig(cluster.ConfPath, "osd.2").GetText("crush_location"));
     }
 
     [Fact]
-    public async Task An_OSD_that_could_not_be_added_leaves_the_configuration_as_it_was()
+    public async Task A_failure_to_add_an_OSD_leaves_the_configuration_unchanged()
     {
-        using TempFolder folder = new();
-        DevCluster cluster = Cluster(folder);
-        DevConf.Write(cluster, DevConf.RandomAddress(), [new("rados_mon_op_timeout", "100ms")]);
+        using TestDirectory directory = new();
+        DevCluster cluster = Cluster(directory);
+        DevConfigWriter.Write(cluster, DevConfigWriter.PickRandomLoopbackAddress(), [new("rados_mon_op_timeout", "100ms")]);
         string before = await File.ReadAllTextAsync(cluster.ConfPath);
         string tls = KnownOptions.LoadConfig(cluster.ConfPath, "client.admin").TlsDirectory;
         using (ClusterCa ca = ClusterCa.Create(tls, cluster.Fsid, TimeProvider.System))
@@ -52,41 +52,41 @@ public sealed class DevTests
         MonitorException e = await Assert.ThrowsAsync<MonitorException>(
             () => new DevLauncher(TextWriter.Null, TimeProvider.System).AddOsdAsync(cluster, CancellationToken.None));
         ErrorAssert.Is(ErrorCode.MonitorUnreachable, e);
-        // Tried again it would have the section twice, which nobody accepts.
+        // Otherwise a retry would add the section twice, which is invalid.
         Assert.Equal(before, await File.ReadAllTextAsync(cluster.ConfPath));
     }
 
     [Fact]
-    public void What_is_recorded_of_a_cluster_is_read_back()
+    public void A_saved_cluster_can_be_loaded_again()
     {
-        using TempFolder folder = new();
-        DevCluster cluster = Cluster(folder).With([new DevDaemon { Name = "osd.1", Pid = 17, StartTicks = 4 }]);
+        using TestDirectory directory = new();
+        DevCluster cluster = Cluster(directory).WithDaemons([new DevDaemon { Name = "osd.1", Pid = 17, StartTicks = 4 }]);
         cluster.Save();
-        DevCluster? back = DevCluster.TryLoad(folder.Path);
-        Assert.Equal(cluster.Fsid, back!.Fsid);
-        Assert.Equal(cluster.Daemons, back.Daemons);
+        DevCluster? loaded = DevCluster.TryLoad(directory.Path);
+        Assert.Equal(cluster.Fsid, loaded!.Fsid);
+        Assert.Equal(cluster.Daemons, loaded.Daemons);
     }
 
     [Fact]
-    public void A_process_is_known_by_its_start_time_not_by_its_pid_alone()
+    public void A_process_is_identified_by_its_start_time_as_well_as_its_pid()
     {
         using Process self = Process.GetCurrentProcess();
-        ulong start = ProcFs.Read(self.Id)!.Value.StartTicks;
+        ulong start = ProcessStat.Read(self.Id)!.Value.StartTicks;
         Assert.True(new DevDaemon { Name = "osd.0", Pid = self.Id, StartTicks = start }.IsAlive);
         Assert.False(new DevDaemon { Name = "osd.0", Pid = self.Id, StartTicks = start - 1 }.IsAlive);
     }
 
     [Fact]
-    public void A_zombie_is_dead()
+    public void A_zombie_process_is_not_running()
     {
-        // Its parent, the sleeping shell, never asks for its child's end.
+        // Its parent, the sleeping shell, never reaps it.
         using Process parent = Process.Start(
             new ProcessStartInfo("/bin/sh", ["-c", "sh -c 'echo $$' & exec sleep 600"]) { RedirectStandardOutput = true })!;
         try
         {
             int child = int.Parse(parent.StandardOutput.ReadLine()!, System.Globalization.CultureInfo.InvariantCulture);
-            SpinWait.SpinUntil(() => ProcFs.Read(child) is not { IsRunning: true }, Hang.Limit);
-            Assert.False(ProcFs.Read(child) is { IsRunning: true });
+            SpinWait.SpinUntil(() => ProcessStat.Read(child) is not { IsRunning: true }, Hang.Limit);
+            Assert.False(ProcessStat.Read(child) is { IsRunning: true });
         }
         finally
         {
@@ -94,9 +94,9 @@ public sealed class DevTests
         }
     }
 
-    /// <summary>So a killed OSD looks whose other threads still wait for the disk.</summary>
+    /// <summary>This is what a killed OSD looks like while its other threads are still waiting for the disk.</summary>
     [Fact]
-    public void A_process_whose_first_thread_has_ended_is_not_dead()
+    public void A_process_whose_main_thread_has_exited_is_still_running()
     {
         const string Script = """
             import ctypes, os, threading, time
@@ -106,8 +106,8 @@ public sealed class DevTests
         using Process process = Process.Start("python3", ["-c", Script]);
         try
         {
-            SpinWait.SpinUntil(() => ProcFs.Read(process.Id) is { State: 'Z' }, Hang.Limit);
-            Assert.True(ProcFs.Read(process.Id) is { State: 'Z', IsRunning: true });
+            SpinWait.SpinUntil(() => ProcessStat.Read(process.Id) is { State: 'Z' }, Hang.Limit);
+            Assert.True(ProcessStat.Read(process.Id) is { State: 'Z', IsRunning: true });
         }
         finally
         {
@@ -118,10 +118,10 @@ public sealed class DevTests
     [Fact]
     public void Every_daemon_listens_on_the_address_of_its_cluster()
     {
-        using TempFolder folder = new();
-        DevCluster cluster = Cluster(folder);
-        DevConf.Write(cluster, System.Net.IPAddress.Parse("127.1.2.3"), []);
-        Assert.Equal(("127.1.2.3:23306", "127.1.2.3:23307"), DevConf.AddMonitor(cluster, new DevDaemon { Name = "mon.d" }));
+        using TestDirectory directory = new();
+        DevCluster cluster = Cluster(directory);
+        DevConfigWriter.Write(cluster, System.Net.IPAddress.Parse("127.1.2.3"), []);
+        Assert.Equal(("127.1.2.3:23306", "127.1.2.3:23307"), DevConfigWriter.AddMonitor(cluster, new DevDaemon { Name = "mon.d" }));
 
         CairnConfig config = KnownOptions.LoadConfig(cluster.ConfPath, "osd.0");
         HostPort[] addresses = [.. config.InitialMembers.SelectMany(static m => new[] { m.Address, m.RaftAddress })];
@@ -129,9 +129,9 @@ public sealed class DevTests
         Assert.Contains("osd_addr = 127.1.2.3:0\nosd_admin_addr = 127.1.2.3:0\n", File.ReadAllText(cluster.ConfPath));
     }
 
-    private static DevCluster Cluster(TempFolder folder) => new()
+    private static DevCluster Cluster(TestDirectory directory) => new()
     {
-        Folder = folder.Path,
+        RootDirectory = directory.Path,
         Fsid = Guid.NewGuid(),
         Daemons = [.. new[] { "mon.a", "mon.b", "mon.c", "osd.0", "osd.1" }.Select(n => new DevDaemon { Name = n })],
     };

@@ -7,29 +7,30 @@ namespace Cairn.Cli.Tests.Log;
 public sealed class LogCommandTests
 {
     [Fact]
-    public async Task What_is_searched_for_is_asked_of_the_monitors()
+    public async Task The_filter_options_are_passed_to_the_monitors()
     {
-        await using CommandWorld world = new();
+        await using CliFixture world = new();
         long earliest = DateTimeOffset.Now.AddDays(-2).ToUnixTimeMilliseconds();
         (int code, _, string error) = await world.RunAsync(
             "log", "osd", "set", "--since", "2 days ago", "--until", "now", "--who", "client.ops", "--what", "command", "-n", "5");
-        Assert.Equal((ExitCode.Done, ""), (code, error));
+        Assert.Equal((ExitCode.Success, ""), (code, error));
         RecordFilter filter = world.Monitor.Filter!;
         Assert.Equal(
-            ("osd set", "client.ops", RecordKind.Command, 5u, 0ul), (filter.Text, filter.Who, filter.Kind, filter.Last, filter.After));
+            ("osd set", "client.ops", RecordKind.Command, 5u, 0ul), (filter.Text, filter.Sender, filter.Kind, filter.Last, filter.After));
         Assert.InRange(filter.SinceUnixMs, earliest, earliest + 60_000);
         Assert.InRange(filter.UntilUnixMs - filter.SinceUnixMs, (2 * 86_400_000) - 1000, (2 * 86_400_000) + 60_000);
     }
 
     [Fact]
-    public async Task Records_are_lines_that_do_not_speak_to_the_terminal()
+    public async Task Records_are_printed_one_per_line_with_control_characters_escaped()
     {
-        await using CommandWorld world = new();
+        await using CliFixture world = new();
         world.Monitor.Log.AddRange(
         [
             new ClusterRecord
             {
-                Number = 1, Command = new CommandRecord { Who = "client.ops", Address = "10.0.0.5", Words = "pool create a\x1b[2J\nb" },
+                Number = 1,
+                Command = new CommandRecord { Entity = "client.ops", Address = "10.0.0.5", CommandLine = "pool create a\x1b[2J\nb" },
             },
             new ClusterRecord
             {
@@ -37,7 +38,7 @@ public sealed class LogCommandTests
             },
             new ClusterRecord
             {
-                Number = 3, UnixMs = 200_000, Health = new HealthRecord { Code = "OSD_DOWN", Summary = "1 osds down", ComesAndGoes = true },
+                Number = 3, UnixMs = 200_000, Health = new HealthRecord { Code = "OSD_DOWN", Summary = "1 osds down", IsFlapping = true },
             },
         ]);
         (_, string output, _) = await world.RunAsync("log");
@@ -45,12 +46,13 @@ public sealed class LogCommandTests
             [
                 "    client.ops (10.0.0.5): pool create a\\x1b[2J\\x0ab",
                 "ERR OSD_DOWN: 1 osds down",
-                "OK  OSD_DOWN is over after 3m20s: 1 osds down (comes and goes, not each time is listed)",
+                "OK  OSD_DOWN cleared after 3m20s: 1 osds down (flapping; not every occurrence is logged)",
             ],
             output.TrimEnd().Split('\n').Select(static l => l["1970-01-01 00:00:00 ".Length..]));
 
         (_, string json, _) = await world.RunAsync("log", "-f", "json");
-        Assert.Contains("""{"number":1,"unix_ms":0,"command":{"who":"client.ops","address":"10.0.0.5",""", json, StringComparison.Ordinal);
+        Assert.Contains(
+            """{"number":1,"unix_ms":0,"command":{"entity":"client.ops","address":"10.0.0.5",""", json, StringComparison.Ordinal);
         Assert.Equal(3, json.TrimEnd().Split('\n').Length);
     }
 
@@ -58,9 +60,9 @@ public sealed class LogCommandTests
     [InlineData("--since", "someday")]
     [InlineData("--what", "weather")]
     [InlineData("--follow", "--until", "now")]
-    public async Task What_makes_no_sense_is_refused(params string[] arguments)
+    public async Task Invalid_arguments_are_rejected(params string[] arguments)
     {
-        await using CommandWorld world = new();
+        await using CliFixture world = new();
         (int code, string output, string error) = await world.RunAsync(["log", .. arguments]);
         Assert.Equal((ExitCode.Usage, ""), (code, output));
         Assert.NotEmpty(error);

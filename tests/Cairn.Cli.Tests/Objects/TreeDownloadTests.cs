@@ -9,7 +9,8 @@ public sealed class TreeDownloadTests
     [InlineData("a", "/root/a")]
     [InlineData("a/b c/d", "/root/a/b c/d")]
     [InlineData("...", "/root/...")]
-    public void A_name_becomes_a_path_below_the_root(string name, string path) => Assert.Equal(path, TreeDownload.PathOf("/root", name));
+    public void A_name_maps_to_a_path_below_the_root(string name, string path) =>
+        Assert.Equal(path, TreeDownload.GetSafePath("/root", name));
 
     [Theory]
     [InlineData("")]
@@ -20,6 +21,6 @@ public sealed class TreeDownloadTests
     [InlineData("a/")]
     [InlineData("./a")]
     [InlineData("a\0b")]
-    public void A_name_that_could_leave_the_root_is_refused(string name) =>
-        Assert.Throws<CliException>(() => TreeDownload.PathOf("/root", name));
+    public void A_name_that_could_escape_the_root_is_rejected(string name) =>
+        Assert.Throws<CliException>(() => TreeDownload.GetSafePath("/root", name));
 }

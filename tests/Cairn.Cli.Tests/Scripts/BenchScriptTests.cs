@@ -2,16 +2,18 @@ using System.Diagnostics;
 
 namespace Cairn.Cli.Tests.Scripts;
 
-/// <summary>A comparison takes half an hour: that it comes to its table is tried on clusters that are made up.</summary>
+/// <summary>
+/// A real comparison takes half an hour, so these tests use fake clusters to check that the scripts produce their tables.
+/// </summary>
 public sealed class BenchScriptTests
 {
     [Theory]
     [InlineData("versus", "c0ffee", "this tree")]
     [InlineData("vs-ceph", "--quick", "Ceph")]
-    public async Task A_comparison_comes_to_its_table(string script, string argument, string column)
+    public async Task A_comparison_script_produces_its_table(string script, string argument, string column)
     {
         string[] path = Environment.GetEnvironmentVariable("PATH")!.Split(':');
-        Assert.True(path.Any(static folder => File.Exists(Path.Combine(folder, "python3"))), "python3 is not installed");
+        Assert.True(path.Any(static directory => File.Exists(Path.Combine(directory, "python3"))), "python3 is not installed");
         string runner = Path.Combine(Repository.Root, "tests/Cairn.Cli.Tests/Scripts/made_up_clusters.py");
         ProcessStartInfo start = new("python3", ["-B", runner, script, argument])
         {

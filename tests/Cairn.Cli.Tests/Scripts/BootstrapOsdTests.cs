@@ -3,21 +3,21 @@ using System.Diagnostics;
 namespace Cairn.Cli.Tests.Scripts;
 
 /// <summary>
-/// cairn-bootstrap-osd on a host that is a folder, where all programs but the shell's own only write down what they were asked.
+/// Tests cairn-bootstrap-osd in a directory that stands in for a host, with external commands replaced by stubs that log their arguments.
 /// </summary>
 public sealed class BootstrapOsdTests : IDisposable
 {
     private const string Conf = "[global]\nmon_host = 10.0.0.1:3300\n";
 
-    private readonly TempFolder _host = new();
+    private readonly TestDirectory _host = new();
     private readonly string _data;
 
     public BootstrapOsdTests()
     {
-        _data = Directory.CreateDirectory(At("srv/disk 1")).FullName;
-        foreach (string folder in (string[])["etc/cairn/tls", "etc/systemd/system", "usr/lib/cairn", "usr/sbin", "bin"])
+        _data = Directory.CreateDirectory(GetPath("srv/disk 1")).FullName;
+        foreach (string directory in (string[])["etc/cairn/tls", "etc/systemd/system", "usr/lib/cairn", "usr/sbin", "bin"])
         {
-            Directory.CreateDirectory(At(folder));
+            Directory.CreateDirectory(GetPath(directory));
         }
 
         _host.Write("etc/cairn/cairn.conf", Conf);
@@ -28,208 +28,210 @@ public sealed class BootstrapOsdTests : IDisposable
             [("cairn-bootstrap-osd", "usr/sbin"), ("cairn-zap-disk", "usr/sbin"), ("bootstrap.sh", "usr/lib/cairn")])
         {
             string text = File.ReadAllText(Path.Combine(Repository.Root, "scripts/package.lib", from));
-            foreach (string folder in (string[])["/etc/", "/var/lib/", "/usr/"])
+            foreach (string directory in (string[])["/etc/", "/var/lib/", "/usr/"])
             {
-                text = text.Replace(folder, _host.Path + folder, StringComparison.Ordinal);
+                text = text.Replace(directory, _host.Path + directory, StringComparison.Ordinal);
             }
 
             _host.Write($"{to}/{from}", text);
         }
 
-        Program("bin/id", "echo 0");
-        Program("bin/getent", "");
-        Program("bin/chown", "");
-        Program("bin/runuser", "shift 7; exec \"$@\"");
-        Program(
+        WriteStub("bin/id", "echo 0");
+        WriteStub("bin/getent", "");
+        WriteStub("bin/chown", "");
+        WriteStub("bin/runuser", "shift 7; exec \"$@\"");
+        WriteStub(
             "bin/install",
             "for a; do shift; case $a in -o | -g | cairn) ;; *) set -- \"$@\" \"$a\" ;; esac; done; exec /usr/bin/install \"$@\"");
-        Program("bin/systemctl", "echo \"systemctl $*\" >>\"$LOG\"");
-        Program("bin/cairn", "shift 2; echo \"cairn $*\" >>\"$LOG\"; [ \"$1 $2\" != 'osd new' ] || echo \"7 $3\"");
-        Program("bin/cairn-osd", "");
-        Program("bin/findmnt", "echo /srv");
-        Program("bin/systemd-escape", "echo srv.mount");
-        Program("bin/ip", "echo '10.0.0.1 dev eth0 src 10.0.0.5 uid 0'");
+        WriteStub("bin/systemctl", "echo \"systemctl $*\" >>\"$LOG\"");
+        WriteStub("bin/cairn", "shift 2; echo \"cairn $*\" >>\"$LOG\"; [ \"$1 $2\" != 'osd new' ] || echo \"7 $3\"");
+        WriteStub("bin/cairn-osd", "");
+        WriteStub("bin/findmnt", "echo /srv");
+        WriteStub("bin/systemd-escape", "echo srv.mount");
+        WriteStub("bin/ip", "echo '10.0.0.1 dev eth0 src 10.0.0.5 uid 0'");
     }
 
     public void Dispose() => _host.Dispose();
 
     [Fact]
-    public void An_osd_whose_store_can_not_be_made_leaves_cluster_and_host_as_they_were_and_the_next_try_works()
+    public void A_failure_to_create_the_store_is_rolled_back_and_a_retry_succeeds()
     {
-        Program("bin/cairn-osd", $"touch '{_data}/block.new'; echo no space >&2; exit 1");
+        WriteStub("bin/cairn-osd", $"touch '{_data}/block.new'; echo no space >&2; exit 1");
         (int code, string error) = Run("--data", _data);
         Assert.Equal(1, code);
         Assert.Contains("no space", error, StringComparison.Ordinal);
-        Assert.Contains("cairn osd rm 7 --yes-i-really-mean-it", Log(), StringComparison.Ordinal);
-        Assert.Equal(Conf, File.ReadAllText(At("etc/cairn/cairn.conf")));
-        Assert.Empty(Directory.EnumerateFiles(At("etc/systemd/system"), "*.conf", SearchOption.AllDirectories));
+        Assert.Contains("cairn osd rm 7 --yes-i-really-mean-it", ReadLog(), StringComparison.Ordinal);
+        Assert.Equal(Conf, File.ReadAllText(GetPath("etc/cairn/cairn.conf")));
+        Assert.Empty(Directory.EnumerateFiles(GetPath("etc/systemd/system"), "*.conf", SearchOption.AllDirectories));
 
-        Program("bin/cairn-osd", "");
+        WriteStub("bin/cairn-osd", "");
         Assert.Equal((0, ""), Run("--data", _data));
-        Assert.Contains("systemctl enable --now cairn-osd@7", Log(), StringComparison.Ordinal);
+        Assert.Contains("systemctl enable --now cairn-osd@7", ReadLog(), StringComparison.Ordinal);
     }
 
     [Fact]
-    public void A_new_file_system_is_an_empty_place()
+    public void A_new_file_system_counts_as_empty()
     {
         Directory.CreateDirectory(Path.Combine(_data, "lost+found"));
         Assert.Equal((0, ""), Run("--data", _data));
-        Assert.Contains($"\nosd_data = {_data}\n", File.ReadAllText(At("etc/cairn/cairn.conf")), StringComparison.Ordinal);
-        string unit = File.ReadAllText(At("etc/systemd/system/cairn-osd@7.service.d/data.conf"));
+        Assert.Contains($"\nosd_data = {_data}\n", File.ReadAllText(GetPath("etc/cairn/cairn.conf")), StringComparison.Ordinal);
+        string unit = File.ReadAllText(GetPath("etc/systemd/system/cairn-osd@7.service.d/data.conf"));
         Assert.Contains($"RequiresMountsFor=\"{_data}\"", unit, StringComparison.Ordinal);
         Assert.Contains($"ReadWritePaths=\"{_data}\"", unit, StringComparison.Ordinal);
-        Assert.Equal("[Service]\nDeviceAllow=\n", File.ReadAllText(At("etc/systemd/system/cairn-osd@7.service.d/disk.conf")));
-        // Mounted late, the disk starts its OSD.
-        FileInfo wanted = new(At("etc/systemd/system/srv.mount.wants/cairn-osd@7.service"));
-        Assert.Equal(At("usr/lib/systemd/system/cairn-osd@.service"), wanted.LinkTarget);
+        Assert.Equal("[Service]\nDeviceAllow=\n", File.ReadAllText(GetPath("etc/systemd/system/cairn-osd@7.service.d/disk.conf")));
+        // If the disk is mounted late, the mount starts its OSD.
+        FileInfo wanted = new(GetPath("etc/systemd/system/srv.mount.wants/cairn-osd@7.service"));
+        Assert.Equal(GetPath("usr/lib/systemd/system/cairn-osd@.service"), wanted.LinkTarget);
     }
 
     [Fact]
-    public void A_folder_that_is_not_there_is_made()
+    public void A_missing_data_directory_is_created()
     {
-        Program("bin/findmnt", "for target; do :; done; [ -e \"$target\" ] && echo /srv"); // It fails without a word for what is not there.
-        Assert.Equal((0, ""), Run("--data", At("srv/new/disk")));
-        Assert.True(Directory.Exists(At("srv/new/disk")));
+        // findmnt fails silently for a path that does not exist.
+        WriteStub("bin/findmnt", "for target; do :; done; [ -e \"$target\" ] && echo /srv");
+        Assert.Equal((0, ""), Run("--data", GetPath("srv/new/disk")));
+        Assert.True(Directory.Exists(GetPath("srv/new/disk")));
     }
 
     [Fact]
-    public void A_store_takes_most_of_its_disk_if_nobody_says_how_much_and_listens_where_a_firewall_expects_it()
+    public void By_default_the_store_uses_most_of_the_disk_and_the_OSD_listens_on_predictable_ports()
     {
-        Program("bin/df", "echo Avail; echo 1000000");
+        WriteStub("bin/df", "echo Avail; echo 1000000");
         Assert.Equal((0, ""), Run("--data", _data));
-        string conf = File.ReadAllText(At("etc/cairn/cairn.conf"));
+        string conf = File.ReadAllText(GetPath("etc/cairn/cairn.conf"));
         Assert.Contains("\nosd_store_size = 850000MiB\n", conf, StringComparison.Ordinal);
         Assert.Contains("\nosd_addr = 10.0.0.5:6814\nosd_admin_addr = 10.0.0.5:6815\n", conf, StringComparison.Ordinal);
     }
 
     [Fact]
-    public void An_osd_that_has_its_store_and_does_not_start_is_kept_and_the_way_on_is_told()
+    public void An_OSD_that_has_a_store_but_fails_to_start_is_kept_and_the_next_step_is_printed()
     {
-        Program("bin/systemctl", "[ \"$1 $2\" != 'enable --now' ]");
+        WriteStub("bin/systemctl", "[ \"$1 $2\" != 'enable --now' ]");
         (int code, string error) = Run("--data", _data);
         Assert.Equal(1, code);
         Assert.Contains("systemctl enable --now cairn-osd@7", error, StringComparison.Ordinal);
-        Assert.DoesNotContain("osd rm", Log(), StringComparison.Ordinal);
-        Assert.Contains("[osd.7]", File.ReadAllText(At("etc/cairn/cairn.conf")), StringComparison.Ordinal);
+        Assert.DoesNotContain("osd rm", ReadLog(), StringComparison.Ordinal);
+        Assert.Contains("[osd.7]", File.ReadAllText(GetPath("etc/cairn/cairn.conf")), StringComparison.Ordinal);
     }
 
     [Fact]
-    public void The_place_of_an_osd_that_was_destroyed_is_taken_and_given_back_if_that_fails()
+    public void The_ID_of_a_destroyed_OSD_is_reused_and_destroyed_again_on_failure()
     {
-        Program("bin/cairn-osd", "exit 1");
+        WriteStub("bin/cairn-osd", "exit 1");
         Assert.Equal(1, Run("--data", _data, "--id", "7").Code);
-        Assert.Contains("--osd-id 7", Log(), StringComparison.Ordinal);
-        Assert.Contains("cairn osd destroy 7 --yes-i-really-mean-it", Log(), StringComparison.Ordinal);
+        Assert.Contains("--osd-id 7", ReadLog(), StringComparison.Ordinal);
+        Assert.Contains("cairn osd destroy 7 --yes-i-really-mean-it", ReadLog(), StringComparison.Ordinal);
     }
 
     [Fact]
-    public void An_osd_is_replaced_only_if_it_is_of_this_host_and_only_when_the_cluster_has_given_it_up()
+    public void An_OSD_is_replaced_only_if_it_is_on_this_host_and_the_cluster_has_destroyed_it()
     {
-        Assert.Contains("no section of osd.7", Run("--data", _data, "--replace", "7").Error, StringComparison.Ordinal);
-        Assert.Equal("", Log());
+        Assert.Contains("no [osd.7] section", Run("--data", _data, "--replace", "7").Error, StringComparison.Ordinal);
+        Assert.Equal("", ReadLog());
 
         _host.Write("etc/cairn/cairn.conf", $"{Conf}[osd.7]\nosd_data = /srv/old\n");
         Assert.Equal((0, ""), Run("--data", _data, "--replace", "7"));
-        Assert.Matches("(?s)^cairn osd replace 7\nsystemctl disable --now cairn-osd@7\n.*--osd-id 7\n.*enable --now cairn-osd@7", Log());
+        Assert.Matches(
+            "(?s)^cairn osd replace 7\nsystemctl disable --now cairn-osd@7\n.*--osd-id 7\n.*enable --now cairn-osd@7", ReadLog());
 
-        File.Delete(At("log"));
-        Program("bin/cairn", "exit 1");
+        File.Delete(GetPath("log"));
+        WriteStub("bin/cairn", "exit 1");
         Assert.Equal(1, Run("--data", _data, "--replace", "7").Code);
-        Assert.Equal("", Log());
+        Assert.Equal("", ReadLog());
     }
 
     [Fact]
-    public void No_osd_is_given_up_for_one_on_the_system_disk()
+    public void An_OSD_is_not_replaced_by_one_on_the_system_disk()
     {
         _host.Write("etc/cairn/cairn.conf", $"{Conf}[osd.7]\nosd_data = /srv/old\n");
-        Assert.Contains("name the disk", Run("--replace", "7").Error, StringComparison.Ordinal);
-        Assert.Equal("", Log());
+        Assert.Contains("--block DEVICE or --data DIR", Run("--replace", "7").Error, StringComparison.Ordinal);
+        Assert.Equal("", ReadLog());
     }
 
     [Fact]
-    public void A_number_that_another_host_has_got_since_is_not_replaced()
+    public void An_OSD_whose_ID_has_been_reused_on_another_host_is_not_replaced()
     {
         _host.Write("etc/cairn/cairn.conf", $"{Conf}[osd.7]\nosd_addr = 10.0.0.5:6814\n");
-        Program("bin/cairn", "shift 2; echo \"cairn $*\" >>\"$LOG\"; echo 'osd.7 up in down_at 0 10.0.0.6:6814 uuid'");
-        Assert.Contains("is at 10.0.0.6:6814 now", Run("--data", _data, "--replace", "7").Error, StringComparison.Ordinal);
-        Assert.DoesNotContain("replace", Log(), StringComparison.Ordinal);
+        WriteStub("bin/cairn", "shift 2; echo \"cairn $*\" >>\"$LOG\"; echo 'osd.7 up in down_at 0 10.0.0.6:6814 uuid'");
+        Assert.Contains("is now 10.0.0.6:6814", Run("--data", _data, "--replace", "7").Error, StringComparison.Ordinal);
+        Assert.DoesNotContain("replace", ReadLog(), StringComparison.Ordinal);
     }
 
     [Fact]
-    public void The_osd_of_a_disk_that_is_zapped_is_forgotten_but_not_its_successor_on_another_disk()
+    public void Zapping_a_disk_removes_its_OSD_from_the_configuration_but_not_a_successor_on_another_disk()
     {
         Assert.Equal((0, ""), Run("--data", _data));
-        Program("bin/cairn-osd", "echo wiped it; echo osd_id=7");
-        Assert.Equal((0, ""), RunScript("cairn-zap-disk", Directory.CreateDirectory(At("srv/older")).FullName));
-        Assert.Contains("[osd.7]", File.ReadAllText(At("etc/cairn/cairn.conf")), StringComparison.Ordinal);
+        WriteStub("bin/cairn-osd", "echo wiped it; echo osd_id=7");
+        Assert.Equal((0, ""), RunScript("cairn-zap-disk", Directory.CreateDirectory(GetPath("srv/older")).FullName));
+        Assert.Contains("[osd.7]", File.ReadAllText(GetPath("etc/cairn/cairn.conf")), StringComparison.Ordinal);
 
         Assert.Equal((0, ""), RunScript("cairn-zap-disk", _data));
-        Assert.Equal(Conf, File.ReadAllText(At("etc/cairn/cairn.conf")).TrimEnd() + "\n");
-        Assert.Empty(Directory.EnumerateFileSystemEntries(At("etc/systemd/system"), "cairn-osd@7*", SearchOption.AllDirectories));
+        Assert.Equal(Conf, File.ReadAllText(GetPath("etc/cairn/cairn.conf")).TrimEnd() + "\n");
+        Assert.Empty(Directory.EnumerateFileSystemEntries(GetPath("etc/systemd/system"), "cairn-osd@7*", SearchOption.AllDirectories));
     }
 
     [Fact]
-    public void What_is_no_device_is_not_taken_for_one()
+    public void A_path_that_is_not_a_block_device_is_rejected()
     {
         (int code, string error) = Run("--block", _data);
         Assert.Equal(1, code);
-        Assert.Contains("is no block device", error, StringComparison.Ordinal);
-        Assert.Equal("", Log());
+        Assert.Contains("is not a block device", error, StringComparison.Ordinal);
+        Assert.Equal("", ReadLog());
     }
 
     [Fact]
-    public void A_store_that_was_there_is_not_overwritten()
+    public void An_existing_store_is_not_overwritten()
     {
         File.WriteAllText(Path.Combine(_data, "block"), "");
         (int code, string error) = Run("--data", _data);
         Assert.Equal(1, code);
         Assert.Contains("is not empty", error, StringComparison.Ordinal);
-        Assert.Equal("", Log());
+        Assert.Equal("", ReadLog());
     }
 
     [Fact]
-    public void An_osd_that_was_removed_leaves_its_place_in_the_configuration_to_the_next_of_its_number()
+    public void A_new_OSD_replaces_the_configuration_section_of_a_removed_OSD_with_the_same_ID()
     {
         _host.Write("etc/cairn/cairn.conf", $"{Conf}\n[osd.7]\nosd_data = /srv/dead\n\n[osd.70]\nosd_data = /srv/other\n");
         Assert.Equal((0, ""), Run("--data", _data));
-        string conf = File.ReadAllText(At("etc/cairn/cairn.conf"));
+        string conf = File.ReadAllText(GetPath("etc/cairn/cairn.conf"));
         Assert.Equal(["[global]", "[osd.70]", "[osd.7]"], conf.Split('\n').Where(static l => l.StartsWith('[')));
-        // An option that stands twice would stop every daemon of the host.
+        // A duplicate option would stop every daemon on the host.
         Assert.DoesNotContain("/srv/dead", conf, StringComparison.Ordinal);
     }
 
     [Fact]
-    public void The_link_to_the_device_of_an_osd_that_is_gone_is_not_in_the_way()
+    public void A_stale_device_link_from_a_removed_OSD_is_replaced()
     {
-        string link = Path.Combine(Directory.CreateDirectory(At("var/lib/cairn/osd/osd.7")).FullName, "block");
+        string link = Path.Combine(Directory.CreateDirectory(GetPath("var/lib/cairn/osd/osd.7")).FullName, "block");
         File.CreateSymbolicLink(link, "/dev/dead");
         Assert.Equal((0, ""), Run());
         Assert.Null(new FileInfo(link).LinkTarget);
     }
 
     [Fact]
-    public void A_store_is_a_file_that_its_file_system_can_have()
+    public void The_store_size_is_limited_to_the_maximum_file_size_of_the_file_system()
     {
-        Program("bin/df", "echo Avail; echo 20000000");
-        Program("bin/stat", "echo ext2/ext3");
+        WriteStub("bin/df", "echo Avail; echo 20000000");
+        WriteStub("bin/stat", "echo ext2/ext3");
         Assert.Equal((0, ""), Run("--data", _data));
-        Assert.Contains("\nosd_store_size = 14680064MiB\n", File.ReadAllText(At("etc/cairn/cairn.conf")), StringComparison.Ordinal);
+        Assert.Contains("\nosd_store_size = 14680064MiB\n", File.ReadAllText(GetPath("etc/cairn/cairn.conf")), StringComparison.Ordinal);
     }
 
     [Fact]
-    public void An_address_that_is_a_name_is_refused_before_anything_is_made()
+    public void A_host_name_as_the_address_is_rejected_before_anything_is_created()
     {
         (int code, string error) = Run("--data", _data, "--address", "node1");
         Assert.Equal(1, code);
-        Assert.Contains("give an IP address", error, StringComparison.Ordinal);
-        Assert.Equal("", Log());
+        Assert.Contains("expected an IP address", error, StringComparison.Ordinal);
+        Assert.Equal("", ReadLog());
     }
 
     /// <summary>
-    /// Who takes over an OSD is to be that OSD, not the administrator. And a copy from another host may have lost its modes.
+    /// An attacker who compromises an OSD must not become the administrator. Keys copied from another host may also have lost their modes.
     /// </summary>
     [Fact]
-    public void Daemons_can_read_their_own_keys_only()
+    public void Daemons_can_read_only_their_own_keys()
     {
         foreach (string key in (string[])["ca", "client.admin", "mon.a", "osd.7"])
         {
@@ -238,26 +240,26 @@ public sealed class BootstrapOsdTests : IDisposable
         }
 
         Assert.Equal((0, ""), Run("--data", _data));
-        string[] readable = [.. Directory.EnumerateFiles(At("etc/cairn/tls"), "*.key")
+        string[] readable = [.. Directory.EnumerateFiles(GetPath("etc/cairn/tls"), "*.key")
             .Where(static f => File.GetUnixFileMode(f) != (UnixFileMode.UserRead | UnixFileMode.UserWrite))
             .Select(Path.GetFileNameWithoutExtension).Order()!];
         Assert.Equal(["mon.a", "osd.7"], readable);
     }
 
     [Fact]
-    public void An_address_that_can_not_be_told_is_asked_for()
+    public void The_address_is_required_if_it_cannot_be_detected()
     {
-        Program("bin/ip", "exit 1");
+        WriteStub("bin/ip", "exit 1");
         (int code, string error) = Run();
         Assert.Equal(1, code);
-        Assert.Contains("give --address", error, StringComparison.Ordinal);
+        Assert.Contains("specify --address", error, StringComparison.Ordinal);
     }
 
-    private string At(string path) => Path.Combine(_host.Path, path);
+    private string GetPath(string path) => Path.Combine(_host.Path, path);
 
-    private string Log() => File.Exists(At("log")) ? File.ReadAllText(At("log")) : "";
+    private string ReadLog() => File.Exists(GetPath("log")) ? File.ReadAllText(GetPath("log")) : "";
 
-    private void Program(string path, string body) =>
+    private void WriteStub(string path, string body) =>
         File.SetUnixFileMode(
             _host.Write(path, $"#!/bin/bash\n{body}\n"), UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
 
@@ -265,12 +267,12 @@ public sealed class BootstrapOsdTests : IDisposable
 
     private (int Code, string Error) RunScript(string name, params string[] args)
     {
-        ProcessStartInfo start = new("/bin/bash", [At($"usr/sbin/{name}"), .. args])
+        ProcessStartInfo start = new("/bin/bash", [GetPath($"usr/sbin/{name}"), .. args])
         {
             RedirectStandardError = true, RedirectStandardOutput = true,
         };
-        start.Environment["PATH"] = $"{At("bin")}:{start.Environment["PATH"]}";
-        start.Environment["LOG"] = At("log");
+        start.Environment["PATH"] = $"{GetPath("bin")}:{start.Environment["PATH"]}";
+        start.Environment["LOG"] = GetPath("log");
         using Process script = Process.Start(start)!;
         Task<string> output = script.StandardOutput.ReadToEndAsync();
         string error = script.StandardError.ReadToEnd();

@@ -5,7 +5,7 @@ namespace Cairn.Cli.Tests.Scripts;
 public sealed class SyntaxTests
 {
     [Fact]
-    public void Every_shell_script_can_be_read()
+    public void Every_shell_script_has_valid_syntax()
     {
         string[] scripts =
         [

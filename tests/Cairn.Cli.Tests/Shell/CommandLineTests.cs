@@ -29,7 +29,7 @@ public sealed class CommandLineTests
     [InlineData("osd crush reweight osd.3 1,5", "'1,5'", "0.5")]
     [InlineData("osd crush weight-set reweight p osd.3 0.5 0,9", "'0,9'")]
     [InlineData("osd balance --max-deviation 1,5", "'1,5'")]
-    public async Task A_wrong_command_line_ends_with_2_and_a_sentence_on_stderr(string line, params string[] mentions)
+    public async Task An_invalid_command_line_exits_with_2_and_a_message_on_stderr(string line, params string[] mentions)
     {
         (int code, string output, string error) = await RunAsync(line);
         Assert.Equal(ExitCode.Usage, code);
@@ -52,7 +52,7 @@ public sealed class CommandLineTests
     }
 
     [Fact]
-    public async Task A_configuration_that_is_not_there_ends_with_1_and_its_name()
+    public async Task A_missing_configuration_file_exits_with_1_and_is_named_in_the_message()
     {
         (int code, _, string error) = await RunAsync("--conf /nowhere/cairn.conf status");
         Assert.Equal(ExitCode.Failed, code);
@@ -61,35 +61,35 @@ public sealed class CommandLineTests
     }
 
     [Fact]
-    public async Task A_mistake_in_the_configuration_names_file_line_and_option()
+    public async Task A_configuration_error_names_the_file_line_and_option()
     {
-        using TempFolder folder = new();
-        string conf = folder.Write("cairn.conf", "[global]\nfsid = 00000000-0000-0000-0000-000000000001\nmon_hots = 127.0.0.1:1\n");
+        using TestDirectory directory = new();
+        string conf = directory.Write("cairn.conf", "[global]\nfsid = 00000000-0000-0000-0000-000000000001\nmon_hots = 127.0.0.1:1\n");
         (int code, _, string error) = await RunAsync($"--conf {conf} status");
         Assert.Equal(ExitCode.Failed, code);
         ErrorAssert.Printed(ErrorCode.OptionUnknown, error, $"{conf}:3:", "'mon_hots'");
     }
 
     [Fact]
-    public async Task Monitors_that_do_not_answer_end_the_command_in_the_time_that_was_set()
+    public async Task Unreachable_monitors_fail_the_command_within_the_configured_timeout()
     {
-        using TempFolder folder = new();
-        string conf = folder.Write(
+        using TestDirectory directory = new();
+        string conf = directory.Write(
             "cairn.conf",
             "[global]\nfsid = 00000000-0000-0000-0000-000000000001\nmon_host = 127.0.0.1:1\nrados_mon_op_timeout = 300ms\n");
-        Assert.Equal(ExitCode.Done, (await RunAsync($"--conf {conf} auth init 00000000-0000-0000-0000-000000000001")).Code);
-        Assert.Equal(ExitCode.Done, (await RunAsync($"--conf {conf} auth issue client.admin")).Code);
+        Assert.Equal(ExitCode.Success, (await RunAsync($"--conf {conf} auth init 00000000-0000-0000-0000-000000000001")).Code);
+        Assert.Equal(ExitCode.Success, (await RunAsync($"--conf {conf} auth issue client.admin")).Code);
         (int code, _, string error) = await RunAsync($"--conf {conf} status");
         Assert.Equal(ExitCode.Failed, code);
         ErrorAssert.Printed(ErrorCode.MonitorUnreachable, error, "0.3", "127.0.0.1:1");
     }
 
     [Fact]
-    public async Task Options_are_explained()
+    public async Task Config_help_describes_options()
     {
         (int code, string output, _) = await RunAsync("config help osd-max-backfills");
-        Assert.Equal(ExitCode.Done, code);
-        Assert.StartsWith("osd_max_backfills = 1   (between 1 and 64)\n    PGs that recover", output, StringComparison.Ordinal);
+        Assert.Equal(ExitCode.Success, code);
+        Assert.StartsWith("osd_max_backfills = 1   (between 1 and 64)\n    Maximum number of PGs", output, StringComparison.Ordinal);
         Assert.Equal(ExitCode.Failed, (await RunAsync("config help no_such_option")).Code);
     }
 
@@ -99,22 +99,23 @@ public sealed class CommandLineTests
         void Add(System.CommandLine.Command command, string path)
         {
             all.Add(path);
-            foreach (System.CommandLine.Command sub in command.Subcommands.Where(static c => !c.Hidden)) // Those are for programs.
+            // Hidden commands are meant for scripts.
+            foreach (System.CommandLine.Command sub in command.Subcommands.Where(static c => !c.Hidden))
             {
                 Add(sub, $"{path} {sub.Name}".Trim());
             }
         }
 
-        Add(CommandLine.Root(), "");
+        Add(CommandLine.CreateRootCommand(), "");
         return all;
     }
 
     [Theory]
     [MemberData(nameof(AllCommands))]
-    public async Task Every_command_explains_itself(string path)
+    public async Task Every_command_has_help(string path)
     {
         (int code, string output, string error) = await RunAsync($"{path} --help");
-        Assert.Equal(ExitCode.Done, code);
+        Assert.Equal(ExitCode.Success, code);
         Assert.Contains("Usage:", output, StringComparison.Ordinal);
         Assert.Empty(error);
     }
@@ -122,11 +123,11 @@ public sealed class CommandLineTests
     [Fact]
     public void Every_command_argument_and_option_has_a_description()
     {
-        static IEnumerable<string> Undescribed(System.CommandLine.Command command) =>
+        static IEnumerable<string> FindUndescribed(System.CommandLine.Command command) =>
             command.Arguments.Cast<System.CommandLine.Symbol>().Concat(command.Options).Append(command)
                 .Where(s => string.IsNullOrWhiteSpace(s.Description)).Select(s => $"{command.Name}: {s.Name}")
-                .Concat(command.Subcommands.SelectMany(Undescribed));
-        Assert.Empty(Undescribed(CommandLine.Root()));
+                .Concat(command.Subcommands.SelectMany(FindUndescribed));
+        Assert.Empty(FindUndescribed(CommandLine.CreateRootCommand()));
     }
 
     private static async Task<(int Code, string Output, string Error)> RunAsync(string line)

@@ -11,15 +11,17 @@ public sealed class CompletionTests
     [InlineData("cairn osd destroy 3 --yes", "--yes-i-really-mean-it")]
     [InlineData("cairn nonsense", "")]
     [InlineData("cairn", "")]
-    public void What_may_follow_is_offered(string line, string expected) =>
-        Assert.Equal(expected.Split(' ', StringSplitOptions.RemoveEmptyEntries), CompleteCommand.Of(CommandLine.Root(), line).Order());
+    public void Valid_completions_are_offered(string line, string expected) =>
+        Assert.Equal(
+            expected.Split(' ', StringSplitOptions.RemoveEmptyEntries),
+            CompleteCommand.GetCompletions(CommandLine.CreateRootCommand(), line).Order());
 
     [Fact]
-    public void Options_are_offered_to_who_began_one()
+    public void Options_are_offered_only_after_a_dash()
     {
-        Assert.Contains("status", CompleteCommand.Of(CommandLine.Root(), "cairn "));
-        Assert.DoesNotContain(CompleteCommand.Of(CommandLine.Root(), "cairn "), static c => c[0] is '-' or '/');
-        Assert.Contains("--format", CompleteCommand.Of(CommandLine.Root(), "cairn osd tree --"));
-        Assert.DoesNotContain("complete", CompleteCommand.Of(CommandLine.Root(), "cairn "));
+        Assert.Contains("status", CompleteCommand.GetCompletions(CommandLine.CreateRootCommand(), "cairn "));
+        Assert.DoesNotContain(CompleteCommand.GetCompletions(CommandLine.CreateRootCommand(), "cairn "), static c => c[0] is '-' or '/');
+        Assert.Contains("--format", CompleteCommand.GetCompletions(CommandLine.CreateRootCommand(), "cairn osd tree --"));
+        Assert.DoesNotContain("complete", CompleteCommand.GetCompletions(CommandLine.CreateRootCommand(), "cairn "));
     }
 }

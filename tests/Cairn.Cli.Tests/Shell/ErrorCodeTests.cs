@@ -29,17 +29,18 @@ public sealed partial class ErrorCodeTests
     private const string Introduction = """
         # Error codes
 
-        Every error has a code. Messages may change between releases, but codes do not, so scripts and applications should match codes.
+        Every error has a code. Messages may change between releases, but codes do not, so scripts and applications should check codes.
 
         | interface | where the code appears |
         |---|---|
         | `cairn` and the daemons | at the end of the message on standard error: `cairn: ... [POOL_NOT_FOUND]` |
         | `cairn`, with `--format json` | as a line on standard error: `{"code":"POOL_NOT_FOUND","message":"..."}` |
         | client library | `CairnException.Code` and `VolumeException.Code` |
-        | gRPC | the trailer `cairn-error-code`, where it adds to the status; the number is in the `error_number` fields of replies |
+        | gRPC | in the `cairn-error-code` trailer, if more specific than the status; some replies have an `error_number` field |
 
         New releases may add codes. Errors from an older daemon have a general code, such as `REFUSED` or `NOT_FOUND`.
-        The exit status is that of `cairn`. This page is generated from `ErrorCode.cs`: `CAIRN_REWRITE_DOCS=1 scripts/test Cli`.
+        The third column of the following table is the exit status of the `cairn` command.
+        This page is generated from `ErrorCode.cs`. To regenerate it, run `CAIRN_REWRITE_DOCS=1 scripts/test Cli`.
 
         | code | number | exit status | meaning |
         |---|---|---|---|
@@ -48,13 +49,13 @@ public sealed partial class ErrorCodeTests
 
     [Fact]
     public void Names_and_numbers_are_stable() => Assert.Equal(
-        Released.Split([' ', '\n']), Enum.GetValues<ErrorCode>().Select(static code => $"{code.Name()}={(int)code}"));
+        Released.Split([' ', '\n']), Enum.GetValues<ErrorCode>().Select(static code => $"{code.GetName()}={(int)code}"));
 
     [Fact]
     public void Names_and_numbers_round_trip_and_unknown_ones_are_null()
     {
         Assert.All(Enum.GetValues<ErrorCode>(), static code =>
-            Assert.Equal((code, code), (ErrorCodes.FromName(code.Name()), ErrorCodes.FromNumber((uint)code))));
+            Assert.Equal((code, code), (ErrorCodes.FromName(code.GetName()), ErrorCodes.FromNumber((uint)code))));
         Assert.All([null, "", "1", "NO_SUCH_CODE"], static (string? name) => Assert.Null(ErrorCodes.FromName(name)));
         Assert.All([0u, uint.MaxValue], static number => Assert.Null(ErrorCodes.FromNumber(number)));
     }
@@ -65,7 +66,7 @@ public sealed partial class ErrorCodeTests
         string source = File.ReadAllText(Path.Combine(Repository.Root, "src/core/Cairn.Common/Errors/ErrorCode.cs"));
         Dictionary<string, string> meanings = Member().Matches(source).ToDictionary(m => m.Groups[2].Value, m => m.Groups[1].Value);
         string expected = Introduction + string.Concat(Enum.GetValues<ErrorCode>()
-            .Select(code => $"| `{code.Name()}` | {(int)code} | {ExitCode.Of(code)} | {meanings[code.ToString()]} |\n"));
+            .Select(code => $"| `{code.GetName()}` | {(int)code} | {ExitCode.FromErrorCode(code)} | {meanings[code.ToString()]} |\n"));
         string path = Path.Combine(Repository.Root, "docs/errors.md");
         if (Environment.GetEnvironmentVariable("CAIRN_REWRITE_DOCS") == "1")
         {

@@ -3,7 +3,7 @@ using Cairn.Cli.Shell;
 
 namespace Cairn.Cli.Tests.Shell;
 
-/// <summary>What README and documents tell people to type is understood.</summary>
+/// <summary>Checks that the commands in the README and the guides are valid.</summary>
 public sealed partial class ReadmeTests
 {
     public static TheoryData<string> Commands()
@@ -13,23 +13,23 @@ public sealed partial class ReadmeTests
         return
         [
             .. pages.Select(File.ReadAllText)
-                .SelectMany(static page => Quoted().Matches(page).Select(static m => m.Groups[1].Value)
-                    .Concat(Indented().Matches(page).SelectMany(static m => m.Groups[1].Value.Split("&&"))))
+                .SelectMany(static page => QuotedCommandRegex().Matches(page).Select(static m => m.Groups[1].Value)
+                    .Concat(IndentedCommandRegex().Matches(page).SelectMany(static m => m.Groups[1].Value.Split("&&"))))
                 .Select(static c => c.Split("  #")[0].Trim(' ', '&'))
                 .Where(static c => c.StartsWith("cairn ", StringComparison.Ordinal))
-                .Where(static c => !c.Contains("  ", StringComparison.Ordinal)) // This one is part of a picture.
+                .Where(static c => !c.Contains("  ", StringComparison.Ordinal)) // This is part of a diagram.
                 .Distinct(),
         ];
     }
 
     [Theory]
     [MemberData(nameof(Commands))]
-    public void A_command_of_the_documents_parses(string command) =>
-        Assert.Empty(CommandLine.Root().Parse(command["cairn ".Length..]).Errors.Select(static e => e.Message));
+    public void Every_command_in_the_documentation_parses(string command) =>
+        Assert.Empty(CommandLine.CreateRootCommand().Parse(command["cairn ".Length..]).Errors.Select(static e => e.Message));
 
     [GeneratedRegex("`(cairn [^`]+)`")]
-    private static partial Regex Quoted();
+    private static partial Regex QuotedCommandRegex();
 
     [GeneratedRegex("^ *(cairn .*)$", RegexOptions.Multiline)]
-    private static partial Regex Indented();
+    private static partial Regex IndentedCommandRegex();
 }

@@ -7,7 +7,7 @@ namespace Cairn.Cli.Tests.Volumes;
 
 public sealed class RbdDiffTests
 {
-    /// <summary>As Ceph's page on the format has it, byte for byte.</summary>
+    /// <summary>Matches Ceph's documentation of the format byte for byte.</summary>
     private static readonly byte[] Sample =
     [
         .. "rbd diff v1\n"u8,
@@ -20,7 +20,7 @@ public sealed class RbdDiffTests
     ];
 
     [Fact]
-    public async Task Changes_are_written_as_Ceph_writes_them()
+    public async Task Diffs_are_encoded_in_the_Ceph_format()
     {
         Assert.Equal(
             Sample,
@@ -37,12 +37,12 @@ public sealed class RbdDiffTests
     }
 
     [Fact]
-    public async Task Whatever_comes_is_refused_with_where_it_is_wrong()
+    public async Task Truncated_or_corrupted_input_is_rejected_with_its_position()
     {
         for (int length = RbdDiff.Magic.Length; length < Sample.Length; length++)
         {
-            CliException refusal = await Assert.ThrowsAsync<CliException>(() => ReadAsync(Sample[..length]));
-            ErrorAssert.Is(ErrorCode.FileTruncated, refusal);
+            CliException error = await Assert.ThrowsAsync<CliException>(() => ReadAsync(Sample[..length]));
+            ErrorAssert.Is(ErrorCode.FileTruncated, error);
         }
 
         await Gen.Select(Gen.Int[RbdDiff.Magic.Length, Sample.Length - 1], Gen.Byte).SampleAsync(async (at, value) =>
@@ -61,11 +61,11 @@ public sealed class RbdDiffTests
     }
 
     [Fact]
-    public async Task What_was_looked_at_is_read_again()
+    public async Task Peeked_bytes_are_read_again()
     {
         foreach (string text in new[] { "", "short", "longer than what was looked at" })
         {
-            await using StreamWithHead stream = await StreamWithHead.OpenAsync(
+            await using PeekableStream stream = await PeekableStream.OpenAsync(
                 new MemoryStream(Encoding.ASCII.GetBytes(text)), RbdDiff.Magic.Length, CancellationToken.None);
             Assert.False(stream.TrySkip(RbdDiff.Magic.Span));
             using StreamReader reader = new(stream);
@@ -75,7 +75,7 @@ public sealed class RbdDiffTests
 
     private static async Task<(DiffHeader, List<DiffRecord>)> ReadAsync(byte[] bytes)
     {
-        await using StreamWithHead stream = await StreamWithHead.OpenAsync(
+        await using PeekableStream stream = await PeekableStream.OpenAsync(
             new MemoryStream(bytes), RbdDiff.Magic.Length, CancellationToken.None);
         Assert.True(stream.TrySkip(RbdDiff.Magic.Span));
         RbdDiffReader reader = new(stream);

@@ -7,17 +7,17 @@ namespace Cairn.Cli.Tests.Watch;
 public sealed class WatchCommandTests
 {
     [Fact]
-    public async Task Each_event_is_shown_once_whatever_its_time_and_the_monitor_it_comes_from()
+    public async Task Each_event_is_shown_once_regardless_of_its_time_and_monitor()
     {
-        await using CommandWorld world = new();
+        await using CliFixture world = new();
         int calls = 0;
-        world.Monitor.Watched = async (_, watcher) =>
+        world.Monitor.OnWatch = async (_, watcher) =>
         {
-            // All of one commit have one time.
+            // All events of one commit have the same timestamp.
             await SendAsync(watcher, (1000, "osd.9 down"), (1000, "osd.10 down"));
             if (++calls == 1)
             {
-                throw new RpcException(new Grpc.Core.Status(StatusCode.Cancelled, "a monitor that hangs ends so"));
+                throw new RpcException(new Grpc.Core.Status(StatusCode.Cancelled, "simulated hung monitor"));
             }
 
             await SendAsync(watcher, (1000, "osd.11 down"), (2000, "health"), (1999, "osd.9 up"));

@@ -5,60 +5,62 @@ using Cairn.Maps.Snapshots;
 
 namespace Cairn.Client.Tests.Fakes;
 
-/// <summary>What the monitors do about snapshots, at once and for everybody.</summary>
-internal sealed partial class FakeCluster : IMonitorCommands
+/// <summary>Simulates the monitors' snapshot commands. Changes are visible to all parties immediately.</summary>
+internal sealed partial class FakeCluster : IMonitorCommandClient
 {
     private readonly Lock _commands = new();
 
-    /// <summary>By whose clock snapshots are made.</summary>
+    /// <summary>The clock that timestamps snapshots.</summary>
     public Func<DateTimeOffset> Now { get; set; } = static () => new DateTimeOffset(2026, 1, 1, 0, 0, 0, TimeSpan.Zero);
 
-    /// <summary>What becomes of a command, which is carried out when the test calls what it is given.</summary>
-    public Func<Command, Func<CommandResult>, Task<CommandResult>> Treat { get; set; } =
+    /// <summary>Intercepts a command. It is executed when the test calls the supplied function.</summary>
+    public Func<Command, Func<CommandResult>, Task<CommandResult>> InterceptCommand { get; set; } =
         static (_, carryOut) => Task.FromResult(carryOut());
 
     public Task RefreshAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 
-    public Task<CommandResult> CommandAsync(Command command, CancellationToken cancellationToken = default) =>
-        Treat(command, () => CarryOut(command));
+    public Task<CommandResult> SubmitCommandAsync(Command command, CancellationToken cancellationToken = default) =>
+        InterceptCommand(command, () => Execute(command));
 
-    private CommandResult CarryOut(Command command)
+    private CommandResult Execute(Command command)
     {
         lock (_commands)
         {
-            ulong made = Map.NewestSnapshot + 1;
-            OsdMap next = Change(map => command switch
+            ulong snapshotId = Map.NewestSnapshot + 1;
+            OsdMap next = CreateNextMap(map => command switch
             {
                 { SnapshotCreate: { } create } => map with
                 {
-                    NewestSnapshot = made,
-                    Snapshots = map.Snapshots.SetItems(create.Namespaces.Select(IdOf).Select(id => KeyValuePair.Create(
+                    NewestSnapshot = snapshotId,
+                    Snapshots = map.Snapshots.SetItems(create.Namespaces.Select(ToNamespaceId).Select(id => KeyValuePair.Create(
                         id,
-                        map.Snapshots.GetValueOrDefault(id, SnapshotSet.Empty).With(new Snapshot(made, Now().ToUnixTimeMilliseconds()))))),
+                        map.Snapshots.GetValueOrDefault(id, SnapshotSet.Empty).With(
+                            new Snapshot(snapshotId, Now().ToUnixTimeMilliseconds()))))),
                 },
                 { SnapshotRemove: { } remove } => map with
                 {
                     Snapshots = map.Snapshots.SetItem(
-                        IdOf(remove.Namespace), LiveOf(remove.Namespace).Without(remove.Snapshots.ToHashSet())),
+                        ToNamespaceId(remove.Namespace), GetLiveSnapshots(remove.Namespace).Without(remove.Snapshots.ToHashSet())),
                 },
                 { SnapshotScheduleSet: { } set } => map with
                 {
                     SnapshotSchedules = map.SnapshotSchedules.SetItem(
-                        IdOf(set.Namespace), new SnapshotSchedule(IdOf(set.Namespace), [.. set.Rules.Select(ScheduleCodec.FromWire)])),
+                        ToNamespaceId(set.Namespace),
+                        new SnapshotSchedule(ToNamespaceId(set.Namespace), [.. set.Rules.Select(SnapshotScheduleCodec.FromWire)])),
                 },
                 _ => map,
             });
-            if (command.SnapshotAdopt is { } adopt && !LiveOf(adopt.Namespace).Contains(adopt.Snapshot))
+            if (command.SnapshotDetach is { } adopt && !GetLiveSnapshots(adopt.Namespace).Contains(adopt.Snapshot))
             {
                 throw new CommandRefusedException(new CommandResult { Status = CommandStatus.NotFound, Message = "no such snapshot" });
             }
 
             Publish(next);
-            return new CommandResult { Snapshot = made, Epoch = next.Epoch.Value };
+            return new CommandResult { Snapshot = snapshotId, Epoch = next.Epoch.Value };
         }
     }
 
-    private SnapshotSet LiveOf(NamespaceName name) => Map.SnapshotsOf(name.Pool, name.Namespace);
+    private SnapshotSet GetLiveSnapshots(NamespaceName name) => Map.GetSnapshots(name.Pool, name.Namespace);
 
-    private static NamespaceId IdOf(NamespaceName name) => new(name.Pool, name.Namespace);
+    private static NamespaceId ToNamespaceId(NamespaceName name) => new(name.Pool, name.Namespace);
 }

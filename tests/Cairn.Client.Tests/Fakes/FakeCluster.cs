@@ -10,7 +10,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Cairn.Client.Tests.Fakes;
 
-/// <summary>Fake OSDs on real sockets, and a client's objecter that gets its maps from the test.</summary>
+/// <summary>Fake OSDs on real sockets, and a client objecter that receives its maps from the test.</summary>
 internal sealed partial class FakeCluster : IAsyncDisposable
 {
     public const long PoolId = 1;
@@ -25,7 +25,7 @@ internal sealed partial class FakeCluster : IAsyncDisposable
             new DataConnector(OptionsOf(EntityName.Client("admin"), clientMode ?? mode)),
             NullLogger.Instance);
         Pool = new PoolContext(Objecter, PoolId, "data", "", this);
-        Map = FirstMap();
+        Map = CreateInitialMap();
         Publish(Map);
     }
 
@@ -49,12 +49,12 @@ internal sealed partial class FakeCluster : IAsyncDisposable
 
     public OsdMap Map { get; private set; }
 
-    public int PrimaryOf(string name) => Map.MapPg(Map.ObjectToPg(PoolId, "", name)).ActingPrimary.Value;
+    public int GetPrimary(string name) => Map.MapPg(Map.ObjectToPg(PoolId, "", name)).ActingPrimary.Value;
 
-    /// <summary>The next epoch, known to nobody yet.</summary>
-    public OsdMap Change(Func<OsdMap, OsdMap> edit) => edit(Map) with { Epoch = Map.Epoch.Next };
+    /// <summary>Creates the map of the next epoch without publishing it.</summary>
+    public OsdMap CreateNextMap(Func<OsdMap, OsdMap> edit) => edit(Map) with { Epoch = Map.Epoch.Next };
 
-    /// <summary>Gives a map to all OSDs, and to the client.</summary>
+    /// <summary>Delivers a map to all OSDs and to the client.</summary>
     public void Publish(OsdMap map)
     {
         Map = map;
@@ -66,15 +66,16 @@ internal sealed partial class FakeCluster : IAsyncDisposable
         Objecter.OnMap(map);
     }
 
-    /// <summary>An OSD ends, and comes back with other settings.</summary>
-    public async Task StartAnewAsync(int osd, DataPlaneMode mode)
+    /// <summary>Restarts an OSD with different settings.</summary>
+    public async Task RestartOsdAsync(int osd, DataPlaneMode mode)
     {
         await Osds[osd].DisposeAsync();
         Osds = Osds.SetItem(osd, new FakeOsd(osd, Objects, OptionsOf(EntityName.Osd(osd), mode)));
-        Publish(Change(map => With(map, osd, s => s with { UpFrom = map.Epoch.Next, DataAddress = Osds[osd].Address.ToString() })));
+        Publish(
+            CreateNextMap(map => WithOsd(map, osd, s => s with { UpFrom = map.Epoch.Next, DataAddress = Osds[osd].Address.ToString() })));
     }
 
-    public static OsdMap With(OsdMap map, int osd, Func<OsdState, OsdState> edit) =>
+    public static OsdMap WithOsd(OsdMap map, int osd, Func<OsdState, OsdState> edit) =>
         map with { Osds = map.Osds.SetItem(osd, edit(map.Osds[osd]!)) };
 
     public async ValueTask DisposeAsync()
@@ -88,9 +89,9 @@ internal sealed partial class FakeCluster : IAsyncDisposable
         _identities.Dispose();
     }
 
-    private DataPlaneOptions OptionsOf(EntityName name, DataPlaneMode mode) => _identities.Options(name, mode) with { Time = Clock };
+    private DataPlaneOptions OptionsOf(EntityName name, DataPlaneMode mode) => _identities.CreateOptions(name, mode) with { Time = Clock };
 
-    private OsdMap FirstMap()
+    private OsdMap CreateInitialMap()
     {
         CrushEditor crush = new(CrushMap.CreateDefault());
         for (int i = 0; i < Osds.Length; i++)

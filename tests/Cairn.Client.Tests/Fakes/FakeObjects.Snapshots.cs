@@ -4,21 +4,21 @@ using Cairn.Objects.Operations;
 
 namespace Cairn.Client.Tests.Fakes;
 
-/// <summary>What objects were at snapshots: before its first write after one, an object is put aside.</summary>
+/// <summary>Snapshot support: an object is cloned before its first write after a snapshot.</summary>
 internal sealed partial class FakeObjects
 {
     private const int BlockBytes = 4096;
 
-    private readonly Dictionary<ObjectId, SortedDictionary<ulong, State?>> _past = [];
+    private readonly Dictionary<ObjectId, SortedDictionary<ulong, State?>> _clones = [];
 
-    private delegate bool BlockTest(ReadOnlySpan<byte> block, int at);
+    private delegate bool BlockPredicate(ReadOnlySpan<byte> block, int at);
 
     private sealed record State(byte[] Data, SortedDictionary<string, byte[]> Xattrs, SortedDictionary<string, byte[]> Omap);
 
-    private State? StateAt(ObjectId id, ulong snapshot)
+    private State? GetStateAt(ObjectId id, ulong snapshot)
     {
-        id = id.Family;
-        foreach ((ulong upTo, State? state) in _past.GetValueOrDefault(id) ?? [])
+        id = id.HeadId;
+        foreach ((ulong upTo, State? state) in _clones.GetValueOrDefault(id) ?? [])
         {
             if (upTo >= snapshot)
             {
@@ -31,49 +31,49 @@ internal sealed partial class FakeObjects
             : null;
     }
 
-    private void Keep(ObjectId id, OsdMap map)
+    private void CloneIfNeeded(ObjectId id, OsdMap map)
     {
-        ulong newest = map.SnapshotsOf(id.Pool, id.Namespace).Newest;
-        SortedDictionary<ulong, State?> past = _past.GetValueOrDefault(id) ?? [];
-        if (newest > 0 && (past.Count == 0 || past.Keys.Last() < newest))
+        ulong newest = map.GetSnapshots(id.Pool, id.Namespace).Newest;
+        SortedDictionary<ulong, State?> clones = _clones.GetValueOrDefault(id) ?? [];
+        if (newest > 0 && (clones.Count == 0 || clones.Keys.Last() < newest))
         {
-            past.Add(newest, StateAt(id, ObjectId.Head));
-            _past[id] = past;
+            clones.Add(newest, GetStateAt(id, ObjectId.Head));
+            _clones[id] = clones;
         }
     }
 
     private StepResult Find(PgId pg, FindObjectsOp find)
     {
-        byte[] bits = new byte[(find.Sought.Count + 7) / 8];
-        for (int i = 0; i < find.Sought.Count; i++)
+        byte[] bits = new byte[(find.ObjectNames.Count + 7) / 8];
+        for (int i = 0; i < find.ObjectNames.Count; i++)
         {
-            bool exists = StateAt(new ObjectId(pg.Pool, find.Namespace, find.Sought[i]), find.Snapshot) is not null;
+            bool exists = GetStateAt(new ObjectId(pg.Pool, find.Namespace, find.ObjectNames[i]), find.Snapshot) is not null;
             bits[i / 8] |= (byte)((exists ? 1 : 0) << (i % 8));
         }
 
         return new StepResult(OpStatus.Ok) { Data = bits };
     }
 
-    private StepResult ListChanged(PgId pg, ListChangedOp list, OsdMap map) => new(OpStatus.Ok)
+    private StepResult ListChanged(PgId pg, ListChangedObjectsOp list, OsdMap map) => new(OpStatus.Ok)
     {
         Objects =
         [
-            .. _objects.Keys.Union(_past.Keys)
+            .. _objects.Keys.Union(_clones.Keys)
                 .Where(id => id.Pool == pg.Pool && id.Namespace == list.Namespace && map.ObjectToPg(id.Pool, id.Hash) == pg
                     && (list.After is null || id.CompareTo(list.After) > 0)
-                    && StateAt(id, list.Snapshot) is var now && (list.Since == 0 ? null : StateAt(id, list.Since)) is var then
+                    && GetStateAt(id, list.Snapshot) is var now && (list.Since == 0 ? null : GetStateAt(id, list.Since)) is var then
                     && (now is null ? then is not null : then is null || !now.Data.AsSpan().SequenceEqual(then.Data)))
                 .Order(),
         ],
     };
 
-    private static List<StoredRange> BlocksOf(byte[] data, BlockTest isMeant)
+    private static List<StoredRange> FindBlocks(byte[] data, BlockPredicate predicate)
     {
         List<StoredRange> ranges = [];
         for (int at = 0; at < data.Length; at += BlockBytes)
         {
             int length = Math.Min(BlockBytes, data.Length - at);
-            if (isMeant(data.AsSpan(at, length), at))
+            if (predicate(data.AsSpan(at, length), at))
             {
                 StoredRange.Append(ranges, (ulong)at, (ulong)(at + length));
             }
@@ -82,11 +82,11 @@ internal sealed partial class FakeObjects
         return ranges;
     }
 
-    /// <summary>Zeroes behind the end.</summary>
-    private static byte[] Part(byte[] data, int at, int length)
+    /// <summary>Returns a range of the data, padded with zeros beyond its end.</summary>
+    private static byte[] Slice(byte[] data, int at, int length)
     {
-        byte[] part = new byte[length];
-        data.AsSpan(Math.Min(at, data.Length)..Math.Min(at + length, data.Length)).CopyTo(part);
-        return part;
+        byte[] slice = new byte[length];
+        data.AsSpan(Math.Min(at, data.Length)..Math.Min(at + length, data.Length)).CopyTo(slice);
+        return slice;
     }
 }

@@ -5,7 +5,8 @@ using Cairn.Objects.Operations;
 namespace Cairn.Client.Tests.Fakes;
 
 /// <summary>
-/// The objects of a whole cluster, as if replication were instant: every fake OSD works on the same. Applies a request once.
+/// The objects of an entire cluster, as if replication were instantaneous: all fake OSDs share one instance. Each request is applied only
+/// once.
 /// </summary>
 internal sealed partial class FakeObjects
 {
@@ -19,7 +20,7 @@ internal sealed partial class FakeObjects
     /// <summary>Requests in the order in which they were applied.</summary>
     public List<RequestId> History { get; } = [];
 
-    /// <summary>So many pauses will have ended before their client ends them.</summary>
+    /// <summary>The number of pauses that will expire before their client resumes them.</summary>
     public int PausesToLose { get; set; }
 
     public int Count
@@ -33,7 +34,7 @@ internal sealed partial class FakeObjects
         }
     }
 
-    public byte[] DataOf(ObjectId id)
+    public byte[] GetData(ObjectId id)
     {
         lock (_lock)
         {
@@ -63,12 +64,12 @@ internal sealed partial class FakeObjects
 
     private OsdOpReply Run(OsdOp op, OsdMap map)
     {
-        if (op.Object is { Snapshot: not ObjectId.Head } then && !map.SnapshotsOf(then.Pool, then.Namespace).Contains(then.Snapshot))
+        if (op.Object is { Snapshot: not ObjectId.Head } then && !map.GetSnapshots(then.Pool, then.Namespace).Contains(then.Snapshot))
         {
             return new OsdOpReply(op.Id, OpStatus.NoSuchSnapshot, default, []);
         }
 
-        State? found = op.Object is null ? null : StateAt(op.Object, op.Object.Snapshot);
+        State? found = op.Object is null ? null : GetStateAt(op.Object, op.Object.Snapshot);
         bool exists = found is not null;
         byte[] data = found?.Data ?? [];
         SortedDictionary<string, byte[]> xattrs = new(found?.Xattrs ?? [], StringComparer.Ordinal);
@@ -96,8 +97,8 @@ internal sealed partial class FakeObjects
                 case CreateOp:
                     exists = true;
                     break;
-                case RestoreOp s:
-                    State? before = StateAt(op.Object!, s.Snapshot);
+                case RollbackOp s:
+                    State? before = GetStateAt(op.Object!, s.Snapshot);
                     exists = before is not null;
                     (data, xattrs, omap) = before is null ? ([], xattrs, omap) : (before.Data, before.Xattrs, before.Omap);
                     break;
@@ -110,7 +111,7 @@ internal sealed partial class FakeObjects
                 case FindObjectsOp s:
                     result = Find(op.Pg, s);
                     break;
-                case ListChangedOp s:
+                case ListChangedObjectsOp s:
                     result = ListChanged(op.Pg, s, map);
                     break;
                 case OmapSetOp s:
@@ -156,7 +157,7 @@ internal sealed partial class FakeObjects
                     };
                     break;
                 case AssertVersionOp s:
-                    result = s.Version == VersionOf(op.Object!) ? StepResult.Done : new StepResult(OpStatus.VersionMismatch);
+                    result = s.Version == GetVersion(op.Object!) ? StepResult.Done : new StepResult(OpStatus.VersionMismatch);
                     break;
                 case CompareXattrOp s:
                     result = s.Value.Span.SequenceEqual(xattrs.GetValueOrDefault(s.Name))
@@ -169,18 +170,18 @@ internal sealed partial class FakeObjects
                         ? result with { Data = result.Data[..(int)s.Length] }
                         : result;
                     break;
-                case MapDataOp:
+                case MapExtentsOp:
                     result = new StepResult(OpStatus.Ok) { Data = StoredRange.Encode([new StoredRange(0, (ulong)data.Length)]) };
                     break;
-                case MapChangesOp s:
-                    byte[]? past = StateAt(op.Object!, s.Since)?.Data;
+                case MapChangedExtentsOp s:
+                    byte[]? past = GetStateAt(op.Object!, s.Since)?.Data;
                     result = new StepResult(OpStatus.Ok)
                     {
-                        Data = StoredRange.Encode(BlocksOf(data, (b, at) => past is null || !b.SequenceEqual(Part(past, at, b.Length)))),
+                        Data = StoredRange.Encode(FindBlocks(data, (b, at) => past is null || !b.SequenceEqual(Slice(past, at, b.Length)))),
                     };
                     break;
                 case StatOp:
-                    result = new StepResult(OpStatus.Ok) { Stat = new ObjectStat((ulong)data.Length, VersionOf(op.Object!), 1000) };
+                    result = new StepResult(OpStatus.Ok) { Stat = new ObjectStat((ulong)data.Length, GetVersion(op.Object!), 1000) };
                     break;
                 case GetXattrOp s:
                     result = xattrs.TryGetValue(s.Name, out byte[]? value)
@@ -213,7 +214,7 @@ internal sealed partial class FakeObjects
 
         if (op.IsWrite)
         {
-            Keep(op.Object!, map);
+            CloneIfNeeded(op.Object!, map);
         }
 
         if (op.IsWrite && exists)
@@ -230,12 +231,12 @@ internal sealed partial class FakeObjects
         return new OsdOpReply(op.Id, OpStatus.Ok, new Eversion(map.Epoch, ++_version), results);
     }
 
-    private Eversion VersionOf(ObjectId id) => new(new Epoch(1), _versions.GetValueOrDefault(id.Family));
+    private Eversion GetVersion(ObjectId id) => new(new Epoch(1), _versions.GetValueOrDefault(id.HeadId));
 
     private StepResult List(PgId pg, ListObjectsOp list, OsdMap map)
     {
-        ObjectId[] found = [.. _objects.Keys.Union(_past.Keys)
-            .Where(id => id.Pool == pg.Pool && map.ObjectToPg(id.Pool, id.Hash) == pg && StateAt(id, list.Snapshot) is not null
+        ObjectId[] found = [.. _objects.Keys.Union(_clones.Keys)
+            .Where(id => id.Pool == pg.Pool && map.ObjectToPg(id.Pool, id.Hash) == pg && GetStateAt(id, list.Snapshot) is not null
                 && (list.After is null || id.CompareTo(list.After) > 0) && (list.Namespace is null || list.Namespace == id.Namespace))
             .Order()
             .Take(Math.Min(list.Max, 7))];

@@ -10,45 +10,49 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Cairn.Client.Tests.Fakes;
 
-internal enum Fate
+internal enum FakeOsdAction
 {
-    Answer,
+    Reply,
 
-    /// <summary>Applies it, then breaks the connection before the answer.</summary>
-    ApplyAndBreak,
+    /// <summary>Applies the request, then closes the connection before replying.</summary>
+    ApplyAndDisconnect,
 
-    /// <summary>Breaks the connection without applying it.</summary>
-    Break,
+    /// <summary>Closes the connection without applying the request.</summary>
+    Disconnect,
 
-    /// <summary>Takes it and never answers.</summary>
-    Swallow,
+    /// <summary>Accepts the request and never replies.</summary>
+    Ignore,
 
-    /// <summary>Applies it and never answers.</summary>
-    ApplyInSilence,
+    /// <summary>Applies the request and never replies.</summary>
+    ApplyWithoutReply,
 
-    /// <summary>Says that it was applied, which it was not.</summary>
-    Lie,
+    /// <summary>Reports success without applying the request.</summary>
+    AckWithoutApplying,
 
-    /// <summary>Applies it, and answers as if it had been sent again after more others than the PG remembers.</summary>
-    ApplyAndForget,
+    /// <summary>
+    /// Applies the request, and replies as if it had been resent after dropping out of the PG's duplicate detection window.
+    /// </summary>
+    ApplyWithUnknownOutcome,
 
-    /// <summary>Applies it, and answers that a comparison of it failed.</summary>
-    ApplyAndRefuse,
+    /// <summary>Applies the request, and replies that one of its comparisons failed.</summary>
+    ApplyAndReject,
 
-    /// <summary>Does not apply it, and answers that it is too large.</summary>
-    RefuseAsTooLarge,
+    /// <summary>Rejects the request as too large.</summary>
+    RejectAsTooLarge,
 
-    /// <summary>Does not apply it, and answers that there is no space.</summary>
-    RefuseAsFull,
+    /// <summary>Rejects the request for lack of space.</summary>
+    RejectAsFull,
 
-    /// <summary>Refuses it, and all of its PG that the client sent before it knew.</summary>
+    /// <summary>Rejects the request, and all requests for its PG that the client sent before it learned of the backoff.</summary>
     BackOff,
 
-    /// <summary>Refuses it, and all for its object that the client sent before it knew.</summary>
+    /// <summary>Rejects the request, and all requests for its object that the client sent before it learned of the backoff.</summary>
     BackOffFromObject,
 }
 
-/// <summary>An OSD as far as a client can tell: it serves PGs of which it is the primary by its own map, and rejects the others.</summary>
+/// <summary>
+/// An OSD as seen by a client: it serves the PGs for which it is the primary according to its own map, and rejects requests for the others.
+/// </summary>
 internal sealed class FakeOsd : IFrameHandler, IAsyncDisposable
 {
     private readonly FakeObjects _objects;
@@ -68,16 +72,16 @@ internal sealed class FakeOsd : IFrameHandler, IAsyncDisposable
 
     public OsdMap? Map { get; set; }
 
-    /// <summary>What becomes of a request; called in the order of arrival.</summary>
-    public Func<OsdOp, Fate> Decide { get; set; } = static _ => Fate.Answer;
+    /// <summary>Decides how a request is handled. Called in order of arrival.</summary>
+    public Func<OsdOp, FakeOsdAction> ChooseAction { get; set; } = static _ => FakeOsdAction.Reply;
 
     public int Received => Volatile.Read(ref _received);
 
     private int _received;
-    private uint _newestOrder = OsdOp.NoBackoff;
+    private uint _latestBackoffId = OsdOp.NoBackoff;
 
-    /// <summary>Completes when so many requests have come since the beginning. For one waiter at a time.</summary>
-    public async Task ReceivedAsync(int count)
+    /// <summary>Completes when the total number of requests received reaches the count. Supports only one waiter at a time.</summary>
+    public async Task WaitForRequestsAsync(int count)
     {
         while (Received < count)
         {
@@ -90,11 +94,11 @@ internal sealed class FakeOsd : IFrameHandler, IAsyncDisposable
         OsdOp op = ((OsdOpFrame)frame).Op;
         OsdMap map = Map!;
         bool isOurs = map.MapPg(op.Pg).ActingPrimary == _id;
-        Fate fate = op.Backoff < _backoffs.GetValueOrDefault((op.Pg, null)) ? Fate.BackOff
-            : op.Backoff < _backoffs.GetValueOrDefault((op.Pg, op.Object)) ? Fate.BackOffFromObject
-            : isOurs ? Decide(op) : Fate.Swallow;
+        FakeOsdAction action = op.Backoff < _backoffs.GetValueOrDefault((op.Pg, null)) ? FakeOsdAction.BackOff
+            : op.Backoff < _backoffs.GetValueOrDefault((op.Pg, op.Object)) ? FakeOsdAction.BackOffFromObject
+            : isOurs ? ChooseAction(op) : FakeOsdAction.Ignore;
 
-        // Only now: whoever awaits it may then change what is decided.
+        // Signal only after deciding, because a waiting test may then change the decision function.
         Interlocked.Increment(ref _received);
         _arrivals.Release();
         if (!isOurs)
@@ -104,46 +108,47 @@ internal sealed class FakeOsd : IFrameHandler, IAsyncDisposable
             return;
         }
 
-        if (fate is Fate.BackOff or Fate.BackOffFromObject)
+        if (action is FakeOsdAction.BackOff or FakeOsdAction.BackOffFromObject)
         {
-            bool isOfObject = fate == Fate.BackOffFromObject;
+            bool isOfObject = action == FakeOsdAction.BackOffFromObject;
             var refused = (op.Pg, isOfObject ? op.Object : null);
             if (op.Backoff >= _backoffs.GetValueOrDefault(refused))
             {
-                _backoffs[refused] = ++_newestOrder;
+                _backoffs[refused] = ++_latestBackoffId;
             }
 
             connection.Send(new OpRejectedFrame(op.Id, op.MapEpoch, map.Epoch, _backoffs[refused], isOfObject));
         }
 
-        if (fate is Fate.Answer or Fate.ApplyAndBreak or Fate.ApplyInSilence or Fate.ApplyAndForget or Fate.ApplyAndRefuse)
+        if (action is FakeOsdAction.Reply or FakeOsdAction.ApplyAndDisconnect or FakeOsdAction.ApplyWithoutReply
+            or FakeOsdAction.ApplyWithUnknownOutcome or FakeOsdAction.ApplyAndReject)
         {
             OsdOpReply reply = _objects.Apply(op, map);
-            if (fate is not Fate.ApplyAndBreak and not Fate.ApplyInSilence)
+            if (action is not FakeOsdAction.ApplyAndDisconnect and not FakeOsdAction.ApplyWithoutReply)
             {
-                connection.Send(new OsdOpReplyFrame(fate switch
+                connection.Send(new OsdOpReplyFrame(action switch
                 {
-                    Fate.ApplyAndForget => new OsdOpReply(op.Id, OpStatus.OutcomeUnknown, default, []),
-                    Fate.ApplyAndRefuse => new OsdOpReply(op.Id, OpStatus.CompareFailed, default, []),
+                    FakeOsdAction.ApplyWithUnknownOutcome => new OsdOpReply(op.Id, OpStatus.OutcomeUnknown, default, []),
+                    FakeOsdAction.ApplyAndReject => new OsdOpReply(op.Id, OpStatus.CompareFailed, default, []),
                     _ => reply,
                 }));
             }
         }
 
-        if (fate is Fate.RefuseAsTooLarge or Fate.RefuseAsFull)
+        if (action is FakeOsdAction.RejectAsTooLarge or FakeOsdAction.RejectAsFull)
         {
-            OpStatus status = fate == Fate.RefuseAsFull ? OpStatus.NoSpace : OpStatus.TooLarge;
+            OpStatus status = action == FakeOsdAction.RejectAsFull ? OpStatus.NoSpace : OpStatus.TooLarge;
             connection.Send(new OsdOpReplyFrame(new OsdOpReply(op.Id, status, default, [])));
         }
 
-        if (fate == Fate.Lie)
+        if (action == FakeOsdAction.AckWithoutApplying)
         {
             connection.Send(new OsdOpReplyFrame(
                 new OsdOpReply(op.Id, OpStatus.Ok, new Eversion(map.Epoch, 1), [.. op.Steps.Select(static _ => StepResult.Done)])));
         }
 
         payload.Dispose();
-        if (fate is Fate.Break or Fate.ApplyAndBreak)
+        if (action is FakeOsdAction.Disconnect or FakeOsdAction.ApplyAndDisconnect)
         {
             connection.Close();
         }

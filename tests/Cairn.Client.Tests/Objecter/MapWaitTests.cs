@@ -2,13 +2,13 @@ using Cairn.Client.Tests.Fakes;
 
 namespace Cairn.Client.Tests.Objecter;
 
-/// <summary>Memory is only what these tests make of it while no other runs.</summary>
+/// <summary>These tests measure memory, so no other test may run concurrently.</summary>
 [CollectionDefinition(nameof(MapWaitTests), DisableParallelization = true)]
 [Collection(nameof(MapWaitTests))]
 public class MapWaitTests
 {
     [Fact]
-    public async Task Nothing_is_kept_of_who_no_longer_waits_for_a_map()
+    public async Task Canceled_map_waits_do_not_leak_memory()
     {
         const int Waits = 20_000;
         await using FakeCluster cluster = new();

@@ -9,83 +9,85 @@ namespace Cairn.Client.Tests.Objecter;
 
 public class OsdObjecterTests
 {
-    private static readonly TimeSpan Patience = Hang.Limit;
+    private static readonly TimeSpan WaitTimeout = Hang.Limit;
 
     [Fact]
-    public async Task What_was_written_reads_back()
+    public async Task Written_data_reads_back()
     {
         await using FakeCluster cluster = new();
         for (int i = 0; i < 50; i++)
         {
-            await cluster.Pool.WriteFullAsync($"o{i}", new byte[] { (byte)i }).WaitAsync(Patience);
+            await cluster.Pool.WriteFullAsync($"o{i}", new byte[] { (byte)i }).WaitAsync(WaitTimeout);
         }
 
         for (int i = 0; i < 50; i++)
         {
-            Assert.Equal([(byte)i], await cluster.Pool.ReadAsync($"o{i}").WaitAsync(Patience));
+            Assert.Equal([(byte)i], await cluster.Pool.ReadAsync($"o{i}").WaitAsync(WaitTimeout));
         }
 
         Assert.All(cluster.Osds, osd => Assert.True(osd.Received > 0));
     }
 
     [Fact]
-    public async Task An_object_that_is_not_there_is_named()
+    public async Task The_error_for_a_missing_object_names_it()
     {
         await using FakeCluster cluster = new();
         ObjectNotFoundException e = await Assert.ThrowsAsync<ObjectNotFoundException>(
-            () => cluster.Pool.ReadAsync("ghost").WaitAsync(Patience));
+            () => cluster.Pool.ReadAsync("ghost").WaitAsync(WaitTimeout));
         ErrorAssert.Is(ErrorCode.ObjectNotFound, e.ErrorCode, e.Message, "'ghost'", "'data'");
     }
 
     [Fact]
-    public async Task A_request_whose_answer_was_lost_is_sent_again_and_applied_once()
+    public async Task A_request_whose_reply_was_lost_is_resent_and_applied_once()
     {
         await using FakeCluster cluster = new();
         int left = 3;
         List<bool> sentBefore = [];
-        cluster.Osds[cluster.PrimaryOf("log")].Decide = op =>
+        cluster.Osds[cluster.GetPrimary("log")].ChooseAction = op =>
         {
             sentBefore.Add(op.AgeMs > 0);
-            return Interlocked.Decrement(ref left) >= 0 ? Fate.ApplyAndBreak : Fate.Answer;
+            return Interlocked.Decrement(ref left) >= 0 ? FakeOsdAction.ApplyAndDisconnect : FakeOsdAction.Reply;
         };
 
         for (int i = 0; i < 5; i++)
         {
-            await cluster.Pool.AppendAsync("log", new byte[] { (byte)i }).WaitAsync(Patience);
+            await cluster.Pool.AppendAsync("log", new byte[] { (byte)i }).WaitAsync(WaitTimeout);
         }
 
         Assert.Equal([false, true, true, true, false, false, false, false], sentBefore);
-        Assert.Equal([0, 1, 2, 3, 4], await cluster.Pool.ReadAsync("log").WaitAsync(Patience));
+        Assert.Equal([0, 1, 2, 3, 4], await cluster.Pool.ReadAsync("log").WaitAsync(WaitTimeout));
     }
 
-    /// <summary>What it waited for others of its client is no time in which it may have been applied.</summary>
+    /// <summary>
+    /// Time spent queued behind the client's other requests is not included, because the request cannot have been applied then.
+    /// </summary>
     [Fact]
-    public async Task A_request_that_is_sent_again_tells_how_long_ago_it_was_first_sent()
+    public async Task A_resent_request_carries_the_time_since_it_was_first_sent()
     {
-        await using FakeCluster cluster = new(options: new ObjecterOptions { InFlightOpsMax = 1 });
+        await using FakeCluster cluster = new(options: new ObjecterOptions { MaxInFlightOps = 1 });
         TimeSpan queued = 5 * Hang.Limit;
         using ManualResetEventSlim submitted = new();
         uint ageMs = 0;
         int seen = 0;
-        cluster.Osds[cluster.PrimaryOf("log")].Decide = op =>
+        cluster.Osds[cluster.GetPrimary("log")].ChooseAction = op =>
         {
             switch (++seen)
             {
                 case 1:
-                    submitted.Wait(Patience);
-                    cluster.Clock.Later = queued; // An OSD that is slow; the second request waits in the client.
-                    return Fate.Answer;
+                    submitted.Wait(WaitTimeout);
+                    cluster.Clock.Later = queued; // Simulate a slow OSD, so that the second request is queued in the client.
+                    return FakeOsdAction.Reply;
                 case 2:
-                    return Fate.Break;
+                    return FakeOsdAction.Disconnect;
                 default:
                     ageMs = op.AgeMs;
-                    return Fate.Answer;
+                    return FakeOsdAction.Reply;
             }
         };
 
         Task both = Task.WhenAll(cluster.Pool.AppendAsync("log", new byte[1]), cluster.Pool.AppendAsync("log", new byte[1]));
         submitted.Set();
-        await both.WaitAsync(Patience);
+        await both.WaitAsync(WaitTimeout);
         Assert.InRange(ageMs, 1, queued.TotalMilliseconds / 2);
     }
 
@@ -93,21 +95,22 @@ public class OsdObjecterTests
     public async Task Requests_on_one_object_stay_in_order_across_broken_connections()
     {
         await using FakeCluster cluster = new();
-        Random chance = new(1);
+        Random random = new(1);
         foreach (FakeOsd osd in cluster.Osds)
         {
-            osd.Decide = _ =>
+            osd.ChooseAction = _ =>
             {
-                lock (chance)
+                lock (random)
                 {
-                    return chance.Next(40) switch { 0 => Fate.ApplyAndBreak, 1 => Fate.Break, _ => Fate.Answer };
+                    return random.Next(40) switch { 0 => FakeOsdAction.ApplyAndDisconnect, 1 => FakeOsdAction.Disconnect, _ =>
+                        FakeOsdAction.Reply };
                 }
             };
         }
 
         Task[] appends = [.. Enumerable.Range(0, 200).Select(i => cluster.Pool.AppendAsync("log", new byte[] { (byte)i }))];
-        await Task.WhenAll(appends).WaitAsync(Patience);
-        Assert.Equal(Enumerable.Range(0, 200).Select(i => (byte)i), cluster.Objects.DataOf(new ObjectId(FakeCluster.PoolId, "", "log")));
+        await Task.WhenAll(appends).WaitAsync(WaitTimeout);
+        Assert.Equal(Enumerable.Range(0, 200).Select(i => (byte)i), cluster.Objects.GetData(new ObjectId(FakeCluster.PoolId, "", "log")));
     }
 
     public static TheoryData<ObjectOperation, CairnStatus> Unsendable
@@ -131,10 +134,11 @@ public class OsdObjecterTests
 
     [Theory]
     [MemberData(nameof(Unsendable), DisableDiscoveryEnumeration = true)]
-    public async Task A_request_for_which_an_OSD_would_close_the_connection_is_refused_here(ObjectOperation operation, CairnStatus expected)
+    public async Task A_request_that_would_make_an_OSD_close_the_connection_is_rejected_by_the_client(
+        ObjectOperation operation, CairnStatus expected)
     {
         await using FakeCluster cluster = new();
-        CairnException e = await Assert.ThrowsAsync<CairnException>(() => cluster.Pool.OperateAsync("o", operation).WaitAsync(Patience));
+        CairnException e = await Assert.ThrowsAsync<CairnException>(() => cluster.Pool.OperateAsync("o", operation).WaitAsync(WaitTimeout));
         Assert.Equal(expected, e.Status);
         Assert.All(cluster.Osds, static osd => Assert.Equal(0, osd.Received));
     }
@@ -143,138 +147,139 @@ public class OsdObjecterTests
         Enumerable.Range(0, count).Aggregate(new ObjectOperation(), (operation, _) => add(operation));
 
     [Fact]
-    public async Task A_rejected_request_waits_for_the_OSDs_map_and_goes_to_the_new_primary()
+    public async Task A_rejected_request_waits_for_the_map_of_the_OSD_and_goes_to_the_new_primary()
     {
         await using FakeCluster cluster = new();
-        int old = cluster.PrimaryOf("o");
-        OsdMap next = cluster.Change(m => FakeCluster.With(m, old, s => s with { Up = false, DownAt = m.Epoch }));
+        int old = cluster.GetPrimary("o");
+        OsdMap next = cluster.CreateNextMap(m => FakeCluster.WithOsd(m, old, s => s with { Up = false, DownAt = m.Epoch }));
         foreach (FakeOsd osd in cluster.Osds)
         {
-            osd.Map = next; // The OSDs know, the client does not.
+            osd.Map = next; // The OSDs have the new map, but the client does not.
         }
 
         Task write = cluster.Pool.WriteFullAsync("o", new byte[] { 1 });
-        await cluster.Osds[old].ReceivedAsync(1).WaitAsync(Patience);
+        await cluster.Osds[old].WaitForRequestsAsync(1).WaitAsync(WaitTimeout);
         Assert.False(write.IsCompleted);
         cluster.Publish(next);
-        await write.WaitAsync(Patience);
-        Assert.NotEqual(old, cluster.PrimaryOf("o"));
+        await write.WaitAsync(WaitTimeout);
+        Assert.NotEqual(old, cluster.GetPrimary("o"));
     }
 
     [Fact]
-    public async Task Requests_that_a_dead_primary_swallowed_are_sent_to_the_next_in_order()
+    public async Task Requests_lost_by_a_dead_primary_are_resent_to_the_next_one_in_order()
     {
         await using FakeCluster cluster = new();
-        int old = cluster.PrimaryOf("log");
-        cluster.Osds[old].Decide = _ => Fate.Swallow;
+        int old = cluster.GetPrimary("log");
+        cluster.Osds[old].ChooseAction = _ => FakeOsdAction.Ignore;
         Task[] appends = [.. Enumerable.Range(0, 100).Select(i => cluster.Pool.AppendAsync("log", new byte[] { (byte)i }))];
-        await cluster.Osds[old].ReceivedAsync(100).WaitAsync(Patience);
+        await cluster.Osds[old].WaitForRequestsAsync(100).WaitAsync(WaitTimeout);
         Assert.DoesNotContain(appends, a => a.IsCompleted);
-        cluster.Publish(cluster.Change(m => FakeCluster.With(m, old, s => s with { Up = false, DownAt = m.Epoch })));
-        await Task.WhenAll(appends).WaitAsync(Patience);
-        Assert.Equal(Enumerable.Range(0, 100).Select(i => (byte)i), cluster.Objects.DataOf(new ObjectId(FakeCluster.PoolId, "", "log")));
+        cluster.Publish(cluster.CreateNextMap(m => FakeCluster.WithOsd(m, old, s => s with { Up = false, DownAt = m.Epoch })));
+        await Task.WhenAll(appends).WaitAsync(WaitTimeout);
+        Assert.Equal(Enumerable.Range(0, 100).Select(i => (byte)i), cluster.Objects.GetData(new ObjectId(FakeCluster.PoolId, "", "log")));
     }
 
     [Fact]
-    public async Task A_map_that_does_not_touch_the_PG_sends_nothing_again()
+    public async Task A_map_that_does_not_affect_the_PG_causes_no_resend()
     {
         await using FakeCluster cluster = new();
-        int primary = cluster.PrimaryOf("o");
-        cluster.Osds[primary].Decide = _ => Fate.Swallow;
+        int primary = cluster.GetPrimary("o");
+        cluster.Osds[primary].ChooseAction = _ => FakeOsdAction.Ignore;
         Task write = cluster.Pool.WriteFullAsync("o", new byte[] { 1 });
-        await cluster.Osds[primary].ReceivedAsync(1).WaitAsync(Patience);
-        cluster.Publish(cluster.Change(m => m with { Flags = OsdMapFlags.NoOut }));
-        cluster.Osds[primary].Decide = _ => Fate.Answer;
-        // Another object of the same primary passes by, on the same connection: had the first been sent again, it would have come before.
-        string other = Enumerable.Range(0, 100).Select(i => $"p{i}").First(n => cluster.PrimaryOf(n) == primary);
-        await cluster.Pool.WriteFullAsync(other, new byte[] { 2 }).WaitAsync(Patience);
+        await cluster.Osds[primary].WaitForRequestsAsync(1).WaitAsync(WaitTimeout);
+        cluster.Publish(cluster.CreateNextMap(m => m with { Flags = OsdMapFlags.NoOut }));
+        cluster.Osds[primary].ChooseAction = _ => FakeOsdAction.Reply;
+        // Write another object with the same primary over the same connection. If the first write had been resent, it would have arrived
+        // earlier.
+        string other = Enumerable.Range(0, 100).Select(i => $"p{i}").First(n => cluster.GetPrimary(n) == primary);
+        await cluster.Pool.WriteFullAsync(other, new byte[] { 2 }).WaitAsync(WaitTimeout);
         Assert.Equal(2, cluster.Osds[primary].Received);
         Assert.False(write.IsCompleted);
     }
 
     [Fact]
-    public async Task A_restarted_OSD_gets_what_its_last_incarnation_left_unanswered()
+    public async Task A_restarted_OSD_receives_the_requests_that_its_previous_incarnation_left_unanswered()
     {
         await using FakeCluster cluster = new(osds: 1);
-        cluster.Osds[0].Decide = _ => Fate.Swallow;
+        cluster.Osds[0].ChooseAction = _ => FakeOsdAction.Ignore;
         Task write = cluster.Pool.WriteFullAsync("o", new byte[] { 1 });
-        await cluster.Osds[0].ReceivedAsync(1).WaitAsync(Patience);
-        cluster.Osds[0].Decide = _ => Fate.Answer;
-        cluster.Publish(cluster.Change(m => FakeCluster.With(m, 0, s => s with { UpFrom = m.Epoch.Next })));
-        await write.WaitAsync(Patience);
+        await cluster.Osds[0].WaitForRequestsAsync(1).WaitAsync(WaitTimeout);
+        cluster.Osds[0].ChooseAction = _ => FakeOsdAction.Reply;
+        cluster.Publish(cluster.CreateNextMap(m => FakeCluster.WithOsd(m, 0, s => s with { UpFrom = m.Epoch.Next })));
+        await write.WaitAsync(WaitTimeout);
     }
 
     [Fact]
     public async Task Without_a_primary_a_request_waits_for_one()
     {
         await using FakeCluster cluster = new(osds: 1);
-        cluster.Publish(cluster.Change(m => FakeCluster.With(m, 0, s => s with { Up = false })));
+        cluster.Publish(cluster.CreateNextMap(m => FakeCluster.WithOsd(m, 0, s => s with { Up = false })));
         Task write = cluster.Pool.WriteFullAsync("o", new byte[] { 1 });
         Assert.False(write.IsCompleted);
-        cluster.Publish(cluster.Change(m => FakeCluster.With(m, 0, s => s with { Up = true, UpFrom = m.Epoch.Next })));
-        await write.WaitAsync(Patience);
+        cluster.Publish(cluster.CreateNextMap(m => FakeCluster.WithOsd(m, 0, s => s with { Up = true, UpFrom = m.Epoch.Next })));
+        await write.WaitAsync(WaitTimeout);
     }
 
     [Fact]
-    public async Task A_request_without_an_answer_times_out_when_asked_to()
+    public async Task A_request_without_a_reply_times_out_if_a_timeout_is_set()
     {
         await using FakeCluster cluster = new(1, new ObjecterOptions { OpTimeout = TimeSpan.FromHours(1) });
-        cluster.Osds[0].Decide = _ => Fate.Swallow;
+        cluster.Osds[0].ChooseAction = _ => FakeOsdAction.Ignore;
         Task write = cluster.Pool.WriteFullAsync("o", new byte[] { 1 });
-        await cluster.Osds[0].ReceivedAsync(1).WaitAsync(Patience);
+        await cluster.Osds[0].WaitForRequestsAsync(1).WaitAsync(WaitTimeout);
         cluster.Clock.Later = TimeSpan.FromHours(1);
-        OperationTimeoutException e = await Assert.ThrowsAsync<OperationTimeoutException>(() => write.WaitAsync(Patience));
+        OperationTimeoutException e = await Assert.ThrowsAsync<OperationTimeoutException>(() => write.WaitAsync(WaitTimeout));
         ErrorAssert.Is(ErrorCode.TimedOut, e.ErrorCode, e.Message, "osd.0");
-        Assert.Equal(0, cluster.Objecter.InFlight);
+        Assert.Equal(0, cluster.Objecter.InFlightCount);
     }
 
     [Fact]
-    public async Task A_cancelled_request_leaves_room_for_the_next()
+    public async Task A_canceled_request_frees_its_slot_for_the_next()
     {
-        await using FakeCluster cluster = new(1, new ObjecterOptions { InFlightOpsMax = 1 });
-        cluster.Osds[0].Decide = static op => op.Object!.Name == "stuck" ? Fate.Swallow : Fate.Answer;
+        await using FakeCluster cluster = new(1, new ObjecterOptions { MaxInFlightOps = 1 });
+        cluster.Osds[0].ChooseAction = static op => op.Object!.Name == "stuck" ? FakeOsdAction.Ignore : FakeOsdAction.Reply;
         using CancellationTokenSource cancel = new();
         Task stuck = cluster.Pool.WriteFullAsync("stuck", new byte[] { 1 }, cancel.Token);
         Task waiting = cluster.Pool.WriteFullAsync("next", new byte[] { 1 });
-        await cluster.Osds[0].ReceivedAsync(1).WaitAsync(Patience);
-        Assert.Equal((1, 1), (cluster.Objecter.InFlight, cluster.Osds[0].Received));
+        await cluster.Osds[0].WaitForRequestsAsync(1).WaitAsync(WaitTimeout);
+        Assert.Equal((1, 1), (cluster.Objecter.InFlightCount, cluster.Osds[0].Received));
         Assert.False(waiting.IsCompleted);
         await cancel.CancelAsync();
-        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => stuck.WaitAsync(Patience));
-        await waiting.WaitAsync(Patience);
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => stuck.WaitAsync(WaitTimeout));
+        await waiting.WaitAsync(WaitTimeout);
     }
 
     [Fact]
     public async Task Bytes_in_flight_stay_within_the_budget()
     {
-        await using FakeCluster cluster = new(1, new ObjecterOptions { InFlightBytesMax = 10_000 });
-        cluster.Osds[0].Decide = _ => Fate.Swallow;
+        await using FakeCluster cluster = new(1, new ObjecterOptions { MaxInFlightBytes = 10_000 });
+        cluster.Osds[0].ChooseAction = _ => FakeOsdAction.Ignore;
         Task[] writes = [.. Enumerable.Range(0, 5).Select(i => cluster.Pool.WriteFullAsync($"o{i}", new byte[4000]))];
-        await cluster.Osds[0].ReceivedAsync(2).WaitAsync(Patience);
-        Assert.Equal(2, cluster.Objecter.InFlight);
+        await cluster.Osds[0].WaitForRequestsAsync(2).WaitAsync(WaitTimeout);
+        Assert.Equal(2, cluster.Objecter.InFlightCount);
         Assert.All(writes, w => Assert.False(w.IsCompleted));
     }
 
     [Fact]
-    public async Task A_removed_pool_fails_what_waits_in_it()
+    public async Task Removing_a_pool_fails_its_pending_requests()
     {
         await using FakeCluster cluster = new(1);
-        cluster.Osds[0].Decide = _ => Fate.Swallow;
+        cluster.Osds[0].ChooseAction = _ => FakeOsdAction.Ignore;
         Task write = cluster.Pool.WriteFullAsync("o", new byte[] { 1 });
-        await cluster.Osds[0].ReceivedAsync(1).WaitAsync(Patience);
-        cluster.Publish(cluster.Change(m => m with { Pools = m.Pools.Clear() }));
-        await Assert.ThrowsAsync<PoolNotFoundException>(() => write.WaitAsync(Patience));
-        await Assert.ThrowsAsync<PoolNotFoundException>(() => cluster.Pool.ReadAsync("o").WaitAsync(Patience));
+        await cluster.Osds[0].WaitForRequestsAsync(1).WaitAsync(WaitTimeout);
+        cluster.Publish(cluster.CreateNextMap(m => m with { Pools = m.Pools.Clear() }));
+        await Assert.ThrowsAsync<PoolNotFoundException>(() => write.WaitAsync(WaitTimeout));
+        await Assert.ThrowsAsync<PoolNotFoundException>(() => cluster.Pool.ReadAsync("o").WaitAsync(WaitTimeout));
     }
 
     [Fact]
-    public async Task A_listing_finds_every_object_of_its_namespace_once()
+    public async Task A_listing_returns_every_object_of_its_namespace_once()
     {
         await using FakeCluster cluster = new();
         PoolContext other = cluster.Pool.WithNamespace("other");
         for (int i = 0; i < 200; i++)
         {
-            await (i % 4 == 0 ? other : cluster.Pool).WriteFullAsync($"o{i}", new byte[] { 1 }).WaitAsync(Patience);
+            await (i % 4 == 0 ? other : cluster.Pool).WriteFullAsync($"o{i}", new byte[] { 1 }).WaitAsync(WaitTimeout);
         }
 
         Assert.Equal(
@@ -284,7 +289,7 @@ public class OsdObjecterTests
     }
 
     [Fact]
-    public async Task Names_are_checked_before_anything_is_sent()
+    public async Task Names_are_validated_before_anything_is_sent()
     {
         await using FakeCluster cluster = new();
         CairnException e = await Assert.ThrowsAsync<CairnException>(() => cluster.Pool.WriteFullAsync(new string('x', 2049), new byte[1]));
@@ -293,9 +298,9 @@ public class OsdObjecterTests
         Assert.Equal(0, cluster.Osds.Sum(o => o.Received));
     }
 
-    /// <summary>In UTF-8 all would be U+FFFD, and one object or key.</summary>
+    /// <summary>In UTF-8 they would all become U+FFFD, and so name the same object or key.</summary>
     [Fact]
-    public async Task Half_a_surrogate_pair_is_no_name()
+    public async Task A_name_with_an_unpaired_surrogate_is_rejected()
     {
         await using FakeCluster cluster = new();
         foreach (string half in new[] { "\ud83d", "\udca9\ud83d" })
@@ -310,177 +315,179 @@ public class OsdObjecterTests
     }
 
     [Fact]
-    public async Task Disposing_fails_what_is_still_under_way()
+    public async Task Disposing_fails_the_operations_in_flight()
     {
         FakeCluster cluster = new(1);
-        cluster.Osds[0].Decide = _ => Fate.Swallow;
+        cluster.Osds[0].ChooseAction = _ => FakeOsdAction.Ignore;
         Task write = cluster.Pool.WriteFullAsync("o", new byte[] { 1 });
-        await cluster.Osds[0].ReceivedAsync(1).WaitAsync(Patience);
+        await cluster.Osds[0].WaitForRequestsAsync(1).WaitAsync(WaitTimeout);
         await cluster.DisposeAsync();
-        await Assert.ThrowsAsync<ObjectDisposedException>(() => write.WaitAsync(Patience));
+        await Assert.ThrowsAsync<ObjectDisposedException>(() => write.WaitAsync(WaitTimeout));
     }
 
     [Fact]
-    public async Task After_disposing_nobody_waits_for_a_map()
+    public async Task Waiting_for_a_map_fails_after_disposal()
     {
         FakeCluster cluster = new(1);
         await cluster.DisposeAsync();
         await Assert.ThrowsAsync<ObjectDisposedException>(
-            () => cluster.Objecter.WaitForMapAsync(cluster.Map.Epoch.Next, CancellationToken.None).WaitAsync(Patience));
+            () => cluster.Objecter.WaitForMapAsync(cluster.Map.Epoch.Next, CancellationToken.None).WaitAsync(WaitTimeout));
     }
 
     [Fact]
-    public async Task Steps_that_are_added_later_are_of_the_next_operation()
+    public async Task Steps_added_after_submission_do_not_affect_the_submitted_operation()
     {
         await using FakeCluster cluster = new(1);
-        cluster.Publish(cluster.Change(m => FakeCluster.With(m, 0, s => s with { Up = false })));
+        cluster.Publish(cluster.CreateNextMap(m => FakeCluster.WithOsd(m, 0, s => s with { Up = false })));
         ObjectOperation operation = new ObjectOperation().WriteFull(new byte[] { 1 });
         Task first = cluster.Pool.OperateAsync("o", operation);
         operation.Append(new byte[] { 2 });
-        cluster.Publish(cluster.Change(m => FakeCluster.With(m, 0, s => s with { Up = true, UpFrom = m.Epoch.Next })));
-        await first.WaitAsync(Patience);
-        Assert.Equal([1], await cluster.Pool.ReadAsync("o").WaitAsync(Patience));
+        cluster.Publish(cluster.CreateNextMap(m => FakeCluster.WithOsd(m, 0, s => s with { Up = true, UpFrom = m.Epoch.Next })));
+        await first.WaitAsync(WaitTimeout);
+        Assert.Equal([1], await cluster.Pool.ReadAsync("o").WaitAsync(WaitTimeout));
     }
 
-    /// <summary>Each that was given up used to be looked for among all that wait: this took minutes.</summary>
+    /// <summary>Regression test: each canceled operation used to be found by a linear search of the queue, which took minutes.</summary>
     [Fact]
-    public async Task A_great_many_that_wait_are_given_up_at_once()
+    public async Task Many_queued_operations_can_be_canceled_quickly()
     {
-        await using FakeCluster cluster = new(1, new ObjecterOptions { InFlightOpsMax = 1 });
-        cluster.Osds[0].Decide = static op => op.Object!.Name == "stuck" ? Fate.Swallow : Fate.Answer;
+        await using FakeCluster cluster = new(1, new ObjecterOptions { MaxInFlightOps = 1 });
+        cluster.Osds[0].ChooseAction = static op => op.Object!.Name == "stuck" ? FakeOsdAction.Ignore : FakeOsdAction.Reply;
         using CancellationTokenSource stop = new();
         Task stuck = cluster.Pool.WriteFullAsync("stuck", new byte[] { 1 }, stop.Token);
         Task[] waiting = [.. Enumerable.Range(0, 200_000).Select(_ => cluster.Pool.StatAsync("o", stop.Token))];
         Task next = cluster.Pool.WriteFullAsync("next", new byte[] { 1 });
         Task stopped = stop.CancelAsync();
-        await next.WaitAsync(Patience);
+        await next.WaitAsync(WaitTimeout);
         await stopped;
-        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => Task.WhenAll(waiting).WaitAsync(Patience));
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => Task.WhenAll(waiting).WaitAsync(WaitTimeout));
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => stuck);
     }
 
     [Fact]
-    public async Task Requests_that_are_refused_by_a_map_that_is_no_newer_come_again_in_order()
+    public async Task Requests_rejected_by_an_OSD_whose_map_is_not_newer_are_resent_in_order()
     {
         await using FakeCluster cluster = new();
-        int primary = cluster.PrimaryOf("log");
+        int primary = cluster.GetPrimary("log");
         FakeOsd osd = cluster.Osds[primary];
-        // Submitted before the first is answered, and answered from the first on, they leave gaps in the books that are filled from the
-        // last on.
+        // These are all submitted before the first completes, and complete in order. That leaves free slots in the table, which are reused
+        // in reverse order.
         await Task.WhenAll(Enumerable.Range(0, 20).Select(_ => cluster.Pool.WriteFullAsync("log", Array.Empty<byte>())))
-            .WaitAsync(Patience);
+            .WaitAsync(WaitTimeout);
         OsdMap map = cluster.Map;
-        osd.Map = FakeCluster.With(map, primary, static s => s with { Up = false });
+        osd.Map = FakeCluster.WithOsd(map, primary, static s => s with { Up = false });
         int before = osd.Received;
         Task[] appends = [.. Enumerable.Range(0, 20).Select(i => cluster.Pool.AppendAsync("log", new byte[] { (byte)i }))];
-        await osd.ReceivedAsync(before + 20).WaitAsync(Patience);
+        await osd.WaitForRequestsAsync(before + 20).WaitAsync(WaitTimeout);
         osd.Map = map;
-        await Task.WhenAll(appends).WaitAsync(Patience);
+        await Task.WhenAll(appends).WaitAsync(WaitTimeout);
         Assert.Equal(
-            Enumerable.Range(0, 20).Select(static i => (byte)i), cluster.Objects.DataOf(new ObjectId(FakeCluster.PoolId, "", "log")));
+            Enumerable.Range(0, 20).Select(static i => (byte)i), cluster.Objects.GetData(new ObjectId(FakeCluster.PoolId, "", "log")));
     }
 
-    /// <summary>As when somebody starts an OSD with another ms_mode, sees it, and sets it right: no disk is to notice.</summary>
+    /// <summary>An administrator starts an OSD with the wrong ms_mode, notices and fixes it. Block devices must not be affected.</summary>
     [Fact]
-    public async Task What_is_asked_of_a_volume_waits_for_an_OSD_of_another_mode()
+    public async Task Volume_operations_wait_for_an_OSD_that_has_the_wrong_mode()
     {
         await using FakeCluster cluster = new(1);
         PoolContext volume = cluster.Pool.WithNamespace("volume:v");
-        await volume.WriteFullAsync("o", new byte[] { 1 }).WaitAsync(Patience);
-        await cluster.StartAnewAsync(0, DataPlaneMode.Secure);
+        await volume.WriteFullAsync("o", new byte[] { 1 }).WaitAsync(WaitTimeout);
+        await cluster.RestartOsdAsync(0, DataPlaneMode.Secure);
         Task<byte[]> reading = volume.ReadAsync("o");
         Task writing = volume.WriteFullAsync("p", new byte[] { 2 });
         Task finding = volume.FindObjectsAsync(["o"], CancellationToken.None);
-        await Assert.ThrowsAsync<CairnException>(() => cluster.Pool.ReadAsync("o").WaitAsync(Patience));
+        await Assert.ThrowsAsync<CairnException>(() => cluster.Pool.ReadAsync("o").WaitAsync(WaitTimeout));
         Assert.False(reading.IsCompleted || writing.IsCompleted || finding.IsCompleted);
-        await cluster.StartAnewAsync(0, DataPlaneMode.Crc);
-        await writing.WaitAsync(Patience);
-        await finding.WaitAsync(Patience);
-        Assert.Equal([1], await reading.WaitAsync(Patience));
+        await cluster.RestartOsdAsync(0, DataPlaneMode.Crc);
+        await writing.WaitAsync(WaitTimeout);
+        await finding.WaitAsync(WaitTimeout);
+        Assert.Equal([1], await reading.WaitAsync(WaitTimeout));
     }
 
     /// <summary>
-    /// Whoever loses a namespace and takes it again must not get through what he had sent before that, by whatever map it is repeated.
+    /// A client that loses a namespace and reacquires it must not get its earlier writes applied, regardless of the map that they are
+    /// resent with.
     /// </summary>
     [Fact]
-    public async Task What_is_sent_again_by_a_newer_map_was_begun_by_the_older()
+    public async Task A_request_resent_with_a_newer_map_keeps_its_original_start_epoch()
     {
         await using FakeCluster cluster = new(1);
         List<(uint Begun, uint Sent)> seen = [];
-        cluster.Osds[0].Decide = op =>
+        cluster.Osds[0].ChooseAction = op =>
         {
-            seen.Add((op.BegunIn.Value, op.MapEpoch.Value));
-            return seen.Count == 1 ? Fate.Swallow : Fate.Answer;
+            seen.Add((op.StartEpoch.Value, op.MapEpoch.Value));
+            return seen.Count == 1 ? FakeOsdAction.Ignore : FakeOsdAction.Reply;
         };
         Task writing = cluster.Pool.WriteFullAsync("o", new byte[] { 1 });
-        await cluster.Osds[0].ReceivedAsync(1).WaitAsync(Patience);
-        cluster.Publish(cluster.Map with { Epoch = cluster.Map.Epoch.Next.Next }); // One was missed: all is sent again.
-        await writing.WaitAsync(Patience);
+        await cluster.Osds[0].WaitForRequestsAsync(1).WaitAsync(WaitTimeout);
+        cluster.Publish(cluster.Map with { Epoch = cluster.Map.Epoch.Next.Next }); // An epoch was skipped, so everything is resent.
+        await writing.WaitAsync(WaitTimeout);
         Assert.Equal((10u, 10u), seen[0]);
         Assert.Equal((10u, cluster.Map.Epoch.Value), seen[1]);
     }
 
     [Fact]
-    public async Task An_OSD_of_another_mode_is_an_error_and_no_wait()
+    public async Task An_OSD_with_the_wrong_mode_causes_an_error_instead_of_a_wait()
     {
         await using FakeCluster cluster = new(1, clientMode: DataPlaneMode.Secure);
         CairnException e = await Assert.ThrowsAsync<CairnException>(
-            () => cluster.Pool.WriteFullAsync("o", new byte[] { 1 }).WaitAsync(Patience));
+            () => cluster.Pool.WriteFullAsync("o", new byte[] { 1 }).WaitAsync(WaitTimeout));
         Assert.Contains("osd.0", e.Message, StringComparison.Ordinal);
         Assert.Contains("ms_mode", e.Message, StringComparison.Ordinal);
     }
 
     [Fact]
-    public async Task What_waits_for_room_says_so_when_its_time_is_over()
+    public async Task The_timeout_message_of_a_queued_operation_names_the_in_flight_limit()
     {
-        await using FakeCluster cluster = new(1, new ObjecterOptions { InFlightOpsMax = 1, OpTimeout = TimeSpan.FromHours(1) });
-        cluster.Osds[0].Decide = _ => Fate.Swallow;
+        await using FakeCluster cluster = new(1, new ObjecterOptions { MaxInFlightOps = 1, OpTimeout = TimeSpan.FromHours(1) });
+        cluster.Osds[0].ChooseAction = _ => FakeOsdAction.Ignore;
         Task[] writes = [.. Enumerable.Range(0, 3).Select(i => cluster.Pool.WriteFullAsync($"o{i}", new byte[] { 1 }))];
         cluster.Clock.Later = TimeSpan.FromHours(1);
-        await Assert.ThrowsAsync<OperationTimeoutException>(() => Task.WhenAll(writes).WaitAsync(Patience));
+        await Assert.ThrowsAsync<OperationTimeoutException>(() => Task.WhenAll(writes).WaitAsync(WaitTimeout));
         Assert.Contains(
             writes, static w => w.Exception!.InnerException!.Message.Contains("objecter_inflight_ops", StringComparison.Ordinal));
     }
 
     /// <summary>
-    /// A new interval has sent the request again, when the OSD answers the first copy: the second still lies in the caller's buffer.
+    /// A new interval causes a resend just as the OSD replies to the first attempt. The second attempt still references the caller's
+    /// buffer.
     /// </summary>
     [Fact]
-    public async Task A_write_is_over_when_no_copy_of_it_is_on_its_way()
+    public async Task A_write_completes_only_when_no_attempt_is_still_being_sent()
     {
         await using FakeCluster cluster = new(1, mode: DataPlaneMode.Secure);
-        await cluster.Pool.WriteFullAsync("o", new byte[] { 1 }).WaitAsync(Patience); // Connected.
-        using ManualResetEventSlim sentAgain = new(), goOn = new();
-        cluster.Osds[0].Decide = op =>
+        await cluster.Pool.WriteFullAsync("o", new byte[] { 1 }).WaitAsync(WaitTimeout); // Establish the connection.
+        using ManualResetEventSlim sentAgain = new(), proceed = new();
+        cluster.Osds[0].ChooseAction = op =>
         {
-            (op.Object!.Name == "gate" ? goOn : sentAgain).Wait();
-            return Fate.Answer;
+            (op.Object!.Name == "gate" ? proceed : sentAgain).Wait();
+            return FakeOsdAction.Reply;
         };
-        byte[] data = new byte[64 << 20]; // More than sockets hold.
+        byte[] data = new byte[64 << 20]; // Larger than the socket buffers.
         Task write = cluster.Pool.WriteFullAsync("o", data);
         Task gate = cluster.Pool.WriteFullAsync("gate", new byte[] { 1 });
-        OsdMap next = cluster.Change(static m => m with
+        OsdMap next = cluster.CreateNextMap(static m => m with
         {
             Pools = m.Pools.SetItem(FakeCluster.PoolId, m.Pools[FakeCluster.PoolId] with { MinSize = 2 }),
         });
         cluster.Objecter.OnMap(next);
         sentAgain.Set();
-        while (cluster.Objecter.InFlight > 1)
+        while (cluster.Objecter.InFlightCount > 1)
         {
             await Task.Yield();
         }
 
-        bool wasOver = write.IsCompleted;
-        goOn.Set();
-        await Task.WhenAll(write, gate).WaitAsync(Patience);
-        Assert.False(wasOver);
+        bool wasCompleted = write.IsCompleted;
+        proceed.Set();
+        await Task.WhenAll(write, gate).WaitAsync(WaitTimeout);
+        Assert.False(wasCompleted);
     }
 
     [Fact]
-    public async Task Code_behind_an_await_may_block()
+    public async Task A_continuation_may_block()
     {
         await using FakeCluster cluster = new(1);
-        await Task.WhenAll(Enumerable.Range(0, 8).Select(i => WriteTwiceAsync(cluster.Pool, $"o{i}"))).WaitAsync(Patience);
+        await Task.WhenAll(Enumerable.Range(0, 8).Select(i => WriteTwiceAsync(cluster.Pool, $"o{i}"))).WaitAsync(WaitTimeout);
 
         static async Task WriteTwiceAsync(PoolContext pool, string name)
         {
@@ -490,11 +497,11 @@ public class OsdObjecterTests
     }
 
     [Fact]
-    public async Task Threads_may_block_until_operations_are_done()
+    public async Task Threads_can_block_until_operations_complete()
     {
         await using FakeCluster cluster = new(3);
         await Task.WhenAll(Enumerable.Range(0, 8).Select(
-            i => Task.Factory.StartNew(() => Use(cluster.Pool, $"o{i}"), TaskCreationOptions.LongRunning))).WaitAsync(Patience);
+            i => Task.Factory.StartNew(() => Use(cluster.Pool, $"o{i}"), TaskCreationOptions.LongRunning))).WaitAsync(WaitTimeout);
 
         static void Use(PoolContext pool, string name)
         {
@@ -512,14 +519,14 @@ public class OsdObjecterTests
         }
     }
 
-    /// <summary>Small writes of code that awaited others wait for those that are under way, but not for ever.</summary>
+    /// <summary>Small writes from continuations wait for those in flight, but not indefinitely.</summary>
     [Fact]
-    public async Task An_OSD_that_is_silent_about_one_write_holds_up_no_other()
+    public async Task One_unanswered_write_does_not_hold_up_others()
     {
         await using FakeCluster cluster = new(1);
-        cluster.Osds[0].Decide = static op => op.Object!.Name == "silent" ? Fate.Swallow : Fate.Answer;
+        cluster.Osds[0].ChooseAction = static op => op.Object!.Name == "silent" ? FakeOsdAction.Ignore : FakeOsdAction.Reply;
         Task silent = cluster.Pool.WriteFullAsync("silent", new byte[] { 1 });
-        await WriteManyAsync(cluster.Pool).WaitAsync(Patience);
+        await WriteManyAsync(cluster.Pool).WaitAsync(WaitTimeout);
         Assert.False(silent.IsCompleted);
 
         static async Task WriteManyAsync(PoolContext pool)
@@ -532,11 +539,11 @@ public class OsdObjecterTests
     }
 
     [Fact]
-    public async Task An_omap_key_may_be_asked_for_twice()
+    public async Task An_omap_key_can_be_requested_twice()
     {
         await using FakeCluster cluster = new(1);
-        await cluster.Pool.SetOmapAsync("o", [new("a", default), new("b", default)]).WaitAsync(Patience);
+        await cluster.Pool.SetOmapAsync("o", [new("a", default), new("b", default)]).WaitAsync(WaitTimeout);
         Assert.Equal(
-            ["a", "b"], (await cluster.Pool.GetOmapAsync("o", ["a", "b", "a"]).WaitAsync(Patience)).Keys.Order(StringComparer.Ordinal));
+            ["a", "b"], (await cluster.Pool.GetOmapAsync("o", ["a", "b", "a"]).WaitAsync(WaitTimeout)).Keys.Order(StringComparer.Ordinal));
     }
 }

@@ -4,20 +4,23 @@ using Cairn.Messaging.DataPlane;
 
 namespace Cairn.Client.Tests.OtherLanguages;
 
-/// <summary>The wire as osd.proto describes it is enough to write a client: one in Python does put, get, ls and rm.</summary>
+/// <summary>
+/// Checks that the protocol description in osd.proto is sufficient to write a client, using one in Python that implements put, get, ls and
+/// rm.
+/// </summary>
 public class PythonClientTests
 {
     [Theory]
     [InlineData(DataPlaneMode.Crc)]
     [InlineData(DataPlaneMode.Secure)]
-    public async Task A_client_in_Python_puts_gets_lists_and_removes(DataPlaneMode mode)
+    public async Task A_Python_client_can_put_get_list_and_remove_objects(DataPlaneMode mode)
     {
         Assert.True(IsInstalled("python3") && IsInstalled("openssl"), "python3 or openssl is not installed");
         await using FakeCluster cluster = new(mode: mode);
-        string folder = Directory.CreateTempSubdirectory("cairn-python-").FullName;
+        string directory = Directory.CreateTempSubdirectory("cairn-python-").FullName;
         byte[] file = new byte[100_000];
         new Random(1).NextBytes(file);
-        string source = Path.Combine(folder, "in"), back = Path.Combine(folder, "out");
+        string source = Path.Combine(directory, "in"), back = Path.Combine(directory, "out");
         await File.WriteAllBytesAsync(source, file);
 
         await RunAsync(cluster, mode, "put", "from python", source);
@@ -28,7 +31,7 @@ public class PythonClientTests
         Assert.Equal([1, 2, 3], await File.ReadAllBytesAsync(back));
         await RunAsync(cluster, mode, "rm", "from python");
         Assert.Equal("aus C#, Größe 1\n", await RunAsync(cluster, mode, "ls"));
-        Directory.Delete(folder, recursive: true);
+        Directory.Delete(directory, recursive: true);
     }
 
     private static async Task<string> RunAsync(FakeCluster cluster, DataPlaneMode mode, params string[] command)
@@ -57,5 +60,5 @@ public class PythonClientTests
     }
 
     private static bool IsInstalled(string program) =>
-        Environment.GetEnvironmentVariable("PATH")!.Split(':').Any(folder => File.Exists(Path.Combine(folder, program)));
+        Environment.GetEnvironmentVariable("PATH")!.Split(':').Any(directory => File.Exists(Path.Combine(directory, program)));
 }

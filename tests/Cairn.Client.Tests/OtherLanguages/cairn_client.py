@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""A small Cairn client in another language, made from protos/cairn/osd.proto alone: put, get, ls and rm over the data plane.
+"""A minimal Cairn client written only from protos/cairn/osd.proto: put, get, ls and rm over the data plane.
 
-It needs nothing beyond Python's standard library (and the openssl program for the signatures of mode crc). It has no map and no
-CRUSH: it is told the pool, its pg_num and the OSDs, and tries them until one does not reject the request.
+It requires only Python's standard library (and the openssl command for signatures in crc mode). It has no map and no CRUSH:
+it is given the pool, its pg_num and the OSDs, and tries each OSD until one accepts the request.
 
 usage: cairn_client.py --fsid F --tls DIR --entity client.admin --mode crc|secure --pool ID --pg-num N --epoch E --osd 0=HOST:PORT ...
        put NAME FILE | get NAME FILE | ls | rm NAME
@@ -23,7 +23,7 @@ def crc32c(data, crc=0):
     return crc ^ 0xFFFFFFFF
 
 
-# ---- Protobuf, as much as is needed: fields are lists of (number, value), values ints (varint), bytes, or Fixed64. ----
+# ---- Minimal protobuf: a message is a list of (number, value), and a value is an int (varint), bytes or Fixed64. ----
 
 class Fixed64(int):
     pass
@@ -133,12 +133,12 @@ class Connection:
         banner = b"CAIRN" + bytes([1, mode]) + b"\n"
         self.socket.sendall(banner)
         if self.receive(8) != banner:
-            raise IOError("the OSD speaks another version or mode")
+            raise IOError("the OSD uses a different protocol version or mode")
         path = os.path.join(options.tls, options.entity)
         if options.mode == "secure":
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
             context.minimum_version = ssl.TLSVersion.TLSv1_3
-            context.check_hostname = False  # The certificate names an entity; TLS checks its issuer, we the name.
+            context.check_hostname = False  # The certificate names an entity; TLS verifies the issuer, and the name is checked below.
             context.load_verify_locations(os.path.join(options.tls, "ca.crt"))
             context.load_cert_chain(path + ".crt", path + ".key")
             self.socket = context.wrap_socket(self.socket)
@@ -149,7 +149,7 @@ class Connection:
         if options.mode == "crc":
             with open(path + ".crt") as file:
                 certificate = ssl.PEM_cert_to_DER_cert(file.read())
-        # In no order: signed is what is sent, however it is encoded.
+        # Deliberately out of order: the signature covers the bytes as sent, not a canonical encoding.
         hello = encode([(6, os.urandom(32)), (1, uuid.UUID(options.fsid).bytes), (2, options.entity), (3, target), (4, 1), (5, mode)]
                        + ([(7, certificate)] if certificate else []))
         self.send(encode([(1, hello)]))
@@ -164,7 +164,7 @@ class Connection:
     @staticmethod
     def sign(key, data):
         der = subprocess.run(["openssl", "dgst", "-sha256", "-sign", key], input=data, stdout=subprocess.PIPE, check=True).stdout
-        # SEQUENCE { INTEGER r, INTEGER s } to r and s of 32 bytes each.
+        # Convert SEQUENCE { INTEGER r, INTEGER s } to r and s of 32 bytes each.
         r_length = der[3]
         r = der[4:4 + r_length]
         s = der[6 + r_length:]
@@ -178,17 +178,18 @@ class Connection:
             return b"\x02" + bytes([len(value)]) + value
 
         pair = integer(signature[:32]) + integer(signature[32:])
-        with tempfile.TemporaryDirectory() as folder:
-            paths = {name: os.path.join(folder, name) for name in ("crt", "pub", "sig")}
+        with tempfile.TemporaryDirectory() as directory:
+            paths = {name: os.path.join(directory, name) for name in ("crt", "pub", "sig")}
             with open(paths["crt"], "w") as file:
                 file.write(ssl.DER_cert_to_PEM_cert(certificate))
             with open(paths["sig"], "wb") as file:
                 file.write(b"\x30" + bytes([len(pair)]) + pair)
-            run = lambda *command, **more: subprocess.run(command, check=True, stdout=subprocess.PIPE, stderr=subprocess.PIPE, **more).stdout
+            run = lambda *command, **more: subprocess.run(
+                command, check=True, stdout=subprocess.PIPE, stderr=subprocess.PIPE, **more).stdout
             run("openssl", "verify", "-CAfile", os.path.join(options.tls, "ca.crt"), paths["crt"])
             subject = run("openssl", "x509", "-in", paths["crt"], "-noout", "-subject", "-nameopt", "multiline").decode()
             if subject.split("=")[-1].strip() != entity:
-                raise IOError(f"the certificate is not {entity}'s: {subject}")
+                raise IOError(f"the certificate does not belong to {entity}: {subject}")
             with open(paths["pub"], "wb") as file:
                 file.write(run("openssl", "x509", "-in", paths["crt"], "-noout", "-pubkey"))
             run("openssl", "dgst", "-sha256", "-verify", paths["pub"], "-signature", paths["sig"], input=data)
@@ -203,18 +204,18 @@ class Connection:
         return data
 
     def send(self, header, payload=b""):
-        prelude = struct.pack("<III", 12 + len(header) + len(payload), len(header), crc32c(payload))
-        self.socket.sendall(prelude + struct.pack("<I", crc32c(prelude + header)) + header + payload)
+        preamble = struct.pack("<III", 12 + len(header) + len(payload), len(header), crc32c(payload))
+        self.socket.sendall(preamble + struct.pack("<I", crc32c(preamble + header)) + header + payload)
 
     def expect(self, *kinds):
-        """The next frame of one of these kinds: (message, payload, kind)."""
+        """Returns the next frame of one of these kinds as (message, payload, kind)."""
         while True:
-            prelude = self.receive(16)
-            length, header_length, payload_crc, header_crc = struct.unpack("<IIII", prelude)
+            preamble = self.receive(16)
+            length, header_length, payload_crc, header_crc = struct.unpack("<IIII", preamble)
             header = self.receive(header_length)
             payload = self.receive(length - 12 - header_length)
-            if crc32c(prelude[:12] + header) != header_crc or crc32c(payload) != payload_crc:
-                raise IOError("a frame does not match its checksum")
+            if crc32c(preamble[:12] + header) != header_crc or crc32c(payload) != payload_crc:
+                raise IOError("frame checksum mismatch")
             kind, message = next(decode(header))
             if kind == 4:
                 raise IOError("refused: " + dict(decode(message)).get(2, b"").decode())
@@ -234,7 +235,7 @@ class Client:
         self.connections = {}
 
     def call(self, seed, name, step, data=b""):
-        """Sends one request to OSD after OSD until one is the primary. Returns (reply fields, payload)."""
+        """Sends a request to each OSD in turn until it reaches the primary. Returns (reply fields, payload)."""
         self.sequence += 1
         fields = [(1, self.id), (2, self.sequence), (3, self.options.pool), (4, seed), (5, self.options.epoch)]
         if name is not None:

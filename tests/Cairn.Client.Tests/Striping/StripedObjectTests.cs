@@ -16,17 +16,17 @@ public class StripedObjectTests
     [InlineData(ObjectSize)]
     [InlineData(ObjectSize + 1)]
     [InlineData((3 * ObjectSize) + 12345)]
-    public async Task A_file_of_any_size_comes_back_whole(int size)
+    public async Task A_file_of_any_size_round_trips(int size)
     {
         await using FakeCluster cluster = new();
         byte[] file = Bytes(size, 1);
         StripedObject striped = new(cluster.Pool, "file");
-        foreach (Stream source in (Stream[])[new MemoryStream(file), new Unseekable(file)])
+        foreach (Stream source in (Stream[])[new MemoryStream(file), new UnseekableStream(file)])
         {
             Assert.Equal(size, await striped.UploadAsync(source, new Dictionary<string, byte[]> { ["mode"] = [7] }));
-            MemoryStream back = new();
-            StripedInfo info = await striped.DownloadToAsync(back);
-            Assert.Equal(file, back.ToArray());
+            MemoryStream downloaded = new();
+            StripedInfo info = await striped.DownloadToAsync(downloaded);
+            Assert.Equal(file, downloaded.ToArray());
             Assert.Equal(size, info.Size);
             Assert.Equal([7], info.Xattrs["mode"]);
             Assert.Equal(Math.Max(1, (size + ObjectSize - 1) / ObjectSize), info.ObjectCount);
@@ -41,42 +41,44 @@ public class StripedObjectTests
     [InlineData(3 * ObjectSize, 1)]
     [InlineData((3 * ObjectSize) + 1, 4)]
     [InlineData((4 * ObjectSize) + 1, 5)]
-    public async Task A_file_that_may_be_one_object_is_one_and_any_client_reads_it(int size, int objects)
+    public async Task A_file_within_the_plain_limit_is_stored_as_one_object_that_any_client_can_read(int size, int objects)
     {
         await using FakeCluster cluster = new();
         byte[] file = Bytes(size, 1);
         StripedObject stored = new(cluster.Pool, "file") { PlainBytesMax = 3 * ObjectSize };
-        foreach (Stream source in (Stream[])[new MemoryStream(file), new Unseekable(file)])
+        foreach (Stream source in (Stream[])[new MemoryStream(file), new UnseekableStream(file)])
         {
             await new StripedObject(cluster.Pool, "file").UploadAsync(new MemoryStream(Bytes(6 * ObjectSize, 2)));
             Assert.Equal(size, await stored.UploadAsync(source));
             Assert.Equal(objects, cluster.Objects.Count);
-            MemoryStream back = new();
-            Assert.Equal(objects, (await stored.DownloadToAsync(back)).ObjectCount);
-            Assert.Equal(file, back.ToArray());
+            MemoryStream downloaded = new();
+            Assert.Equal(objects, (await stored.DownloadToAsync(downloaded)).ObjectCount);
+            Assert.Equal(file, downloaded.ToArray());
             Assert.Equal(objects == 1 ? file : file[..ObjectSize], await cluster.Pool.ReadAsync("file"));
         }
     }
 
     [Fact]
-    public async Task A_file_that_the_cluster_does_not_take_as_one_object_is_striped()
+    public async Task A_file_that_the_cluster_rejects_as_one_object_is_striped()
     {
         await using FakeCluster cluster = new();
-        cluster.Osds[cluster.PrimaryOf("file")].Decide = static op =>
-            op.Steps.Sum(static s => s is WriteOp w ? w.Data.Length : 0) > ObjectSize ? Fate.RefuseAsTooLarge : Fate.Answer;
+        cluster.Osds[cluster.GetPrimary("file")].ChooseAction = static op =>
+            op.Steps.Sum(static s => s is WriteOp w ? w.Data.Length : 0) > ObjectSize
+                ? FakeOsdAction.RejectAsTooLarge
+                : FakeOsdAction.Reply;
         byte[] file = Bytes((3 * ObjectSize) + 5, 1);
         StripedObject stored = new(cluster.Pool, "file") { PlainBytesMax = StripedObject.PlainBytesLimit };
         Assert.Equal(file.Length, await stored.UploadAsync(new MemoryStream(file)));
-        MemoryStream back = new();
-        Assert.Equal(4, (await stored.DownloadToAsync(back)).ObjectCount);
-        Assert.Equal(file, back.ToArray());
+        MemoryStream downloaded = new();
+        Assert.Equal(4, (await stored.DownloadToAsync(downloaded)).ObjectCount);
+        Assert.Equal(file, downloaded.ToArray());
     }
 
-    /// <summary>Parts of large files, as web servers and players ask for them.</summary>
+    /// <summary>Reads ranges of large files, as web servers and media players do.</summary>
     [Theory]
     [InlineData(3 * ObjectSize, false)]
     [InlineData((3 * ObjectSize) + 12345, true)]
-    public async Task Any_part_of_a_file_can_be_read(int size, bool isStriped)
+    public async Task Any_range_of_a_file_can_be_read(int size, bool isStriped)
     {
         await using FakeCluster cluster = new();
         byte[] file = Bytes(size, 1);
@@ -95,14 +97,14 @@ public class StripedObjectTests
 
         stream.Seek(0, SeekOrigin.Begin);
         MemoryStream all = new();
-        stream.CopyTo(all); // Blocking, and read ahead.
+        stream.CopyTo(all); // Uses blocking reads and read-ahead.
         Assert.Equal(file, all.ToArray());
     }
 
     [Theory]
     [InlineData(ObjectSize)]
     [InlineData(3 * ObjectSize)]
-    public async Task A_stream_of_a_file_that_was_replaced_ends_with_an_error(int size)
+    public async Task A_stream_fails_once_its_file_is_replaced(int size)
     {
         await using FakeCluster cluster = new();
         StripedObject striped = new(cluster.Pool, "file");
@@ -113,9 +115,9 @@ public class StripedObjectTests
         Assert.Equal(ErrorCode.ObjectChanged, e.ErrorCode);
     }
 
-    /// <summary>A small file would be stored, and could never grow.</summary>
+    /// <summary>Otherwise a small file could be stored under a name with which it could never grow.</summary>
     [Fact]
-    public async Task The_longest_name_is_the_same_for_files_of_all_sizes()
+    public async Task The_name_length_limit_is_the_same_for_files_of_all_sizes()
     {
         await using FakeCluster cluster = new();
         foreach (int size in (int[])[1, 2 * ObjectSize])
@@ -132,7 +134,7 @@ public class StripedObjectTests
     }
 
     [Fact]
-    public async Task Nobody_gives_a_file_the_layout_of_another()
+    public async Task The_layout_xattr_cannot_be_set_by_the_caller()
     {
         await using FakeCluster cluster = new();
         await new StripedObject(cluster.Pool, "a").UploadAsync(new MemoryStream(Bytes(2 * ObjectSize, 1)));
@@ -163,7 +165,7 @@ public class StripedObjectTests
     }
 
     [Fact]
-    public async Task A_file_that_changes_while_it_is_read_is_an_error_and_never_a_mixture()
+    public async Task A_file_that_changes_during_a_read_causes_an_error_and_never_mixed_data()
     {
         await using FakeCluster cluster = new();
         StripedObject striped = new(cluster.Pool, "file");
@@ -184,29 +186,29 @@ public class StripedObjectTests
     }
 
     [Fact]
-    public async Task A_source_that_breaks_leaves_the_old_file_and_no_pieces()
+    public async Task A_failing_source_leaves_the_old_file_and_no_pieces()
     {
         await using FakeCluster cluster = new();
         StripedObject striped = new(cluster.Pool, "file");
         await striped.UploadAsync(new MemoryStream([1, 2, 3]));
-        await Assert.ThrowsAsync<IOException>(() => striped.UploadAsync(new Breaking(Bytes(3 * ObjectSize, 1))));
+        await Assert.ThrowsAsync<IOException>(() => striped.UploadAsync(new FailingStream(Bytes(3 * ObjectSize, 1))));
         Assert.Equal(1, cluster.Objects.Count);
-        MemoryStream back = new();
-        await striped.DownloadToAsync(back);
-        Assert.Equal([1, 2, 3], back.ToArray());
+        MemoryStream downloaded = new();
+        await striped.DownloadToAsync(downloaded);
+        Assert.Equal([1, 2, 3], downloaded.ToArray());
     }
 
-    /// <summary>The PG of another piece does not serve, maybe for days.</summary>
+    /// <summary>The PG of another piece is not serving, possibly for days.</summary>
     [Fact]
-    public async Task A_piece_that_is_refused_ends_the_write_though_another_has_no_answer()
+    public async Task A_rejected_piece_fails_the_write_even_if_another_piece_has_no_reply()
     {
         await using FakeCluster cluster = new();
         int pieces = 0;
         foreach (FakeOsd osd in cluster.Osds)
         {
-            osd.Decide = op => op.Steps[0] is not WriteFullOp ? Fate.Answer
-                : Interlocked.Increment(ref pieces) == 1 ? Fate.Swallow
-                : Fate.ApplyAndRefuse;
+            osd.ChooseAction = op => op.Steps[0] is not WriteFullOp ? FakeOsdAction.Reply
+                : Interlocked.Increment(ref pieces) == 1 ? FakeOsdAction.Ignore
+                : FakeOsdAction.ApplyAndReject;
         }
 
         Task<long> write = new StripedObject(cluster.Pool, "file").UploadAsync(new MemoryStream(Bytes(4 * ObjectSize, 1)));
@@ -215,60 +217,60 @@ public class StripedObjectTests
     }
 
     [Fact]
-    public async Task A_write_given_up_at_its_last_step_may_yet_be_applied_and_is_whole_then()
+    public async Task A_write_canceled_at_its_last_step_may_still_be_applied_and_is_then_complete()
     {
         await using FakeCluster cluster = new();
-        using CancellationTokenSource giveUp = new();
+        using CancellationTokenSource cancel = new();
         TaskCompletionSource last = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        cluster.Osds[cluster.PrimaryOf("file")].Decide = op =>
+        cluster.Osds[cluster.GetPrimary("file")].ChooseAction = op =>
         {
             if (!op.IsWrite || op.Object!.Name != "file")
             {
-                return Fate.Answer;
+                return FakeOsdAction.Reply;
             }
 
             last.SetResult();
-            return Fate.ApplyInSilence;
+            return FakeOsdAction.ApplyWithoutReply;
         };
         byte[] file = Bytes(3 * ObjectSize, 1);
         StripedObject striped = new(cluster.Pool, "file");
-        Task<long> write = striped.UploadAsync(new MemoryStream(file), cancellationToken: giveUp.Token);
+        Task<long> write = striped.UploadAsync(new MemoryStream(file), cancellationToken: cancel.Token);
         await last.Task;
-        await giveUp.CancelAsync();
+        await cancel.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => write);
-        MemoryStream back = new();
-        await striped.DownloadToAsync(back);
-        Assert.Equal(file, back.ToArray());
+        MemoryStream downloaded = new();
+        await striped.DownloadToAsync(downloaded);
+        Assert.Equal(file, downloaded.ToArray());
     }
 
     [Fact]
-    public async Task Progress_that_throws_when_all_is_done_leaves_the_file_whole()
+    public async Task A_progress_callback_that_throws_at_the_end_leaves_the_file_intact()
     {
         await using FakeCluster cluster = new();
         byte[] file = Bytes(3 * ObjectSize, 1);
         StripedObject striped = new(cluster.Pool, "file");
         await Assert.ThrowsAsync<InvalidOperationException>(
-            () => striped.UploadAsync(new MemoryStream(file), progress: new Throwing(file.Length)));
-        MemoryStream back = new();
-        await striped.DownloadToAsync(back);
-        Assert.Equal(file, back.ToArray());
+            () => striped.UploadAsync(new MemoryStream(file), progress: new ThrowingProgress(file.Length)));
+        MemoryStream downloaded = new();
+        await striped.DownloadToAsync(downloaded);
+        Assert.Equal(file, downloaded.ToArray());
     }
 
     [Fact]
-    public async Task Of_two_writers_of_a_new_file_the_last_wins_whole()
+    public async Task The_last_of_two_writers_of_a_new_file_wins_completely()
     {
         await using FakeCluster cluster = new();
         StripedObject striped = new(cluster.Pool, "file");
-        Meanwhile small = new([1, 2, 3], () => striped.UploadAsync(new MemoryStream(Bytes(3 * ObjectSize, 1))));
+        InterleavingStream small = new([1, 2, 3], () => striped.UploadAsync(new MemoryStream(Bytes(3 * ObjectSize, 1))));
         await striped.UploadAsync(small);
-        MemoryStream back = new();
-        await striped.DownloadToAsync(back);
-        Assert.Equal([1, 2, 3], back.ToArray());
-        Assert.Equal(1, cluster.Objects.Count); // Nothing is left of the other's.
+        MemoryStream downloaded = new();
+        await striped.DownloadToAsync(downloaded);
+        Assert.Equal([1, 2, 3], downloaded.ToArray());
+        Assert.Equal(1, cluster.Objects.Count); // Nothing remains of the other writer's file.
     }
 
     [Fact]
-    public async Task A_removal_that_was_cut_off_is_finished_by_the_next()
+    public async Task An_interrupted_removal_is_completed_by_the_next_one()
     {
         await using FakeCluster cluster = new();
         StripedObject striped = new(cluster.Pool, "file");
@@ -276,14 +278,14 @@ public class StripedObjectTests
         using CancellationTokenSource stop = new();
         foreach (FakeOsd osd in cluster.Osds)
         {
-            osd.Decide = op =>
+            osd.ChooseAction = op =>
             {
                 if (op.IsWrite)
                 {
                     stop.Cancel();
                 }
 
-                return Fate.Answer;
+                return FakeOsdAction.Reply;
             };
         }
 
@@ -294,7 +296,7 @@ public class StripedObjectTests
     }
 
     [Fact]
-    public async Task A_large_plain_object_that_is_replaced_while_it_is_read_is_an_error_and_never_a_mixture()
+    public async Task A_large_plain_object_replaced_during_a_read_causes_an_error_and_never_mixed_data()
     {
         await using FakeCluster cluster = new();
         await cluster.Pool.WriteFullAsync("file", Bytes(3 * ObjectSize, 1));
@@ -306,12 +308,12 @@ public class StripedObjectTests
     }
 
     [Fact]
-    public async Task A_writer_that_another_overtakes_at_the_last_step_tries_again()
+    public async Task A_writer_that_is_overtaken_at_the_last_step_retries()
     {
         await using FakeCluster cluster = new();
-        FakeOsd primary = cluster.Osds[cluster.PrimaryOf("file")];
+        FakeOsd primary = cluster.Osds[cluster.GetPrimary("file")];
         int writes = 0;
-        primary.Decide = op =>
+        primary.ChooseAction = op =>
         {
             if (op.IsWrite && op.Object!.Name == "file" && ++writes == 1)
             {
@@ -323,39 +325,41 @@ public class StripedObjectTests
                 cluster.Objects.Apply(new OsdOp(new RequestId(99, 1), op.Pg, op.Object, op.MapEpoch, other), primary.Map!);
             }
 
-            return Fate.Answer;
+            return FakeOsdAction.Reply;
         };
         byte[] file = Bytes(3 * ObjectSize, 1);
         StripedObject striped = new(cluster.Pool, "file");
         await striped.UploadAsync(new MemoryStream(file));
         Assert.Equal(2, writes);
-        MemoryStream back = new();
-        await striped.DownloadToAsync(back);
-        Assert.Equal(file, back.ToArray());
+        MemoryStream downloaded = new();
+        await striped.DownloadToAsync(downloaded);
+        Assert.Equal(file, downloaded.ToArray());
     }
 
-    /// <summary>Its PG may have forgotten it when it came again: then it is refused for what it did itself.</summary>
+    /// <summary>
+    /// By the time it is resent, its PG may no longer remember it. It is then rejected because of its own earlier effect.
+    /// </summary>
     [Theory]
     [InlineData(3 * ObjectSize, 3)]
     [InlineData(100, 1)]
-    public async Task A_write_that_was_applied_and_then_refused_keeps_its_pieces_and_no_others(int size, int objects)
+    public async Task A_write_that_was_applied_and_then_rejected_keeps_only_its_own_pieces(int size, int objects)
     {
         await using FakeCluster cluster = new();
         await new StripedObject(cluster.Pool, "file").UploadAsync(new MemoryStream(Bytes(5 * ObjectSize, 2)));
         int writes = 0;
-        cluster.Osds[cluster.PrimaryOf("file")].Decide = op => op.IsWrite && op.Object!.Name == "file"
-            && ++writes == 1 ? Fate.ApplyAndRefuse : Fate.Answer;
+        cluster.Osds[cluster.GetPrimary("file")].ChooseAction = op => op.IsWrite && op.Object!.Name == "file"
+            && ++writes == 1 ? FakeOsdAction.ApplyAndReject : FakeOsdAction.Reply;
         byte[] file = Bytes(size, 1);
         StripedObject striped = new(cluster.Pool, "file");
         await striped.UploadAsync(new MemoryStream(file));
-        MemoryStream back = new();
-        await striped.DownloadToAsync(back);
-        Assert.Equal(file, back.ToArray());
+        MemoryStream downloaded = new();
+        await striped.DownloadToAsync(downloaded);
+        Assert.Equal(file, downloaded.ToArray());
         Assert.Equal(objects, cluster.Objects.Count);
     }
 
     [Fact]
-    public async Task A_layout_that_is_written_otherwise_is_not_known()
+    public async Task A_layout_in_a_noncanonical_encoding_is_rejected()
     {
         await using FakeCluster cluster = new();
         await cluster.Pool.OperateAsync(
@@ -366,47 +370,48 @@ public class StripedObjectTests
     }
 
     [Fact]
-    public async Task A_write_of_which_nobody_knows_whether_it_was_applied_keeps_its_pieces()
+    public async Task A_write_with_an_unknown_outcome_keeps_its_pieces()
     {
         await using FakeCluster cluster = new();
         byte[] file = Bytes(3 * ObjectSize, 1);
         StripedObject striped = new(cluster.Pool, "file");
-        cluster.Osds[cluster.PrimaryOf("file")].Decide = static op => op.IsWrite
-            && op.Object!.Name == "file" ? Fate.ApplyAndForget : Fate.Answer;
+        cluster.Osds[cluster.GetPrimary("file")].ChooseAction = static op => op.IsWrite
+            && op.Object!.Name == "file" ? FakeOsdAction.ApplyWithUnknownOutcome : FakeOsdAction.Reply;
         CairnException e = await Assert.ThrowsAsync<CairnException>(() => striped.UploadAsync(new MemoryStream(file)));
         Assert.Equal(CairnStatus.OutcomeUnknown, e.Status);
-        MemoryStream back = new();
-        await striped.DownloadToAsync(back);
-        Assert.Equal(file, back.ToArray());
+        MemoryStream downloaded = new();
+        await striped.DownloadToAsync(downloaded);
+        Assert.Equal(file, downloaded.ToArray());
     }
 
     [Fact]
-    public async Task A_first_object_that_does_not_fit_the_layout_is_an_error_and_never_a_mixture()
+    public async Task A_first_object_that_does_not_match_the_layout_causes_an_error_and_never_mixed_data()
     {
         await using FakeCluster cluster = new();
         StripedObject striped = new(cluster.Pool, "file");
         await striped.UploadAsync(new MemoryStream(Bytes(3 * ObjectSize, 1)));
         await cluster.Pool.WriteFullAsync("file", new byte[3]);
-        MemoryStream back = new();
-        CairnException e = await Assert.ThrowsAsync<CairnException>(() => striped.DownloadToAsync(back));
+        MemoryStream downloaded = new();
+        CairnException e = await Assert.ThrowsAsync<CairnException>(() => striped.DownloadToAsync(downloaded));
         Assert.Equal(CairnStatus.IoError, e.Status);
-        Assert.Equal(0, back.Length);
+        Assert.Equal(0, downloaded.Length);
     }
 
     [Fact]
-    public async Task Reads_that_break_off_give_their_buffers_back()
+    public async Task Aborted_reads_return_their_buffers()
     {
         await using FakeCluster cluster = new();
         StripedObject striped = new(cluster.Pool, "file");
         await striped.UploadAsync(new MemoryStream(Bytes(10 * ObjectSize, 1)));
         for (int i = 0; i < 20; i++)
         {
-            await Assert.ThrowsAsync<InvalidOperationException>(() => striped.DownloadToAsync(Stream.Null, new Throwing(2 * ObjectSize)));
+            await Assert.ThrowsAsync<InvalidOperationException>(
+                () => striped.DownloadToAsync(Stream.Null, new ThrowingProgress(2 * ObjectSize)));
         }
 
-        // What was on its way comes, and goes.
+        // Wait for the reads that were in flight to arrive and be released.
         using CancellationTokenSource limit = new(Hang.Limit);
-        while (BufferPool.Shared.MemoryBytes > 2 * BufferPool.Shared.BytesMax)
+        while (BufferPool.Shared.MemoryBytes > 2 * BufferPool.Shared.MaxBytes)
         {
             limit.Token.ThrowIfCancellationRequested();
             await Task.Yield();
@@ -420,7 +425,7 @@ public class StripedObjectTests
         return bytes;
     }
 
-    private sealed class Throwing(long at) : IProgress<long>
+    private sealed class ThrowingProgress(long at) : IProgress<long>
     {
         private long _done;
 
@@ -428,13 +433,13 @@ public class StripedObjectTests
         {
             if (Interlocked.Add(ref _done, value) == at)
             {
-                throw new InvalidOperationException("no more to report");
+                throw new InvalidOperationException("simulated progress failure");
             }
         }
     }
 
-    /// <summary>A source during whose first read something else happens.</summary>
-    private sealed class Meanwhile(byte[] bytes, Func<Task> other) : MemoryStream(bytes)
+    /// <summary>A source stream that runs another operation during its first read.</summary>
+    private sealed class InterleavingStream(byte[] bytes, Func<Task> other) : MemoryStream(bytes)
     {
         public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
         {
@@ -447,19 +452,19 @@ public class StripedObjectTests
         }
     }
 
-    private sealed class Unseekable(byte[] bytes) : MemoryStream(bytes)
+    private sealed class UnseekableStream(byte[] bytes) : MemoryStream(bytes)
     {
         public override bool CanSeek => false;
 
         public override long Length => throw new NotSupportedException();
     }
 
-    private sealed class Breaking(byte[] bytes) : MemoryStream(bytes)
+    private sealed class FailingStream(byte[] bytes) : MemoryStream(bytes)
     {
         public override bool CanSeek => false;
 
         public override ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default) =>
-            Position < Length / 2 ? base.ReadAsync(buffer, cancellationToken) : throw new IOException("the source broke");
+            Position < Length / 2 ? base.ReadAsync(buffer, cancellationToken) : throw new IOException("simulated read failure");
     }
 
     private sealed class ReplacingStream(Func<Task> onWrite) : MemoryStream

@@ -5,14 +5,14 @@ using System.Text.RegularExpressions;
 namespace Cairn.Cluster.Tests.Documentation;
 
 /// <summary>
-/// The commands of a document as a script. Blocks marked <c>sh</c> are what people type. A comment <c>run: why</c> has what must happen
-/// between, unseen by readers: the disks of other hosts, or a disaster.
+/// Turns the commands in a document into a script. Blocks marked <c>sh</c> are what a reader types. A <c>run: why</c> comment contains
+/// hidden steps that must happen in between, such as setting up other hosts' disks or simulating a disaster.
 /// </summary>
 internal static partial class PageScript
 {
-    /// <param name="root">The repository.</param>
-    /// <param name="pages">Paths in it. One that goes on with " until HEADING" ends before that heading.</param>
-    public static string Of(string root, params string[] pages)
+    /// <param name="root">The repository root.</param>
+    /// <param name="pages">Paths within the repository. A path followed by " until HEADING" is read only up to that heading.</param>
+    public static string Generate(string root, params string[] pages)
     {
         StringBuilder script = new("set -eE -o pipefail\ntrap 'echo \"failed at $at: $BASH_COMMAND\" >&2' ERR\n");
         foreach (string[] parts in pages.Select(static p => p.Split(" until ")))
@@ -20,7 +20,7 @@ internal static partial class PageScript
             string page = parts[0];
             string text = File.ReadAllText(Path.Combine(root, page));
             text = parts is [_, string heading] ? text[..text.IndexOf($"\n## {heading}\n", StringComparison.Ordinal)] : text;
-            foreach (Match block in Block().Matches(text))
+            foreach (Match block in BlockRegex().Matches(text))
             {
                 int line = text.AsSpan(0, block.Index).Count('\n') + 1;
                 string commands = block.Groups["typed"].Value + block.Groups["unseen"].Value;
@@ -33,5 +33,5 @@ internal static partial class PageScript
 
     [GeneratedRegex(@"^(?: *)```sh\n(?<typed>.*?)^ *```$|^<!-- run: [^\n]*\n(?<unseen>.*?)^-->$", RegexOptions.Multiline
         | RegexOptions.Singleline)]
-    private static partial Regex Block();
+    private static partial Regex BlockRegex();
 }

@@ -8,15 +8,15 @@ using Cairn.Hosting.Certificates;
 namespace Cairn.Cluster.Tests.Harness;
 
 /// <summary>
-/// A cluster whose hosts are network namespaces on one switch: host i runs one monitor (the first three) and one OSD, and can be cut off
-/// from the others without its processes noticing anything but silence. Needs root and Linux's <c>ip</c>; <see cref="WhyNot"/> says if it
-/// can't be.
+/// A cluster whose hosts are network namespaces on one switch. Each host runs one OSD, and the first three also run a monitor. A host can
+/// be partitioned from the others so that its packets are silently lost. Requires root and Linux's <c>ip</c>; see
+/// <see cref="GetUnsupportedReason"/>.
 /// </summary>
 public sealed class NetworkCluster : IAsyncDisposable
 {
     private const int Monitors = 3;
 
-    /// <summary>A second network of the hosts. Only they have addresses there, so that all clusters can have the same one.</summary>
+    /// <summary>A second network between the hosts. Only they have addresses on it, so all clusters can use the same subnet.</summary>
     public const string ClusterNetwork = "192.0.2.0/24";
 
     private readonly DirectoryInfo _root = Directory.CreateTempSubdirectory("cairn-net-");
@@ -29,35 +29,35 @@ public sealed class NetworkCluster : IAsyncDisposable
     private NetworkCluster(int hosts)
     {
         _hosts = hosts;
-        // Of the network that is set aside for tests (RFC 2544).
+        // A subnet of the range reserved for testing (RFC 2544).
         _subnet = LoopbackAddress.Reserve(_reservation, static () => $"198.{Random.Shared.Next(18, 20)}.{Random.Shared.Next(256)}");
         _tag = NewTag();
     }
 
     public string ConfPath => Path.Combine(_root.FullName, "cairn.conf");
 
-    private string Main => $"{_tag}m";
+    private string MainBridge => $"{_tag}m";
 
-    private string Aside => $"{_tag}a";
+    private string PartitionBridge => $"{_tag}a";
 
-    private string Back => $"{_tag}b";
+    private string ClusterBridge => $"{_tag}b";
 
-    /// <summary>Null if this machine can do it.</summary>
-    public static string? WhyNot()
+    /// <summary>Returns the reason why this host cannot run such a cluster, or null if it can.</summary>
+    public static string? GetUnsupportedReason()
     {
         string probe = NewTag();
-        ProgramRun added = Run("ip", "netns", "add", probe);
+        ProcessResult added = Run("ip", "netns", "add", probe);
         if (added.ExitCode != 0)
         {
-            return $"network namespaces can't be made here: {added.Error.Trim()}";
+            return $"cannot create network namespaces: {added.Error.Trim()}";
         }
 
-        ProgramRun inside = Run("ip", "netns", "exec", probe, "true");
-        ProgramRun bridge = Run("ip", "link", "add", probe, "type", "bridge");
+        ProcessResult inside = Run("ip", "netns", "exec", probe, "true");
+        ProcessResult bridge = Run("ip", "link", "add", probe, "type", "bridge");
         Run("ip", "link", "del", probe);
         Run("ip", "netns", "del", probe);
-        return inside.ExitCode != 0 ? $"programs can't be run in network namespaces here: {inside.Error.Trim()}"
-            : bridge.ExitCode != 0 ? $"bridges can't be made here: {bridge.Error.Trim()}"
+        return inside.ExitCode != 0 ? $"cannot run processes in network namespaces: {inside.Error.Trim()}"
+            : bridge.ExitCode != 0 ? $"cannot create bridges: {bridge.Error.Trim()}"
             : null;
     }
 
@@ -66,13 +66,13 @@ public sealed class NetworkCluster : IAsyncDisposable
         var cluster = new NetworkCluster(hosts);
         try
         {
-            cluster.MakeNetwork();
+            cluster.CreateNetwork();
             if (settings.Any(static s => s.Contains(ClusterNetwork, StringComparison.Ordinal)))
             {
-                cluster.MakeClusterNetwork();
+                cluster.CreateClusterNetwork();
             }
 
-            await cluster.MakeClusterAsync(settings);
+            await cluster.CreateClusterAsync(settings);
             return cluster;
         }
         catch
@@ -84,41 +84,41 @@ public sealed class NetworkCluster : IAsyncDisposable
 
     public Task<CairnClient> ConnectAsync() => CairnClient.ConnectAsync(CairnClientOptions.FromFile(ConfPath, "client.admin"));
 
-    /// <summary>Runs <c>cairn</c> beside the main switch; fails the test if it fails.</summary>
+    /// <summary>Runs <c>cairn</c> on the main switch, and fails the test if it fails.</summary>
     public async Task<string> CairnAsync(params string[] arguments) =>
-        (await CairnProgram.RunAsync("cairn", [.. arguments, "--conf", ConfPath])).Required().Output;
+        (await CairnExecutable.RunAsync("cairn", [.. arguments, "--conf", ConfPath])).EnsureSuccess().Output;
 
     /// <summary>Runs <c>cairn</c> on a host.</summary>
-    public Task<ProgramRun> TryCairnOnAsync(int host, params string[] arguments) => CairnProgram.RunAsync(
+    public Task<ProcessResult> TryCairnOnAsync(int host, params string[] arguments) => CairnExecutable.RunAsync(
         "/bin/sh",
-        ["-c", "exec ip netns exec \"$@\"", "sh", NamespaceOf(host), CairnProgram.PathOf("cairn"), .. arguments, "--conf", ConfPath]);
+        ["-c", "exec ip netns exec \"$@\"", "sh", GetNamespace(host), CairnExecutable.GetPath("cairn"), .. arguments, "--conf", ConfPath]);
 
-    /// <summary>These hosts see each other, but no others, and no clients.</summary>
-    public void CutOff(params int[] hosts) => MoveTo(Aside, hosts);
+    /// <summary>Partitions these hosts, so that they can reach each other but no other hosts or clients.</summary>
+    public void Partition(params int[] hosts) => MoveTo(PartitionBridge, hosts);
 
-    /// <summary>Pulls or plugs the cable of a host to the <see cref="ClusterNetwork"/> at the switch.</summary>
+    /// <summary>Connects or disconnects a host's link to the <see cref="ClusterNetwork"/> at the switch.</summary>
     public void PlugClusterNetwork(int host, bool isIn) =>
-        Ip(["link", "set", BackPortOf(host), .. isIn ? ["master", Back] : (string[])["nomaster"]]);
+        RunIp(["link", "set", GetClusterPort(host), .. isIn ? ["master", ClusterBridge] : (string[])["nomaster"]]);
 
-    /// <summary>How many bytes a host has received over the <see cref="ClusterNetwork"/>.</summary>
-    public long ReceivedOverClusterNetwork(int host) => long.Parse(
-        Run("ip", "netns", "exec", NamespaceOf(host), "cat", "/sys/class/net/eth1/statistics/rx_bytes").Required().Output,
+    /// <summary>Returns the number of bytes that a host has received over the <see cref="ClusterNetwork"/>.</summary>
+    public long GetClusterNetworkBytesReceived(int host) => long.Parse(
+        Run("ip", "netns", "exec", GetNamespace(host), "cat", "/sys/class/net/eth1/statistics/rx_bytes").EnsureSuccess().Output,
         CultureInfo.InvariantCulture);
 
-    public void Rejoin(params int[] hosts) => MoveTo(Main, hosts);
+    public void Rejoin(params int[] hosts) => MoveTo(MainBridge, hosts);
+
+    /// <summary>Drops everything that the host sends from this port. Its own outgoing connections still work.</summary>
+    public void Mute(int host, int port) =>
+        RunIp("-n", GetNamespace(host), "rule", "add", "ipproto", "tcp", "sport", $"{port}", "blackhole");
+
+    public void Unmute(int host, int port) =>
+        RunIp("-n", GetNamespace(host), "rule", "del", "ipproto", "tcp", "sport", $"{port}", "blackhole");
 
     /// <summary>
-    /// Nobody who connects to this port of the host hears anything from it any more; what its processes connect to themselves answers them.
-    /// </summary>
-    public void Mute(int host, int port) => Ip("-n", NamespaceOf(host), "rule", "add", "ipproto", "tcp", "sport", $"{port}", "blackhole");
-
-    public void Unmute(int host, int port) => Ip("-n", NamespaceOf(host), "rule", "del", "ipproto", "tcp", "sport", $"{port}", "blackhole");
-
-    /// <summary>
-    /// Returns when the log of a host's OSD has so many lines with this text; fails the test if it has not within the time.
+    /// Waits until the log of a host's OSD has the given number of lines that contain the text. Fails the test on timeout.
     /// </summary>
     public Task WaitForLogAsync(int host, string text, int lines) =>
-        ClusterWaiting.WaitForLogAsync(Path.Combine(_root.FullName, $"cairn-osd.{host}.log"), text, lines);
+        ClusterWaits.WaitForLogAsync(Path.Combine(_root.FullName, $"cairn-osd.{host}.log"), text, lines);
 
     public async ValueTask DisposeAsync()
     {
@@ -131,61 +131,62 @@ public sealed class NetworkCluster : IAsyncDisposable
 
         for (int host = 0; host < _hosts; host++)
         {
-            // The namespace takes its end of the cable along only when the kernel gets to it.
-            Run("ip", "link", "del", PortOf(host));
-            Run("ip", "link", "del", BackPortOf(host));
-            Run("ip", "netns", "del", NamespaceOf(host));
+            // Delete the links explicitly, because the kernel removes a namespace's links only asynchronously.
+            Run("ip", "link", "del", GetPort(host));
+            Run("ip", "link", "del", GetClusterPort(host));
+            Run("ip", "netns", "del", GetNamespace(host));
         }
 
-        Run("ip", "link", "del", Main);
-        Run("ip", "link", "del", Aside);
-        Run("ip", "link", "del", Back);
+        Run("ip", "link", "del", MainBridge);
+        Run("ip", "link", "del", PartitionBridge);
+        Run("ip", "link", "del", ClusterBridge);
         _reservation.Dispose();
         _root.Delete(recursive: true);
     }
 
-    private void MakeNetwork()
+    private void CreateNetwork()
     {
-        Ip("link", "add", Main, "type", "bridge");
-        Ip("link", "add", Aside, "type", "bridge");
-        Ip("addr", "add", $"{_subnet}.254/24", "dev", Main);
-        Ip("link", "set", Main, "up");
-        Ip("link", "set", Aside, "up");
+        RunIp("link", "add", MainBridge, "type", "bridge");
+        RunIp("link", "add", PartitionBridge, "type", "bridge");
+        RunIp("addr", "add", $"{_subnet}.254/24", "dev", MainBridge);
+        RunIp("link", "set", MainBridge, "up");
+        RunIp("link", "set", PartitionBridge, "up");
         for (int host = 0; host < _hosts; host++)
         {
-            Ip("netns", "add", NamespaceOf(host));
-            Ip("link", "add", PortOf(host), "type", "veth", "peer", "name", "eth0", "netns", NamespaceOf(host));
-            Ip("link", "set", PortOf(host), "master", Main, "up");
-            Ip("-n", NamespaceOf(host), "addr", "add", $"{AddressOf(host)}/24", "dev", "eth0");
-            Ip("-n", NamespaceOf(host), "link", "set", "eth0", "up");
-            Ip("-n", NamespaceOf(host), "link", "set", "lo", "up");
+            RunIp("netns", "add", GetNamespace(host));
+            RunIp("link", "add", GetPort(host), "type", "veth", "peer", "name", "eth0", "netns", GetNamespace(host));
+            RunIp("link", "set", GetPort(host), "master", MainBridge, "up");
+            RunIp("-n", GetNamespace(host), "addr", "add", $"{GetAddress(host)}/24", "dev", "eth0");
+            RunIp("-n", GetNamespace(host), "link", "set", "eth0", "up");
+            RunIp("-n", GetNamespace(host), "link", "set", "lo", "up");
         }
     }
 
-    private void MakeClusterNetwork()
+    private void CreateClusterNetwork()
     {
-        Ip("link", "add", Back, "up", "type", "bridge");
+        RunIp("link", "add", ClusterBridge, "up", "type", "bridge");
         for (int host = 0; host < _hosts; host++)
         {
-            Ip("link", "add", BackPortOf(host), "type", "veth", "peer", "name", "eth1", "netns", NamespaceOf(host));
-            Ip("link", "set", BackPortOf(host), "master", Back, "up");
-            Ip("-n", NamespaceOf(host), "addr", "add", $"192.0.2.{host + 1}/24", "dev", "eth1");
-            Ip("-n", NamespaceOf(host), "link", "set", "eth1", "up");
+            RunIp("link", "add", GetClusterPort(host), "type", "veth", "peer", "name", "eth1", "netns", GetNamespace(host));
+            RunIp("link", "set", GetClusterPort(host), "master", ClusterBridge, "up");
+            RunIp("-n", GetNamespace(host), "addr", "add", $"192.0.2.{host + 1}/24", "dev", "eth1");
+            RunIp("-n", GetNamespace(host), "link", "set", "eth1", "up");
         }
     }
 
-    private async Task MakeClusterAsync(string[] settings)
+    private async Task CreateClusterAsync(string[] settings)
     {
         Guid fsid = Guid.NewGuid();
         List<string> conf =
         [
             "[global]", $"fsid = {fsid}",
-            $"mon_host = {string.Join(',', Enumerable.Range(0, Monitors).Select(h => $"{AddressOf(h)}:3300"))}",
+            $"mon_host = {string.Join(',', Enumerable.Range(0, Monitors).Select(h => $"{GetAddress(h)}:3300"))}",
             .. Timers.With(settings),
         ];
         for (int host = 0; host < Monitors; host++)
         {
-            conf.AddRange([$"[mon.{Letter(host)}]", $"mon_addr = {AddressOf(host)}:3300", $"mon_raft_addr = {AddressOf(host)}:3301"]);
+            conf.AddRange(
+                [$"[mon.{GetMonitorName(host)}]", $"mon_addr = {GetAddress(host)}:3300", $"mon_raft_addr = {GetAddress(host)}:3301"]);
         }
 
         for (int host = 0; host < _hosts; host++)
@@ -193,8 +194,8 @@ public sealed class NetworkCluster : IAsyncDisposable
             conf.AddRange(
                 [
                     $"[osd.{host}]",
-                    $"osd_addr = {AddressOf(host)}:0",
-                    $"osd_admin_addr = {AddressOf(host)}:0",
+                    $"osd_addr = {GetAddress(host)}:0",
+                    $"osd_admin_addr = {GetAddress(host)}:0",
                     $"crush_location = root=default host=host{host}",
                 ]);
         }
@@ -203,15 +204,16 @@ public sealed class NetworkCluster : IAsyncDisposable
         IssueCertificates(fsid);
         for (int host = 0; host < Monitors; host++)
         {
-            (await CairnProgram.RunAsync("cairn-mon", ["mkfs", "--id", Letter(host), "--conf", ConfPath, "--new-cluster"])).Required();
-            StartDaemon(host, "cairn-mon", Letter(host));
+            (await CairnExecutable.RunAsync(
+                "cairn-mon", ["mkfs", "--id", GetMonitorName(host), "--conf", ConfPath, "--new-cluster"])).EnsureSuccess();
+            StartDaemon(host, "cairn-mon", GetMonitorName(host));
         }
 
         for (int host = 0; host < _hosts; host++)
         {
             string uuid = Guid.NewGuid().ToString();
             await CairnAsync("osd", "new", uuid, "--osd-id", $"{host}");
-            (await CairnProgram.RunAsync("cairn-osd", ["mkfs", "--id", $"{host}", "--uuid", uuid, "--conf", ConfPath])).Required();
+            (await CairnExecutable.RunAsync("cairn-osd", ["mkfs", "--id", $"{host}", "--uuid", uuid, "--conf", ConfPath])).EnsureSuccess();
             StartDaemon(host, "cairn-osd", $"{host}");
         }
 
@@ -223,14 +225,14 @@ public sealed class NetworkCluster : IAsyncDisposable
 
     private void IssueCertificates(Guid fsid)
     {
-        string folder = Path.Combine(_root.FullName, "tls");
-        using ClusterCa ca = ClusterCa.Create(folder, fsid, TimeProvider.System);
-        IEnumerable<string> names = Enumerable.Range(0, Monitors).Select(h => $"mon.{Letter(h)}")
+        string directory = Path.Combine(_root.FullName, "tls");
+        using ClusterCa ca = ClusterCa.Create(directory, fsid, TimeProvider.System);
+        IEnumerable<string> names = Enumerable.Range(0, Monitors).Select(h => $"mon.{GetMonitorName(h)}")
             .Concat(Enumerable.Range(0, _hosts).Select(static h => $"osd.{h}"))
             .Append("client.admin");
         foreach (string name in names)
         {
-            ca.Issue(folder, EntityName.Parse(name), TimeProvider.System);
+            ca.Issue(directory, EntityName.Parse(name), TimeProvider.System);
         }
     }
 
@@ -241,7 +243,7 @@ public sealed class NetworkCluster : IAsyncDisposable
             ArgumentList =
             {
                 "-c", "log=$1; shift; exec \"$@\" >>\"$log\" 2>&1 </dev/null", "sh", Path.Combine(_root.FullName, $"{program}.{id}.log"),
-                "ip", "netns", "exec", NamespaceOf(host), CairnProgram.PathOf(program), "--id", id, "--conf", ConfPath,
+                "ip", "netns", "exec", GetNamespace(host), CairnExecutable.GetPath(program), "--id", id, "--conf", ConfPath,
             },
         };
         _daemons.Add(Process.Start(start)!);
@@ -251,25 +253,25 @@ public sealed class NetworkCluster : IAsyncDisposable
     {
         foreach (int host in hosts)
         {
-            Ip("link", "set", PortOf(host), "master", bridge);
+            RunIp("link", "set", GetPort(host), "master", bridge);
         }
     }
 
-    private string NamespaceOf(int host) => $"{_tag}-{host}";
+    private string GetNamespace(int host) => $"{_tag}-{host}";
 
-    private string PortOf(int host) => $"{_tag}p{host}";
+    private string GetPort(int host) => $"{_tag}p{host}";
 
-    private string BackPortOf(int host) => $"{_tag}q{host}";
+    private string GetClusterPort(int host) => $"{_tag}q{host}";
 
-    private string AddressOf(int host) => $"{_subnet}.{host + 1}";
+    private string GetAddress(int host) => $"{_subnet}.{host + 1}";
 
     private static string NewTag() => $"cn{Random.Shared.NextInt64(1L << 40):x}";
 
-    private static string Letter(int host) => ((char)('a' + host)).ToString();
+    private static string GetMonitorName(int host) => ((char)('a' + host)).ToString();
 
-    private static void Ip(params string[] arguments) => Run("ip", arguments).Required();
+    private static void RunIp(params string[] arguments) => Run("ip", arguments).EnsureSuccess();
 
-    private static ProgramRun Run(string program, params string[] arguments)
+    private static ProcessResult Run(string program, params string[] arguments)
     {
         try
         {
@@ -278,11 +280,11 @@ public sealed class NetworkCluster : IAsyncDisposable
             string output = process.StandardOutput.ReadToEnd();
             string error = process.StandardError.ReadToEnd();
             process.WaitForExit();
-            return new ProgramRun(process.ExitCode, output, error);
+            return new ProcessResult(process.ExitCode, output, error);
         }
         catch (System.ComponentModel.Win32Exception e)
         {
-            return new ProgramRun(127, "", $"{program}: {e.Message}");
+            return new ProcessResult(127, "", $"{program}: {e.Message}");
         }
     }
 }

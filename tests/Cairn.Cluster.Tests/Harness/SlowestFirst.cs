@@ -8,9 +8,9 @@ public sealed class SlowestFirst : ITestCollectionOrderer
 {
     private static readonly Type[] Slowest =
     [
-        typeof(Documentation.OperationsPageTests), typeof(Documentation.PageTests),
-        typeof(PartitionTests), typeof(Volumes.SnapshotTests), typeof(SilenceTests), typeof(RescueTests),
-        typeof(LostPastTests), typeof(Volumes.FaultTests), typeof(MonitorChangeTests), typeof(MapCatchUpTests), typeof(Soak.FaultSoakTests),
+        typeof(Documentation.OperationsPageTests), typeof(Documentation.MarkdownPageTests), typeof(PartitionTests),
+        typeof(Volumes.SnapshotTests), typeof(SilenceTests), typeof(RescueTests), typeof(LostHistoryTests), typeof(Volumes.FaultTests),
+        typeof(MonitorChangeTests), typeof(MapCatchUpTests), typeof(Soak.FaultSoakTests),
         typeof(Volumes.NbdClientsTests), typeof(LargeIndexTests), typeof(BackoffTests), typeof(CrashTests), typeof(QuorumTests),
     ];
 

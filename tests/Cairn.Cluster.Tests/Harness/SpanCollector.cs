@@ -6,10 +6,10 @@ using Google.Protobuf;
 
 namespace Cairn.Cluster.Tests.Harness;
 
-/// <summary>A span as a collector gets it. Ids are in hexadecimal.</summary>
+/// <summary>A span as received by a collector. IDs are in hexadecimal.</summary>
 public sealed record CollectedSpan(string Name, string TraceId, string SpanId, string ParentId);
 
-/// <summary>Takes spans by OTLP over HTTP, as an OpenTelemetry collector does.</summary>
+/// <summary>Receives spans over OTLP/HTTP, like an OpenTelemetry collector.</summary>
 public sealed class SpanCollector : IDisposable
 {
     private readonly TcpListener _listener = new(IPAddress.Loopback, 0);

@@ -4,21 +4,21 @@ using Cairn.Messaging.Wire;
 
 namespace Cairn.Cluster.Tests.Harness;
 
-/// <summary>A whole cluster of processes on loopback, in a folder of its own that goes away with it.</summary>
+/// <summary>A complete cluster of processes on loopback, in its own directory, which is deleted on disposal.</summary>
 public sealed class TestCluster : IAsyncDisposable
 {
     private readonly DirectoryInfo _root =
         Directory.CreateTempSubdirectory($"cairn-test-{TestContext.Current.TestClass?.TestClassSimpleName}-");
 
-    public string Folder => Path.Combine(_root.FullName, "cluster");
+    public string DataDirectory => Path.Combine(_root.FullName, "cluster");
 
-    public string ConfPath => Path.Combine(Folder, "cairn.conf");
+    public string ConfPath => Path.Combine(DataDirectory, "cairn.conf");
 
     /// <summary>The loopback address of all daemons. No other cluster uses it, so a test can bind fixed ports on it.</summary>
     public string Address { get; } = LoopbackAddress.Reserve();
 
-    /// <summary>The folder stays when the cluster goes: for its logs.</summary>
-    public bool IsKept { get; set; }
+    /// <summary>Whether the directory is kept after disposal, so that its logs can be read.</summary>
+    public bool KeepDirectory { get; set; }
 
     public static async Task<TestCluster> StartAsync(int mons = 3, int osds = 4, params string[] settings)
     {
@@ -27,7 +27,7 @@ public sealed class TestCluster : IAsyncDisposable
         {
             await cluster.CairnAsync(
                 [
-                    "dev", "up", "--dir", cluster.Folder, "--mons", $"{mons}", "--osds", $"{osds}", "--address", cluster.Address,
+                    "dev", "up", "--dir", cluster.DataDirectory, "--mons", $"{mons}", "--osds", $"{osds}", "--address", cluster.Address,
                     .. Timers.With(settings).SelectMany(static s => new[] { "--set", s }),
                 ]);
             return cluster;
@@ -39,35 +39,35 @@ public sealed class TestCluster : IAsyncDisposable
         }
     }
 
-    /// <summary>Runs <c>cairn</c> on this cluster; fails the test if it fails.</summary>
-    public async Task<string> CairnAsync(params string[] arguments) => (await TryCairnAsync(arguments)).Required().Output;
+    /// <summary>Runs <c>cairn</c> against this cluster, and fails the test if it fails.</summary>
+    public async Task<string> CairnAsync(params string[] arguments) => (await TryCairnAsync(arguments)).EnsureSuccess().Output;
 
-    public Task<ProgramRun> TryCairnAsync(params string[] arguments) => CairnProgram.RunAsync("cairn", arguments, Environment);
+    public Task<ProcessResult> TryCairnAsync(params string[] arguments) => CairnExecutable.RunAsync("cairn", arguments, Environment);
 
-    public Task<string> DevAsync(string verb, params string[] names) => CairnAsync(["dev", verb, .. names, "--dir", Folder]);
+    public Task<string> DevAsync(string verb, params string[] names) => CairnAsync(["dev", verb, .. names, "--dir", DataDirectory]);
 
     public Task<CairnClient> ConnectAsync() => CairnClient.ConnectAsync(CairnClientOptions.FromFile(ConfPath, "client.admin"));
 
-    /// <summary>A new pool whose PGs are all active.</summary>
+    /// <summary>Creates a pool and waits until all its PGs are active.</summary>
     public async Task CreatePoolAsync(string name, int size = 3, int pgs = 16)
     {
         await CairnAsync("pool", "create", name, "--pg-num", $"{pgs}", "--size", $"{size}");
         await WaitForAsync("all PGs active+clean", static s => s.Pgs > 0 && s.PgStates.All(static p => p.State == "active+clean"));
     }
 
-    /// <summary>Waits until the cluster's status is as wanted; fails the test after a while, with what it was last.</summary>
-    public async Task WaitForAsync(string what, Func<StatusReply, bool> isSo)
+    /// <summary>Waits until the cluster's status satisfies a condition. On timeout, fails the test with the last status.</summary>
+    public async Task WaitForAsync(string what, Func<StatusReply, bool> condition)
     {
         await using CairnClient client = await ConnectAsync();
-        await client.WaitForAsync(what, isSo);
+        await client.WaitForAsync(what, condition);
     }
 
     public Task WaitForCleanAsync() =>
         WaitForAsync("all PGs active+clean", static s => s.PgStates.All(
             static p => p.State.StartsWith("active+clean", StringComparison.Ordinal)));
 
-    /// <summary>Name of the leading monitor: <c>mon.a</c>.</summary>
-    public async Task<string> LeaderAsync()
+    /// <summary>Returns the name of the monitor leader, such as <c>mon.a</c>.</summary>
+    public async Task<string> GetLeaderAsync()
     {
         using JsonDocument stat = JsonDocument.Parse(await CairnAsync("mon", "stat", "--format", "json"));
         return "mon." + stat.RootElement.GetProperty("leader").GetString();
@@ -77,16 +77,16 @@ public sealed class TestCluster : IAsyncDisposable
     {
         if (File.Exists(ConfPath))
         {
-            await TryCairnAsync("dev", "kill", "all", "--dir", Folder);
+            await TryCairnAsync("dev", "kill", "all", "--dir", DataDirectory);
         }
 
-        if (!IsKept)
+        if (!KeepDirectory)
         {
             _root.Delete(recursive: true);
         }
     }
 
-    // A pointer to a dev cluster of whoever runs the tests must not be touched.
+    // Use a private state directory, so that the dev cluster pointer of the user running the tests is not touched.
     private Dictionary<string, string> Environment =>
         new() { ["CAIRN_CONF"] = ConfPath, ["XDG_STATE_HOME"] = _root.FullName, ["NO_COLOR"] = "1" };
 }

@@ -5,8 +5,8 @@ using Cairn.Client;
 namespace Cairn.Cluster.Tests.Harness;
 
 /// <summary>
-/// Writers that overwrite objects with ever higher numbers and record which were acknowledged: afterwards each object must hold a number
-/// that is at least the last acknowledged one, and was attempted.
+/// Writers that overwrite objects with increasing numbers and record which writes were acknowledged. Afterwards, each object must contain a
+/// number that was attempted and is at least the last acknowledged one.
 /// </summary>
 public sealed class WriteRecorder(PoolContext pool, int writers = 8, int objectsPerWriter = 20, int objectBytes = 4096) : IAsyncDisposable
 {
@@ -30,7 +30,7 @@ public sealed class WriteRecorder(PoolContext pool, int writers = 8, int objects
         }
     }
 
-    /// <summary>Returns when so many more writes have been acknowledged; fails the test if they are not within the time.</summary>
+    /// <summary>Waits until the given number of further writes have been acknowledged. Fails the test on timeout.</summary>
     public Task WaitForMoreAsync(int count)
     {
         long target = Acknowledged + count;
@@ -38,7 +38,7 @@ public sealed class WriteRecorder(PoolContext pool, int writers = 8, int objects
         return Hang.UntilAsync(() => Task.FromResult(Acknowledged), n => n >= target, $"{target} acknowledged writes");
     }
 
-    /// <summary>Stops the writers; what is under way is neither acknowledged nor given up.</summary>
+    /// <summary>Stops the writers. Writes that are in flight may or may not be applied.</summary>
     public async Task StopAsync()
     {
         await _stopping.CancelAsync();
@@ -66,7 +66,7 @@ public sealed class WriteRecorder(PoolContext pool, int writers = 8, int objects
             long found = BinaryPrimitives.ReadInt64LittleEndian(data);
             Assert.True(found >= acknowledged, $"{name} holds {found}, but {acknowledged} was acknowledged");
             Assert.True(found <= attempted, $"{name} holds {found}, but only {attempted} was attempted");
-            Assert.True(data.AsSpan().SequenceEqual(Content(name, found)), $"{name} has other bytes than were written");
+            Assert.True(data.AsSpan().SequenceEqual(CreateContent(name, found)), $"{name} contains different bytes from those written");
         }
     }
 
@@ -81,7 +81,7 @@ public sealed class WriteRecorder(PoolContext pool, int writers = 8, int objects
             _objects[name] = (acknowledged, number);
             try
             {
-                await pool.WriteFullAsync(name, Content(name, number), _stopping.Token);
+                await pool.WriteFullAsync(name, CreateContent(name, number), _stopping.Token);
             }
             catch (OperationCanceledException)
             {
@@ -97,7 +97,7 @@ public sealed class WriteRecorder(PoolContext pool, int writers = 8, int objects
         }
     }
 
-    private byte[] Content(string name, long number)
+    private byte[] CreateContent(string name, long number)
     {
         byte[] data = new byte[objectBytes];
         new Random((name[^1] * 1_000_003) + (int)number).NextBytes(data);

@@ -9,14 +9,14 @@ using Cairn.Hosting.Certificates;
 namespace Cairn.Cluster.Tests.Hostile;
 
 /// <summary>
-/// One client does its worst, and the others are served. Here all attacks run at once for a moment, against small limits.
-/// <c>scripts/soak hostile</c> runs each by itself against the usual limits, and prints what it costs the others.
+/// One client attacks the cluster while the others must still be served. Here, all attacks run together briefly against low limits.
+/// <c>scripts/soak hostile</c> runs each one separately against the default limits, and prints its impact on other clients.
 /// </summary>
 public sealed class AttackTests
 {
     private const long MonitorGrowthMax = 256 << 20;
 
-    /// <summary>The default of osd_memory_target, and a quarter.</summary>
+    /// <summary>The default osd_memory_target plus 25 %.</summary>
     private const long OsdMemoryMax = 640 << 20;
 
     private static readonly string? SoakSeconds = Environment.GetEnvironmentVariable("CAIRN_HOSTILE_SECONDS");
@@ -25,24 +25,25 @@ public sealed class AttackTests
     public static TheoryData<string> Entities => SoakSeconds is null ? ["osd.9"] : ["client.none", "client.reader", "osd.9"];
 
     [Fact]
-    public async Task A_client_that_takes_all_it_can_keeps_nobody_out_and_health_names_it()
+    public async Task A_client_that_exhausts_resources_does_not_lock_others_out_and_is_named_in_health()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(
             mons: 1, osds: 1, "ms_max_connections=64", "ms_max_control_connections=16");
         await using CairnClient other = await PrepareAsync(cluster);
-        using Attacker attacker = AttackerOf(cluster, other, "client.reader", crowd: 50, other.Config.MonitorHosts[0]);
+        using Attacker attacker = CreateAttacker(cluster, other, "client.reader", connectionCount: 50, other.Config.MonitorHosts[0]);
         using CancellationTokenSource stop = new();
-        // Silent connections hold each place for a second. With so few places and so many of them, getting in is a matter of luck.
+        // Skip silent connections, which occupy each slot for a second. With so few slots and so many of them, getting a slot would be a
+        // matter of luck.
         Task attacks = Task.WhenAll(attacker.Attacks.Where(static a => a.Name != "silent connections").Select(a => a.Run(stop.Token)));
         try
         {
             string[] shortages = ["data connections", "gRPC connections", "gRPC calls"];
-            HashSet<string> told = [];
+            HashSet<string> reported = [];
             await Hang.UntilAsync(() => cluster.CairnAsync("health", "detail"), health =>
             {
-                told.UnionWith(shortages.Where(
-                    s => health.Contains($"{s} of clients are taken, most of them by client.reader", StringComparison.Ordinal)));
-                return told.Count == shortages.Length;
+                reported.UnionWith(shortages.Where(
+                    s => health.Contains($"{s} from clients has been reached; top consumer: client.reader", StringComparison.Ordinal)));
+                return reported.Count == shortages.Length;
             });
 
             await using CairnClient newcomer = await cluster.ConnectAsync();
@@ -58,18 +59,18 @@ public sealed class AttackTests
 
     [Theory]
     [MemberData(nameof(Entities))]
-    public async Task Each_attack_by_itself(string entity)
+    public async Task Each_attack_is_survived_individually(string entity)
     {
         await using TestCluster cluster = await (SoakSeconds is null
             ? TestCluster.StartAsync(mons: 1, osds: 1)
             : TestCluster.StartAsync(mons: 3, osds: 1, "mon_election_timeout=300ms", "ms_connect_timeout=5s"));
         await using CairnClient other = await PrepareAsync(cluster);
         PoolContext pool = await other.OpenPoolAsync("p");
-        string leader = await cluster.LeaderAsync();
-        HostPort at = HostPort.Parse(other.Map.Monitors.Member(leader["mon.".Length..])!.Address);
-        using Attacker attacker = AttackerOf(cluster, other, entity, crowd: SoakSeconds is null ? 10 : 2500, at);
+        string leader = await cluster.GetLeaderAsync();
+        HostPort at = HostPort.Parse(other.Map.Monitors.FindMember(leader["mon.".Length..])!.Address);
+        using Attacker attacker = CreateAttacker(cluster, other, entity, connectionCount: SoakSeconds is null ? 10 : 2500, at);
         TimeSpan each = TimeSpan.FromSeconds(double.Parse(SoakSeconds ?? "1", CultureInfo.InvariantCulture)) / attacker.Attacks.Count();
-        long before = PeakOf(cluster, "mon.");
+        long before = GetPeakMemory(cluster, "mon.");
         Console.WriteLine($"{entity,-14} {"no attack",-20} {await MeasureAsync(pool, each)}");
         foreach ((string name, Func<CancellationToken, Task> run) in attacker.Attacks)
         {
@@ -84,13 +85,13 @@ public sealed class AttackTests
             await stop.CancelAsync();
             await attack;
             Console.WriteLine(
-                $"{entity,-14} {name,-20} {figures}, peak of OSD {PeakOf(cluster, "osd.") >> 20} MiB, "
-                + $"of a monitor +{(PeakOf(cluster, "mon.") - before) >> 20} MiB");
-            Assert.Equal(leader, await cluster.LeaderAsync());
+                $"{entity,-14} {name,-20} {figures}, OSD peak {GetPeakMemory(cluster, "osd.") >> 20} MiB, "
+                + $"monitor peak +{(GetPeakMemory(cluster, "mon.") - before) >> 20} MiB");
+            Assert.Equal(leader, await cluster.GetLeaderAsync());
         }
 
         RequireBoundedMemory(cluster, before);
-        await cluster.WaitForAsync("the warning to end", static s => s.Health.Checks.All(static c => c.Code != "CLIENTS_KEPT_OUT"));
+        await cluster.WaitForAsync("the warning to clear", static s => s.Health.Checks.All(static c => c.Code != "CLIENTS_KEPT_OUT"));
     }
 
     private static async Task<CairnClient> PrepareAsync(TestCluster cluster)
@@ -106,15 +107,15 @@ public sealed class AttackTests
         return client;
     }
 
-    private static Attacker AttackerOf(TestCluster cluster, CairnClient client, string entity, int crowd, HostPort monitor)
+    private static Attacker CreateAttacker(TestCluster cluster, CairnClient client, string entity, int connectionCount, HostPort monitor)
     {
         CairnConfig config = CairnConfig.Load(cluster.ConfPath, entity);
         using ClusterCa ca = ClusterCa.Open(config.TlsDirectory);
         ca.Issue(config.TlsDirectory, config.Entity, TimeProvider.System);
-        return new Attacker(config, client.Map, client.Map.FindPool("p")!, monitor, crowd);
+        return new Attacker(config, client.Map, client.Map.FindPool("p")!, monitor, connectionCount);
     }
 
-    /// <summary>Reads 4 KiB, one read after the other.</summary>
+    /// <summary>Measures the latency of sequential 4 KiB reads.</summary>
     private static async Task<string> MeasureAsync(PoolContext pool, TimeSpan duration)
     {
         List<double> ms = [];
@@ -131,14 +132,14 @@ public sealed class AttackTests
 
     private static void RequireBoundedMemory(TestCluster cluster, long monitorBefore)
     {
-        Assert.InRange(PeakOf(cluster, "osd."), 0, OsdMemoryMax);
-        Assert.InRange(PeakOf(cluster, "mon.") - monitorBefore, long.MinValue, MonitorGrowthMax);
+        Assert.InRange(GetPeakMemory(cluster, "osd."), 0, OsdMemoryMax);
+        Assert.InRange(GetPeakMemory(cluster, "mon.") - monitorBefore, long.MinValue, MonitorGrowthMax);
     }
 
-    /// <summary>The most memory that one of these daemons has ever had.</summary>
-    private static long PeakOf(TestCluster cluster, string kind)
+    /// <summary>Returns the highest peak memory usage among these daemons.</summary>
+    private static long GetPeakMemory(TestCluster cluster, string kind)
     {
-        using JsonDocument state = JsonDocument.Parse(File.ReadAllText(Path.Combine(cluster.Folder, "dev.json")));
+        using JsonDocument state = JsonDocument.Parse(File.ReadAllText(Path.Combine(cluster.DataDirectory, "dev.json")));
         return state.RootElement.GetProperty("daemons").EnumerateArray()
             .Where(d => d.GetProperty("name").GetString()!.StartsWith(kind, StringComparison.Ordinal))
             .Max(static d =>

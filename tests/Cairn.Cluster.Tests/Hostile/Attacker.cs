@@ -20,35 +20,42 @@ using Grpc.Net.Client;
 
 namespace Cairn.Cluster.Tests.Hostile;
 
-/// <summary>A client that does its worst to one OSD and one monitor. Each attack goes on until it is told to stop.</summary>
-/// <param name="crowd">How many connections it opens where it opens many.</param>
-internal sealed class Attacker(CairnConfig config, OsdMap map, Pool pool, HostPort monitor, int crowd) : IDisposable
+/// <summary>A hostile client that attacks one OSD and one monitor. Each attack runs until it is canceled.</summary>
+/// <param name="connectionCount">The number of connections opened by the attacks that use many.</param>
+internal sealed class Attacker(CairnConfig config, OsdMap map, Pool pool, HostPort monitor, int connectionCount) : IDisposable
 {
-    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(500);
 
     private readonly EntityIdentity _identity = EntityIdentity.Load(config.TlsDirectory, config.Entity);
     private readonly HostPort _data = HostPort.Parse(map.Osds[0]!.DataAddress);
     private readonly HostPort _objects = HostPort.Parse(map.Osds[0]!.AdminAddress);
 
-    // Handshakes compute. Of too many at once most would run out of time, and hold nothing.
+    // Handshakes are CPU-intensive. With too many in parallel, most would time out and occupy nothing.
     private readonly SemaphoreSlim _connecting = new(8);
 
     public IEnumerable<(string Name, Func<CancellationToken, Task> Run)> Attacks =>
     [
         ("silent connections", stop => Task.WhenAll(
-            new[] { _data, _objects, monitor }.Select(at => Many(crowd, s => SilentAsync(at, s), stop)))),
-        ("idle connections", stop => Task.WhenAll(Many(crowd, s => DataAsync(null, s), stop), Many(crowd, SubscribeAsync, stop))),
-        ("unfinished requests", stop => Task.WhenAll(
-            Many(16, s => DataAsync(Unfinished(header: 2, payload: 90 << 20, sent: 2), s), stop),
-            Many(32, s => DataAsync(Unfinished(header: 15 << 20, payload: 0, sent: 14 << 20), s), stop))),
-        ("unfinished calls", stop => Task.WhenAll(
-            UnfinishedCallsAsync(monitor, "cairn.monitor.MonitorService/Status", stop),
-            UnfinishedCallsAsync(_objects, $"{ObjectService.Descriptor.FullName}/Operate", stop))),
-        ("answers not taken", stop => Many(4, s => DataAsync(Request("large", 30, new ReadOp(0, 0)), s), stop)),
-        ("maps that never come", stop => Many(4, s => DataAsync(Request("large", 32, new ReadOp(0, 0), new Epoch(1 << 30)), s), stop)),
-        ("refusals not taken", stop => Many(16, s => FloodAsync(Request("x", 1, new RemoveOp()), s, reads: false), stop)),
-        ("costly reads", stop => Many(1, s => FloodAsync(Request("omap", 16, new OmapGetRangeOp(null, 1024)), s), stop)),
-        ("many small reads", stop => Many(1, s => FloodAsync(Request("large", 1, new ReadOp(0, 1)), s), stop)),
+            new[] { _data, _objects, monitor }.Select(
+                at => RunConcurrentlyAsync(connectionCount, s => OpenSilentConnectionAsync(at, s), stop)))),
+        ("idle connections", stop => Task.WhenAll(RunConcurrentlyAsync(connectionCount, s => SendWithoutReadingAsync(null, s), stop),
+            RunConcurrentlyAsync(connectionCount, SubscribeAsync, stop))),
+        ("incomplete requests", stop => Task.WhenAll(
+            RunConcurrentlyAsync(16, s => SendWithoutReadingAsync(CreateIncompleteFrame(header: 2, payload: 90 << 20, sent: 2), s), stop),
+            RunConcurrentlyAsync(
+                32, s => SendWithoutReadingAsync(CreateIncompleteFrame(header: 15 << 20, payload: 0, sent: 14 << 20), s), stop))),
+        ("incomplete calls", stop => Task.WhenAll(
+            SendIncompleteCallsAsync(monitor, "cairn.monitor.MonitorService/Status", stop),
+            SendIncompleteCallsAsync(_objects, $"{ObjectService.Descriptor.FullName}/Operate", stop))),
+        ("unread replies",
+            stop => RunConcurrentlyAsync(4, s => SendWithoutReadingAsync(CreateRequestFrame("large", 30, new ReadOp(0, 0)), s), stop)),
+        ("future epochs", stop => RunConcurrentlyAsync(
+            4, s => SendWithoutReadingAsync(CreateRequestFrame("large", 32, new ReadOp(0, 0), new Epoch(1 << 30)), s), stop)),
+        ("unread rejections",
+            stop => RunConcurrentlyAsync(16, s => FloodAsync(CreateRequestFrame("x", 1, new RemoveOp()), s, reads: false), stop)),
+        ("expensive reads",
+            stop => RunConcurrentlyAsync(1, s => FloodAsync(CreateRequestFrame("omap", 16, new OmapGetRangeOp(null, 1024)), s), stop)),
+        ("many small reads", stop => RunConcurrentlyAsync(1, s => FloodAsync(CreateRequestFrame("large", 1, new ReadOp(0, 1)), s), stop)),
         ("many calls", CallAsync),
     ];
 
@@ -58,8 +65,8 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, Pool pool, HostPo
         _connecting.Dispose();
     }
 
-    /// <summary>Does something so many times at once, and begins it again whenever the daemon ends it.</summary>
-    private static Task Many(int count, Func<CancellationToken, Task> attack, CancellationToken stop) =>
+    /// <summary>Runs the given number of concurrent instances of an attack, restarting each whenever the daemon terminates it.</summary>
+    private static Task RunConcurrentlyAsync(int count, Func<CancellationToken, Task> attack, CancellationToken stop) =>
         Task.WhenAll(Enumerable.Range(0, count).Select(_ => Task.Run(async () =>
         {
             while (!stop.IsCancellationRequested)
@@ -71,36 +78,36 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, Pool pool, HostPo
                 catch (Exception e)
                     when (e is IOException or SocketException or RpcException or HttpRequestException or OperationCanceledException)
                 {
-                    // That is the daemon defending itself, or the end.
+                    // The daemon defended itself, or the attack was stopped.
                 }
 
-                await Task.WhenAny(Task.Delay(Pause * (1 + (count / 200.0)), stop));
+                await Task.WhenAny(Task.Delay(RetryDelay * (1 + (count / 200.0)), stop));
             }
         })));
 
-    private static async Task SilentAsync(HostPort at, CancellationToken stop)
+    private static async Task OpenSilentConnectionAsync(HostPort at, CancellationToken stop)
     {
         using Socket socket = new(SocketType.Stream, ProtocolType.Tcp);
         await socket.ConnectAsync(at.Host, at.Port, stop);
         await socket.ReceiveAsync(new byte[1], stop);
     }
 
-    private static byte[] Unfinished(int header, int payload, int sent)
+    private static byte[] CreateIncompleteFrame(int header, int payload, int sent)
     {
-        byte[] frame = new byte[FramePrelude.Bytes + header];
-        FramePrelude.Write(frame, new byte[header], payload, 0);
-        return frame[..(FramePrelude.Bytes + sent)];
+        byte[] frame = new byte[FramePreamble.Bytes + header];
+        FramePreamble.Write(frame, new byte[header], payload, 0);
+        return frame[..(FramePreamble.Bytes + sent)];
     }
 
-    private byte[] Request(string name, int steps, ObjectOp step, Epoch? epoch = null)
+    private byte[] CreateRequestFrame(string name, int steps, ObjectOp step, Epoch? epoch = null)
     {
         ObjectId id = new(pool.Id, "", name);
         OsdOp op = new(
             new RequestId(1, 1), map.ObjectToPg(pool.Id, id.Hash), id, epoch ?? map.Epoch, [.. Enumerable.Repeat(step, steps)]);
         ProtoWriter header = new();
         new OsdOpFrame(op).Encode(header, []);
-        byte[] frame = new byte[FramePrelude.Bytes + header.Length];
-        FramePrelude.Write(frame, header.Written, 0, 0);
+        byte[] frame = new byte[FramePreamble.Bytes + header.Length];
+        FramePreamble.Write(frame, header.Written, 0, 0);
         return frame;
     }
 
@@ -119,8 +126,8 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, Pool pool, HostPo
         }
     }
 
-    /// <summary>Logs in, sends that, and reads nothing.</summary>
-    private async Task DataAsync(byte[]? bytes, CancellationToken stop)
+    /// <summary>Authenticates, sends the bytes, and leaves the replies unread.</summary>
+    private async Task SendWithoutReadingAsync(byte[]? bytes, CancellationToken stop)
     {
         using Socket socket = new(SocketType.Stream, ProtocolType.Tcp);
         await LogInAsync(socket, stop);
@@ -131,23 +138,23 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, Pool pool, HostPo
         }
     }
 
-    /// <summary>Sends a request again and again, as fast as it is taken, and throws the answers away or leaves them.</summary>
+    /// <summary>Sends a request repeatedly, as fast as it is accepted, and either discards the replies or leaves them unread.</summary>
     private async Task FloodAsync(byte[] request, CancellationToken stop, bool reads = true)
     {
         using Socket socket = new(SocketType.Stream, ProtocolType.Tcp);
         await LogInAsync(socket, stop);
         await using NetworkStream stream = new(socket);
-        byte[] many = [.. Enumerable.Repeat(request, 1000).SelectMany(static r => r)];
+        byte[] batch = [.. Enumerable.Repeat(request, 1000).SelectMany(static r => r)];
         Task reading = reads ? stream.CopyToAsync(Stream.Null, stop) : Task.Delay(Timeout.Infinite, stop);
         while (!reading.IsCompleted)
         {
-            await stream.WriteAsync(many, stop);
+            await stream.WriteAsync(batch, stop);
         }
     }
 
     private async Task SubscribeAsync(CancellationToken stop)
     {
-        using GrpcChannel channel = GrpcChannels.Create(monitor, _identity, EntityType.Monitor, TimeSpan.FromSeconds(30));
+        using GrpcChannel channel = GrpcChannelFactory.Create(monitor, _identity, EntityType.Monitor, TimeSpan.FromSeconds(30));
         MonitorService.MonitorServiceClient client = new(channel);
         await _connecting.WaitAsync(stop);
         try
@@ -165,9 +172,9 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, Pool pool, HostPo
 
     private async Task CallAsync(CancellationToken stop)
     {
-        using GrpcChannel channel = GrpcChannels.Create(monitor, _identity, EntityType.Monitor);
+        using GrpcChannel channel = GrpcChannelFactory.Create(monitor, _identity, EntityType.Monitor);
         MonitorService.MonitorServiceClient client = new(channel);
-        await Many(
+        await RunConcurrentlyAsync(
             200,
             async s =>
             {
@@ -179,7 +186,7 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, Pool pool, HostPo
             stop);
     }
 
-    private async Task UnfinishedCallsAsync(HostPort at, string method, CancellationToken stop)
+    private async Task SendIncompleteCallsAsync(HostPort at, string method, CancellationToken stop)
     {
         using HttpClient http = new(new SocketsHttpHandler
         {
@@ -188,30 +195,30 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, Pool pool, HostPo
             SslOptions = new SslClientAuthenticationOptions
             {
                 ClientCertificateContext = _identity.TlsContext,
-                RemoteCertificateValidationCallback = _identity.ValidatePeer(static _ => true),
+                RemoteCertificateValidationCallback = _identity.CreatePeerValidator(static _ => true),
             },
         });
-        await Many(
-            Math.Max(crowd, 300),
+        await RunConcurrentlyAsync(
+            Math.Max(connectionCount, 300),
             async s =>
             {
                 using HttpRequestMessage call = new(HttpMethod.Post, $"https://{at}/{method}")
                 {
                     Version = HttpVersion.Version20,
                     VersionPolicy = HttpVersionPolicy.RequestVersionExact,
-                    Content = new UnfinishedMessage(),
+                    Content = new IncompleteMessage(),
                 };
                 (await http.SendAsync(call, s)).Dispose();
             },
             stop);
     }
 
-    /// <summary>All of a gRPC message of the largest size that anybody may send, but for its last bytes.</summary>
-    private sealed class UnfinishedMessage : HttpContent
+    /// <summary>A gRPC message of the maximum size that any peer may send, without its last bytes.</summary>
+    private sealed class IncompleteMessage : HttpContent
     {
         private static readonly byte[] Bytes = [0, 0, 0x03, 0xf0, 0, .. new byte[0x03e000]];
 
-        public UnfinishedMessage() => Headers.ContentType = new("application/grpc");
+        public IncompleteMessage() => Headers.ContentType = new("application/grpc");
 
         protected override Task SerializeToStreamAsync(Stream stream, TransportContext? context) =>
             SerializeToStreamAsync(stream, context, CancellationToken.None);

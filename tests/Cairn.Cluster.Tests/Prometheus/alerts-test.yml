@@ -2,7 +2,7 @@
 rule_files: [ ../../../docs/prometheus/alerts.yml ]
 evaluation_interval: 1m
 tests:
-  - name: a check alarms once it has lasted, unless it is muted
+  - name: a health check fires an alert after its pending period, unless it is muted
     interval: 1m
     input_series:
       - series: 'ceph_health_status{instance="x"}'
@@ -25,10 +25,10 @@ tests:
       - alertname: CairnOsdDown
         eval_time: 15m
         exp_alerts: []
-      - alertname: CairnNotWatched
+      - alertname: CairnMetricsAbsent
         eval_time: 15m
         exp_alerts: []
-  - name: monitors without a leader alarm, and one that has just not heard of it does not
+  - name: the no-leader alert fires only if no monitor has a leader
     interval: 1m
     input_series:
       - series: 'cairn_mon_has_leader{ceph_daemon="mon.a"}'
@@ -44,12 +44,12 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical }
             exp_annotations:
-              summary: "No monitor leads: data is served, and nothing can be changed. More than half of the monitors must run"
+              summary: "The monitors have no leader: I/O continues, but the cluster cannot be changed until a majority of them are running"
               command: cairn mon stat
-      - alertname: CairnNotWatched
+      - alertname: CairnMetricsAbsent
         eval_time: 9m
         exp_alerts:
           - exp_labels: { severity: critical }
             exp_annotations:
-              summary: "Nobody tells Prometheus how the cluster is: no monitor leads, or none is asked"
+              summary: "Cluster health metrics are missing: the monitors have no leader, or no monitor is being scraped"
               command: cairn mon stat

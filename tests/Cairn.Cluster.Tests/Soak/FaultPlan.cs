@@ -1,32 +1,33 @@
 using System.Diagnostics;
 using Cairn.Cluster.Tests.Harness;
-using Cairn.Simulation.Chance;
+using Cairn.Simulation.Randomness;
 
 namespace Cairn.Cluster.Tests.Soak;
 
 /// <summary>
-/// Strikes daemons one after another, and makes good what it did after a while: at most a few at a time, chosen from a seed.
+/// Injects faults into daemons one after another, and heals each after a while. The faults are chosen from a seed, and only a few are
+/// active at a time.
 /// </summary>
 public sealed class FaultPlan(TestCluster cluster, SeededRandom random, int mons, int osds, Action<string> log)
 {
-    private const int AtATimeMax = 3;
+    private const int ConcurrentFaultsMax = 3;
 
-    private readonly SortedSet<string> _struck = new(StringComparer.Ordinal);
+    private readonly SortedSet<string> _affected = new(StringComparer.Ordinal);
     private readonly List<(TimeSpan At, string What, Func<Task> Heal)> _heals = [];
     private readonly Stopwatch _clock = Stopwatch.StartNew();
 
-    /// <summary>Strikes until the time is over, then heals everything.</summary>
-    public async Task RunAsync(TimeSpan howLong, TimeSpan meanGap)
+    /// <summary>Injects faults until the time is up, then heals everything.</summary>
+    public async Task RunAsync(TimeSpan duration, TimeSpan meanGap)
     {
-        TimeSpan end = _clock.Elapsed + howLong;
-        TimeSpan next = _clock.Elapsed + Gap(meanGap);
+        TimeSpan end = _clock.Elapsed + duration;
+        TimeSpan next = _clock.Elapsed + PickGap(meanGap);
         while (_clock.Elapsed < end)
         {
             await HealDueAsync(_clock.Elapsed);
             if (_clock.Elapsed >= next)
             {
-                await StrikeAsync();
-                next = _clock.Elapsed + Gap(meanGap);
+                await InjectRandomFaultAsync();
+                next = _clock.Elapsed + PickGap(meanGap);
             }
 
             TimeSpan idle = _heals.Select(static h => h.At).Append(next).Append(end).Min() - _clock.Elapsed;
@@ -37,102 +38,102 @@ public sealed class FaultPlan(TestCluster cluster, SeededRandom random, int mons
         }
 
         await HealDueAsync(TimeSpan.MaxValue);
-        // Whoever ended of its own accord meanwhile (an OSD that slept through too many epochs) is started as systemd would.
+        // Restart any daemon that exited on its own, such as an OSD that missed too many epochs, as systemd would.
         await cluster.DevAsync("start", "all");
         // An earlier 'osd in' may have timed out while there was no quorum.
         await cluster.CairnAsync(["osd", "in", .. Enumerable.Range(0, osds).Select(static i => $"{i}")]);
     }
 
-    private async Task StrikeAsync()
+    private async Task InjectRandomFaultAsync()
     {
-        if (_struck.Count >= AtATimeMax || _struck.Contains("all"))
+        if (_affected.Count >= ConcurrentFaultsMax || _affected.Contains("all"))
         {
             return;
         }
 
-        switch (random.Below(16))
+        switch (random.NextBelow(16))
         {
             case < 4:
-                await KillAsync([Osd()], MaxAwayMs(12_000));
+                await KillAsync([PickOsd()], PickDurationMs(12_000));
                 break;
             case < 6:
-                await KillAsync([Osd(), Osd()], MaxAwayMs(8_000));
+                await KillAsync([PickOsd(), PickOsd()], PickDurationMs(8_000));
                 break;
             case 6:
-                await KillAsync([.. Enumerable.Range(0, osds).Select(i => $"osd.{i}")], MaxAwayMs(3_000));
+                await KillAsync([.. Enumerable.Range(0, osds).Select(i => $"osd.{i}")], PickDurationMs(3_000));
                 break;
             case 7:
-                await KillAsync(["all"], MaxAwayMs(3_000));
+                await KillAsync(["all"], PickDurationMs(3_000));
                 break;
             case < 11:
-                await FreezeAsync(Osd(), MaxAwayMs(12_000));
+                await FreezeAsync(PickOsd(), PickDurationMs(12_000));
                 break;
             case 11:
-                await FreezeAsync(Mon(), MaxAwayMs(5_000));
+                await FreezeAsync(PickMonitor(), PickDurationMs(5_000));
                 break;
             case 12:
-                await KillAsync([Mon()], MaxAwayMs(8_000));
+                await KillAsync([PickMonitor()], PickDurationMs(8_000));
                 break;
             case 13:
-                await StopAsync(Osd(), MaxAwayMs(5_000));
+                await StopAsync(PickOsd(), PickDurationMs(5_000));
                 break;
             default:
-                await OutAsync(Osd(), MaxAwayMs(15_000));
+                await OutAsync(PickOsd(), PickDurationMs(15_000));
                 break;
         }
     }
 
-    private Task KillAsync(IReadOnlyList<string> victims, long awayMs) => AfflictAsync(
+    private Task KillAsync(IReadOnlyList<string> victims, long durationMs) => InjectAsync(
         victims,
-        awayMs,
+        durationMs,
         "kill",
         names => cluster.DevAsync("kill", [.. names]),
         names => StartAsync(names));
 
-    private Task StopAsync(string victim, long awayMs) => AfflictAsync(
+    private Task StopAsync(string victim, long durationMs) => InjectAsync(
         [victim],
-        awayMs,
+        durationMs,
         "stop",
         names => cluster.DevAsync("stop", [.. names]),
         names => StartAsync(names));
 
-    private Task FreezeAsync(string victim, long awayMs) => AfflictAsync(
+    private Task FreezeAsync(string victim, long durationMs) => InjectAsync(
         [victim],
-        awayMs,
+        durationMs,
         "freeze",
         names => cluster.DevAsync("freeze", [.. names]),
-        // A daemon that was killed with all the others meanwhile is started, not thawed.
-        async names => await cluster.TryCairnAsync(["dev", "thaw", .. names, "--dir", cluster.Folder]));
+        // A daemon that was killed with all the others in the meantime is started instead of thawed.
+        async names => await cluster.TryCairnAsync(["dev", "thaw", .. names, "--dir", cluster.DataDirectory]));
 
-    private Task OutAsync(string victim, long awayMs) => AfflictAsync(
+    private Task OutAsync(string victim, long durationMs) => InjectAsync(
         [victim],
-        awayMs,
+        durationMs,
         "out",
         names => cluster.TryCairnAsync(["osd", "out", .. names]),
         names => cluster.TryCairnAsync(["osd", "in", .. names]));
 
     private Task StartAsync(IEnumerable<string> names) =>
-        cluster.CairnAsync(["dev", "start", .. names, "--no-wait", "--dir", cluster.Folder]);
+        cluster.CairnAsync(["dev", "start", .. names, "--no-wait", "--dir", cluster.DataDirectory]);
 
-    private async Task AfflictAsync(
-        IReadOnlyList<string> victims, long awayMs, string verb,
-        Func<IReadOnlyList<string>, Task> strike, Func<IReadOnlyList<string>, Task> heal)
+    private async Task InjectAsync(
+        IReadOnlyList<string> victims, long durationMs, string verb,
+        Func<IReadOnlyList<string>, Task> inject, Func<IReadOnlyList<string>, Task> heal)
     {
-        string[] fresh = [.. victims.Distinct().Where(v => !_struck.Contains(v))];
+        string[] fresh = [.. victims.Distinct().Where(v => !_affected.Contains(v))];
         bool takesAll = fresh.Length > 2 || fresh.Contains("all");
-        if (fresh.Length == 0 || (takesAll && _struck.Count > 0))
+        if (fresh.Length == 0 || (takesAll && _affected.Count > 0))
         {
             return;
         }
 
-        _struck.UnionWith(fresh);
+        _affected.UnionWith(fresh);
         string what = $"{verb} {string.Join(' ', fresh)}";
-        log($"{what} for {awayMs} ms");
-        await strike(fresh);
-        _heals.Add((_clock.Elapsed + TimeSpan.FromMilliseconds(awayMs), what, async () =>
+        log($"{what} for {durationMs} ms");
+        await inject(fresh);
+        _heals.Add((_clock.Elapsed + TimeSpan.FromMilliseconds(durationMs), what, async () =>
         {
             await heal(fresh);
-            _struck.ExceptWith(fresh);
+            _affected.ExceptWith(fresh);
         }));
     }
 
@@ -140,18 +141,18 @@ public sealed class FaultPlan(TestCluster cluster, SeededRandom random, int mons
     {
         foreach ((TimeSpan At, string What, Func<Task> Heal) due in _heals.Where(h => h.At <= now).OrderBy(static h => h.At).ToList())
         {
-            log($"end of: {due.What}");
+            log($"healed: {due.What}");
             await due.Heal();
             _heals.Remove(due);
         }
     }
 
-    private string Osd() => $"osd.{random.Below(osds)}";
+    private string PickOsd() => $"osd.{random.NextBelow(osds)}";
 
-    private string Mon() => $"mon.{(char)('a' + random.Below(mons))}";
+    private string PickMonitor() => $"mon.{(char)('a' + random.NextBelow(mons))}";
 
-    // Mostly short: what comes back before it is missed takes other paths than what comes back late.
-    private long MaxAwayMs(long max) => random.Chance(0.4) ? random.Between(100, 1_500) : random.Between(100, max);
+    // Most faults are short, because a daemon that returns before it is missed exercises different paths from one that returns late.
+    private long PickDurationMs(long max) => random.NextBool(0.4) ? random.NextInRange(100, 1_500) : random.NextInRange(100, max);
 
-    private TimeSpan Gap(TimeSpan mean) => mean * (0.2 + (1.6 * random.Between(0, 1000) / 1000.0));
+    private TimeSpan PickGap(TimeSpan mean) => mean * (0.2 + (1.6 * random.NextInRange(0, 1000) / 1000.0));
 }

@@ -1,30 +1,29 @@
 using System.Diagnostics;
 using System.Globalization;
 using Cairn.Cluster.Tests.Harness;
-using Cairn.Simulation.Chance;
+using Cairn.Simulation.Randomness;
 
 namespace Cairn.Cluster.Tests.Soak;
 
 /// <summary>
-/// The simulator's workload and its linearizability checker against real daemons. <c>scripts/soak cluster</c> runs it for as long as one
-/// likes.
+/// Runs the simulator's workload and linearizability checker against real daemons. <c>scripts/soak cluster</c> runs it for any duration.
 /// </summary>
 public sealed class FaultSoakTests
 {
     private static readonly TimeSpan RoundMax = TimeSpan.FromSeconds(75);
 
     [Fact]
-    public async Task Clients_see_one_history_while_daemons_crash_hang_and_come_back()
+    public async Task Operations_are_linearizable_while_daemons_crash_hang_and_recover()
     {
-        double minutes = Setting("CAIRN_SOAK_MINUTES", 0.2);
-        ulong seed = (ulong)Setting("CAIRN_SOAK_SEED", 1);
+        double minutes = GetSetting("CAIRN_SOAK_MINUTES", 0.2);
+        ulong seed = (ulong)GetSetting("CAIRN_SOAK_SEED", 1);
         var clock = Stopwatch.StartNew();
         var limit = TimeSpan.FromMinutes(minutes);
         await using TestCluster cluster = await TestCluster.StartAsync(
             SoakRound.Mons, SoakRound.Osds, "mon_osd_down_out_interval=8s",
             "osd_heartbeat_grace=3s", "osd_store_size=2GiB", "ms_connect_timeout=5s", "rados_mon_op_timeout=30s");
         await cluster.CreatePoolAsync(SoakRound.Pool);
-        clock.Restart(); // The time given is for faults, however long the start took.
+        clock.Restart(); // The configured time applies to the faults only, regardless of how long startup took.
         for (int round = 1; round == 1 || clock.Elapsed < limit; round++)
         {
             TimeSpan left = limit - clock.Elapsed;
@@ -37,11 +36,11 @@ public sealed class FaultSoakTests
             }
             catch (Exception)
             {
-                cluster.IsKept = Environment.GetEnvironmentVariable("CAIRN_KEEP") is not null;
+                cluster.KeepDirectory = Environment.GetEnvironmentVariable("CAIRN_KEEP") is not null;
                 Log(
                     clock,
                     $"FAILED {name}; "
-                    + $"{(cluster.IsKept ? $"the cluster's folder: {cluster.Folder}" : "CAIRN_KEEP=1 keeps the cluster's folder")}");
+                    + (cluster.KeepDirectory ? $"cluster directory: {cluster.DataDirectory}" : "set CAIRN_KEEP=1 to keep the files"));
                 throw;
             }
 
@@ -49,8 +48,8 @@ public sealed class FaultSoakTests
         }
     }
 
-    private static double Setting(string name, double otherwise) =>
-        Environment.GetEnvironmentVariable(name) is { Length: > 0 } text ? double.Parse(text, CultureInfo.InvariantCulture) : otherwise;
+    private static double GetSetting(string name, double defaultValue) =>
+        Environment.GetEnvironmentVariable(name) is { Length: > 0 } text ? double.Parse(text, CultureInfo.InvariantCulture) : defaultValue;
 
     private static void Log(Stopwatch clock, string text)
     {

@@ -1,29 +1,29 @@
 using System.Globalization;
 using System.Text;
 using Cairn.Objects.Operations;
-using Cairn.Simulation.Chance;
+using Cairn.Simulation.Randomness;
 
 namespace Cairn.Cluster.Tests.Soak;
 
 /// <summary>
-/// What one client does to objects that others change too: the simulator's mix. Every value is unlike all others, so that a lost, repeated
-/// or stale one shows.
+/// The simulator's mix of operations for one client, on objects that other clients also modify. Every value is unique, so that a lost,
+/// repeated or stale one is detectable.
 /// </summary>
 public sealed class OperationMix(SeededRandom random, string client, int largeBytes)
 {
     private int _values;
 
-    /// <param name="isLarge">Objects of several recovery chunks.</param>
+    /// <param name="isLarge">Whether the object spans several recovery chunks.</param>
     /// <param name="lastRead">
-    /// What this client last read of the object: a compare with it holds, or fails, depending on what the others did.
+    /// What this client last read from the object. A comparison with it succeeds or fails depending on what the other clients did.
     /// </param>
-    public IReadOnlyList<ObjectOp> Next(bool isLarge, ReadOnlyMemory<byte> lastRead) => random.Below(20) switch
+    public IReadOnlyList<ObjectOp> Next(bool isLarge, ReadOnlyMemory<byte> lastRead) => random.NextBelow(20) switch
     {
         < 6 => [new ReadOp(0, 0)],
         < 9 => [new WriteFullOp(Value(isLarge))],
         < 12 => [new AppendOp(Value(false))],
-        < 14 => [new WriteOp((ulong)random.Below(isLarge ? largeBytes : 24), Value(false))],
-        14 => [new TruncateOp((ulong)random.Below(isLarge ? largeBytes : 24))],
+        < 14 => [new WriteOp((ulong)random.NextBelow(isLarge ? largeBytes : 24), Value(false))],
+        14 => [new TruncateOp((ulong)random.NextBelow(isLarge ? largeBytes : 24))],
         15 => [new RemoveOp()],
         16 => [new SetXattrOp("mark", Value(false)), new AppendOp(Value(false))],
         17 => [new GetXattrOp("mark")],

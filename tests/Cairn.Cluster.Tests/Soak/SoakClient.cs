@@ -2,13 +2,13 @@ using System.Globalization;
 using Cairn.Client;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
-using Cairn.Simulation.Chance;
 using Cairn.Simulation.History;
+using Cairn.Simulation.Randomness;
 
 namespace Cairn.Cluster.Tests.Soak;
 
 /// <summary>
-/// A client with a connection of its own and a few operations at a time, each on an object that it shares with the others.
+/// A client with its own connection and a few concurrent operations, each on an object that it shares with the other clients.
 /// </summary>
 public sealed class SoakClient : IAsyncDisposable
 {
@@ -42,7 +42,7 @@ public sealed class SoakClient : IAsyncDisposable
         _loops = Task.WhenAll(Enumerable.Range(0, outstanding).Select(_ => Task.Run(LoopAsync)));
     }
 
-    /// <param name="outstanding">Operations at a time, of its own choice; 0 for one that only does as it is told.</param>
+    /// <param name="outstanding">The number of concurrent random operations, or 0 for a client that runs only explicit ones.</param>
     public static async Task<SoakClient> StartAsync(
         int number, CairnClientOptions options, string pool, SoakHistory history, string prefix, SeededRandom random, int outstanding)
     {
@@ -50,24 +50,24 @@ public sealed class SoakClient : IAsyncDisposable
         return new SoakClient(number, connection, await connection.OpenPoolAsync(pool), history, prefix, random, outstanding);
     }
 
-    /// <summary>Lets the operations under way end.</summary>
-    /// <exception cref="TimeoutException">Some are not answered within the time.</exception>
-    public async Task FinishAsync(TimeSpan patience)
+    /// <summary>Waits for the operations in flight to complete.</summary>
+    /// <exception cref="TimeoutException">Some operations did not complete in time.</exception>
+    public async Task FinishAsync(TimeSpan timeout)
     {
         await _stopping.CancelAsync();
-        await _loops.WaitAsync(patience);
+        await _loops.WaitAsync(timeout);
     }
 
-    /// <summary>Reads every object: what was acknowledged must show.</summary>
+    /// <summary>Reads every object, so that any lost acknowledged write is detected.</summary>
     public async Task ReadAllAsync()
     {
         for (int i = 0; i < Objects; i++)
         {
-            await DoAsync(i, [new ReadOp(0, 0)]);
+            await ExecuteAsync(i, [new ReadOp(0, 0)]);
         }
     }
 
-    /// <summary>Cuts the connection: what is under way may happen or not.</summary>
+    /// <summary>Closes the connection. Operations in flight may or may not be applied.</summary>
     public async ValueTask DisposeAsync()
     {
         _closing = true;
@@ -85,20 +85,20 @@ public sealed class SoakClient : IAsyncDisposable
             IReadOnlyList<ObjectOp> steps;
             lock (_random)
             {
-                index = _random.Below(Objects);
+                index = _random.NextBelow(Objects);
                 steps = _mix.Next(index % 8 == 7, _lastRead[index]);
-                thinkMs = (int)_random.Between(0, ThinkMaxMs);
+                thinkMs = (int)_random.NextInRange(0, ThinkMaxMs);
             }
 
-            await DoAsync(index, steps);
+            await ExecuteAsync(index, steps);
             await Task.Delay(thinkMs, _stopping.Token).ContinueWith(static _ => { }, TaskScheduler.Default);
         }
     }
 
-    private async Task DoAsync(int index, IReadOnlyList<ObjectOp> steps)
+    private async Task ExecuteAsync(int index, IReadOnlyList<ObjectOp> steps)
     {
         string name = string.Create(CultureInfo.InvariantCulture, $"{_prefix}-{index}");
-        Operation operation = _history.Invoked(_number, new ObjectId(_pool.PoolId, "", name), steps);
+        Operation operation = _history.RecordInvocation(_number, new ObjectId(_pool.PoolId, "", name), steps);
         try
         {
             OsdOpReply reply = await _pool.ApplyAsync(name, steps, CancellationToken.None);
@@ -107,15 +107,15 @@ public sealed class SoakClient : IAsyncDisposable
                 _lastRead[index] = reply.Results[0].Data.ToArray();
             }
 
-            _history.Answered(operation, OpStatus.Ok, reply.Version, reply.Results);
+            _history.RecordReply(operation, OpStatus.Ok, reply.Version, reply.Results);
         }
         catch (CairnException e)
         {
-            _history.Answered(operation, (OpStatus)e.Status, default, []);
+            _history.RecordReply(operation, (OpStatus)e.Status, default, []);
         }
         catch (ObjectDisposedException) when (_closing)
         {
-            // Never answered.
+            // The operation never received a reply.
         }
     }
 }

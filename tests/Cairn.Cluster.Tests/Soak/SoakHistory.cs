@@ -7,7 +7,7 @@ using Cairn.Simulation.History;
 
 namespace Cairn.Cluster.Tests.Soak;
 
-/// <summary>Every operation of every client, by object, and whether some order of them explains all answers. Thread-safe.</summary>
+/// <summary>Records every client's operations by object, and checks that they are linearizable. Thread-safe.</summary>
 public sealed class SoakHistory
 {
     private const long StepsMax = 2_000_000;
@@ -21,10 +21,10 @@ public sealed class SoakHistory
 
     public int Unanswered => _byObject.Values.Sum(static o => o.Count(static p => !p.IsAnswered));
 
-    /// <summary>Objects with so long a history that the search for an order was given up.</summary>
-    public int GivenUp { get; private set; }
+    /// <summary>The number of objects whose history was too long to search completely.</summary>
+    public int AbandonedSearches { get; private set; }
 
-    public Operation Invoked(int client, ObjectId target, IReadOnlyList<ObjectOp> steps)
+    public Operation RecordInvocation(int client, ObjectId target, IReadOnlyList<ObjectOp> steps)
     {
         lock (_lock)
         {
@@ -42,13 +42,13 @@ public sealed class SoakHistory
         }
     }
 
-    public void Answered(Operation operation, OpStatus status, Eversion version, IReadOnlyList<StepResult> results)
+    public void RecordReply(Operation operation, OpStatus status, Eversion version, IReadOnlyList<StepResult> results)
     {
         lock (_lock)
         {
             if (status is OpStatus.NoSpace or OpStatus.QuotaExceeded)
             {
-                // Refused, and so it must not show in any way: as if never asked.
+                // A rejected operation must have no effect, so treat it as never submitted.
                 _byObject[operation.Object].Remove(operation);
                 return;
             }
@@ -58,7 +58,7 @@ public sealed class SoakHistory
         }
     }
 
-    /// <summary>What no order of an object's operations explains; empty if all is well.</summary>
+    /// <summary>Returns the linearizability violations, or an empty list if there are none.</summary>
     public IReadOnlyList<string> Check()
     {
         List<string> violations = [];
@@ -66,7 +66,7 @@ public sealed class SoakHistory
         {
             if (operations.Find(static o => o.Reply is { Status: OpStatus.IoError }) is { } damaged)
             {
-                violations.Add($"{id}: no disk was touched, but a copy can't be read: {OperationText.Of(damaged)}");
+                violations.Add($"{id}: a replica is unreadable although no disk fault was injected: {OperationFormatter.Format(damaged)}");
             }
 
             var search = new LinearizabilitySearch(operations);
@@ -76,7 +76,7 @@ public sealed class SoakHistory
                     violations.Add(Explain(id, operations, search.LongestPrefix));
                     break;
                 case null:
-                    GivenUp++;
+                    AbandonedSearches++;
                     break;
             }
         }
@@ -87,10 +87,10 @@ public sealed class SoakHistory
     private static string Explain(ObjectId id, List<Operation> operations, int explained)
     {
         var text = new StringBuilder(
-            $"object {id}: no order of its {operations.Count} operations explains the answers (at most {explained}):\n");
+            $"object {id}: its {operations.Count} operations are not linearizable (the longest valid prefix has {explained}):\n");
         foreach (Operation operation in operations.OrderBy(static o => o.AnsweredUs))
         {
-            text.Append("    client.").Append(operation.Client).Append(' ').AppendLine(OperationText.Of(operation));
+            text.Append("    client.").Append(operation.Client).Append(' ').AppendLine(OperationFormatter.Format(operation));
         }
 
         return text.ToString();

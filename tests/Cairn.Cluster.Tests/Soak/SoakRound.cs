@@ -1,13 +1,13 @@
 using System.Globalization;
 using Cairn.Client;
 using Cairn.Cluster.Tests.Harness;
-using Cairn.Simulation.Chance;
+using Cairn.Simulation.Randomness;
 
 namespace Cairn.Cluster.Tests.Soak;
 
 /// <summary>
-/// Clients at work on shared objects while faults strike; then everything is healed, and judged: all operations answered and all PGs clean
-/// within bounded time, one order that explains every answer, all copies alike to the byte.
+/// Runs clients on shared objects while faults are injected, then heals everything and checks the result: all operations complete and all
+/// PGs become clean within a bounded time, the history is linearizable, and all replicas are identical.
 /// </summary>
 public sealed class SoakRound(TestCluster cluster, SeededRandom random, string prefix, Action<string> log)
 {
@@ -26,17 +26,17 @@ public sealed class SoakRound(TestCluster cluster, SeededRandom random, string p
         List<SoakClient> clients = [];
         for (int i = 0; i < Clients; i++)
         {
-            clients.Add(await NewClientAsync(history, Outstanding));
+            clients.Add(await CreateClientAsync(history, Outstanding));
         }
 
         await new FaultPlan(cluster, random.Fork(), Mons, Osds, log).RunAsync(faultsFor, meanGap);
-        // One client goes away with operations under way.
+        // One client disconnects with operations in flight.
         await clients[0].DisposeAsync();
         clients.RemoveAt(0);
         await FinishAsync(clients, history);
         await cluster.WaitForAsync("all OSDs up and in", static s => s.OsdsUp == Osds && s.OsdsIn == Osds);
         await cluster.WaitForCleanAsync();
-        await using (SoakClient reader = await NewClientAsync(history, outstanding: 0))
+        await using (SoakClient reader = await CreateClientAsync(history, outstanding: 0))
         {
             await reader.ReadAllAsync();
         }
@@ -45,11 +45,11 @@ public sealed class SoakRound(TestCluster cluster, SeededRandom random, string p
         log(
             string.Create(
                 CultureInfo.InvariantCulture,
-                $"{history.Count} operations, {history.Unanswered} unanswered, {violations.Count} violations, {history.GivenUp} searches "
-                + $"given up"));
+                $"{history.Count} operations, {history.Unanswered} unanswered, {violations.Count} violations, "
+                + $"{history.AbandonedSearches} searches abandoned"));
         Assert.True(violations.Count == 0, string.Join("\n", violations));
-        ProgramRun scrub = await cluster.TryCairnAsync("scrub", "--deep", Pool, "--timeout", $"{Hang.Limit.TotalSeconds}s");
-        Assert.True(scrub.ExitCode == 0, $"copies differ: {scrub.Output}{scrub.Error}");
+        ProcessResult scrub = await cluster.TryCairnAsync("scrub", "--deep", Pool, "--timeout", $"{Hang.Limit.TotalSeconds}s");
+        Assert.True(scrub.ExitCode == 0, $"replicas differ: {scrub.Output}{scrub.Error}");
     }
 
     private async Task FinishAsync(List<SoakClient> clients, SoakHistory history)
@@ -69,6 +69,6 @@ public sealed class SoakRound(TestCluster cluster, SeededRandom random, string p
         }
     }
 
-    private Task<SoakClient> NewClientAsync(SoakHistory history, int outstanding) => SoakClient.StartAsync(
+    private Task<SoakClient> CreateClientAsync(SoakHistory history, int outstanding) => SoakClient.StartAsync(
         ++_clients, CairnClientOptions.FromFile(cluster.ConfPath, "client.admin"), Pool, history, prefix, random.Fork(), outstanding);
 }

@@ -6,21 +6,21 @@ using Cairn.Objects.Operations;
 
 namespace Cairn.Cluster.Tests.Tools;
 
-/// <summary>One way to store and fetch objects. What fails otherwise than for a file being striped, or too large, fails the test.</summary>
-/// <param name="canStripe">It deals with striped files.</param>
+/// <summary>One way to store and fetch objects. Any failure other than the file being striped or too large fails the test.</summary>
+/// <param name="canStripe">Whether it supports striped files.</param>
 public abstract class ObjectTool(string name, bool canStripe)
 {
     public string Name => name;
 
     public bool CanStripe => canStripe;
 
-    /// <returns>False: refused.</returns>
+    /// <returns>False if the write was rejected.</returns>
     public abstract Task<bool> WriteAsync(string name, byte[] data);
 
-    /// <returns>Null: refused, or not there.</returns>
+    /// <returns>Null if the read was rejected or the object does not exist.</returns>
     public abstract Task<byte[]?> ReadAsync(string name);
 
-    /// <returns>False: refused.</returns>
+    /// <returns>False if the removal was rejected.</returns>
     public abstract Task<bool> RemoveAsync(string name);
 }
 
@@ -32,13 +32,13 @@ internal sealed class LibraryTool(PoolContext pool) : ObjectTool("library", canS
     {
         byte[]? read = null;
         await TryAsync(async () => read = await pool.ReadAsync(name));
-        Assert.Equal(read?.Length, await SizeAsync(name));
+        Assert.Equal(read?.Length, await GetSizeAsync(name));
         return read;
     }
 
     public override Task<bool> RemoveAsync(string name) => TryAsync(() => pool.RemoveAsync(name));
 
-    private async Task<int?> SizeAsync(string name)
+    private async Task<int?> GetSizeAsync(string name)
     {
         int? size = null;
         await TryAsync(async () => size = (int)(await pool.StatAsync(name)).Size);
@@ -85,13 +85,13 @@ internal sealed class StriperTool(PoolContext pool) : ObjectTool("striper", canS
     }
 }
 
-/// <param name="options">Of `put`.</param>
+/// <param name="options">Additional options for `put`.</param>
 internal sealed class CommandTool(string name, TestCluster cluster, string pool, params string[] options)
     : ObjectTool(name, canStripe: true)
 {
     public override async Task<bool> WriteAsync(string name, byte[] data)
     {
-        string file = Path.Combine(cluster.Folder, $"{Name}.{name}");
+        string file = Path.Combine(cluster.DataDirectory, $"{Name}.{name}");
         await File.WriteAllBytesAsync(file, data);
         await cluster.CairnAsync(["put", "-p", pool, file, name, .. options]);
         return true;
@@ -99,7 +99,7 @@ internal sealed class CommandTool(string name, TestCluster cluster, string pool,
 
     public override async Task<byte[]?> ReadAsync(string name)
     {
-        string file = Path.Combine(cluster.Folder, $"{Name}.{name}.back");
+        string file = Path.Combine(cluster.DataDirectory, $"{Name}.{name}.back");
         await cluster.CairnAsync("get", "-p", pool, name, file);
         return await File.ReadAllBytesAsync(file);
     }
@@ -111,7 +111,7 @@ internal sealed class CommandTool(string name, TestCluster cluster, string pool,
     }
 }
 
-internal sealed class ServiceTool(ObjectServices services, long pool) : ObjectTool("grpc", canStripe: false)
+internal sealed class ServiceTool(ObjectServiceClients services, long pool) : ObjectTool("grpc", canStripe: false)
 {
     private int _sequence;
 
@@ -125,7 +125,7 @@ internal sealed class ServiceTool(ObjectServices services, long pool) : ObjectTo
     private async Task<byte[]?> OperateAsync(string name, OpStep.Types.Code code, byte[] data)
     {
         ulong sequence = (ulong)Interlocked.Increment(ref _sequence);
-        OperateReply reply = await services.OperateAsync(ObjectServices.Operation(pool, name, sequence, code, data));
+        OperateReply reply = await services.OperateAsync(ObjectServiceClients.CreateRequest(pool, name, sequence, code, data));
         return (OpStatus)reply.Reply.Status switch
         {
             OpStatus.Ok => reply.Payload.ToByteArray(),

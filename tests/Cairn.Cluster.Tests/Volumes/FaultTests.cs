@@ -6,14 +6,14 @@ using Cairn.Maps;
 
 namespace Cairn.Cluster.Tests.Volumes;
 
-/// <summary>What the users of a volume must not notice.</summary>
+/// <summary>Faults that must be invisible to the users of a volume.</summary>
 public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeCluster>
 {
-    /// <summary>Writes, and stays connected until its input ends.</summary>
+    /// <summary>Writes, then stays connected until its standard input is closed.</summary>
     private const string HoldScript = "h.pwrite(b'n' * 4096, 0)\nprint('written', flush=True)\nimport sys\nsys.stdin.read()";
 
     [Fact]
-    public async Task A_virtual_machine_goes_on_when_the_server_is_killed_and_started_again()
+    public async Task A_virtual_machine_continues_when_the_server_is_killed_and_restarted()
     {
         string uri = await volumes.CreateAsync("restart", "64M");
         await using (VirtualDisk disk = await VirtualDisk.StartAsync(volumes, "restart"))
@@ -26,7 +26,7 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
             {
                 if (i == 1)
                 {
-                    await VolumeCluster.RunAsync("kill", "-TERM", $"{volumes.Server.Id}"); // As an upgrade does.
+                    await VolumeCluster.RunAsync("kill", "-TERM", $"{volumes.Server.Id}"); // A graceful stop, as during an upgrade.
                     await volumes.Server.WaitForExitAsync();
                 }
 
@@ -41,36 +41,36 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
     }
 
     /// <summary>
-    /// The server of a host dies, another host takes the volume over, and the virtual machine that had it finds its server again: it knows
-    /// nothing of what was written since, and must not write over it, also when the other has ended by then.
+    /// A host's server dies, another host takes over the volume, and the original virtual machine then reconnects. It is unaware of what
+    /// was written since and must not overwrite it, even if the other client has exited by then.
     /// </summary>
     [Theory]
     [InlineData("held")]
     [InlineData("left")]
-    public async Task A_machine_that_comes_back_does_not_win_its_volume_from_who_took_it_over(string volume)
+    public async Task A_reconnecting_virtual_machine_does_not_regain_a_volume_that_was_taken_over(string volume)
     {
         string uri = await volumes.CreateAsync(volume, "4M");
         await using VirtualDisk disk = await VirtualDisk.StartAsync(volumes, volume);
         await VolumeCluster.RunAsync("qemu-io", "-f", "raw", disk.Uri, "-c", "write -P 1 0 4k");
         await volumes.KillServerAsync();
         await using NbdServerProcess other = await NbdServerProcess.StartAsync(
-            volumes.Cluster.ConfPath, Path.Combine(volumes.Folder, $"{volume}.sock"));
-        string there = $"nbd+unix:///vms/{volume}?socket={other.Socket}";
-        using Process taker = VolumeCluster.Start("nbdsh", "-u", there, "-c", HoldScript);
-        Assert.Equal("written", await taker.StandardOutput.ReadLineAsync());
+            volumes.Cluster.ConfPath, Path.Combine(volumes.DataDirectory, $"{volume}.sock"));
+        string otherUri = $"nbd+unix:///vms/{volume}?socket={other.Socket}";
+        using Process newOwner = VolumeCluster.Start("nbdsh", "-u", otherUri, "-c", HoldScript);
+        Assert.Equal("written", await newOwner.StandardOutput.ReadLineAsync());
         if (volume == "left")
         {
-            taker.StandardInput.Close();
-            await taker.WaitForExitAsync();
+            newOwner.StandardInput.Close();
+            await newOwner.WaitForExitAsync();
         }
 
         await volumes.StartServerAsync();
         await VolumeCluster.TryRunAsync("qemu-io", "-f", "raw", disk.Uri, "-c", "write -P 1 0 4k");
-        await VolumeCluster.RunAsync("nbdsh", "-u", there, "-c", "assert h.pread(4096, 0) == b'n' * 4096");
-        taker.StandardInput.Close();
-        await taker.WaitForExitAsync();
+        await VolumeCluster.RunAsync("nbdsh", "-u", otherUri, "-c", "assert h.pread(4096, 0) == b'n' * 4096");
+        newOwner.StandardInput.Close();
+        await newOwner.WaitForExitAsync();
 
-        // Once nobody has it, a machine that is started anew may write it here.
+        // Once the lock is free, a restarted virtual machine may write here.
         await VolumeCluster.RunAsync("nbdsh", "-u", uri, "-c", "h.pwrite(b'o' * 4096, 0)");
     }
 
@@ -87,48 +87,50 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
         await writer.WaitForExitAsync();
 
         await using NbdServerProcess other = await NbdServerProcess.StartAsync(
-            volumes.Cluster.ConfPath, Path.Combine(volumes.Folder, "released.sock"));
+            volumes.Cluster.ConfPath, Path.Combine(volumes.DataDirectory, "released.sock"));
         await VolumeCluster.RunAsync(
             "nbdsh", "-u", $"nbd+unix:///vms/released?socket={other.Socket}",
             "-c", "assert h.pread(4096, 0) == b'n' * 4096\nh.pwrite(b'o' * 4096, 0)");
     }
 
     [Fact]
-    public async Task Hosts_that_share_a_volume_write_it_together()
+    public async Task Hosts_that_share_a_volume_can_write_to_it_concurrently()
     {
         await volumes.CreateAsync("both", "16M");
         await using NbdServerProcess other = await NbdServerProcess.StartAsync(
-            volumes.Cluster.ConfPath, Path.Combine(volumes.Folder, "both.sock"));
-        string there = $"nbd+unix:///vms/both:shared?socket={other.Socket}";
+            volumes.Cluster.ConfPath, Path.Combine(volumes.DataDirectory, "both.sock"));
+        string otherUri = $"nbd+unix:///vms/both:shared?socket={other.Socket}";
         using Process first = VolumeCluster.Start(
-            "nbdsh", "-u", volumes.UriOf("both:shared"), "-c",
+            "nbdsh", "-u", volumes.GetUri("both:shared"), "-c",
             HoldScript + "\nassert h.pread(4096, 8 << 20) == b'b' * 4096\nh.pwrite(b'm' * 4096, 4096)\nprint('still', flush=True)");
         Assert.Equal("written", await first.StandardOutput.ReadLineAsync());
-        await VolumeCluster.RunAsync("nbdsh", "-u", there, "-c", "h.pwrite(b'b' * 4096, 8 << 20)\nassert h.pread(4096, 0) == b'n' * 4096");
+        await VolumeCluster.RunAsync(
+            "nbdsh", "-u", otherUri, "-c", "h.pwrite(b'b' * 4096, 8 << 20)\nassert h.pread(4096, 0) == b'n' * 4096");
         first.StandardInput.Close();
         Assert.Equal("still", await first.StandardOutput.ReadLineAsync());
         await first.WaitForExitAsync();
     }
 
     [Fact]
-    public async Task File_systems_of_a_tebibyte_are_made_in_no_time_and_survive_all_OSDs()
+    public async Task File_systems_of_one_TiB_are_created_quickly_and_survive_a_restart_of_all_OSDs()
     {
         Assert.SkipUnless(
             Environment.UserName == "root" && File.Exists("/dev/fuse") && File.Exists("/dev/loop-control"),
-            "needs root, FUSE and loop devices");
+            "requires root, FUSE and loop devices");
         string files = await volumes.CreateAsync("ext4", "1T");
         string database = await volumes.CreateAsync("xfs", "1T");
-        string cairn = $"{CairnProgram.PathOf("cairn")} dev";
+        string cairn = $"{CairnExecutable.GetPath("cairn")} dev";
         await VolumeCluster.RunAsync(
-            Path.Combine(AppContext.BaseDirectory, "Volumes", "file-system"), Path.Combine(volumes.Folder, "fs"),
-            $"{cairn} kill osd.0 osd.1 osd.2 osd.3 --dir {volumes.Folder}", $"{cairn} start all --dir {volumes.Folder}", files, database);
+            Path.Combine(AppContext.BaseDirectory, "Volumes", "file-system"), Path.Combine(volumes.DataDirectory, "fs"),
+            $"{cairn} kill osd.0 osd.1 osd.2 osd.3 --dir {volumes.DataDirectory}", $"{cairn} start all --dir {volumes.DataDirectory}",
+            files, database);
         // mkfs discards and zeroes the whole volume, which must not write data. 'scripts/bench limits' checks how long it takes.
         Assert.InRange(await volumes.BytesWrittenAsync("ext4"), 1, 1L << 30);
         Assert.InRange(await volumes.BytesWrittenAsync("xfs"), 1, 1L << 30);
     }
 
     [Fact]
-    public async Task A_full_pool_is_no_error_but_a_pause()
+    public async Task A_full_pool_blocks_writes_instead_of_failing_them()
     {
         TestCluster cluster = volumes.Cluster;
         await cluster.CreatePoolAsync("small", pgs: 8);
@@ -136,7 +138,7 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
         await cluster.CairnAsync("pool", "set", "small", "quota_max_bytes", "8MiB");
         string uri = $"nbd+unix:///small/v?socket={volumes.Socket}";
         await VolumeCluster.RunAsync("qemu-io", "-f", "raw", uri, "-c", "write -P 1 0 16M");
-        // OSDs refuse writes once the map says so, which is a moment after health does.
+        // OSDs reject writes once the map has the full flag, which is shortly after health reports it.
         await using (CairnClient client = await cluster.ConnectAsync())
         {
             await client.WaitForAsync(
@@ -144,28 +146,28 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
         }
 
         Task<string> writing = VolumeCluster.RunAsync("qemu-io", "-f", "raw", uri, "-c", "write -P 2 16M 16M", "-c", "read -P 2 16M 16M");
-        await ClusterWaiting.WaitForLogAsync(Path.Combine(volumes.Folder, "nbd.log"), "volume small/v waits");
+        await ClusterWaits.WaitForLogAsync(Path.Combine(volumes.DataDirectory, "nbd.log"), "volume small/v is blocked");
         Assert.Contains("the pool is full", await cluster.CairnAsync("volume", "ls", "small"), StringComparison.Ordinal);
         Assert.False(writing.IsCompleted);
         await cluster.CairnAsync("pool", "set", "small", "quota_max_bytes", "0");
         await writing;
     }
 
-    /// <summary>A host hangs in the middle of writing, another takes its volume over and writes, and the first one comes back.</summary>
+    /// <summary>A host hangs while writing, another takes over its volume and writes, and then the first one resumes.</summary>
     [Fact]
-    public async Task Who_hangs_while_a_volume_is_taken_over_changes_nothing_afterwards()
+    public async Task A_server_that_hangs_during_a_takeover_changes_nothing_afterwards()
     {
         string uri = await volumes.CreateAsync("taken", "4M");
         await using NbdServerProcess other = await NbdServerProcess.StartAsync(
-            volumes.Cluster.ConfPath, Path.Combine(volumes.Folder, "other.sock"));
-        string there = $"nbd+unix:///vms/taken?socket={other.Socket}";
+            volumes.Cluster.ConfPath, Path.Combine(volumes.DataDirectory, "other.sock"));
+        string otherUri = $"nbd+unix:///vms/taken?socket={other.Socket}";
         int rounds = int.Parse(Environment.GetEnvironmentVariable("CAIRN_TAKE_OVERS") ?? "2", CultureInfo.InvariantCulture);
         for (int round = 1; round <= rounds; round++)
         {
-            Task<ProgramRun> writing = VolumeCluster.TryRunAsync("nbdsh", "-u", uri, "-c", "while True: h.pwrite(b'o' * 4096, 0)");
+            Task<ProcessResult> writing = VolumeCluster.TryRunAsync("nbdsh", "-u", uri, "-c", "while True: h.pwrite(b'o' * 4096, 0)");
             using (PeriodicTimer timer = new(TimeSpan.FromMilliseconds(20)))
             {
-                while (!(await VolumeCluster.RunAsync("nbdsh", "-u", there, "-c", "print(h.pread(1, 0))"))
+                while (!(await VolumeCluster.RunAsync("nbdsh", "-u", otherUri, "-c", "print(h.pread(1, 0))"))
                     .Contains('o', StringComparison.Ordinal))
                 {
                     await timer.WaitForNextTickAsync();
@@ -173,16 +175,16 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
             }
 
             await VolumeCluster.RunAsync("kill", "-STOP", $"{volumes.Server.Id}");
-            using Process taker = VolumeCluster.Start("nbdsh", "-u", there, "-c", HoldScript);
-            Assert.Equal("written", await taker.StandardOutput.ReadLineAsync());
+            using Process newOwner = VolumeCluster.Start("nbdsh", "-u", otherUri, "-c", HoldScript);
+            Assert.Equal("written", await newOwner.StandardOutput.ReadLineAsync());
             await VolumeCluster.RunAsync("kill", "-CONT", $"{volumes.Server.Id}");
             Assert.NotEqual(0, (await writing).ExitCode);
 
-            // Who writes on where the volume was lost does not get it back, however often he comes.
+            // A client that keeps writing through the server that lost the volume does not regain it, however often it reconnects.
             Assert.NotEqual(0, (await VolumeCluster.TryRunAsync("nbdsh", "-u", uri, "-c", "h.pwrite(b'o' * 4096, 0)")).ExitCode);
-            await VolumeCluster.RunAsync("nbdsh", "-u", there, "-c", "assert h.pread(4096, 0) == b'n' * 4096");
-            taker.StandardInput.Close();
-            await taker.WaitForExitAsync();
+            await VolumeCluster.RunAsync("nbdsh", "-u", otherUri, "-c", "assert h.pread(4096, 0) == b'n' * 4096");
+            newOwner.StandardInput.Close();
+            await newOwner.WaitForExitAsync();
         }
     }
 }

@@ -3,13 +3,13 @@ using Cairn.Cluster.Tests.Harness;
 
 namespace Cairn.Cluster.Tests.Volumes;
 
-/// <summary>Clients that nobody here wrote use volumes, while daemons die.</summary>
+/// <summary>Third-party NBD clients use volumes while daemons fail.</summary>
 public sealed class NbdClientsTests(VolumeClusterWithQuorum volumes) : IClassFixture<VolumeClusterWithQuorum>
 {
     private const int Mebibyte = 1 << 20;
 
     [Fact]
-    public async Task Nbdinfo_and_nbd_client_see_what_there_is_and_what_it_can_do()
+    public async Task Nbdinfo_and_nbd_client_list_the_exports_and_their_features()
     {
         string uri = await volumes.CreateAsync("info", "1G");
         using JsonDocument info = JsonDocument.Parse(await VolumeCluster.RunAsync("nbdinfo", "--json", uri));
@@ -31,20 +31,20 @@ public sealed class NbdClientsTests(VolumeClusterWithQuorum volumes) : IClassFix
             "vms/info", await VolumeCluster.RunAsync("nbdinfo", "--list", $"nbd://{host}:{VolumeCluster.Port}"), StringComparison.Ordinal);
         Assert.Contains(
             "vms/info", await VolumeCluster.RunAsync("nbd-client", "-l", host, $"{VolumeCluster.Port}"), StringComparison.Ordinal);
-        Assert.NotEqual(0, (await VolumeCluster.TryRunAsync("nbdinfo", volumes.UriOf("none"))).ExitCode);
+        Assert.NotEqual(0, (await VolumeCluster.TryRunAsync("nbdinfo", volumes.GetUri("none"))).ExitCode);
     }
 
     [Fact]
-    public async Task Nbdcopy_gets_back_what_it_wrote_while_an_OSD_and_the_leading_monitor_die()
+    public async Task Nbdcopy_reads_back_what_it_wrote_while_an_OSD_and_the_monitor_leader_die()
     {
         string uri = await volumes.CreateAsync("copy", "96M");
-        string image = Path.Combine(volumes.Folder, "image");
+        string image = Path.Combine(volumes.DataDirectory, "image");
         byte[] data = new byte[96 * Mebibyte];
         new Random(1).NextBytes(data.AsSpan(0, 40 * Mebibyte));
         new Random(2).NextBytes(data.AsSpan(70 * Mebibyte, 1000));
         await File.WriteAllBytesAsync(image, data);
 
-        string leader = await volumes.Cluster.LeaderAsync();
+        string leader = await volumes.Cluster.GetLeaderAsync();
         Task<string> writing = VolumeCluster.RunAsync("nbdcopy", "-C", "4", "-R", "64", image, uri);
         await volumes.Cluster.DevAsync("kill", "osd.1", leader);
         await writing;
@@ -52,12 +52,12 @@ public sealed class NbdClientsTests(VolumeClusterWithQuorum volumes) : IClassFix
         await volumes.Cluster.DevAsync("start", "osd.1", leader);
         await reading;
         byte[] back = await File.ReadAllBytesAsync(image + ".back");
-        Assert.True(data.AsSpan().SequenceEqual(back), $"differs from byte {data.AsSpan().CommonPrefixLength(back)} on");
+        Assert.True(data.AsSpan().SequenceEqual(back), $"the data differs starting at byte {data.AsSpan().CommonPrefixLength(back)}");
     }
 
-    /// <summary>What a careful client never sends, and what it must be told.</summary>
+    /// <summary>Sends requests that a well-behaved client never would, and checks the errors.</summary>
     [Fact]
-    public async Task Nbdsh_is_told_what_is_wrong_and_goes_on()
+    public async Task Nbdsh_gets_the_correct_errors_for_invalid_requests_and_can_continue()
     {
         string uri = await volumes.CreateAsync("shell", "1M");
         const string Script = """
@@ -87,7 +87,7 @@ public sealed class NbdClientsTests(VolumeClusterWithQuorum volumes) : IClassFix
     }
 
     [Fact]
-    public async Task Qemu_reads_its_patterns_and_sees_the_holes()
+    public async Task Qemu_reads_back_its_patterns_and_sees_the_holes()
     {
         string uri = await volumes.CreateAsync("qemu", "64M");
         await VolumeCluster.RunAsync(
@@ -105,7 +105,7 @@ public sealed class NbdClientsTests(VolumeClusterWithQuorum volumes) : IClassFix
     }
 
     [Fact]
-    public async Task Fio_finds_every_block_as_it_wrote_it_while_an_OSD_dies()
+    public async Task Fio_verifies_every_block_while_an_OSD_dies()
     {
         string uri = await volumes.CreateAsync("fio", "64M");
         Task<string> verifying = VolumeCluster.RunAsync(
@@ -118,9 +118,9 @@ public sealed class NbdClientsTests(VolumeClusterWithQuorum volumes) : IClassFix
         await volumes.Cluster.DevAsync("start", "osd.2");
     }
 
-    /// <summary>Over a network: who serves has a certificate with the host's name, and who comes one that says who he is.</summary>
+    /// <summary>Over a network, the server has a certificate with its host name, and the client has one that identifies it.</summary>
     [Fact]
-    public async Task Over_TLS_a_client_has_the_volumes_that_it_may_use()
+    public async Task Over_TLS_a_client_can_access_only_the_volumes_that_it_is_permitted_to_use()
     {
         TestCluster cluster = volumes.Cluster;
         await volumes.CreateAsync("tls", "4M");
@@ -130,7 +130,7 @@ public sealed class NbdClientsTests(VolumeClusterWithQuorum volumes) : IClassFix
         await cluster.CairnAsync("auth", "issue", "client.machine");
         await cluster.CairnAsync("auth", "add", "client.server", "mon", "allow rw", "osd", "allow rwx");
         await cluster.CairnAsync("auth", "add", "client.machine", "mon", "profile volumes pool=vms", "osd", "profile volumes pool=vms");
-        string certificates = Directory.CreateDirectory(Path.Combine(volumes.Folder, "x509")).FullName;
+        string certificates = Directory.CreateDirectory(Path.Combine(volumes.DataDirectory, "x509")).FullName;
         string tls = Path.Combine(Path.GetDirectoryName(cluster.ConfPath)!, "tls");
         File.Copy(Path.Combine(tls, "ca.crt"), Path.Combine(certificates, "ca-cert.pem"));
         File.Copy(Path.Combine(tls, "client.machine.crt"), Path.Combine(certificates, "client-cert.pem"));
@@ -138,11 +138,13 @@ public sealed class NbdClientsTests(VolumeClusterWithQuorum volumes) : IClassFix
 
         int port = VolumeCluster.Port + 1;
         await using NbdServerProcess server = await NbdServerProcess.StartAsync(
-            cluster.ConfPath, Path.Combine(volumes.Folder, "tls.sock"), "--id", "server", "--tls", "--listen", $"{cluster.Address}:{port}");
+            cluster.ConfPath, Path.Combine(volumes.DataDirectory, "tls.sock"), "--id", "server", "--tls", "--listen",
+            $"{cluster.Address}:{port}");
         string Uri(string scheme, string volume) => $"{scheme}://{cluster.Address}:{port}/{volume}?tls-certificates={certificates}";
         await VolumeCluster.RunAsync("nbdinfo", Uri("nbds", "vms/tls"));
         Assert.NotEqual(0, (await VolumeCluster.TryRunAsync("nbdinfo", Uri("nbds", "secret/tls"))).ExitCode);
-        await ClusterWaiting.WaitForLogAsync(Path.Combine(volumes.Folder, "tls.log"), "client.machine may not use 'secret/tls'");
+        await ClusterWaits.WaitForLogAsync(
+            Path.Combine(volumes.DataDirectory, "tls.log"), "client.machine is not allowed to use 'secret/tls'");
         Assert.NotEqual(0, (await VolumeCluster.TryRunAsync("nbdinfo", $"nbd://{cluster.Address}:{port}/vms/tls")).ExitCode);
         string[] asQemu =
         [
@@ -154,23 +156,23 @@ public sealed class NbdClientsTests(VolumeClusterWithQuorum volumes) : IClassFix
     }
 
     [Fact]
-    public async Task Systemd_hands_over_the_socket_that_clients_come_to()
+    public async Task The_server_supports_systemd_socket_activation()
     {
         await volumes.CreateAsync("activated", "4M");
-        string server = $"[\"{CairnProgram.PathOf("cairn-nbd")}\", \"--conf\", \"{volumes.Cluster.ConfPath}\", \"vms/activated\"]";
+        string server = $"[\"{CairnExecutable.GetPath("cairn-nbd")}\", \"--conf\", \"{volumes.Cluster.ConfPath}\", \"vms/activated\"]";
         await VolumeCluster.RunAsync(
             "nbdsh", "-c",
             $"h.connect_systemd_socket_activation({server})\nh.pwrite(b'x' * 512, 0)\nassert h.pread(512, 0) == b'x' * 512\nh.shutdown()");
     }
 
-    /// <summary>A disk that was used before has something wherever nobody writes.</summary>
+    /// <summary>A used disk contains old data wherever nothing is written.</summary>
     [Fact]
-    public async Task On_a_disk_that_a_volume_is_exported_to_nothing_is_left_of_what_was_there()
+    public async Task Exporting_to_a_block_device_leaves_none_of_its_old_data_in_the_holes()
     {
-        Assert.SkipUnless(Environment.UserName == "root" && File.Exists("/dev/loop-control"), "needs root and loop devices");
+        Assert.SkipUnless(Environment.UserName == "root" && File.Exists("/dev/loop-control"), "requires root and loop devices");
         string uri = await volumes.CreateAsync("sparse", "8M");
         await VolumeCluster.RunAsync("qemu-io", "-f", "raw", uri, "-c", "write -P 3 1M 64k");
-        string file = Path.Combine(volumes.Folder, "disk");
+        string file = Path.Combine(volumes.DataDirectory, "disk");
         await File.WriteAllBytesAsync(file, [.. Enumerable.Repeat((byte)9, 9 * Mebibyte)]);
         string disk = (await VolumeCluster.RunAsync("losetup", "-f", "--show", file)).Trim();
         try
@@ -180,8 +182,8 @@ public sealed class NbdClientsTests(VolumeClusterWithQuorum volumes) : IClassFix
                 "qemu-io", "-f", "raw", disk, "-c", "read -P 0 0 1M", "-c", "read -P 3 1M 64k", "-c", "read -P 0 1088k 7104k",
                 "-c", "read -P 9 8M 1M");
             await volumes.CreateAsync("larger", "16M");
-            ProgramRun refused = await volumes.Cluster.TryCairnAsync("volume", "export", "vms/larger", disk);
-            Assert.Contains($"{disk} has 9437184 bytes", refused.Error, StringComparison.Ordinal);
+            ProcessResult refused = await volumes.Cluster.TryCairnAsync("volume", "export", "vms/larger", disk);
+            Assert.Contains($"{disk} is too small: it has 9437184 bytes", refused.Error, StringComparison.Ordinal);
         }
         finally
         {
@@ -190,17 +192,17 @@ public sealed class NbdClientsTests(VolumeClusterWithQuorum volumes) : IClassFix
     }
 
     [Fact]
-    public async Task A_volume_grows_while_it_is_used_and_is_exported_and_imported()
+    public async Task A_volume_can_be_grown_while_in_use_and_exported_and_imported()
     {
         TestCluster cluster = volumes.Cluster;
         string uri = await volumes.CreateAsync("grows", "8M");
         await cluster.CairnAsync("volume", "resize", "vms/grows", "+8M");
         await VolumeCluster.RunAsync("qemu-io", "-f", "raw", uri, "-c", "write -P 3 15M 1M");
-        string file = Path.Combine(volumes.Folder, "exported");
+        string file = Path.Combine(volumes.DataDirectory, "exported");
         await cluster.CairnAsync("volume", "export", "vms/grows", file);
         Assert.Equal(16 * Mebibyte, new FileInfo(file).Length);
         await cluster.CairnAsync("volume", "import", file, "vms/imported");
-        await VolumeCluster.RunAsync("qemu-img", "compare", "-f", "raw", "-F", "raw", uri, volumes.UriOf("imported"));
+        await VolumeCluster.RunAsync("qemu-img", "compare", "-f", "raw", "-F", "raw", uri, volumes.GetUri("imported"));
         using JsonDocument info = JsonDocument.Parse(await cluster.CairnAsync("volume", "info", "vms/imported", "--format", "json"));
         Assert.Equal(Mebibyte, info.RootElement.GetProperty("written").GetInt64());
         Assert.Equal(1, (await cluster.TryCairnAsync("volume", "resize", "vms/grows", "1M")).ExitCode);
@@ -208,6 +210,6 @@ public sealed class NbdClientsTests(VolumeClusterWithQuorum volumes) : IClassFix
         await cluster.CairnAsync("volume", "rm", "vms/imported");
         Assert.Contains("vms/imported", await cluster.CairnAsync("volume", "trash", "ls", "vms"), StringComparison.Ordinal);
         await cluster.CairnAsync("volume", "trash", "restore", "vms/imported", "again");
-        await VolumeCluster.RunAsync("qemu-img", "compare", "-f", "raw", "-F", "raw", uri, volumes.UriOf("again"));
+        await VolumeCluster.RunAsync("qemu-img", "compare", "-f", "raw", "-F", "raw", uri, volumes.GetUri("again"));
     }
 }

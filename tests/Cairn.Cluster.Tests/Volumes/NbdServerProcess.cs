@@ -3,7 +3,7 @@ using Cairn.Cluster.Tests.Harness;
 
 namespace Cairn.Cluster.Tests.Volumes;
 
-/// <summary>A <c>cairn-nbd</c>, whose log lies beside its socket. It ends as by a crash.</summary>
+/// <summary>A <c>cairn-nbd</c> process whose log is stored next to its socket. Disposing it kills it, as in a crash.</summary>
 public sealed class NbdServerProcess : IAsyncDisposable
 {
     private readonly StreamWriter _log;
@@ -12,7 +12,7 @@ public sealed class NbdServerProcess : IAsyncDisposable
     {
         Socket = socket;
         _log = new StreamWriter(Path.ChangeExtension(socket, ".log"), append: true) { AutoFlush = true };
-        Process = Process.Start(new ProcessStartInfo(CairnProgram.PathOf("cairn-nbd"), ["--conf", conf, "--socket", socket, .. options])
+        Process = Process.Start(new ProcessStartInfo(CairnExecutable.GetPath("cairn-nbd"), ["--conf", conf, "--socket", socket, .. options])
         {
             RedirectStandardError = true,
         })!;

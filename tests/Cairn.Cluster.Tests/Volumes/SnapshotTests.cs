@@ -5,38 +5,38 @@ using Cairn.Volumes;
 
 namespace Cairn.Cluster.Tests.Volumes;
 
-/// <summary>Snapshots, clones and changes of volumes that others use meanwhile.</summary>
+/// <summary>Tests snapshots, clones and diffs of volumes that are in use.</summary>
 public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeCluster>
 {
     private TestCluster Cluster => volumes.Cluster;
 
     [Fact]
-    public async Task A_database_on_two_volumes_starts_from_every_snapshot_and_has_what_was_answered()
+    public async Task A_database_on_two_volumes_starts_from_every_snapshot_with_all_acknowledged_commits()
     {
         Assert.SkipUnless(
             Environment.UserName == "root" && File.Exists("/dev/fuse") && File.Exists("/dev/loop-control"),
-            "needs root, FUSE and loop devices");
+            "requires root, FUSE and loop devices");
         await volumes.CreateAsync("tables", "512M");
         await volumes.CreateAsync("log", "512M");
         await volumes.CreateAsync("files", "128M");
         string snapshots = Environment.GetEnvironmentVariable("CAIRN_DATABASE_SNAPSHOTS") ?? "1";
-        DirectoryInfo folder = Directory.CreateTempSubdirectory("cairn-database-");
+        DirectoryInfo directory = Directory.CreateTempSubdirectory("cairn-database-");
         try
         {
-            string said = await VolumeCluster.RunAsync(
-                "bash", Path.Combine(AppContext.BaseDirectory, "Volumes", "database"), volumes.Socket, folder.FullName, snapshots,
-                CairnProgram.PathOf("cairn"), "--conf", Cluster.ConfPath);
-            Assert.StartsWith($"{snapshots} snapshots", said, StringComparison.Ordinal);
+            string output = await VolumeCluster.RunAsync(
+                "bash", Path.Combine(AppContext.BaseDirectory, "Volumes", "database"), volumes.Socket, directory.FullName, snapshots,
+                CairnExecutable.GetPath("cairn"), "--conf", Cluster.ConfPath);
+            Assert.StartsWith($"{snapshots} snapshots", output, StringComparison.Ordinal);
         }
         finally
         {
-            folder.Delete(recursive: true);
+            directory.Delete(recursive: true);
         }
     }
 
-    /// <summary>Two hosts count in turn, each on a volume of its own, and only this test tells one what the other has done.</summary>
+    /// <summary>Two hosts take turns incrementing a counter, each on its own volume. Only this test orders their writes.</summary>
     [Fact]
-    public async Task Volumes_of_several_hosts_are_kept_at_one_instant()
+    public async Task Volumes_on_several_hosts_are_snapshotted_at_the_same_instant()
     {
         await volumes.CreateAsync("first", "4M");
         await volumes.CreateAsync("second", "4M");
@@ -47,13 +47,13 @@ public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeC
         VolumePool pool = await VolumePool.OpenAsync(admin, "vms");
         long count = 0;
         await CountAsync();
-        Task<List<long>> making = MakeAsync();
-        while (!making.IsCompleted)
+        Task<List<long>> creating = CreateSnapshotsAsync();
+        while (!creating.IsCompleted)
         {
             await CountAsync();
         }
 
-        foreach (long snapshot in await making)
+        foreach (long snapshot in await creating)
         {
             Assert.InRange(await ReadAsync("first", snapshot) - await ReadAsync("second", snapshot), 0, 1);
         }
@@ -65,15 +65,15 @@ public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeC
             await second.WriteAsync(0, next);
         }
 
-        async Task<List<long>> MakeAsync()
+        async Task<List<long>> CreateSnapshotsAsync()
         {
-            List<long> made = [];
-            while (made.Count < 40)
+            List<long> created = [];
+            while (created.Count < 40)
             {
-                made.Add((await VolumeSnapshots.CreateTogetherAsync([(pool, "first"), (pool, "second")]))[0].Id);
+                created.Add((await VolumeSnapshots.CreateGroupAsync([(pool, "first"), (pool, "second")]))[0].Id);
             }
 
-            return made;
+            return created;
         }
 
         async Task<long> ReadAsync(string volume, long snapshot)
@@ -85,12 +85,12 @@ public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeC
         }
     }
 
-    /// <summary>What a backup does every night, to another volume and to a file in between.</summary>
+    /// <summary>Simulates a nightly backup to another volume through an intermediate file.</summary>
     [Fact]
-    public async Task A_chain_of_changes_rebuilds_every_snapshot()
+    public async Task A_chain_of_diffs_rebuilds_every_snapshot()
     {
         string uri = await volumes.CreateAsync("source", "48M");
-        string file = Path.Combine(volumes.Folder, "changes");
+        string file = Path.Combine(volumes.DataDirectory, "changes");
         for (int i = 0; i < 4; i++)
         {
             await VolumeCluster.RunAsync(
@@ -112,48 +112,48 @@ public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeC
         for (int i = 0; i < 4; i++)
         {
             await VolumeCluster.RunAsync(
-                "qemu-img", "compare", "-s", "-f", "raw", "-F", "raw", volumes.UriOf($"source@s{i}"), volumes.UriOf($"copy@s{i}"));
+                "qemu-img", "compare", "-s", "-f", "raw", "-F", "raw", volumes.GetUri($"source@s{i}"), volumes.GetUri($"copy@s{i}"));
         }
 
-        // Whoever wrote the copy has it go back before the next changes come.
-        await VolumeCluster.RunAsync("qemu-io", "-f", "raw", volumes.UriOf("copy"), "-c", "write -P 9 0 4k");
+        // If the copy was written to, it must be restored before the next diff is applied.
+        await VolumeCluster.RunAsync("qemu-io", "-f", "raw", volumes.GetUri("copy"), "-c", "write -P 9 0 4k");
         await Cluster.CairnAsync("volume", "snapshot", "create", "vms/source@s4");
         await Cluster.CairnAsync("volume", "export", "vms/source@s4", "--from", "s3", file);
-        ProgramRun refused = await Cluster.TryCairnAsync("volume", "import", file, "vms/copy");
+        ProcessResult refused = await Cluster.TryCairnAsync("volume", "import", file, "vms/copy");
         ErrorAssert.Printed(ErrorCode.DiffMismatch, refused.Error, "cairn volume restore vms/copy@s3");
         await Cluster.CairnAsync("volume", "restore", "vms/copy@s3");
         await Cluster.CairnAsync("volume", "import", file, "vms/copy");
     }
 
-    /// <summary>Some objects are told of by the OSD that missed all that changed.</summary>
+    /// <summary>For some objects, the changes are reported by the OSD that was down while they happened.</summary>
     [Fact]
-    public async Task What_changed_is_told_to_the_block_whatever_OSD_was_away_meanwhile()
+    public async Task Changes_are_reported_exactly_even_if_an_OSD_was_down_in_the_meantime()
     {
         await Cluster.CairnAsync("volume", "create", "vms/missed", "4M", "--object-size", "64K");
-        string uri = volumes.UriOf("missed");
+        string uri = volumes.GetUri("missed");
         await VolumeCluster.RunAsync("qemu-io", "-f", "raw", uri, "-c", "write -P 1 0 4M");
         await Cluster.CairnAsync("volume", "snapshot", "create", "vms/missed@before");
-        await VolumeCluster.RunAsync("qemu-io", ["-f", "raw", uri, .. InEach(0, "write -P 2 {0}k 4k")]);
+        await VolumeCluster.RunAsync("qemu-io", ["-f", "raw", uri, .. ForEachObject(0, "write -P 2 {0}k 4k")]);
         await Cluster.DevAsync("kill", "osd.0");
         await VolumeCluster.RunAsync(
-            "qemu-io", ["-f", "raw", uri, .. InEach(8, "discard {0}k 48k"), .. InEach(16, "write -P 3 {0}k 4k")]);
+            "qemu-io", ["-f", "raw", uri, .. ForEachObject(8, "discard {0}k 48k"), .. ForEachObject(16, "write -P 3 {0}k 4k")]);
         await Cluster.DevAsync("start", "osd.0");
         await Cluster.WaitForCleanAsync();
 
         string map = await VolumeCluster.RunAsync("nbdinfo", "--json", "--map", uri);
-        Assert.Equal(Starts().SelectMany(static o => new[] { (o, 8L), (o + 16, 4L), (o + 56, 8L) }), Parts(map, type: 0));
+        Assert.Equal(GetObjectOffsets().SelectMany(static o => new[] { (o, 8L), (o + 16, 4L), (o + 56, 8L) }), GetExtents(map, type: 0));
         await Cluster.CairnAsync("volume", "snapshot", "create", "vms/missed@after");
-        map = await VolumeCluster.RunAsync("nbdinfo", "--json", "--map=qemu:dirty-bitmap:before", volumes.UriOf("missed@after"));
-        Assert.Equal(Starts().SelectMany(static o => new[] { (o, 4L), (o + 8, 48L) }), Parts(map, type: 1));
+        map = await VolumeCluster.RunAsync("nbdinfo", "--json", "--map=qemu:dirty-bitmap:before", volumes.GetUri("missed@after"));
+        Assert.Equal(GetObjectOffsets().SelectMany(static o => new[] { (o, 4L), (o + 8, 48L) }), GetExtents(map, type: 1));
 
-        static IEnumerable<string> InEach(int kib, string command) => Starts().SelectMany(
+        static IEnumerable<string> ForEachObject(int kib, string command) => GetObjectOffsets().SelectMany(
             start => new[] { "-c", command.Replace("{0}", $"{start + kib}", StringComparison.Ordinal) });
 
-        // Of the objects, in KiB, as all else here.
-        static IEnumerable<long> Starts() => Enumerable.Range(0, 64).Select(static i => i * 64L);
+        // The offsets of the objects, in KiB like everything else here.
+        static IEnumerable<long> GetObjectOffsets() => Enumerable.Range(0, 64).Select(static i => i * 64L);
 
-        // Cut at objects: parts of two may meet.
-        static IEnumerable<(long, long)> Parts(string map, int type)
+        // Split at object boundaries, because the extents of adjacent objects may be merged.
+        static IEnumerable<(long, long)> GetExtents(string map, int type)
         {
             using JsonDocument extents = JsonDocument.Parse(map);
             foreach (JsonElement extent in extents.RootElement.EnumerateArray().Where(e => e.GetProperty("type").GetInt32() == type))
@@ -169,7 +169,7 @@ public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeC
     }
 
     [Fact]
-    public async Task Programs_that_make_backups_see_what_changed_and_read_what_was()
+    public async Task Backup_tools_see_the_changed_ranges_and_read_the_snapshot_data()
     {
         string uri = await volumes.CreateAsync("backed", "64M");
         await VolumeCluster.RunAsync("qemu-io", "-f", "raw", uri, "-c", "write -P 1 0 16M");
@@ -179,7 +179,7 @@ public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeC
         await Cluster.CairnAsync("volume", "snapshot", "create", "vms/backed@tuesday");
         await VolumeCluster.RunAsync("qemu-io", "-f", "raw", uri, "-c", "write -P 4 0 32M");
 
-        string tuesday = volumes.UriOf("backed@tuesday");
+        string tuesday = volumes.GetUri("backed@tuesday");
         Assert.Contains("qemu:dirty-bitmap:monday", await VolumeCluster.RunAsync("nbdinfo", tuesday), StringComparison.Ordinal);
         using JsonDocument map = JsonDocument.Parse(
             await VolumeCluster.RunAsync("nbdinfo", "--json", "--map=qemu:dirty-bitmap:monday", tuesday));
@@ -197,18 +197,18 @@ public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeC
         Assert.Equal(["data", "zero", "data"], diff.RootElement.EnumerateArray().Select(static e => e.GetProperty("type").GetString()));
         using JsonDocument info = JsonDocument.Parse(await Cluster.CairnAsync("volume", "info", "vms/backed", "--format", "json"));
         Assert.Equal(
-            [(4L << 20) + 4096, 4096L + 65536], // What was overwritten or discarded before the next. All else both show.
+            [(4L << 20) + 4096, 4096L + 65536], // The data overwritten or discarded before the next snapshot. Everything else is shared.
             info.RootElement.GetProperty("snapshots").EnumerateArray().Select(static s => s.GetProperty("held").GetInt64()));
     }
 
     [Fact]
-    public async Task A_clone_is_there_at_once_and_lives_on_without_its_parent()
+    public async Task A_clone_is_usable_immediately_and_outlives_its_parent()
     {
         string uri = await volumes.CreateAsync("golden", "256M");
         await VolumeCluster.RunAsync("qemu-io", "-f", "raw", uri, "-c", "write -P 5 0 64M", "-c", "write -P 6 200M 4M");
         await Cluster.CairnAsync("volume", "snapshot", "create", "vms/golden@v1");
         await Cluster.CairnAsync("volume", "clone", "vms/golden@v1", "vms/test");
-        string test = volumes.UriOf("test");
+        string test = volumes.GetUri("test");
         await VolumeCluster.RunAsync(
             "qemu-io", "-f", "raw", test, "-c", "read -P 5 0 64M", "-c", "write -P 7 1M 4k", "-c", "discard 8M 8M", "-c", "read -P 0 8M 8M",
             "-c", "read -P 7 1M 4k", "-c", "read -P 5 16M 48M", "-c", "read -P 6 200M 4M");
@@ -221,7 +221,7 @@ public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeC
     }
 
     [Fact]
-    public async Task The_monitors_keep_snapshots_with_nobodys_client_running()
+    public async Task The_monitors_run_the_snapshot_schedule_without_any_client()
     {
         await volumes.CreateAsync("kept", "8M");
         await Cluster.CairnAsync("volume", "snapshot", "keep", "vms/kept", "10s=2");

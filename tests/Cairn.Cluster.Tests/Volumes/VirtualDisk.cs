@@ -3,8 +3,8 @@ using System.Diagnostics;
 namespace Cairn.Cluster.Tests.Volumes;
 
 /// <summary>
-/// A volume as a virtual machine has it: through qemu's own client, which connects again when it has lost its server, and repeats what was
-/// not answered.
+/// A volume as a virtual machine sees it: through QEMU's own client, which reconnects after losing its server and resends unanswered
+/// requests.
 /// </summary>
 public sealed class VirtualDisk : IAsyncDisposable
 {
@@ -12,12 +12,12 @@ public sealed class VirtualDisk : IAsyncDisposable
 
     private VirtualDisk(Process qemu, string uri) => (_qemu, Uri) = (qemu, uri);
 
-    /// <summary>By it the test does what the machine would.</summary>
+    /// <summary>The URI through which the test acts as the virtual machine.</summary>
     public string Uri { get; }
 
     public static async Task<VirtualDisk> StartAsync(VolumeCluster volumes, string volume)
     {
-        string socket = Path.Combine(volumes.Folder, $"{volume}.qemu");
+        string socket = Path.Combine(volumes.DataDirectory, $"{volume}.qemu");
         Process qemu = VolumeCluster.Start(
             "qemu-storage-daemon",
             "--blockdev", $"driver=nbd,node-name=n,server.type=unix,server.path={volumes.Socket},export=vms/{volume},reconnect-delay=600",

@@ -5,20 +5,22 @@ using Cairn.Cluster.Tests.Harness;
 
 namespace Cairn.Cluster.Tests.Volumes;
 
-/// <summary>A cluster with the pool "vms", and <c>cairn-nbd</c> beside it, for clients of the protocol that nobody here wrote.</summary>
+/// <summary>A cluster with the pool "vms" and a <c>cairn-nbd</c> server, for testing third-party NBD clients.</summary>
 public class VolumeCluster : IAsyncLifetime
 {
-    /// <summary>Where Debian has its programs. Not those of who runs the tests: Python's would lack the packages'.</summary>
-    private const string Folders = "/usr/bin:/usr/sbin:/bin:/sbin";
+    /// <summary>
+    /// Debian's executable directories. The user's PATH is ignored, because its Python would lack the modules from the packages.
+    /// </summary>
+    private const string SearchPath = "/usr/bin:/usr/sbin:/bin:/sbin";
 
     private TestCluster? _cluster;
     private NbdServerProcess? _server;
 
     public TestCluster Cluster => _cluster!;
 
-    public string Folder => Cluster.Folder;
+    public string DataDirectory => Cluster.DataDirectory;
 
-    public string Socket => Path.Combine(Folder, "nbd.sock");
+    public string Socket => Path.Combine(DataDirectory, "nbd.sock");
 
     public static int Port => 10809;
 
@@ -33,13 +35,13 @@ public class VolumeCluster : IAsyncLifetime
         await StartServerAsync();
     }
 
-    public string UriOf(string volume) => $"nbd+unix:///vms/{volume}?socket={Socket}";
+    public string GetUri(string volume) => $"nbd+unix:///vms/{volume}?socket={Socket}";
 
-    /// <summary>Makes a volume, and says how to reach it.</summary>
+    /// <summary>Creates a volume and returns its URI.</summary>
     public async Task<string> CreateAsync(string volume, string size)
     {
         await Cluster.CairnAsync("volume", "create", $"vms/{volume}", size);
-        return UriOf(volume);
+        return GetUri(volume);
     }
 
     /// <summary>Waits until a client that was started in the background has begun to write.</summary>
@@ -51,25 +53,25 @@ public class VolumeCluster : IAsyncLifetime
         return info.RootElement.GetProperty("written").GetInt64();
     }
 
-    /// <summary>Ends the server as a crash would.</summary>
+    /// <summary>Kills the server, as in a crash.</summary>
     public ValueTask KillServerAsync() => _server!.DisposeAsync();
 
     public async Task StartServerAsync() =>
         _server = await NbdServerProcess.StartAsync(Cluster.ConfPath, Socket, "--listen", $"{Cluster.Address}:{Port}");
 
-    /// <summary>Runs a program; fails the test if it fails.</summary>
+    /// <summary>Runs an executable, and fails the test if it fails.</summary>
     public static async Task<string> RunAsync(string program, params string[] arguments) =>
-        (await TryRunAsync(program, arguments)).Required().Output;
+        (await TryRunAsync(program, arguments)).EnsureSuccess().Output;
 
-    public static Task<ProgramRun> TryRunAsync(string program, params string[] arguments) =>
-        CairnProgram.RunAsync(Find(program), arguments, new Dictionary<string, string> { ["PATH"] = Folders });
+    public static Task<ProcessResult> TryRunAsync(string program, params string[] arguments) =>
+        CairnExecutable.RunAsync(Find(program), arguments, new Dictionary<string, string> { ["PATH"] = SearchPath });
 
-    /// <summary>Starts a program that runs until it is killed.</summary>
+    /// <summary>Starts a process that runs until it is killed.</summary>
     public static Process Start(string program, params string[] arguments) => Process.Start(new ProcessStartInfo(Find(program), arguments)
     {
         RedirectStandardInput = true,
         RedirectStandardOutput = true,
-        Environment = { ["PATH"] = Folders },
+        Environment = { ["PATH"] = SearchPath },
     })!;
 
     public static Task WaitForSocketAsync(string path) => Hang.UntilAsync(() => Task.FromResult(IsListening(path)), path);
@@ -83,8 +85,8 @@ public class VolumeCluster : IAsyncLifetime
 
     private static string Find(string program)
     {
-        string? path = Folders.Split(':').Select(folder => Path.Combine(folder, program)).FirstOrDefault(File.Exists);
-        Assert.True(path is not null, $"{program} is not installed: scripts/test installs it");
+        string? path = SearchPath.Split(':').Select(directory => Path.Combine(directory, program)).FirstOrDefault(File.Exists);
+        Assert.True(path is not null, $"{program} is not installed; scripts/test installs it");
         return path;
     }
 

@@ -12,7 +12,7 @@ public sealed class CapsTests
     [InlineData("allow r; allow x", Access.Read | Access.Execute)]
     [InlineData("allow *", Access.All)]
     [InlineData("  allow   all ", Access.All)]
-    public void A_monitor_allows_what_the_grants_add_up_to(string text, Access expected)
+    public void Monitor_capabilities_are_the_union_of_their_grants(string text, Access expected)
     {
         Assert.True(MonCaps.TryParse(text, out MonCaps caps, out string error), error);
         Assert.Equal(expected, caps.Access);
@@ -32,19 +32,19 @@ public sealed class CapsTests
     [InlineData("profile volumes")]
     [InlineData("profile rbd pool=a")]
     [InlineData("profile volumes pool=a namespace=b")]
-    public void A_text_that_is_not_understood_is_refused_with_a_reason_and_gives_nothing(string text)
+    public void An_invalid_capability_string_is_rejected_with_a_reason_and_grants_nothing(string text)
     {
         Assert.False(OsdCaps.TryParse(text, out OsdCaps caps, out string error));
         Assert.StartsWith("expected ", error, StringComparison.Ordinal);
         Assert.False(caps.Allows(Access.Read, "any", "", "o"));
-        Assert.False(OsdCaps.Parse(text).AllowsEverywhere(Access.Read));
+        Assert.False(OsdCaps.Parse(text).AllowsAllObjects(Access.Read));
     }
 
     [Fact]
-    public void A_monitor_has_no_pools()
+    public void Monitor_capabilities_cannot_be_restricted_to_a_pool()
     {
         Assert.False(MonCaps.TryParse("allow r pool=a", out MonCaps caps, out string error));
-        Assert.Contains("found 'pool=a'", error, StringComparison.Ordinal);
+        Assert.Contains("unexpected 'pool=a'", error, StringComparison.Ordinal);
         Assert.False(caps.Allows(Access.Read));
     }
 
@@ -68,11 +68,12 @@ public sealed class CapsTests
     [InlineData("allow rw object_prefix log.", "a", "", "lo", false)]
     [InlineData("allow rw object_prefix log.", "a", "", null, false)]
     [InlineData("allow r", "a", "", "o", false)]
-    public void An_OSD_allows_reading_and_writing_where_the_grants_say(string text, string pool, string? ns, string? name, bool allowed)
+    public void OSD_capabilities_allow_reads_and_writes_only_where_the_grants_apply(
+        string text, string pool, string? ns, string? name, bool allowed)
     {
         Assert.True(OsdCaps.TryParse(text, out OsdCaps caps, out string error), error);
         Assert.Equal(allowed, caps.Allows(Access.Read | Access.Write, pool, ns, name));
-        Assert.False(caps.AllowsEverywhere(Access.Read | Access.Write));
+        Assert.False(caps.AllowsAllObjects(Access.Read | Access.Write));
     }
 
     [Theory]
@@ -85,28 +86,28 @@ public sealed class CapsTests
     [InlineData("vms", "other", "volumes", false)]
     [InlineData("vms", null, null, false)]
     [InlineData("others", "volume:db", "0000000000000001", false)]
-    public void A_host_may_use_the_volumes_of_its_pool_and_nothing_else(string pool, string? ns, string? name, bool allowed)
+    public void The_volumes_profile_grants_access_only_to_the_volumes_of_its_pool(string pool, string? ns, string? name, bool allowed)
     {
         const string Profile = "profile volumes pool=vms";
         Assert.Equal(allowed, OsdCaps.Parse(Profile).Allows(Access.Read | Access.Write, pool, ns, name));
         Assert.False(OsdCaps.Parse(Profile).Allows(Access.Execute, pool, ns, name));
         MonCaps mon = MonCaps.Parse(Profile);
-        Assert.True(mon.MayReadMaps);
+        Assert.True(mon.CanReadMaps);
         Assert.False(mon.Allows(Access.Read));
         Assert.Equal("vms", Assert.Single(mon.VolumePools));
     }
 
     [Fact]
-    public void Who_is_not_named_has_nothing_but_the_administrator_who_has_all_until_the_map_says_otherwise()
+    public void Unlisted_clients_have_no_capabilities_and_the_administrator_has_all_by_default()
     {
-        OsdMap map = Clusters.Build(1, 1, 1);
-        Assert.Equal(new ClientCaps("", ""), ClientCaps.Of(map, "client.backup"));
-        Assert.Equal(new ClientCaps("allow *", "allow *"), ClientCaps.Of(map, "client.admin"));
+        OsdMap map = TestMapBuilder.Build(1, 1, 1);
+        Assert.Equal(new ClientCaps("", ""), ClientCaps.Get(map, "client.backup"));
+        Assert.Equal(new ClientCaps("allow *", "allow *"), ClientCaps.Get(map, "client.admin"));
         map = map with
         {
             Auth = map.Auth.Add("client.admin", new ClientCaps("allow *", "")).Add("client.backup", new ClientCaps("allow r", "")),
         };
-        Assert.Equal("", ClientCaps.Of(map, "client.admin").Osd);
-        Assert.Equal("allow r", ClientCaps.Of(map, "client.backup").Mon);
+        Assert.Equal("", ClientCaps.Get(map, "client.admin").Osd);
+        Assert.Equal("allow r", ClientCaps.Get(map, "client.backup").Mon);
     }
 }

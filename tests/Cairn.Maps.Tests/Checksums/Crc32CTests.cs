@@ -8,12 +8,12 @@ namespace Cairn.Maps.Tests.Checksums;
 
 public sealed class Crc32CTests
 {
-    private static readonly byte[] Data = MakeData(70_000);
+    private static readonly byte[] Data = CreateData(70_000);
 
-    private delegate uint Update(uint state, ref ReadOnlySpan<byte> data);
+    private delegate uint UpdateFunction(uint state, ref ReadOnlySpan<byte> data);
 
     [Fact]
-    public void Is_what_RFC_3720_says()
+    public void The_checksum_matches_the_RFC_3720_test_vectors()
     {
         Assert.Equal(0xE3069283u, Crc32C.Compute(Encoding.ASCII.GetBytes("123456789")));
         Assert.Equal(0x8A9136AAu, Crc32C.Compute(new byte[32]));
@@ -22,43 +22,43 @@ public sealed class Crc32CTests
     }
 
     [Fact]
-    public void Is_the_same_as_bit_by_bit_at_every_length_and_alignment()
+    public void The_checksum_matches_a_bitwise_reference_at_every_length_and_alignment()
     {
         for (int length = 0; length < 1200; length++)
         {
             int from = length % 61;
-            Assert.Equal(BitByBit(Data.AsSpan(from, length)), Crc32C.Compute(Data.AsSpan(from, length)));
+            Assert.Equal(ComputeBitwise(Data.AsSpan(from, length)), Crc32C.Compute(Data.AsSpan(from, length)));
         }
 
         foreach (int length in (int[])[4079, 4080, 4081, 4096, 8160, 8191, 16384, 65536, 65599])
         {
-            Assert.Equal(BitByBit(Data.AsSpan(3, length)), Crc32C.Compute(Data.AsSpan(3, length)));
+            Assert.Equal(ComputeBitwise(Data.AsSpan(3, length)), Crc32C.Compute(Data.AsSpan(3, length)));
         }
     }
 
     [Fact]
-    public void Folding_512_bits_is_the_same_as_serial()
+    public void Folding_with_512_bit_registers_matches_the_serial_version()
     {
-        Assert.SkipUnless(Pclmulqdq.V512.IsSupported, "this processor has no such instruction");
-        RequireSerial(FoldingCrc32C.UpdateWide);
+        Assert.SkipUnless(Pclmulqdq.V512.IsSupported, "this CPU does not support the instruction");
+        AssertMatchesSerial(FoldingCrc32C.Update512);
     }
 
     [Fact]
-    public void Folding_256_bits_is_the_same_as_serial()
+    public void Folding_with_256_bit_registers_matches_the_serial_version()
     {
-        Assert.SkipUnless(Pclmulqdq.V256.IsSupported, "this processor has no such instruction");
-        RequireSerial(FoldingCrc32C.Update);
+        Assert.SkipUnless(Pclmulqdq.V256.IsSupported, "this CPU does not support the instruction");
+        AssertMatchesSerial(FoldingCrc32C.Update256);
     }
 
     [Fact]
-    public void Interleaving_three_is_the_same_as_serial()
+    public void Three_way_interleaving_matches_the_serial_version()
     {
-        Assert.SkipUnless(InterleavedCrc32C.IsSupported, "this processor has no such instruction");
-        RequireSerial(InterleavedCrc32C.Update);
+        Assert.SkipUnless(InterleavedCrc32C.IsSupported, "this CPU does not support the instruction");
+        AssertMatchesSerial(InterleavedCrc32C.Update);
     }
 
     [Fact]
-    public void Of_two_parts_is_the_one_of_the_whole()
+    public void Appending_a_second_part_equals_the_checksum_of_the_entire_input()
     {
         uint whole = Crc32C.Compute(Data.AsSpan(0, 10_000));
         foreach (int cut in (int[])[0, 1, 255, 256, 4095, 4096, 9999, 10_000])
@@ -68,32 +68,32 @@ public sealed class Crc32CTests
     }
 
     [Fact]
-    public void Of_blocks_summed_before_is_the_one_of_their_bytes()
+    public void Combining_block_checksums_equals_the_checksum_of_the_bytes()
     {
         for (int blocks = 0; blocks <= 16; blocks++)
         {
             uint[] sums =
             [
                 .. Enumerable.Range(0, blocks).Select(
-                    static b => Crc32C.Compute(Data.AsSpan(100 + (b * Crc32CBlocks.BlockBytes), Crc32CBlocks.BlockBytes))),
+                    static b => Crc32C.Compute(Data.AsSpan(100 + (b * Crc32CCombiner.BlockBytes), Crc32CCombiner.BlockBytes))),
             ];
             Assert.Equal(
-                Crc32C.Compute(Data.AsSpan(0, 100 + (blocks * Crc32CBlocks.BlockBytes))),
-                Crc32CBlocks.Append(Crc32C.Compute(Data.AsSpan(0, 100)), sums));
+                Crc32C.Compute(Data.AsSpan(0, 100 + (blocks * Crc32CCombiner.BlockBytes))),
+                Crc32CCombiner.Append(Crc32C.Compute(Data.AsSpan(0, 100)), sums));
         }
     }
 
     [Fact]
-    public void Moving_a_sum_past_a_block_is_the_same_with_and_without_the_instruction()
+    public void Hardware_and_software_block_shifts_give_the_same_result()
     {
-        Assert.SkipUnless(Pclmulqdq.IsSupported, "this processor has no such instruction");
+        Assert.SkipUnless(Pclmulqdq.IsSupported, "this CPU does not support the instruction");
         foreach (uint sum in (uint[])[0, 1, 0x80000000, ~0u, 0xE3069283, 0x12345678])
         {
-            Assert.Equal(Crc32CBlocks.OverByShifts(sum), Crc32CBlocks.OverByInstruction(sum));
+            Assert.Equal(Crc32CCombiner.ShiftBlockSoftware(sum), Crc32CCombiner.ShiftBlockHardware(sum));
         }
     }
 
-    private static void RequireSerial(Update update)
+    private static void AssertMatchesSerial(UpdateFunction updateFunction)
     {
         foreach (int length in (int[])[4080, 4096, 4352, 8191, 65536])
         {
@@ -101,14 +101,14 @@ public sealed class Crc32CTests
             {
                 ReadOnlySpan<byte> rest = Data.AsSpan(1, length);
                 uint expected = Crc32C.UpdateSerial(state, rest);
-                uint done = update(state, ref rest);
+                uint done = updateFunction(state, ref rest);
                 Assert.True(rest.Length < length);
                 Assert.Equal(expected, Crc32C.UpdateSerial(done, rest));
             }
         }
     }
 
-    private static uint BitByBit(ReadOnlySpan<byte> data)
+    private static uint ComputeBitwise(ReadOnlySpan<byte> data)
     {
         uint state = ~0u;
         foreach (byte b in data)
@@ -123,7 +123,7 @@ public sealed class Crc32CTests
         return ~state;
     }
 
-    private static byte[] MakeData(int length)
+    private static byte[] CreateData(int length)
     {
         byte[] data = new byte[length];
         new Random(20_261_123).NextBytes(data);

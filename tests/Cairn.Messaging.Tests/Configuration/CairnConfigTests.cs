@@ -24,21 +24,21 @@ public class CairnConfigTests
         Assert.Equal(TimeSpan.FromSeconds(10), Parse(Text, "osd.1").GetDuration("osd_heartbeat_grace"));
         Assert.Equal(TimeSpan.FromSeconds(20), Parse(Text, "client.admin").GetDuration("osd_heartbeat_grace"));
         Assert.Equal(4, Parse(Text, "osd.1").GetInt("osd_max_backfills"));
-        Assert.Equal($"{Path}:2", Parse(Text, "osd.0").OriginOf("osd_heartbeat_grace"));
+        Assert.Equal($"{Path}:2", Parse(Text, "osd.0").GetOrigin("osd_heartbeat_grace"));
     }
 
     [Fact]
-    public void Later_sources_rule_over_the_file()
+    public void Later_sources_override_the_file()
     {
         CairnConfig config = CairnConfig.Parse(
             KnownOptions.Catalog,
             "[global]\nosd_max_backfills = 2", Path, EntityName.Osd(0), [new("osd_max_backfills", "3")], [new("osd_max_backfills", "5")]);
         Assert.Equal(5, config.GetInt("osd_max_backfills"));
-        Assert.Equal(7, config.WithCentral([new("osd_max_backfills", "7")]).GetInt("osd_max_backfills"));
+        Assert.Equal(7, config.WithCentralOptions([new("osd_max_backfills", "7")]).GetInt("osd_max_backfills"));
     }
 
     [Fact]
-    public void Variables_expand()
+    public void Metavariables_are_expanded()
     {
         CairnConfig config = Parse("[global]\nosd_data = $cluster_dir/data/$name-$id", "osd.12");
         Assert.Equal("/etc/cairn/data/osd.12-12", config.GetText("osd_data"));
@@ -46,7 +46,7 @@ public class CairnConfigTests
     }
 
     [Fact]
-    public void Monitor_sections_are_the_initial_members()
+    public void Monitor_sections_define_the_initial_members()
     {
         CairnConfig config = Parse(
             "[mon.b]\nmon_addr=h2:1\nmon_raft_addr=h2:2\n[mon.a]\nmon_addr = [::1]:1\nmon_raft_addr = h1:2", "client.admin");
@@ -70,7 +70,7 @@ public class CairnConfigTests
     [InlineData("[osd]\nosd_max_backfills = 1\nosd_max_backfills = 2", ErrorCode.ConfigSyntax, ":3:", "osd_max_backfills", "[osd]", "2")]
     [InlineData("[global]\nmon_addr = a:1", ErrorCode.OptionMisplaced, "mon_addr")]
     [InlineData("[mon.a]\nmon_addr = a:1", ErrorCode.OptionMissing, "[mon.a]", "mon_raft_addr")]
-    public void A_mistake_is_named_with_its_place(string text, ErrorCode code, params string[] mentions)
+    public void A_configuration_error_reports_its_file_and_line(string text, ErrorCode code, params string[] mentions)
     {
         ConfigException e = Assert.Throws<ConfigException>(() => Parse(text, "osd.0"));
         Assert.StartsWith(Path, e.Message, StringComparison.Ordinal);
@@ -78,9 +78,9 @@ public class CairnConfigTests
     }
 
     [Fact]
-    public void Every_default_is_a_value_of_its_option()
+    public void Every_default_is_a_valid_value_for_its_option()
     {
-        Assert.All(KnownOptions.All.Where(o => o.Default is not null), o => OptionValue.Check(o, o.Default!));
+        Assert.All(KnownOptions.All.Where(o => o.Default is not null), o => OptionValueParser.Validate(o, o.Default!));
     }
 
     [Theory]
@@ -88,17 +88,18 @@ public class CairnConfigTests
     [InlineData("1.5h", 5400)]
     [InlineData("7", 7)]
     [InlineData("2d", 172800)]
-    public void Durations_have_units(string text, double seconds) => Assert.Equal(seconds, OptionValue.Duration(text).TotalSeconds);
+    public void Durations_are_parsed_with_units(string text, double seconds) =>
+        Assert.Equal(seconds, OptionValueParser.ParseDuration(text).TotalSeconds);
 
     [Theory]
     [InlineData("4096", 4096)]
     [InlineData("64KiB", 65536)]
     [InlineData("1.5G", 3L << 29)]
     [InlineData("10GB", 10_000_000_000)]
-    public void Sizes_have_units(string text, long bytes) => Assert.Equal(bytes, OptionValue.Bytes(text));
+    public void Sizes_are_parsed_with_units(string text, long bytes) => Assert.Equal(bytes, OptionValueParser.ParseBytes(text));
 
     [Fact]
-    public void An_option_without_default_must_be_set()
+    public void An_option_without_a_default_must_be_set()
     {
         ConfigException e = Assert.Throws<ConfigException>(() => _ = Parse("[global]", "osd.0").Fsid);
         ErrorAssert.Is(ErrorCode.OptionMissing, e, "fsid", "osd.0");

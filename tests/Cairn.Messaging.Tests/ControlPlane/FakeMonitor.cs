@@ -20,7 +20,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Messaging.Tests.ControlPlane;
 
-/// <summary>A monitor's gRPC service on a real, mutually authenticated socket; what it says is up to the test.</summary>
+/// <summary>A monitor gRPC service on a real, mutually authenticated socket. The test controls its replies.</summary>
 internal sealed class FakeMonitor : MonitorService.MonitorServiceBase, IAsyncDisposable
 {
     private readonly WebApplication _app;
@@ -41,43 +41,45 @@ internal sealed class FakeMonitor : MonitorService.MonitorServiceBase, IAsyncDis
 
     public HostPort Address { get; }
 
-    /// <summary>Written here, sent to the subscriber.</summary>
+    /// <summary>Updates written here are sent to the subscriber.</summary>
     public Channel<MapUpdate> Updates { get; } = Channel.CreateUnbounded<MapUpdate>();
 
-    /// <summary>What each subscriber gets first, if it is not left to <see cref="Updates"/>.</summary>
+    /// <summary>The map that each subscriber receives first, or null to send only <see cref="Updates"/>.</summary>
     public OsdMap? Map { get; set; }
 
-    /// <summary>The options that it keeps.</summary>
+    /// <summary>The central configuration.</summary>
     public GetConfigReply Config { get; } = new();
 
     public Channel<uint> Subscriptions { get; } = Channel.CreateUnbounded<uint>();
 
-    /// <summary>One for each subscription that its subscriber has ended.</summary>
-    public Channel<bool> Left { get; } = Channel.CreateUnbounded<bool>();
+    /// <summary>Receives one item for each subscription that its subscriber has ended.</summary>
+    public Channel<bool> EndedSubscriptions { get; } = Channel.CreateUnbounded<bool>();
 
     public ConcurrentQueue<(EntityName From, Command Command)> Commands { get; } = [];
 
-    public Func<CommandResult> Answer { get; set; } = static () => new CommandResult { Status = CommandStatus.Ok, Message = "done" };
+    public Func<CommandResult> CreateResult { get; set; } = static () => new CommandResult { Status = CommandStatus.Ok, Message = "done" };
 
-    /// <summary>What an answer to a command or subscription waits for.</summary>
-    public Func<CancellationToken, Task> Hold { get; set; } = static _ => Task.CompletedTask;
+    /// <summary>Awaited before replying to a command or subscription.</summary>
+    public Func<CancellationToken, Task> BeforeReply { get; set; } = static _ => Task.CompletedTask;
 
-    /// <summary>What it tells those who watch.</summary>
-    public Func<WatchRequest, IServerStreamWriter<ClusterEvent>, Task> Watched { get; set; } = static (_, _) => Task.CompletedTask;
+    /// <summary>Writes the events for a watch call.</summary>
+    public Func<WatchRequest, IServerStreamWriter<ClusterEvent>, Task> OnWatch { get; set; } = static (_, _) => Task.CompletedTask;
 
-    /// <summary>What it has in the cluster's log, whatever is asked for.</summary>
+    /// <summary>The cluster log entries, which are returned regardless of the filter.</summary>
     public List<ClusterRecord> Log { get; } = [];
 
-    /// <summary>What was asked for last.</summary>
+    /// <summary>The filter of the most recent log request.</summary>
     public RecordFilter? Filter { get; private set; }
 
-    /// <summary>What OSDs know and it does not, as the leader that it is; null: it is a program that can't tell.</summary>
-    public string? PastLost { get; set; }
+    /// <summary>
+    /// The evidence of lost map history that it reports as the leader, or null to act as a release that does not support the probe.
+    /// </summary>
+    public string? HistoryLoss { get; set; }
 
-    /// <summary>What it has heard of the PGs.</summary>
+    /// <summary>The PG statistics that it reports.</summary>
     public List<PgStat> Pgs { get; } = [];
 
-    /// <summary>Its answer to whether daemons may stop or be destroyed.</summary>
+    /// <summary>Produces the reply to a query about whether daemons are safe to stop or destroy.</summary>
     public Func<SafetyRequest, SafetyReply> Safety { get; set; } = static _ => new SafetyReply { Safe = true };
 
     public override Task<SafetyReply> AskSafety(SafetyRequest request, ServerCallContext context) => Task.FromResult(Safety(request));
@@ -92,7 +94,7 @@ internal sealed class FakeMonitor : MonitorService.MonitorServiceBase, IAsyncDis
     }
 
     public override Task<ProbeReply> Probe(ProbeRequest request, ServerCallContext context) =>
-        PastLost is null ? base.Probe(request, context) : Task.FromResult(new ProbeReply { PastLost = PastLost });
+        HistoryLoss is null ? base.Probe(request, context) : Task.FromResult(new ProbeReply { HistoryLoss = HistoryLoss });
 
     public override Task<MonStatReply> MonStat(MonStatRequest request, ServerCallContext context) =>
         Task.FromResult(new MonStatReply { Epoch = Map?.Epoch.Value ?? 0 });
@@ -100,7 +102,7 @@ internal sealed class FakeMonitor : MonitorService.MonitorServiceBase, IAsyncDis
     public override async Task Watch(WatchRequest request, IServerStreamWriter<ClusterEvent> responseStream, ServerCallContext context)
     {
         await context.WriteResponseHeadersAsync([]);
-        await Watched(request, responseStream);
+        await OnWatch(request, responseStream);
     }
 
     public override async Task ReadLog(RecordFilter request, IServerStreamWriter<ClusterRecord> responseStream, ServerCallContext context)
@@ -119,16 +121,17 @@ internal sealed class FakeMonitor : MonitorService.MonitorServiceBase, IAsyncDis
     public override async Task<CommandResult> SubmitCommand(Command request, ServerCallContext context)
     {
         Commands.Enqueue((context.GetPeerEntity(), request));
-        await Hold(context.CancellationToken);
-        return Answer();
+        await BeforeReply(context.CancellationToken);
+        return CreateResult();
     }
 
     public override async Task SubscribeMaps(
         SubscribeMapsRequest request, IServerStreamWriter<MapUpdate> responseStream, ServerCallContext context)
     {
-        await Hold(context.CancellationToken);
+        await BeforeReply(context.CancellationToken);
         await context.WriteResponseHeadersAsync([]);
-        using CancellationTokenRegistration left = context.CancellationToken.Register(() => Left.Writer.TryWrite(true));
+        using CancellationTokenRegistration registration = context.CancellationToken.Register(
+            () => EndedSubscriptions.Writer.TryWrite(true));
         await Subscriptions.Writer.WriteAsync(request.HaveEpoch);
         if (Map is { } first)
         {
@@ -152,24 +155,24 @@ internal sealed class FakeMonitor : MonitorService.MonitorServiceBase, IAsyncDis
         Updates.Writer.TryWrite(update);
     }
 
-    /// <summary>A full map, and what this monitor has in its past.</summary>
-    public void Send(OsdMap full, MapPoint past)
+    /// <summary>Sends a full map along with a point in this monitor's map history.</summary>
+    public void Send(OsdMap full, MapVersion past)
     {
         MapUpdate update = ToUpdate(full);
-        update.Past = new MapName { Epoch = past.Epoch.Value, Digest = past.Digest };
+        update.Ancestor = new MapId { Epoch = past.Epoch.Value, Digest = past.Digest };
         Updates.Writer.TryWrite(update);
     }
 
-    /// <summary>Breaks the subscription as a monitor that stops does.</summary>
-    public void Break() => Updates.Writer.TryWrite(new MapUpdate { LastEpoch = uint.MaxValue });
+    /// <summary>Breaks the subscription, as a monitor does when it stops.</summary>
+    public void BreakSubscription() => Updates.Writer.TryWrite(new MapUpdate { LastEpoch = uint.MaxValue });
 
     private static MapUpdate ToUpdate(OsdMap full) => new() { Full = ByteString.CopyFrom(full.Encode()), FullEpoch = full.Epoch.Value };
 
     public async ValueTask DisposeAsync()
     {
         Updates.Writer.TryComplete();
-        using CancellationTokenSource atOnce = new(TimeSpan.FromMilliseconds(100));
-        await _app.StopAsync(atOnce.Token);
+        using CancellationTokenSource timeout = new(TimeSpan.FromMilliseconds(100));
+        await _app.StopAsync(timeout.Token);
         await _app.DisposeAsync();
     }
 }

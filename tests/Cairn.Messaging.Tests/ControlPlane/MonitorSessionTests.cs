@@ -12,7 +12,7 @@ namespace Cairn.Messaging.Tests.ControlPlane;
 
 public sealed class MonitorSessionTests : IMapSink, IDisposable
 {
-    private static readonly TimeSpan Patience = Hang.Limit;
+    private static readonly TimeSpan WaitTimeout = Hang.Limit;
     private readonly TestCluster _cluster = new();
     private readonly Channel<OsdMap> _maps = Channel.CreateUnbounded<OsdMap>();
 
@@ -21,161 +21,164 @@ public sealed class MonitorSessionTests : IMapSink, IDisposable
     void IMapSink.OnMap(OsdMap map) => _maps.Writer.TryWrite(map);
 
     [Fact]
-    public async Task Maps_come_epoch_by_epoch()
+    public async Task Maps_are_delivered_in_epoch_order()
     {
         await using FakeMonitor monitor = Monitor();
         await using MonitorSession session = Session(monitor);
-        OsdMap first = Map(5), second = Next(first), third = Next(second);
+        OsdMap first = Map(5), second = CreateNextMap(first), third = CreateNextMap(second);
         session.Subscribe(null, this);
-        monitor.Send(first, OsdMapIncremental.Between(first, second));
-        monitor.Send(null, OsdMapIncremental.Between(second, third));
+        monitor.Send(first, OsdMapIncremental.FromDiff(first, second));
+        monitor.Send(null, OsdMapIncremental.FromDiff(second, third));
         await ExpectAsync(5u, 6, 7);
     }
 
     [Fact]
-    public async Task A_broken_subscription_goes_on_at_another_monitor_from_the_epoch_reached()
+    public async Task A_broken_subscription_resumes_on_another_monitor_from_the_last_epoch()
     {
         await using FakeMonitor a = Monitor(), b = Monitor();
         await using MonitorSession session = Session(a, b);
-        OsdMap first = Map(5), second = Next(first);
+        OsdMap first = Map(5), second = CreateNextMap(first);
         a.Map = b.Map = first;
         session.Subscribe(null, this);
         await ExpectAsync(5u);
-        (FakeMonitor now, FakeMonitor other) = await FollowedAsync(a, b);
+        (FakeMonitor now, FakeMonitor other) = await FindSubscribedMonitorAsync(a, b);
         other.Map = null;
-        now.Hold = static hungUp => new TaskCompletionSource().Task.WaitAsync(hungUp); // It stays away, however slow the other is.
-        now.Break();
-        while (await other.Subscriptions.Reader.ReadAsync().AsTask().WaitAsync(Patience) != 5u)
+        // This monitor stays unresponsive, however slow the other one is.
+        now.BeforeReply = static canceled => new TaskCompletionSource().Task.WaitAsync(canceled);
+        now.BreakSubscription();
+        while (await other.Subscriptions.Reader.ReadAsync().AsTask().WaitAsync(WaitTimeout) != 5u)
         {
-            // That was before, and came late.
+            // That was an earlier subscription that arrived late.
         }
 
-        other.Send(null, OsdMapIncremental.Between(first, second));
+        other.Send(null, OsdMapIncremental.FromDiff(first, second));
         await ExpectAsync(6u);
     }
 
-    /// <summary>None of those that the configuration names is left, as after all were replaced one by one.</summary>
+    /// <summary>None of the configured monitors is left, as after replacing all of them one by one.</summary>
     [Fact]
-    public async Task The_monitors_of_the_map_are_asked_when_those_of_the_configuration_are_gone()
+    public async Task The_monitors_in_the_map_are_used_when_the_configured_monitors_no_longer_exist()
     {
         FakeMonitor configured = Monitor();
         await using FakeMonitor now = Monitor();
         await using MonitorSession session = Session(configured);
-        OsdMap first = Map(5) with { Monitors = MonitorMap.Of([new MonitorEntry("d", now.Address.ToString(), "127.0.0.1:1")]) };
+        OsdMap first = Map(5) with { Monitors = MonitorMap.Create([new MonitorEntry("d", now.Address.ToString(), "127.0.0.1:1")]) };
         session.Subscribe(null, this);
         configured.Send(first);
         await ExpectAsync(5u);
         await configured.DisposeAsync();
-        Assert.Equal(5u, await now.Subscriptions.Reader.ReadAsync().AsTask().WaitAsync(Patience));
-        Assert.Equal("done", (await session.SubmitAsync(new Command { OsdIn = new OsdIn() }, CancellationToken.None)).Message);
+        Assert.Equal(5u, await now.Subscriptions.Reader.ReadAsync().AsTask().WaitAsync(WaitTimeout));
+        Assert.Equal("done", (await session.SubmitCommandAsync(new Command { OsdIn = new OsdIn() }, CancellationToken.None)).Message);
         Assert.Single(now.Commands);
     }
 
     [Fact]
-    public async Task A_subscription_that_is_refused_for_a_while_goes_on()
+    public async Task A_subscription_that_is_temporarily_rejected_resumes()
     {
         await using FakeMonitor monitor = Monitor();
         await using MonitorSession session = Session(monitor);
-        OsdMap first = Map(5), second = Next(first);
+        OsdMap first = Map(5), second = CreateNextMap(first);
         session.Subscribe(null, this);
         monitor.Send(first);
         await ExpectAsync(5u);
         int refused = 0;
-        monitor.Hold =
+        monitor.BeforeReply =
             _ => refused++ == 0 ? throw new RpcException(new Status(StatusCode.PermissionDenied, "its capabilities were taken away"))
             : Task.CompletedTask;
-        monitor.Break();
-        monitor.Send(null, OsdMapIncremental.Between(first, second));
+        monitor.BreakSubscription();
+        monitor.Send(null, OsdMapIncremental.FromDiff(first, second));
         await ExpectAsync(6u);
         Assert.Equal(2, refused);
     }
 
     [Fact]
-    public async Task An_incremental_that_does_not_fit_leads_to_a_full_map()
+    public async Task An_incremental_that_does_not_apply_triggers_a_full_map_request()
     {
         await using FakeMonitor monitor = Monitor();
         await using MonitorSession session = Session(monitor);
-        OsdMap first = Map(5), stranger = Next(Map(5) with { Flags = OsdMapFlags.Pause });
+        OsdMap first = Map(5), divergent = CreateNextMap(Map(5) with { Flags = OsdMapFlags.Pause });
         session.Subscribe(null, this);
-        await monitor.Subscriptions.Reader.ReadAsync().AsTask().WaitAsync(Patience);
-        monitor.Send(first, OsdMapIncremental.Between(Map(5) with { Flags = OsdMapFlags.Pause }, stranger with { MaxPoolId = 9 }));
+        await monitor.Subscriptions.Reader.ReadAsync().AsTask().WaitAsync(WaitTimeout);
+        monitor.Send(first, OsdMapIncremental.FromDiff(Map(5) with { Flags = OsdMapFlags.Pause }, divergent with { MaxPoolId = 9 }));
         await ExpectAsync(5u);
-        Assert.Equal(0u, await monitor.Subscriptions.Reader.ReadAsync().AsTask().WaitAsync(Patience));
-        monitor.Send(stranger);
+        Assert.Equal(0u, await monitor.Subscriptions.Reader.ReadAsync().AsTask().WaitAsync(WaitTimeout));
+        monitor.Send(divergent);
         await ExpectAsync(6u);
     }
 
     [Fact]
-    public async Task Monitors_that_lost_their_past_are_not_obeyed_and_the_right_ones_are_when_they_are_back()
+    public async Task Monitors_that_lost_map_history_are_ignored_until_the_correct_monitors_return()
     {
         await using FakeMonitor monitor = Monitor();
         await using MonitorSession session = Session(monitor);
-        OsdMap first = Map(5), second = Named(first), third = Named(second);
-        OsdMap other = (first with { Flags = OsdMapFlags.Pause }).Succeeding(first);
+        OsdMap first = Map(5), second = CreateSuccessor(first), third = CreateSuccessor(second);
+        OsdMap other = (first with { Flags = OsdMapFlags.Pause }).AsSuccessorOf(first);
         session.Subscribe(null, this);
         monitor.Send(second);
         await ExpectAsync(6u);
-        Assert.Equal(0u, await monitor.Subscriptions.Reader.ReadAsync().AsTask().WaitAsync(Patience));
+        Assert.Equal(0u, await monitor.Subscriptions.Reader.ReadAsync().AsTask().WaitAsync(WaitTimeout));
 
-        monitor.Send(null, OsdMapIncremental.Between(other, Named(other)));
-        // It asks again, for what follows its own map.
-        Assert.Equal(6u, await monitor.Subscriptions.Reader.ReadAsync().AsTask().WaitAsync(Patience));
-        monitor.Send(Named(Named(other)), past: other.Point);
-        Assert.Equal(6u, await monitor.Subscriptions.Reader.ReadAsync().AsTask().WaitAsync(Patience));
+        monitor.Send(null, OsdMapIncremental.FromDiff(other, CreateSuccessor(other)));
+        // The session resubscribes from its own map.
+        Assert.Equal(6u, await monitor.Subscriptions.Reader.ReadAsync().AsTask().WaitAsync(WaitTimeout));
+        monitor.Send(CreateSuccessor(CreateSuccessor(other)), past: other.Version);
+        Assert.Equal(6u, await monitor.Subscriptions.Reader.ReadAsync().AsTask().WaitAsync(WaitTimeout));
 
-        monitor.Send(null, OsdMapIncremental.Between(second, third));
-        Assert.Equal(third, await _maps.Reader.ReadAsync().AsTask().WaitAsync(Patience));
+        monitor.Send(null, OsdMapIncremental.FromDiff(second, third));
+        Assert.Equal(third, await _maps.Reader.ReadAsync().AsTask().WaitAsync(WaitTimeout));
     }
 
     [Fact]
-    public async Task A_command_is_repeated_under_one_id_until_it_is_answered()
+    public async Task A_command_is_retried_with_the_same_ID_until_it_succeeds()
     {
         await using FakeMonitor a = Monitor(), b = Monitor();
         await using MonitorSession session = Session(a, b);
         int left = 3;
-        a.Answer = b.Answer = () => Interlocked.Decrement(ref left) >= 0
+        a.CreateResult = b.CreateResult = () => Interlocked.Decrement(ref left) >= 0
             ? throw new RpcException(new Status(StatusCode.Unavailable, "no leader"))
             : new CommandResult { Status = CommandStatus.Ok, Message = "done" };
-        CommandResult result = await session.SubmitAsync(new Command { OsdIn = new OsdIn() }, CancellationToken.None).WaitAsync(Patience);
+        CommandResult result = await session.SubmitCommandAsync(new Command { OsdIn = new OsdIn() }, CancellationToken.None).WaitAsync(
+            WaitTimeout);
         Assert.Equal("done", result.Message);
-        Assert.InRange(a.Commands.Count + b.Commands.Count, 4, 5); // If the fourth call is slow, the other monitor is asked too.
+        Assert.InRange(a.Commands.Count + b.Commands.Count, 4, 5); // If the fourth call is slow, it is also sent to the other monitor.
         Assert.Single(a.Commands.Concat(b.Commands).Distinct());
         Assert.Equal(EntityName.Client("admin"), a.Commands.Concat(b.Commands).First().From);
     }
 
     [Fact]
-    public async Task A_command_that_is_submitted_twice_is_two()
+    public async Task A_command_that_is_submitted_twice_gets_two_IDs()
     {
         await using FakeMonitor monitor = Monitor();
         await using MonitorSession session = Session(monitor);
         Command command = new() { OsdIn = new OsdIn() };
-        await session.SubmitAsync(command, CancellationToken.None).WaitAsync(Patience);
-        await session.SubmitAsync(command, CancellationToken.None).WaitAsync(Patience);
+        await session.SubmitCommandAsync(command, CancellationToken.None).WaitAsync(WaitTimeout);
+        await session.SubmitCommandAsync(command, CancellationToken.None).WaitAsync(WaitTimeout);
         Assert.Equal(2, monitor.Commands.Distinct().Count());
     }
 
     [Theory]
     [InlineData(1)]
     [InlineData(2)]
-    public async Task When_one_does_not_answer_another_is_asked_too_and_the_first_answer_counts(int answering)
+    public async Task A_slow_request_is_also_sent_to_another_monitor_and_the_first_reply_wins(int answering)
     {
         await using FakeMonitor a = Monitor(), b = Monitor();
         await using MonitorSession session = Session(a, b);
-        int asked = 0;
+        int callCount = 0;
         TaskCompletionSource both = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        a.Hold = b.Hold = async hungUp =>
+        a.BeforeReply = b.BeforeReply = async canceled =>
         {
-            int number = Interlocked.Increment(ref asked);
+            int number = Interlocked.Increment(ref callCount);
             if (number == 2)
             {
                 both.SetResult();
             }
 
-            // The other never answers: it waits until the caller hangs up.
-            await (number == answering ? both.Task : new TaskCompletionSource().Task.WaitAsync(hungUp));
+            // The other call never completes; it waits until the caller cancels it.
+            await (number == answering ? both.Task : new TaskCompletionSource().Task.WaitAsync(canceled));
         };
 
-        CommandResult result = await session.SubmitAsync(new Command { OsdIn = new OsdIn() }, CancellationToken.None).WaitAsync(Patience);
+        CommandResult result = await session.SubmitCommandAsync(new Command { OsdIn = new OsdIn() }, CancellationToken.None).WaitAsync(
+            WaitTimeout);
 
         Assert.Equal("done", result.Message);
         Assert.Equal((1, 1), (a.Commands.Count, b.Commands.Count));
@@ -183,12 +186,13 @@ public sealed class MonitorSessionTests : IMapSink, IDisposable
     }
 
     [Fact]
-    public async Task A_subscription_moves_on_from_a_monitor_that_says_nothing()
+    public async Task A_subscription_fails_over_from_an_unresponsive_monitor()
     {
         await using FakeMonitor a = Monitor(), b = Monitor();
         await using MonitorSession session = Session(a, b);
-        int asked = 0;
-        a.Hold = b.Hold = hungUp => Interlocked.Increment(ref asked) == 1 ? new TaskCompletionSource().Task.WaitAsync(hungUp)
+        int callCount = 0;
+        a.BeforeReply = b.BeforeReply = canceled =>
+            Interlocked.Increment(ref callCount) == 1 ? new TaskCompletionSource().Task.WaitAsync(canceled)
             : Task.CompletedTask;
         a.Map = b.Map = Map(5);
         session.Subscribe(null, this);
@@ -196,69 +200,71 @@ public sealed class MonitorSessionTests : IMapSink, IDisposable
     }
 
     [Fact]
-    public async Task Without_any_monitor_a_call_ends_with_a_sentence()
+    public async Task A_call_fails_with_a_clear_message_if_no_monitor_is_reachable()
     {
         FakeMonitor gone = Monitor();
         await gone.DisposeAsync();
         await using MonitorSession session = Session(TimeSpan.FromSeconds(3), gone);
         MonitorException e = await Assert.ThrowsAsync<MonitorException>(
-            () => session.SubmitAsync(new Command(), CancellationToken.None).WaitAsync(Patience));
+            () => session.SubmitCommandAsync(new Command(), CancellationToken.None).WaitAsync(WaitTimeout));
         Assert.Equal(StatusCode.Unavailable, e.Status);
         ErrorAssert.Is(ErrorCode.MonitorUnreachable, e, "3", $"{gone.Address}");
     }
 
     [Fact]
-    public async Task A_refusal_is_not_repeated()
+    public async Task A_rejected_command_is_not_retried()
     {
         await using FakeMonitor monitor = Monitor();
         await using MonitorSession session = Session(monitor);
-        monitor.Answer = () => throw new RpcException(new Status(StatusCode.PermissionDenied, "client.admin may not"));
+        monitor.CreateResult = () => throw new RpcException(new Status(StatusCode.PermissionDenied, "client.admin may not"));
         MonitorException e = await Assert.ThrowsAsync<MonitorException>(
-            () => session.SubmitAsync(new Command(), CancellationToken.None).WaitAsync(Patience));
+            () => session.SubmitCommandAsync(new Command(), CancellationToken.None).WaitAsync(WaitTimeout));
         Assert.Equal((StatusCode.PermissionDenied, "client.admin may not"), (e.Status, e.Message));
         Assert.Single(monitor.Commands);
     }
 
     [Fact]
-    public async Task An_OSD_at_a_monitors_address_is_not_taken_for_one()
+    public async Task An_OSD_at_a_monitor_address_is_not_accepted_as_a_monitor()
     {
-        await using FakeMonitor impostor = new(_cluster.Identity(EntityName.Osd(1)));
+        await using FakeMonitor impostor = new(_cluster.IssueIdentity(EntityName.Osd(1)));
         await using MonitorSession session = Session(TimeSpan.FromSeconds(3), impostor);
-        await Assert.ThrowsAsync<MonitorException>(() => session.SubmitAsync(new Command(), CancellationToken.None).WaitAsync(Patience));
+        await Assert.ThrowsAsync<MonitorException>(
+            () => session.SubmitCommandAsync(new Command(), CancellationToken.None).WaitAsync(WaitTimeout));
         Assert.Empty(impostor.Commands);
     }
 
-    /// <summary>Where the first answer took a while, both were asked: one of them has been hung up on.</summary>
-    private static async Task<(FakeMonitor Followed, FakeMonitor Other)> FollowedAsync(FakeMonitor a, FakeMonitor b)
+    /// <summary>If the first reply was slow, both monitors were contacted, and one of the calls has been canceled.</summary>
+    private static async Task<(FakeMonitor Followed, FakeMonitor Other)> FindSubscribedMonitorAsync(FakeMonitor a, FakeMonitor b)
     {
         bool isA = a.Subscriptions.Reader.TryRead(out _);
         if (isA && b.Subscriptions.Reader.TryRead(out _))
         {
-            Task leftA = a.Left.Reader.ReadAsync().AsTask(), leftB = b.Left.Reader.ReadAsync().AsTask();
-            isA = await Task.WhenAny(leftA, leftB).WaitAsync(Patience) == leftB;
+            Task leftA = a.EndedSubscriptions.Reader.ReadAsync().AsTask(), leftB = b.EndedSubscriptions.Reader.ReadAsync().AsTask();
+            isA = await Task.WhenAny(leftA, leftB).WaitAsync(WaitTimeout) == leftB;
         }
 
         return isA ? (a, b) : (b, a);
     }
 
-    private FakeMonitor Monitor() => new(_cluster.Identity(EntityName.Monitor("a")));
+    private FakeMonitor Monitor() => new(_cluster.IssueIdentity(EntityName.Monitor("a")));
 
-    private MonitorSession Session(params FakeMonitor[] monitors) => Session(Patience, monitors);
+    private MonitorSession Session(params FakeMonitor[] monitors) => Session(WaitTimeout, monitors);
 
     private MonitorSession Session(TimeSpan limit, params FakeMonitor[] monitors) => new(
-        [.. monitors.Select(m => m.Address)], _cluster.Identity(EntityName.Client("admin")), _cluster.Fsid, limit, NullLogger.Instance);
+        [.. monitors.Select(m => m.Address)], _cluster.IssueIdentity(EntityName.Client("admin")), _cluster.Fsid, limit,
+        NullLogger.Instance);
 
     private OsdMap Map(uint epoch) => new() { Fsid = _cluster.Fsid, Epoch = new Epoch(epoch), Crush = CrushMap.CreateDefault() };
 
-    private static OsdMap Named(OsdMap map) => map.Succeeding(map);
+    private static OsdMap CreateSuccessor(OsdMap map) => map.AsSuccessorOf(map);
 
-    private static OsdMap Next(OsdMap map) => map with { Epoch = map.Epoch.Next, MaxPoolId = map.MaxPoolId + 1 };
+    private static OsdMap CreateNextMap(OsdMap map) => map with { Epoch = map.Epoch.Next, MaxPoolId = map.MaxPoolId + 1 };
 
     private async Task ExpectAsync(params uint[] epochs)
     {
         foreach (uint epoch in epochs)
         {
-            Assert.Equal(epoch, (await _maps.Reader.ReadAsync().AsTask().WaitAsync(Patience)).Epoch.Value);
+            Assert.Equal(epoch, (await _maps.Reader.ReadAsync().AsTask().WaitAsync(WaitTimeout)).Epoch.Value);
         }
     }
 }

@@ -7,27 +7,27 @@ public sealed class BufferPoolTests
     private const int MiB = 1 << 20;
 
     [Fact]
-    public void A_returned_array_is_used_again()
+    public void A_returned_array_is_reused()
     {
-        var pool = new BufferPool { BytesMax = 9 * MiB };
+        var pool = new BufferPool { MaxBytes = 9 * MiB };
         (byte[] array, _) = pool.RentArray(4 * MiB);
         pool.Return(array);
         Assert.Same(array, pool.RentArray(4 * MiB).Array);
     }
 
     [Fact]
-    public void What_was_forgotten_takes_no_room_from_what_is_kept()
+    public void Untracked_arrays_do_not_count_toward_the_limit()
     {
-        var pool = new BufferPool { BytesMax = 9 * MiB };
-        pool.Forget(pool.RentArray(4 * MiB).Array);
-        pool.Forget(pool.RentArray(4 * MiB).Array);
+        var pool = new BufferPool { MaxBytes = 9 * MiB };
+        pool.Untrack(pool.RentArray(4 * MiB).Array);
+        pool.Untrack(pool.RentArray(4 * MiB).Array);
         (byte[] array, _) = pool.RentArray(4 * MiB);
         pool.Return(array);
         Assert.Same(array, pool.RentArray(4 * MiB).Array);
     }
 
     [Fact]
-    public void Arrays_that_nobody_used_between_two_looks_give_their_memory_back_and_are_used_again()
+    public void Arrays_unused_between_two_checks_are_decommitted_and_can_be_reused()
     {
         var pool = new BufferPool();
         (byte[] first, int start) = pool.RentArray(4 * MiB);
@@ -35,15 +35,15 @@ public sealed class BufferPoolTests
         first.AsSpan().Fill(1);
         pool.Return(second);
         pool.Return(first);
-        pool.GiveBackIdle();
-        Assert.Equal(first.Length + second.Length, pool.MemoryBytes); // They may have been used until a moment ago.
+        pool.DecommitIdle();
+        Assert.Equal(first.Length + second.Length, pool.MemoryBytes); // They may have been in use until just now.
 
-        pool.Return(pool.RentArray(4 * MiB).Array); // One of the two is enough.
-        pool.GiveBackIdle();
+        pool.Return(pool.RentArray(4 * MiB).Array); // Only one of the two is used.
+        pool.DecommitIdle();
         Assert.Equal(first.Length, pool.MemoryBytes);
-        pool.GiveBackIdle();
+        pool.DecommitIdle();
         Assert.Equal(0, pool.MemoryBytes);
-        Assert.Equal(0, first[start + 2 * MiB]); // Its pages are new ones.
+        Assert.Equal(0, first[start + 2 * MiB]); // Its pages have been zeroed.
 
         byte[][] again = [pool.RentArray(4 * MiB).Array, pool.RentArray(4 * MiB).Array];
         Assert.Contains(first, again);
@@ -52,9 +52,9 @@ public sealed class BufferPoolTests
     }
 
     [Fact]
-    public void What_is_dropped_for_the_bounds_sake_has_no_memory_any_more()
+    public void Arrays_dropped_to_stay_within_the_limit_are_decommitted()
     {
-        var pool = new BufferPool { BytesMax = 5 * MiB };
+        var pool = new BufferPool { MaxBytes = 5 * MiB };
         byte[][] arrays = [pool.RentArray(4 * MiB).Array, pool.RentArray(4 * MiB).Array];
         foreach (byte[] array in arrays)
         {
@@ -67,30 +67,30 @@ public sealed class BufferPoolTests
     }
 
     [Fact]
-    public void It_tells_that_it_has_grown_for_each_8_MiB_and_again_after_it_gave_back()
+    public void Growth_is_reported_every_8_MiB_and_again_after_decommitting()
     {
-        int told = 0;
-        var pool = new BufferPool { Grew = () => told++ };
+        int notifications = 0;
+        var pool = new BufferPool { OnGrowth = () => notifications++ };
         byte[][] arrays = [.. Enumerable.Range(0, 8).Select(_ => pool.RentArray(2 * MiB).Array)];
-        Assert.Equal(2, told);
+        Assert.Equal(2, notifications);
 
         foreach (byte[] array in arrays)
         {
             pool.Return(array);
         }
 
-        pool.GiveBackIdle();
-        pool.GiveBackIdle();
+        pool.DecommitIdle();
+        pool.DecommitIdle();
         arrays = [.. Enumerable.Range(0, 8).Select(_ => pool.RentArray(2 * MiB).Array)];
-        Assert.Equal(4, told);
+        Assert.Equal(4, notifications);
     }
 
     [Theory]
     [InlineData(16 << 10)]
     [InlineData(MiB)]
     [InlineData(MiB + 4097)]
-    [InlineData(200 * MiB)] // Larger than any class.
-    public void An_array_has_a_page_more_than_asked_for_from_a_pages_boundary_on(int length)
+    [InlineData(200 * MiB)] // Larger than any size class.
+    public void An_array_is_page_aligned_and_one_page_longer_than_requested(int length)
     {
         (byte[] array, int start) = new BufferPool().RentArray(length);
         Assert.True(array.Length - start >= length + BufferPool.PageBytes);

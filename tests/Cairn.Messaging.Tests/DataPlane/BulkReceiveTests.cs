@@ -4,7 +4,7 @@ using Cairn.Messaging.DataPlane.Loops;
 
 namespace Cairn.Messaging.Tests.DataPlane;
 
-/// <summary>Who waits for a whole payload is not woken for each piece of it, and who comes after it is woken for a single byte.</summary>
+/// <summary>A bulk receive is not woken for each fragment of a payload, and the next normal receive is woken for a single byte.</summary>
 public sealed class BulkReceiveTests : IDisposable
 {
     private static readonly TimeSpan Limit = Hang.Limit;
@@ -20,7 +20,7 @@ public sealed class BulkReceiveTests : IDisposable
         Socket accepted = listener.Accept();
         accepted.Blocking = false;
         _channel = new LoopChannel(accepted, new EventLoop("test-bulk"));
-        _channel.Establish();
+        _channel.MarkEstablished();
     }
 
     public void Dispose()
@@ -30,7 +30,7 @@ public sealed class BulkReceiveTests : IDisposable
     }
 
     [Fact]
-    public async Task Payloads_in_pieces_of_any_size_and_single_bytes_between_them_all_arrive()
+    public async Task Payloads_in_fragments_of_any_size_and_single_bytes_between_them_all_arrive()
     {
         var random = new Random(1);
         for (int round = 0; round < 100; round++)
@@ -56,7 +56,7 @@ public sealed class BulkReceiveTests : IDisposable
     }
 
     [Fact]
-    public async Task A_stream_that_ends_within_a_payload_wakes_who_waits_for_it()
+    public async Task End_of_stream_in_the_middle_of_a_payload_wakes_the_receiver()
     {
         Task<int> receiving = FillAsync(new byte[1 << 20]);
         await _sender.SendAsync(new byte[1000], TestContext.Current.CancellationToken);
@@ -64,9 +64,11 @@ public sealed class BulkReceiveTests : IDisposable
         Assert.Equal(1000, await receiving.WaitAsync(Limit, TestContext.Current.CancellationToken));
     }
 
-    /// <summary>More than one call takes: the rest must not wait for room that was never short.</summary>
+    /// <summary>
+    /// There are more parts than one system call accepts. The remainder must not wait for a writability event that never comes.
+    /// </summary>
     [Fact]
-    public async Task Any_number_of_parts_is_sent()
+    public async Task Any_number_of_parts_can_be_sent()
     {
         List<ArraySegment<byte>> parts = [.. Enumerable.Range(0, 1000).Select(static i => new ArraySegment<byte>([(byte)i]))];
         await _channel.SendAsync(parts, CancellationToken.None).AsTask().WaitAsync(Limit, TestContext.Current.CancellationToken);

@@ -2,7 +2,7 @@ using Cairn.Messaging.DataPlane.Transport;
 
 namespace Cairn.Messaging.Tests.DataPlane;
 
-/// <summary>Gives bytes in chunks of chosen sizes, then ends; keeps what is sent.</summary>
+/// <summary>Returns bytes in chunks of chosen sizes and then ends the stream. It records what is sent.</summary>
 internal sealed class ChunkedChannel(byte[] bytes, Func<int> nextChunk) : IByteChannel
 {
     private int _at;

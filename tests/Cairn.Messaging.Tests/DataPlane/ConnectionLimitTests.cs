@@ -32,10 +32,10 @@ public class ConnectionLimitTests : IDisposable
     }
 
     [Fact]
-    public async Task Peers_that_connect_and_say_nothing_are_let_go()
+    public async Task Peers_that_connect_and_send_nothing_are_disconnected()
     {
         await using DataListener listener = Listen(
-            _cluster.Options(Osd) with { ConnectTimeout = TimeSpan.FromMilliseconds(300) }, new RecordingHandler());
+            _cluster.CreateOptions(Osd) with { ConnectTimeout = TimeSpan.FromMilliseconds(300) }, new RecordingHandler());
         List<Socket> silent = [];
         for (int i = 0; i < 200; i++)
         {
@@ -53,22 +53,22 @@ public class ConnectionLimitTests : IDisposable
     }
 
     [Fact]
-    public async Task A_quarter_of_the_places_is_for_OSDs_and_who_may_nothing_gives_way_to_others()
+    public async Task A_quarter_of_the_slots_is_reserved_for_OSDs_and_clients_without_capabilities_are_evicted_first()
     {
         EntityName admin = EntityName.Client("admin"), none = EntityName.Client("none");
         await using DataListener listener = Listen(
-            _cluster.Options(Osd) with { ConnectionsMax = 16, MayAsk = peer => peer.Name != none }, new RecordingHandler());
-        Task<DataConnection> ConnectAsync(EntityName who) =>
-            new DataConnector(_cluster.Options(who))
+            _cluster.CreateOptions(Osd) with { MaxConnections = 16, HasCapabilities = peer => peer.Name != none }, new RecordingHandler());
+        Task<DataConnection> ConnectAsync(EntityName entity) =>
+            new DataConnector(_cluster.CreateOptions(entity))
                 .ConnectAsync(listener.Address, Osd, new RecordingHandler(), TestContext.Current.CancellationToken);
-        DataConnection useless = await ConnectAsync(none);
+        DataConnection unauthorized = await ConnectAsync(none);
         List<DataConnection> clients = [];
         for (int i = 0; i < 12; i++)
         {
             clients.Add(await ConnectAsync(admin));
         }
 
-        await useless.Closed.WaitAsync(Hang.Limit);
+        await unauthorized.Closed.WaitAsync(Hang.Limit);
         await (await ConnectAsync(admin)).Closed.WaitAsync(Hang.Limit);
         DataConnection osd = await ConnectAsync(EntityName.Osd(4));
         osd.Send(new PingFrame(new OsdId(4), new Epoch(1), 1));
@@ -76,18 +76,19 @@ public class ConnectionLimitTests : IDisposable
     }
 
     [Fact]
-    public async Task Thousands_of_connections_work_side_by_side_and_idle_ones_hold_little()
+    public async Task Thousands_of_connections_work_concurrently_and_idle_ones_use_little_memory()
     {
         const int Count = 2000;
-        const int AtOnce = 50; // Each handshake computes: all at once would wait for each other.
+        // Handshakes are CPU-intensive, so running all of them concurrently would only make them wait for each other.
+        const int BatchSize = 50;
         await using DataListener listener = Listen(
-            _cluster.Options(Osd), new RecordingHandler(static (c, f, _) => c.Send(f)));
-        DataConnector connector = new(_cluster.Options(EntityName.Client("admin")));
+            _cluster.CreateOptions(Osd), new RecordingHandler(static (c, f, _) => c.Send(f)));
+        DataConnector connector = new(_cluster.CreateOptions(EntityName.Client("admin")));
         long before = GC.GetTotalMemory(forceFullCollection: true);
         List<(DataConnection Connection, RecordingHandler Handler)> all = [];
         while (all.Count < Count)
         {
-            all.AddRange(await Task.WhenAll(Enumerable.Range(0, AtOnce).Select(async _ =>
+            all.AddRange(await Task.WhenAll(Enumerable.Range(0, BatchSize).Select(async _ =>
             {
                 RecordingHandler handler = new();
                 return (await connector.ConnectAsync(listener.Address, Osd, handler, CancellationToken.None), handler);
@@ -106,17 +107,17 @@ public class ConnectionLimitTests : IDisposable
             Assert.Equal((uint)i, Assert.IsType<MapNoticeFrame>(frame).Epoch.Value);
         }
 
-        // Both ends are in this process: a receive buffer of 16 KiB each, and what describes the connection.
+        // Both ends are in this process. Each has a 16 KiB receive buffer and its connection state.
         Assert.InRange((GC.GetTotalMemory(forceFullCollection: true) - before) / Count, 0, 64 << 10);
         all.ForEach(static c => c.Connection.Close());
     }
 
     [Fact]
-    public async Task Connections_beyond_the_limit_are_refused_and_those_within_go_on()
+    public async Task Connections_beyond_the_limit_are_rejected_and_existing_ones_keep_working()
     {
         await using DataListener listener = Listen(
-            _cluster.Options(Osd) with { ConnectionsMax = 2 }, new RecordingHandler(static (c, f, _) => c.Send(f)));
-        DataConnector connector = new(_cluster.Options(EntityName.Client("admin")));
+            _cluster.CreateOptions(Osd) with { MaxConnections = 2 }, new RecordingHandler(static (c, f, _) => c.Send(f)));
+        DataConnector connector = new(_cluster.CreateOptions(EntityName.Client("admin")));
         RecordingHandler first = new();
         DataConnection one = await connector.ConnectAsync(listener.Address, Osd, first, CancellationToken.None);
         DataConnection two = await connector.ConnectAsync(listener.Address, Osd, new RecordingHandler(), CancellationToken.None);
@@ -129,12 +130,12 @@ public class ConnectionLimitTests : IDisposable
     }
 
     [Fact]
-    public async Task A_client_that_does_not_read_its_answers_is_no_longer_read()
+    public async Task Reading_pauses_for_a_client_that_does_not_read_its_replies()
     {
         int handled = 0;
         TaskCompletionSource paused = new();
         byte[] answer = new byte[1 << 20];
-        DataPlaneOptions options = _cluster.Options(Osd) with { SendQueueBytesMax = 8 << 20 };
+        DataPlaneOptions options = _cluster.CreateOptions(Osd) with { MaxSendQueueBytes = 8 << 20 };
         await using DataListener listener = new(
             options,
             new IPEndPoint(IPAddress.Loopback, 0),
@@ -150,9 +151,9 @@ public class ConnectionLimitTests : IDisposable
             _ => null,
             NullLogger.Instance);
         using ManualResetEventSlim resume = new();
-        // It blocks the loop that all connections of this process share: no other test may run beside this one.
+        // This blocks the loop that all connections of this process share, so no other test may run in parallel.
         RecordingHandler stuck = new((_, _, _) => resume.Wait(Hang.Limit));
-        DataConnection connection = await new DataConnector(_cluster.Options(EntityName.Client("admin"))).ConnectAsync(
+        DataConnection connection = await new DataConnector(_cluster.CreateOptions(EntityName.Client("admin"))).ConnectAsync(
             listener.Address, Osd, stuck, CancellationToken.None);
         for (int i = 0; i < 200; i++)
         {
@@ -172,20 +173,20 @@ public class ConnectionLimitTests : IDisposable
     }
 
     [Fact]
-    public async Task A_steady_stream_of_writes_allocates_no_payloads()
+    public async Task A_steady_stream_of_writes_allocates_no_payload_buffers()
     {
         const int Ops = 2000;
         const int Size = 64 << 10;
-        await using DataListener listener = Listen(_cluster.Options(Osd), new Acknowledging());
-        Pump pump = new(Size);
-        DataConnection connection = await new DataConnector(_cluster.Options(EntityName.Client("admin"))).ConnectAsync(
-            listener.Address, Osd, pump, CancellationToken.None);
-        await pump.RunAsync(connection, Ops);
+        await using DataListener listener = Listen(_cluster.CreateOptions(Osd), new AcknowledgingHandler());
+        WriteLoadGenerator writeLoadGenerator = new(Size);
+        DataConnection connection = await new DataConnector(_cluster.CreateOptions(EntityName.Client("admin"))).ConnectAsync(
+            listener.Address, Osd, writeLoadGenerator, CancellationToken.None);
+        await writeLoadGenerator.RunAsync(connection, Ops);
         long before = GC.GetTotalAllocatedBytes(precise: true);
-        await pump.RunAsync(connection, Ops);
+        await writeLoadGenerator.RunAsync(connection, Ops);
         long perOp = (GC.GetTotalAllocatedBytes(precise: true) - before) / Ops;
         connection.Close();
-        // Both ends together: requests, replies and their frames, but not one of the payloads.
+        // The total for both ends covers requests, replies and their frames, but no payloads.
         Assert.InRange(perOp, 0, 4096);
     }
 
@@ -200,11 +201,11 @@ public class ConnectionLimitTests : IDisposable
         }
         catch (SocketException)
         {
-            return 0; // A reset is as good an end.
+            return 0; // A reset also counts as a close.
         }
     }
 
-    private sealed class Acknowledging : IFrameHandler
+    private sealed class AcknowledgingHandler : IFrameHandler
     {
         public void OnFrame(DataConnection connection, Frame frame, PooledBuffer payload)
         {
@@ -217,7 +218,7 @@ public class ConnectionLimitTests : IDisposable
         }
     }
 
-    private sealed class Pump(int size) : IFrameHandler
+    private sealed class WriteLoadGenerator(int size) : IFrameHandler
     {
         private const int InFlight = 16;
         private readonly ObjectId _object = new(1, "", "o");

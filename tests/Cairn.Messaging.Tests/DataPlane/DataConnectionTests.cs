@@ -38,7 +38,7 @@ public class DataConnectionTests : IDisposable
     [Theory]
     [InlineData(DataPlaneMode.Crc)]
     [InlineData(DataPlaneMode.Secure)]
-    public async Task Both_ends_learn_who_the_other_is(DataPlaneMode mode)
+    public async Task Both_ends_learn_the_identity_of_their_peer(DataPlaneMode mode)
     {
         TaskCompletionSource<EntityName> accepted = new();
         await using DataListener listener = Listen(mode, c =>
@@ -56,7 +56,7 @@ public class DataConnectionTests : IDisposable
     [Theory]
     [InlineData(DataPlaneMode.Crc)]
     [InlineData(DataPlaneMode.Secure)]
-    public async Task Payloads_of_every_size_arrive_whole_and_in_order(DataPlaneMode mode)
+    public async Task Payloads_of_every_size_arrive_intact_and_in_order(DataPlaneMode mode)
     {
         RecordingHandler server = new(static (c, f, _) =>
         {
@@ -90,17 +90,17 @@ public class DataConnectionTests : IDisposable
         connection.Close();
     }
 
-    /// <summary>Else a PG that has forgotten it could take it for one that it never had, and carry it out again.</summary>
+    /// <summary>Otherwise a PG that no longer remembers the request could treat it as new and execute it again.</summary>
     [Theory]
     [InlineData(DataPlaneMode.Crc)]
     [InlineData(DataPlaneMode.Secure)]
-    public async Task A_request_has_aged_by_the_time_that_it_was_under_way(DataPlaneMode mode)
+    public async Task The_age_of_a_request_includes_its_time_in_transit(DataPlaneMode mode)
     {
-        const uint UnderWayMs = 10_000;
+        const uint TransitMs = 10_000;
         LaterClock clock = new();
         RecordingHandler server = new();
         await using DataListener listener = new(
-            _cluster.Options(Osd, mode) with { Time = clock },
+            _cluster.CreateOptions(Osd, mode) with { Time = clock },
             new IPEndPoint(IPAddress.Loopback, 0),
             _ => server,
             _ => null,
@@ -108,23 +108,23 @@ public class DataConnectionTests : IDisposable
         DataConnection connection = await ConnectAsync(mode, listener.Address, Osd, new RecordingHandler());
         OsdOp append = new(new RequestId(1, 1), new PgId(1, 0), new ObjectId(1, "", "o"), new Epoch(1), [new AppendOp(Bytes(1))]);
 
-        clock.Later = TimeSpan.FromMilliseconds(UnderWayMs); // For the OSD all comes so much later than it leaves.
-        foreach (FirstSending? firstSent in new FirstSending?[] { null, FirstSending.Now(TimeProvider.System) })
+        clock.Later = TimeSpan.FromMilliseconds(TransitMs); // For the OSD, everything arrives this much later than it was sent.
+        foreach (FirstSendTime? firstSent in new FirstSendTime?[] { null, FirstSendTime.Now(TimeProvider.System) })
         {
             connection.Send(new OsdOpFrame(append) { FirstSent = firstSent });
             uint ageMs = Assert.IsType<OsdOpFrame>((await server.NextAsync()).Frame).Op.AgeMs;
-            // A thousandth is missed, as clocks may differ by that, and what the ends round: both count whole milliseconds, from 1 on.
-            Assert.InRange(ageMs, UnderWayMs - (UnderWayMs / 500), uint.MaxValue);
+            // The estimate omits 0.1% for clock drift, plus rounding: both ends count integer milliseconds, starting at 1.
+            Assert.InRange(ageMs, TransitMs - (TransitMs / 500), uint.MaxValue);
         }
 
         connection.Close();
     }
 
-    /// <summary>From its file where the connection takes it from there, else once it was read.</summary>
+    /// <summary>It is sent from its file if the connection supports sendfile, and is otherwise read first.</summary>
     [Theory]
     [InlineData(DataPlaneMode.Crc)]
     [InlineData(DataPlaneMode.Secure)]
-    public async Task Data_that_nobody_has_read_arrives_as_it_is_in_its_file(DataPlaneMode mode)
+    public async Task Data_that_has_not_been_read_from_its_file_arrives_intact(DataPlaneMode mode)
     {
         using UnreadFile file = new(Bytes(9 << 20));
         RecordingHandler client = new();
@@ -141,7 +141,7 @@ public class DataConnectionTests : IDisposable
         accepted!.Send(new PgMessageFrame(default, default, default, Bytes(100), [Bytes(20_000), file.Memory, Bytes(7)]));
         byte[] first = (await client.NextAsync()).Payload;
         Assert.Equal([.. Bytes(20_000), .. Bytes(9 << 20), .. Bytes(7), .. Bytes(100)], first);
-        Assert.Equal(!accepted.TakesFiles, file.IsRead);
+        Assert.Equal(!accepted.SupportsSendFile, file.IsRead);
 
         accepted.Send(new PgMessageFrame(default, default, default, default, [file.Memory[4096..]]));
         Assert.Equal(Bytes(9 << 20)[4096..], (await client.NextAsync()).Payload);
@@ -153,7 +153,7 @@ public class DataConnectionTests : IDisposable
     public async Task Large_payloads_begin_at_a_page_boundary()
     {
         long address = -1;
-        RecordingHandler server = new((_, _, payload) => address = AddressOf(payload));
+        RecordingHandler server = new((_, _, payload) => address = GetAddress(payload));
         await using DataListener listener = Listen(DataPlaneMode.Crc, _ => server);
         DataConnection connection = await ConnectAsync(DataPlaneMode.Crc, listener.Address, Osd, new RecordingHandler());
         connection.Send(new PgMessageFrame(default, default, default, default, [Bytes(64 << 10)]));
@@ -163,10 +163,10 @@ public class DataConnectionTests : IDisposable
     }
 
     [Fact]
-    public async Task Another_cluster_is_refused_with_both_fsids()
+    public async Task A_peer_from_another_cluster_is_rejected_with_both_fsids_in_the_message()
     {
         await using DataListener listener = Listen(DataPlaneMode.Crc, _ => new RecordingHandler());
-        DataPlaneOptions options = _cluster.Options(Admin) with { Fsid = Guid.NewGuid() };
+        DataPlaneOptions options = _cluster.CreateOptions(Admin) with { Fsid = Guid.NewGuid() };
         HandshakeException e = await Assert.ThrowsAsync<HandshakeException>(
             () => new DataConnector(options).ConnectAsync(listener.Address, Osd, new RecordingHandler(), CancellationToken.None));
         Assert.Equal(HandshakeFailure.WrongFsid, e.Reason);
@@ -175,7 +175,7 @@ public class DataConnectionTests : IDisposable
     }
 
     [Fact]
-    public async Task Another_entity_than_expected_is_refused()
+    public async Task An_unexpected_entity_is_rejected()
     {
         await using DataListener listener = Listen(DataPlaneMode.Crc, _ => new RecordingHandler());
         HandshakeException e = await Assert.ThrowsAsync<HandshakeException>(
@@ -186,7 +186,7 @@ public class DataConnectionTests : IDisposable
     [Theory]
     [InlineData(DataPlaneMode.Crc, DataPlaneMode.Secure)]
     [InlineData(DataPlaneMode.Secure, DataPlaneMode.Crc)]
-    public async Task Ends_of_different_modes_say_so(DataPlaneMode server, DataPlaneMode client)
+    public async Task A_mode_mismatch_is_reported(DataPlaneMode server, DataPlaneMode client)
     {
         await using DataListener listener = Listen(server, _ => new RecordingHandler());
         HandshakeException e = await Assert.ThrowsAsync<HandshakeException>(
@@ -197,7 +197,7 @@ public class DataConnectionTests : IDisposable
     [Theory]
     [InlineData(DataPlaneMode.Crc)]
     [InlineData(DataPlaneMode.Secure)]
-    public async Task A_certificate_of_another_CA_is_refused(DataPlaneMode mode)
+    public async Task A_certificate_from_another_CA_is_rejected(DataPlaneMode mode)
     {
         using TestCluster other = new();
         bool accepted = false;
@@ -206,7 +206,7 @@ public class DataConnectionTests : IDisposable
             accepted = true;
             return new RecordingHandler();
         });
-        DataPlaneOptions options = other.Options(Admin, mode) with { Fsid = _cluster.Fsid };
+        DataPlaneOptions options = other.CreateOptions(Admin, mode) with { Fsid = _cluster.Fsid };
         HandshakeException e = await Assert.ThrowsAsync<HandshakeException>(
             () => new DataConnector(options).ConnectAsync(listener.Address, Osd, new RecordingHandler(), CancellationToken.None));
         Assert.Equal(HandshakeFailure.NotAuthenticated, e.Reason);
@@ -229,38 +229,39 @@ public class DataConnectionTests : IDisposable
         }
         catch (SocketException)
         {
-            received = 0; // A reset is as good an end.
+            received = 0; // A reset also counts as a close.
         }
 
         Assert.Equal(0, received);
     }
 
     [Fact]
-    public async Task Nobody_there_is_an_error_that_names_the_address()
+    public async Task A_refused_connection_fails_with_an_error_that_names_the_address()
     {
-        HostPort nobody;
+        HostPort unusedAddress;
         await using (DataListener listener = Listen(DataPlaneMode.Crc, _ => new RecordingHandler()))
         {
-            nobody = listener.Address;
+            unusedAddress = listener.Address;
         }
 
-        IOException e = await Assert.ThrowsAsync<IOException>(() => ConnectAsync(DataPlaneMode.Crc, nobody, Osd, new RecordingHandler()));
-        Assert.Contains(nobody.ToString(), e.Message, StringComparison.Ordinal);
+        IOException e = await Assert.ThrowsAsync<IOException>(
+            () => ConnectAsync(DataPlaneMode.Crc, unusedAddress, Osd, new RecordingHandler()));
+        Assert.Contains(unusedAddress.ToString(), e.Message, StringComparison.Ordinal);
     }
 
     [Fact]
-    public async Task A_silent_peer_ends_in_a_timeout()
+    public async Task Connecting_to_a_silent_peer_times_out()
     {
         using Socket silent = new(SocketType.Stream, ProtocolType.Tcp);
         silent.Bind(new IPEndPoint(IPAddress.Loopback, 0));
         silent.Listen();
-        DataPlaneOptions options = _cluster.Options(Admin) with { ConnectTimeout = TimeSpan.FromMilliseconds(200) };
+        DataPlaneOptions options = _cluster.CreateOptions(Admin) with { ConnectTimeout = TimeSpan.FromMilliseconds(200) };
         await Assert.ThrowsAsync<TimeoutException>(() => new DataConnector(options).ConnectAsync(
             HostPort.From((IPEndPoint)silent.LocalEndPoint!), Osd, new RecordingHandler(), CancellationToken.None));
     }
 
     [Fact]
-    public async Task Closing_one_end_tells_both_handlers_once()
+    public async Task Closing_one_end_notifies_both_handlers_once()
     {
         RecordingHandler server = new(), client = new();
         await using DataListener listener = Listen(DataPlaneMode.Crc, _ => server);
@@ -274,15 +275,15 @@ public class DataConnectionTests : IDisposable
     }
 
     [Fact]
-    public async Task Every_lent_buffer_is_released_once_whether_sent_or_dropped()
+    public async Task Every_borrowed_buffer_is_released_once_whether_sent_or_dropped()
     {
         RecordingHandler server = new();
         await using DataListener listener = Listen(DataPlaneMode.Crc, _ => server);
         DataConnection connection = await ConnectAsync(DataPlaneMode.Crc, listener.Address, Osd, new RecordingHandler());
-        Releases releases = new();
+        ReleaseCounter releaseCounter = new();
         for (int i = 0; i < 100; i++)
         {
-            connection.Send(new PgMessageFrame(default, default, default, default, [Bytes(i * 1000)]), releases);
+            connection.Send(new PgMessageFrame(default, default, default, default, [Bytes(i * 1000)]), releaseCounter);
             if (i == 50)
             {
                 connection.Close();
@@ -290,16 +291,16 @@ public class DataConnectionTests : IDisposable
         }
 
         await connection.Closed.WaitAsync(Hang.Limit);
-        Assert.Equal(100, releases.Count);
+        Assert.Equal(100, releaseCounter.Count);
         Assert.Equal(0, connection.QueuedBytes);
     }
 
     [Fact]
-    public async Task A_client_is_not_cut_off_for_what_it_has_to_send()
+    public async Task A_client_is_not_disconnected_for_a_large_send_queue()
     {
         RecordingHandler server = new();
         await using DataListener listener = Listen(DataPlaneMode.Crc, _ => server);
-        DataPlaneOptions options = _cluster.Options(Admin) with { SendQueueBytesHardMax = 1 << 20 };
+        DataPlaneOptions options = _cluster.CreateOptions(Admin) with { HardMaxSendQueueBytes = 1 << 20 };
         DataConnection connection = await new DataConnector(options).ConnectAsync(
             listener.Address, Osd, new RecordingHandler(), CancellationToken.None);
         connection.Send(new PgMessageFrame(default, default, default, default, [Bytes(4 << 20)]));
@@ -315,7 +316,7 @@ public class DataConnectionTests : IDisposable
         ReceiveBudget budget = new(2 * 4096, 100, TimeProvider.System);
         RecordingHandler server = new((_, _, payload) => held.Enqueue(payload.Retain()));
         await using DataListener listener = new(
-            _cluster.Options(Osd), new IPEndPoint(IPAddress.Loopback, 0), _ => server, _ => budget, NullLogger.Instance);
+            _cluster.CreateOptions(Osd), new IPEndPoint(IPAddress.Loopback, 0), _ => server, _ => budget, NullLogger.Instance);
         DataConnection connection = await ConnectAsync(DataPlaneMode.Crc, listener.Address, Osd, new RecordingHandler());
         for (int i = 0; i < 3; i++)
         {
@@ -336,17 +337,17 @@ public class DataConnectionTests : IDisposable
         connection.Close();
     }
 
-    /// <summary>It has sent it again elsewhere, and may have had its answer: done now, it would undo what came after.</summary>
+    /// <summary>The client has resent it elsewhere and may have received a reply. Executing it now would undo later operations.</summary>
     [Theory]
     [InlineData(DataPlaneMode.Crc)]
     [InlineData(DataPlaneMode.Secure)]
-    public async Task A_request_whose_client_left_while_it_waited_for_room_is_dropped(DataPlaneMode mode)
+    public async Task A_request_is_dropped_if_its_client_disconnects_while_it_waits_for_budget(DataPlaneMode mode)
     {
         System.Collections.Concurrent.ConcurrentQueue<PooledBuffer> held = [];
         ReceiveBudget budget = new(2 * 4096, 100, TimeProvider.System);
         RecordingHandler server = new((_, _, payload) => held.Enqueue(payload.Retain()));
         await using DataListener listener = new(
-            _cluster.Options(Osd, mode), new IPEndPoint(IPAddress.Loopback, 0), _ => server, _ => budget, NullLogger.Instance);
+            _cluster.CreateOptions(Osd, mode), new IPEndPoint(IPAddress.Loopback, 0), _ => server, _ => budget, NullLogger.Instance);
         DataConnection connection = await ConnectAsync(mode, listener.Address, Osd, new RecordingHandler());
         for (int i = 0; i < 3; i++)
         {
@@ -360,20 +361,20 @@ public class DataConnectionTests : IDisposable
         connection.Close();
         await connection.Closed;
         Release(held);
-        Assert.Contains("waited for room", (await server.Closed.WaitAsync(Hang.Limit))!.Message, StringComparison.Ordinal);
+        Assert.Contains("waiting for memory", (await server.Closed.WaitAsync(Hang.Limit))!.Message, StringComparison.Ordinal);
         Assert.False(third.IsCompleted);
         Release(held);
         Assert.Equal((0, 0), (budget.Bytes, budget.Count));
     }
 
     [Fact]
-    public async Task Requests_count_with_the_answers_they_ask_for()
+    public async Task The_budget_includes_the_expected_size_of_replies()
     {
         System.Collections.Concurrent.ConcurrentQueue<PooledBuffer> held = [];
         ReceiveBudget budget = new(100 << 10, 100, TimeProvider.System);
         RecordingHandler server = new((_, _, payload) => held.Enqueue(payload.Retain()));
         await using DataListener listener = new(
-            _cluster.Options(Osd), new IPEndPoint(IPAddress.Loopback, 0), _ => server, _ => budget, NullLogger.Instance);
+            _cluster.CreateOptions(Osd), new IPEndPoint(IPAddress.Loopback, 0), _ => server, _ => budget, NullLogger.Instance);
         DataConnection connection = await ConnectAsync(DataPlaneMode.Crc, listener.Address, Osd, new RecordingHandler());
         for (ulong i = 1; i <= 3; i++)
         {
@@ -392,14 +393,14 @@ public class DataConnectionTests : IDisposable
         connection.Close();
     }
 
-    /// <summary>Keys that are to be removed are in the header, up to 224 KiB of them.</summary>
+    /// <summary>The keys to remove are in the header, up to 224 KiB of them.</summary>
     [Fact]
-    public async Task Requests_count_with_their_keys()
+    public async Task The_budget_includes_the_keys_of_a_request()
     {
         ReceiveBudget budget = new(1 << 20, 100, TimeProvider.System);
         RecordingHandler server = new(static (_, _, payload) => payload.Retain());
         await using DataListener listener = new(
-            _cluster.Options(Osd), new IPEndPoint(IPAddress.Loopback, 0), _ => server, _ => budget, NullLogger.Instance);
+            _cluster.CreateOptions(Osd), new IPEndPoint(IPAddress.Loopback, 0), _ => server, _ => budget, NullLogger.Instance);
         DataConnection connection = await ConnectAsync(DataPlaneMode.Crc, listener.Address, Osd, new RecordingHandler());
         string[] keys = [.. Enumerable.Range(0, 50).Select(static i => $"{i:d4096}")];
         connection.Send(new OsdOpFrame(
@@ -410,12 +411,12 @@ public class DataConnectionTests : IDisposable
     }
 
     [Fact]
-    public async Task A_frame_that_closes_its_connection_gives_its_part_of_the_budget_back()
+    public async Task A_frame_that_closes_its_connection_releases_its_budget()
     {
         ReceiveBudget budget = new(4096, 100, TimeProvider.System);
         RecordingHandler server = new();
         await using DataListener listener = new(
-            _cluster.Options(Osd), new IPEndPoint(IPAddress.Loopback, 0), _ => server, _ => budget, NullLogger.Instance);
+            _cluster.CreateOptions(Osd), new IPEndPoint(IPAddress.Loopback, 0), _ => server, _ => budget, NullLogger.Instance);
         DataConnection connection = await ConnectAsync(DataPlaneMode.Crc, listener.Address, Osd, new RecordingHandler());
         connection.Send(new HandshakeFrame(new FrameHeader { AuthProof = new AuthProof() }));
         Assert.IsType<FrameFormatException>(await server.Closed.WaitAsync(Hang.Limit));
@@ -423,20 +424,20 @@ public class DataConnectionTests : IDisposable
     }
 
     [Fact]
-    public async Task What_was_wrong_with_a_frame_is_in_the_log()
+    public async Task A_malformed_frame_is_logged_with_the_reason()
     {
-        FirstLine log = new();
+        FirstLineLogger log = new();
         await using DataListener listener = new(
-            _cluster.Options(Osd), new IPEndPoint(IPAddress.Loopback, 0), _ => new RecordingHandler(), _ => null, log);
+            _cluster.CreateOptions(Osd), new IPEndPoint(IPAddress.Loopback, 0), _ => new RecordingHandler(), _ => null, log);
         DataConnection connection = await ConnectAsync(DataPlaneMode.Crc, listener.Address, Osd, new RecordingHandler());
         connection.Send(new HandshakeFrame(new FrameHeader { AuthProof = new AuthProof() }));
         string line = await log.Line.WaitAsync(Hang.Limit);
         Assert.Contains($"{Admin}", line, StringComparison.Ordinal);
-        Assert.Contains("a handshake frame after the handshake", line, StringComparison.Ordinal);
+        Assert.Contains("unexpected handshake frame after the handshake", line, StringComparison.Ordinal);
     }
 
     [Fact]
-    public async Task A_client_that_stops_within_a_frame_is_hung_up_on_when_others_wait()
+    public async Task A_client_that_stalls_in_the_middle_of_a_frame_is_disconnected_when_others_are_waiting()
     {
         ReceiveBudget budget = new(1 << 20, 100, TimeProvider.System);
         RecordingHandler server = new();
@@ -448,56 +449,56 @@ public class DataConnectionTests : IDisposable
         }
 
         await using DataListener listener = new(
-            _cluster.Options(Osd), new IPEndPoint(IPAddress.Loopback, 0), Accept, _ => budget, NullLogger.Instance);
-        using Socket socket = await AnnounceAsync(listener, 1 << 20);
+            _cluster.CreateOptions(Osd), new IPEndPoint(IPAddress.Loopback, 0), Accept, _ => budget, NullLogger.Instance);
+        using Socket socket = await SendPreludeOnlyAsync(listener, 1 << 20);
         while (budget.Count == 0)
         {
             await Task.Yield();
         }
 
-        listener.CloseStalled();
-        listener.CloseStalled();
+        listener.CloseStalledConnections();
+        listener.CloseStalledConnections();
         Assert.False(accepted!.IsClosed);
-        ReceiveShare[] others = [.. Enumerable.Range(0, 3).Select(_ => budget.NewShare())];
+        ClientReceiveBudget[] others = [.. Enumerable.Range(0, 3).Select(_ => budget.CreateClientBudget())];
         Assert.True(others[0].TryAcquire(1 << 20) && others[1].TryAcquire(1 << 20));
         _ = others[2].AcquireAsync(1, 0, CancellationToken.None).AsTask();
         while (!server.Closed.IsCompleted)
         {
-            listener.CloseStalled();
+            listener.CloseStalledConnections();
             await Task.Yield();
         }
 
-        Assert.Contains("within a frame", (await server.Closed)!.Message, StringComparison.Ordinal);
+        Assert.Contains("in the middle of a frame", (await server.Closed)!.Message, StringComparison.Ordinal);
     }
 
-    /// <summary>Of eighteen bytes an OSD once stopped for everybody.</summary>
+    /// <summary>Regression test: eighteen bytes from one client once blocked an OSD for all clients.</summary>
     [Fact]
-    public async Task What_a_client_announces_and_does_not_send_keeps_no_others_out()
+    public async Task Bytes_that_a_client_announces_but_does_not_send_do_not_block_others()
     {
         ReceiveBudget budget = new(1 << 20, 100, TimeProvider.System);
         RecordingHandler server = new();
         await using DataListener listener = new(
-            _cluster.Options(Osd), new IPEndPoint(IPAddress.Loopback, 0), _ => server, _ => budget, NullLogger.Instance);
-        using Socket socket = await AnnounceAsync(listener, 64 << 20);
+            _cluster.CreateOptions(Osd), new IPEndPoint(IPAddress.Loopback, 0), _ => server, _ => budget, NullLogger.Instance);
+        using Socket socket = await SendPreludeOnlyAsync(listener, 64 << 20);
         while (budget.Count == 0)
         {
             await Task.Yield();
         }
 
         Assert.Equal(0, budget.Bytes);
-        Assert.True(budget.NewShare().TryAcquire(1 << 19));
+        Assert.True(budget.CreateClientBudget().TryAcquire(1 << 19));
     }
 
     [Theory]
     [InlineData(false, 1 << 20)]
-    [InlineData(true, ObjectLimits.OperationBytesMax + 1)]
-    public async Task The_payload_of_who_may_nothing_and_one_too_large_are_passed_over(bool mayAsk, int length)
+    [InlineData(true, ObjectLimits.MaxOperationBytes + 1)]
+    public async Task Oversized_payloads_and_payloads_from_clients_without_capabilities_are_discarded(bool hasCapabilities, int length)
     {
         ReceiveBudget budget = new(1 << 20, 100, TimeProvider.System);
-        // It has a place for its refusal, and no room for its bytes.
+        // The request holds a slot for its rejection, but no bytes.
         RecordingHandler server = new((_, frame, _) => Assert.True(frame is PingFrame || budget is { Count: 1, Bytes: 0 }));
         await using DataListener listener = new(
-            _cluster.Options(Osd) with { MayAsk = _ => mayAsk },
+            _cluster.CreateOptions(Osd) with { HasCapabilities = _ => hasCapabilities },
             new IPEndPoint(IPAddress.Loopback, 0),
             _ => server,
             _ => budget,
@@ -506,19 +507,19 @@ public class DataConnectionTests : IDisposable
         connection.Send(new OsdOpFrame(
             new OsdOp(new RequestId(7, 8), new PgId(1, 0), new ObjectId(1, "", "o"), new Epoch(1), [new WriteFullOp(new byte[length])])));
         connection.Send(new PingFrame(new OsdId(1), new Epoch(2), 3, dialBack: false));
-        PassedOverFrame request = Assert.IsType<PassedOverFrame>((await server.NextAsync()).Frame);
+        DiscardedOpFrame request = Assert.IsType<DiscardedOpFrame>((await server.NextAsync()).Frame);
         Assert.Equal((new RequestId(7, 8), length), (request.Id, request.PayloadLength));
         Assert.IsType<PingFrame>((await server.NextAsync()).Frame);
         connection.Close();
     }
 
     [Fact]
-    public async Task An_entity_that_the_cluster_no_longer_has_is_refused_and_hung_up_on()
+    public async Task An_entity_that_was_removed_from_the_cluster_is_disconnected_and_rejected()
     {
-        string? objection = null;
+        string? refusalReason = null;
         RecordingHandler server = new();
         await using DataListener listener = new(
-            _cluster.Options(Osd) with { Objection = peer => peer.Name == Admin ? objection : null },
+            _cluster.CreateOptions(Osd) with { RefusalReason = peer => peer.Name == Admin ? refusalReason : null },
             new IPEndPoint(IPAddress.Loopback, 0),
             _ => server,
             _ => null,
@@ -526,27 +527,27 @@ public class DataConnectionTests : IDisposable
         DataConnection connection = await ConnectAsync(DataPlaneMode.Crc, listener.Address, Osd, new RecordingHandler());
         connection.Send(new PingFrame(new OsdId(1), new Epoch(2), 3, dialBack: false));
         await server.NextAsync();
-        listener.CloseRefused();
+        listener.CloseUnauthorizedConnections();
         connection.Send(new PingFrame(new OsdId(1), new Epoch(2), 4, dialBack: false));
         await server.NextAsync();
         Assert.False(server.Closed.IsCompleted);
-        objection = "it was removed";
-        listener.CloseRefused();
+        refusalReason = "it was removed";
+        listener.CloseUnauthorizedConnections();
         await connection.Closed;
         HandshakeException refused = await Assert.ThrowsAsync<HandshakeException>(
             () => ConnectAsync(DataPlaneMode.Crc, listener.Address, Osd, new RecordingHandler()));
         Assert.Contains("it was removed", refused.Message, StringComparison.Ordinal);
     }
 
-    /// <summary>Sends the beginning of a request, and no more.</summary>
-    private async Task<Socket> AnnounceAsync(DataListener listener, int payload)
+    /// <summary>Sends only the beginning of a request.</summary>
+    private async Task<Socket> SendPreludeOnlyAsync(DataListener listener, int payload)
     {
         Socket socket = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
         await socket.ConnectAsync(IPAddress.Loopback, listener.Address.Port);
         SocketChannel channel = new(socket);
-        await new Handshaker(socket, channel, listener.Address, _cluster.Options(Admin)).InitiateAsync(Osd, CancellationToken.None);
-        byte[] frame = new byte[FramePrelude.Bytes];
-        FramePrelude.Write(frame, [], payload, 0);
+        await new Handshaker(socket, channel, listener.Address, _cluster.CreateOptions(Admin)).InitiateAsync(Osd, CancellationToken.None);
+        byte[] frame = new byte[FramePreamble.Bytes];
+        FramePreamble.Write(frame, [], payload, 0);
         await channel.SendAsync(frame, CancellationToken.None);
         return socket;
     }
@@ -554,9 +555,9 @@ public class DataConnectionTests : IDisposable
     /// <summary>Waits until the listener has read the next request's header and is blocked on the budget.</summary>
     private static async Task UntilBlockedAsync(ReceiveBudget budget, Task third)
     {
-        while (!budget.IsWaitedFor)
+        while (!budget.HasWaiters)
         {
-            Assert.False(third.IsCompleted); // It also ends when its time is over.
+            Assert.False(third.IsCompleted); // The task also completes when it times out.
             await Task.Yield();
         }
     }
@@ -567,7 +568,7 @@ public class DataConnectionTests : IDisposable
         buffer.Dispose();
     }
 
-    private static unsafe long AddressOf(PooledBuffer buffer)
+    private static unsafe long GetAddress(PooledBuffer buffer)
     {
         using System.Buffers.MemoryHandle handle = buffer.Memory.Pin();
         return (long)handle.Pointer;
@@ -581,12 +582,12 @@ public class DataConnectionTests : IDisposable
     }
 
     private DataListener Listen(DataPlaneMode mode, Func<DataConnection, IFrameHandler> accept) =>
-        new(_cluster.Options(Osd, mode), new IPEndPoint(IPAddress.Loopback, 0), accept, _ => null, NullLogger.Instance);
+        new(_cluster.CreateOptions(Osd, mode), new IPEndPoint(IPAddress.Loopback, 0), accept, _ => null, NullLogger.Instance);
 
     private Task<DataConnection> ConnectAsync(DataPlaneMode mode, HostPort address, EntityName expected, IFrameHandler handler) =>
-        new DataConnector(_cluster.Options(Admin, mode)).ConnectAsync(address, expected, handler, CancellationToken.None);
+        new DataConnector(_cluster.CreateOptions(Admin, mode)).ConnectAsync(address, expected, handler, CancellationToken.None);
 
-    private sealed class FirstLine : ILogger
+    private sealed class FirstLineLogger : ILogger
     {
         private readonly TaskCompletionSource<string> _line = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
@@ -602,7 +603,7 @@ public class DataConnectionTests : IDisposable
             _line.TrySetResult(formatter(state, exception));
     }
 
-    private sealed class Releases : IDisposable
+    private sealed class ReleaseCounter : IDisposable
     {
         private int _count;
 

@@ -30,7 +30,7 @@ public class EventLoopTests : IDisposable
     }
 
     [Fact]
-    public async Task A_connection_that_moves_to_another_loop_loses_no_frame()
+    public async Task A_connection_that_moves_to_another_loop_loses_no_frames()
     {
         const uint Frames = 5000;
         EventLoop[] loops = [new("test-0"), new("test-1")];
@@ -49,7 +49,7 @@ public class EventLoopTests : IDisposable
             connection.Send(frame);
             if (epoch % 100 == 0)
             {
-                connection.MoveTo(loops[epoch / 100 % 2]);
+                connection.MoveToEventLoop(loops[epoch / 100 % 2]);
             }
 
             if (epoch == Frames)
@@ -63,7 +63,7 @@ public class EventLoopTests : IDisposable
         for (uint i = 1; i <= Frames; i++)
         {
             connection.Send(new MapNoticeFrame(new Epoch(i)));
-            // Now and then the stream runs dry, so that it is the new loop that must notice what comes.
+            // Drain the stream periodically, so that the new loop has to detect the next data itself.
             if (i % 250 == 0)
             {
                 for (uint j = i - 249; j <= i; j++)
@@ -80,7 +80,7 @@ public class EventLoopTests : IDisposable
     }
 
     [Fact]
-    public async Task Work_that_other_threads_give_a_loop_is_done_by_its_own_thread_in_order()
+    public async Task Work_queued_by_other_threadTotalRuns_in_order_on_the_loop_thread()
     {
         const int Count = 20_000;
         EventLoop loop = new("test-work");
@@ -89,7 +89,7 @@ public class EventLoopTests : IDisposable
         for (int i = 0; i < Count; i++)
         {
             int number = i;
-            loop.Queue(new TurnWork(() =>
+            loop.Queue(new DelegateLoopWork(() =>
             {
                 done.Add(loop.IsCurrent ? number : -1);
                 if (number == Count - 1)
@@ -104,7 +104,7 @@ public class EventLoopTests : IDisposable
     }
 
     [Fact]
-    public async Task What_a_turn_sends_waits_for_its_end()
+    public async Task Sends_are_deferred_to_the_end_of_the_iteration()
     {
         const int Frames = 200;
         RecordingHandler server = new();
@@ -113,14 +113,14 @@ public class EventLoopTests : IDisposable
         ConcurrentQueue<long> sends = new();
         TaskCompletionSource sent = new(TaskCreationOptions.RunContinuationsAsynchronously);
         EventLoop loop = new("test-turn");
-        loop.Queue(new TurnWork(() =>
+        loop.Queue(new DelegateLoopWork(() =>
         {
             for (uint i = 0; i < Frames; i++)
             {
                 connection.Send(new MapNoticeFrame(new Epoch(i + 1)), i == Frames - 1 ? new Callback(() => sent.SetResult()) : null);
             }
 
-            // Not before the turn ends.
+            // Nothing is sent before the iteration ends.
             sends.Enqueue(connection.QueuedBytes);
         }));
         await sent.Task.WaitAsync(Limit, TestContext.Current.CancellationToken);
@@ -134,19 +134,19 @@ public class EventLoopTests : IDisposable
     }
 
     [Fact]
-    public async Task What_comes_while_a_loop_has_answers_to_send_is_handled_before_they_leave()
+    public async Task Frames_that_arrive_while_replies_are_pending_are_handled_before_the_replies_are_sent()
     {
         bool isOnLoop = false, hasFollowed = false, hadFollowedWhenSent = false;
         var (hello, begin, follow) = (new MapNoticeFrame(new Epoch(1)), new MapNoticeFrame(new Epoch(2)), new MapNoticeFrame(new Epoch(3)));
         DataConnection? quiet = null;
-        EventLoop loop = new("test-follow"); // Other tests would use up the polls of the common one.
+        EventLoop loop = new("test-follow"); // Other tests would use up the polls of the shared loop.
         TaskCompletionSource sent = new(TaskCreationOptions.RunContinuationsAsynchronously);
         RecordingHandler server = new((connection, frame, _) =>
         {
             if (((MapNoticeFrame)frame).Epoch == hello.Epoch)
             {
                 isOnLoop = loop.IsCurrent;
-                connection.MoveTo(loop);
+                connection.MoveToEventLoop(loop);
                 connection.Send(frame);
             }
             else if (((MapNoticeFrame)frame).Epoch == begin.Epoch)
@@ -156,8 +156,8 @@ public class EventLoopTests : IDisposable
                     hadFollowedWhenSent = hasFollowed;
                     sent.SetResult();
                 }));
-                // By a thread that is in no turn, over a connection that nobody else sends by: it is there before this loop has anything to
-                // send.
+                // Send from a thread outside any iteration, over an otherwise idle connection, so that the frame arrives before this loop
+                // sends anything.
                 Thread sender = new(() => quiet!.Send(follow));
                 sender.Start();
                 sender.Join();
@@ -175,7 +175,7 @@ public class EventLoopTests : IDisposable
         {
             do
             {
-                // What is there when a connection begins is handled in the pool.
+                // Data that is already buffered when a connection starts is handled on the thread pool.
                 connection.Send(hello);
                 await client.NextAsync();
             }
@@ -190,25 +190,25 @@ public class EventLoopTests : IDisposable
     }
 
     [Fact]
-    public void A_turn_does_all_its_work_before_it_sends()
+    public void An_iteration_runs_all_its_work_before_it_sends()
     {
         List<string> done = [];
-        LoopTurn.Begin();
-        LoopTurn.TryDeferSend(new TurnWork(() => done.Add("sent")));
-        LoopTurn.TryDefer(new TurnWork(() =>
+        LoopIteration.Begin();
+        LoopIteration.TryDeferSend(new DelegateLoopWork(() => done.Add("sent")));
+        LoopIteration.TryDefer(new DelegateLoopWork(() =>
         {
             done.Add("work");
-            LoopTurn.TryDefer(new TurnWork(() => done.Add("what came of it")));
+            LoopIteration.TryDefer(new DelegateLoopWork(() => done.Add("what came of it")));
         }));
-        LoopTurn.End();
+        LoopIteration.End();
         Assert.Equal(["work", "what came of it", "sent"], done);
     }
 
     private DataListener Listen(IFrameHandler handler) =>
-        new(_cluster.Options(Osd), new IPEndPoint(IPAddress.Loopback, 0), _ => handler, _ => null, NullLogger.Instance);
+        new(_cluster.CreateOptions(Osd), new IPEndPoint(IPAddress.Loopback, 0), _ => handler, _ => null, NullLogger.Instance);
 
     private Task<DataConnection> ConnectAsync(DataListener listener, IFrameHandler handler) =>
-        new DataConnector(_cluster.Options(EntityName.Client("admin"))).ConnectAsync(
+        new DataConnector(_cluster.CreateOptions(EntityName.Client("admin"))).ConnectAsync(
             listener.Address, Osd, handler, CancellationToken.None);
 
     private sealed class Callback(Action dispose) : IDisposable

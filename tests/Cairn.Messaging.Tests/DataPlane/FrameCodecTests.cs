@@ -22,23 +22,23 @@ public class FrameCodecTests
         new AppendOp(new byte[3]), new TruncateOp(0), new ZeroOp(1, 1UL << 40),
         new RemoveOp(), new SetXattrOp("x", new byte[9]), new RemoveXattrOp(""),
         new OmapSetOp(Entries), new OmapRemoveKeysOp(["k", ""]), new OmapClearOp(),
-        new OmapSetOp([]) { IsToMakeRoom = true },
+        new OmapSetOp([]) { IsForReclaim = true },
         new ReadOp(ulong.MaxValue, 0), new StatOp(), new GetXattrOp("y"),
         new GetXattrsOp(), new OmapGetKeysOp(["k"]), new OmapGetRangeOp(null, 7),
         new OmapGetRangeOp("", 1000), new AssertExistsOp(), new AssertVersionOp(new Eversion(new Epoch(4), 9)), new CompareXattrOp(
             "z", Comparison.Less, new byte[1]),
         new CompareExtentOp(8, new byte[2]), new OmapCompareOp("o", Comparison.NotEqual, default),
         new ListObjectsOp(new ObjectId(3, "n", "m", 5), 10, ""), new ListObjectsOp(null, 1, null),
-        new FindObjectsOp("", ["a", "b"]), new FindObjectsOp("n", []), new MapDataOp(4096, 1UL << 40),
-        new FindObjectsOp("n", ["a"]) { Snapshot = 0 }, new ListObjectsOp(null, 1, "n") { Snapshot = 7 }, new ListChangedOp(
+        new FindObjectsOp("", ["a", "b"]), new FindObjectsOp("n", []), new MapExtentsOp(4096, 1UL << 40),
+        new FindObjectsOp("n", ["a"]) { Snapshot = 0 }, new ListObjectsOp(null, 1, "n") { Snapshot = 7 }, new ListChangedObjectsOp(
             null, 3, "", 0, ObjectId.Head),
-        new ListChangedOp(new ObjectId(3, "n", "m"), 3, "n", 5, 1UL << 63), new MapChangesOp(0, 1, 2), new RestoreOp(9),
+        new ListChangedObjectsOp(new ObjectId(3, "n", "m"), 3, "n", 5, 1UL << 63), new MapChangedExtentsOp(0, 1, 2), new RollbackOp(9),
         new PauseOp(["", "n"]), new ResumeOp(["n"], new Eversion(new Epoch(4), 9)),
     ];
 
     [Theory]
     [MemberData(nameof(Steps))]
-    public void Every_step_comes_back_as_it_was(ObjectOp step)
+    public void Every_step_round_trips(ObjectOp step)
     {
         OsdOp op = new(
             new RequestId(ulong.MaxValue, 12),
@@ -46,30 +46,30 @@ public class FrameCodecTests
             new ObjectId(3, "ns", "name"),
             new Epoch(77),
             [new StatOp(), step, new AppendOp(new byte[] { 7 })]) { Backoff = 300, AgeMs = uint.MaxValue, SnapshotEpoch = new Epoch(78) };
-        OsdOp back = Assert.IsType<OsdOpFrame>(RoundTrip(new OsdOpFrame(op))).Op;
-        Assert.Equal((op.Id, op.Pg, op.Object, op.MapEpoch, op.NeededEpoch, op.Backoff, op.AgeMs), (
-            back.Id, back.Pg, back.Object, back.MapEpoch, back.NeededEpoch, back.Backoff, back.AgeMs));
-        Assert.Equal(3, back.Steps.Count);
-        Assert.Equal(Describe(step), Describe(back.Steps[1]));
-        Assert.Equal([7], Assert.IsType<AppendOp>(back.Steps[2]).Data.ToArray());
+        OsdOp decoded = Assert.IsType<OsdOpFrame>(RoundTrip(new OsdOpFrame(op))).Op;
+        Assert.Equal((op.Id, op.Pg, op.Object, op.MapEpoch, op.RequiredEpoch, op.Backoff, op.AgeMs), (
+            decoded.Id, decoded.Pg, decoded.Object, decoded.MapEpoch, decoded.RequiredEpoch, decoded.Backoff, decoded.AgeMs));
+        Assert.Equal(3, decoded.Steps.Count);
+        Assert.Equal(Describe(step), Describe(decoded.Steps[1]));
+        Assert.Equal([7], Assert.IsType<AppendOp>(decoded.Steps[2]).Data.ToArray());
     }
 
     [Theory]
     [MemberData(nameof(Steps))]
-    public void The_generated_classes_read_and_write_the_same_requests(ObjectOp step)
+    public void The_generated_classes_read_and_write_the_same_encoding(ObjectOp step)
     {
         OsdOp op = new(new RequestId(5, 12), new PgId(3, 31), new ObjectId(3, "ns", "name"), new Epoch(77), [step]);
         (byte[] header, byte[] payload) = Encode(new OsdOpFrame(op));
         FrameHeader parsed = FrameHeader.Parser.ParseFrom(header);
         Assert.Equal(12UL, parsed.OsdOp.Sequence);
         Assert.Equal(payload.Length, (int)parsed.OsdOp.Steps[0].DataLength);
-        OsdOp back = Assert.IsType<OsdOpFrame>(FrameDecoder.Decode(parsed.ToByteArray(), payload)).Op;
-        Assert.Equal(Describe(step), Describe(back.Steps[0]));
+        OsdOp decoded = Assert.IsType<OsdOpFrame>(FrameDecoder.Decode(parsed.ToByteArray(), payload)).Op;
+        Assert.Equal(Describe(step), Describe(decoded.Steps[0]));
     }
 
     [Theory]
     [MemberData(nameof(Steps))]
-    public void A_step_knows_what_it_carries(ObjectOp step)
+    public void A_step_reports_its_payload_size_and_names_correctly(ObjectOp step)
     {
         (byte[] header, byte[] payload) = Encode(
             new OsdOpFrame(new OsdOp(new RequestId(5, 12), new PgId(3, 31), null, new Epoch(77), [step])));
@@ -80,13 +80,13 @@ public class FrameCodecTests
     }
 
     [Fact]
-    public void No_kind_of_step_is_missing_above() =>
+    public void The_test_data_covers_every_kind_of_step() =>
         Assert.Equal(
             typeof(ObjectOp).Assembly.GetTypes().Where(static t => t.IsSubclassOf(typeof(ObjectOp))).Select(static t => t.Name).Order(),
             Steps.Select(static s => s.Data.GetType().Name).Distinct().Order());
 
     [Fact]
-    public void A_reply_comes_back_as_it_was()
+    public void A_reply_round_trips()
     {
         StepResult[] results =
         [
@@ -95,13 +95,14 @@ public class FrameCodecTests
             new(OpStatus.Ok) { Values = Entries, More = true },
             new(OpStatus.NoData),
             new(OpStatus.Ok) { Objects = [new ObjectId(0, "", "a"), new ObjectId(7, "n", "b", 3)], More = true },
-            new(OpStatus.Ok) { More = true, ListedTo = ObjectId.Before(0, 77) },
+            new(OpStatus.Ok) { More = true, ListedTo = ObjectId.CreateCursorBefore(0, 77) },
         ];
         OsdOpReply reply = new(new RequestId(1, 2), OpStatus.CompareFailed, new Eversion(new Epoch(3), 4), results, "step 3: no");
         Frame frame = new OsdOpReplyFrame(reply);
-        OsdOpReply back = Assert.IsType<OsdOpReplyFrame>(RoundTrip(frame)).Reply;
-        Assert.Equal((reply.Id, reply.Status, reply.Version, reply.Message), (back.Id, back.Status, back.Version, back.Message));
-        Assert.Equal(results.Select(Describe), back.Results.Select(Describe));
+        OsdOpReply decoded = Assert.IsType<OsdOpReplyFrame>(RoundTrip(frame)).Reply;
+        Assert.Equal(
+            (reply.Id, reply.Status, reply.Version, reply.Message), (decoded.Id, decoded.Status, decoded.Version, decoded.Message));
+        Assert.Equal(results.Select(Describe), decoded.Results.Select(Describe));
         (byte[] header, byte[] payload) = Encode(frame);
         Assert.Equal(payload.Length, frame.PayloadLength);
         Frame again = FrameDecoder.Decode(FrameHeader.Parser.ParseFrom(header).ToByteArray(), payload);
@@ -109,17 +110,18 @@ public class FrameCodecTests
     }
 
     [Fact]
-    public void Frames_of_OSDs_come_back_as_they_were()
+    public void OSD_frames_round_trip()
     {
         PingReplyFrame ping = Assert.IsType<PingReplyFrame>(
-            RoundTrip(new PingReplyFrame(new OsdId(3), new Epoch(4), 5, 6, Reach.NotReached)));
-        Assert.Equal((3, 4u, 5ul, 6ul, Reach.NotReached), (ping.From.Value, ping.Epoch.Value, ping.Stamp, ping.ReplyStamp, ping.Reach));
+            RoundTrip(new PingReplyFrame(new OsdId(3), new Epoch(4), 5, 6, DialBackResult.Unreachable)));
+        Assert.Equal(
+            (3, 4u, 5ul, 6ul, DialBackResult.Unreachable), (ping.From.Value, ping.Epoch.Value, ping.Stamp, ping.ReplyStamp, ping.Reach));
         PingFrame request = Assert.IsType<PingFrame>(RoundTrip(new PingFrame(new OsdId(0), new Epoch(4), ulong.MaxValue, dialBack: true)));
         Assert.Equal((0, 4u, ulong.MaxValue, true), (request.From.Value, request.Epoch.Value, request.Stamp, request.DialBack));
         OpRejectedFrame rejected = Assert.IsType<OpRejectedFrame>(
-            RoundTrip(new OpRejectedFrame(new RequestId(9, 8), new Epoch(7), new Epoch(6), 5, isOfObject: true)));
+            RoundTrip(new OpRejectedFrame(new RequestId(9, 8), new Epoch(7), new Epoch(6), 5, isObjectBackoff: true)));
         Assert.Equal((new RequestId(9, 8), new Epoch(7), new Epoch(6), 5u, true), (
-            rejected.Id, rejected.OpEpoch, rejected.Epoch, rejected.Backoff, rejected.IsOfObject));
+            rejected.Id, rejected.OpEpoch, rejected.Epoch, rejected.Backoff, rejected.IsObjectBackoff));
         Assert.Equal(new Epoch(9), Assert.IsType<MapNoticeFrame>(RoundTrip(new MapNoticeFrame(new Epoch(9)))).Epoch);
         PgMessageFrame pg = Assert.IsType<PgMessageFrame>(RoundTrip(new PgMessageFrame(
             new PgId(1, 2), new OsdId(3), new Epoch(4), new byte[] { 5, 6 }, [new byte[] { 1 }, new byte[] { 2, 3 }])));
@@ -128,7 +130,7 @@ public class FrameCodecTests
     }
 
     [Fact]
-    public void Unknown_fields_are_passed_over()
+    public void Unknown_fields_are_skipped()
     {
         OsdOp op = new(new RequestId(5, 12), new PgId(3, 31), null, new Epoch(77), [new StatOp()]);
         (byte[] header, _) = Encode(new OsdOpFrame(op));
@@ -138,7 +140,7 @@ public class FrameCodecTests
     }
 
     [Fact]
-    public void Data_that_the_payload_does_not_have_is_refused()
+    public void A_header_that_does_not_match_the_payload_length_is_rejected()
     {
         OsdOp op = new(new RequestId(5, 12), new PgId(3, 31), null, new Epoch(77), [new WriteFullOp(new byte[10])]);
         (byte[] header, _) = Encode(new OsdOpFrame(op));
@@ -147,14 +149,14 @@ public class FrameCodecTests
     }
 
     [Fact]
-    public void Keys_without_values_are_refused()
+    public void Keys_without_values_are_rejected()
     {
         OsdOpRequest request = new() { Steps = { new OpStep { Code = OpStep.Types.Code.OmapSet, Keys = { "k" } } } };
         Assert.Throws<FrameFormatException>(() => FrameDecoder.Decode(new FrameHeader { OsdOp = request }.ToByteArray(), default));
     }
 
     [Fact]
-    public void Any_bytes_give_a_frame_or_a_format_error()
+    public void Arbitrary_bytes_decode_to_a_frame_or_cause_a_format_error()
     {
         (byte[] header, byte[] payload) = Encode(new OsdOpFrame(new OsdOp(
             new RequestId(5, 12), new PgId(3, 31), new ObjectId(3, "n", "name"), new Epoch(77), [.. Steps.Select(s => s.Data)])));
@@ -165,12 +167,12 @@ public class FrameCodecTests
                 (int at, byte value, int length) = mutation;
                 byte[] mutated = [.. header];
                 mutated[at] = value;
-                Assert.True(DecodesOrRefuses(mutated, payload) && DecodesOrRefuses(mutated[..length], payload));
+                Assert.True(DecodesOrRejects(mutated, payload) && DecodesOrRejects(mutated[..length], payload));
             },
             iter: 20_000);
     }
 
-    private static bool DecodesOrRefuses(byte[] header, byte[] payload)
+    private static bool DecodesOrRejects(byte[] header, byte[] payload)
     {
         try
         {
@@ -178,7 +180,7 @@ public class FrameCodecTests
         }
         catch (FrameFormatException)
         {
-            // The one error that a peer's bytes may cause.
+            // This is the only exception that a peer's bytes may cause.
         }
 
         return true;
@@ -198,7 +200,7 @@ public class FrameCodecTests
         return (header.Written.ToArray(), [.. payload.SelectMany(p => p.ToArray())]);
     }
 
-    /// <summary>Buffers and lists by their contents: records compare them by reference.</summary>
+    /// <summary>Formats buffers and lists by their contents, because records compare them by reference.</summary>
     private static string Describe(object value) => value switch
     {
         StepResult r =>

@@ -9,7 +9,7 @@ using CsCheck;
 namespace Cairn.Messaging.Tests.DataPlane;
 
 /// <summary>
-/// A stream of frames, damaged in every way: what comes out is a prefix of what went in, then an error. Never another frame.
+/// Corrupts a stream of frames in every way. The output must be a prefix of the input followed by an error, and never a different frame.
 /// </summary>
 public class FrameStreamFuzzTests
 {
@@ -17,7 +17,7 @@ public class FrameStreamFuzzTests
     private static readonly byte[] Stream = WriteFrames();
 
     [Fact]
-    public void Any_chunks_give_the_same_frames() =>
+    public void Frames_are_decoded_identically_for_any_chunk_sizes() =>
         Gen.Int[1, 100_000].Array[1, 20].Sample(
             chunks =>
             {
@@ -29,7 +29,7 @@ public class FrameStreamFuzzTests
             iter: 300);
 
     [Fact]
-    public void A_flipped_bit_is_found() =>
+    public void A_flipped_bit_is_detected() =>
         Gen.Select(Gen.Int[0, Stream.Length - 1], Gen.Int[0, 7], Gen.Int[1, 70_000]).Sample(
             flip =>
             {
@@ -43,11 +43,11 @@ public class FrameStreamFuzzTests
     [Theory]
     [InlineData(16_384)]
     [InlineData(70_000)]
-    public void A_large_payload_comes_with_the_sums_of_its_blocks_and_is_sent_on_with_them(int size)
+    public void A_large_payload_is_received_with_block_checksums_and_forwarded_with_them(int size)
     {
         int index = Array.IndexOf(PayloadSizes, size);
         PooledBuffer payload = ReadOne(WriteFrame(Payload(index)));
-        ReadOnlySpan<uint> sums = SummedMemory.SumsOf(payload.Memory);
+        ReadOnlySpan<uint> sums = ChecksummedMemory.GetChecksums(payload.Memory);
         Assert.Equal(size / 4096, sums.Length);
         for (int i = 0; i < sums.Length; i++)
         {
@@ -59,7 +59,7 @@ public class FrameStreamFuzzTests
     }
 
     [Fact]
-    public void A_bit_that_flips_between_receiving_and_sending_on_is_found_by_the_next_receiver()
+    public void A_bit_flip_between_receiving_and_forwarding_is_detected_by_the_next_receiver()
     {
         PooledBuffer payload = ReadOne(WriteFrame(Payload(7)));
         payload.Writable.Span[5000] ^= 4;
@@ -68,17 +68,17 @@ public class FrameStreamFuzzTests
     }
 
     [Fact]
-    public void A_stream_cut_anywhere_ends_in_an_error_unless_between_frames() =>
+    public void A_truncated_stream_causes_an_error_unless_it_ends_between_frames() =>
         Gen.Int[1, Stream.Length - 1].Sample(
             length =>
             {
                 (int count, Exception? error) = Read(Stream[..length], () => 8192);
-                Assert.True(error is FrameFormatException || FrameEnds().Contains(length), $"{count} frames, {error}");
+                Assert.True(error is FrameFormatException || GetFrameBoundaries().Contains(length), $"{count} frames, {error}");
             },
             iter: 500);
 
     [Fact]
-    public void Bytes_put_in_or_taken_out_are_found() =>
+    public void Inserted_or_deleted_bytes_are_detected() =>
         Gen.Select(Gen.Int[0, Stream.Length - 100], Gen.Byte.Array[0, 40], Gen.Int[0, 40]).Sample(
             edit =>
             {
@@ -94,7 +94,7 @@ public class FrameStreamFuzzTests
             iter: 1000);
 
     [Fact]
-    public void Random_bytes_are_no_frames() =>
+    public void Random_bytes_are_not_decoded_as_frames() =>
         Gen.Byte.Array[16, 400].Sample(
             bytes =>
             {
@@ -109,17 +109,17 @@ public class FrameStreamFuzzTests
     [InlineData(11u, 0u)]
     [InlineData(0u, 0u)]
     [InlineData((200u << 20) + 12, 0u)]
-    public void Lengths_out_of_bounds_are_refused_before_anything_is_allocated(uint frameLength, uint headerLength)
+    public void Out_of_range_lengths_are_rejected_before_anything_is_allocated(uint frameLength, uint headerLength)
     {
-        byte[] prelude = [.. BitConverter.GetBytes(frameLength), .. BitConverter.GetBytes(headerLength), .. new byte[8]];
+        byte[] preamble = [.. BitConverter.GetBytes(frameLength), .. BitConverter.GetBytes(headerLength), .. new byte[8]];
         long before = GC.GetAllocatedBytesForCurrentThread();
-        (int count, Exception? error) = Read(prelude, () => 16);
+        (int count, Exception? error) = Read(preamble, () => 16);
         Assert.IsType<FrameFormatException>(error);
         Assert.Equal(0, count);
         Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 0, 64 << 10);
     }
 
-    /// <summary>Reads frames to the end or an error, and checks each against what was written.</summary>
+    /// <summary>Reads frames until the end of the stream or an error, and checks each against what was written.</summary>
     private static (int Count, Exception? Error) Read(byte[] bytes, Func<int> chunk)
     {
         using FrameReader reader = new(new ChunkedChannel(bytes, chunk));
@@ -158,7 +158,8 @@ public class FrameStreamFuzzTests
 
     private static byte[] WriteFrames() => WriteFrames(PayloadSizes.Length);
 
-    private static HashSet<int> FrameEnds() => [.. Enumerable.Range(0, PayloadSizes.Length + 1).Select(n => WriteFrames(n).Length)];
+    private static HashSet<int> GetFrameBoundaries() =>
+        [.. Enumerable.Range(0, PayloadSizes.Length + 1).Select(n => WriteFrames(n).Length)];
 
     private static byte[] WriteFrame(ReadOnlyMemory<byte> payload) => WriteFrames([payload]);
 
@@ -169,17 +170,17 @@ public class FrameStreamFuzzTests
     {
         ChunkedChannel channel = new([], static () => 1);
         FrameWriter writer = new(channel);
-        writer.Begin();
+        writer.BeginBatch();
         for (int i = 0; i < payloads.Length; i++)
         {
             if (!writer.TryAdd(new PgMessageFrame(new PgId(1, (uint)i), new OsdId(2), new Epoch(3), default, [payloads[i]])))
             {
-                writer.AddLargeAsync(default).AsTask().GetAwaiter().GetResult();
+                writer.AddLargeFrameAsync(default).AsTask().GetAwaiter().GetResult();
             }
         }
 
         writer.FlushAsync(default).AsTask().GetAwaiter().GetResult();
-        writer.End();
+        writer.EndBatch();
         return channel.Sent.ToArray();
     }
 }

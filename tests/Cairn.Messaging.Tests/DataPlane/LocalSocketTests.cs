@@ -10,7 +10,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Cairn.Messaging.Tests.DataPlane;
 
-/// <summary>What holds of TCP connections holds of those through Unix sockets.</summary>
+/// <summary>Runs the TCP connection tests over Unix sockets.</summary>
 public sealed class LocalDataConnectionTests() : DataConnectionTests(localSockets: true);
 
 /// <inheritdoc cref="LocalDataConnectionTests"/>
@@ -26,16 +26,17 @@ public sealed class LocalSocketTests : IDisposable
 
     public void Dispose() => _cluster.Dispose();
 
-    /// <summary>A process that has none, or is elsewhere, is reached as the map says.</summary>
+    /// <summary>A process that has no Unix socket, or is on another host, is reached at its address in the map.</summary>
     [Theory]
     [InlineData(true, true, true)]
     [InlineData(true, false, false)]
     [InlineData(false, true, false)]
-    public async Task Peers_on_one_machine_use_one_if_both_may(bool initiatorMay, bool acceptorMay, bool uses)
+    public async Task Peers_on_one_host_use_a_Unix_socket_if_both_enable_it(
+        bool initiatorEnabled, bool acceptorEnabled, bool expectsUnixSocket)
     {
         TaskCompletionSource<HostPort> accepted = new(TaskCreationOptions.RunContinuationsAsynchronously);
         await using DataListener listener = new(
-            _cluster.Options(Osd) with { LocalSockets = acceptorMay },
+            _cluster.CreateOptions(Osd) with { LocalSockets = acceptorEnabled },
             new IPEndPoint(IPAddress.Loopback, 0),
             connection =>
             {
@@ -44,26 +45,28 @@ public sealed class LocalSocketTests : IDisposable
             },
             static _ => null,
             NullLogger.Instance);
-        DataConnector connector = new(_cluster.Options(EntityName.Client("admin")) with { LocalSockets = initiatorMay });
+        DataConnector connector = new(_cluster.CreateOptions(EntityName.Client("admin")) with { LocalSockets = initiatorEnabled });
         DataConnection connection = await connector.ConnectAsync(listener.Address, Osd, new RecordingHandler(), CancellationToken.None);
 
         // Only a TCP peer has a port.
-        Assert.Equal(uses, (await accepted.Task).Port == 0);
+        Assert.Equal(expectsUnixSocket, (await accepted.Task).Port == 0);
         connection.Close();
     }
 
-    /// <summary>Stopped by a debugger, say: what it asked for must not stay in the daemon's memory. TCP has a timeout of its own.</summary>
+    /// <summary>
+    /// The peer may be stopped in a debugger, for example, and its replies must not stay in the daemon's memory. TCP has its own timeout.
+    /// </summary>
     [Fact]
-    public async Task A_peer_that_takes_nothing_is_hung_up_on()
+    public async Task A_peer_that_reads_nothing_is_disconnected()
     {
         using var stopped = new ManualResetEventSlim();
         var server = new RecordingHandler(
             static (c, _, _) => c.Send(new PgMessageFrame(default, default, default, default, [new byte[16 << 20]])));
         await using DataListener listener = new(
-            _cluster.Options(Osd) with { UserTimeout = TimeSpan.FromMilliseconds(200) },
+            _cluster.CreateOptions(Osd) with { UserTimeout = TimeSpan.FromMilliseconds(200) },
             new IPEndPoint(IPAddress.Loopback, 0), _ => server, static _ => null, NullLogger.Instance);
         var client = new RecordingHandler((_, _, _) => stopped.Wait());
-        DataConnection connection = await new DataConnector(_cluster.Options(EntityName.Client("admin"))).ConnectAsync(
+        DataConnection connection = await new DataConnector(_cluster.CreateOptions(EntityName.Client("admin"))).ConnectAsync(
             listener.Address, Osd, client, CancellationToken.None);
 
         connection.Send(new MapNoticeFrame(new Epoch(1)));
@@ -74,15 +77,15 @@ public sealed class LocalSocketTests : IDisposable
         connection.Close();
     }
 
-    /// <summary>Any user could listen there, pass on the handshake to the OSD, and read the rest.</summary>
+    /// <summary>Any local user could listen there, relay the handshake to the OSD, and read the rest of the traffic.</summary>
     [Fact]
-    public async Task A_peer_on_another_machine_is_not_looked_for_on_this()
+    public async Task A_peer_on_another_host_is_never_contacted_over_a_Unix_socket()
     {
         using Socket other = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
         other.Bind(new UnixDomainSocketEndPoint("\0cairn-data/192.0.2.1:6800"));
         other.Listen();
         DataConnector connector = new(
-            _cluster.Options(EntityName.Client("admin")) with { ConnectTimeout = TimeSpan.FromMilliseconds(200) });
+            _cluster.CreateOptions(EntityName.Client("admin")) with { ConnectTimeout = TimeSpan.FromMilliseconds(200) });
 
         await Assert.ThrowsAnyAsync<Exception>(
             () => connector.ConnectAsync(new HostPort("192.0.2.1", 6800), Osd, new RecordingHandler(), CancellationToken.None));
@@ -91,7 +94,7 @@ public sealed class LocalSocketTests : IDisposable
     }
 
     [Fact]
-    public async Task A_daemon_that_does_not_use_its_socket_leaves_the_name_to_nobody()
+    public async Task A_daemon_reserves_its_socket_name_even_if_it_does_not_use_it()
     {
         await using DataListener listener = Listen(0, localSockets: false);
         using Socket other = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
@@ -99,9 +102,9 @@ public sealed class LocalSocketTests : IDisposable
         Assert.Throws<SocketException>(() => other.Bind(new UnixDomainSocketEndPoint($"\0cairn-data/{listener.Address}")));
     }
 
-    /// <summary>Another process has the name: clients would talk to it.</summary>
+    /// <summary>If another process has the name, clients would connect to it.</summary>
     [Fact]
-    public async Task A_daemon_does_not_start_where_another_has_the_name_of_its_socket()
+    public async Task A_daemon_does_not_start_if_another_process_has_bound_its_socket_name()
     {
         await using DataListener listener = Listen(0);
         using Socket other = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
@@ -114,7 +117,7 @@ public sealed class LocalSocketTests : IDisposable
 
     private DataListener Listen(int port, bool localSockets = true) =>
         new(
-            _cluster.Options(Osd) with { LocalSockets = localSockets },
+            _cluster.CreateOptions(Osd) with { LocalSockets = localSockets },
             new IPEndPoint(IPAddress.Loopback, port),
             static _ => new RecordingHandler(),
             static _ => null,

@@ -4,8 +4,8 @@ using Cairn.Messaging.DataPlane.Frames;
 
 namespace Cairn.Messaging.Tests.DataPlane;
 
-/// <summary>Keeps what arrives; optionally does something with it first.</summary>
-internal sealed class RecordingHandler(Action<DataConnection, Frame, PooledBuffer>? also = null) : IFrameHandler
+/// <summary>Records received frames, optionally invoking a callback first.</summary>
+internal sealed class RecordingHandler(Action<DataConnection, Frame, PooledBuffer>? onFrame = null) : IFrameHandler
 {
     private readonly Channel<(Frame Frame, byte[] Payload)> _frames = Channel.CreateUnbounded<(Frame, byte[])>();
     private readonly TaskCompletionSource<Exception?> _closed = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -15,7 +15,7 @@ internal sealed class RecordingHandler(Action<DataConnection, Frame, PooledBuffe
     public void OnFrame(DataConnection connection, Frame frame, PooledBuffer payload)
     {
         byte[] copy = payload.Memory.ToArray();
-        also?.Invoke(connection, frame, payload);
+        onFrame?.Invoke(connection, frame, payload);
         payload.Dispose();
         _frames.Writer.TryWrite((frame, copy));
     }

@@ -4,25 +4,27 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Cairn.Messaging.Tests.DataPlane;
 
-/// <summary>Data in a file, in two places of it, and an array that it may be read into.</summary>
-internal sealed class UnreadFile : IUnreadBytes, IDisposable
+/// <summary>Data stored in two ranges of a file, with an array that it can be read into.</summary>
+internal sealed class UnreadFile : IDeferredData, IDisposable
 {
-    private const int First = 1 << 20;
-    private const int Between = 300;
+    private const int FirstRangeBytes = 1 << 20;
+    private const int GapBytes = 300;
     private readonly string _path = Path.GetTempFileName();
     private readonly SafeFileHandle _file;
     private readonly byte[] _array;
-    private readonly SummedMemory _memory;
+    private readonly ChecksummedMemory _memory;
 
-    /// <param name="content">Whole blocks, more than one MiB.</param>
+    /// <param name="content">The data, which must be a multiple of the block size and larger than 1 MiB.</param>
     public UnreadFile(byte[] content)
     {
         _file = File.OpenHandle(_path, FileMode.Open, FileAccess.ReadWrite);
-        RandomAccess.Write(_file, content.AsSpan(First), 0);
-        RandomAccess.Write(_file, content.AsSpan(0, First), content.Length - First + Between);
-        Ranges = [new FileRange(_file, content.Length - First + Between, First), new FileRange(_file, 0, content.Length - First)];
+        RandomAccess.Write(_file, content.AsSpan(FirstRangeBytes), 0);
+        RandomAccess.Write(_file, content.AsSpan(0, FirstRangeBytes), content.Length - FirstRangeBytes + GapBytes);
+        Ranges = [new FileRange(_file, content.Length - FirstRangeBytes + GapBytes, FirstRangeBytes),
+            new FileRange(_file, 0, content.Length - FirstRangeBytes)];
         _array = new byte[content.Length];
-        _memory = new SummedMemory(_array, 0, content.Length, [.. content.Chunk(4096).Select(static block => Crc32C.Compute(block))], this);
+        _memory = new ChecksummedMemory(
+            _array, 0, content.Length, [.. content.Chunk(4096).Select(static block => Crc32C.Compute(block))], this);
     }
 
     public ReadOnlyMemory<byte> Memory => _memory.Memory;

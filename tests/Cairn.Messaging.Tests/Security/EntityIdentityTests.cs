@@ -15,44 +15,44 @@ public sealed class EntityIdentityTests : IDisposable
     [Fact]
     public void An_issued_certificate_names_its_entity()
     {
-        using EntityIdentity mon = _cluster.Identity(EntityName.Monitor("a"));
-        using EntityIdentity osd = _cluster.Identity(EntityName.Osd(7));
+        using EntityIdentity mon = _cluster.IssueIdentity(EntityName.Monitor("a"));
+        using EntityIdentity osd = _cluster.IssueIdentity(EntityName.Osd(7));
         Assert.True(mon.TryVerify(osd.Certificate, out Credential holder, out _));
         Assert.Equal(EntityName.Osd(7), holder.Name);
     }
 
     [Fact]
-    public void A_certificate_of_another_CA_does_not_count()
+    public void A_certificate_from_another_CA_is_rejected()
     {
         using TestCluster other = new();
-        using EntityIdentity mon = _cluster.Identity(EntityName.Monitor("a"));
-        using EntityIdentity stranger = other.Identity(EntityName.Osd(7));
-        Assert.False(mon.TryVerify(stranger.Certificate, out _, out string error));
+        using EntityIdentity mon = _cluster.IssueIdentity(EntityName.Monitor("a"));
+        using EntityIdentity foreign = other.IssueIdentity(EntityName.Osd(7));
+        Assert.False(mon.TryVerify(foreign.Certificate, out _, out string error));
         Assert.NotEmpty(error);
     }
 
-    /// <summary>As on a host whose battery is flat: it is of this cluster's CA all the same.</summary>
+    /// <summary>As on a host with a dead clock battery. The certificate was still issued by this cluster's CA.</summary>
     [Fact]
-    public void A_certificate_of_another_time_is_blamed_on_the_clock()
+    public void A_certificate_that_is_not_yet_valid_is_reported_as_a_clock_problem()
     {
         using (ClusterCa ca = ClusterCa.Open(_cluster.Directory))
         {
-            ca.Issue(_cluster.Directory, EntityName.Osd(3), new InAYear());
+            ca.Issue(_cluster.Directory, EntityName.Osd(3), new OneYearAheadClock());
         }
 
         IdentityException e = Assert.Throws<IdentityException>(() => EntityIdentity.Load(_cluster.Directory, EntityName.Osd(3)));
         ErrorAssert.Is(ErrorCode.CertificateExpired, e, "timedatectl");
     }
 
-    private sealed class InAYear : TimeProvider
+    private sealed class OneYearAheadClock : TimeProvider
     {
         public override DateTimeOffset GetUtcNow() => DateTimeOffset.UtcNow.AddDays(365);
     }
 
     [Fact]
-    public void Keys_are_readable_by_their_owner_only()
+    public void Keys_are_readable_only_by_their_owner()
     {
-        _cluster.Identity(EntityName.Osd(1)).Dispose();
+        _cluster.IssueIdentity(EntityName.Osd(1)).Dispose();
         foreach (string key in (string[])["ca.key", "osd.1.key"])
         {
             Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite, File.GetUnixFileMode(Path.Combine(_cluster.Directory, key)));
@@ -60,25 +60,25 @@ public sealed class EntityIdentityTests : IDisposable
     }
 
     [Fact]
-    public void A_missing_identity_names_the_file()
+    public void The_error_for_a_missing_identity_names_the_file()
     {
         IdentityException e = Assert.Throws<IdentityException>(() => EntityIdentity.Load(_cluster.Directory, EntityName.Osd(9)));
         Assert.Contains("osd.9.crt", e.Message, StringComparison.Ordinal);
     }
 
     [Fact]
-    public void Another_entity_s_certificate_is_not_taken_as_ours()
+    public void A_certificate_of_another_entity_is_rejected_as_our_identity()
     {
-        _cluster.Identity(EntityName.Osd(1)).Dispose();
+        _cluster.IssueIdentity(EntityName.Osd(1)).Dispose();
         File.Copy(Path.Combine(_cluster.Directory, "osd.1.crt"), Path.Combine(_cluster.Directory, "osd.2.crt"));
         File.Copy(Path.Combine(_cluster.Directory, "osd.1.key"), Path.Combine(_cluster.Directory, "osd.2.key"));
         IdentityException e = Assert.Throws<IdentityException>(() => EntityIdentity.Load(_cluster.Directory, EntityName.Osd(2)));
         ErrorAssert.Is(ErrorCode.CertificateInvalid, e, "osd.1", "osd.2");
     }
 
-    /// <summary>TLS would take it, and the data plane could not sign with it.</summary>
+    /// <summary>TLS would accept it, but the data plane could not sign with it.</summary>
     [Fact]
-    public void A_key_of_another_kind_is_refused_at_once()
+    public void A_key_of_an_unsupported_type_is_rejected_on_load()
     {
         using (X509Certificate2 ca = X509Certificate2.CreateFromPemFile(
             Path.Combine(_cluster.Directory, "ca.crt"), Path.Combine(_cluster.Directory, "ca.key")))
@@ -98,23 +98,23 @@ public sealed class EntityIdentityTests : IDisposable
         Assert.Contains("ECDSA", e.Message, StringComparison.Ordinal);
     }
 
-    /// <summary>Hosts get the new certificate one after another.</summary>
+    /// <summary>Hosts receive the new certificate one at a time.</summary>
     [Fact]
-    public void Who_has_the_renewed_certificate_of_the_CA_and_who_has_the_old_know_each_other()
+    public void Peers_with_the_old_and_the_renewed_CA_certificate_trust_each_other()
     {
-        using EntityIdentity old = _cluster.Identity(EntityName.Monitor("a"));
+        using EntityIdentity old = _cluster.IssueIdentity(EntityName.Monitor("a"));
         using (ClusterCa ca = ClusterCa.Open(_cluster.Directory))
         {
             ca.Renew(_cluster.Directory, TimeProvider.System);
         }
 
-        using EntityIdentity renewed = _cluster.Identity(EntityName.Osd(7));
-        Assert.True(renewed.AuthorityEndsUnixMs >= old.AuthorityEndsUnixMs);
+        using EntityIdentity renewed = _cluster.IssueIdentity(EntityName.Osd(7));
+        Assert.True(renewed.CaExpiresUnixMs >= old.CaExpiresUnixMs);
         Assert.True(old.TryVerify(renewed.Certificate, out _, out string error), error);
         Assert.True(renewed.TryVerify(old.Certificate, out _, out error), error);
     }
 
     [Fact]
-    public void A_second_CA_in_the_same_folder_is_refused() =>
+    public void Creating_a_second_CA_in_the_same_directory_fails() =>
         Assert.Throws<IOException>(() => ClusterCa.Create(_cluster.Directory, _cluster.Fsid, TimeProvider.System));
 }

@@ -13,10 +13,10 @@ public sealed class AttachedDeviceTests : IAsyncLifetime
 {
     private const int Block = 4096;
 
-    private static readonly TimeSpan Limit = VolumeWorld.Limit;
-    private static readonly DeviceBackend Backend = new("vms/db", 1, "00ff", IsReadOnly: false);
+    private static readonly TimeSpan Limit = VolumeTestContext.Limit;
+    private static readonly DeviceBackendId Backend = new("vms/db", 1, "00ff", IsReadOnly: false);
 
-    private readonly VolumeWorld _world = new();
+    private readonly VolumeTestContext _world = new();
     private readonly FakeDriver _driver = new();
     private readonly CancellationTokenSource _stopping = new();
     private Volume? _volume;
@@ -32,99 +32,99 @@ public sealed class AttachedDeviceTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task The_kernel_gets_another_socket_whenever_the_last_has_ended()
+    public async Task The_kernel_gets_a_new_socket_whenever_the_previous_one_closes()
     {
         await ConnectAsync();
         byte[] data = [.. Enumerable.Range(0, Block).Select(static i => (byte)i)];
-        Assert.Equal(NbdError.None, (await _driver.AskAsync(CommandCode.Write, Block, Block, data).WaitAsync(Limit)).Error);
+        Assert.Equal(NbdError.None, (await _driver.SendRequestAsync(CommandCode.Write, Block, Block, data).WaitAsync(Limit)).Error);
         for (int i = 0; i < 3; i++)
         {
-            _driver.EndSocket();
-            Assert.Equal(data, (await _driver.AskAsync(CommandCode.Read, Block, Block).WaitAsync(Limit)).Data);
+            _driver.BreakSocket();
+            Assert.Equal(data, (await _driver.SendRequestAsync(CommandCode.Read, Block, Block).WaitAsync(Limit)).Data);
         }
 
-        Assert.Equal(4, _driver.Offered);
+        Assert.Equal(4, _driver.SocketsOffered);
     }
 
     [Fact]
-    public async Task A_process_that_has_too_many_files_open_serves_on_when_it_has_fewer()
+    public async Task Serving_resumes_after_the_procesTotalRuns_out_of_file_descriptors()
     {
         await ConnectAsync();
-        _driver.FailuresToCome = 1;
-        _driver.EndSocket();
-        Assert.Equal(NbdError.None, (await _driver.AskAsync(CommandCode.Read, 0, Block).WaitAsync(Limit)).Error);
-        Assert.Equal(0, _driver.FailuresToCome);
+        _driver.PendingFailures = 1;
+        _driver.BreakSocket();
+        Assert.Equal(NbdError.None, (await _driver.SendRequestAsync(CommandCode.Read, 0, Block).WaitAsync(Limit)).Error);
+        Assert.Equal(0, _driver.PendingFailures);
     }
 
-    /// <summary>The kernel drops new sockets without a word while the last one lives.</summary>
+    /// <summary>The kernel silently drops new sockets while the previous one is alive.</summary>
     [Fact]
-    public async Task After_a_restart_sockets_are_offered_until_the_kernel_keeps_one()
+    public async Task After_a_restart_sockets_are_offered_until_the_kernel_accepts_one()
     {
         (Socket left, Socket other) = SocketPair.Create();
         using (other)
         {
-            _driver.Begin(Backend.ToString(), left);
-            AttachedDevice.Resume(Host, FakeDriver.Device, Backend, Export(), loss: null);
+            _driver.SimulateExistingDevice(Backend.ToString(), left);
+            AttachedDevice.Resume(Host, FakeDriver.Device, Backend, CreateExport(), lockLostReason: null);
             using CancellationTokenSource limit = new(Limit);
-            while (_driver.Offered < 3)
+            while (_driver.SocketsOffered < 3)
             {
                 limit.Token.ThrowIfCancellationRequested();
                 await Task.Yield();
             }
 
-            _driver.EndSocket();
+            _driver.BreakSocket();
         }
 
-        Assert.Equal(new byte[Block], (await _driver.AskAsync(CommandCode.Read, 0, Block).WaitAsync(Limit)).Data);
+        Assert.Equal(new byte[Block], (await _driver.SendRequestAsync(CommandCode.Read, 0, Block).WaitAsync(Limit)).Data);
     }
 
     [Fact]
-    public async Task A_larger_volume_is_a_larger_disk()
+    public async Task Growing_a_volume_resizes_its_device()
     {
         AttachedDevice device = await ConnectAsync();
         Assert.Equal(64 * Block, _driver.Size);
-        await device.ResizeAsync();
+        await device.UpdateSizeAsync();
         Assert.False(_driver.Resized.Task.IsCompleted);
 
         await _world.Pool.ResizeAsync("v", 100 * Block).WaitAsync(Limit);
-        await _world.Pool.UpdateAsync().WaitAsync(Limit);
-        await device.ResizeAsync().WaitAsync(Limit);
+        await _world.Pool.RefreshOpenVolumesAsync().WaitAsync(Limit);
+        await device.UpdateSizeAsync().WaitAsync(Limit);
         Assert.Equal(100 * Block, _driver.Size);
     }
 
     [Fact]
-    public async Task A_volume_that_another_has_taken_fails_and_its_reads_too()
+    public async Task Reads_also_fail_after_another_process_takes_over_the_volume()
     {
         AttachedDevice device = await ConnectAsync();
-        Assert.Equal(NbdError.None, (await _driver.AskAsync(CommandCode.Write, 0, Block, new byte[Block]).WaitAsync(Limit)).Error);
-        Assert.Equal("", device.Trouble);
-        _world.Writers.Lose();
+        Assert.Equal(NbdError.None, (await _driver.SendRequestAsync(CommandCode.Write, 0, Block, new byte[Block]).WaitAsync(Limit)).Error);
+        Assert.Equal("", device.Problem);
+        _world.Writers.SimulateTakeover();
         await _volume!.Lost.WaitAsync(Limit);
-        Assert.Equal(NbdError.NotPermitted, (await _driver.AskAsync(CommandCode.Read, 0, Block).WaitAsync(Limit)).Error);
+        Assert.Equal(NbdError.NotPermitted, (await _driver.SendRequestAsync(CommandCode.Read, 0, Block).WaitAsync(Limit)).Error);
         Assert.Equal(ErrorCode.VolumeFenced, device.Code);
     }
 
     [Fact]
-    public async Task A_device_that_somebody_has_ended_is_left_alone()
+    public async Task A_device_that_another_process_disconnected_is_not_reconnected()
     {
         AttachedDevice device = await ConnectAsync();
         _driver.Disconnect(FakeDriver.Device);
-        _driver.EndSocket();
-        await device.Ended.WaitAsync(Limit);
-        Assert.Equal(1, _driver.Offered);
+        _driver.BreakSocket();
+        await device.Stopped.WaitAsync(Limit);
+        Assert.Equal(1, _driver.SocketsOffered);
     }
 
-    /// <summary>Of the same volume, even.</summary>
+    /// <summary>This applies even to devices of the same volume.</summary>
     [Fact]
-    public async Task One_that_gets_no_answers_does_not_hold_up_others()
+    public async Task A_stalled_device_does_not_block_others()
     {
-        Export export = Export();
-        DeviceHosting host = Host;
+        Export export = CreateExport();
+        DeviceContext host = Host;
         await AttachedDevice.ConnectAsync(host, Backend, export).WaitAsync(Limit);
-        Assert.Equal(NbdError.None, (await _driver.AskAsync(CommandCode.Write, 0, Block, new byte[Block]).WaitAsync(Limit)).Error);
-        _world.DecideAll(static op => op.IsWrite ? Fate.Swallow : Fate.Answer);
+        Assert.Equal(NbdError.None, (await _driver.SendRequestAsync(CommandCode.Write, 0, Block, new byte[Block]).WaitAsync(Limit)).Error);
+        _world.SetOsdBehavior(static op => op.IsWrite ? FakeOsdAction.Ignore : FakeOsdAction.Reply);
         int received = _world.Requests;
-        Task[] silent = [.. Enumerable.Range(0, 200).Select(i => _driver.AskAsync(CommandCode.Write, i * 512, 512, new byte[512]))];
+        Task[] silent = [.. Enumerable.Range(0, 200).Select(i => _driver.SendRequestAsync(CommandCode.Write, i * 512, 512, new byte[512]))];
         using CancellationTokenSource limit = new(Limit);
         while (_world.Requests < received + 128)
         {
@@ -134,15 +134,15 @@ public sealed class AttachedDeviceTests : IAsyncLifetime
 
         using FakeDriver driver = new();
         await AttachedDevice.ConnectAsync(host with { Driver = driver }, Backend, export).WaitAsync(Limit);
-        Assert.Equal(NbdError.None, (await driver.AskAsync(CommandCode.Read, 0, Block).WaitAsync(Limit)).Error);
+        Assert.Equal(NbdError.None, (await driver.SendRequestAsync(CommandCode.Read, 0, Block).WaitAsync(Limit)).Error);
         Assert.DoesNotContain(silent, static s => s.IsCompleted);
-        await _world.Cluster.Objecter.DisposeAsync(); // Else the volume would wait for them.
+        await _world.Cluster.Objecter.DisposeAsync(); // Otherwise closing the volume would wait for the stalled writes.
     }
 
-    private DeviceHosting Host => new(
-        _driver, new RequestBudget(1 << 20), new LocalWriters(), TimeProvider.System, NullLogger.Instance, _stopping.Token);
+    private DeviceContext Host => new(
+        _driver, new RequestBudget(1 << 20), new LocalWriterRegistry(), TimeProvider.System, NullLogger.Instance, _stopping.Token);
 
-    private Export Export() => new(_world.Pool, _volume!);
+    private Export CreateExport() => new(_world.Pool, _volume!);
 
-    private Task<AttachedDevice> ConnectAsync() => AttachedDevice.ConnectAsync(Host, Backend, Export()).WaitAsync(Limit);
+    private Task<AttachedDevice> ConnectAsync() => AttachedDevice.ConnectAsync(Host, Backend, CreateExport()).WaitAsync(Limit);
 }

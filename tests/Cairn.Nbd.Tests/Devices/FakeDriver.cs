@@ -7,7 +7,7 @@ using Cairn.Nbd.Protocol;
 namespace Cairn.Nbd.Tests.Devices;
 
 /// <summary>
-/// One device as the kernel's driver has it: it keeps a socket that it is given only when the last one is dead, and speaks without a
+/// Simulates one device of the kernel's driver. It accepts a new socket only if the previous one is dead, and sends requests without a
 /// handshake.
 /// </summary>
 internal sealed partial class FakeDriver : INbdDriver, IDisposable
@@ -21,28 +21,28 @@ internal sealed partial class FakeDriver : INbdDriver, IDisposable
 
     public long Size { get; private set; }
 
-    /// <summary>Somebody has it mounted: the kernel keeps it until he lets go of it.</summary>
-    public bool IsUsed { get; set; }
+    /// <summary>Whether the device is mounted, in which case the kernel keeps it until it is released.</summary>
+    public bool IsInUse { get; set; }
 
-    public bool IsEnded { get; private set; }
+    public bool IsDisconnected { get; private set; }
 
-    /// <summary>How often it was given a socket.</summary>
-    public int Offered { get; private set; }
+    /// <summary>The number of sockets that have been offered.</summary>
+    public int SocketsOffered { get; private set; }
 
     public TaskCompletionSource Resized { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    /// <summary>As after the death of the process before: its socket may take a while to follow it.</summary>
-    public void Begin(string backend, Socket? left)
+    /// <summary>Sets up the state after the previous process has died. Its socket may take a while to close.</summary>
+    public void SimulateExistingDevice(string backend, Socket? staleSocket)
     {
         _backend = backend;
-        if (left is not null)
+        if (staleSocket is not null)
         {
-            _socket.SetResult(left);
+            _socket.SetResult(staleSocket);
         }
     }
 
-    /// <summary>The connection breaks.</summary>
-    public void EndSocket()
+    /// <summary>Breaks the connection.</summary>
+    public void BreakSocket()
     {
         lock (_lock)
         {
@@ -51,58 +51,58 @@ internal sealed partial class FakeDriver : INbdDriver, IDisposable
         }
     }
 
-    /// <returns>What was answered, and what was read.</returns>
-    public async Task<(NbdError Error, byte[] Data)> AskAsync(CommandCode command, long offset, int length, byte[]? payload = null)
+    /// <returns>The error code and the data that was read.</returns>
+    public async Task<(NbdError Error, byte[] Data)> SendRequestAsync(CommandCode command, long offset, int length, byte[]? payload = null)
     {
-        byte[] request = new byte[Request.Bytes + (payload?.Length ?? 0)];
+        byte[] request = new byte[NbdRequest.Bytes + (payload?.Length ?? 0)];
         BinaryPrimitives.WriteUInt32BigEndian(request, 0x25609513);
         BinaryPrimitives.WriteUInt16BigEndian(request.AsSpan(6), (ushort)command);
         BinaryPrimitives.WriteUInt64BigEndian(request.AsSpan(8), ++_cookie);
         BinaryPrimitives.WriteInt64BigEndian(request.AsSpan(16), offset);
         BinaryPrimitives.WriteInt32BigEndian(request.AsSpan(24), length);
-        payload?.CopyTo(request, Request.Bytes);
+        payload?.CopyTo(request, NbdRequest.Bytes);
         using NetworkStream stream = new(await _socket.Task);
         await stream.WriteAsync(request);
-        byte[] head = new byte[16];
-        await stream.ReadExactlyAsync(head);
-        Assert.Equal(_cookie, BinaryPrimitives.ReadUInt64BigEndian(head.AsSpan(8)));
-        NbdError error = (NbdError)BinaryPrimitives.ReadUInt32BigEndian(head.AsSpan(4));
+        byte[] header = new byte[16];
+        await stream.ReadExactlyAsync(header);
+        Assert.Equal(_cookie, BinaryPrimitives.ReadUInt64BigEndian(header.AsSpan(8)));
+        NbdError error = (NbdError)BinaryPrimitives.ReadUInt32BigEndian(header.AsSpan(4));
         byte[] data = new byte[command == CommandCode.Read && error == NbdError.None ? length : 0];
         await stream.ReadExactlyAsync(data);
         return (error, data);
     }
 
-    /// <summary>So many calls fail, as when the process has too many files open.</summary>
-    public int FailuresToCome { get; set; }
+    /// <summary>The number of upcoming calls that fail, as when the process has too many open files.</summary>
+    public int PendingFailures { get; set; }
 
-    public IReadOnlyDictionary<int, string> FindAll()
+    public IReadOnlyDictionary<int, string> ListDevices()
     {
-        if (FailuresToCome > 0)
+        if (PendingFailures > 0)
         {
-            FailuresToCome--;
+            PendingFailures--;
             throw new IOException("too many open files");
         }
 
         return _backend is { } backend ? new Dictionary<int, string> { [Device] = backend } : [];
     }
 
-    public int Connect(DeviceSetup setup, Socket socket)
+    public int Connect(NbdDeviceConfig setup, Socket socket)
     {
         _backend = setup.Backend;
         Size = setup.Size;
-        Keep(socket);
+        AcceptSocket(socket);
         return Device;
     }
 
     public void Reconnect(int device, string backend, Socket socket)
     {
-        // The device may have been ended since the caller looked for it.
+        // The device may have been disconnected since the caller looked it up.
         if ((device, backend) != (Device, _backend))
         {
             throw new IOException($"the kernel has no such device: {backend}");
         }
 
-        Keep(socket);
+        AcceptSocket(socket);
     }
 
     public void Resize(int device, string backend, long size)
@@ -113,13 +113,13 @@ internal sealed partial class FakeDriver : INbdDriver, IDisposable
 
     public void Disconnect(int device)
     {
-        IsEnded = true;
-        _backend = IsUsed ? _backend : null;
+        IsDisconnected = true;
+        _backend = IsInUse ? _backend : null;
     }
 
-    public IDisposable? Claim(int device, bool writesRest) => IsUsed ? null : new MemoryStream();
+    public IDisposable? OpenExclusive(int device, bool flush) => IsInUse ? null : new MemoryStream();
 
-    public void Announce(int device)
+    public void TriggerUevent(int device)
     {
     }
 
@@ -131,11 +131,11 @@ internal sealed partial class FakeDriver : INbdDriver, IDisposable
         }
     }
 
-    private void Keep(Socket socket)
+    private void AcceptSocket(Socket socket)
     {
         lock (_lock)
         {
-            Offered++;
+            SocketsOffered++;
             if (!_socket.Task.IsCompleted)
             {
                 _socket.SetResult(new Socket(new SafeSocketHandle(dup((int)socket.Handle), ownsHandle: true)));

@@ -10,7 +10,7 @@ public sealed class ClientProcessTests
     [InlineData(AddressFamily.Unix)]
     [InlineData(AddressFamily.InterNetwork)]
     [InlineData(AddressFamily.InterNetworkV6)]
-    public async Task When_a_client_on_this_machine_began_is_known(AddressFamily family)
+    public async Task The_start_time_of_a_local_client_is_found(AddressFamily family)
     {
         string path = Path.Combine(Path.GetTempPath(), $"cairn-{Guid.NewGuid():N}");
         using Socket listening = new(family, SocketType.Stream, ProtocolType.Unspecified);
@@ -24,8 +24,8 @@ public sealed class ClientProcessTests
         using Socket client = new(family, SocketType.Stream, ProtocolType.Unspecified);
         await client.ConnectAsync(listening.LocalEndPoint!);
         using Socket accepted = await listening.AcceptAsync();
-        Assert.Equal(ClientProcess.OwnStart, ClientProcess.FindStart(accepted));
-        Assert.InRange(ClientProcess.OwnStart, TimeSpan.Zero, ClientProcess.Now);
+        Assert.Equal(ClientProcess.OwnStartTime, ClientProcess.FindStartTime(accepted));
+        Assert.InRange(ClientProcess.OwnStartTime, TimeSpan.Zero, ClientProcess.Uptime);
         File.Delete(path);
     }
 }

@@ -7,31 +7,31 @@ public sealed class RequestBudgetTests
     private const int Mebibyte = 1 << 20;
 
     [Fact]
-    public void One_that_gets_no_answers_leaves_room_for_others()
+    public void A_stalled_connection_leaves_budget_for_others()
     {
         RequestBudget budget = new(64 * Mebibyte);
-        RequestBudget.Share stuck = budget.NewShare();
+        RequestBudget.Share stuck = budget.CreateShare();
         int taken = 0;
-        while (stuck.TakeAsync(Mebibyte).IsCompleted)
+        while (stuck.AcquireAsync(Mebibyte).IsCompleted)
         {
             taken++;
         }
 
         Assert.InRange(taken, 20, 32);
-        RequestBudget.Share other = budget.NewShare();
-        Assert.All(Enumerable.Range(0, 10), _ => Assert.True(other.TakeAsync(Mebibyte).IsCompleted));
+        RequestBudget.Share other = budget.CreateShare();
+        Assert.All(Enumerable.Range(0, 10), _ => Assert.True(other.AcquireAsync(Mebibyte).IsCompleted));
     }
 
     [Fact]
-    public async Task Each_has_one_request_however_large_and_the_next_when_that_is_answered()
+    public async Task Each_connection_may_have_one_request_of_any_size_and_the_next_waits_for_it()
     {
         RequestBudget budget = new(Mebibyte);
-        RequestBudget.Share one = budget.NewShare();
-        Assert.True(one.TakeAsync(32 * Mebibyte).IsCompleted);
-        Assert.True(budget.NewShare().TakeAsync(32 * Mebibyte).IsCompleted);
-        Task next = one.TakeAsync(4096).AsTask();
+        RequestBudget.Share one = budget.CreateShare();
+        Assert.True(one.AcquireAsync(32 * Mebibyte).IsCompleted);
+        Assert.True(budget.CreateShare().AcquireAsync(32 * Mebibyte).IsCompleted);
+        Task next = one.AcquireAsync(4096).AsTask();
         Assert.False(next.IsCompleted);
-        one.Return(1, 32 * Mebibyte);
+        one.Release(1, 32 * Mebibyte);
         await next.WaitAsync(Hang.Limit);
     }
 }

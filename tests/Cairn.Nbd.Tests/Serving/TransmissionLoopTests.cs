@@ -16,88 +16,91 @@ public sealed class TransmissionLoopTests
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public async Task A_client_that_is_gone_within_its_data_leaves_no_memory_taken(bool isReset)
+    public async Task A_client_that_disconnects_in_the_middle_of_a_payload_leaks_no_budget(bool isReset)
     {
-        await using VolumeWorld world = new();
+        await using VolumeTestContext world = new();
         await using Volume volume = await world.CreateAsync(1 << 20);
-        RequestBudget.Share share = new RequestBudget(1 << 30).NewShare();
+        RequestBudget.Share share = new RequestBudget(1 << 30).CreateShare();
         Export export = new(world.Pool, volume);
-        EndingChannel channel = new(Write(1 << 20)[..1000], isReset);
-        ReplySender sender = new(channel, null, share.Return);
-        TransmissionLoop loop = new(new ClientInput(channel), sender, export, default, share, static () => true);
-        Exception? end = await Record.ExceptionAsync(() => loop.RunAsync().WaitAsync(VolumeWorld.Limit));
+        ScriptedChannel channel = new(BuildWriteRequest(1 << 20)[..1000], isReset);
+        ReplySender sender = new(channel, null, share.Release);
+        TransmissionLoop loop = new(new BufferedChannelReader(channel), sender, export, default, share, static () => true);
+        Exception? end = await Record.ExceptionAsync(() => loop.RunAsync().WaitAsync(VolumeTestContext.Limit));
         Assert.Equal(isReset, end is IOException);
         Assert.Equal((0, 0L), (share.Requests, share.Bytes));
     }
 
-    /// <summary>In an outage a server that stops can't wait for all. Who uses the disk is to see a pause, and no error.</summary>
+    /// <summary>
+    /// During an outage, a server that is shutting down cannot wait for all requests. The device's user should see a pause, not an error.
+    /// </summary>
     [Fact]
-    public async Task What_the_cluster_has_not_done_when_the_server_stops_is_not_answered()
+    public async Task Requests_that_are_incomplete_at_shutdown_get_no_reply()
     {
-        await using VolumeWorld world = new();
+        await using VolumeTestContext world = new();
         await using Volume volume = await world.CreateAsync(1 << 20);
         TaskCompletionSource swallowed = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        world.DecideAll(op => op.IsWrite && swallowed.TrySetResult() ? Fate.Swallow : Fate.Answer);
-        RequestBudget.Share share = new RequestBudget(1 << 30).NewShare();
+        world.SetOsdBehavior(op => op.IsWrite && swallowed.TrySetResult() ? FakeOsdAction.Ignore : FakeOsdAction.Reply);
+        RequestBudget.Share share = new RequestBudget(1 << 30).CreateShare();
         Export export = new(world.Pool, volume);
-        EndingChannel channel = new(Write(4096), isReset: false);
-        ReplySender sender = new(channel, null, share.Return);
-        Task serving = new TransmissionLoop(new ClientInput(channel), sender, export, default, share, static () => true).RunAsync();
-        await swallowed.Task.WaitAsync(VolumeWorld.Limit);
+        ScriptedChannel channel = new(BuildWriteRequest(4096), isReset: false);
+        ReplySender sender = new(channel, null, share.Release);
+        Task serving =
+            new TransmissionLoop(new BufferedChannelReader(channel), sender, export, default, share, static () => true).RunAsync();
+        await swallowed.Task.WaitAsync(VolumeTestContext.Limit);
         await world.Cluster.Objecter.DisposeAsync();
-        await serving.WaitAsync(VolumeWorld.Limit);
+        await serving.WaitAsync(VolumeTestContext.Limit);
         Assert.Equal((0, true), (channel.Sent, channel.IsAborted));
         Assert.Equal((0, 0L), (share.Requests, share.Bytes));
     }
 
-    /// <summary>It may have written newer data through another connection by now.</summary>
+    /// <summary>It may already have written newer data over another connection.</summary>
     [Fact]
-    public async Task What_a_client_had_sent_before_it_hung_up_is_not_written()
+    public async Task Writes_received_from_a_client_that_has_disconnected_are_not_applied()
     {
-        await using VolumeWorld world = new();
+        await using VolumeTestContext world = new();
         await using Volume volume = await world.CreateAsync(1 << 20);
-        RequestBudget.Share share = new RequestBudget(1 << 30).NewShare();
+        RequestBudget.Share share = new RequestBudget(1 << 30).CreateShare();
         Export export = new(world.Pool, volume);
-        EndingChannel channel = new(Write(4096), isReset: false) { HasHungUp = true };
-        ReplySender sender = new(channel, null, share.Return);
-        TransmissionLoop loop = new(new ClientInput(channel), sender, export, default, share, static () => true);
+        ScriptedChannel channel = new(BuildWriteRequest(4096), isReset: false) { HasHungUp = true };
+        ReplySender sender = new(channel, null, share.Release);
+        TransmissionLoop loop = new(new BufferedChannelReader(channel), sender, export, default, share, static () => true);
         int objects = world.Cluster.Objects.Count;
-        await loop.RunAsync().WaitAsync(VolumeWorld.Limit);
+        await loop.RunAsync().WaitAsync(VolumeTestContext.Limit);
         Assert.Equal((objects, 0), (world.Cluster.Objects.Count, channel.Sent));
         Assert.Equal((0, 0L), (share.Requests, share.Bytes));
     }
 
     [Fact]
-    public void A_client_has_hung_up_when_it_closed_its_end_and_not_when_we_read_no_further()
+    public void A_hangup_is_reported_when_the_client_closes_its_end_but_not_when_the_server_stops_reading()
     {
         (Socket ours, Socket theirs) = SocketPair.Create();
-        using LoopChannel channel = new(ours, EventLoop.NextConnecting());
+        using LoopChannel channel = new(ours, EventLoop.GetNextClientLoop());
         using (theirs)
         {
-            theirs.Send(Write(4096));
+            theirs.Send(BuildWriteRequest(4096));
             Assert.False(channel.HasHungUp);
-            NbdConnection.EndReading(ours);
+            NbdConnection.ShutdownReceive(ours);
             Assert.False(channel.HasHungUp);
         }
 
-        // A child that another test starts has a copy of the socket until its exec.
-        Assert.True(SpinWait.SpinUntil(() => channel.HasHungUp, VolumeWorld.Limit));
+        // A child process started by another test has a copy of the socket until it calls exec.
+        Assert.True(SpinWait.SpinUntil(() => channel.HasHungUp, VolumeTestContext.Limit));
     }
 
-    /// <summary>A request to write so many zeroes at the volume's beginning.</summary>
-    private static byte[] Write(int length)
+    /// <summary>Builds a request that writes the given number of zeros at the start of the volume.</summary>
+    private static byte[] BuildWriteRequest(int length)
     {
-        byte[] write = new byte[Request.Bytes + length];
-        BinaryPrimitives.WriteUInt32BigEndian(write, 0x25609513);
-        write[7] = 1;
-        BinaryPrimitives.WriteInt32BigEndian(write.AsSpan(24), length);
-        return write;
+        byte[] request = new byte[NbdRequest.Bytes + length];
+        BinaryPrimitives.WriteUInt32BigEndian(request, 0x25609513);
+        request[7] = 1;
+        BinaryPrimitives.WriteInt32BigEndian(request.AsSpan(24), length);
+        return request;
     }
 
-    /// <summary>Gives what it has, and then ends.</summary>
-    private sealed class EndingChannel(byte[] bytes, bool isReset) : IByteChannel
+    /// <summary>Returns its bytes and then ends or resets the stream.</summary>
+    private sealed class ScriptedChannel(byte[] bytes, bool isReset) : IByteChannel
     {
-        private int _given;
+        private int _position;
 
         public bool HasHungUp { get; init; }
 
@@ -107,9 +110,9 @@ public sealed class TransmissionLoopTests
 
         public ValueTask<int> ReceiveAsync(Memory<byte> buffer, CancellationToken cancellationToken)
         {
-            int count = Math.Min(buffer.Length, bytes.Length - _given);
-            bytes.AsMemory(_given, count).CopyTo(buffer);
-            _given += count;
+            int count = Math.Min(buffer.Length, bytes.Length - _position);
+            bytes.AsMemory(_position, count).CopyTo(buffer);
+            _position += count;
             return count == 0 && isReset ? throw new IOException("connection reset by peer") : ValueTask.FromResult(count);
         }
 

@@ -27,7 +27,7 @@ public sealed class StoreTransactionCodecTests
         Gen.Select(GenObject, Gen.ULong).Select((o, s) => (StoreOp)new TruncateData(o, s)),
         GenObject.Select(o => (StoreOp)new RemoveObject(o)),
         Gen.Select(GenObject, GenObject).Select((o, t) => (StoreOp)new CloneObject(o, t)),
-        Gen.Select(GenObject, Gen.ULong, Gen.Bool).Select((o, s, g) => (StoreOp)new SetShown(o, s, g)),
+        Gen.Select(GenObject, Gen.ULong, Gen.Bool).Select((o, s, g) => (StoreOp)new SetSnapshotInfo(o, s, g)),
         Gen.Select(GenObject, GenVersion, Gen.Long).Select((o, v, ms) => (StoreOp)new SetVersion(o, v, ms)),
         Gen.Select(GenObject, GenText, GenBytes).Select((o, k, v) => (StoreOp)new SetXattr(o, k, v)),
         Gen.Select(GenObject, GenText).Select((o, k) => (StoreOp)new RemoveXattr(o, k)),
@@ -51,7 +51,7 @@ public sealed class StoreTransactionCodecTests
     });
 
     [Fact]
-    public void What_is_decoded_is_what_was_encoded() => GenTransaction.Sample(before =>
+    public void A_transaction_round_trips() => GenTransaction.Sample(before =>
     {
         (byte[] header, byte[] payload) = Encode(before);
         StoreTransaction after = StoreTransactionCodec.Decode(header, payload);
@@ -60,10 +60,10 @@ public sealed class StoreTransactionCodecTests
     });
 
     [Fact]
-    public void Data_goes_out_and_comes_back_without_a_copy()
+    public void Data_is_encoded_and_decoded_without_copying()
     {
         byte[] data = [1, 2, 3];
-        StoreTransaction transaction = new StoreTransaction().Add(new WriteData(Named("a"), 0, data));
+        StoreTransaction transaction = new StoreTransaction().Add(new WriteData(CreateId("a"), 0, data));
         var payload = new List<ReadOnlyMemory<byte>>();
         var header = new ArrayBufferWriter<byte>();
         StoreTransactionCodec.Encode(transaction, header, payload);
@@ -74,7 +74,7 @@ public sealed class StoreTransactionCodecTests
     }
 
     [Fact]
-    public void Any_cut_of_header_or_payload_is_malformed() => GenTransaction.Sample(transaction =>
+    public void Any_truncation_of_the_header_or_payload_is_malformed() => GenTransaction.Sample(transaction =>
     {
         (byte[] header, byte[] payload) = Encode(transaction);
         for (int cut = 0; cut < header.Length; cut++)
@@ -90,7 +90,7 @@ public sealed class StoreTransactionCodecTests
     }, iter: 200);
 
     [Fact]
-    public void Flipped_bytes_decode_to_something_or_are_malformed_but_nothing_else() =>
+    public void Corrupted_bytes_either_decode_or_throw_MalformedDataException() =>
         Gen.Select(GenTransaction, Gen.Int[0, 1 << 20], Gen.Byte).Sample((transaction, at, value) =>
         {
             (byte[] header, byte[] payload) = Encode(transaction);
@@ -101,12 +101,12 @@ public sealed class StoreTransactionCodecTests
             }
             catch (MalformedDataException)
             {
-                // What the codec promises.
+                // The only exception that the codec may throw.
             }
         });
 
     [Fact]
-    public void A_small_write_costs_a_small_header()
+    public void A_small_write_has_a_small_header()
     {
         ObjectId id = new(1, "", "rbd_data.1234567890ab.0000000000000001");
         StoreTransaction transaction = new StoreTransaction()
@@ -115,7 +115,7 @@ public sealed class StoreTransactionCodecTests
         Assert.InRange(Encode(transaction).Header.Length, 1, 70);
     }
 
-    private static ObjectId Named(string name) => new(1, "", name);
+    private static ObjectId CreateId(string name) => new(1, "", name);
 
     private static (byte[] Header, byte[] Payload) Encode(StoreTransaction transaction)
     {

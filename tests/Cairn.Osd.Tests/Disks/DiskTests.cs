@@ -6,107 +6,107 @@ using Cairn.Store.Tools;
 
 namespace Cairn.Osd.Tests.Disks;
 
-/// <summary>A host whose disks are files, and whose <c>/sys</c> is a folder.</summary>
+/// <summary>Tests with a simulated host whose disks are files and whose <c>/sys</c> is a directory.</summary>
 public sealed class DiskTests : IDisposable
 {
     private const long Bytes = 2L << 30;
     private static readonly StoreIdentity Osd1 = new(Guid.NewGuid(), Guid.NewGuid(), 1);
 
     private readonly string _host = Directory.CreateTempSubdirectory("cairn-disks-").FullName;
-    private readonly Dictionary<string, string> _inSys = [];
+    private readonly Dictionary<string, string> _sysfsPaths = [];
 
     public void Dispose() => Directory.Delete(_host, recursive: true);
 
     [Fact]
-    public async Task Only_a_whole_disk_with_nothing_on_it_is_free()
+    public async Task Only_an_entire_empty_disk_is_free()
     {
         AddDisk("sda");
-        Mark(AddDisk("sdb"), 1080);
-        Mark(AddDisk("sdc"), Bytes - 8192); // As some kinds of RAID do.
+        WriteMarker(AddDisk("sdb"), 1080);
+        WriteMarker(AddDisk("sdc"), Bytes - 8192); // Some RAID formats write their signature here.
         AddDisk("sdd");
         AddDisk("sdd1", "sdd/sdd1", "partition");
         AddDisk("sde", "sde", "holders/dm-0");
         AddDisk("dm-0", "dm-0", "slaves/sde");
         AddDisk("sdf", "sdf", "removable");
         AddDisk("nbd0");
-        string folder = MakeStore(AddDisk("sdg"), Osd1);
-        MakeStore(AddDisk("sdh"), Osd1 with { Fsid = Guid.NewGuid() });
+        string directory = CreateStore(AddDisk("sdg"), Osd1);
+        CreateStore(AddDisk("sdh"), Osd1 with { Fsid = Guid.NewGuid() });
 
-        await using ObjectStore running = await ObjectStore.OpenAsync(folder, new StoreOptions(), TestContext.Current.CancellationToken);
+        await using ObjectStore running = await ObjectStore.OpenAsync(directory, new StoreOptions(), TestContext.Current.CancellationToken);
         Assert.Equal(
             [
-                "sda ", "sdb holds a file system or other data", "sdc holds a file system or other data", "sdd has partitions",
-                "sde is a part of another device", "sdf is removable", "sdg osd.1", "sdh osd.1 of another cluster",
+                "sda ", "sdb contains a file system or other data", "sdc contains a file system or other data", "sdd has partitions",
+                "sde is in use by another block device", "sdf is removable", "sdg osd.1", "sdh osd.1 of another cluster",
             ],
-            new DiskSurvey(Path.Combine(_host, "dev"), _inSys.GetValueOrDefault, Osd1.Fsid).List()
-                .Select(static d => $"{Path.GetFileName(d.Path)} {d.Use}"));
-        Assert.Throws<StoreInUseException>(() => DiskTool.Claim(Path.Combine(_host, "dev/sdg")));
+            new DiskInventory(Path.Combine(_host, "dev"), _sysfsPaths.GetValueOrDefault, Osd1.Fsid).List()
+                .Select(static d => $"{Path.GetFileName(d.Path)} {d.UnavailableReason}"));
+        Assert.Throws<StoreInUseException>(() => DiskTool.OpenExclusive(Path.Combine(_host, "dev/sdg")));
     }
 
     [Fact]
-    public void A_disk_that_was_wiped_takes_a_new_store()
+    public void A_wiped_disk_accepts_a_new_store()
     {
         string disk = AddDisk("sda");
-        MakeStore(disk, Osd1);
-        Mark(disk, Bytes - 1);
-        using (ClaimedDisk claimed = DiskTool.Claim(disk))
+        CreateStore(disk, Osd1);
+        WriteMarker(disk, Bytes - 1);
+        using (LockedDisk claimed = DiskTool.OpenExclusive(disk))
         {
             Assert.Equal(Osd1, claimed.Content.Owner);
             claimed.Wipe();
         }
 
-        Assert.Equal(DiskKind.Empty, DiskTool.Look(disk).Kind);
-        MakeStore(disk, Osd1);
+        Assert.Equal(DiskContentKind.Empty, DiskTool.Inspect(disk).Kind);
+        CreateStore(disk, Osd1);
     }
 
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void Of_a_folder_only_the_store_is_deleted(bool separateFiles)
+    public void Wiping_a_directory_deletes_only_the_store(bool separateFiles)
     {
         ObjectStore.Create(_host, Osd1, new StoreOptions { CapacityBytes = 64 << 20, SeparateFiles = separateFiles });
         Directory.CreateDirectory(Path.Combine(_host, "photos/data"));
-        using (ClaimedDisk claimed = DiskTool.Claim(_host))
+        using (LockedDisk claimed = DiskTool.OpenExclusive(_host))
         {
             Assert.Equal(Osd1, claimed.Content.Owner);
             claimed.Wipe();
         }
 
         Assert.Equal(["photos"], Directory.EnumerateFileSystemEntries(_host).Select(Path.GetFileName));
-        Assert.Throws<StoreFormatException>(() => DiskTool.Claim(Path.Combine(_host, "photos")));
+        Assert.Throws<StoreFormatException>(() => DiskTool.OpenExclusive(Path.Combine(_host, "photos")));
     }
 
     [Fact]
-    public void A_disk_is_wiped_without_a_question_only_if_the_cluster_has_given_it_up()
+    public void A_disk_is_wiped_without_confirmation_only_if_the_cluster_no_longer_uses_it()
     {
-        DiskContent store = new(DiskKind.Store, Osd1);
-        Assert.Contains("still counts on", Judge(store, new OsdState { Uuid = Osd1.OsdUuid }), StringComparison.Ordinal);
-        Assert.Null(Judge(store, new OsdState { Uuid = Osd1.OsdUuid, Destroyed = true }));
-        Assert.Null(Judge(store, new OsdState { Uuid = Guid.NewGuid() }));
-        Assert.Null(Judge(store, null));
-        Assert.NotNull(Judge(store with { Owner = Osd1 with { Fsid = Guid.NewGuid() } }, null));
-        Assert.NotNull(Judge(new DiskContent(DiskKind.Other), null));
-        Assert.NotNull(Judge(new DiskContent(DiskKind.Unreadable), null));
+        DiskContent store = new(DiskContentKind.Store, Osd1);
+        Assert.Contains("cairn osd replace 1", GetRefusalReason(store, new OsdState { Uuid = Osd1.OsdUuid }), StringComparison.Ordinal);
+        Assert.Null(GetRefusalReason(store, new OsdState { Uuid = Osd1.OsdUuid, Destroyed = true }));
+        Assert.Null(GetRefusalReason(store, new OsdState { Uuid = Guid.NewGuid() }));
+        Assert.Null(GetRefusalReason(store, null));
+        Assert.NotNull(GetRefusalReason(store with { Owner = Osd1 with { Fsid = Guid.NewGuid() } }, null));
+        Assert.NotNull(GetRefusalReason(new DiskContent(DiskContentKind.Other), null));
+        Assert.NotNull(GetRefusalReason(new DiskContent(DiskContentKind.Unreadable), null));
     }
 
-    private static string? Judge(DiskContent content, OsdState? osd1) => ZapJudge.Objection(
+    private static string? GetRefusalReason(DiskContent content, OsdState? osd1) => ZapPolicy.GetRefusalReason(
         content, Osd1.Fsid, new OsdMap { Fsid = Osd1.Fsid, Epoch = new Epoch(1), Crush = CrushMap.CreateDefault(), Osds = [null, osd1] });
 
-    private static void Mark(string disk, long at)
+    private static void WriteMarker(string disk, long at)
     {
         using FileStream file = File.OpenWrite(disk);
         file.Position = at;
         file.WriteByte(1);
     }
 
-    private string MakeStore(string disk, StoreIdentity identity)
+    private string CreateStore(string disk, StoreIdentity identity)
     {
-        string folder = Path.Combine(_host, $"osd-{Guid.NewGuid()}");
-        ObjectStore.Create(folder, identity, new StoreOptions { BlockDevice = disk });
-        return folder;
+        string directory = Path.Combine(_host, $"osd-{Guid.NewGuid()}");
+        ObjectStore.Create(directory, identity, new StoreOptions { BlockDevice = disk });
+        return directory;
     }
 
-    private string AddDisk(string name, string? inSys = null, string? trait = null)
+    private string AddDisk(string name, string? sysfsPath = null, string? attribute = null)
     {
         string node = Path.Combine(Directory.CreateDirectory(Path.Combine(_host, "dev")).FullName, name);
         using (FileStream file = File.Create(node))
@@ -114,12 +114,12 @@ public sealed class DiskTests : IDisposable
             file.SetLength(Bytes);
         }
 
-        string sys = _inSys[node] = Directory.CreateDirectory(Path.Combine(_host, "sys", inSys ?? name)).FullName;
+        string sys = _sysfsPaths[node] = Directory.CreateDirectory(Path.Combine(_host, "sys", sysfsPath ?? name)).FullName;
         File.WriteAllText(Path.Combine(sys, "size"), $"{Bytes / 512}\n");
-        if (trait is not null)
+        if (attribute is not null)
         {
-            Directory.CreateDirectory(Path.GetDirectoryName(Path.Combine(sys, trait))!);
-            File.WriteAllText(Path.Combine(sys, trait), "1\n");
+            Directory.CreateDirectory(Path.GetDirectoryName(Path.Combine(sys, attribute))!);
+            File.WriteAllText(Path.Combine(sys, attribute), "1\n");
         }
 
         return node;

@@ -18,68 +18,69 @@ public sealed class TwoNetworksTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void A_peer_that_is_silent_on_one_network_has_failed_until_it_answers_there(bool isCluster)
+    public void A_peer_that_is_silent_on_one_network_has_failed_until_it_replies_on_that_network(bool isCluster)
     {
-        (PeerNetwork broken, PeerNetwork whole) =
+        (PeerNetwork broken, PeerNetwork working) =
             isCluster ? (PeerNetwork.Cluster, PeerNetwork.Public) : (PeerNetwork.Public, PeerNetwork.Cluster);
-        Pass(seconds: 6, whole);
-        Assert.Equal(broken, Assert.Single(_table.Failures(_nowMs)).OnlyOn);
-        Assert.False(_table.Answered(Peer, _nowMs, whole));
-        Assert.Single(_table.Failures(_nowMs));
-        Assert.True(_table.Answered(Peer, _nowMs, broken));
-        Assert.Empty(_table.Failures(_nowMs));
+        AdvanceTime(seconds: 6, working);
+        Assert.Equal(broken, Assert.Single(_table.GetFailures(_nowMs)).FailedNetwork);
+        Assert.False(_table.RecordReply(Peer, _nowMs, working));
+        Assert.Single(_table.GetFailures(_nowMs));
+        Assert.True(_table.RecordReply(Peer, _nowMs, broken));
+        Assert.Empty(_table.GetFailures(_nowMs));
     }
 
     [Fact]
-    public void A_peer_that_is_silent_on_both_networks_is_not_blamed_on_one()
+    public void No_network_is_blamed_if_a_peer_is_silent_on_both()
     {
-        Pass(seconds: 1, PeerNetwork.Public);
-        Pass(seconds: 5);
-        Assert.Null(Assert.Single(_table.Failures(_nowMs)).OnlyOn);
+        AdvanceTime(seconds: 1, PeerNetwork.Public);
+        AdvanceTime(seconds: 5);
+        Assert.Null(Assert.Single(_table.GetFailures(_nowMs)).FailedNetwork);
     }
 
     [Fact]
-    public void A_network_is_slow_when_no_answer_was_quick_for_a_minute()
+    public void A_network_is_slow_if_every_reply_was_slow_for_a_minute()
     {
         for (int second = 0; second <= 60; second++)
         {
-            Assert.Empty(_table.Slow());
-            Pass(seconds: 1);
-            _table.Answered(Peer, _nowMs, PeerNetwork.Cluster, tookMs: 300 + second);
-            _table.Answered(Peer, _nowMs, PeerNetwork.Public, tookMs: second == 30 ? 1 : 900);
+            Assert.Empty(_table.ListSlowPeers());
+            AdvanceTime(seconds: 1);
+            _table.RecordReply(Peer, _nowMs, PeerNetwork.Cluster, latencyMs: 300 + second);
+            _table.RecordReply(Peer, _nowMs, PeerNetwork.Public, latencyMs: second == 30 ? 1 : 900);
         }
 
-        Assert.Equal([(Peer, PeerNetwork.Cluster, 300L)], _table.Slow());
+        Assert.Equal([(Peer, PeerNetwork.Cluster, 300L)], _table.ListSlowPeers());
     }
 
     [Fact]
-    public void The_cluster_network_is_used_only_between_two_that_have_it()
+    public void The_cluster_network_is_used_only_if_both_OSDs_are_on_it()
     {
         OsdState both = new() { Uuid = Guid.Empty, DataAddress = "10.0.0.1:1", HeartbeatAddress = "10.1.0.1:1" };
-        Assert.Equal("10.1.0.1:1", new PeerRoutes(true).ForMessages(both));
-        Assert.Equal("10.0.0.1:1", new PeerRoutes(false).ForMessages(both));
-        Assert.Equal(2, new PeerRoutes(true).ForHeartbeats(both).Count());
-        Assert.Single(new PeerRoutes(false).ForHeartbeats(both));
-        Assert.Single(new PeerRoutes(true).ForHeartbeats(both with { HeartbeatAddress = both.DataAddress }));
+        Assert.Equal("10.1.0.1:1", new PeerAddressSelector(true).GetReplicationAddress(both));
+        Assert.Equal("10.0.0.1:1", new PeerAddressSelector(false).GetReplicationAddress(both));
+        Assert.Equal(2, new PeerAddressSelector(true).GetHeartbeatAddresses(both).Count());
+        Assert.Single(new PeerAddressSelector(false).GetHeartbeatAddresses(both));
+        Assert.Single(new PeerAddressSelector(true).GetHeartbeatAddresses(both with { HeartbeatAddress = both.DataAddress }));
     }
 
     [Fact]
-    public void An_OSD_listens_at_its_hosts_address_in_the_cluster_network_or_does_not_start()
+    public void An_OSD_listens_on_its_cluster_network_address_or_fails_to_start()
     {
-        static HostPort? Choose(string networks) => PeerRoutes.ChooseAddress(
-            OptionValue.Networks(networks), new HostPort("10.0.0.5", 6806), [IPAddress.Parse("10.0.0.5"), IPAddress.Parse("10.1.0.5")]);
+        static HostPort? Choose(string networks) => PeerAddressSelector.SelectClusterAddress(
+            OptionValueParser.ParseNetworks(networks), new HostPort("10.0.0.5", 6806),
+            [IPAddress.Parse("10.0.0.5"), IPAddress.Parse("10.1.0.5")]);
         Assert.Equal(new HostPort("10.1.0.5", 6806), Choose("fd00::/64, 10.1.0.0/16"));
         Assert.Null(Choose(""));
         Assert.Null(Choose("10.0.0.0/8"));
         Assert.Throws<ConfigException>(() => Choose("10.2.0.0/16"));
     }
 
-    private void Pass(int seconds, params PeerNetwork[] answering)
+    private void AdvanceTime(int seconds, params PeerNetwork[] answering)
     {
         for (int second = 0; second < seconds; second++)
         {
-            _table.Pinged(_nowMs += 1000);
-            Array.ForEach(answering, network => _table.Answered(Peer, _nowMs, network));
+            _table.RecordPing(_nowMs += 1000);
+            Array.ForEach(answering, network => _table.RecordReply(Peer, _nowMs, network));
         }
     }
 }

@@ -24,384 +24,392 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Cairn.Osd.Tests.Shards;
 
-/// <summary>Shards over a real store, fed with maps: no other OSD, no monitor.</summary>
+/// <summary>Tests shards on a real store that are fed with maps, without other OSDs or monitors.</summary>
 public sealed class ShardRestartTests : IDisposable
 {
-    private static readonly OsdId Here = new(0);
-    private static readonly OsdId Elsewhere = new(1);
+    private static readonly OsdId LocalOsd = new(0);
+    private static readonly OsdId RemoteOsd = new(1);
     private static readonly PgId Idle = new(1, 0);
     private static readonly PgId Moved = new(2, 0);
     private static readonly PgId Child = new(2, 1);
 
     private readonly string _directory = Directory.CreateTempSubdirectory("cairn-osd-").FullName;
-    private readonly TaskCompletionSource _bug = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource _fatalError = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     private readonly ReceiveBudget _requests = new(1 << 20, 100, TimeProvider.System);
 
     private int _shardCount = 1;
-    private RecentMaps _maps = new();
+    private SharedMapCache _maps = new();
 
     public void Dispose() => Directory.Delete(_directory, recursive: true);
 
     [Fact]
-    public async Task Maps_replayed_at_a_start_bring_back_no_pg_that_moved_away()
+    public async Task Replaying_maps_at_startup_does_not_recreate_a_pg_that_moved_away()
     {
-        OsdMap idle = WithPool(NewMap(), Idle.Pool, pgNum: 1);
-        OsdMap created = WithPool(Next(idle), Moved.Pool, pgNum: 1);
-        OsdMap split = WithPool(Next(created), Moved.Pool, pgNum: 2);
-        OsdMap moved = Next(split) with { PgUpmap = split.PgUpmap.SetItem(Moved, [Elsewhere]) };
+        OsdMap idle = WithPool(CreateMap(), Idle.Pool, pgNum: 1);
+        OsdMap created = WithPool(NextEpoch(idle), Moved.Pool, pgNum: 1);
+        OsdMap split = WithPool(NextEpoch(created), Moved.Pool, pgNum: 2);
+        OsdMap moved = NextEpoch(split) with { PgUpmap = split.PgUpmap.SetItem(Moved, [RemoteOsd]) };
         ObjectStore.Create(
-            _directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), Here.Value), new StoreOptions { CapacityBytes = 64 << 20 });
+            _directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value), new StoreOptions { CapacityBytes = 64 << 20 });
         await using (ObjectStore store = await OpenAsync())
         {
             ShardSet shards = await StartAsync(store, [idle], [created], [split], [moved]);
-            while (PlacementGroup.StoredEpochOf(store, Moved) != moved.Epoch)
+            while (PlacementGroup.GetStoredEpoch(store, Moved) != moved.Epoch)
             {
-                await RestAsync(shards); // The split is on its way to the disk.
+                await DrainAsync(shards); // Wait for the split to become durable.
             }
 
-            Assert.Equal([Idle, Moved, Child], Hosted(shards));
+            Assert.Equal([Idle, Moved, Child], ListHostedPgs(shards));
             await shards.StopAsync();
         }
 
         await using ObjectStore again = await OpenAsync();
         await again.SubmitAsync(Moved, new StoreTransaction().Add(new RemoveCollection()), CancellationToken.None);
-        Assert.Equal(idle.Epoch, PlacementGroup.StoredEpochOf(again, Idle)); // So all maps since are replayed.
-        Assert.Equal([Idle, Child], Hosted(await StartAsync(again, [idle, created, split, moved])));
+        Assert.Equal(idle.Epoch, PlacementGroup.GetStoredEpoch(again, Idle)); // All later maps are therefore replayed.
+        Assert.Equal([Idle, Child], ListHostedPgs(await StartAsync(again, [idle, created, split, moved])));
     }
 
     [Fact]
-    public async Task What_splits_off_a_pg_that_nobody_ever_made_is_made_by_its_primary_and_only_once()
+    public async Task The_child_of_a_pg_that_was_never_created_is_created_once_by_its_primary()
     {
-        OsdMap idle = WithPool(NewMap(), Idle.Pool, pgNum: 1);
-        OsdMap created = WithPool(Next(idle), Moved.Pool, pgNum: 1);
-        created = created with { PgUpmap = created.PgUpmap.SetItem(Moved, [Elsewhere]) };
-        OsdMap split = WithPool(Next(created), Moved.Pool, pgNum: 2);
-        split = split with { PgUpmap = split.PgUpmap.SetItem(Moved, [Elsewhere]) };
+        OsdMap idle = WithPool(CreateMap(), Idle.Pool, pgNum: 1);
+        OsdMap created = WithPool(NextEpoch(idle), Moved.Pool, pgNum: 1);
+        created = created with { PgUpmap = created.PgUpmap.SetItem(Moved, [RemoteOsd]) };
+        OsdMap split = WithPool(NextEpoch(created), Moved.Pool, pgNum: 2);
+        split = split with { PgUpmap = split.PgUpmap.SetItem(Moved, [RemoteOsd]) };
         ObjectStore.Create(
-            _directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), Here.Value), new StoreOptions { CapacityBytes = 64 << 20 });
+            _directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value), new StoreOptions { CapacityBytes = 64 << 20 });
         await using ObjectStore store = await OpenAsync();
         ShardSet shards = await StartAsync(store, [idle], [created], [split]);
-        Assert.Equal([Idle, Child], Hosted(shards));
+        Assert.Equal([Idle, Child], ListHostedPgs(shards));
 
         var late = new PgNotify(
             new PgInfo { Pg = Moved, LastEpochStarted = created.Epoch }, PastIntervals.None, []) { Pg = Moved, Epoch = created.Epoch };
-        shards.Of(Moved).Post(new MessageWork(Elsewhere, late, default, new MemoryStream()));
-        await RestAsync(shards);
-        Assert.Equal([Idle, Child], Hosted(shards));
+        shards.GetShard(Moved).Post(new PeerMessageWorkItem(RemoteOsd, late, default, new MemoryStream()));
+        await DrainAsync(shards);
+        Assert.Equal([Idle, Child], ListHostedPgs(shards));
     }
 
     [Fact]
-    public async Task A_pg_stored_before_the_oldest_map_there_is_goes_on_from_that()
+    public async Task A_pg_stored_before_the_oldest_available_map_continues_from_that_map()
     {
-        OsdMap idle = WithPool(NewMap(), Idle.Pool, pgNum: 1);
+        OsdMap idle = WithPool(CreateMap(), Idle.Pool, pgNum: 1);
         OsdMap oldest = WithPool(idle with { Epoch = new Epoch(1000) }, Idle.Pool, pgNum: 2);
         ObjectStore.Create(
-            _directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), Here.Value), new StoreOptions { CapacityBytes = 64 << 20 });
+            _directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value), new StoreOptions { CapacityBytes = 64 << 20 });
         await using (ObjectStore store = await OpenAsync())
         {
             await (await StartAsync(store, [idle])).StopAsync();
         }
 
         await using ObjectStore again = await OpenAsync();
-        ShardSet shards = await StartAsync(again, [oldest, Next(oldest)]);
-        Assert.Equal([Idle, new PgId(Idle.Pool, 1)], Hosted(shards));
-        Assert.All(shards.All.SelectMany(static s => s.Groups), pg => Assert.Equal(oldest.Epoch.Next, pg.Map.Epoch));
+        ShardSet shards = await StartAsync(again, [oldest, NextEpoch(oldest)]);
+        Assert.Equal([Idle, new PgId(Idle.Pool, 1)], ListHostedPgs(shards));
+        Assert.All(shards.All.SelectMany(static s => s.PlacementGroups), pg => Assert.Equal(oldest.Epoch.Next, pg.Map.Epoch));
     }
 
     [Fact]
-    public async Task A_pg_that_split_more_epochs_ago_than_are_kept_in_memory_catches_up_in_another_shard()
+    public async Task A_pg_that_split_before_the_cached_maps_catches_up_in_another_shard()
     {
-        OsdMap idle = WithPool(NewMap(), Idle.Pool, pgNum: 1);
+        OsdMap idle = WithPool(CreateMap(), Idle.Pool, pgNum: 1);
         ObjectStore.Create(
-            _directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), Here.Value), new StoreOptions { CapacityBytes = 64 << 20 });
+            _directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value), new StoreOptions { CapacityBytes = 64 << 20 });
         await using (ObjectStore store = await OpenAsync())
         {
             await (await StartAsync(store, [idle])).StopAsync();
         }
 
-        List<OsdMap> missed = [idle, WithPool(Next(idle), Idle.Pool, pgNum: 2)];
+        List<OsdMap> missed = [idle, WithPool(NextEpoch(idle), Idle.Pool, pgNum: 2)];
         while (missed.Count < 1500)
         {
-            missed.Add(Next(missed[^1]));
+            missed.Add(NextEpoch(missed[^1]));
         }
 
         _shardCount = 2;
         await using ObjectStore again = await OpenAsync();
         ShardSet shards = await StartAsync(again, [.. missed]);
-        Assert.All(shards.All, static s => Assert.Equal(new Epoch(1509), Assert.Single(s.Groups).Map.Epoch));
+        Assert.All(shards.All, static s => Assert.Equal(new Epoch(1509), Assert.Single(s.PlacementGroups).Map.Epoch));
     }
 
     /// <summary>
-    /// It may split in turn, when it is fed the epochs that its shard has seen: to say before that a PG is not here would be a lie.
+    /// The child may split again when it receives the epochs that its shard has seen, so it would be wrong to report a PG as absent before
+    /// then.
     /// </summary>
     [Fact]
-    public async Task What_split_off_and_has_not_reached_its_shard_is_not_taken_for_absent()
+    public async Task A_split_child_that_has_not_reached_its_shard_is_not_treated_as_absent()
     {
-        OsdMap idle = WithPool(NewMap(), Idle.Pool, pgNum: 1);
-        OsdMap split = WithPool(Next(idle), Idle.Pool, pgNum: 2);
+        OsdMap idle = WithPool(CreateMap(), Idle.Pool, pgNum: 1);
+        OsdMap split = WithPool(NextEpoch(idle), Idle.Pool, pgNum: 2);
         ObjectStore.Create(
-            _directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), Here.Value), new StoreOptions { CapacityBytes = 64 << 20 });
+            _directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value), new StoreOptions { CapacityBytes = 64 << 20 });
         await using ObjectStore store = await OpenAsync();
         _shardCount = 2;
         ShardSet shards = await StartAsync(store, [idle]);
-        Shard parent = shards.Of(Idle), child = shards.Of(new PgId(Idle.Pool, 1));
+        Shard parent = shards.GetShard(Idle), child = shards.GetShard(new PgId(Idle.Pool, 1));
         Assert.NotSame(parent, child);
 
-        Action letParent = Hold(parent);
-        _maps.Start([split]);
-        shards.PostAll(new MapWork(MapView.Of(split, Here, null)));
-        await VisitAsync(child); // It has the epoch.
-        Action letChild = Hold(child);
-        letParent();
-        await VisitAsync(parent); // It has it too, and split.
-        Assert.False(shards.Progress.HaveAll(split.Epoch));
-        letChild();
-        await RestAsync(shards);
-        Assert.True(shards.Progress.HaveAll(split.Epoch));
+        Action releaseParent = Block(parent);
+        _maps.Initialize([split]);
+        shards.PostToAllShards(new NewMapWorkItem(LocalPgMapping.Create(split, LocalOsd, null)));
+        await VisitAsync(child); // The child's shard has the epoch.
+        Action releaseChild = Block(child);
+        releaseParent();
+        await VisitAsync(parent); // The parent's shard also has it, and has split the PG.
+        Assert.False(shards.Progress.HaveAllShardsReached(split.Epoch));
+        releaseChild();
+        await DrainAsync(shards);
+        Assert.True(shards.Progress.HaveAllShardsReached(split.Epoch));
 
-        static Action Hold(Shard shard)
+        static Action Block(Shard shard)
         {
-            ManualResetEventSlim go = new();
-            shard.Post(new QueryWork(_ => go.Wait()));
-            return go.Set;
+            ManualResetEventSlim released = new();
+            shard.Post(new CallbackWorkItem(_ => released.Wait()));
+            return released.Set;
         }
 
         static Task VisitAsync(Shard shard)
         {
             TaskCompletionSource visited = new(TaskCreationOptions.RunContinuationsAsynchronously);
-            shard.Post(new QueryWork(_ => visited.SetResult()));
+            shard.Post(new CallbackWorkItem(_ => visited.SetResult()));
             return visited.Task;
         }
     }
 
     [Fact]
-    public async Task Shards_that_have_stopped_leave_a_closed_store_alone()
+    public async Task Stopped_shards_do_not_access_a_closed_store()
     {
-        OsdMap idle = WithPool(NewMap(), Idle.Pool, pgNum: 1);
+        OsdMap idle = WithPool(CreateMap(), Idle.Pool, pgNum: 1);
         ObjectStore.Create(
-            _directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), Here.Value), new StoreOptions { CapacityBytes = 64 << 20 });
+            _directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value), new StoreOptions { CapacityBytes = 64 << 20 });
         ObjectStore store = await OpenAsync();
         ShardSet shards = await StartAsync(store, [idle]);
         await shards.StopAsync();
         await store.DisposeAsync();
-        shards.PostAll(new MapWork(MapView.Of(WithPool(Next(idle), Idle.Pool, pgNum: 2), Here, null)));
-        await RestAsync(shards);
-        Assert.Equal([Idle], Hosted(shards));
+        shards.PostToAllShards(new NewMapWorkItem(LocalPgMapping.Create(WithPool(NextEpoch(idle), Idle.Pool, pgNum: 2), LocalOsd, null)));
+        await DrainAsync(shards);
+        Assert.Equal([Idle], ListHostedPgs(shards));
     }
 
     [Fact]
-    public async Task A_request_of_a_client_that_is_gone_does_not_wait_for_a_map()
+    public async Task A_request_from_a_disconnected_client_does_not_wait_for_a_map()
     {
-        OsdMap idle = WithPool(NewMap(), Idle.Pool, pgNum: 1);
+        OsdMap idle = WithPool(CreateMap(), Idle.Pool, pgNum: 1);
         ObjectStore.Create(
-            _directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), Here.Value), new StoreOptions { CapacityBytes = 64 << 20 });
+            _directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value), new StoreOptions { CapacityBytes = 64 << 20 });
         await using ObjectStore store = await OpenAsync();
         ShardSet shards = await StartAsync(store, [idle]);
-        var client = new Client();
+        var fakeClient = new FakeClient();
         var stat = new OsdOp(new RequestId(1, 1), Idle, new ObjectId(Idle.Pool, "", "o"), new Epoch(uint.MaxValue), [new StatOp()]);
-        PooledBuffer payload = await PooledBuffer.CopyAsync(new byte[1], _requests.NewShare(), CancellationToken.None);
-        shards.Of(Idle).Post(new ClientWork(new ClientRequest(stat, client, payload, 0)));
-        shards.PostAll(TickWork.Everyone);
-        await RestAsync(shards);
+        PooledBuffer payload = await PooledBuffer.CopyAsync(new byte[1], _requests.CreateClientBudget(), CancellationToken.None);
+        shards.GetShard(Idle).Post(new ClientRequestWorkItem(new ClientRequest(stat, fakeClient, payload, 0)));
+        shards.PostToAllShards(TickWorkItem.AllPgs);
+        await DrainAsync(shards);
         Assert.Equal(1, _requests.Count);
 
-        client.IsClosed = true;
-        shards.PostAll(TickWork.Everyone);
-        await RestAsync(shards);
+        fakeClient.IsClosed = true;
+        shards.PostToAllShards(TickWorkItem.AllPgs);
+        await DrainAsync(shards);
         Assert.Equal(0, _requests.Count);
     }
 
     [Fact]
-    public async Task A_request_of_a_map_that_the_monitors_do_not_have_is_refused_once_it_has_waited_for_long()
+    public async Task A_request_for_an_unknown_map_epoch_is_rejected_after_a_timeout()
     {
-        OsdMap idle = WithPool(NewMap(), Idle.Pool, pgNum: 1);
+        OsdMap idle = WithPool(CreateMap(), Idle.Pool, pgNum: 1);
         ObjectStore.Create(
-            _directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), Here.Value), new StoreOptions { CapacityBytes = 64 << 20 });
+            _directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value), new StoreOptions { CapacityBytes = 64 << 20 });
         await using ObjectStore store = await OpenAsync();
         ShardSet shards = await StartAsync(store, [idle]);
-        var client = new Client();
+        var fakeClient = new FakeClient();
         for (uint i = 1; i <= 2; i++)
         {
             var list = new OsdOp(new RequestId(7, i), Idle, null, new Epoch(uint.MaxValue), [new ListObjectsOp(null, 1, null)]);
-            long arrivedUs = i == 1 ? -RequestIntake.MapPatienceMs * 1000 : long.MaxValue; // Long ago, and to come.
-            shards.Of(Idle).Post(new ClientWork(new ClientRequest(list, client, PooledBuffer.Empty, arrivedUs)));
+            // One arrived long ago, and one in the future.
+            long arrivedUs = i == 1 ? -RequestDispatcher.MapTimeoutMs * 1000 : long.MaxValue;
+            shards.GetShard(Idle).Post(new ClientRequestWorkItem(new ClientRequest(list, fakeClient, PooledBuffer.Empty, arrivedUs)));
         }
 
-        await RestAsync(shards);
-        Assert.Empty(client.Frames);
-        shards.PostAll(new MapsAskedWork());
-        await RestAsync(shards);
-        OsdOpReply refusal = Assert.IsType<OsdOpReplyFrame>(Assert.Single(client.Frames)).Reply;
+        await DrainAsync(shards);
+        Assert.Empty(fakeClient.Frames);
+        shards.PostToAllShards(new MapFetchCompletedWorkItem());
+        await DrainAsync(shards);
+        OsdOpReply refusal = Assert.IsType<OsdOpReplyFrame>(Assert.Single(fakeClient.Frames)).Reply;
         Assert.Equal((new RequestId(7, 1), OpStatus.InvalidArgument), (refusal.Id, refusal.Status));
-        Assert.Single(shards.Of(Idle).OpsInFlight);
+        Assert.Single(shards.GetShard(Idle).OpsInFlight);
     }
 
     [Fact]
-    public async Task A_request_that_came_before_its_pg_goes_in_as_soon_as_another_copy_tells_of_it()
+    public async Task A_request_that_precedes_its_pg_is_admitted_once_another_replica_reports_the_pg()
     {
-        // The monitors forgot how it began.
-        OsdMap map = WithPool(NewMap() with { Epoch = new Epoch(5) }, Idle.Pool, pgNum: 1) with { Epoch = new Epoch(10) };
+        // The monitors have trimmed the map that created the pool.
+        OsdMap map = WithPool(CreateMap() with { Epoch = new Epoch(5) }, Idle.Pool, pgNum: 1) with { Epoch = new Epoch(10) };
         ObjectStore.Create(
-            _directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), Here.Value), new StoreOptions { CapacityBytes = 64 << 20 });
+            _directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value), new StoreOptions { CapacityBytes = 64 << 20 });
         await using ObjectStore store = await OpenAsync();
         ShardSet shards = await StartAsync(store, [map]);
-        void Post(ulong sequence) => shards.Of(Idle).Post(new ClientWork(new ClientRequest(
+        void Post(ulong sequence) => shards.GetShard(Idle).Post(new ClientRequestWorkItem(new ClientRequest(
             new OsdOp(new RequestId(1, sequence), Idle, new ObjectId(Idle.Pool, "", "o"), map.Epoch, [new CreateOp(false)]),
-            new Client(), PooledBuffer.Empty, 0)));
+            new FakeClient(), PooledBuffer.Empty, 0)));
 
         Post(1);
         var stray = new PgNotify(
             new PgInfo { Pg = Idle, LastEpochStarted = new Epoch(6) }, PastIntervals.None, []) { Pg = Idle, Epoch = map.Epoch };
-        shards.Of(Idle).Post(new MessageWork(Elsewhere, stray, default, new MemoryStream()));
-        await RestAsync(shards);
+        shards.GetShard(Idle).Post(new PeerMessageWorkItem(RemoteOsd, stray, default, new MemoryStream()));
+        await DrainAsync(shards);
         Post(2);
-        await RestAsync(shards);
-        Assert.Equal([(1UL, "in pg"), (2UL, "in pg")], shards.Of(Idle).OpsInFlight.Select(static o => (o.Request.Op.Id.Sequence, o.Where)));
+        await DrainAsync(shards);
+        Assert.Equal(
+            [(1UL, "in pg"), (2UL, "in pg")], shards.GetShard(Idle).OpsInFlight.Select(static o => (o.Request.Op.Id.Sequence, o.Where)));
     }
 
-    /// <summary>This OSD stood still, and the other has sent all of it again since, and more.</summary>
+    /// <summary>This OSD was paused, and the peer has since resent all those messages and more.</summary>
     [Fact]
-    public async Task What_still_comes_of_a_connection_before_the_last_is_dropped()
+    public async Task Messages_from_a_replaced_connection_are_dropped()
     {
-        OsdMap map = WithPool(NewMap() with { Epoch = new Epoch(5) }, Idle.Pool, pgNum: 1) with { Epoch = new Epoch(10) };
+        OsdMap map = WithPool(CreateMap() with { Epoch = new Epoch(5) }, Idle.Pool, pgNum: 1) with { Epoch = new Epoch(10) };
         ObjectStore.Create(
-            _directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), Here.Value), new StoreOptions { CapacityBytes = 64 << 20 });
+            _directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value), new StoreOptions { CapacityBytes = 64 << 20 });
         await using ObjectStore store = await OpenAsync();
         ShardSet shards = await StartAsync(store, [map]);
         bool isClosed = false;
-        void Post(long connection, PgMessage message) => shards.Of(Idle).Post(
-            new MessageWork(Elsewhere, message, default, new MemoryStream(), new PeerConnection(connection, () => isClosed = true)));
+        void Post(long connection, PgMessage message) => shards.GetShard(Idle).Post(
+            new PeerMessageWorkItem(
+                RemoteOsd, message, default, new MemoryStream(), new PeerConnection(connection, () => isClosed = true)));
         var stray = new PgNotify(
             new PgInfo { Pg = Idle, LastEpochStarted = new Epoch(6) }, PastIntervals.None, []) { Pg = Idle, Epoch = map.Epoch };
 
         Post(2, new PgRemove { Pg = Idle, Epoch = map.Epoch });
         Post(1, stray);
-        await RestAsync(shards);
+        await DrainAsync(shards);
         Assert.True(isClosed);
-        Assert.Empty(Hosted(shards));
+        Assert.Empty(ListHostedPgs(shards));
         Post(2, stray);
-        await RestAsync(shards);
-        Assert.Equal([Idle], Hosted(shards));
+        await DrainAsync(shards);
+        Assert.Equal([Idle], ListHostedPgs(shards));
     }
 
     [Fact]
-    public async Task What_others_send_again_and_again_while_the_map_is_late_does_not_fill_the_memory()
+    public async Task Messages_resent_while_a_map_is_late_do_not_exhaust_memory()
     {
-        OsdMap idle = WithPool(NewMap(), Idle.Pool, pgNum: 1);
+        OsdMap idle = WithPool(CreateMap(), Idle.Pool, pgNum: 1);
         ObjectStore.Create(
-            _directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), Here.Value), new StoreOptions { CapacityBytes = 64 << 20 });
+            _directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value), new StoreOptions { CapacityBytes = 64 << 20 });
         await using ObjectStore store = await OpenAsync();
         ShardSet shards = await StartAsync(store, [idle]);
         byte[] data = new byte[10 << 20];
         MemoryStream[] payloads = [.. Enumerable.Range(0, 10).Select(_ => new MemoryStream(data))];
         foreach (MemoryStream payload in payloads)
         {
-            shards.Of(Idle).Post(new MessageWork(Elsewhere, new PgRemove { Pg = Idle, Epoch = idle.Epoch.Next }, data, payload));
+            shards.GetShard(Idle).Post(
+                new PeerMessageWorkItem(RemoteOsd, new PgRemove { Pg = Idle, Epoch = idle.Epoch.Next }, data, payload));
         }
 
-        await RestAsync(shards);
+        await DrainAsync(shards);
         Assert.Equal(6, payloads.Count(static p => p.CanRead)); // 64 MiB.
     }
 
     [Fact]
-    public async Task An_answer_keeps_its_room_until_the_client_has_taken_it()
+    public async Task A_reply_holds_its_budget_until_the_client_has_received_it()
     {
-        OsdMap map = WithPool(NewMap() with { Osds = [Up() with { UpThru = new Epoch(10) }, Up()] }, Idle.Pool, pgNum: 1);
+        OsdMap map = WithPool(
+            CreateMap() with { Osds = [CreateUpOsd() with { UpThru = new Epoch(10) }, CreateUpOsd()] }, Idle.Pool, pgNum: 1);
         ObjectStore.Create(
-            _directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), Here.Value), new StoreOptions { CapacityBytes = 64 << 20 });
+            _directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value), new StoreOptions { CapacityBytes = 64 << 20 });
         await using ObjectStore store = await OpenAsync();
         ShardSet shards = await StartAsync(store, [map]);
-        var client = new Client { TakesAnswers = false };
+        var fakeClient = new FakeClient { ConsumesReplies = false };
         var id = new ObjectId(Idle.Pool, "", "o");
-        PooledBuffer data = await PooledBuffer.CopyAsync(new byte[1000], _requests.NewShare(), CancellationToken.None);
-        shards.Of(Idle).Post(new ClientWork(
-            new ClientRequest(new OsdOp(new RequestId(1, 1), Idle, id, map.Epoch, [new WriteFullOp(data.Memory)]), client, data, 0)));
-        PooledBuffer none = await PooledBuffer.CopyAsync(default, _requests.NewShare(), CancellationToken.None);
-        shards.Of(Idle).Post(
-            new ClientWork(new ClientRequest(new OsdOp(new RequestId(1, 2), Idle, id, map.Epoch, [new ReadOp(0, 0)]), client, none, 0)));
-        while (client.Frames.Count < 2)
+        PooledBuffer data = await PooledBuffer.CopyAsync(new byte[1000], _requests.CreateClientBudget(), CancellationToken.None);
+        shards.GetShard(Idle).Post(new ClientRequestWorkItem(
+            new ClientRequest(new OsdOp(new RequestId(1, 1), Idle, id, map.Epoch, [new WriteFullOp(data.Memory)]), fakeClient, data, 0)));
+        PooledBuffer none = await PooledBuffer.CopyAsync(default, _requests.CreateClientBudget(), CancellationToken.None);
+        shards.GetShard(Idle).Post(
+            new ClientRequestWorkItem(
+                new ClientRequest(new OsdOp(new RequestId(1, 2), Idle, id, map.Epoch, [new ReadOp(0, 0)]), fakeClient, none, 0)));
+        while (fakeClient.Frames.Count < 2)
         {
-            await RestAsync(shards); // The write is on its way to the disk.
+            await DrainAsync(shards); // Wait for the write to become durable.
         }
 
-        await RestAsync(shards);
+        await DrainAsync(shards);
         Assert.Equal((1000, 1), (_requests.Bytes, _requests.Count));
-        client.Take();
+        fakeClient.ConsumeReplies();
         Assert.Equal((0, 0), (_requests.Bytes, _requests.Count));
     }
 
     private async Task<ShardSet> StartAsync(ObjectStore store, params OsdMap[][] batches)
     {
-        RecentMaps maps = _maps = new RecentMaps();
+        SharedMapCache maps = _maps = new SharedMapCache();
         var shards = new ShardSet();
         var services = new ShardServices
         {
-            Whoami = Here,
+            Whoami = LocalOsd,
             Store = store,
-            Space = new StoreSpace(store, maps, TimeProvider.System, NullLogger.Instance),
+            Space = new StoreSpacePolicy(store, maps, TimeProvider.System, NullLogger.Instance),
             PgOptions = new PgOptions(),
             Maps = maps,
-            Peers = new PeerLinks(Here, null!, NullLogger.Instance), // Never told a map, so it connects to nobody.
-            Monitors = new MonitorReports(Here, null!, maps, NullLogger.Instance), // Never run.
-            Stats = new StatsBoard(),
+            Peers = new PeerLinkManager(LocalOsd, null!, NullLogger.Instance), // It never receives a map, so it never connects.
+            Monitors = new MonitorRequestBatcher(LocalOsd, null!, maps, NullLogger.Instance), // It is never started.
+            Stats = new PgStatsTable(),
             Scheduling = new SchedulerOptions
             {
                 BytesPerIo = 1 << 20,
-                DepthMax = 8,
-                Shares = Enum.GetValues<WorkClass>().ToDictionary(static c => c, static _ => new WorkShare(0, 1, 1000)),
+                MaxDepth = 8,
+                Shares = Enum.GetValues<WorkClass>().ToDictionary(static c => c, static _ => new QosParameters(0, 1, 1000)),
             },
             OpComplaintMs = 30_000,
             RequestBudget = _requests,
-            Reservations = new Reservations(shards, 1),
+            ReservationManager = new ReservationManager(shards, 1),
             Shards = shards,
             Clock = new OsdClock(TimeProvider.System),
             Logger = NullLogger.Instance,
-            FetchHistory = (pg, from) => shards.Of(pg).Post(new HistoryWork(pg, maps.Range(from, maps.Newest.Epoch) ?? [])),
-            WantMap = static _ => { },
+            FetchHistory = (pg, from) => shards.GetShard(pg).Post(new MapHistoryWorkItem(pg, maps.GetRange(from, maps.Newest.Epoch) ?? [])),
+            RequestMap = static _ => { },
         };
         shards.Start(
-            _shardCount, usesRings: true, (loop, number) => new Shard(services, number, loop, bug => _bug.TrySetException(bug)));
+            _shardCount, useIoUring: true,
+            (loop, number) => new Shard(services, number, loop, fatalError => _fatalError.TrySetException(fatalError)));
         foreach (PgId pg in store.ListCollections())
         {
-            Epoch epoch = PlacementGroup.StoredEpochOf(store, pg)!.Value;
-            shards.Of(pg).Post(new LoadWork(pg, batches[0].First(m => m.Epoch >= epoch)));
+            Epoch epoch = PlacementGroup.GetStoredEpoch(store, pg)!.Value;
+            shards.GetShard(pg).Post(new LoadPgWorkItem(pg, batches[0].First(m => m.Epoch >= epoch)));
         }
 
         foreach (OsdMap[] batch in batches)
         {
-            maps.Start(batch);
-            shards.PostAll(new MapWork(MapView.Of(batch[^1], Here, null)));
+            maps.Initialize(batch);
+            shards.PostToAllShards(new NewMapWorkItem(LocalPgMapping.Create(batch[^1], LocalOsd, null)));
         }
 
-        await RestAsync(shards);
+        await DrainAsync(shards);
         return shards;
     }
 
-    private async Task RestAsync(ShardSet shards)
+    private async Task DrainAsync(ShardSet shards)
     {
-        for (int hop = 0; hop < 4; hop++) // What is posted may post more.
+        for (int hop = 0; hop < 4; hop++) // Posted work may post more work.
         {
-            await await Task.WhenAny(shards.RestAsync(), _bug.Task);
+            await await Task.WhenAny(shards.DrainAsync(), _fatalError.Task);
         }
     }
 
-    private static IEnumerable<PgId> Hosted(ShardSet shards) =>
-        shards.All.SelectMany(static s => s.Groups).Select(static g => g.Id).Order();
+    private static IEnumerable<PgId> ListHostedPgs(ShardSet shards) =>
+        shards.All.SelectMany(static s => s.PlacementGroups).Select(static g => g.Id).Order();
 
-    private static OsdMap NewMap() => new()
+    private static OsdMap CreateMap() => new()
     {
         Fsid = Guid.Empty,
         Crush = CrushMap.CreateDefault(),
         Epoch = new Epoch(10),
-        Osds = [Up(), Up()],
+        Osds = [CreateUpOsd(), CreateUpOsd()],
     };
 
-    private static OsdState Up() => new() { Uuid = Guid.Empty, Up = true, UpFrom = new Epoch(1), Weight = OsdState.FullWeight };
+    private static OsdState CreateUpOsd() => new() { Uuid = Guid.Empty, Up = true, UpFrom = new Epoch(1), Weight = OsdState.FullWeight };
 
-    private static OsdMap Next(OsdMap map) => map with { Epoch = map.Epoch.Next };
+    private static OsdMap NextEpoch(OsdMap map) => map with { Epoch = map.Epoch.Next };
 
-    /// <summary>All its PGs are here.</summary>
+    /// <summary>Adds a pool whose PGs all map to this OSD.</summary>
     private static OsdMap WithPool(OsdMap map, long id, uint pgNum)
     {
         Epoch createdIn = map.Pools.GetValueOrDefault(id)?.CreatedIn ?? map.Epoch;
@@ -411,13 +419,14 @@ public sealed class ShardRestartTests : IDisposable
         {
             Pools = map.Pools.SetItem(id, pool),
             PgUpmap = map.PgUpmap.SetItems(
-                Enumerable.Range(0, (int)pgNum).Select(seed => KeyValuePair.Create(new PgId(id, (uint)seed), ImmutableArray.Create(Here)))),
+                Enumerable.Range(0, (int)pgNum).Select(
+                    seed => KeyValuePair.Create(new PgId(id, (uint)seed), ImmutableArray.Create(LocalOsd)))),
         };
     }
 
     private Task<ObjectStore> OpenAsync() => ObjectStore.OpenAsync(_directory, new StoreOptions(), CancellationToken.None);
 
-    private sealed class Client : IFrameSink
+    private sealed class FakeClient : IFrameSink
     {
         public EntityName Peer => EntityName.Client("admin");
 
@@ -425,29 +434,29 @@ public sealed class ShardRestartTests : IDisposable
 
         public bool IsClosed { get; set; }
 
-        public bool TakesAnswers { get; init; } = true;
+        public bool ConsumesReplies { get; init; } = true;
 
         public ConcurrentQueue<Frame> Frames { get; } = [];
 
-        private ConcurrentQueue<IDisposable?> Lent { get; } = [];
+        private ConcurrentQueue<IDisposable?> PendingReleases { get; } = [];
 
         public bool Send(Frame frame, IDisposable? release = null)
         {
-            Lent.Enqueue(release);
+            PendingReleases.Enqueue(release);
             Frames.Enqueue(frame);
-            if (TakesAnswers)
+            if (ConsumesReplies)
             {
-                Take();
+                ConsumeReplies();
             }
 
             return true;
         }
 
-        public void Take()
+        public void ConsumeReplies()
         {
-            while (Lent.TryDequeue(out IDisposable? lent))
+            while (PendingReleases.TryDequeue(out IDisposable? pendingReleases))
             {
-                lent?.Dispose();
+                pendingReleases?.Dispose();
             }
         }
     }

@@ -6,10 +6,10 @@ namespace Cairn.Pg.Tests.Cluster;
 public sealed class ActivationTests
 {
     [Fact]
-    public void An_activation_that_is_begun_anew_within_its_interval_is_told_to_every_copy()
+    public void An_activation_that_restarts_within_its_interval_is_sent_to_every_replica()
     {
-        TestCluster cluster = ActivatingWithAPastMemberElsewhere();
-        cluster.Down(3, 0, 1, 2); // Nobody of the acting set: peering starts over, the interval goes on.
+        TestCluster cluster = CreateActivatingClusterWithStray();
+        cluster.Down(3, 0, 1, 2); // Not in the acting set, so peering restarts but the interval continues.
         cluster.Run();
         cluster.Osds[0].DiskStalled = false;
         cluster.RunFor(3000);
@@ -20,28 +20,29 @@ public sealed class ActivationTests
             Assert.Equal(info.History.LastEpochStarted, info.LastEpochStarted);
         });
 
-        cluster.Down(0, 1, 2); // For ever: the others must do.
+        cluster.Down(0, 1, 2); // Permanently: the others must be enough.
         cluster.RunFor(3000);
         Assert.Equal("text", cluster.Read("a"));
     }
 
     /// <summary>
-    /// All replicas have gone active, the primary's disk has not stored yet that it has; osd.3 was a member before, and is up.
+    /// Creates a cluster in which all replicas are active but the primary's activation is not durable yet. osd.3 is a former member and is
+    /// up.
     /// </summary>
-    private static TestCluster ActivatingWithAPastMemberElsewhere()
+    private static TestCluster CreateActivatingClusterWithStray()
     {
         var cluster = new TestCluster(4, 0, 1, 2);
         cluster.Run();
         cluster.Write("a", "text");
-        cluster.Passes = static (_, _, message) => message is not PgRemove;
-        cluster.NextMap([0, 1, 3]);
+        cluster.MessageFilter = static (_, _, message) => message is not PgRemove;
+        cluster.AdvanceMap([0, 1, 3]);
         cluster.RunFor(5000);
-        cluster.Passes = (_, _, message) =>
+        cluster.MessageFilter = (_, _, message) =>
         {
             cluster.Osds[0].DiskStalled |= message is PgActivate;
             return true;
         };
-        cluster.NextMap([0, 1, 2]);
+        cluster.AdvanceMap([0, 1, 2]);
         cluster.Run();
         Assert.True(cluster.Osds[0].DiskStalled);
         return cluster;

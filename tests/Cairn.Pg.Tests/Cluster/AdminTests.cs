@@ -9,25 +9,25 @@ public sealed class AdminTests
     [Theory]
     [InlineData(false, "NotFound")]
     [InlineData(true, "NotFound")]
-    public void Unfound_objects_wait_until_an_admin_gives_up_on_them(bool delete, string expected)
+    public void Unfound_objects_block_until_they_are_marked_lost(bool delete, string expected)
     {
-        TestCluster cluster = ObjectSourceTests.WithUnfound(new PgOptions());
+        TestCluster cluster = MissingLocatorTests.CreateClusterWithUnfound(new PgOptions());
         ulong read = cluster.Submit("a", new Objects.Operations.ReadOp(0, 0));
         cluster.RunFor(3000);
-        Assert.Null(cluster.ReplyTo(read));
+        Assert.Null(cluster.FindReply(read));
         Assert.Contains("recovery_unfound", cluster.Primary.LastStats!.State);
         cluster.Primary.Handle(cluster.Pg, new MarkUnfoundLost(delete));
         cluster.RunFor(3000);
-        Assert.Equal(expected, cluster.ReplyTo(read)!.Status.ToString());
+        Assert.Equal(expected, cluster.FindReply(read)!.Status.ToString());
         Assert.DoesNotContain("unfound", cluster.Primary.LastStats!.State);
     }
 
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void What_was_given_up_is_not_counted_once_the_pg_is_clean(bool delete)
+    public void Objects_marked_lost_are_not_counted_once_the_PG_is_clean(bool delete)
     {
-        TestCluster cluster = ObjectSourceTests.WithUnfound(new PgOptions());
+        TestCluster cluster = MissingLocatorTests.CreateClusterWithUnfound(new PgOptions());
         cluster.Primary.Handle(cluster.Pg, new MarkUnfoundLost(delete));
         cluster.RunFor(3000);
         cluster.Up(2, 1, 2);
@@ -36,41 +36,41 @@ public sealed class AdminTests
         Assert.Contains("active+clean", cluster.Primary.LastStats!.State);
         Assert.All([0, 1, 2], osd =>
         {
-            Assert.Equal("", cluster.Content(osd));
+            Assert.Equal("", cluster.GetContent(osd));
             Assert.Equal((0, 0), (cluster.Osds[osd][cluster.Pg].Info.ObjectCount, cluster.Osds[osd][cluster.Pg].Info.Bytes));
         });
     }
 
     /// <summary>
-    /// The copies have different versions from before. One counts from now on, and only where it is may it be called by the new name.
+    /// The replicas have different old versions. One of them is chosen, and only the copy that has it may be given the new version number.
     /// </summary>
     [Fact]
-    public void A_version_that_an_admin_goes_back_to_is_brought_to_all_copies()
+    public void A_reverted_version_is_recovered_to_all_replicas()
     {
-        TestCluster cluster = ObjectSourceTests.WithUnfound(new PgOptions(), existed: true);
-        cluster.Passes = static (_, _, message) => message is not Push;
+        TestCluster cluster = MissingLocatorTests.CreateClusterWithUnfound(new PgOptions(), existed: true);
+        cluster.MessageFilter = static (_, _, message) => message is not Push;
         cluster.Up(2, 1, 2);
         cluster.RunFor(3000);
         Assert.Contains("recovery_unfound", cluster.Primary.LastStats!.State);
 
         cluster.Primary.Handle(cluster.Pg, new MarkUnfoundLost(Delete: false));
         cluster.RunFor(3000);
-        Assert.True(cluster.Osds[1].Store.TryStat(cluster.Pg, cluster.Object("a"), out ObjectStat kept));
-        Assert.True(cluster.Osds[2].Store.TryStat(cluster.Pg, cluster.Object("a"), out ObjectStat other));
+        Assert.True(cluster.Osds[1].Store.TryStat(cluster.Pg, cluster.GetObjectId("a"), out ObjectStat kept));
+        Assert.True(cluster.Osds[2].Store.TryStat(cluster.Pg, cluster.GetObjectId("a"), out ObjectStat other));
         Assert.NotEqual(kept.Version, other.Version);
 
-        cluster.Passes = static (_, _, _) => true;
+        cluster.MessageFilter = static (_, _, _) => true;
         cluster.RunFor(10 * cluster.Options.ResendMs);
-        Assert.All([1, 2], osd => Assert.Equal("a=old", cluster.Content(osd)));
+        Assert.All([1, 2], osd => Assert.Equal("a=old", cluster.GetContent(osd)));
     }
 
-    /// <summary>Should the entries that say so be undone, they are wanted again.</summary>
+    /// <summary>If the entries that mark the objects lost are rolled back, the strays are needed again.</summary>
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void Other_copies_stay_until_all_have_heard_that_objects_were_given_up(bool delete)
+    public void Strays_are_kept_until_marking_objects_lost_is_committed(bool delete)
     {
-        TestCluster cluster = ObjectSourceTests.WithUnfound(new PgOptions(), osds: 5);
+        TestCluster cluster = MissingLocatorTests.CreateClusterWithUnfound(new PgOptions(), osds: 5);
         cluster.Up(2, 1, 3, 4);
         cluster.RunFor(10_000);
         Assert.Contains("recovery_unfound", cluster.Primary.LastStats!.State);

@@ -4,36 +4,36 @@ using Cairn.Pg.Messages;
 
 namespace Cairn.Pg.Tests.Cluster;
 
-/// <summary>What must not be said or done before something else is on stable media.</summary>
+/// <summary>Messages and actions that must wait until an earlier transaction is durable.</summary>
 public sealed class DurabilityTests
 {
     [Fact]
-    public void A_copy_tells_of_nothing_that_a_crash_could_take_from_it()
+    public void A_replica_does_not_report_state_that_a_crash_could_lose()
     {
         var cluster = new TestCluster(3, 0, 1, 2);
         cluster.Run();
         cluster.Osds[0].DiskStalled = true;
         ulong write = cluster.Submit("a", new WriteFullOp(new byte[] { 1 }));
         cluster.Run();
-        bool isTold = false;
-        cluster.Passes = (from, _, message) =>
+        bool isSent = false;
+        cluster.MessageFilter = (from, _, message) =>
         {
-            isTold |= from == new OsdId(0) && message is PgQuery or PgNotify or PgActivate;
+            isSent |= from == new OsdId(0) && message is PgQuery or PgNotify or PgActivate;
             return true;
         };
 
-        cluster.NextMap([0, 1]);
+        cluster.AdvanceMap([0, 1]);
         cluster.RunFor(3000);
-        Assert.False(isTold);
+        Assert.False(isSent);
 
         cluster.Osds[0].DiskStalled = false;
         cluster.RunFor(3000);
-        Assert.True(isTold);
-        Assert.Equal(OpStatus.Ok, cluster.ReplyTo(write)!.Status);
+        Assert.True(isSent);
+        Assert.Equal(OpStatus.Ok, cluster.FindReply(write)!.Status);
     }
 
     [Fact]
-    public void A_pg_that_splits_off_tells_of_nothing_until_the_split_is_durable()
+    public void A_split_child_reports_nothing_until_the_split_is_durable()
     {
         var cluster = new TestCluster(3, 0, 1, 2);
         cluster.Run();
@@ -44,39 +44,39 @@ public sealed class DurabilityTests
         }
 
         cluster.Run();
-        bool isTold = false;
-        cluster.Passes = (from, _, message) =>
+        bool isSent = false;
+        cluster.MessageFilter = (from, _, message) =>
         {
-            isTold |= from == new OsdId(1) && message is PgNotify or PgLogReply;
+            isSent |= from == new OsdId(1) && message is PgNotify or PgLogReply;
             return true;
         };
-        cluster.NextMap(change: static m => m with { Pools = m.Pools.SetItem(1, m.Pools[1] with { PgNum = 2 }) });
+        cluster.AdvanceMap(change: static m => m with { Pools = m.Pools.SetItem(1, m.Pools[1] with { PgNum = 2 }) });
         cluster.RunFor(3000);
         Assert.Equal(2, cluster.Osds[1].Pgs.Count);
-        Assert.False(isTold);
+        Assert.False(isSent);
 
         cluster.Osds[1].DiskStalled = false;
         cluster.RunFor(3000);
-        Assert.True(isTold);
+        Assert.True(isSent);
     }
 
     [Fact]
-    public void What_was_to_follow_a_transaction_does_not_follow_the_removal_of_the_pg()
+    public void Transaction_callbacks_do_not_run_after_the_PG_is_removed()
     {
         var cluster = new TestCluster(3, 0, 1, 2);
         cluster.Run();
-        cluster.NextMap([0, 1]);
+        cluster.AdvanceMap([0, 1]);
         cluster.Osds[0].DiskStalled = true; // Its activation is stored, but not yet durable.
         cluster.Run();
-        cluster.NextMap(change: static m => m with { Pools = m.Pools.Clear(), MaxPoolId = 1 });
+        cluster.AdvanceMap(change: static m => m with { Pools = m.Pools.Clear(), MaxPoolId = 1 });
         cluster.Osds[0].DiskStalled = false;
         cluster.Run();
         Assert.All(cluster.Osds, o => Assert.False(o.Store.CollectionExists(cluster.Pg)));
     }
 
-    /// <summary>An OSD that is fuller than others would else get what they have room for, until its store stops it.</summary>
+    /// <summary>Otherwise an OSD that is fuller than the others would keep receiving writes until its store fails.</summary>
     [Fact]
-    public void A_full_replica_has_its_primary_refuse_writes_until_it_has_room()
+    public void The_primary_rejects_writes_while_a_replica_is_full()
     {
         var cluster = new TestCluster(3, 0, 1, 2);
         cluster.Run();
@@ -84,27 +84,27 @@ public sealed class DurabilityTests
         {
             ulong write = cluster.Submit("a", new WriteFullOp(new byte[] { 1 }));
             cluster.Run();
-            return cluster.ReplyTo(write)!.Status;
+            return cluster.FindReply(write)!.Status;
         }
 
         Assert.Equal(OpStatus.Ok, Write());
-        cluster.Osds[2].Handle(cluster.Pg, new Inputs.StoreRoomChanged(Inputs.StoreRoom.Full));
+        cluster.Osds[2].Handle(cluster.Pg, new Inputs.StoreFullnessChanged(Inputs.StoreFullness.Full));
         cluster.Run();
         Assert.Equal(OpStatus.NoSpace, Write());
-        cluster.NextMap([0, 2, 1]); // A new interval does not make it forget.
+        cluster.AdvanceMap([0, 2, 1]); // The state survives a new interval.
         cluster.Run();
         Assert.Equal(OpStatus.NoSpace, Write());
         ulong removal = cluster.Submit("a", new RemoveOp());
         cluster.Run();
-        Assert.Equal(OpStatus.Ok, cluster.ReplyTo(removal)!.Status);
-        cluster.Osds[2].Handle(cluster.Pg, new Inputs.StoreRoomChanged(Inputs.StoreRoom.BackfillFull));
+        Assert.Equal(OpStatus.Ok, cluster.FindReply(removal)!.Status);
+        cluster.Osds[2].Handle(cluster.Pg, new Inputs.StoreFullnessChanged(Inputs.StoreFullness.BackfillFull));
         cluster.Run();
         Assert.Equal(OpStatus.Ok, Write());
     }
 
-    /// <summary>Others still get what they miss, and a write that can't be done is refused and not waited for.</summary>
+    /// <summary>The other replicas are still recovered, and a write that cannot be done is rejected instead of blocking.</summary>
     [Fact]
-    public void A_full_copy_that_misses_objects_holds_up_nobody_else()
+    public void A_full_replica_with_missing_objects_does_not_block_the_others()
     {
         var cluster = new TestCluster(3, 1, new PgOptions(), [0, 1, 2]);
         cluster.Run();
@@ -113,75 +113,77 @@ public sealed class DurabilityTests
         cluster.Run();
         cluster.Write("a", "text");
         cluster.Write("b", "text");
-        cluster.Passes = static (_, _, message) => message is not Push;
+        cluster.MessageFilter = static (_, _, message) => message is not Push;
         cluster.Up(1, 0, 1);
         cluster.Up(2, 0, 1, 2);
-        cluster.Osds[2].Handle(cluster.Pg, new Inputs.StoreRoomChanged(Inputs.StoreRoom.Full));
+        cluster.Osds[2].Handle(cluster.Pg, new Inputs.StoreFullnessChanged(Inputs.StoreFullness.Full));
         cluster.Run();
-        cluster.Passes = static (_, to, message) => message is not Push || to != new OsdId(2);
+        cluster.MessageFilter = static (_, to, message) => message is not Push || to != new OsdId(2);
         cluster.RunFor(30 * cluster.Options.ResendMs);
-        Assert.Equal(("a=text b=text", ""), (cluster.Content(1), cluster.Content(2)));
+        Assert.Equal(("a=text b=text", ""), (cluster.GetContent(1), cluster.GetContent(2)));
         Assert.Contains("recovery_toofull", cluster.Primary.LastStats!.State);
         Assert.Equal(OpStatus.NoSpace, cluster.Write("a", "more").Status);
 
-        cluster.Passes = static (_, _, _) => true;
+        cluster.MessageFilter = static (_, _, _) => true;
         ulong removal = cluster.Submit("a", new RemoveOp());
         cluster.RunFor(10 * cluster.Options.ResendMs);
-        Assert.Equal(OpStatus.Ok, cluster.ReplyTo(removal)!.Status);
-        cluster.Osds[2].Handle(cluster.Pg, new Inputs.StoreRoomChanged(Inputs.StoreRoom.Enough));
+        Assert.Equal(OpStatus.Ok, cluster.FindReply(removal)!.Status);
+        cluster.Osds[2].Handle(cluster.Pg, new Inputs.StoreFullnessChanged(Inputs.StoreFullness.Normal));
         cluster.RunFor(cluster.Options.BackfillRetryMs + 5000);
         Assert.Equal("active+clean", cluster.Primary.LastStats!.State);
-        Assert.Equal("b=text", cluster.Content(2));
+        Assert.Equal("b=text", cluster.GetContent(2));
     }
 
-    /// <summary>Before a snapshot or a volume goes, that is noted in an omap: else a full cluster could not get room by it.</summary>
+    /// <summary>
+    /// The removal of a snapshot or volume is first recorded in an omap. Otherwise a full cluster could not free space that way.
+    /// </summary>
     [Fact]
-    public void What_makes_room_is_noted_on_a_full_disk_too()
+    public void Omap_writes_that_free_space_are_allowed_on_a_full_OSD()
     {
         var cluster = new TestCluster(3, 0, 1, 2);
         cluster.Run();
         cluster.Write("a", "text");
-        cluster.Osds[1].Handle(cluster.Pg, new Inputs.StoreRoomChanged(Inputs.StoreRoom.Full));
+        cluster.Osds[1].Handle(cluster.Pg, new Inputs.StoreFullnessChanged(Inputs.StoreFullness.Full));
         cluster.Run();
-        OmapSetOp Note(int bytes, bool isToMakeRoom) => new([new("k", new byte[bytes])]) { IsToMakeRoom = isToMakeRoom };
-        Assert.Equal(OpStatus.NoSpace, cluster.Do("a", Note(10, isToMakeRoom: false)).Status);
-        Assert.Equal(OpStatus.NoSpace, cluster.Do("a", Note(5000, isToMakeRoom: true)).Status);
-        Assert.Equal(OpStatus.NoSpace, cluster.Do("a", Note(10, isToMakeRoom: true), new AppendOp(new byte[1])).Status);
-        Assert.Equal(OpStatus.Ok, cluster.Do("a", Note(10, isToMakeRoom: true)).Status);
-        Assert.Equal(OpStatus.Ok, cluster.Do("a", new OmapRemoveKeysOp(["k"])).Status);
+        OmapSetOp SetOmap(int bytes, bool isForReclaim) => new([new("k", new byte[bytes])]) { IsForReclaim = isForReclaim };
+        Assert.Equal(OpStatus.NoSpace, cluster.Execute("a", SetOmap(10, isForReclaim: false)).Status);
+        Assert.Equal(OpStatus.NoSpace, cluster.Execute("a", SetOmap(5000, isForReclaim: true)).Status);
+        Assert.Equal(OpStatus.NoSpace, cluster.Execute("a", SetOmap(10, isForReclaim: true), new AppendOp(new byte[1])).Status);
+        Assert.Equal(OpStatus.Ok, cluster.Execute("a", SetOmap(10, isForReclaim: true)).Status);
+        Assert.Equal(OpStatus.Ok, cluster.Execute("a", new OmapRemoveKeysOp(["k"])).Status);
     }
 
     [Fact]
-    public void A_refused_write_that_is_sent_again_stays_refused()
+    public void A_rejected_write_is_rejected_again_when_it_is_resent()
     {
         var cluster = new TestCluster(3, 0, 1, 2);
         cluster.Run();
-        cluster.Osds[0].Handle(cluster.Pg, new Inputs.StoreRoomChanged(Inputs.StoreRoom.Full));
+        cluster.Osds[0].Handle(cluster.Pg, new Inputs.StoreFullnessChanged(Inputs.StoreFullness.Full));
         ulong write = cluster.Submit("a", new WriteFullOp(new byte[] { 1 }));
         cluster.Run();
-        Assert.Equal(OpStatus.NoSpace, cluster.ReplyTo(write)!.Status);
+        Assert.Equal(OpStatus.NoSpace, cluster.FindReply(write)!.Status);
 
-        cluster.Osds[0].Handle(cluster.Pg, new Inputs.StoreRoomChanged(Inputs.StoreRoom.Enough));
+        cluster.Osds[0].Handle(cluster.Pg, new Inputs.StoreFullnessChanged(Inputs.StoreFullness.Normal));
         cluster.Resend(write, "a", new WriteFullOp(new byte[] { 1 }));
         cluster.Run();
-        Assert.Equal(OpStatus.NoSpace, cluster.ReplyTo(write)!.Status);
+        Assert.Equal(OpStatus.NoSpace, cluster.FindReply(write)!.Status);
         Assert.Equal("NotFound", cluster.Read("a"));
     }
 
-    /// <summary>The PG takes no part in anything then, but its disk is what it is when it does again.</summary>
+    /// <summary>The PG ignores inputs while its pool is unknown, but must see the current fullness when it resumes.</summary>
     [Fact]
-    public void Room_that_is_made_while_the_pool_is_unknown_counts_when_it_is_back()
+    public void Space_freed_while_the_pool_is_unknown_is_usable_when_the_pool_returns()
     {
         var cluster = new TestCluster(3, 0, 1, 2);
         cluster.Run();
         Pool pool = cluster.Map.Pools[1];
-        cluster.Osds[0].Handle(cluster.Pg, new Inputs.StoreRoomChanged(Inputs.StoreRoom.Full));
+        cluster.Osds[0].Handle(cluster.Pg, new Inputs.StoreFullnessChanged(Inputs.StoreFullness.Full));
         Assert.Equal(OpStatus.NoSpace, cluster.Write("a", "one").Status);
 
-        cluster.NextMap(null, static m => m with { Pools = m.Pools.Remove(1), MaxPoolId = 0 });
+        cluster.AdvanceMap(null, static m => m with { Pools = m.Pools.Remove(1), MaxPoolId = 0 });
         cluster.Run();
-        cluster.Osds[0].Handle(cluster.Pg, new Inputs.StoreRoomChanged(Inputs.StoreRoom.Enough));
-        cluster.NextMap(null, m => m with { Pools = m.Pools.Add(1, pool) });
+        cluster.Osds[0].Handle(cluster.Pg, new Inputs.StoreFullnessChanged(Inputs.StoreFullness.Normal));
+        cluster.AdvanceMap(null, m => m with { Pools = m.Pools.Add(1, pool) });
         cluster.Run();
         Assert.Equal(OpStatus.Ok, cluster.Write("a", "two").Status);
     }

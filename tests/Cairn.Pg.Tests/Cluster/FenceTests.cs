@@ -5,7 +5,8 @@ using Cairn.Objects.Operations;
 namespace Cairn.Pg.Tests.Cluster;
 
 /// <summary>
-/// Bans and capabilities hold for what is carried out, not only for what arrives; and nobody's requests pass for another's.
+/// The blocklist and capabilities are enforced at execution, not only on arrival, and one client's requests cannot be mistaken for
+/// another's.
 /// </summary>
 public sealed class FenceTests
 {
@@ -16,67 +17,68 @@ public sealed class FenceTests
     public FenceTests()
     {
         _cluster.Run();
-        _cluster.NextMap(null, static m => m with { Auth = m.Auth.SetItem(Old, new ClientCaps("", "allow rw")) });
+        _cluster.AdvanceMap(null, static m => m with { Auth = m.Auth.SetItem(Old, new ClientCaps("", "allow rw")) });
         _cluster.Run();
-        _cluster.Client = new ClientRights(Old);
+        _cluster.Client = new ClientPermissions(Old);
     }
 
     [Fact]
-    public void A_write_that_waits_for_its_pg_is_refused_as_soon_as_its_client_is_banned()
+    public void A_waiting_write_is_rejected_as_soon_as_its_client_is_blocklisted()
     {
         _cluster.Down([1, 2], [0]);
         ulong waiting = Write("a", "old");
         _cluster.Run();
-        Assert.Null(_cluster.ReplyTo(waiting));
-        Ban();
-        Assert.Equal(OpStatus.Blocklisted, _cluster.ReplyTo(waiting)?.Status);
-        Assert.Equal("", ContentOnceWhole());
+        Assert.Null(_cluster.FindReply(waiting));
+        Blocklist();
+        Assert.Equal(OpStatus.Blocklisted, _cluster.FindReply(waiting)?.Status);
+        Assert.Equal("", GetContentAfterRecovery());
     }
 
     [Fact]
-    public void A_write_that_waits_for_its_pg_is_refused_when_its_client_lost_the_capability()
+    public void A_waiting_write_is_rejected_when_its_client_loses_the_capability()
     {
         _cluster.Down([1, 2], [0]);
         ulong waiting = Write("a", "old");
-        _cluster.NextMap(null, static m => m with { Auth = m.Auth.SetItem(Old, new ClientCaps("", "allow r")) });
+        _cluster.AdvanceMap(null, static m => m with { Auth = m.Auth.SetItem(Old, new ClientCaps("", "allow r")) });
         _cluster.Run();
-        Assert.Equal(OpStatus.PermissionDenied, _cluster.ReplyTo(waiting)?.Status);
-        Assert.Equal("", ContentOnceWhole());
+        Assert.Equal(OpStatus.PermissionDenied, _cluster.FindReply(waiting)?.Status);
+        Assert.Equal("", GetContentAfterRecovery());
     }
 
     [Fact]
-    public void A_write_that_waits_for_its_pg_is_refused_as_soon_as_its_certificate_is_taken_back()
+    public void A_waiting_write_is_rejected_as_soon_as_its_certificate_is_revoked()
     {
         _cluster.Down([1, 2], [0]);
         ulong waiting = Write("a", "old");
         _cluster.Run();
-        _cluster.NextMap(null, static m => m with { Keys = m.Keys with { Generations = m.Keys.Generations.SetItem(Old, 1) } });
+        _cluster.AdvanceMap(
+            null, static m => m with { Revocations = m.Revocations with { Generations = m.Revocations.Generations.SetItem(Old, 1) } });
         _cluster.Run();
-        Assert.Equal(OpStatus.PermissionDenied, _cluster.ReplyTo(waiting)?.Status);
-        _cluster.Client = new ClientRights(Old, generation: 1);
+        Assert.Equal(OpStatus.PermissionDenied, _cluster.FindReply(waiting)?.Status);
+        _cluster.Client = new ClientPermissions(Old, generation: 1);
         ulong renewed = Write("b", "new");
-        Assert.Equal("b=new", ContentOnceWhole());
-        Assert.Equal(OpStatus.Ok, _cluster.ReplyTo(renewed)?.Status);
+        Assert.Equal("b=new", GetContentAfterRecovery());
+        Assert.Equal(OpStatus.Ok, _cluster.FindReply(renewed)?.Status);
     }
 
-    /// <summary>Whether it was applied before, the log must tell first; that it was not is no leave to do it now.</summary>
+    /// <summary>The log must first show whether it was already applied. If it was not, it still must not be applied now.</summary>
     [Fact]
-    public void A_write_that_was_sent_again_and_waits_is_not_applied_after_its_client_was_banned()
+    public void A_waiting_resent_write_is_not_applied_after_its_client_is_blocklisted()
     {
         _cluster.Down([1, 2], [0]);
         ulong waiting = _cluster.Resend(99, ageMs: 1000, "a", new WriteFullOp("old"u8.ToArray()));
-        Ban();
-        Assert.Equal("", ContentOnceWhole());
-        Assert.Equal(OpStatus.Blocklisted, _cluster.ReplyTo(waiting)?.Status);
+        Blocklist();
+        Assert.Equal("", GetContentAfterRecovery());
+        Assert.Equal(OpStatus.Blocklisted, _cluster.FindReply(waiting)?.Status);
     }
 
     [Fact]
-    public void A_request_is_not_taken_for_that_of_another_client_with_the_same_number()
+    public void A_request_is_not_mistaken_for_that_of_another_client_with_the_same_id()
     {
-        _cluster.Client = new ClientRights(ClientCaps.Administrator);
+        _cluster.Client = new ClientPermissions(ClientCaps.Administrator);
         ulong sequence = Write("others", "forged");
         _cluster.Run();
-        _cluster.Client = new ClientRights(Old);
+        _cluster.Client = new ClientPermissions(Old);
         _cluster.Resend(sequence, "mine", new WriteFullOp("data"u8.ToArray()));
         _cluster.Run();
         Assert.Equal("data", _cluster.Read("mine"));
@@ -85,9 +87,9 @@ public sealed class FenceTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void A_write_sent_again_after_a_change_of_primary_is_applied_once(bool areOsdsOld)
+    public void A_write_resent_after_a_change_of_primary_is_applied_once(bool areOsdsOld)
     {
-        _cluster.AreOsdsOld = areOsdsOld;
+        _cluster.UsesLegacyProtocol = areOsdsOld;
         ulong sequence = _cluster.Submit("a", new AppendOp("x"u8.ToArray()));
         _cluster.Run();
         _cluster.Down(0, 1, 2);
@@ -97,13 +99,13 @@ public sealed class FenceTests
         Assert.Equal("x", _cluster.Read("a"));
     }
 
-    /// <summary>The new primary has the request from the other copy's log, or from its own store.</summary>
+    /// <summary>The new primary knows the request from the other replica's log, or from its own store.</summary>
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void Who_sent_a_request_is_known_after_a_change_of_primary_and_a_restart(bool isRestarted)
+    public void The_sender_of_a_request_is_known_after_a_change_of_primary_and_a_restart(bool isRestarted)
     {
-        _cluster.Client = new ClientRights(ClientCaps.Administrator);
+        _cluster.Client = new ClientPermissions(ClientCaps.Administrator);
         ulong sequence = Write("others", "forged");
         _cluster.Run();
         if (isRestarted)
@@ -118,7 +120,7 @@ public sealed class FenceTests
         }
 
         _cluster.RunFor(3000);
-        _cluster.Client = new ClientRights(Old);
+        _cluster.Client = new ClientPermissions(Old);
         _cluster.Resend(sequence, "mine", new WriteFullOp("data"u8.ToArray()));
         _cluster.Run();
         Assert.Equal("data", _cluster.Read("mine"));
@@ -126,17 +128,17 @@ public sealed class FenceTests
 
     private ulong Write(string name, string text) => _cluster.Submit(name, new WriteFullOp(Encoding.UTF8.GetBytes(text)));
 
-    private void Ban()
+    private void Blocklist()
     {
-        _cluster.NextMap(null, static m => m with { Blocklist = m.Blocklist.Add(Old, long.MaxValue) });
+        _cluster.AdvanceMap(null, static m => m with { Blocklist = m.Blocklist.Add(Old, long.MaxValue) });
         _cluster.Run();
     }
 
-    private string ContentOnceWhole()
+    private string GetContentAfterRecovery()
     {
         _cluster.Up(1, 0, 1);
         _cluster.Up(2, 0, 1, 2);
         _cluster.RunFor(5000);
-        return _cluster.Content(0);
+        return _cluster.GetContent(0);
     }
 }

@@ -1,14 +1,14 @@
 namespace Cairn.Pg.Tests.Cluster;
 
-/// <summary>Declared lost, and back with its disk.</summary>
+/// <summary>An OSD that was marked lost returns with its disk.</summary>
 public sealed class LostOsdTests
 {
-    private static readonly PgOptions ShortLogs = new() { LogEntriesMin = 4, LogEntriesMax = 4, LogTrimBatch = 1 };
+    private static readonly PgOptions ShortLogs = new() { MinLogEntries = 4, MaxLogEntries = 4, LogTrimBatch = 1 };
 
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void What_was_given_up_does_not_come_back(bool isWrittenSince)
+    public void Writes_of_an_OSD_that_was_marked_lost_do_not_reappear(bool isWrittenSince)
     {
         var cluster = new TestCluster(3, 1, ShortLogs, [0, 1, 2]);
         cluster.Run();
@@ -21,7 +21,7 @@ public sealed class LostOsdTests
         cluster.RunFor(3000);
         Assert.Contains("down", cluster.Primary.LastStats!.State, StringComparison.Ordinal);
 
-        cluster.NextMap(change: static m => m with { Osds = [.. m.Osds.Select((o, i) => i < 2 ? o! with { LostAt = m.Epoch } : o)] });
+        cluster.AdvanceMap(change: static m => m with { Osds = [.. m.Osds.Select((o, i) => i < 2 ? o! with { LostAt = m.Epoch } : o)] });
         cluster.RunFor(3000);
         Assert.Equal("kept", cluster.Read("o00"));
         if (isWrittenSince)
@@ -29,11 +29,11 @@ public sealed class LostOsdTests
             cluster.Write("o00", "new");
         }
 
-        cluster.Up(0, 0, 2); // It would lead.
+        cluster.Up(0, 0, 2); // It would become the primary.
         cluster.RunFor(10_000);
         Assert.Equal(isWrittenSince ? "new" : "kept", cluster.Read("o00"));
         Assert.Equal("kept", cluster.Read("o19"));
-        Assert.Equal(cluster.Content(2), cluster.Content(0));
+        Assert.Equal(cluster.GetContent(2), cluster.GetContent(0));
     }
 
     private static void WriteAll(TestCluster cluster, string text)

@@ -8,10 +8,10 @@ using Cairn.Pg.Reservations;
 
 namespace Cairn.Pg.Tests.Cluster;
 
-/// <summary>A volume is written by whom the map names, and removed when the map says so.</summary>
+/// <summary>A volume can be written only by the client that the map names, and is purged when the map marks it for deletion.</summary>
 public sealed class NamespaceTests
 {
-    private const ulong Process = 7; // Of all that the cluster submits.
+    private const ulong Process = 7; // The client id of all operations that the cluster submits.
 
     private readonly TestCluster _cluster = new(3, 0, 1, 2);
 
@@ -23,114 +23,116 @@ public sealed class NamespaceTests
     }
 
     [Fact]
-    public void A_write_that_waits_in_an_OSD_is_refused_once_another_has_taken_the_volume()
+    public void A_waiting_write_is_rejected_once_another_client_has_taken_over_the_volume()
     {
         Assert.Equal(OpStatus.Fenced, _cluster.Write("a", "too early").Status);
-        Take(Process);
+        Acquire(Process);
         Assert.Equal(OpStatus.Ok, _cluster.Write("a", "mine").Status);
         _cluster.Down([1, 2], [0]);
         ulong waiting = _cluster.Submit("a", new WriteFullOp("late"u8.ToArray()));
-        ulong sentAgain = _cluster.Resend(99, ageMs: 1000, "a", new AppendOp("later"u8.ToArray()));
+        ulong resent = _cluster.Resend(99, ageMs: 1000, "a", new AppendOp("later"u8.ToArray()));
         _cluster.Run();
-        Assert.Null(_cluster.ReplyTo(waiting));
-        Take(8);
-        Assert.Equal(OpStatus.Fenced, _cluster.ReplyTo(waiting)?.Status);
+        Assert.Null(_cluster.FindReply(waiting));
+        Acquire(8);
+        Assert.Equal(OpStatus.Fenced, _cluster.FindReply(waiting)?.Status);
         _cluster.Up(1, 0, 1);
         _cluster.Up(2, 0, 1, 2);
         _cluster.RunFor(5000);
-        Assert.Equal(OpStatus.Fenced, _cluster.ReplyTo(sentAgain)?.Status);
+        Assert.Equal(OpStatus.Fenced, _cluster.FindReply(resent)?.Status);
         Assert.Equal("mine", _cluster.Read("a"));
     }
 
-    /// <summary>What is under way may yet be undone, and who has taken over would have seen what never was.</summary>
+    /// <summary>A write in flight may still be rolled back, and the new owner would then have seen data that never existed.</summary>
     [Fact]
-    public void A_PG_tells_what_it_has_when_all_that_came_before_is_on_every_copy()
+    public void A_listing_waits_until_all_earlier_writes_are_on_every_replica()
     {
-        Take(Process);
+        Acquire(Process);
         _cluster.Osds[2].DiskStalled = true;
         ulong write = _cluster.Submit("a", new WriteFullOp("x"u8.ToArray()));
-        ulong asked = _cluster.Ask(new ListObjectsOp(null, 10, _cluster.Namespace));
+        ulong asked = _cluster.SubmitPgOp(new ListObjectsOp(null, 10, _cluster.Namespace));
         _cluster.Run();
-        Assert.Null(_cluster.ReplyTo(write));
-        Assert.Null(_cluster.ReplyTo(asked));
+        Assert.Null(_cluster.FindReply(write));
+        Assert.Null(_cluster.FindReply(asked));
         _cluster.Osds[2].DiskStalled = false;
         _cluster.Run();
-        Assert.Equal("a", Assert.Single(_cluster.ReplyTo(asked)!.Results[0].Objects).Name);
+        Assert.Equal("a", Assert.Single(_cluster.FindReply(asked)!.Results[0].Objects).Name);
     }
 
     [Fact]
-    public void The_objects_of_a_namespace_that_goes_are_removed_from_every_copy_and_others_stay()
+    public void The_objects_of_a_deleted_namespace_are_purged_from_every_replica_and_others_remain()
     {
-        Take(Process);
+        Acquire(Process);
         for (int i = 0; i < 40; i++)
         {
             _cluster.Write($"o{i}", "x");
         }
 
-        Change(static s => s with { Writers = [], Removal = new NamespaceRemoval(0, 0, "", []) });
+        ChangeNamespace(static s => s with { Writers = [], Removal = new NamespaceTrashInfo(0, 0, "", []) });
         _cluster.RunFor(2000);
-        Assert.Equal(41, _cluster.Content(0).Split(' ').Length);
+        Assert.Equal(41, _cluster.GetContent(0).Split(' ').Length);
 
-        Change(static s => s with { Removal = s.Removal! with { GoingSince = new Epoch(1) } });
-        Epoch going = new(1);
+        ChangeNamespace(static s => s with { Removal = s.Removal! with { PurgeStartedIn = new Epoch(1) } });
+        Epoch deletionEpoch = new(1);
         _cluster.RunFor(5000);
-        Assert.All([0, 1, 2], osd => Assert.Equal("other=stays", _cluster.Content(osd)));
-        Assert.True(_cluster.Primary.LastStats!.ClearedThrough >= going);
-        Assert.DoesNotContain(_cluster.Primary.Reserved, static r => r.Side == ReservationSide.Removal);
+        Assert.All([0, 1, 2], osd => Assert.Equal("other=stays", _cluster.GetContent(osd)));
+        Assert.True(_cluster.Primary.LastStats!.TrimmedThrough >= deletionEpoch);
+        Assert.DoesNotContain(_cluster.Primary.Reserved, static r => r.Side == ReservationKind.Removal);
     }
 
     [Fact]
-    public void Another_primary_goes_on_with_the_removal()
+    public void A_new_primary_continues_the_purge()
     {
-        Take(Process);
+        Acquire(Process);
         for (int i = 0; i < 40; i++)
         {
             _cluster.Write($"o{i}", "x");
         }
 
         _cluster.Osds[2].DiskStalled = true;
-        Change(static s => s with { Writers = [], Removal = new NamespaceRemoval(0, 0, "", []) { GoingSince = new Epoch(1) } });
-        Assert.InRange(_cluster.Content(0).Split(' ').Length, 2, 40);
+        ChangeNamespace(
+            static s => s with { Writers = [], Removal = new NamespaceTrashInfo(0, 0, "", []) { PurgeStartedIn = new Epoch(1) } });
+        Assert.InRange(_cluster.GetContent(0).Split(' ').Length, 2, 40);
         _cluster.Osds[2].DiskStalled = false;
         _cluster.Down(0, 1, 2);
         _cluster.RunFor(8000);
-        Assert.Equal("other=stays", _cluster.Content(1));
-        Assert.Equal("other=stays", _cluster.Content(2));
-        Assert.Equal(new Epoch(1), _cluster.Primary.LastStats!.ClearedThrough);
+        Assert.Equal("other=stays", _cluster.GetContent(1));
+        Assert.Equal("other=stays", _cluster.GetContent(2));
+        Assert.Equal(new Epoch(1), _cluster.Primary.LastStats!.TrimmedThrough);
     }
 
-    /// <summary>Only one PG of an OSD removes at a time, and an object may be unfound for ever.</summary>
+    /// <summary>Only one PG of an OSD purges at a time, and an object may stay unfound indefinitely.</summary>
     [Fact]
-    public void A_PG_that_can_not_remove_an_object_yet_lets_others_have_their_turn()
+    public void A_PG_that_cannot_remove_an_object_yet_releases_its_reservation()
     {
-        Take(Process);
+        Acquire(Process);
         _cluster.Write("a", "x");
         _cluster.Down(2, 0, 1);
         _cluster.Write("a", "y");
-        _cluster.Passes = static (_, _, message) => message is not Push;
+        _cluster.MessageFilter = static (_, _, message) => message is not Push;
         _cluster.Down(1, 0);
         _cluster.Up(2, 0, 2);
         _cluster.Run();
-        Change(static s => s with { Writers = [], Removal = new NamespaceRemoval(0, 0, "", []) { GoingSince = new Epoch(1) } });
+        ChangeNamespace(
+            static s => s with { Writers = [], Removal = new NamespaceTrashInfo(0, 0, "", []) { PurgeStartedIn = new Epoch(1) } });
         _cluster.RunFor(3000);
-        Assert.Contains("a=y", _cluster.Content(0), StringComparison.Ordinal);
-        Assert.DoesNotContain(_cluster.Primary.Reserved, static r => r.Side == ReservationSide.Removal);
+        Assert.Contains("a=y", _cluster.GetContent(0), StringComparison.Ordinal);
+        Assert.DoesNotContain(_cluster.Primary.Reserved, static r => r.Side == ReservationKind.Removal);
 
-        _cluster.Passes = static (_, _, _) => true;
+        _cluster.MessageFilter = static (_, _, _) => true;
         _cluster.RunFor(20_000);
-        Assert.Equal("other=stays", _cluster.Content(0));
-        Assert.Equal(new Epoch(1), _cluster.Primary.LastStats!.ClearedThrough);
+        Assert.Equal("other=stays", _cluster.GetContent(0));
+        Assert.Equal(new Epoch(1), _cluster.Primary.LastStats!.TrimmedThrough);
     }
 
-    private void Take(ulong process) => Change(s => s with
+    private void Acquire(ulong process) => ChangeNamespace(s => s with
     {
         Writers = [new NamespaceWriter(ClientCaps.Administrator, process, "", 0, _cluster.Map.Epoch.Next)],
     });
 
-    private void Change(Func<NamespaceState, NamespaceState> change)
+    private void ChangeNamespace(Func<NamespaceState, NamespaceState> change)
     {
         var id = new NamespaceId(_cluster.Pg.Pool, _cluster.Namespace);
-        _cluster.NextMap(null, m => m with
+        _cluster.AdvanceMap(null, m => m with
         {
             Namespaces = m.Namespaces.SetItem(id, change(m.Namespaces.GetValueOrDefault(id) ?? new NamespaceState(id))),
         });

@@ -10,13 +10,15 @@ using Cairn.Pg.Peering;
 
 namespace Cairn.Pg.Tests.Cluster;
 
-/// <summary>Below min_size a copy may be what others are filled from, but nobody was served: it is not the last activation.</summary>
+/// <summary>
+/// Below min_size a replica may be a backfill source, but it served no clients, so that does not count as the last activation.
+/// </summary>
 public sealed class PeeredTests
 {
-    private static readonly PgOptions ShortLogs = new() { LogEntriesMin = 4, LogEntriesMax = 4, LogTrimBatch = 1, BackfillScanMax = 2 };
+    private static readonly PgOptions ShortLogs = new() { MinLogEntries = 4, MaxLogEntries = 4, LogTrimBatch = 1, MaxBackfillScan = 2 };
 
     [Fact]
-    public void A_copy_that_missed_writes_and_served_nobody_since_gives_way_to_one_that_has_them()
+    public void A_peered_replica_that_missed_writes_yields_to_one_that_has_them()
     {
         var cluster = new TestCluster(3, 0, 1, 2);
         cluster.Run();
@@ -29,7 +31,7 @@ public sealed class PeeredTests
         cluster.RunFor(3000);
         Assert.Contains("down", cluster.Primary.LastStats!.State);
 
-        cluster.NextMap([0], static m => m with { Osds = m.Osds.SetItem(1, m.Osds[1]! with { LostAt = m.Epoch }) });
+        cluster.AdvanceMap([0], static m => m with { Osds = m.Osds.SetItem(1, m.Osds[1]! with { LostAt = m.Epoch }) });
         cluster.RunFor(3000);
         Assert.Contains("peered", cluster.Primary.LastStats!.State);
 
@@ -39,13 +41,13 @@ public sealed class PeeredTests
     }
 
     [Fact]
-    public void A_copy_outside_of_the_sets_that_dies_while_its_log_is_awaited_is_done_without()
+    public void Peering_continues_without_a_stray_that_fails_while_its_log_is_awaited()
     {
         var cluster = new TestCluster(5, 0, 1, 2);
         cluster.Run();
         cluster.Write("a", "one");
-        cluster.Passes = static (_, _, message) => message is not PgNotify;
-        cluster.NextMap([0, 1, 2], static m => m with { Pools = m.Pools.SetItem(1, m.Pools[1] with { MinSize = 1 }) });
+        cluster.MessageFilter = static (_, _, message) => message is not PgNotify;
+        cluster.AdvanceMap([0, 1, 2], static m => m with { Pools = m.Pools.SetItem(1, m.Pools[1] with { MinSize = 1 }) });
         cluster.Run();
         PgInfo info = cluster.Primary[cluster.Pg].Info;
         Eversion next = new(info.LastUpdate.Epoch, info.LastUpdate.Version + 1);
@@ -55,7 +57,7 @@ public sealed class PeeredTests
             Epoch = cluster.Map.Epoch,
         };
         cluster.Primary.Handle(cluster.Pg, new MessageReceived(new OsdId(4), newer));
-        cluster.Passes = static (from, _, _) => from != new OsdId(4);
+        cluster.MessageFilter = static (from, _, _) => from != new OsdId(4);
         cluster.RunFor(3000);
         Assert.IsType<GetLog>(cluster.Primary[cluster.Pg].Core.State);
 
@@ -65,7 +67,7 @@ public sealed class PeeredTests
     }
 
     [Fact]
-    public void Whole_copies_are_not_refused_for_half_filled_ones()
+    public void Complete_replicas_are_preferred_to_partly_backfilled_ones()
     {
         var cluster = new TestCluster(5, 2, ShortLogs, [0, 1, 2]);
         cluster.Run();
@@ -74,16 +76,16 @@ public sealed class PeeredTests
             cluster.Write($"o{i:00}", $"v{i}");
         }
 
-        cluster.Passes = static (_, _, message) => message is not RepOp;
+        cluster.MessageFilter = static (_, _, message) => message is not RepOp;
         cluster.Submit("o00", new WriteFullOp(Encoding.UTF8.GetBytes("never acknowledged")));
         cluster.Run();
-        cluster.Passes = static (_, _, message) => message is not Push;
+        cluster.MessageFilter = static (_, _, message) => message is not Push;
         cluster.Down([1, 2], [0, 3, 4]);
         cluster.RunFor(3000);
         Assert.Equal((0, true), (cluster.Primary.Id.Value, cluster.Primary.LastStats!.State.Contains("peered", StringComparison.Ordinal)));
         Assert.All([3, 4], osd => Assert.True(cluster.Osds[osd][cluster.Pg].Info.IsIncomplete));
 
-        cluster.Passes = static (_, _, _) => true;
+        cluster.MessageFilter = static (_, _, _) => true;
         cluster.Down(0, 3, 4);
         cluster.Up(1, 1, 3, 4);
         cluster.Up(2, 1, 2, 3);
@@ -92,7 +94,7 @@ public sealed class PeeredTests
     }
 
     [Fact]
-    public void Once_enough_copies_are_filled_it_activates_and_serves()
+    public void The_PG_goes_active_once_enough_replicas_are_backfilled()
     {
         var cluster = new TestCluster(5, 2, ShortLogs, [0, 1, 2]);
         cluster.Run();
@@ -101,14 +103,14 @@ public sealed class PeeredTests
             cluster.Write($"o{i:00}", $"v{i}");
         }
 
-        cluster.Passes = static (_, _, message) => message is not Push;
+        cluster.MessageFilter = static (_, _, message) => message is not Push;
         cluster.Down([1, 2], [0, 3, 4]);
         cluster.RunFor(3000);
         Assert.Contains("peered", cluster.Primary.LastStats!.State);
         Epoch before = cluster.Map.Epoch;
         Assert.True(cluster.Primary[cluster.Pg].Info.LastEpochStarted < cluster.Primary[cluster.Pg].Interval.Since);
 
-        cluster.Passes = static (_, _, _) => true;
+        cluster.MessageFilter = static (_, _, _) => true;
         cluster.RunFor(5000);
         Assert.Equal("active+clean", cluster.Primary.LastStats!.State);
         Assert.All([0, 3, 4], osd => Assert.True(cluster.Osds[osd][cluster.Pg].Info.LastEpochStarted > before));

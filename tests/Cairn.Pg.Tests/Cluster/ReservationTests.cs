@@ -5,7 +5,7 @@ namespace Cairn.Pg.Tests.Cluster;
 public sealed class ReservationTests
 {
     [Fact]
-    public void A_place_is_given_back_even_if_the_word_that_it_is_free_was_lost()
+    public void A_reservation_is_released_even_if_the_release_message_is_lost()
     {
         var cluster = new TestCluster(3, 0, 1, 2);
         cluster.Run();
@@ -13,7 +13,7 @@ public sealed class ReservationTests
         cluster.Run();
         cluster.Write("a", "while it was away");
         bool isLost = false;
-        cluster.Passes = (_, _, message) => isLost || message is not ReserveRelease || !(isLost = true);
+        cluster.MessageFilter = (_, _, message) => isLost || message is not ReserveRelease || !(isLost = true);
         cluster.Up(2, 0, 1, 2);
         cluster.RunFor(3000);
         Assert.True(isLost);

@@ -7,17 +7,17 @@ using Cairn.Pg.Storage;
 
 namespace Cairn.Pg.Tests.Cluster;
 
-/// <summary>What a copy would know after a restart is what it knows.</summary>
+/// <summary>A PG's stored state matches its in-memory state.</summary>
 public sealed class StoredStateTests
 {
-    private static readonly PgOptions ShortLogs = new() { LogEntriesMin = 8, LogEntriesMax = 12, LogTrimBatch = 2, DupsTracked = 20 };
+    private static readonly PgOptions ShortLogs = new() { MinLogEntries = 8, MaxLogEntries = 12, LogTrimBatch = 2, DupsTracked = 20 };
 
     [Theory]
     [InlineData(1)]
     [InlineData(2)]
     [InlineData(3)]
     [InlineData(4)]
-    public void Whatever_happens_to_a_pg_its_stored_state_is_its_state(int seed)
+    public void The_stored_state_matches_the_state_in_memory_after_any_sequence_of_events(int seed)
     {
         var random = new Random(seed);
         var cluster = new TestCluster(4, 2, ShortLogs, [0, 1, 2]);
@@ -29,7 +29,7 @@ public sealed class StoredStateTests
             {
                 case 0 when down < 0:
                     down = random.Next(3);
-                    Write(cluster, random); // Perhaps not everywhere before it dies: divergent then.
+                    Write(cluster, random); // It may not reach every replica before the OSD fails, and is then divergent.
                     cluster.Down(down, [.. Enumerable.Range(0, 3).Where(o => o != down)]);
                     break;
                 case 1 when down >= 0:
@@ -37,10 +37,10 @@ public sealed class StoredStateTests
                     down = -1;
                     break;
                 case 2 when down < 0:
-                    cluster.NextMap(random.Next(2) == 0 ? [1, 0, 2] : [0, 1, 2]);
+                    cluster.AdvanceMap(random.Next(2) == 0 ? [1, 0, 2] : [0, 1, 2]);
                     break;
                 case 3 when step > 30 && cluster.Map.Pools[1].PgNum < 4:
-                    cluster.NextMap(
+                    cluster.AdvanceMap(
                         change: static m => m with { Pools = m.Pools.SetItem(1, m.Pools[1] with { PgNum = m.Pools[1].PgNum * 2 }) });
                     break;
                 case 4:
@@ -57,7 +57,7 @@ public sealed class StoredStateTests
     }
 
     [Fact]
-    public void A_copy_whose_log_is_metadata_as_older_programs_wrote_it_goes_on_with_it()
+    public void A_log_that_an_older_release_stored_as_metadata_is_converted()
     {
         var cluster = new TestCluster(3, 2, ShortLogs, [0, 1, 2]);
         cluster.Run();
@@ -90,7 +90,7 @@ public sealed class StoredStateTests
         }
 
         AssertStored(cluster);
-        Assert.Equal(cluster.Content(0), cluster.Content(1));
+        Assert.Equal(cluster.GetContent(0), cluster.GetContent(1));
     }
 
     private static void Write(TestCluster cluster, Random random)
@@ -108,7 +108,7 @@ public sealed class StoredStateTests
                 StoredPg stored = PgStorage.Read(osd.Store, pg.Id);
                 Assert.Equal(Describe(pg.Info, pg.Core.Log, pg.Core.Missing), Describe(stored.Info, stored.Log, stored.Missing));
 
-                // The store may remember requests of a PG split off that a merge dropped here.
+                // The store may still have dups of a split child that a merge dropped from memory.
                 Assert.Subset(stored.Log.ListDups().ToHashSet(), pg.Core.Log.ListDups().ToHashSet());
             }
         }
@@ -117,7 +117,7 @@ public sealed class StoredStateTests
     private static string Describe(PgInfo info, PgLog log, MissingSet missing) => string.Join(
         '\n',
         [
-            $"{info.LastUpdate} {info.LogTail} {info.ObjectCount} {info.Bytes} {log.Head} {log.Tail} {log.ForgottenUnixMs != 0}",
+            $"{info.LastUpdate} {info.LogTail} {info.ObjectCount} {info.Bytes} {log.Head} {log.Tail} {log.LastTrimmedUnixMs != 0}",
             .. Enumerable.Range(0, log.Count).Select(i => log[i].ToString()),
             .. missing.Items.Select(static m => m.ToString()),
         ]);

@@ -13,8 +13,8 @@ using Cairn.Pg.Messages;
 namespace Cairn.Pg.Tests.Cluster;
 
 /// <summary>
-/// A few OSDs and one PG, with sets chosen by the test instead of CRUSH, a network that keeps order and passes every message through its
-/// bytes, and a monitor that grants what it is asked in the next epoch.
+/// A few OSDs and one PG. The test chooses the up and acting sets instead of CRUSH, the network preserves order and serializes every
+/// message, and the monitor grants every request in the next epoch.
 /// </summary>
 internal sealed class TestCluster
 {
@@ -75,40 +75,40 @@ internal sealed class TestCluster
 
     public List<string> Transcript { get; } = [];
 
-    /// <summary>Of the objects that are named from now on.</summary>
+    /// <summary>The namespace of subsequent operations.</summary>
     public string Namespace { get; set; } = "";
 
-    /// <summary>At which the objects are read that are named from now on.</summary>
+    /// <summary>The snapshot that subsequent operations read from.</summary>
     public ulong Snapshot { get; set; } = ObjectId.Head;
 
-    /// <summary>Who sends what is submitted.</summary>
-    public ClientRights Client { get; set; } = new(ClientCaps.Administrator);
+    /// <summary>The client that submits operations.</summary>
+    public ClientPermissions Client { get; set; } = new(ClientCaps.Administrator);
 
-    /// <summary>Their messages are those of programs that don't tell who sent a request.</summary>
-    public bool AreOsdsOld { get; set; }
+    /// <summary>Whether messages are encoded as by older releases, which do not include the sender of a request.</summary>
+    public bool UsesLegacyProtocol { get; set; }
 
-    public Func<OsdId, OsdId, PgMessage, bool> Passes { get; set; } = static (_, _, _) => true;
+    public Func<OsdId, OsdId, PgMessage, bool> MessageFilter { get; set; } = static (_, _, _) => true;
 
     public OsdMap Map => _maps[^1];
 
-    /// <summary>An OSD that starts gets no older map.</summary>
-    public Epoch OldestKept { get; set; }
+    /// <summary>The oldest map that is available to an OSD when it starts.</summary>
+    public Epoch OldestEpoch { get; set; }
 
-    /// <summary>Of all OSDs' clocks.</summary>
-    public long AheadMs { get; set; }
+    /// <summary>The offset of all OSDs' wall clocks.</summary>
+    public long ClockSkewMs { get; set; }
 
-    public PgTime Now => new(_nowMs, 1_700_000_000_000 + _nowMs + AheadMs);
+    public PgTime Now => new(_nowMs, 1_700_000_000_000 + _nowMs + ClockSkewMs);
 
-    public TestOsd Primary => Osds[MapOf(Map, Pg).ActingPrimary.Value];
+    public TestOsd Primary => Osds[GetMapping(Map, Pg).ActingPrimary.Value];
 
-    public OsdMap MapAt(Epoch epoch) => _maps[(int)epoch.Value - 1];
+    public OsdMap GetMap(Epoch epoch) => _maps[(int)epoch.Value - 1];
 
-    public PgMapping MapOf(OsdMap map, PgId pg)
+    public PgMapping GetMapping(OsdMap map, PgId pg)
     {
         var (up, acting) = _sets[(int)map.Epoch.Value - 1];
         ImmutableArray<OsdId> upSet = [.. up.Select(static o => new OsdId(o))];
         ImmutableArray<OsdId> actingSet = [.. acting.Select(static o => new OsdId(o))];
-        return new PgMapping(upSet, First(upSet), actingSet, First(actingSet));
+        return new PgMapping(upSet, GetPrimary(upSet), actingSet, GetPrimary(actingSet));
     }
 
     public void Send(OsdId from, OsdId to, PgMessage message)
@@ -118,32 +118,32 @@ internal sealed class TestCluster
         PgMessageCodec.Encode(message, header, payload);
         byte[] data = [.. payload.SelectMany(static p => p.ToArray())];
         var details = new ArrayBufferWriter<byte>();
-        if (!AreOsdsOld)
+        if (!UsesLegacyProtocol)
         {
-            PgMessageCodec.EncodeDetails(message, details);
+            PgMessageCodec.EncodeExtensions(message, details);
         }
 
         _network.Enqueue((from, to, PgMessageCodec.Decode(header.WrittenSpan, data, details.WrittenSpan)));
     }
 
-    public void Later(Action action) => _later.Enqueue(action);
+    public void Defer(Action action) => _later.Enqueue(action);
 
-    public void At(long atMs, Action action) => _timers[(Math.Max(atMs, _nowMs), _timerCount++)] = action;
+    public void ScheduleAt(long atMs, Action action) => _timers[(Math.Max(atMs, _nowMs), _timerCount++)] = action;
 
-    public void WantUpThru(OsdId osd, Epoch epoch)
+    public void RequestUpThru(OsdId osd, Epoch epoch)
     {
         _wantedUpThru[osd] = epoch;
         _mapWanted = true;
     }
 
-    public void WantPgTemp(PgId pg, ImmutableArray<OsdId> acting)
+    public void RequestPgTemp(PgId pg, ImmutableArray<OsdId> acting)
     {
         _wantedTemp = [.. acting.Select(static o => o.Value)];
         _mapWanted = true;
     }
 
-    /// <summary>Makes the next epoch, and tells everyone.</summary>
-    public void NextMap(int[]? up = null, Func<OsdMap, OsdMap>? change = null)
+    /// <summary>Creates the next epoch and delivers it to all OSDs.</summary>
+    public void AdvanceMap(int[]? up = null, Func<OsdMap, OsdMap>? change = null)
     {
         _mapWanted = false;
         var (lastUp, lastActing) = _sets[^1];
@@ -153,7 +153,7 @@ internal sealed class TestCluster
         OsdMap next = Map with { Epoch = Map.Epoch.Next };
         foreach (var (osd, epoch) in _wantedUpThru)
         {
-            OsdState state = next.Osd(osd)!;
+            OsdState state = next.GetOsd(osd)!;
             next = next with { Osds = next.Osds.SetItem(osd.Value, state with { UpThru = epoch > state.UpThru ? epoch : state.UpThru }) };
         }
 
@@ -171,10 +171,10 @@ internal sealed class TestCluster
         }
     }
 
-    /// <summary>The OSD dies, and the map knows it.</summary>
+    /// <summary>Kills the OSD and marks it down.</summary>
     public void Down(int osd, params int[] up) => Down([osd], up);
 
-    /// <summary>All die at once.</summary>
+    /// <summary>Kills the OSDs simultaneously and marks them down.</summary>
     public void Down(int[] osds, int[] up)
     {
         foreach (int osd in osds)
@@ -182,7 +182,7 @@ internal sealed class TestCluster
             Osds[osd].Kill();
         }
 
-        NextMap(up, m => m with
+        AdvanceMap(up, m => m with
         {
             Osds = [.. m.Osds.Select((state, osd) => osds.Contains(osd) ? state! with { Up = false, DownAt = m.Epoch } : state)],
         });
@@ -190,11 +190,11 @@ internal sealed class TestCluster
 
     public void Up(int osd, params int[] up)
     {
-        NextMap(up, m => m with { Osds = m.Osds.SetItem(osd, m.Osds[osd]! with { Up = true, UpFrom = m.Epoch }) });
+        AdvanceMap(up, m => m with { Osds = m.Osds.SetItem(osd, m.Osds[osd]! with { Up = true, UpFrom = m.Epoch }) });
         Osds[osd].Start();
     }
 
-    /// <summary>Lets everything happen that can, without time passing beyond what timers need.</summary>
+    /// <summary>Runs until nothing more can happen without advancing the clock.</summary>
     public void Run(int steps = 200_000)
     {
         for (int i = 0; i < steps; i++)
@@ -207,7 +207,7 @@ internal sealed class TestCluster
                     _recent.Dequeue();
                 }
 
-                if (Passes(message.From, message.To, message.Message))
+                if (MessageFilter(message.From, message.To, message.Message))
                 {
                     Osds[message.To.Value].Receive(message.From, message.Message);
                 }
@@ -220,7 +220,7 @@ internal sealed class TestCluster
             {
                 if (_mapWanted)
                 {
-                    NextMap();
+                    AdvanceMap();
                 }
                 else if (_timers.Count > 0 && _timers.First().Key.AtMs <= _nowMs)
                 {
@@ -235,7 +235,7 @@ internal sealed class TestCluster
             }
         }
 
-        throw new InvalidOperationException("it does not come to rest: " + string.Join(Environment.NewLine, _recent));
+        throw new InvalidOperationException("the cluster did not become idle: " + string.Join(Environment.NewLine, _recent));
     }
 
     public void RunFor(long ms, long stepMs = 250)
@@ -256,51 +256,53 @@ internal sealed class TestCluster
         }
     }
 
-    public ObjectId Object(string name) => new(PoolId, Namespace, name);
+    public ObjectId GetObjectId(string name) => new(PoolId, Namespace, name);
 
-    /// <summary>Hands an op to the primary; its answer, if any, comes to <see cref="Replies"/> under the sequence returned.</summary>
+    /// <summary>
+    /// Submits an operation to the primary. Its reply, if any, is added to <see cref="Replies"/> under the returned sequence number.
+    /// </summary>
     public ulong Submit(string name, params ObjectOp[] steps) => Resend(++_sequence, name, steps);
 
     public ulong Resend(ulong sequence, string name, params ObjectOp[] steps) => Resend(sequence, 0, name, steps);
 
     public ulong Resend(ulong sequence, uint ageMs, string name, params ObjectOp[] steps)
     {
-        ObjectId id = Object(name).At(Snapshot);
-        PgId pg = new(PoolId, ObjectHash.StableMod(id.Hash, Map.Pools[PoolId].PgNum, ObjectHash.MaskFor(Map.Pools[PoolId].PgNum)));
+        ObjectId id = GetObjectId(name).AtSnapshot(Snapshot);
+        PgId pg = new(PoolId, ObjectHash.StableMod(id.Hash, Map.Pools[PoolId].PgNum, ObjectHash.GetPgNumMask(Map.Pools[PoolId].PgNum)));
         var op = new OsdOp(new RequestId(7, sequence), pg, id, Map.Epoch, steps) { AgeMs = ageMs };
         Primary.Handle(pg, new ClientOp(op, (long)sequence, Client));
         return sequence;
     }
 
-    /// <summary>Asks the PG, not an object.</summary>
-    public ulong Ask(ObjectOp step)
+    /// <summary>Submits an operation on the PG rather than on an object.</summary>
+    public ulong SubmitPgOp(ObjectOp step)
     {
         var op = new OsdOp(new RequestId(7, ++_sequence), Pg, null, Map.Epoch, [step]);
         Primary.Handle(Pg, new ClientOp(op, (long)_sequence, Client));
         return _sequence;
     }
 
-    public OsdOpReply Do(string name, params ObjectOp[] steps)
+    public OsdOpReply Execute(string name, params ObjectOp[] steps)
     {
         ulong sequence = Submit(name, steps);
         Run();
-        return ReplyTo(sequence) ?? throw new InvalidOperationException($"no reply; the PG is {Primary.LastStats?.State}");
+        return FindReply(sequence) ?? throw new InvalidOperationException($"no reply; the PG is {Primary.LastStats?.State}");
     }
 
-    public OsdOpReply? ReplyTo(ulong sequence) => Replies.FindLast(r => r.ConnectionToken == (long)sequence)?.Reply;
+    public OsdOpReply? FindReply(ulong sequence) => Replies.FindLast(r => r.ConnectionToken == (long)sequence)?.Reply;
 
-    public OsdOpReply Write(string name, string text) => Do(name, new WriteFullOp(Encoding.UTF8.GetBytes(text)));
+    public OsdOpReply Write(string name, string text) => Execute(name, new WriteFullOp(Encoding.UTF8.GetBytes(text)));
 
     public string Read(string name)
     {
-        OsdOpReply reply = Do(name, new ReadOp(0, 0));
+        OsdOpReply reply = Execute(name, new ReadOp(0, 0));
         return reply.Status == OpStatus.Ok ? Encoding.UTF8.GetString(reply.Results[0].Data.Span) : reply.Status.ToString();
     }
 
-    /// <summary>What a copy holds, as "name=text ...".</summary>
-    public string Content(int osd, PgId? pg = null) =>
+    /// <summary>Returns the objects of a replica as "name=text ...".</summary>
+    public string GetContent(int osd, PgId? pg = null) =>
         string.Join(' ', Osds[osd].Store.ListObjects(pg ?? Pg, null, 1000).OrderBy(static o => o.Id.Name, StringComparer.Ordinal)
             .Select(o => $"{o.Id.Name}={Encoding.UTF8.GetString(Osds[osd].Store.Read(pg ?? Pg, o.Id, 0, o.Stat.Size)!.Value.Span)}"));
 
-    private static OsdId First(ImmutableArray<OsdId> set) => set.IsEmpty ? OsdId.Nobody : set[0];
+    private static OsdId GetPrimary(ImmutableArray<OsdId> set) => set.IsEmpty ? OsdId.NoPrimary : set[0];
 }

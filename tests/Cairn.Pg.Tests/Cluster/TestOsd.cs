@@ -11,7 +11,7 @@ using Cairn.Simulation.Stores;
 
 namespace Cairn.Pg.Tests.Cluster;
 
-/// <summary>One OSD of a <see cref="TestCluster"/>: a store, and the copies of PGs it hosts.</summary>
+/// <summary>One OSD of a <see cref="TestCluster"/>: a store and the PGs that it hosts.</summary>
 internal sealed class TestOsd(TestCluster cluster, OsdId id)
 {
     private readonly EffectList _effects = new();
@@ -28,43 +28,43 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
 
     public bool IsAlive { get; private set; } = true;
 
-    /// <summary>Its disk completes nothing while true.</summary>
+    /// <summary>While true, the disk completes no writes.</summary>
     public bool DiskStalled { get; set; }
 
-    /// <summary>Its wall clock, before that of the others.</summary>
-    public long AheadMs { get; set; }
+    /// <summary>The offset of this OSD's wall clock from those of the others.</summary>
+    public long ClockSkewMs { get; set; }
 
-    private PgTime Now => cluster.Now with { UnixMs = cluster.Now.UnixMs + AheadMs };
+    private PgTime Now => cluster.Now with { UnixMs = cluster.Now.UnixMs + ClockSkewMs };
 
-    /// <summary>Told of each read, by the state of the object that it is of.</summary>
-    public Action<ObjectId>? Reading { get; set; }
+    /// <summary>Called for each read, with the head or clone that is read.</summary>
+    public Action<ObjectId>? OnRead { get; set; }
 
-    /// <summary>How long what it reads takes.</summary>
-    public long ReadMs { get; set; }
+    /// <summary>The latency of each read.</summary>
+    public long ReadLatencyMs { get; set; }
 
-    /// <summary>Places among this OSD's recoveries that were asked for and not given back.</summary>
-    public HashSet<(PgId Pg, ReservationSide Side)> Reserved { get; } = [];
+    /// <summary>The reservations that were requested and not released.</summary>
+    public HashSet<(PgId Pg, ReservationKind Side)> Reserved { get; } = [];
 
     public PlacementGroup this[PgId pg] => Pgs[pg];
 
-    public PgEnvironment Environment => new(Id, Store, cluster.MapOf, cluster.Options);
+    public PgEnvironment Environment => new(Id, Store, cluster.GetMapping, cluster.Options);
 
     public void Create(PgId pg)
     {
         Pgs[pg] = PlacementGroup.Create(
             pg, cluster.Map, new PgHistory { EpochCreated = cluster.Map.Epoch }, PastIntervals.None, Environment, Now, _effects);
-        CarryOut(pg);
+        ExecuteEffects(pg);
     }
 
-    /// <summary>It leads a PG that it has no copy of, and nobody told it of.</summary>
+    /// <summary>Creates a PG for which this OSD is the primary and which no peer has reported.</summary>
     public void CreateFromMaps(PgId pg)
     {
         IEnumerable<OsdMap> kept = Enumerable
-            .Range((int)cluster.OldestKept.Value, (int)(cluster.Map.Epoch.Value - cluster.OldestKept.Value + 1))
-            .Select(epoch => cluster.MapAt(new Epoch((uint)epoch)));
-        (PastIntervals past, PgHistory history) = PastIntervals.Build(pg, kept, cluster.MapOf);
+            .Range((int)cluster.OldestEpoch.Value, (int)(cluster.Map.Epoch.Value - cluster.OldestEpoch.Value + 1))
+            .Select(epoch => cluster.GetMap(new Epoch((uint)epoch)));
+        (PastIntervals past, PgHistory history) = PastIntervals.Build(pg, kept, cluster.GetMapping);
         Pgs[pg] = PlacementGroup.Create(pg, cluster.Map, history, past, Environment, Now, _effects);
-        CarryOut(pg);
+        ExecuteEffects(pg);
         Handle(pg, new ActMap());
     }
 
@@ -81,11 +81,11 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
         }
 
         group.Handle(input, Now, _effects);
-        CarryOut(pg);
+        ExecuteEffects(pg);
     }
 
-    /// <summary>When the PG is ticked next, whatever else comes.</summary>
-    public long? WakesAt(PgId pg) => _wakes.TryGetValue(pg, out long atMs) ? atMs : null;
+    /// <summary>Returns the time of the PG's next scheduled tick.</summary>
+    public long? GetWakeTime(PgId pg) => _wakes.TryGetValue(pg, out long atMs) ? atMs : null;
 
     public void Receive(OsdId from, PgMessage message)
     {
@@ -98,7 +98,7 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
         {
             if (!message.CreatesPg)
             {
-                if (PlacementGroup.AnswerForAbsent(message, cluster.Map) is { } answer)
+                if (PlacementGroup.CreateReplyForAbsentPg(message, cluster.Map) is { } answer)
                 {
                     cluster.Send(Id, from, answer);
                 }
@@ -106,14 +106,14 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
                 return;
             }
 
-            Pgs[message.Pg] = PlacementGroup.CreateFor(message, cluster.MapAt(message.Epoch), Environment, Now, _effects);
-            CarryOut(message.Pg);
+            Pgs[message.Pg] = PlacementGroup.CreateForMessage(message, cluster.GetMap(message.Epoch), Environment, Now, _effects);
+            ExecuteEffects(message.Pg);
             CatchUp(message.Pg);
         }
 
         if (Pgs.TryGetValue(message.Pg, out PlacementGroup? child) && child.Map.Epoch < message.Epoch)
         {
-            CatchUp(message.Pg); // It split off just now.
+            CatchUp(message.Pg); // The PG was just split from its parent.
         }
 
         Handle(message.Pg, new MessageReceived(from, message));
@@ -123,7 +123,7 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
     {
         while (Pgs.TryGetValue(pg, out PlacementGroup? group) && group.Map.Epoch < cluster.Map.Epoch)
         {
-            Handle(pg, new MapAdvanced(cluster.MapAt(group.Map.Epoch.Next)));
+            Handle(pg, new MapAdvanced(cluster.GetMap(group.Map.Epoch.Next)));
         }
 
         Handle(pg, new ActMap());
@@ -131,15 +131,15 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
 
     private void WakeAt(PgId pg, long atMs)
     {
-        if (WakesAt(pg) <= atMs)
+        if (GetWakeTime(pg) <= atMs)
         {
             return;
         }
 
         _wakes[pg] = atMs;
-        cluster.At(atMs, () =>
+        cluster.ScheduleAt(atMs, () =>
         {
-            if (WakesAt(pg) == atMs)
+            if (GetWakeTime(pg) == atMs)
             {
                 Handle(pg, new Tick());
             }
@@ -160,11 +160,11 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
         IsAlive = true;
         foreach (PgId pg in Store.ListCollections())
         {
-            if (PlacementGroup.StoredEpochOf(Store, pg) is { } epoch)
+            if (PlacementGroup.GetStoredEpoch(Store, pg) is { } epoch)
             {
                 Pgs[pg] = PlacementGroup.Load(
-                    pg, cluster.MapAt(epoch < cluster.OldestKept ? cluster.OldestKept : epoch), Environment, Now, _effects);
-                CarryOut(pg);
+                    pg, cluster.GetMap(epoch < cluster.OldestEpoch ? cluster.OldestEpoch : epoch), Environment, Now, _effects);
+                ExecuteEffects(pg);
             }
         }
 
@@ -186,31 +186,32 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
         return true;
     }
 
-    private void CarryOut(PgId pg)
+    private void ExecuteEffects(PgId pg)
     {
         PgEffect[] effects = [.. _effects];
         _effects.Clear();
         foreach (PgEffect effect in effects)
         {
-            CarryOut(pg, effect);
+            ExecuteEffects(pg, effect);
         }
     }
 
-    private void CarryOut(PgId pg, PgEffect effect)
+    private void ExecuteEffects(PgId pg, PgEffect effect)
     {
         switch (effect)
         {
-            case Send send:
-                cluster.Send(Id, send.To, send.Message);
+            case SendMessage sendMessage:
+                cluster.Send(Id, sendMessage.To, sendMessage.Message);
                 break;
-            case Persist persist:
-                _unflushed.Enqueue((pg, persist.Token, Store.Submit(persist.Collection ?? pg, persist.Transaction)));
+            case PersistTransaction persistTransaction:
+                _unflushed.Enqueue(
+                    (pg, persistTransaction.Token, Store.Submit(persistTransaction.Collection ?? pg, persistTransaction.Transaction)));
                 break;
-            case ReadData read when ReadMs > 0:
-                cluster.At(cluster.Now.MonotonicMs + ReadMs, () => Handle(pg, Read(pg, read)));
+            case ReadData read when ReadLatencyMs > 0:
+                cluster.ScheduleAt(cluster.Now.MonotonicMs + ReadLatencyMs, () => Handle(pg, Read(pg, read)));
                 break;
             case ReadData read:
-                cluster.Later(() => Handle(pg, Read(pg, read)));
+                cluster.Defer(() => Handle(pg, Read(pg, read)));
                 break;
             case ReplyToClient reply:
                 cluster.Replies.Add(reply);
@@ -219,14 +220,14 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
                 cluster.Drops.Add(drop);
                 break;
             case RequestUpThru request:
-                cluster.WantUpThru(Id, request.Epoch);
+                cluster.RequestUpThru(Id, request.Epoch);
                 break;
             case RequestPgTemp request:
-                cluster.WantPgTemp(pg, request.Acting);
+                cluster.RequestPgTemp(pg, request.Acting);
                 break;
             case RequestReservation request:
-                Reserved.Add((pg, request.Side));
-                cluster.Later(() => Handle(pg, new ReservationGranted(request.Side)));
+                Reserved.Add((pg, request.Kind));
+                cluster.Defer(() => Handle(pg, new ReservationGranted(request.Kind)));
                 break;
             case WakeAt wake:
                 WakeAt(pg, wake.MonotonicMs);
@@ -238,14 +239,14 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
                 foreach (PlacementGroup child in split.Children)
                 {
                     Pgs[child.Id] = child;
-                    cluster.Later(() => CatchUp(child.Id));
+                    cluster.Defer(() => CatchUp(child.Id));
                 }
 
                 break;
             case SplitCompleted split:
                 foreach (PgId child in split.Children)
                 {
-                    cluster.Later(() => Handle(child, new SplitDurable()));
+                    cluster.Defer(() => Handle(child, new SplitDurable()));
                 }
 
                 break;
@@ -256,7 +257,7 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
                 cluster.Transcript.Add($"{Id} {line.Text}");
                 break;
             case ReleaseReservation release:
-                Reserved.Remove((pg, release.Side));
+                Reserved.Remove((pg, release.Kind));
                 break;
             default:
                 throw new InvalidOperationException($"unknown effect {effect}");
@@ -265,7 +266,7 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
 
     private DataRead Read(PgId pg, ReadData read)
     {
-        Reading?.Invoke(read.Object);
+        OnRead?.Invoke(read.Object);
         try
         {
             return new DataRead(read.Token, Store.Read(pg, read.Object, read.Offset, (ulong)read.Length));

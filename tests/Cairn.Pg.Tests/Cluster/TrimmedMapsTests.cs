@@ -2,51 +2,51 @@ using Cairn.Maps;
 
 namespace Cairn.Pg.Tests.Cluster;
 
-/// <summary>Maps are not kept for ever: what a copy does not know of its past, it must hear from others.</summary>
+/// <summary>Old maps are trimmed, so a replica must learn the history that it missed from its peers.</summary>
 public sealed class TrimmedMapsTests
 {
     [Fact]
-    public void The_stored_epoch_of_an_idle_pg_stays_near_the_newest()
+    public void The_stored_epoch_of_an_idle_PG_stays_close_to_the_newest()
     {
         var cluster = new TestCluster(3, 0, 1, 2);
         cluster.RunFor(2000);
-        Forget(cluster);
-        Assert.All(cluster.Osds, osd => Assert.True(PlacementGroup.StoredEpochOf(osd.Store, cluster.Pg) >= cluster.OldestKept));
+        TrimMaps(cluster);
+        Assert.All(cluster.Osds, osd => Assert.True(PlacementGroup.GetStoredEpoch(osd.Store, cluster.Pg) >= cluster.OldestEpoch));
     }
 
     [Fact]
-    public void Maps_from_before_its_stored_epoch_are_not_needed_for_a_pg_that_is_clean()
+    public void A_clean_PG_does_not_need_maps_from_before_its_stored_epoch()
     {
         var cluster = new TestCluster(3, 0, 1, 2);
         cluster.RunFor(2000);
-        Forget(cluster);
+        TrimMaps(cluster);
         cluster.RunFor(6000);
         Epoch needed = cluster.Primary.LastStats!.LastEpochClean;
-        Assert.True(needed > cluster.OldestKept);
-        // Else they know less of their past than there was.
-        Assert.All(cluster.Osds, osd => Assert.True(PlacementGroup.StoredEpochOf(osd.Store, cluster.Pg) >= needed));
+        Assert.True(needed > cluster.OldestEpoch);
+        // Otherwise they would have a gap in their history.
+        Assert.All(cluster.Osds, osd => Assert.True(PlacementGroup.GetStoredEpoch(osd.Store, cluster.Pg) >= needed));
     }
 
     [Fact]
-    public void A_copy_from_before_the_oldest_map_is_brought_up_to_date()
+    public void A_replica_older_than_the_oldest_map_is_recovered()
     {
         var cluster = new TestCluster(4, 0, 1, 2);
-        cluster.Down(3, 0, 1, 2); // Of no concern: the other copies know that it never served.
+        cluster.Down(3, 0, 1, 2); // Irrelevant: the other replicas know that it never served the PG.
         cluster.Run();
         cluster.Write("a", "one");
         cluster.Down(0, 1, 2);
         cluster.RunFor(3000);
         cluster.Write("a", "two");
-        Forget(cluster);
+        TrimMaps(cluster);
         cluster.Up(0, 0, 1, 2);
         cluster.RunFor(5000);
         Assert.Equal("two", cluster.Read("a"));
-        Assert.Equal("a=two", cluster.Content(0));
+        Assert.Equal("a=two", cluster.GetContent(0));
         Assert.Equal("active+clean", cluster.Primary.LastStats!.State);
     }
 
     [Fact]
-    public void Copies_that_do_not_know_who_served_meanwhile_wait_for_everyone()
+    public void Replicas_with_a_gap_in_their_history_wait_for_all_OSDs()
     {
         var cluster = new TestCluster(4, 0, 1, 2);
         cluster.Run();
@@ -58,7 +58,7 @@ public sealed class TrimmedMapsTests
         cluster.Write("a", "two");
         cluster.Down(2, 3);
         cluster.Down(3);
-        Forget(cluster);
+        TrimMaps(cluster);
         cluster.Up(0, 0);
         cluster.Up(1, 0, 1);
         cluster.RunFor(5000);
@@ -74,21 +74,21 @@ public sealed class TrimmedMapsTests
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public void A_new_primary_that_nobody_told_waits_for_all_who_may_have_served_until_they_are_given_up(bool areGivenUp)
+    public void A_new_primary_without_notifies_waits_for_all_possible_members_until_they_are_marked_lost(bool areMarkedLost)
     {
         var cluster = new TestCluster(4, 1, new PgOptions(), [0, 1, 2]);
         cluster.Run();
         cluster.Write("a", "one");
-        Forget(cluster);
+        TrimMaps(cluster);
         cluster.Down([0, 1, 2], [3]);
         cluster.Osds[3].CreateFromMaps(cluster.Pg);
         cluster.RunFor(5000);
         Assert.Contains("down", cluster.Primary.LastStats!.State);
         Assert.Equal([new OsdId(0), new OsdId(1), new OsdId(2)], cluster.Primary.LastStats!.BlockedBy);
 
-        if (areGivenUp)
+        if (areMarkedLost)
         {
-            cluster.NextMap(change: static m => m with { Osds = [.. m.Osds.Select(o => o!.Up ? o : o with { LostAt = m.Epoch })] });
+            cluster.AdvanceMap(change: static m => m with { Osds = [.. m.Osds.Select(o => o!.Up ? o : o with { LostAt = m.Epoch })] });
         }
         else
         {
@@ -96,11 +96,11 @@ public sealed class TrimmedMapsTests
         }
 
         cluster.RunFor(5000);
-        Assert.Equal(areGivenUp ? "NotFound" : "one", cluster.Read("a"));
+        Assert.Equal(areMarkedLost ? "NotFound" : "one", cluster.Read("a"));
     }
 
     [Fact]
-    public void A_copy_that_missed_a_split_too_long_ago_still_gives_the_children_their_share()
+    public void A_replica_that_missed_a_split_in_trimmed_maps_still_splits_its_objects()
     {
         var cluster = new TestCluster(3, 0, 1, 2);
         cluster.Run();
@@ -114,8 +114,8 @@ public sealed class TrimmedMapsTests
             cluster.Down(osd);
         }
 
-        cluster.NextMap(null, static m => m with { Pools = m.Pools.SetItem(1, m.Pools[1] with { PgNum = 4 }) });
-        Forget(cluster);
+        cluster.AdvanceMap(null, static m => m with { Pools = m.Pools.SetItem(1, m.Pools[1] with { PgNum = 4 }) });
+        TrimMaps(cluster);
         cluster.Up(0, 0);
         cluster.Up(1, 0, 1);
         cluster.Up(2, 0, 1, 2);
@@ -125,14 +125,14 @@ public sealed class TrimmedMapsTests
     }
 
     [Fact]
-    public void An_old_copy_of_a_pg_that_is_clean_elsewhere_casts_no_doubt_on_its_past()
+    public void An_old_copy_of_a_PG_that_is_clean_elsewhere_does_not_add_a_gap_to_its_history()
     {
         var cluster = new TestCluster(5, 1, new PgOptions(), [0, 1, 2]);
         cluster.Run();
         cluster.Write("a", "one");
         cluster.Down(0, 1, 2, 3);
         cluster.RunFor(5000);
-        Forget(cluster);
+        TrimMaps(cluster);
         cluster.Up(0, 1, 2, 3);
         cluster.RunFor(5000);
         Assert.Empty(cluster.Osds[0].Pgs);
@@ -143,27 +143,27 @@ public sealed class TrimmedMapsTests
     }
 
     [Fact]
-    public void An_old_copy_whose_pool_is_gone_goes_too()
+    public void An_old_copy_of_a_removed_pool_is_deleted()
     {
         var cluster = new TestCluster(3, 0, 1, 2);
         cluster.Run();
         cluster.Down(0, 1, 2);
-        cluster.NextMap(null, static m => m with { Pools = m.Pools.Clear(), MaxPoolId = 1 });
+        cluster.AdvanceMap(null, static m => m with { Pools = m.Pools.Clear(), MaxPoolId = 1 });
         cluster.Run();
-        Forget(cluster);
+        TrimMaps(cluster);
         cluster.Up(0, 0, 1, 2);
         cluster.Run();
         Assert.Empty(cluster.Osds[0].Store.ListCollections());
     }
 
-    private static void Forget(TestCluster cluster)
+    private static void TrimMaps(TestCluster cluster)
     {
         for (int i = 0; i < 200; i++)
         {
-            cluster.NextMap();
+            cluster.AdvanceMap();
             cluster.Run();
         }
 
-        cluster.OldestKept = new Epoch(cluster.Map.Epoch.Value - 100);
+        cluster.OldestEpoch = new Epoch(cluster.Map.Epoch.Value - 100);
     }
 }

@@ -8,8 +8,8 @@ using Cairn.Pg.Tests.Cluster;
 namespace Cairn.Pg.Tests.Histories;
 
 /// <summary>
-/// Plays a history: lines that begin with <c>&gt;</c> say what happens to the cluster, those that begin with <c>#</c> are for the reader,
-/// and all others are what comes of it.
+/// Replays a history. Lines that begin with <c>&gt;</c> are commands for the cluster, those that begin with <c>#</c> are comments, and all
+/// others are the resulting output.
 /// </summary>
 internal sealed class HistoryScript
 {
@@ -21,10 +21,10 @@ internal sealed class HistoryScript
     private int _events;
     private int _replies;
 
-    public static string Run(string told)
+    public static string Run(string transcript)
     {
         var script = new HistoryScript();
-        foreach (string line in told.Split('\n'))
+        foreach (string line in transcript.Split('\n'))
         {
             if (line.StartsWith('#'))
             {
@@ -35,9 +35,9 @@ internal sealed class HistoryScript
                 script._text.Append(line).Append('\n');
                 int before = script._text.Length;
                 string[] words = line[2..].Split(' ');
-                bool isHidden = words[0] == "hidden"; // As told in another history.
-                script.Do(isHidden ? words[1..] : words);
-                script.Look();
+                bool isHidden = words[0] == "hidden"; // Already shown in another history.
+                script.Execute(isHidden ? words[1..] : words);
+                script.RecordChanges();
                 script._text.Length = isHidden ? before : script._text.Length;
                 script._text.Append('\n');
             }
@@ -46,7 +46,7 @@ internal sealed class HistoryScript
         return script._text.ToString().TrimEnd('\n') + "\n";
     }
 
-    private void Do(string[] words)
+    private void Execute(string[] words)
     {
         int[] numbers =
         [
@@ -69,23 +69,23 @@ internal sealed class HistoryScript
             case "up": // up 0 serve 0 1 2
                 _cluster.Up(numbers[0], numbers[1..]);
                 break;
-            case "serve": // serve 3 1 2: CRUSH wants the PG there from now on
-                _cluster.NextMap(numbers);
+            case "serve": // serve 3 1 2: CRUSH maps the PG to these OSDs from now on
+                _cluster.AdvanceMap(numbers);
                 break;
-            case "split": // split 2: the pool has that many PGs
-                _cluster.NextMap(null, m => m with { Pools = m.Pools.SetItem(1, m.Pools[1] with { PgNum = (uint)numbers[0] }) });
+            case "split": // split 2: sets the pool's pg_num
+                _cluster.AdvanceMap(null, m => m with { Pools = m.Pools.SetItem(1, m.Pools[1] with { PgNum = (uint)numbers[0] }) });
                 break;
-            case "lose": // lose RepOp: from now on such messages don't arrive
+            case "lose": // lose RepOp: messages of this type are dropped from now on
                 _lost = words[1];
                 break;
             case "wait": // wait 700 ms
                 _cluster.RunFor(numbers[0]);
                 return;
             case "show":
-                Show();
+                ShowContents();
                 return;
             default:
-                throw new InvalidOperationException($"no history knows '{words[0]}'");
+                throw new InvalidOperationException($"unknown history command '{words[0]}'");
         }
 
         _cluster.Run();
@@ -94,24 +94,24 @@ internal sealed class HistoryScript
     private void Begin(int[] numbers, bool hasLogLimit)
     {
         int entries = hasLogLimit ? numbers[^1] : 500;
-        var options = new PgOptions { LogEntriesMin = entries, LogEntriesMax = entries, LogTrimBatch = 1 };
+        var options = new PgOptions { MinLogEntries = entries, MaxLogEntries = entries, LogTrimBatch = 1 };
         _cluster = new TestCluster(numbers[0], 2, options, hasLogLimit ? numbers[1..^1] : numbers[1..]);
-        _cluster.Passes = (from, to, message) =>
+        _cluster.MessageFilter = (from, to, message) =>
         {
-            Look();
+            RecordChanges();
             bool isLost = message.GetType().Name == _lost;
-            Write($"{from} > {to}", MessageText.Of(message) + (isLost ? "   (lost)" : ""));
+            Write($"{from} > {to}", PgMessageFormatter.Format(message) + (isLost ? "   (lost)" : ""));
             return !isLost;
         };
     }
 
-    /// <summary>What has changed since the last look, but for the messages.</summary>
-    private void Look()
+    /// <summary>Records everything that has changed since the last call, except messages.</summary>
+    private void RecordChanges()
     {
         if (_cluster.Map.Epoch > _shown)
         {
             _shown = _cluster.Map.Epoch;
-            PgMapping mapping = _cluster.MapOf(_cluster.Map, _cluster.Pg);
+            PgMapping mapping = _cluster.GetMapping(_cluster.Map, _cluster.Pg);
             Write("map", $"{_shown}: up [{string.Join(' ', mapping.Up)}] acting [{string.Join(' ', mapping.Acting)}]");
         }
 
@@ -137,11 +137,11 @@ internal sealed class HistoryScript
         {
             OsdOpReply reply = _cluster.Replies[_replies].Reply;
             string data = reply.Results.Count > 0 ? Encoding.UTF8.GetString(reply.Results[0].Data.Span) : "";
-            Write("client", $"is told {reply.Status}{(data.Length > 0 ? $": {data}" : $" at {reply.Version}")}");
+            Write("client", $"receives {reply.Status}{(data.Length > 0 ? $": {data}" : $" at {reply.Version}")}");
         }
     }
 
-    private void Show()
+    private void ShowContents()
     {
         foreach (TestOsd osd in _cluster.Osds.Where(static o => o.IsAlive))
         {
@@ -149,7 +149,7 @@ internal sealed class HistoryScript
             {
                 Write(
                     osd.Id.ToString(),
-                    $"pg {pg} holds {(_cluster.Content(osd.Id.Value, pg) is { Length: > 0 } objects ? objects : "nothing")}");
+                    $"pg {pg} holds {(_cluster.GetContent(osd.Id.Value, pg) is { Length: > 0 } objects ? objects : "nothing")}");
             }
         }
     }

@@ -7,7 +7,7 @@ using Cairn.Objects.Transactions;
 using Cairn.Pg.Log;
 using Cairn.Pg.Storage;
 using Cairn.Simulation.Stores;
-using static Cairn.Pg.Tests.Log.LogMergeTests;
+using static Cairn.Pg.Tests.Log.LogMergerTests;
 
 namespace Cairn.Pg.Tests.Log;
 
@@ -15,13 +15,15 @@ public sealed class ObjectChangesTests
 {
     private static readonly PgId Pg = new(1, 0);
 
-    /// <summary>Whatever was done between: who has the older version, and takes what the log names from the newer, has the newer.</summary>
+    /// <summary>
+    /// For any sequence of changes, applying the logged ranges of the newer version to the older one yields the newer one.
+    /// </summary>
     [Theory]
     [InlineData(1)]
     [InlineData(2)]
     [InlineData(3)]
     [InlineData(4)]
-    public void What_the_log_names_makes_any_older_version_the_newest(int seed)
+    public void The_logged_changes_turn_any_older_version_into_the_newest(int seed)
     {
         var random = new Random(seed);
         var content = ImmutableSortedDictionary<PgId, ModelCollection>.Empty.Add(Pg, ModelCollection.Empty);
@@ -32,12 +34,12 @@ public sealed class ObjectChangesTests
         {
             ModelObject? before = versions[^1];
             Eversion prior = before?.Version ?? Eversion.Zero;
-            StoreTransaction changes = Change(random, V(1, version), before is not null);
+            StoreTransaction changes = CreateRandomChange(random, V(1, version), before is not null);
             content = TransactionApplier.Apply(content, Pg, changes);
             ModelObject? after = content[Pg].Objects.GetValueOrDefault(Id("a"));
             log.Append(new LogEntry(after is null ? LogEntryKind.Delete : LogEntryKind.Modify, Id("a"), V(1, version), prior, default, 0)
             {
-                Changes = ObjectChanges.Of(changes),
+                Changes = ObjectChanges.FromTransaction(changes),
             });
             versions.Add(after);
             int older = random.Next(Math.Max(0, versions.Count - 20), versions.Count);
@@ -46,11 +48,11 @@ public sealed class ObjectChangesTests
                 continue;
             }
 
-            ObjectChanges found = log.ChangesBetween(Id("a"), copy.Version, after.Version);
+            ObjectChanges found = log.GetChangesBetween(Id("a"), copy.Version, after.Version);
             if (!found.IsAll)
             {
                 partial++;
-                Assert.Equal(after.Fingerprint(), Merge(copy, after, found).Fingerprint());
+                Assert.Equal(after.ComputeFingerprint(), Merge(copy, after, found).ComputeFingerprint());
             }
         }
 
@@ -58,63 +60,65 @@ public sealed class ObjectChangesTests
     }
 
     [Fact]
-    public void Nobody_knows_what_changed_before_the_log_begins_or_under_an_entry_that_does_not_say()
+    public void Changes_are_unknown_before_the_log_tail_or_across_an_entry_without_details()
     {
         var log = new PgLog();
-        log.Append(Entry(1, 0, new DataRange(0, 9)));
-        log.Append(Entry(2, 1, new DataRange(5, 7)));
-        log.Append(Entry(3, 2, new DataRange(6, 8)));
-        log.Append(Entry(4, 3) with { Changes = ObjectChanges.All });
-        log.Append(Entry(5, 4, new DataRange(1, 2)));
-        Assert.Equal([new DataRange(5, 8)], log.ChangesBetween(Id("a"), V(1, 1), V(1, 3)).Data);
-        Assert.True(log.ChangesBetween(Id("a"), V(1, 1), V(1, 5)).IsAll);
-        Assert.True(log.ChangesBetween(Id("b"), V(1, 1), V(1, 3)).IsAll);
-        Assert.True(log.ChangesBetween(Id("a"), V(1, 9), V(1, 3)).IsAll);
+        log.Append(CreateEntry(1, 0, new DataRange(0, 9)));
+        log.Append(CreateEntry(2, 1, new DataRange(5, 7)));
+        log.Append(CreateEntry(3, 2, new DataRange(6, 8)));
+        log.Append(CreateEntry(4, 3) with { Changes = ObjectChanges.All });
+        log.Append(CreateEntry(5, 4, new DataRange(1, 2)));
+        Assert.Equal([new DataRange(5, 8)], log.GetChangesBetween(Id("a"), V(1, 1), V(1, 3)).Data);
+        Assert.True(log.GetChangesBetween(Id("a"), V(1, 1), V(1, 5)).IsAll);
+        Assert.True(log.GetChangesBetween(Id("b"), V(1, 1), V(1, 3)).IsAll);
+        Assert.True(log.GetChangesBetween(Id("a"), V(1, 9), V(1, 3)).IsAll);
         log.TrimTo(V(1, 2), dupsTracked: 10);
-        Assert.True(log.ChangesBetween(Id("a"), V(1, 1), V(1, 3)).IsAll);
-        Assert.Equal([new DataRange(6, 8)], log.ChangesBetween(Id("a"), V(1, 2), V(1, 3)).Data);
+        Assert.True(log.GetChangesBetween(Id("a"), V(1, 1), V(1, 3)).IsAll);
+        Assert.Equal([new DataRange(6, 8)], log.GetChangesBetween(Id("a"), V(1, 2), V(1, 3)).Data);
     }
 
     [Fact]
-    public void An_entry_comes_back_with_its_changes_and_one_of_an_older_program_without()
+    public void An_entry_round_trips_with_its_changes_and_one_from_an_older_release_without_them()
     {
-        LogEntry entry = Entry(7, 3, new DataRange(4096, 8192), new DataRange(1 << 20, DataRange.NoEnd));
+        LogEntry entry = CreateEntry(7, 3, new DataRange(4096, 8192), new DataRange(1 << 20, DataRange.Unbounded));
         byte[] bytes = Encode(entry);
         var reader = new ByteReader(bytes);
-        Assert.Equal(entry, EntryDetails.ReadInto(PgCodec.ReadLogEntry(ref reader), ref reader));
-        reader.RequireEnd();
+        Assert.Equal(entry, LogEntryExtensionCodec.ReadExtensions(PgCodec.ReadLogEntry(ref reader), ref reader));
+        reader.EnsureFullyConsumed();
 
-        reader = new ByteReader(bytes.AsSpan(0, bytes.Length - Details(entry).Length));
-        Assert.Equal(entry with { Changes = ObjectChanges.All }, EntryDetails.ReadInto(PgCodec.ReadLogEntry(ref reader), ref reader));
+        reader = new ByteReader(bytes.AsSpan(0, bytes.Length - EncodeDetails(entry).Length));
+        Assert.Equal(
+            entry with { Changes = ObjectChanges.All },
+            LogEntryExtensionCodec.ReadExtensions(PgCodec.ReadLogEntry(ref reader), ref reader));
     }
 
-    /// <summary>An object's snapshots will be one unit with it: what a change did to them must not be passed over.</summary>
+    /// <summary>An object and its snapshots are one unit, so a change to the snapshots must not be ignored.</summary>
     [Fact]
-    public void Changes_that_only_a_newer_program_understands_are_refused() =>
+    public void Changes_that_only_a_newer_release_supports_are_rejected() =>
         Assert.Throws<MalformedDataException>(static () =>
         {
             var reader = new ByteReader([8, 0]);
-            EntryDetails.ReadChanges(ref reader);
+            LogEntryExtensionCodec.ReadChanges(ref reader);
         });
 
-    private static LogEntry Entry(ulong version, ulong prior, params DataRange[] data) =>
+    private static LogEntry CreateEntry(ulong version, ulong prior, params DataRange[] data) =>
         Modify("a", 1, version, prior == 0 ? default : V(1, prior)) with { Changes = new ObjectChanges(data, false, true) };
 
     private static byte[] Encode(LogEntry entry)
     {
         var buffer = new ArrayBufferWriter<byte>();
         PgCodec.Write(new ByteWriter(buffer), entry);
-        return [.. buffer.WrittenSpan, .. Details(entry)];
+        return [.. buffer.WrittenSpan, .. EncodeDetails(entry)];
     }
 
-    private static byte[] Details(LogEntry entry)
+    private static byte[] EncodeDetails(LogEntry entry)
     {
         var buffer = new ArrayBufferWriter<byte>();
-        EntryDetails.Write(new ByteWriter(buffer), entry);
+        LogEntryExtensionCodec.Write(new ByteWriter(buffer), entry);
         return buffer.WrittenSpan.ToArray();
     }
 
-    private static StoreTransaction Change(Random random, Eversion version, bool exists)
+    private static StoreTransaction CreateRandomChange(Random random, Eversion version, bool exists)
     {
         ObjectId id = Id("a");
         var changes = new StoreTransaction();

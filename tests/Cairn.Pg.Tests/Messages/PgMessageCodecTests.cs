@@ -7,7 +7,7 @@ using Cairn.Pg.Info;
 using Cairn.Pg.Intervals;
 using Cairn.Pg.Log;
 using Cairn.Pg.Messages;
-using static Cairn.Pg.Tests.Log.LogMergeTests;
+using static Cairn.Pg.Tests.Log.LogMergerTests;
 
 namespace Cairn.Pg.Tests.Messages;
 
@@ -17,33 +17,34 @@ public sealed class PgMessageCodecTests
     private static readonly Epoch Epoch = new(77);
 
     [Fact]
-    public void A_write_for_a_replica_comes_back_with_its_data_as_a_slice()
+    public void A_replica_write_round_trips_with_its_data_as_a_slice()
     {
         var transaction = new StoreTransaction()
             .Add(new WriteData(Id("a"), 5, new byte[] { 1, 2, 3 })).Add(new SetVersion(Id("a"), V(7, 8), 99));
         var sent = new RepOp(Modify("a", 7, 8, V(6, 1)), V(7, 7), transaction, false, V(6, 2), 10, -20) { Pg = Pg, Epoch = Epoch };
-        var back = (RepOp)Copy(sent);
+        var decoded = (RepOp)RoundTrip(sent);
         Assert.Equal((sent.Entry, sent.Previous, sent.TrimTo, sent.ObjectCount, sent.Bytes, sent.Pg, sent.Epoch), (
-            back.Entry, back.Previous, back.TrimTo, back.ObjectCount, back.Bytes, back.Pg, back.Epoch));
-        Assert.Equal([1, 2, 3], ((WriteData)back.Transaction.Ops[0]).Data.ToArray());
+            decoded.Entry, decoded.Previous, decoded.TrimTo, decoded.ObjectCount, decoded.Bytes, decoded.Pg, decoded.Epoch));
+        Assert.Equal([1, 2, 3], ((WriteData)decoded.Transaction.Ops[0]).Data.ToArray());
     }
 
     [Fact]
-    public void A_push_comes_back_whole()
+    public void A_push_round_trips()
     {
         var sent = new Push(
             Id("ä"), V(1, 2), 3, 4, TransferCursor.Start, new TransferCursor(9, true, "k"), [new DataPart(0, new byte[] { 5, 6 })],
             [new("x", [7])], [new("o", [8, 9])]) { Pg = Pg, Epoch = Epoch };
-        var back = (Push)Copy(sent);
+        var decoded = (Push)RoundTrip(sent);
         Assert.Equal(
-            (sent.Object, sent.Version, sent.Size, sent.From, sent.Next), (back.Object, back.Version, back.Size, back.From, back.Next));
-        Assert.Equal([5, 6], Assert.Single(back.Data).Bytes.ToArray());
-        Assert.Equal(("x", "o"), (back.Xattrs![0].Key, back.Omap![0].Key));
-        Assert.Equal([8, 9], back.Omap[0].Value);
+            (sent.Object, sent.Version, sent.Size, sent.From, sent.Next),
+            (decoded.Object, decoded.Version, decoded.Size, decoded.From, decoded.Next));
+        Assert.Equal([5, 6], Assert.Single(decoded.Data).Bytes.ToArray());
+        Assert.Equal(("x", "o"), (decoded.Xattrs![0].Key, decoded.Omap![0].Key));
+        Assert.Equal([8, 9], decoded.Omap[0].Value);
     }
 
     [Fact]
-    public void A_push_of_what_changed_comes_back_with_each_part_in_its_place()
+    public void A_delta_push_round_trips_with_the_offset_of_each_part()
     {
         var sent = new Push(
             Id("a"), V(1, 9), 3, 90, TransferCursor.Start, null,
@@ -51,17 +52,17 @@ public sealed class PgMessageCodecTests
         {
             Pg = Pg, Epoch = Epoch, Since = V(1, 2),
         };
-        var back = (Push)Copy(sent);
+        var decoded = (Push)RoundTrip(sent);
         Assert.Equal(
             (sent.Object, sent.Version, sent.Size, sent.Since, sent.Next),
-            (back.Object, back.Version, back.Size, back.Since, back.Next));
-        Assert.Equal([(4UL, "05"), (70UL, "0607")], back.Data.Select(static p => (p.Offset, Convert.ToHexString(p.Bytes.Span))));
-        Assert.Null(back.Xattrs);
-        Assert.Equal("o", Assert.Single(back.Omap!).Key);
+            (decoded.Object, decoded.Version, decoded.Size, decoded.Since, decoded.Next));
+        Assert.Equal([(4UL, "05"), (70UL, "0607")], decoded.Data.Select(static p => (p.Offset, Convert.ToHexString(p.Bytes.Span))));
+        Assert.Null(decoded.Xattrs);
+        Assert.Equal("o", Assert.Single(decoded.Omap!).Key);
     }
 
     [Fact]
-    public void What_of_a_push_is_data_comes_beside_it_and_an_older_program_tells_nothing()
+    public void The_extents_of_a_push_are_in_the_details_and_absent_for_older_releases()
     {
         var sent = new Push(
             Id("a"), V(1, 9), 3, 90, TransferCursor.Start, null, [new DataPart(0, new byte[90])], [], [])
@@ -69,17 +70,17 @@ public sealed class PgMessageCodecTests
             Pg = Pg, Epoch = Epoch, Extents = [new DataRange(4, 9), new DataRange(70, 71)],
         };
         var details = new ArrayBufferWriter<byte>();
-        PgMessageCodec.EncodeDetails(sent, details);
+        PgMessageCodec.EncodeExtensions(sent, details);
         byte[] header = Encode(sent, out byte[] payload);
         Assert.Equal(sent.Extents, ((Push)PgMessageCodec.Decode(header, payload, details.WrittenSpan)).Extents);
         Assert.Empty(((Push)PgMessageCodec.Decode(header, payload)).Extents);
     }
 
     [Fact]
-    public void A_header_cut_anywhere_is_refused()
+    public void A_truncated_header_is_rejected()
     {
         byte[] header = Encode(new PgNotify(
-            new PgInfo { Pg = Pg, LastBackfill = BackfillCursor.At(Id("a")) },
+            new PgInfo { Pg = Pg, LastBackfill = BackfillCursor.FromObject(Id("a")) },
             new PastIntervals([new PastInterval(new Epoch(1), new Epoch(2), [new(0)], [new(0), OsdId.None], new(0), true)]),
             [new LeaseBound(new(4), 500)]) { Pg = Pg, Epoch = Epoch }, out _);
         Assert.IsType<PgNotify>(PgMessageCodec.Decode(header, default));
@@ -89,7 +90,7 @@ public sealed class PgMessageCodecTests
         }
     }
 
-    private static PgMessage Copy(PgMessage message)
+    private static PgMessage RoundTrip(PgMessage message)
     {
         byte[] header = Encode(message, out byte[] payload);
         return PgMessageCodec.Decode(header, payload);

@@ -10,14 +10,14 @@ public sealed class AttributeStepTests
     private readonly OpFixture _pg = new();
 
     [Fact]
-    public void An_xattr_makes_the_object()
+    public void Setting_an_xattr_creates_the_object()
     {
         Assert.True(_pg.Run(new SetXattrOp("a", Bytes("1"))).After.HasValue);
-        Assert.Equal("", _pg.Data());
+        Assert.Equal("", _pg.ReadData());
     }
 
     [Fact]
-    public void Xattrs_set_and_removed_in_one_operation_show_at_once()
+    public void Xattrs_set_and_removed_in_one_operation_are_visible_to_later_steps()
     {
         _pg.MustRun(new SetXattrOp("b", Bytes("2")), new SetXattrOp("c", Bytes("3")));
         StepResult result = _pg.MustRun(new SetXattrOp("a", Bytes("1")), new RemoveXattrOp("c"), new GetXattrsOp())[2];
@@ -27,7 +27,7 @@ public sealed class AttributeStepTests
     }
 
     [Fact]
-    public void The_xattrs_of_an_object_are_limited_all_together()
+    public void The_total_size_of_the_xattrs_of_an_object_is_limited()
     {
         for (int i = 0; i < 3; i++)
         {
@@ -41,7 +41,7 @@ public sealed class AttributeStepTests
     }
 
     [Fact]
-    public void Without_an_object_there_is_nothing_to_get_or_remove()
+    public void Gets_and_removes_fail_if_the_object_does_not_exist()
     {
         ObjectOp[] steps =
         [
@@ -55,10 +55,10 @@ public sealed class AttributeStepTests
     }
 
     [Fact]
-    public void Removing_an_xattr_that_is_not_there_is_no_fault() => _pg.MustRun(new WriteFullOp(default), new RemoveXattrOp("a"));
+    public void Removing_a_nonexistent_xattr_succeeds() => _pg.MustRun(new WriteFullOp(default), new RemoveXattrOp("a"));
 
     [Fact]
-    public void An_exclusive_create_fails_on_an_object_that_is_there()
+    public void An_exclusive_create_fails_if_the_object_exists()
     {
         _pg.MustRun(new CreateOp(Exclusive: true));
         Assert.Equal(OpStatus.Exists, _pg.Run(new CreateOp(Exclusive: true)).Status);
@@ -66,7 +66,7 @@ public sealed class AttributeStepTests
     }
 
     [Fact]
-    public void Omap_keys_come_in_the_order_of_their_bytes_a_page_at_a_time()
+    public void Omap_keys_are_returned_in_byte_order_one_page_at_a_time()
     {
         _pg.MustRun(new OmapSetOp(
             [new("b", Bytes("2")), new("\uFFFD", Bytes("4")), new("a", Bytes("1")), new("\U00010000", Bytes("5")), new("c", Bytes("3"))]));
@@ -79,9 +79,9 @@ public sealed class AttributeStepTests
     }
 
     [Fact]
-    public void A_page_ends_where_its_bytes_do_but_has_an_entry()
+    public void A_page_is_limited_in_bytes_but_has_at_least_one_entry()
     {
-        var pg = new OpFixture(OpLimits.Default with { OmapRangeBytesMax = 100 });
+        var pg = new OpFixture(OpLimits.Default with { MaxOmapRangeBytes = 100 });
         pg.MustRun(new OmapSetOp([new("a", new byte[200]), new("b", new byte[30]), new("c", new byte[30]), new("d", new byte[30])]));
         StepResult first = pg.MustRun(new OmapGetRangeOp(null, 10))[0];
         Assert.Equal(["a"], first.Values.Select(static v => v.Key));
@@ -93,9 +93,9 @@ public sealed class AttributeStepTests
     }
 
     [Fact]
-    public void All_that_an_operation_returns_must_fit_one_answer()
+    public void The_results_of_an_operation_must_fit_in_one_reply()
     {
-        var pg = new OpFixture(OpLimits.Default with { AnswerBytesMax = 10, AnswerNamesBytesMax = 50 });
+        var pg = new OpFixture(OpLimits.Default with { MaxReplyBytes = 10, MaxReplyNamesBytes = 50 });
         pg.MustRun(new WriteFullOp(new byte[6]), new SetXattrOp("x", new byte[5]), new OmapSetOp([new("k", new byte[5])]));
         pg.MustRun(new ReadOp(0, 0), new ReadOp(2, 100));
         Assert.Equal(OpStatus.TooLarge, pg.Run(new ReadOp(0, 0), new ReadOp(1, 0)).Status);
@@ -107,7 +107,7 @@ public sealed class AttributeStepTests
     }
 
     [Fact]
-    public void A_page_is_full_even_when_the_operation_removed_entries_of_it()
+    public void A_page_is_full_even_if_the_operation_removed_some_of_its_entries()
     {
         _pg.MustRun(new OmapSetOp([.. Enumerable.Range(0, 10).Select(i => KeyValuePair.Create($"k{i}", Bytes("v")))]));
         StepResult page = _pg.MustRun(

@@ -11,7 +11,7 @@ public sealed class CompareStepTests
     private readonly OpFixture _pg = new();
 
     [Fact]
-    public void A_failed_compare_undoes_the_steps_before_it_and_says_which_step_it_was()
+    public void A_failed_compare_undoes_the_earlier_steps_and_names_the_failing_step()
     {
         _pg.MustRun(new WriteFullOp(Bytes("old")));
         OpOutcome outcome = _pg.Run(
@@ -20,8 +20,8 @@ public sealed class CompareStepTests
         Assert.Equal(OpStatus.CompareFailed, outcome.Status);
         ErrorAssert.Mentions(outcome.Message, "3", "compare-xattr", "'a'");
         Assert.Empty(outcome.Results);
-        Assert.Equal("old", _pg.Data());
-        Assert.Empty(_pg.Store.GetXattrs(ThePg, Id));
+        Assert.Equal("old", _pg.ReadData());
+        Assert.Empty(_pg.Store.GetXattrs(TestPg, Id));
     }
 
     [Theory]
@@ -34,7 +34,7 @@ public sealed class CompareStepTests
     [InlineData(Comparison.Less, "c", true)]
     [InlineData(Comparison.Less, "a", false)]
     [InlineData(Comparison.LessOrEqual, "b", true)]
-    public void The_stored_value_stands_left_of_the_operator(Comparison comparison, string given, bool holds)
+    public void The_stored_value_is_the_left_operand(Comparison comparison, string given, bool holds)
     {
         _pg.MustRun(new SetXattrOp("x", Bytes("b")), new OmapSetOp([new("k", Bytes("b"))]));
         OpStatus expected = holds ? OpStatus.Ok : OpStatus.CompareFailed;
@@ -51,17 +51,17 @@ public sealed class CompareStepTests
     }
 
     [Fact]
-    public void An_extent_that_differs_is_reported_with_its_first_byte()
+    public void A_mismatched_extent_is_reported_with_its_first_differing_byte()
     {
         _pg.MustRun(new WriteFullOp(Bytes("hello")));
         OpOutcome outcome = _pg.Run(new CompareExtentOp(1, Bytes("elxo")), new WriteFullOp(Bytes("never")));
         Assert.Equal(OpStatus.CompareFailed, outcome.Status);
         Assert.Contains("byte 3", outcome.Message, StringComparison.Ordinal);
-        Assert.Equal("hello", _pg.Data());
+        Assert.Equal("hello", _pg.ReadData());
     }
 
     [Fact]
-    public void Past_the_end_an_extent_compares_as_zeroes()
+    public void An_extent_past_the_end_compares_as_zeroes()
     {
         Assert.Equal(OpStatus.Ok, _pg.Run(new CompareExtentOp(0, Bytes("\0\0"))).Status);
         _pg.MustRun(new WriteFullOp(Bytes("ab")));
@@ -75,11 +75,11 @@ public sealed class CompareStepTests
         _pg.MustRun(new WriteFullOp(Bytes("v1")));
         _pg.MustRun(new CompareExtentOp(0, Bytes("v1")), new WriteFullOp(Bytes("v2")));
         Assert.Equal(new DataExtent(0, 2), Assert.Single(_pg.Fetched));
-        Assert.Equal("v2", _pg.Data());
+        Assert.Equal("v2", _pg.ReadData());
     }
 
     [Fact]
-    public void The_first_failing_step_counts_even_if_a_later_one_is_known_to_fail_sooner()
+    public void The_first_failing_step_determines_the_result_even_if_a_later_failure_is_known_sooner()
     {
         _pg.MustRun(new WriteFullOp(Bytes("abc")));
         OpOutcome outcome = _pg.Run(new CompareExtentOp(0, Bytes("xyz")), new CreateOp(Exclusive: true));
@@ -90,7 +90,7 @@ public sealed class CompareStepTests
     }
 
     [Fact]
-    public void A_failure_that_no_data_can_change_is_told_without_reading()
+    public void A_failure_that_does_not_depend_on_data_is_reported_without_reading()
     {
         _pg.MustRun(new WriteFullOp(Bytes("abc")));
         OpOutcome outcome = _pg.Run(new ReadOp(0, 0), new GetXattrOp("none"));
@@ -99,7 +99,7 @@ public sealed class CompareStepTests
     }
 
     [Fact]
-    public void An_asserted_version_is_that_of_the_object_before_the_operation()
+    public void A_version_assertion_checks_the_version_before_the_operation()
     {
         Eversion version = _pg.Run(new WriteFullOp(Bytes("x"))).Version;
         Assert.Equal(OpStatus.VersionMismatch, _pg.Run(new AssertVersionOp(new Eversion(new Epoch(1), 1)), new RemoveOp()).Status);

@@ -18,7 +18,7 @@ public sealed class CompoundPropertyTests
         Gen.Const((ObjectOp)new CreateOp(false)));
 
     [Fact]
-    public void Steps_in_one_operation_do_what_they_do_one_by_one() =>
+    public void Steps_have_the_same_effect_in_one_operation_as_individually() =>
         Gen.Select(DataStep.Array[0, 4], DataStep.Array[1, 6]).Sample((setup, steps) =>
         {
             var together = new OpFixture();
@@ -31,7 +31,7 @@ public sealed class CompoundPropertyTests
             OpOutcome compound = together.Run([.. steps, new CreateOp(false), new ReadOp(0, 0)]);
             if (compound.Status != OpStatus.Ok)
             {
-                return; // Some remove found nothing: one by one, the others would have gone on.
+                return; // A remove failed with NotFound. Run individually, the other steps would have continued.
             }
 
             foreach (ObjectOp step in steps)
@@ -40,8 +40,8 @@ public sealed class CompoundPropertyTests
             }
 
             apart.Run(new CreateOp(false));
-            string expected = apart.Data();
+            string expected = apart.ReadData();
             Assert.Equal(expected, OpFixture.Text(compound.Results[^1].Data));
-            Assert.Equal(expected, together.Data());
+            Assert.Equal(expected, together.ReadData());
         });
 }

@@ -11,14 +11,14 @@ public sealed class DataStepTests
     private readonly OpFixture _pg = new();
 
     [Fact]
-    public void A_write_makes_the_object_with_the_new_version()
+    public void A_write_creates_the_object_with_the_new_version()
     {
         OpOutcome outcome = _pg.Run(new WriteOp(0, Bytes("hello")));
 
         Assert.Equal(OpStatus.Ok, outcome.Status);
         Assert.Null(outcome.Before);
         Assert.Equal(new ObjectStat(5, outcome.Version, 1001), outcome.After);
-        Assert.True(_pg.Store.TryStat(ThePg, Id, out ObjectStat stat));
+        Assert.True(_pg.Store.TryStat(TestPg, Id, out ObjectStat stat));
         Assert.Equal(outcome.After, stat);
     }
 
@@ -26,7 +26,7 @@ public sealed class DataStepTests
     public void A_gap_before_a_write_reads_as_zeroes()
     {
         _pg.MustRun(new WriteOp(3, Bytes("x")));
-        Assert.Equal("\0\0\0x", _pg.Data());
+        Assert.Equal("\0\0\0x", _pg.ReadData());
     }
 
     [Fact]
@@ -34,38 +34,38 @@ public sealed class DataStepTests
     {
         _pg.MustRun(new WriteOp(0, Bytes("a long text")), new SetXattrOp("colour", Bytes("red")));
         _pg.MustRun(new WriteFullOp(Bytes("short")));
-        Assert.Equal("short", _pg.Data());
+        Assert.Equal("short", _pg.ReadData());
         Assert.Equal("red", Text(_pg.MustRun(new GetXattrOp("colour"))[0].Data));
     }
 
     [Fact]
-    public void Append_sees_what_a_truncate_before_it_left()
+    public void An_append_sees_the_result_of_an_earlier_truncate()
     {
         _pg.MustRun(new WriteFullOp(Bytes("hello world")));
         _pg.MustRun(new TruncateOp(5), new AppendOp(Bytes("!")));
-        Assert.Equal("hello!", _pg.Data());
+        Assert.Equal("hello!", _pg.ReadData());
     }
 
     [Fact]
-    public void What_is_cut_off_does_not_come_back_when_the_object_grows_again()
+    public void Truncated_data_does_not_reappear_when_the_object_grows_again()
     {
         _pg.MustRun(new WriteFullOp(Bytes("secret")));
         StepResult read = _pg.MustRun(new TruncateOp(1), new TruncateOp(4), new ReadOp(0, 0))[2];
         Assert.Equal("s\0\0\0", Text(read.Data));
-        Assert.Equal("s\0\0\0", _pg.Data());
+        Assert.Equal("s\0\0\0", _pg.ReadData());
     }
 
     [Fact]
-    public void Zeroing_neither_grows_nor_makes_an_object()
+    public void Zeroing_neither_grows_nor_creates_an_object()
     {
         Assert.False(_pg.Run(new ZeroOp(0, 10)).Mutated);
         _pg.MustRun(new WriteFullOp(Bytes("abc")));
         _pg.MustRun(new ZeroOp(1, 10));
-        Assert.Equal("a\0\0", _pg.Data());
+        Assert.Equal("a\0\0", _pg.ReadData());
     }
 
     [Fact]
-    public void Truncating_what_is_not_there_changes_nothing()
+    public void Truncating_a_nonexistent_object_changes_nothing()
     {
         OpOutcome outcome = _pg.Run(new TruncateOp(7));
         Assert.Equal(OpStatus.Ok, outcome.Status);
@@ -74,10 +74,10 @@ public sealed class DataStepTests
     }
 
     [Fact]
-    public void A_write_of_nothing_past_the_end_grows_the_object()
+    public void An_empty_write_past_the_end_grows_the_object()
     {
         _pg.MustRun(new WriteOp(4, default));
-        Assert.Equal("\0\0\0\0", _pg.Data());
+        Assert.Equal("\0\0\0\0", _pg.ReadData());
     }
 
     [Fact]
@@ -91,7 +91,7 @@ public sealed class DataStepTests
     }
 
     [Fact]
-    public void A_read_behind_a_write_in_the_same_operation_sees_it_over_the_stored_bytes()
+    public void A_read_after_a_write_in_the_same_operation_sees_the_write()
     {
         _pg.MustRun(new WriteFullOp(Bytes("hello world")));
         IReadOnlyList<StepResult> results = _pg.MustRun(
@@ -102,7 +102,7 @@ public sealed class DataStepTests
     }
 
     [Fact]
-    public void A_read_of_what_the_operation_itself_wrote_needs_no_data()
+    public void A_read_of_data_written_in_the_same_operation_needs_no_fetch()
     {
         StepResult read = _pg.MustRun(new WriteFullOp(Bytes("new")), new ReadOp(0, 0))[1];
         Assert.Equal("new", Text(read.Data));
@@ -110,16 +110,16 @@ public sealed class DataStepTests
     }
 
     [Fact]
-    public void A_stat_behind_a_write_gives_the_new_size_version_and_time()
+    public void A_stat_after_a_write_returns_the_new_size_version_and_time()
     {
         OpOutcome outcome = _pg.Run(new AppendOp(Bytes("abc")), new StatOp());
         Assert.Equal(outcome.After, outcome.Results[1].Stat);
     }
 
     [Fact]
-    public void The_size_limit_holds_for_appends_too()
+    public void The_size_limit_applies_to_appends_too()
     {
-        var pg = new OpFixture(OpLimits.Default with { ObjectBytesMax = 8 });
+        var pg = new OpFixture(OpLimits.Default with { MaxObjectBytes = 8 });
         pg.MustRun(new AppendOp(Bytes("12345678")));
         OpOutcome outcome = pg.Run(new AppendOp(Bytes("9")));
         Assert.Equal(OpStatus.TooLarge, outcome.Status);
@@ -128,7 +128,7 @@ public sealed class DataStepTests
     }
 
     [Fact]
-    public void Removing_leaves_nothing_behind_for_the_steps_after_it()
+    public void Steps_after_a_remove_see_no_old_data_or_attributes()
     {
         _pg.MustRun(new WriteFullOp(Bytes("old")), new SetXattrOp("x", Bytes("1")), new OmapSetOp([new("k", Bytes("v"))]));
         IReadOnlyList<StepResult> results = _pg.MustRun(
@@ -137,12 +137,12 @@ public sealed class DataStepTests
         Assert.Empty(results[2].Values);
         Assert.Empty(results[3].Values);
         Assert.Equal("\0\0\0", Text(results[5].Data));
-        Assert.Equal("\0\0\0", _pg.Data());
-        Assert.Empty(_pg.Store.GetXattrs(ThePg, Id));
+        Assert.Equal("\0\0\0", _pg.ReadData());
+        Assert.Empty(_pg.Store.GetXattrs(TestPg, Id));
     }
 
     [Fact]
-    public void An_object_made_and_removed_in_one_operation_changes_nothing()
+    public void Creating_and_removing_an_object_in_one_operation_changes_nothing()
     {
         OpOutcome outcome = _pg.Run(new WriteFullOp(Bytes("x")), new RemoveOp());
         Assert.Equal(OpStatus.Ok, outcome.Status);
@@ -150,7 +150,7 @@ public sealed class DataStepTests
     }
 
     [Fact]
-    public void Data_of_another_state_of_the_object_is_asked_for_again()
+    public void Data_fetched_for_an_older_version_is_requested_again()
     {
         _pg.MustRun(new WriteFullOp(Bytes("first")));
         var transaction = new StoreTransaction();
@@ -159,6 +159,6 @@ public sealed class DataStepTests
 
         OpOutcome again = _pg.Execute(transaction, new FetchedData(asked.Before, [Bytes("first")]), new ReadOp(0, 0));
 
-        Assert.Equal(new DataExtent(0, 6), Assert.Single(again.Needs));
+        Assert.Equal(new DataExtent(0, 6), Assert.Single(again.RequiredExtents));
     }
 }

@@ -11,9 +11,9 @@ public sealed class ObjectListerTests
     private readonly OpFixture _pg = new();
 
     [Fact]
-    public void Pages_give_every_object_once_in_the_order_of_its_hash()
+    public void Pages_list_every_object_once_in_hash_order()
     {
-        List<ObjectId> made = Make("", 600);
+        List<ObjectId> created = CreateObjects("", 600);
         var seen = new List<ObjectId>();
         ObjectId? after = null;
         StepResult page;
@@ -24,32 +24,32 @@ public sealed class ObjectListerTests
             after = page.Objects[^1];
         }
         while (page.More);
-        Assert.Equal(made.Order(), seen);
+        Assert.Equal(created.Order(), seen);
     }
 
     [Fact]
-    public void Only_the_namespace_asked_for_is_listed()
+    public void Only_the_requested_namespace_is_listed()
     {
-        Make("", 5);
-        List<ObjectId> wanted = Make("fruit", 3);
+        CreateObjects("", 5);
+        List<ObjectId> wanted = CreateObjects("fruit", 3);
         Assert.Equal(wanted.Order(), List(new ListObjectsOp(null, 100, "fruit")).Objects);
         Assert.Equal(5, List(new ListObjectsOp(null, 100, "")).Objects.Count);
         Assert.Equal(8, List(new ListObjectsOp(null, 100, null)).Objects.Count);
     }
 
-    /// <summary>A PG with a million other objects would else keep its shard from all other PGs until it has looked at them.</summary>
+    /// <summary>Otherwise a PG with a million other objects would block all other PGs of its shard until it had scanned them.</summary>
     [Fact]
-    public void Of_a_namespace_with_few_objects_a_page_ends_before_all_others_were_looked_at()
+    public void A_page_of_a_sparse_namespace_ends_before_the_entire_PG_is_scanned()
     {
-        Make("", ObjectLister.LookedAtMax * 3);
-        List<ObjectId> wanted = Make("fruit", 3);
+        CreateObjects("", ObjectLister.MaxScanned * 3);
+        List<ObjectId> wanted = CreateObjects("fruit", 3);
         var seen = new List<ObjectId>();
         int pages = 1;
         StepResult page = List(new ListObjectsOp(null, 100, "fruit"));
         for (; page.More; pages++)
         {
             seen.AddRange(page.Objects);
-            Assert.Equal("", page.ListedTo!.Name); // Names of others are none of the client's business.
+            Assert.Equal("", page.ListedTo!.Name); // The client must not see names from other namespaces.
             page = List(new ListObjectsOp(page.ListedTo, 100, "fruit"));
         }
 
@@ -58,34 +58,34 @@ public sealed class ObjectListerTests
     }
 
     [Fact]
-    public void Objects_not_recovered_yet_are_listed_and_removed_ones_are_not()
+    public void Missing_objects_are_listed_and_removed_ones_are_not()
     {
-        List<ObjectId> made = [.. Make("", 4).Order()];
+        List<ObjectId> created = [.. CreateObjects("", 4).Order()];
         var missing = new ObjectId(1, "", "elsewhere");
         IReadOnlyList<ObjectId> listed = ObjectLister.List(
-            _pg.Store, ThePg, new ListObjectsOp(null, 100, null), OpLimits.Default, [missing, made[3]], id => id == made[0]).Objects;
-        Assert.Equal(made.Skip(1).Append(missing).Order(), listed);
+            _pg.Store, TestPg, new ListObjectsOp(null, 100, null), OpLimits.Default, [missing, created[3]], id => id == created[0]).Objects;
+        Assert.Equal(created.Skip(1).Append(missing).Order(), listed);
     }
 
     [Fact]
-    public void Objects_are_found_by_their_names_also_those_that_are_missing_here()
+    public void Objects_are_found_by_name_even_if_they_are_missing_locally()
     {
-        ObjectId stored = Make("", 1)[0];
+        ObjectId stored = CreateObjects("", 1)[0];
         var op = new FindObjectsOp(
             stored.Namespace,
             ["nothing", stored.Name, .. Enumerable.Range(0, 7).Select(static i => $"no{i}"), "missing"]);
-        StepResult result = ObjectLister.Find(_pg.Store, ThePg, op, static id => id.Name == "missing");
+        StepResult result = ObjectLister.GetExistenceBitmap(_pg.Store, TestPg, op, static id => id.Name == "missing");
         Assert.Equal([0b10, 0b10], result.Data.ToArray());
     }
 
-    private StepResult List(ListObjectsOp op) => ObjectLister.List(_pg.Store, ThePg, op, OpLimits.Default);
+    private StepResult List(ListObjectsOp op) => ObjectLister.List(_pg.Store, TestPg, op, OpLimits.Default);
 
-    private List<ObjectId> Make(string nspace, int count)
+    private List<ObjectId> CreateObjects(string nspace, int count)
     {
         var ids = Enumerable.Range(0, count).Select(i => new ObjectId(1, nspace, $"object-{i}")).ToList();
         var transaction = new StoreTransaction();
         ids.ForEach(id => transaction.Add(new TouchObject(id)));
-        _pg.Store.Submit(ThePg, transaction);
+        _pg.Store.Submit(TestPg, transaction);
         return ids;
     }
 }

@@ -8,10 +8,10 @@ using Cairn.Simulation.Stores;
 
 namespace Cairn.Pg.Tests.Ops;
 
-/// <summary>One PG on a model store, and operations executed on it as a primary would.</summary>
+/// <summary>One PG on a model store, which executes operations as a primary would.</summary>
 internal sealed class OpFixture
 {
-    public static readonly PgId ThePg = new(1, 0);
+    public static readonly PgId TestPg = new(1, 0);
 
     public static readonly ObjectId Id = new(1, "", "apple");
 
@@ -20,36 +20,37 @@ internal sealed class OpFixture
 
     public OpFixture(OpLimits? limits = null)
     {
-        Store.Submit(ThePg, new StoreTransaction().Add(new CreateCollection()));
-        _executor = new OpExecutor(Store, ThePg, () => limits ?? OpLimits.Default);
+        Store.Submit(TestPg, new StoreTransaction().Add(new CreateCollection()));
+        _executor = new OpExecutor(Store, TestPg, () => limits ?? OpLimits.Default);
     }
 
     public ModelStore Store { get; } = new();
 
-    /// <summary>Extents the last operation read from the store.</summary>
+    /// <summary>The extents that the last operation read from the store.</summary>
     public IReadOnlyList<DataExtent> Fetched { get; private set; } = [];
 
     public static ReadOnlyMemory<byte> Bytes(string text) => Encoding.UTF8.GetBytes(text);
 
     public static string Text(ReadOnlyMemory<byte> bytes) => Encoding.UTF8.GetString(bytes.Span);
 
-    /// <summary>Executes, fetching data as asked, and submits what came of it.</summary>
+    /// <summary>Executes the steps, fetching data as requested, and submits the resulting transaction.</summary>
     public OpOutcome Run(params ObjectOp[] steps)
     {
         var transaction = new StoreTransaction();
         var version = new Eversion(new Epoch(7), ++_version);
         OpOutcome outcome = _executor.Execute(Id, steps, version, 1000 + (long)_version, transaction);
-        Fetched = outcome.Needs;
+        Fetched = outcome.RequiredExtents;
         if (outcome.NeedsData)
         {
             Assert.True(transaction.IsEmpty);
-            var fetched = new FetchedData(outcome.Before, [.. outcome.Needs.Select(n => Store.Read(ThePg, Id, n.Offset, n.Length)!.Value)]);
+            var fetched = new FetchedData(
+                outcome.Before, [.. outcome.RequiredExtents.Select(n => Store.Read(TestPg, Id, n.Offset, n.Length)!.Value)]);
             outcome = _executor.Execute(Id, steps, version, 1000 + (long)_version, transaction, fetched);
             Assert.False(outcome.NeedsData);
         }
 
         Assert.Equal(outcome.Mutated, !transaction.IsEmpty);
-        Store.Submit(ThePg, transaction);
+        Store.Submit(TestPg, transaction);
         return outcome;
     }
 
@@ -63,5 +64,5 @@ internal sealed class OpFixture
         return outcome.Results;
     }
 
-    public string Data() => Text(MustRun(new ReadOp(0, 0))[0].Data);
+    public string ReadData() => Text(MustRun(new ReadOp(0, 0))[0].Data);
 }

@@ -11,7 +11,7 @@ using Cairn.Simulation.Stores;
 
 namespace Cairn.Pg.Tests.Storage;
 
-/// <summary>What of a PG's head, tail and counts is read back: what the newest write said, or what changed the log behind it.</summary>
+/// <summary>A PG's head, tail and counts are read back from the newest write, or from a later change to the log.</summary>
 public sealed class PgStorageTests
 {
     private static readonly PgId Pg = new(1, 0);
@@ -24,18 +24,18 @@ public sealed class PgStorageTests
     }
 
     [Fact]
-    public void A_write_says_head_tail_and_counts()
+    public void A_write_stores_the_head_tail_and_counts()
     {
         Write(V(3, 1), tail: V(3, 0), objects: 1, bytes: 10);
         Write(V(3, 2), tail: V(3, 1), objects: 2, bytes: 30);
 
         AssertStored(head: V(3, 2), tail: V(3, 1), objects: 2, bytes: 30);
-        Assert.Equal([V(3, 2)], Entries());
+        Assert.Equal([V(3, 2)], ReadEntryVersions());
         Assert.Equal([V(3, 1)], PgStorage.Read(_store, Pg).Log.ListDups().Select(static d => d.Version));
     }
 
     [Fact]
-    public void An_info_stored_behind_a_write_counts_and_a_write_behind_that_again()
+    public void The_newer_of_a_stored_info_and_a_write_takes_precedence()
     {
         Write(V(3, 1), tail: V(3, 0), objects: 1, bytes: 10);
         SaveInfo(head: V(3, 1), tail: V(2, 9), objects: 5, bytes: 50);
@@ -46,60 +46,60 @@ public sealed class PgStorageTests
     }
 
     [Fact]
-    public void Writes_that_turned_out_divergent_say_nothing_any_more()
+    public void Divergent_writes_no_longer_determine_the_stored_info()
     {
         Write(V(3, 1), tail: V(3, 0), objects: 1, bytes: 10);
         Write(V(3, 2), tail: V(3, 1), objects: 2, bytes: 20);
         Write(V(3, 3), tail: V(3, 1), objects: 3, bytes: 30);
         PgLog log = PgStorage.Read(_store, Pg).Log;
         var missing = new MissingSet();
-        LogMergeOutcome outcome = LogMerge.Merge(log, missing, BackfillCursor.Complete, new LogSegment(V(3, 1), V(3, 1), [], []));
+        LogMergeResult outcome = LogMerger.Merge(log, missing, BackfillCursor.Complete, new LogSegment(V(3, 1), V(3, 1), [], []));
         var transaction = new StoreTransaction();
-        PgStorage.AddMerge(transaction, log, outcome, missing);
+        PgStorage.AddLogMergeResult(transaction, log, outcome, missing);
         SaveInfo(log.Head, log.Tail, objects: 7, bytes: 70, transaction);
 
         AssertStored(head: V(3, 1), tail: V(3, 1), objects: 7, bytes: 70);
-        Assert.Empty(Entries());
+        Assert.Empty(ReadEntryVersions());
     }
 
     [Fact]
-    public void Entries_taken_over_in_a_merge_say_nothing_and_the_next_write_does()
+    public void Merged_entries_do_not_determine_the_stored_info_but_the_next_write_does()
     {
         Write(V(3, 1), tail: V(3, 0), objects: 1, bytes: 10);
         Write(V(3, 2), tail: V(3, 0), objects: 2, bytes: 20);
         PgLog log = PgStorage.Read(_store, Pg).Log;
         var missing = new MissingSet();
-        LogMergeOutcome outcome = LogMerge.Merge(
-            log, missing, BackfillCursor.Complete, new LogSegment(V(3, 1), V(5, 3), [Entry(V(5, 2)), Entry(V(5, 3))], []));
+        LogMergeResult outcome = LogMerger.Merge(
+            log, missing, BackfillCursor.Complete, new LogSegment(V(3, 1), V(5, 3), [CreateEntry(V(5, 2)), CreateEntry(V(5, 3))], []));
         var transaction = new StoreTransaction();
-        PgStorage.AddMerge(transaction, log, outcome, missing);
+        PgStorage.AddLogMergeResult(transaction, log, outcome, missing);
         SaveInfo(log.Head, log.Tail, objects: 9, bytes: 90, transaction);
         AssertStored(head: V(5, 3), tail: V(3, 0), objects: 9, bytes: 90);
-        Assert.Equal([V(3, 1), V(5, 2), V(5, 3)], Entries());
+        Assert.Equal([V(3, 1), V(5, 2), V(5, 3)], ReadEntryVersions());
 
         Write(V(6, 4), tail: V(3, 1), objects: 10, bytes: 100);
         AssertStored(head: V(6, 4), tail: V(3, 1), objects: 10, bytes: 100);
     }
 
     [Fact]
-    public void A_log_replaced_by_an_older_one_is_what_its_info_says()
+    public void A_log_replaced_by_an_older_one_matches_its_stored_info()
     {
         Write(V(3, 1), tail: V(3, 0), objects: 1, bytes: 10);
         Write(V(3, 2), tail: V(3, 0), objects: 2, bytes: 20);
         var transaction = new StoreTransaction();
-        PgLog log = PgLog.From(new LogSegment(V(2, 7), V(2, 8), [Entry(V(2, 8))], [new DupEntry(V(2, 7), new RequestId(1, 7))]));
-        PgStorage.AddWholeLog(transaction, log, new MissingSet());
+        PgLog log = PgLog.From(new LogSegment(V(2, 7), V(2, 8), [CreateEntry(V(2, 8))], [new DupEntry(V(2, 7), new RequestId(1, 7))]));
+        PgStorage.AddFullLog(transaction, log, new MissingSet());
         SaveInfo(log.Head, log.Tail, objects: 0, bytes: 0, transaction);
 
         AssertStored(head: V(2, 8), tail: V(2, 7), objects: 0, bytes: 0);
-        Assert.Equal([V(2, 8)], Entries());
+        Assert.Equal([V(2, 8)], ReadEntryVersions());
     }
 
     [Fact]
-    public void A_head_that_moved_on_without_an_entry_stays_there_until_the_next_write()
+    public void A_head_advanced_without_an_entry_is_kept_until_the_next_write()
     {
         Write(V(3, 1), tail: V(3, 0), objects: 1, bytes: 10);
-        SaveInfo(head: V(3, 9), tail: V(3, 0), objects: 4, bytes: 40); // A split left the entries up to it to the other side.
+        SaveInfo(head: V(3, 9), tail: V(3, 0), objects: 4, bytes: 40); // A split moved the entries up to this version to the other PG.
         AssertStored(head: V(3, 9), tail: V(3, 0), objects: 4, bytes: 40);
 
         Write(V(3, 10), tail: V(3, 0), objects: 5, bytes: 50);
@@ -107,29 +107,29 @@ public sealed class PgStorageTests
     }
 
     [Fact]
-    public void Dups_and_trimmed_entries_are_remembered_in_order()
+    public void Dups_and_trimmed_entries_are_loaded_in_order()
     {
-        SaveInfo(head: V(3, 2), tail: V(3, 2), objects: 0, bytes: 0, Dup(V(3, 2)));
+        SaveInfo(head: V(3, 2), tail: V(3, 2), objects: 0, bytes: 0, CreateDupTransaction(V(3, 2)));
         Write(V(3, 3), tail: V(3, 2), objects: 1, bytes: 10);
-        SaveInfo(head: V(3, 3), tail: V(3, 2), objects: 1, bytes: 10, Dup(V(3, 1)));
+        SaveInfo(head: V(3, 3), tail: V(3, 2), objects: 1, bytes: 10, CreateDupTransaction(V(3, 1)));
         Write(V(3, 4), tail: V(3, 3), objects: 1, bytes: 10);
 
         Assert.Equal([V(3, 1), V(3, 2), V(3, 3)], PgStorage.Read(_store, Pg).Log.ListDups().Select(static d => d.Version));
-        Assert.Equal([V(3, 4)], Entries());
+        Assert.Equal([V(3, 4)], ReadEntryVersions());
     }
 
     [Fact]
-    public void A_split_that_is_made_again_leaves_nothing_of_a_log_that_an_older_program_began_to_store()
+    public void A_repeated_split_removes_a_partial_log_stored_by_an_older_release()
     {
-        Submit(new StoreTransaction().Add(new SetMeta("log.00000003.0000000000000001", new byte[] { 2 }))); // Cut short even.
+        Submit(new StoreTransaction().Add(new SetMeta("log.00000003.0000000000000001", new byte[] { 2 }))); // It is even truncated.
         var transaction = new StoreTransaction();
-        PgStorage.AddWholeLog(transaction, PgLog.From(new LogSegment(V(3, 1), V(3, 2), [Entry(V(3, 2))], [])), new MissingSet());
+        PgStorage.AddFullLog(transaction, PgLog.From(new LogSegment(V(3, 1), V(3, 2), [CreateEntry(V(3, 2))], [])), new MissingSet());
         SaveInfo(V(3, 2), V(3, 1), objects: 1, bytes: 10, transaction);
-        Assert.Equal([V(3, 2)], Entries());
-        Assert.Null(PgStorage.ConvertOldLog(_store, Pg));
+        Assert.Equal([V(3, 2)], ReadEntryVersions());
+        Assert.Null(PgStorage.ConvertLegacyLog(_store, Pg));
     }
 
-    private static StoreTransaction Dup(Eversion version)
+    private static StoreTransaction CreateDupTransaction(Eversion version)
     {
         var transaction = new StoreTransaction();
         PgStorage.AddDup(transaction, new DupEntry(version, new RequestId(1, version.Version)));
@@ -138,19 +138,19 @@ public sealed class PgStorageTests
 
     private static Eversion V(uint epoch, ulong version) => new(new Epoch(epoch), version);
 
-    private static LogEntry Entry(Eversion version) => new(
+    private static LogEntry CreateEntry(Eversion version) => new(
         LogEntryKind.Modify, new ObjectId(Pg.Pool, "", $"object-{version}"), version, Eversion.Zero, new RequestId(1, version.Version), 5);
 
-    private List<Eversion> Entries()
+    private List<Eversion> ReadEntryVersions()
     {
         PgLog log = PgStorage.Read(_store, Pg).Log;
-        return [.. Enumerable.Range(0, log.Count).Select(log.VersionAt)];
+        return [.. Enumerable.Range(0, log.Count).Select(log.GetVersionAt)];
     }
 
     private void Write(Eversion version, Eversion tail, long objects, long bytes)
     {
         var transaction = new StoreTransaction();
-        PgStorage.AddWritten(transaction, Entry(version), new FastInfo(tail, objects, bytes));
+        PgStorage.AddWriteEntry(transaction, CreateEntry(version), new FastInfo(tail, objects, bytes));
         Submit(transaction);
     }
 

@@ -2,8 +2,8 @@ using Cairn.Simulation.Cluster;
 
 namespace Cairn.Simulation.Checkers;
 
-/// <summary>Judges a world at its end: faults are over, clients are done.</summary>
+/// <summary>Checks a simulated cluster at the end of a run, after faults have ended and clients have finished.</summary>
 public interface IChecker
 {
-    IEnumerable<Violation> Check(World world);
+    IEnumerable<Violation> Check(SimCluster simCluster);
 }

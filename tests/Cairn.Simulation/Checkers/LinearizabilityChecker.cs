@@ -6,37 +6,38 @@ using Cairn.Simulation.History;
 namespace Cairn.Simulation.Checkers;
 
 /// <summary>
-/// Every object behaves as if its operations had happened one at a time: nothing acknowledged is lost, applied twice, or read stale.
+/// Checks that every object behaves as if its operations had executed one at a time: nothing acknowledged is lost or applied twice, and no
+/// read is stale.
 /// </summary>
 public sealed class LinearizabilityChecker : IChecker
 {
     private const long StepsMax = 400_000;
 
-    public IEnumerable<Violation> Check(World world)
+    public IEnumerable<Violation> Check(SimCluster simCluster)
     {
-        foreach (var (id, operations) in world.Operations.ByObject)
+        foreach (var (id, operations) in simCluster.Operations.ByObject)
         {
             var search = new LinearizabilitySearch(operations);
             switch (search.Run(StepsMax))
             {
                 case false:
-                    yield return new Violation("linearizable", Explain(id, operations, search.LongestPrefix));
+                    yield return new Violation("linearizable", FormatViolation(id, operations, search.LongestPrefix));
                     break;
                 case null:
-                    world.Coverage.Count("checker", "linearizability search given up");
+                    simCluster.Coverage.Count("checker", "linearizability search abandoned");
                     break;
             }
         }
     }
 
-    private static string Explain(ObjectId id, List<Operation> operations, int explained)
+    private static string FormatViolation(ObjectId id, List<Operation> operations, int explained)
     {
         var text = new StringBuilder(
-            $"object {id}: no order of its {operations.Count} operations explains the answers (at most {explained}):\n");
+            $"object {id}: no order of its {operations.Count} operations explains the replies (longest valid prefix: {explained}):\n");
         foreach (Operation operation in operations.OrderBy(static o => o.AnsweredUs))
         {
             text.Append("    client.").Append(operation.Client).Append(' ').Append(operation.Id.Sequence).Append(' ').AppendLine(
-                OperationText.Of(operation));
+                OperationFormatter.Format(operation));
         }
 
         return text.ToString();

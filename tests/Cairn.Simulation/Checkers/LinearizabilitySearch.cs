@@ -3,39 +3,41 @@ using Cairn.Simulation.History;
 namespace Cairn.Simulation.Checkers;
 
 /// <summary>
-/// Looks for an order of one object's operations that keeps every operation between its call and its answer and that the sequential
-/// object could have gone through. Operations without an answer may be anywhere after their call, or nowhere; some only before a certain
-/// time.
+/// Searches for an order of one object's operations in which each takes effect between its invocation and its response, and which is valid
+/// for the sequential model. An operation without a response may take effect at any time after its invocation, or never; some only before a
+/// deadline.
 /// </summary>
-/// <remarks>Source: Wing and Gong 1993, with Lowe's memory of states seen ("Testing for linearizability", 2016), as in Porcupine.</remarks>
+/// <remarks>
+/// Source: Wing and Gong 1993, with Lowe's memoization of visited states ("Testing for linearizability", 2016), as in Porcupine.
+/// </remarks>
 public sealed class LinearizabilitySearch
 {
     private readonly IReadOnlyList<Operation> _operations;
     private readonly Node _head = new(-1, isCall: false);
     private readonly ulong[] _done;
     private readonly Dictionary<Configuration, bool> _seen = [];
-    private readonly Stack<Choice> _taken = [];
+    private readonly Stack<Choice> _choices = [];
     private ObjectValue _state = ObjectValue.Absent;
 
-    /// <summary>Operations that must be placed before some time.</summary>
-    private int _endingLeft;
+    /// <summary>The number of remaining operations that must be linearized before some time.</summary>
+    private int _boundedRemaining;
 
     public LinearizabilitySearch(IReadOnlyList<Operation> operations)
     {
         _operations = operations;
         _done = new ulong[(operations.Count + 63) / 64];
-        _endingLeft = operations.Count(static o => EndOf(o) < long.MaxValue);
+        _boundedRemaining = operations.Count(static o => GetEndTime(o) < long.MaxValue);
         LinkEvents();
     }
 
-    /// <summary>The most operations that some order explained: where people start to look.</summary>
+    /// <summary>The largest number of operations that any order explained, which is where to start debugging.</summary>
     public int LongestPrefix { get; private set; }
 
-    /// <returns>True or false; null if the search was given up after that many steps.</returns>
+    /// <returns>Whether the history is linearizable, or null if the search was abandoned at the step limit.</returns>
     public bool? Run(long stepsMax)
     {
         Node? at = _head.Next;
-        for (long step = 0; _endingLeft > 0; step++)
+        for (long step = 0; _boundedRemaining > 0; step++)
         {
             if (step == stepsMax)
             {
@@ -44,46 +46,46 @@ public sealed class LinearizabilitySearch
 
             if (at is { IsCall: true })
             {
-                at = TryTake(at) || TryLeaveOut(at) ? _head.Next : at.Next;
+                at = TryLinearize(at) || TryOmit(at) ? _head.Next : at.Next;
                 continue;
             }
 
-            // An answer before which its operation has found no place, or the end: the last choice was wrong.
-            if (!_taken.TryPop(out Choice last))
+            // We reached the response of an operation that is not linearized yet, or the end, so the last choice was wrong.
+            if (!_choices.TryPop(out Choice last))
             {
                 return false;
             }
 
             _state = last.Before;
-            PutBack(last.Call);
-            at = !last.IsLeftOut && TryLeaveOut(last.Call) ? _head.Next : last.Call.Next;
+            Unlift(last.Call);
+            at = !last.IsOmitted && TryOmit(last.Call) ? _head.Next : last.Call.Next;
         }
 
         return true;
     }
 
-    private bool TryTake(Node call) =>
-        SequentialObject.Apply(_state, _operations[call.Operation]) is { } after && TryChoose(call, after, isLeftOut: false);
+    private bool TryLinearize(Node call) =>
+        SequentialObject.Apply(_state, _operations[call.Operation]) is { } after && TryChoose(call, after, isOmitted: false);
 
-    /// <summary>Of one that took effect before a certain time, or never: never.</summary>
-    private bool TryLeaveOut(Node call) =>
-        call.Answer is not null && !_operations[call.Operation].IsAnswered && TryChoose(call, _state, isLeftOut: true);
+    /// <summary>For an operation that took effect either before a deadline or never, chooses never.</summary>
+    private bool TryOmit(Node call) =>
+        call.Response is not null && !_operations[call.Operation].IsAnswered && TryChoose(call, _state, isOmitted: true);
 
-    private bool TryChoose(Node call, ObjectValue after, bool isLeftOut)
+    private bool TryChoose(Node call, ObjectValue after, bool isOmitted)
     {
-        if (!TrySee(call.Operation, after))
+        if (!TryVisit(call.Operation, after))
         {
             return false;
         }
 
-        _taken.Push(new Choice(call, _state, isLeftOut));
+        _choices.Push(new Choice(call, _state, isOmitted));
         _state = after;
-        Take(call);
-        LongestPrefix = Math.Max(LongestPrefix, _taken.Count);
+        Lift(call);
+        LongestPrefix = Math.Max(LongestPrefix, _choices.Count);
         return true;
     }
 
-    private static long EndOf(Operation operation) => Math.Min(operation.AnsweredUs, operation.NotAfterUs);
+    private static long GetEndTime(Operation operation) => Math.Min(operation.AnsweredUs, operation.NotAfterUs);
 
     private void LinkEvents()
     {
@@ -92,10 +94,10 @@ public sealed class LinearizabilitySearch
         {
             var call = new Node(i, isCall: true);
             events.Add((_operations[i].InvokedUs, false, call));
-            if (EndOf(_operations[i]) is var endUs and < long.MaxValue)
+            if (GetEndTime(_operations[i]) is var endUs and < long.MaxValue)
             {
-                call.Answer = new Node(i, isCall: false);
-                events.Add((endUs, true, call.Answer));
+                call.Response = new Node(i, isCall: false);
+                events.Add((endUs, true, call.Response));
             }
         }
 
@@ -108,30 +110,30 @@ public sealed class LinearizabilitySearch
         }
     }
 
-    private bool TrySee(int operation, ObjectValue after)
+    private bool TryVisit(int operation, ObjectValue after)
     {
         ulong[] done = [.. _done];
         done[operation / 64] |= 1UL << (operation % 64);
         return _seen.TryAdd(new Configuration(done, after), true);
     }
 
-    private void Take(Node call)
+    private void Lift(Node call)
     {
         _done[call.Operation / 64] |= 1UL << (call.Operation % 64);
         Unlink(call);
-        if (call.Answer is { } answer)
+        if (call.Response is { } response)
         {
-            Unlink(answer);
-            _endingLeft--;
+            Unlink(response);
+            _boundedRemaining--;
         }
     }
 
-    private void PutBack(Node call)
+    private void Unlift(Node call)
     {
-        if (call.Answer is { } answer)
+        if (call.Response is { } response)
         {
-            Relink(answer);
-            _endingLeft++;
+            Relink(response);
+            _boundedRemaining++;
         }
 
         Relink(call);
@@ -156,7 +158,7 @@ public sealed class LinearizabilitySearch
         }
     }
 
-    private readonly record struct Choice(Node Call, ObjectValue Before, bool IsLeftOut);
+    private readonly record struct Choice(Node Call, ObjectValue Before, bool IsOmitted);
 
     private sealed class Node(int operation, bool isCall)
     {
@@ -164,14 +166,14 @@ public sealed class LinearizabilitySearch
 
         public bool IsCall => isCall;
 
-        public Node? Answer { get; set; }
+        public Node? Response { get; set; }
 
         public Node? Next { get; set; }
 
         public Node? Previous { get; set; }
     }
 
-    /// <summary>Which operations are done, and what they left.</summary>
+    /// <summary>The set of linearized operations and the resulting state.</summary>
     private readonly struct Configuration(ulong[] done, ObjectValue state) : IEquatable<Configuration>
     {
         private readonly ulong[] _done = done;

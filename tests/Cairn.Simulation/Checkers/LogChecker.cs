@@ -11,57 +11,57 @@ using Cairn.Simulation.Stores;
 namespace Cairn.Simulation.Checkers;
 
 /// <summary>
-/// The stored PG logs are the history: alike on all copies, no request in them twice, every acknowledged change in them as long as
-/// they reach back, and the objects as their newest entries say.
+/// Checks that the stored PG logs match the history: they are identical on all replicas, contain no request twice, contain every
+/// acknowledged write as far back as they reach, and agree with the stored objects.
 /// </summary>
-/// <param name="history">
-/// Whether what clients were told must be in the logs too: not where disks died that held the only copy.
+/// <param name="checksAcknowledged">
+/// Whether acknowledged writes must be in the logs. This is false if disks that held the only replica were lost.
 /// </param>
-public sealed class LogChecker(bool history) : IChecker
+public sealed class LogChecker(bool checksAcknowledged) : IChecker
 {
-    private const string Promise = "the log is the history";
+    private const string Property = "the PG log matches the history";
 
-    public IEnumerable<Violation> Check(World world)
+    public IEnumerable<Violation> Check(SimCluster simCluster)
     {
-        OsdMap map = world.Monitor.Map;
-        var acknowledged = world.Operations.ByObject.SelectMany(static o => o.Value)
+        OsdMap map = simCluster.Monitor.Map;
+        var acknowledged = simCluster.Operations.ByObject.SelectMany(static o => o.Value)
             .Where(static o => o.Reply is { Status: OpStatus.Ok } && o.Steps.Any(static s => s.IsWrite))
-            .ToLookup(o => PgOf(map, o.Object));
+            .ToLookup(o => GetPg(map, o.Object));
         foreach (Pool pool in map.Pools.Values)
         {
             for (uint seed = 0; seed < pool.PgNum; seed++)
             {
                 var pg = new PgId(pool.Id, seed);
-                foreach (string wrong in CheckPg(world, map, pg, history ? acknowledged[pg] : []))
+                foreach (string problem in CheckPg(simCluster, map, pg, checksAcknowledged ? acknowledged[pg] : []))
                 {
-                    yield return new Violation(Promise, $"pg {pg}: {wrong}");
+                    yield return new Violation(Property, $"pg {pg}: {problem}");
                 }
             }
         }
     }
 
-    private static PgId? PgOf(OsdMap map, ObjectId id) =>
+    private static PgId? GetPg(OsdMap map, ObjectId id) =>
         map.Pools.TryGetValue(id.Pool, out Pool? pool)
-            ? new PgId(id.Pool, ObjectHash.StableMod(id.Hash, pool.PgNum, ObjectHash.MaskFor(pool.PgNum)))
+            ? new PgId(id.Pool, ObjectHash.StableMod(id.Hash, pool.PgNum, ObjectHash.GetPgNumMask(pool.PgNum)))
             : null;
 
-    private IEnumerable<string> CheckPg(World world, OsdMap map, PgId pg, IEnumerable<Operation> acknowledged)
+    private IEnumerable<string> CheckPg(SimCluster simCluster, OsdMap map, PgId pg, IEnumerable<Operation> acknowledged)
     {
-        PgMapping mapping = world.Placement.Map(map, pg);
+        PgMapping mapping = simCluster.PlacementCache.Map(map, pg);
         PgLog? first = null;
         foreach (OsdId osd in mapping.Acting)
         {
-            ModelStore store = world.Osds[osd.Value].Disk.Store;
+            ModelStore store = simCluster.Osds[osd.Value].Disk.Store;
             if (!store.CollectionExists(pg))
             {
-                continue; // The replica checker says so.
+                continue; // The replica checker reports this.
             }
 
             StoredPg stored = PgStorage.Read(store, pg);
-            IEnumerable<string> unlike = first is null ? [] : Compare(first, stored.Log, world.Options.OlderShare > 0);
-            foreach (string wrong in CheckCopy(store, pg, stored).Concat(unlike))
+            IEnumerable<string> differences = first is null ? [] : Compare(first, stored.Log, simCluster.Options.OlderReleaseShare > 0);
+            foreach (string problem in CheckReplica(store, pg, stored).Concat(differences))
             {
-                yield return $"{osd}: {wrong}";
+                yield return $"{osd}: {problem}";
             }
 
             first ??= stored.Log;
@@ -72,12 +72,12 @@ public sealed class LogChecker(bool history) : IChecker
             bool isKnown = first is null || first.TryFindRequest(operation.Id, out _);
             if (!isKnown && operation.Reply!.Version > first!.Tail)
             {
-                yield return $"the log does not have {OperationText.Of(operation)}";
+                yield return $"the log does not contain {OperationFormatter.Format(operation)}";
             }
         }
     }
 
-    private IEnumerable<string> CheckCopy(ModelStore store, PgId pg, StoredPg stored)
+    private IEnumerable<string> CheckReplica(ModelStore store, PgId pg, StoredPg stored)
     {
         var requests = new HashSet<RequestId>();
         var latest = new Dictionary<ObjectId, LogEntry>();
@@ -86,7 +86,7 @@ public sealed class LogChecker(bool history) : IChecker
             LogEntry entry = stored.Log[i];
             if (entry.Request != default && !requests.Add(entry.Request))
             {
-                yield return $"request {entry.Request} was carried out twice, the second time as {entry}";
+                yield return $"request {entry.Request} was executed twice, the second time as {entry}";
             }
 
             if (entry.ChangesObject)
@@ -102,23 +102,24 @@ public sealed class LogChecker(bool history) : IChecker
 
         foreach (LogEntry entry in latest.Values)
         {
-            Eversion? there = store.TryStat(pg, entry.Object, out ObjectStat stat) ? stat.Version : null;
-            if (there != (entry.IsDelete ? null : entry.Version))
+            Eversion? storedVersion = store.TryStat(pg, entry.Object, out ObjectStat stat) ? stat.Version : null;
+            if (storedVersion != (entry.IsDelete ? null : entry.Version))
             {
-                yield return $"{entry.Object} is {there?.ToString() ?? "absent"}, after {entry}";
+                yield return $"{entry.Object} is {storedVersion?.ToString() ?? "absent"}, after {entry}";
             }
         }
 
         IReadOnlyList<(ObjectId Id, ObjectStat Stat)> objects = store.ListObjects(pg, null, int.MaxValue);
         long bytes = objects.Sum(static o => (long)o.Stat.Size);
-        int count = objects.Count(static o => !o.Stat.IsGone);
+        int count = objects.Count(static o => !o.Stat.IsWhiteout);
         if (count != stored.Info.ObjectCount || bytes != stored.Info.Bytes)
         {
-            yield return $"it counts {stored.Info.ObjectCount} objects and {stored.Info.Bytes} bytes, and holds {count} and {bytes}";
+            yield return $"its statistics show {stored.Info.ObjectCount} objects and {stored.Info.Bytes} bytes, "
+                + $"but it stores {count} objects and {bytes} bytes";
         }
     }
 
-    private static IEnumerable<string> Compare(PgLog first, PgLog other, bool hasOlder)
+    private static IEnumerable<string> Compare(PgLog first, PgLog other, bool hasOlderRelease)
     {
         if (first.Head != other.Head)
         {
@@ -126,17 +127,17 @@ public sealed class LogChecker(bool history) : IChecker
         }
 
         Eversion tail = first.Tail > other.Tail ? first.Tail : other.Tail;
-        var left = Entries(first).Where(e => e.Version > tail).Select(e => hasOlder ? WithoutDetails(e) : e);
-        var right = Entries(other).Where(e => e.Version > tail).Select(e => hasOlder ? WithoutDetails(e) : e);
+        var left = GetEntries(first).Where(e => e.Version > tail).Select(e => hasOlderRelease ? WithoutDetails(e) : e);
+        var right = GetEntries(other).Where(e => e.Version > tail).Select(e => hasOlderRelease ? WithoutDetails(e) : e);
         if (!left.SequenceEqual(right))
         {
-            yield return $"its log is not the primary's after {tail}";
+            yield return $"its log differs from the primary's after {tail}";
         }
     }
 
-    /// <summary>As it is where an older program has passed it on.</summary>
+    /// <summary>Returns the entry as it is after an older release has forwarded it.</summary>
     private static LogEntry WithoutDetails(LogEntry entry) =>
         entry with { Changes = ObjectChanges.All, Request = entry.Request with { Sender = 0 } };
 
-    private static IEnumerable<LogEntry> Entries(PgLog log) => Enumerable.Range(0, log.Count).Select(i => log[i]);
+    private static IEnumerable<LogEntry> GetEntries(PgLog log) => Enumerable.Range(0, log.Count).Select(i => log[i]);
 }

@@ -3,7 +3,7 @@ using Cairn.Maps;
 
 namespace Cairn.Simulation.Checkers;
 
-/// <summary>A state of an object in the sequential specification. Equal by content.</summary>
+/// <summary>The state of an object in the sequential specification. Instances are compared by content.</summary>
 public sealed class ObjectValue : IEquatable<ObjectValue>
 {
     private readonly uint _hash;
@@ -22,7 +22,7 @@ public sealed class ObjectValue : IEquatable<ObjectValue>
 
     public byte[] Data { get; }
 
-    /// <summary>The one xattr that workloads use; null if it is not set.</summary>
+    /// <summary>The only xattr that workloads use, or null if it is not set.</summary>
     public string? Mark { get; }
 
     public ObjectValue WithData(byte[] data) => new(true, data, Mark);

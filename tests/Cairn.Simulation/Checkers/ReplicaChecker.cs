@@ -5,19 +5,17 @@ using Cairn.Simulation.Stores;
 
 namespace Cairn.Simulation.Checkers;
 
-/// <summary>
-/// Once clean, the copies of a PG are equal to the last byte, the holes between them, and nobody else keeps one.
-/// </summary>
+/// <summary>Checks that once a PG is clean, its replicas are identical in every byte and hole, and no other OSD keeps one.</summary>
 public sealed class ReplicaChecker : IChecker
 {
-    public IEnumerable<Violation> Check(World world)
+    public IEnumerable<Violation> Check(SimCluster simCluster)
     {
-        OsdMap map = world.Monitor.Map;
+        OsdMap map = simCluster.Monitor.Map;
         foreach (Pool pool in map.Pools.Values)
         {
             for (uint seed = 0; seed < pool.PgNum; seed++)
             {
-                foreach (Violation violation in CheckPg(world, map, new PgId(pool.Id, seed)))
+                foreach (Violation violation in CheckPg(simCluster, map, new PgId(pool.Id, seed)))
                 {
                     yield return violation;
                 }
@@ -25,43 +23,43 @@ public sealed class ReplicaChecker : IChecker
         }
     }
 
-    private static IEnumerable<Violation> CheckPg(World world, OsdMap map, PgId pg)
+    private static IEnumerable<Violation> CheckPg(SimCluster simCluster, OsdMap map, PgId pg)
     {
-        PgMapping mapping = world.Placement.Map(map, pg);
-        ModelCollection? first = world.Osds[mapping.ActingPrimary.Value].Disk.Store.Content.GetValueOrDefault(pg);
+        PgMapping mapping = simCluster.PlacementCache.Map(map, pg);
+        ModelCollection? first = simCluster.Osds[mapping.ActingPrimary.Value].Disk.Store.Content.GetValueOrDefault(pg);
         if (first is null)
         {
-            yield return new Violation("replicas are equal", $"pg {pg}: its primary {mapping.ActingPrimary} has no copy");
+            yield return new Violation("replicas are equal", $"pg {pg}: its primary {mapping.ActingPrimary} has no replica");
             yield break;
         }
 
         foreach (OsdId osd in mapping.Acting)
         {
-            if (world.Osds[osd.Value].Disk.Store.Content.GetValueOrDefault(pg) is not { } copy)
+            if (simCluster.Osds[osd.Value].Disk.Store.Content.GetValueOrDefault(pg) is not { } copy)
             {
-                yield return new Violation("replicas are equal", $"pg {pg}: {osd} of its acting set has no copy");
+                yield return new Violation("replicas are equal", $"pg {pg}: {osd} is in its acting set but has no replica");
             }
-            else if (Difference(world, first, copy) is { } difference)
+            else if (FindDifference(simCluster, first, copy) is { } difference)
             {
                 yield return new Violation("replicas are equal", $"pg {pg}: {mapping.ActingPrimary} and {osd} differ: {difference}");
             }
         }
     }
 
-    internal static string? Difference(World world, ModelCollection a, ModelCollection b)
+    internal static string? FindDifference(SimCluster simCluster, ModelCollection a, ModelCollection b)
     {
-        bool areHolesTold = world.Options.OlderShare == 0; // Older programs don't tell each other of them.
+        bool areHolesReplicated = simCluster.Options.OlderReleaseShare == 0; // Older releases do not replicate holes.
         foreach (var id in a.Objects.Keys.Union(b.Objects.Keys))
         {
             ModelObject? left = a.Objects.GetValueOrDefault(id), right = b.Objects.GetValueOrDefault(id);
-            if (left?.Version != right?.Version || left?.Fingerprint() != right?.Fingerprint())
+            if (left?.Version != right?.Version || left?.ComputeFingerprint() != right?.ComputeFingerprint())
             {
                 return $"object {id}: {Describe(left)} and {Describe(right)}";
             }
 
-            if (areHolesTold && !left!.IsStored.SequenceEqual(right!.IsStored))
+            if (areHolesReplicated && !left!.IsStored.SequenceEqual(right!.IsStored))
             {
-                return $"object {id}: data lies at {DescribeStored(left)} and {DescribeStored(right)}";
+                return $"object {id}: allocated ranges differ: {DescribeStored(left)} and {DescribeStored(right)}";
             }
         }
 

@@ -5,17 +5,17 @@ using Cairn.Simulation.History;
 namespace Cairn.Simulation.Checkers;
 
 /// <summary>
-/// What one object does when operations come one at a time: the specification that histories are held to. Written apart from
-/// the product's own execution of operations, in the plainest way.
+/// The sequential specification of one object, against which histories are checked. It is written as simply as possible and independently
+/// of the product's implementation.
 /// </summary>
 public static class SequentialObject
 {
-    /// <returns>The state after, or null if the answer given is not one this state can give.</returns>
+    /// <returns>The resulting state, or null if the recorded reply is impossible in this state.</returns>
     public static ObjectValue? Apply(ObjectValue before, Operation operation)
     {
         if (operation.Reply is { Status: OpStatus.IoError or OpStatus.NoSpace })
         {
-            return before; // The one copy at hand was spoiled, or there was no room: told as what it is, and nothing was changed.
+            return before; // The only available replica was corrupt, or there was no space. The error was reported and nothing changed.
         }
 
         ObjectValue state = before;
@@ -25,11 +25,11 @@ public static class SequentialObject
             (OpStatus status, ObjectValue after, ReadOnlyMemory<byte>? read) = Apply(state, operation.Steps[i]);
             if (status != OpStatus.Ok)
             {
-                // It changes nothing; if it was answered, then with this status.
+                // The operation changes nothing. If it has a reply, the reply must have this status.
                 return reply is null || reply.Status == status ? before : null;
             }
 
-            // A resend answered from the log tells no results, only that it was done.
+            // A resend that is answered from the log has no results, only the status.
             if (read is { } bytes && reply is { Status: OpStatus.Ok } && reply.Results.Count > i
                 && !reply.Results[i].Data.Span.SequenceEqual(bytes.Span))
             {
@@ -65,7 +65,7 @@ public static class SequentialObject
             case SetXattrOp s:
                 return (OpStatus.Ok, new ObjectValue(true, v.Data, Encoding.UTF8.GetString(s.Value.Span)), null);
             case ReadOp s:
-                return v.Exists ? (OpStatus.Ok, v, Part(v.Data, s)) : (OpStatus.NotFound, v, null);
+                return v.Exists ? (OpStatus.Ok, v, Slice(v.Data, s)) : (OpStatus.NotFound, v, null);
             case GetXattrOp:
                 return !v.Exists ? (OpStatus.NotFound, v, null)
                     : v.Mark is null ? (OpStatus.NoData, v, null)
@@ -81,7 +81,7 @@ public static class SequentialObject
         }
     }
 
-    private static ReadOnlyMemory<byte> Part(byte[] data, ReadOp read)
+    private static ReadOnlyMemory<byte> Slice(byte[] data, ReadOp read)
     {
         int from = (int)Math.Min(read.Offset, (ulong)data.Length);
         return data.AsMemory(from, read.Length == 0 ? data.Length - from : (int)Math.Min(read.Length, (ulong)(data.Length - from)));

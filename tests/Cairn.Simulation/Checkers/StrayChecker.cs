@@ -3,20 +3,20 @@ using Cairn.Simulation.Cluster;
 
 namespace Cairn.Simulation.Checkers;
 
-/// <summary>Some time after all is clean, only the OSDs that should hold a PG do.</summary>
+/// <summary>Checks that some time after the cluster is clean, a PG is stored only on the OSDs it is mapped to.</summary>
 public sealed class StrayChecker : IChecker
 {
-    public IEnumerable<Violation> Check(World world)
+    public IEnumerable<Violation> Check(SimCluster simCluster)
     {
-        OsdMap map = world.Monitor.Map;
-        foreach (SimOsd osd in world.Osds)
+        OsdMap map = simCluster.Monitor.Map;
+        foreach (SimOsd osd in simCluster.Osds)
         {
             foreach (PgId pg in osd.Disk.Store.ListCollections())
             {
                 if (!map.Pools.TryGetValue(pg.Pool, out Pool? pool) || pg.Seed >= pool.PgNum
-                    || !world.Placement.Map(map, pg).Acting.Contains(osd.Id))
+                    || !simCluster.PlacementCache.Map(map, pg).Acting.Contains(osd.Id))
                 {
-                    yield return new Violation("strays are removed", $"{osd.Id} still has a copy of pg {pg}");
+                    yield return new Violation("strays are removed", $"{osd.Id} still has a replica of pg {pg}");
                 }
             }
         }

@@ -6,15 +6,16 @@ using Cairn.Simulation.History;
 namespace Cairn.Simulation.Checkers;
 
 /// <summary>
-/// No two acknowledged changes of an object have one version, and a change called after another's answer has a higher one.
+/// Checks that no two acknowledged writes to an object have the same version, and that a write invoked after another's reply has a higher
+/// one.
 /// </summary>
 public sealed class VersionChecker : IChecker
 {
-    public IEnumerable<Violation> Check(World world)
+    public IEnumerable<Violation> Check(SimCluster simCluster)
     {
-        foreach (var (id, operations) in world.Operations.ByObject)
+        foreach (var (id, operations) in simCluster.Operations.ByObject)
         {
-            // A truncate may change nothing, and is then answered with the version found.
+            // A truncate may change nothing, in which case its reply has the existing version.
             var changes = operations
                 .Where(static o => o.Reply is { Status: OpStatus.Ok }
                     && o.Steps.Any(static s => s.IsWrite && s is not (TruncateOp or RemoveOp)))
@@ -26,15 +27,17 @@ public sealed class VersionChecker : IChecker
                 if (i > 0 && changes[i - 1].Reply!.Version == change.Reply!.Version)
                 {
                     yield return new Violation(
-                        "versions rise",
-                        $"object {id}: two changes with one version:\n    {OperationText.Of(changes[i - 1])}\n    "
-                        + $"{OperationText.Of(change)}");
+                        "versions increase",
+                        $"object {id}: two writes have the same version:\n    {OperationFormatter.Format(changes[i - 1])}\n    "
+                        + $"{OperationFormatter.Format(change)}");
                 }
 
                 if (change.AnsweredUs < latestCallUs)
                 {
                     yield return new Violation(
-                        "versions rise", $"object {id}: answered before one of lower version was called:\n    {OperationText.Of(change)}");
+                        "versions increase",
+                        $"object {id}: a write was acknowledged before one with a lower version was invoked:\n    "
+                        + $"{OperationFormatter.Format(change)}");
                 }
 
                 latestCallUs = Math.Max(latestCallUs, change.InvokedUs);

@@ -1,7 +1,7 @@
 namespace Cairn.Simulation.Checkers;
 
-/// <summary>A promise that was broken, with what a person needs to see it.</summary>
-public sealed record Violation(string Promise, string Text)
+/// <summary>A violated property, with the details needed to debug it.</summary>
+public sealed record Violation(string Property, string Text)
 {
-    public override string ToString() => $"{Promise}: {Text}";
+    public override string ToString() => $"{Property}: {Text}";
 }

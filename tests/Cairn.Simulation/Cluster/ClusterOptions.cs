@@ -4,7 +4,10 @@ using Cairn.Simulation.Stores;
 
 namespace Cairn.Simulation.Cluster;
 
-/// <summary>The cluster of one simulation. Times in microseconds, shorter than a real cluster's so that much happens in a minute.</summary>
+/// <summary>
+/// The cluster configuration of one simulation. Times are in microseconds, and shorter than in a real cluster so that a lot happens in a
+/// minute.
+/// </summary>
 public sealed record ClusterOptions
 {
     public int OsdCount { get; init; } = 5;
@@ -15,7 +18,7 @@ public sealed record ClusterOptions
 
     public uint PgCount { get; init; } = 4;
 
-    /// <summary>Also how often placement groups are told the time: the longest they allow.</summary>
+    /// <summary>Also the tick interval of placement groups, and the longest that they allow.</summary>
     public long HeartbeatIntervalUs { get; init; } = 1_000_000;
 
     public long HeartbeatGraceUs { get; init; } = 3_000_000;
@@ -23,19 +26,19 @@ public sealed record ClusterOptions
     /// <summary><c>mon_osd_down_out_interval</c>.</summary>
     public long DownOutIntervalUs { get; init; } = 15_000_000;
 
-    /// <summary>From a change at the monitor to the epoch that shows it.</summary>
+    /// <summary>The minimum delay from a change at the monitor to the epoch that contains it.</summary>
     public long ProposeMinUs { get; init; } = 20_000;
 
     public long ProposeMaxUs { get; init; } = 300_000;
 
-    /// <summary>Share of map deliveries to one receiver that come seconds late.</summary>
+    /// <summary>The fraction of map deliveries to a receiver that are delayed by seconds.</summary>
     public double LateMapShare { get; init; } = 0.05;
 
-    /// <summary>Requests of which a copy comes seconds later, when the answer may long be here.</summary>
+    /// <summary>The fraction of requests for which a duplicate arrives seconds later, possibly long after the reply.</summary>
     public double LateCopyShare { get; init; } = 0.02;
 
-    /// <summary>Share of processes that are an older program's, as while a cluster is upgraded.</summary>
-    public double OlderShare { get; init; }
+    /// <summary>The fraction of processes that run an older release, as during an upgrade.</summary>
+    public double OlderReleaseShare { get; init; }
 
     public NetworkOptions Network { get; init; } = new();
 
@@ -43,15 +46,15 @@ public sealed record ClusterOptions
 
     public PgOptions Pg { get; init; } = new();
 
-    /// <summary>The PGs of an OSD are spread over so many shards.</summary>
+    /// <summary>The number of shards across which an OSD's PGs are distributed.</summary>
     public int ShardCount { get; init; } = 2;
 
-    /// <summary>Maps that an OSD keeps.</summary>
+    /// <summary>The number of maps that an OSD retains.</summary>
     public int OsdMapsMax { get; init; } = 1000;
 
-    /// <summary>Maps that the monitors keep in any case; older ones only while PGs are not clean.</summary>
+    /// <summary>The number of maps that the monitors always retain. Older ones are retained only while PGs are not clean.</summary>
     public uint MonitorMapsMin { get; init; } = 500;
 
-    /// <summary>More than these the monitors never keep.</summary>
+    /// <summary>The maximum number of maps that the monitors retain.</summary>
     public uint MonitorMapsMax { get; init; } = 20_000;
 }

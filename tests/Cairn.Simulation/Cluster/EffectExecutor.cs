@@ -4,25 +4,25 @@ using Cairn.Objects.Operations;
 using Cairn.Pg.Effects;
 using Cairn.Pg.Inputs;
 using Cairn.Pg.Messages;
-using Cairn.Simulation.Chance;
 using Cairn.Simulation.Coverage;
 using Cairn.Simulation.Network;
+using Cairn.Simulation.Randomness;
 
 namespace Cairn.Simulation.Cluster;
 
-/// <summary>Does what placement groups decide, on simulated disk and network.</summary>
-public sealed class EffectExecutor(World world, SimOsd machine, OsdProcess process, SimShard shard, SeededRandom random)
+/// <summary>Executes the effects of placement groups on the simulated disk and network.</summary>
+public sealed class EffectExecutor(SimCluster simCluster, SimOsd simOsd, SimOsdProcess process, SimShard shard, SeededRandom random)
 {
-    /// <summary>Messages of which a copy, left over from an earlier connection, turns up when the interval is over.</summary>
-    private const double GhostShare = 0.003;
-    private const long GhostMaxUs = 4_000_000;
+    /// <summary>The fraction of messages for which a duplicate from an earlier connection arrives after the interval has ended.</summary>
+    private const double StaleDuplicateShare = 0.003;
+    private const long StaleDuplicateMaxUs = 4_000_000;
 
-    public void CarryOut(PgHost host, EffectList effects)
+    public void Execute(PgHost host, EffectList effects)
     {
-        // Carrying out never feeds a PG at once, so nothing is added meanwhile.
+        // Executing an effect never feeds a PG synchronously, so the list does not change during the loop.
         foreach (PgEffect effect in effects)
         {
-            CarryOut(host, effect);
+            Execute(host, effect);
         }
 
         effects.Clear();
@@ -30,55 +30,57 @@ public sealed class EffectExecutor(World world, SimOsd machine, OsdProcess proce
 
     public void SendTo(OsdId to, PgMessage message)
     {
-        world.Coverage.Count("message", MessageCoverage.PathOf(message));
-        if (process.Map.Osd(to) is not { Up: true } state)
+        simCluster.Coverage.Count("message", MessageCoverage.Classify(message));
+        if (process.Map.GetOsd(to) is not { Up: true } state)
         {
             return; // There is no address to send to.
         }
 
-        if (world.Log.IsKept && message is not (LeaseRequest or LeaseAck))
+        if (simCluster.Log.IsEnabled && message is not (LeaseRequest or LeaseAck))
         {
-            world.Trace($"{machine.Id} pg {message.Pg}: to {to} {message}");
+            simCluster.Trace($"{simOsd.Id} pg {message.Pg}: to {to} {message}");
         }
 
-        SimOsd target = world.Osds[to.Value];
-        bool isOlder = process.IsOlder || (target.Process is { IsOlder: true } there && there.NetworkAddress == state.DataAddress);
-        PgMessage copy = WireCopy.Of(message, isOlder);
-        OsdId from = machine.Id;
-        world.Network.Send(machine.Address, target.Address, () => target.Run(() => target.Process!.MessageReceived(from, copy)));
-        if (random.Chance(GhostShare))
+        SimOsd target = simCluster.Osds[to.Value];
+        bool isOlder = process.IsOlderRelease
+            || (target.Process is { IsOlderRelease: true } targetProcess && targetProcess.NetworkAddress == state.DataAddress);
+        PgMessage copy = WireCopy.Create(message, isOlder);
+        OsdId from = simOsd.Id;
+        simCluster.Network.Send(simOsd.Address, target.Address, () => target.Run(() => target.Process!.OnMessage(from, copy)));
+        if (random.NextBool(StaleDuplicateShare))
         {
-            world.Events.After(random.Between(100_000, GhostMaxUs), () => target.Run(() => target.Process!.GhostReceived(from, copy)));
+            simCluster.Events.Schedule(
+                random.NextInRange(100_000, StaleDuplicateMaxUs), () => target.Run(() => target.Process!.OnStaleDuplicate(from, copy)));
         }
     }
 
-    public void Answer(SimClient client, OsdOpReply reply)
+    public void SendReply(SimClient client, OsdOpReply reply)
     {
-        if (shard.Roster.Map is { } map)
+        if (shard.CertificateValidator.Map is { } map)
         {
-            world.Rights.OnAnswer(machine.Id, map, client, reply);
+            simCluster.Authorization.OnReply(simOsd.Id, map, client, reply);
         }
 
-        world.Network.Send(machine.Address, client.Address, () => client.ReplyReceived(reply));
+        simCluster.Network.Send(simOsd.Address, client.Address, () => client.OnReply(reply));
     }
 
     public void DropClientOp(SimClient client, Cairn.Objects.RequestId id, Epoch epoch) =>
-        world.Network.Send(machine.Address, client.Address, () => client.OpDropped(machine.Id, id, epoch));
+        simCluster.Network.Send(simOsd.Address, client.Address, () => client.OnOpDropped(simOsd.Id, id, epoch));
 
-    private void CarryOut(PgHost host, PgEffect effect)
+    private void Execute(PgHost host, PgEffect effect)
     {
         PgId pg = host.Group.Id;
         switch (effect)
         {
-            case Send s:
-                if (s.Message is Pull or Push && host.Group.Core is { IsPrimary: true, Progress.IsReserved: false })
+            case SendMessage s:
+                if (s.Message is Pull or Push && host.Group.Core is { IsPrimary: true, RecoveryCoordinator.IsReserved: false })
                 {
-                    world.Coverage.Count("path", "recovery ahead of the queue: a client waits");
+                    simCluster.Coverage.Count("path", "recovery ahead of the queue: a client waits");
                 }
 
                 if (s.Message is PgRemove)
                 {
-                    world.Peering.OnRemoveOrdered(world, machine, host.Group, s.To);
+                    simCluster.Peering.OnRemoveRequested(simCluster, simOsd, host.Group, s.To);
                 }
 
                 SendTo(s.To, s.Message);
@@ -86,49 +88,51 @@ public sealed class EffectExecutor(World world, SimOsd machine, OsdProcess proce
             case ReplyToClient s:
                 if (s.Reply.Status == OpStatus.Blocklisted)
                 {
-                    world.Coverage.Count("path", "refused, since its client was banned while it waited");
+                    simCluster.Coverage.Count("path", "rejected because its client was blocklisted while it was queued");
                 }
 
                 if (s.Reply.Status == OpStatus.PermissionDenied)
                 {
-                    world.Coverage.Count("path", "refused, since its client lost the right while it waited");
+                    simCluster.Coverage.Count("path", "rejected because its client lost access while it was queued");
                 }
 
-                Answer(world.Clients[(int)s.ConnectionToken], s.Reply);
+                SendReply(simCluster.Clients[(int)s.ConnectionToken], s.Reply);
                 break;
             case DropClientOp s:
-                DropClientOp(world.Clients[(int)s.ConnectionToken], s.Id, s.MapEpoch);
+                DropClientOp(simCluster.Clients[(int)s.ConnectionToken], s.Id, s.MapEpoch);
                 break;
-            case Persist s:
-                machine.Disk.Submit(s.Collection ?? pg, s.Transaction, () => process.Post(pg, new Persisted(s.Token)));
+            case PersistTransaction s:
+                simOsd.Disk.Submit(s.Collection ?? pg, s.Transaction, () => process.Post(pg, new Persisted(s.Token)));
                 break;
             case ReadData s:
-                machine.Disk.Read(
+                simOsd.Disk.Read(
                     pg, s.Object, s.Offset, (ulong)s.Length, (data, error) => process.Post(pg, new DataRead(s.Token, data, error)));
                 break;
             case RequestUpThru s:
                 Epoch aliveFrom = process.UpFrom;
-                world.Network.Send(machine.Address, Address.Monitor, () => world.Monitor.UpThruRequested(machine.Id, aliveFrom, s.Epoch));
+                simCluster.Network.Send(
+                    simOsd.Address, Address.Monitor, () => simCluster.Monitor.OnUpThruRequest(simOsd.Id, aliveFrom, s.Epoch));
                 break;
             case RequestPgTemp s:
                 Epoch upFrom = process.UpFrom;
-                world.Network.Send(machine.Address, Address.Monitor, () => world.Monitor.PgTempRequested(machine.Id, upFrom, pg, s.Acting));
+                simCluster.Network.Send(
+                    simOsd.Address, Address.Monitor, () => simCluster.Monitor.OnPgTempRequest(simOsd.Id, upFrom, pg, s.Acting));
                 break;
             case RequestReservation s:
-                process.Reservations.Request(pg, s.Side, s.Priority);
+                process.Reservations.Request(pg, s.Kind, s.Priority);
                 break;
             case ReleaseReservation s:
-                process.Reservations.Release(pg, s.Side);
+                process.Reservations.Release(pg, s.Kind);
                 break;
             case WakeAt s:
-                shard.PlanWake(host, s.MonotonicMs);
+                shard.ScheduleWake(host, s.MonotonicMs);
                 break;
             case PublishStats s:
-                world.Report(s.Stats);
+                simCluster.Report(s.Stats);
                 break;
             case PgsSplit s:
-                world.Coverage.Count("path", "split");
-                shard.Roster.OnSplit(s);
+                simCluster.Coverage.Count("path", "split");
+                shard.CertificateValidator.OnSplit(s);
                 break;
             case SplitCompleted s:
                 foreach (PgId child in s.Children)
@@ -138,14 +142,14 @@ public sealed class EffectExecutor(World world, SimOsd machine, OsdProcess proce
 
                 break;
             case PgRemoved:
-                shard.Roster.OnRemoved(host);
+                shard.CertificateValidator.OnRemoved(host);
                 break;
             case PgEvent s:
-                world.Coverage.Count("event", CoverageCounts.WithoutNumbers(s.Text));
-                world.Trace($"{machine.Id} pg {pg}: {s.Text}");
+                simCluster.Coverage.Count("event", CoverageCounts.MaskNumbers(s.Text));
+                simCluster.Trace($"{simOsd.Id} pg {pg}: {s.Text}");
                 break;
             default:
-                throw new InvariantException($"the simulated shell does not know the effect {effect.GetType().Name}");
+                throw new InvariantException($"the simulator does not support the effect {effect.GetType().Name}");
         }
     }
 }

@@ -3,16 +3,16 @@ using Cairn.Maps.History;
 
 namespace Cairn.Simulation.Cluster;
 
-/// <summary>Which maps a subscriber takes.</summary>
+/// <summary>Determines which maps a subscriber accepts.</summary>
 internal static class MapDelivery
 {
     /// <summary>
-    /// Whether there is a newer map among them, of the history that this one is of. Others are left: the right monitors will be back.
+    /// Whether the maps include a newer one from the same history. Other maps are ignored, because the correct monitors will return.
     /// </summary>
-    public static bool IsFollowedBy(this OsdMap mine, IReadOnlyList<OsdMap> maps, MapPoint? past)
+    public static bool IsFollowedBy(this OsdMap current, IReadOnlyList<OsdMap> maps, MapVersion? past)
     {
-        OsdMap? next = maps.FirstOrDefault(m => m.Epoch > mine.Epoch);
-        bool answersOlderQuestion = next is not null && next.Epoch != mine.Epoch.Next && past?.Epoch != mine.Epoch;
-        return next is not null && !answersOlderQuestion && Lineage.Descends(mine, next, past);
+        OsdMap? next = maps.FirstOrDefault(m => m.Epoch > current.Epoch);
+        bool isStaleReply = next is not null && next.Epoch != current.Epoch.Next && past?.Epoch != current.Epoch;
+        return next is not null && !isStaleReply && MapLineage.IsDescendant(current, next, past);
     }
 }

@@ -4,15 +4,15 @@ using Cairn.Pg.Hosting;
 
 namespace Cairn.Simulation.Cluster;
 
-/// <summary>One hosted PG and what its shell remembers of it.</summary>
+/// <summary>A hosted PG and the simulator's state for it.</summary>
 public sealed class PgHost(PlacementGroup pg) : HostedPg(pg)
 {
-    /// <summary>When the next tick is planned, monotonic ms; long.MaxValue if none is.</summary>
-    public long WakePlannedMs { get; set; } = long.MaxValue;
+    /// <summary>The monotonic time of the next scheduled tick in milliseconds, or long.MaxValue if none is scheduled.</summary>
+    public long NextWakeMs { get; set; } = long.MaxValue;
 
-    /// <summary>Its peering state when last looked at.</summary>
-    public string NotedState { get; set; } = "";
+    /// <summary>Its peering state at the last check.</summary>
+    public string LastState { get; set; } = "";
 
-    /// <summary>The log's head when last looked at; zero unless it was a primary that is active, or about to be.</summary>
-    public Eversion NotedHead { get; set; }
+    /// <summary>Its log head at the last check. Zero unless it was an active or activating primary.</summary>
+    public Eversion LastHead { get; set; }
 }

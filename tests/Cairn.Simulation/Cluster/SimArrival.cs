@@ -5,13 +5,13 @@ using Cairn.Pg.Messages;
 
 namespace Cairn.Simulation.Cluster;
 
-/// <summary>What has reached a shard from outside.</summary>
-public abstract record SimArrival : IArrival
+/// <summary>An external input that has reached a shard.</summary>
+public abstract record SimArrival : IPendingItem
 {
     public int Bytes => 0;
 
-    /// <summary>Simulated clients and OSDs send all of it again.</summary>
-    public bool IsSentAgain => true;
+    /// <summary>Simulated clients and OSDs resend everything.</summary>
+    public bool IsRetransmitted => true;
 }
 
 public sealed record MessageArrival(OsdId From, PgMessage Message) : SimArrival;

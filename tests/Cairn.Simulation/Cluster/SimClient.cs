@@ -12,76 +12,76 @@ using Cairn.Simulation.Network;
 namespace Cairn.Simulation.Cluster;
 
 /// <summary>
-/// A client: finds the primary by its own map, sends, and sends again, with the same request id, when the map moves the PG, the connection
-/// breaks, the OSD drops the operation, or for no reason at all.
+/// A simulated client. It finds the primary with its own map, and resends a request with the same ID when the map moves the PG, the
+/// connection breaks, the OSD drops the operation, or at random.
 /// </summary>
 public sealed class SimClient : INetworkNode, IMapSubscriber
 {
     private const long LateCopyMaxUs = 4_000_000;
 
-    private readonly World _world;
+    private readonly SimCluster _simCluster;
     private readonly SortedDictionary<ulong, Pending> _pending = [];
-    private readonly List<Order> _orders = [];
-    private readonly Queue<Action> _heldBack = new();
+    private readonly List<PendingCommand> _commands = [];
+    private readonly Queue<Action> _deferred = new();
     private OsdMap _map;
     private ulong _sequence;
     private Epoch _snapshotEpoch;
 
-    public SimClient(World world, int number, string entity, uint generation)
+    public SimClient(SimCluster simCluster, int number, string entity, uint generation)
     {
-        _world = world;
+        _simCluster = simCluster;
         Number = number;
         Generation = generation;
-        Rights = new ClientRights(entity, generation);
-        Identity = world.Random.NextULong();
-        _map = world.Monitor.Map;
-        world.Network.Attach(Address, this);
-        world.Events.After(world.Random.Between(0, 1_000_000), Tick);
+        Rights = new ClientPermissions(entity, generation);
+        Identity = simCluster.Random.NextULong();
+        _map = simCluster.Monitor.Map;
+        simCluster.Network.Attach(Address, this);
+        simCluster.Events.Schedule(simCluster.Random.NextInRange(0, 1_000_000), Tick);
     }
 
     public int Number { get; }
 
-    /// <summary>The number that it drew at its start.</summary>
+    /// <summary>The random ID that it generated at startup.</summary>
     public ulong Identity { get; }
 
-    public ClientRights Rights { get; }
+    public ClientPermissions Rights { get; }
 
     public string Entity => Rights.Entity;
 
-    /// <summary>That of its certificate.</summary>
+    /// <summary>The generation of its certificate.</summary>
     public uint Generation { get; }
 
-    /// <summary>Names this process alone.</summary>
-    public string BanKey => string.Create(CultureInfo.InvariantCulture, $"{Entity}:{Identity}");
+    /// <summary>The blocklist key that identifies only this process.</summary>
+    public string BlocklistKey => string.Create(CultureInfo.InvariantCulture, $"{Entity}:{Identity}");
 
-    /// <summary>Its ban was ordered.</summary>
-    public bool IsBanned { get; set; }
+    /// <summary>Whether a command to blocklist it has been submitted.</summary>
+    public bool IsBlocklisted { get; set; }
 
     public Address Address => Address.Client(Number);
 
     public bool IsRunning { get; private set; } = true;
 
-    /// <summary>Halted as by SIGSTOP.</summary>
+    /// <summary>Whether it is paused, as by SIGSTOP.</summary>
     public bool IsPaused { get; private set; }
 
     public OsdMap Map => _map;
 
-    public int Life => 0;
+    public int ProcessNumber => 0;
 
     public int PendingCount => _pending.Count;
 
     public IEnumerable<Operation> PendingOperations => _pending.Values.Select(static p => p.Operation).OfType<Operation>();
 
-    /// <summary>Whether the request changes nothing, and has no answer yet.</summary>
-    public bool WaitsToRead(RequestId id) => _pending.TryGetValue(id.Sequence, out Pending? p) && !p.Steps.Any(static s => s.IsWrite);
+    /// <summary>Whether the request is read-only and has no reply yet.</summary>
+    public bool IsReadPending(RequestId id) => _pending.TryGetValue(id.Sequence, out Pending? p) && !p.Steps.Any(static s => s.IsWrite);
 
-    /// <summary>Dies with its operations unanswered: each may still take effect, once, or not.</summary>
+    /// <summary>Kills the client with its operations unanswered. Each may still take effect once, or not at all.</summary>
     public void Kill()
     {
         IsRunning = false;
         IsPaused = false;
-        _heldBack.Clear();
-        _orders.Clear();
+        _deferred.Clear();
+        _commands.Clear();
         _pending.Clear();
     }
 
@@ -90,40 +90,40 @@ public sealed class SimClient : INetworkNode, IMapSubscriber
     public void Resume()
     {
         IsPaused = false;
-        while (!IsPaused && _heldBack.TryDequeue(out Action? action))
+        while (!IsPaused && _deferred.TryDequeue(out Action? action))
         {
             action();
         }
     }
 
-    /// <param name="answered">Called with the answer; never, if there is none.</param>
-    public Operation Submit(ObjectId target, IReadOnlyList<ObjectOp> steps, Action<OsdOpReply> answered)
+    /// <param name="onReply">Called with the reply, if there ever is one.</param>
+    public Operation Submit(ObjectId target, IReadOnlyList<ObjectOp> steps, Action<OsdOpReply> onReply)
     {
         var id = new RequestId(Identity, ++_sequence);
-        Operation operation = _world.Operations.Invoked(Number, id, target, steps);
-        Begin(new Pending(id, target, null, steps, operation, answered));
+        Operation operation = _simCluster.Operations.RecordInvocation(Number, id, target, steps);
+        Begin(new Pending(id, target, null, steps, operation, onReply));
         return operation;
     }
 
-    /// <summary>Asks a PG, not an object.</summary>
-    public void Ask(PgId pg, ObjectOp step, Action<OsdOpReply> answered) =>
-        Begin(new Pending(new RequestId(Identity, ++_sequence), null, pg, [step], null, answered));
+    /// <summary>Sends a request to a PG rather than to an object.</summary>
+    public void SendUnchecked(PgId pg, ObjectOp step, Action<OsdOpReply> onReply) =>
+        Begin(new Pending(new RequestId(Identity, ++_sequence), null, pg, [step], null, onReply));
 
-    /// <summary>Does something to an object that only the caller judges.</summary>
-    public void Ask(ObjectId target, IReadOnlyList<ObjectOp> steps, Action<OsdOpReply> answered) =>
-        Begin(new Pending(new RequestId(Identity, ++_sequence), target, null, steps, null, answered));
+    /// <summary>Sends an operation on an object that only the caller checks.</summary>
+    public void SendUnchecked(ObjectId target, IReadOnlyList<ObjectOp> steps, Action<OsdOpReply> onReply) =>
+        Begin(new Pending(new RequestId(Identity, ++_sequence), target, null, steps, null, onReply));
 
-    /// <summary>Has the monitors change something: asked again, under one id, until they answer.</summary>
-    public void Command(Command command, Action<ChangeResult> answered)
+    /// <summary>Submits a monitor command, retrying with the same ID until there is a reply.</summary>
+    public void Command(Command command, Action<ChangeResult> onReply)
     {
-        var order = new Order(command, answered);
-        _orders.Add(order);
-        Send(order);
+        var pendingCommand = new PendingCommand(command, onReply);
+        _commands.Add(pendingCommand);
+        Send(pendingCommand);
     }
 
-    public void MapsReceived(IReadOnlyList<OsdMap> maps, MapPoint? past, Epoch oldest)
+    public void OnMaps(IReadOnlyList<OsdMap> maps, MapVersion? past, Epoch oldest)
     {
-        if (IsHeldBack(() => MapsReceived(maps, past, oldest)))
+        if (TryDefer(() => OnMaps(maps, past, oldest)))
         {
             return;
         }
@@ -136,19 +136,19 @@ public sealed class SimClient : INetworkNode, IMapSubscriber
 
         OsdMap before = _map;
         _map = newest;
-        ForgetRemovedPools();
+        DropOpsForRemovedPools();
         foreach (Pending pending in _pending.Values)
         {
-            if (!pending.IsSent || TargetIn(before, pending) != TargetIn(newest, pending))
+            if (!pending.IsSent || GetTarget(before, pending) != GetTarget(newest, pending))
             {
                 Send(pending);
             }
         }
     }
 
-    public void OpDropped(OsdId by, RequestId id, Epoch epoch)
+    public void OnOpDropped(OsdId by, RequestId id, Epoch epoch)
     {
-        if (IsHeldBack(() => OpDropped(by, id, epoch)))
+        if (TryDefer(() => OnOpDropped(by, id, epoch)))
         {
             return;
         }
@@ -158,7 +158,7 @@ public sealed class SimClient : INetworkNode, IMapSubscriber
             return;
         }
 
-        if (_map.Epoch >= epoch && TargetIn(_map, pending).Osd != by)
+        if (_map.Epoch >= epoch && GetTarget(_map, pending).Osd != by)
         {
             Send(pending);
         }
@@ -169,47 +169,47 @@ public sealed class SimClient : INetworkNode, IMapSubscriber
         }
     }
 
-    public void ReplyReceived(OsdOpReply reply)
+    public void OnReply(OsdOpReply reply)
     {
-        if (IsHeldBack(() => ReplyReceived(reply)))
+        if (TryDefer(() => OnReply(reply)))
         {
             return;
         }
 
         if (!IsRunning || !_pending.Remove(reply.Id.Sequence, out Pending? pending))
         {
-            return; // The answer to a copy sent again.
+            return; // This is the reply to a resent duplicate.
         }
 
         _snapshotEpoch = reply.SnapshotEpoch > _snapshotEpoch ? reply.SnapshotEpoch : _snapshotEpoch;
         if (reply.Status is OpStatus.NoSuchPool or OpStatus.Blocklisted)
         {
-            return; // It may have been done before that, or not.
+            return; // The operation may or may not have been applied before that.
         }
 
-        // The same if it is fenced off, but then it goes on with something else.
+        // The same applies if the client is fenced, but then it continues with other work.
         if (pending.Operation is { } operation && reply.Status != OpStatus.Fenced)
         {
-            _world.Operations.Answered(operation, reply);
-            if (_world.Log.IsKept)
+            _simCluster.Operations.RecordReply(operation, reply);
+            if (_simCluster.Log.IsEnabled)
             {
-                _world.Trace($"client.{Number}: {OperationText.Of(operation)}");
+                _simCluster.Trace($"client.{Number}: {OperationFormatter.Format(operation)}");
             }
         }
 
-        pending.Answered(reply);
+        pending.OnReply(reply);
     }
 
-    public void ConnectionLost(Address other)
+    public void OnConnectionLost(Address other)
     {
-        if (IsHeldBack(() => ConnectionLost(other)))
+        if (TryDefer(() => OnConnectionLost(other)))
         {
             return;
         }
 
         foreach (Pending pending in _pending.Values)
         {
-            if (other.Role == Role.Osd && TargetIn(_map, pending).Osd == other.Osd)
+            if (other.Role == Role.Osd && GetTarget(_map, pending).Osd == other.Osd)
             {
                 Send(pending);
             }
@@ -219,7 +219,7 @@ public sealed class SimClient : INetworkNode, IMapSubscriber
     private void RequestMaps()
     {
         Epoch after = _map.Epoch;
-        _world.Network.Send(Address, Address.Monitor, () => _world.Monitor.MapsRequested(Address, after));
+        _simCluster.Network.Send(Address, Address.Monitor, () => _simCluster.Monitor.OnMapRequest(Address, after));
     }
 
     private void Tick()
@@ -229,68 +229,69 @@ public sealed class SimClient : INetworkNode, IMapSubscriber
             return;
         }
 
-        _world.Events.After(_world.Random.Between(500_000, 1_500_000), Tick);
+        _simCluster.Events.Schedule(_simCluster.Random.NextInRange(500_000, 1_500_000), Tick);
         if (IsPaused)
         {
             return;
         }
 
         RequestMaps();
-        _orders.ForEach(Send);
-        ForgetRemovedPools();
+        _commands.ForEach(Send);
+        DropOpsForRemovedPools();
         foreach (Pending pending in _pending.Values)
         {
-            if (!pending.IsSent || _world.Random.Chance(0.2))
+            if (!pending.IsSent || _simCluster.Random.NextBool(0.2))
             {
                 Send(pending);
             }
         }
     }
 
-    // Whether an operation on a pool that is gone was done before, nobody will see.
-    private void ForgetRemovedPools()
+    // Whether an operation on a removed pool was applied can never be observed.
+    private void DropOpsForRemovedPools()
     {
-        foreach (ulong sequence in _pending.Where(p => _map.HasRemoved(p.Value.Pool)).Select(static p => p.Key).ToList())
+        foreach (ulong sequence in _pending.Where(p => _map.IsPoolRemoved(p.Value.Pool)).Select(static p => p.Key).ToList())
         {
             _pending.Remove(sequence);
         }
     }
 
-    private Target TargetIn(OsdMap map, Pending pending)
+    private Target GetTarget(OsdMap map, Pending pending)
     {
         if (!map.Pools.TryGetValue(pending.Pool, out Pool? pool))
         {
             return default;
         }
 
-        PgId pg = pending.Pg ?? new PgId(pool.Id, ObjectHash.StableMod(pending.Object!.Hash, pool.PgNum, ObjectHash.MaskFor(pool.PgNum)));
-        OsdId primary = _world.Placement.Map(map, pg).ActingPrimary;
-        return new Target(pg, primary, map.Osd(primary)?.DataAddress ?? "");
+        PgId pg = pending.Pg
+            ?? new PgId(pool.Id, ObjectHash.StableMod(pending.Object!.Hash, pool.PgNum, ObjectHash.GetPgNumMask(pool.PgNum)));
+        OsdId primary = _simCluster.PlacementCache.Map(map, pg).ActingPrimary;
+        return new Target(pg, primary, map.GetOsd(primary)?.DataAddress ?? "");
     }
 
     private void Send(Pending pending)
     {
-        Target target = TargetIn(_map, pending);
+        Target target = GetTarget(_map, pending);
         pending.IsSent = target.Address is { Length: > 0 };
         if (!pending.IsSent)
         {
-            return; // Nobody leads the PG: a later map will tell who.
+            return; // The PG has no primary; a later map will assign one.
         }
 
         var op = new OsdOp(pending.Id, target.Pg, pending.Object, _map.Epoch, pending.Steps)
         {
             SnapshotEpoch = _snapshotEpoch > _map.Epoch ? _snapshotEpoch : Epoch.None,
-            AgeMs = pending.SentUs == 0 ? 0 : (uint)((_world.Events.NowUs - pending.SentUs) / 1000) + 1,
-            BegunIn = pending.BegunIn,
+            AgeMs = pending.SentUs == 0 ? 0 : (uint)((_simCluster.Events.NowUs - pending.SentUs) / 1000) + 1,
+            StartEpoch = pending.BegunIn,
         };
-        pending.SentUs = pending.SentUs == 0 ? _world.Events.NowUs : pending.SentUs;
-        SimOsd osd = _world.Osds[target.Osd.Value];
-        long leftUs = _world.Events.NowUs;
-        void Arrive() => osd.Run(() => osd.Process!.ClientOpReceived(op.HeldUp((_world.Events.NowUs - leftUs) / 1000), this));
-        _world.Network.Send(Address, osd.Address, Arrive);
-        if (_world.Random.Chance(_world.Options.LateCopyShare))
+        pending.SentUs = pending.SentUs == 0 ? _simCluster.Events.NowUs : pending.SentUs;
+        SimOsd osd = _simCluster.Osds[target.Osd.Value];
+        long sentUs = _simCluster.Events.NowUs;
+        void Arrive() => osd.Run(() => osd.Process!.OnClientOp(op.WithDelay((_simCluster.Events.NowUs - sentUs) / 1000), this));
+        _simCluster.Network.Send(Address, osd.Address, Arrive);
+        if (_simCluster.Random.NextBool(_simCluster.Options.LateCopyShare))
         {
-            _world.Events.After(_world.Random.Between(20_000, LateCopyMaxUs), Arrive);
+            _simCluster.Events.Schedule(_simCluster.Random.NextInRange(20_000, LateCopyMaxUs), Arrive);
         }
     }
 
@@ -301,22 +302,23 @@ public sealed class SimClient : INetworkNode, IMapSubscriber
         Send(pending);
     }
 
-    private void Send(Order order) => _world.Network.Send(Address, Address.Monitor, () => _world.Monitor.Order(order.Command, result =>
-        _world.Network.Send(Address.Monitor, Address, () => Answered(order, result))));
+    private void Send(PendingCommand pendingCommand) =>
+        _simCluster.Network.Send(Address, Address.Monitor, () => _simCluster.Monitor.Submit(pendingCommand.Command, result =>
+        _simCluster.Network.Send(Address.Monitor, Address, () => OnCommandReply(pendingCommand, result))));
 
-    private void Answered(Order order, ChangeResult result)
+    private void OnCommandReply(PendingCommand pendingCommand, ChangeResult result)
     {
-        if (!IsHeldBack(() => Answered(order, result)) && _orders.Remove(order))
+        if (!TryDefer(() => OnCommandReply(pendingCommand, result)) && _commands.Remove(pendingCommand))
         {
-            order.Answered(result);
+            pendingCommand.OnReply(result);
         }
     }
 
-    private bool IsHeldBack(Action arrival)
+    private bool TryDefer(Action arrival)
     {
         if (IsPaused)
         {
-            _heldBack.Enqueue(arrival);
+            _deferred.Enqueue(arrival);
         }
 
         return IsPaused;
@@ -324,14 +326,14 @@ public sealed class SimClient : INetworkNode, IMapSubscriber
 
     private readonly record struct Target(PgId Pg, OsdId Osd, string Address);
 
-    private sealed record Order(Command Command, Action<ChangeResult> Answered);
+    private sealed record PendingCommand(Command Command, Action<ChangeResult> OnReply);
 
     private sealed class Pending(
         RequestId id, ObjectId? target, PgId? pg, IReadOnlyList<ObjectOp> steps, Operation? operation, Action<OsdOpReply> answered)
     {
         public RequestId Id => id;
 
-        /// <summary>Null: it is about <see cref="Pg"/>.</summary>
+        /// <summary>The target object, or null if the request is for <see cref="Pg"/>.</summary>
         public ObjectId? Object => target;
 
         public PgId? Pg => pg;
@@ -340,17 +342,17 @@ public sealed class SimClient : INetworkNode, IMapSubscriber
 
         public IReadOnlyList<ObjectOp> Steps => steps;
 
-        /// <summary>Null: no checker judges it.</summary>
+        /// <summary>The recorded operation, or null if no checker verifies it.</summary>
         public Operation? Operation => operation;
 
-        public Action<OsdOpReply> Answered => answered;
+        public Action<OsdOpReply> OnReply => answered;
 
         public bool IsSent { get; set; }
 
-        /// <summary>The epoch of the map by which the client decided on it.</summary>
+        /// <summary>The epoch of the client's map when it started the operation.</summary>
         public Epoch BegunIn { get; set; }
 
-        /// <summary>First; 0: never.</summary>
+        /// <summary>The time of the first send, or 0 if it has not been sent.</summary>
         public long SentUs { get; set; }
     }
 }

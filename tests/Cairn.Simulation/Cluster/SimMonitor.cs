@@ -15,95 +15,98 @@ using Cairn.Simulation.Network;
 namespace Cairn.Simulation.Cluster;
 
 /// <summary>
-/// The monitors as the cluster sees them: the real replicated state and the real liveness rules, over a log that is one machine here.
-/// Changes gather for a while and then make at most one epoch; a fault may take the quorum away, and then nothing changes.
+/// The monitors as the cluster sees them: the real replicated state machine and the real liveness rules, on a single-node log. Changes are
+/// batched for a while and then produce at most one epoch. A fault may remove the quorum, after which nothing changes.
 /// </summary>
 public sealed class SimMonitor : INetworkNode
 {
     private const long UnixStartMs = 1_700_000_000_000;
 
-    private readonly World _world;
+    private readonly SimCluster _simCluster;
     private readonly List<OsdMap> _maps = [];
     private readonly List<MonitorState> _states = [];
     private readonly List<Change> _changes = [];
-    private readonly Dictionary<Change, Action<ChangeResult>> _answers = new(ReferenceEqualityComparer.Instance);
-    private readonly FailureJudge _failures = new();
-    private readonly SilenceJudge _silence = new();
+    private readonly Dictionary<Change, Action<ChangeResult>> _callbacks = new(ReferenceEqualityComparer.Instance);
+    private readonly OsdFailureDetector _failures = new();
+    private readonly ReportTimeoutDetector _silence = new();
     private readonly ClusterStats _stats = new();
     private readonly LivenessOptions _liveness;
 
-    // Boots are held back for a moment, not for minutes as in a real cluster: a history is a minute long.
-    private readonly Limits _limits = new() { FlapDownsMax = 5, FlapPeriodMs = 30_000, FlapHoldMs = 500 };
+    // Boots are delayed only briefly, not for minutes as in a real cluster, because a run lasts one minute.
+    private readonly Limits _limits = new() { FlapDownsMax = 5, FlapPeriodMs = 30_000, FlapDelayMs = 500 };
     private MonitorState _state = MonitorState.Empty;
-    private WrongMonitors? _wrong;
+    private RolledBackMonitors? _rolledBack;
     private bool _proposing;
     private int _lastCommand;
 
-    public SimMonitor(World world)
+    public SimMonitor(SimCluster simCluster)
     {
-        _world = world;
+        _simCluster = simCluster;
         _liveness = new LivenessOptions
         {
-            DownOutIntervalMs = world.Options.DownOutIntervalUs / 1000,
-            ReportLifetimeMs = 2 * world.Options.HeartbeatGraceUs / 1000,
-            SilentAfterMs = SilentAfterUs(world.Options) / 1000,
-            InRatioMin = 0.3, // More than a real cluster allows, so that more moves.
+            DownOutIntervalMs = simCluster.Options.DownOutIntervalUs / 1000,
+            ReportLifetimeMs = 2 * simCluster.Options.HeartbeatGraceUs / 1000,
+            ReportTimeoutMs = GetSilenceTimeoutUs(simCluster.Options) / 1000,
+            MinInRatio = 0.3, // More permissive than in a real cluster, so that more data moves.
         };
         Apply([new Change { Genesis = new Genesis { Fsid = WireGuid.Write(new Guid("c0ffee00-0000-4000-8000-000000000001")) } }]);
-        Apply([.. Enumerable.Range(0, world.Options.OsdCount).Select(i => AsChange(MonitorCommands.CreateOsd(i, 0)))]);
-        world.Network.Attach(Address.Monitor, this);
-        world.Events.After(world.Options.HeartbeatIntervalUs, Tick);
+        Apply([.. Enumerable.Range(0, simCluster.Options.OsdCount).Select(i => ToChange(SimCommands.CreateOsd(i, 0)))]);
+        simCluster.Network.Attach(Address.Monitor, this);
+        simCluster.Events.Schedule(simCluster.Options.HeartbeatIntervalUs, Tick);
     }
 
     public bool IsRunning => true;
 
-    public int Life => 0;
+    public int ProcessNumber => 0;
 
-    /// <summary>Without a quorum maps are served, but not changed.</summary>
+    /// <summary>Whether there is a quorum. Without one, maps are served but not changed.</summary>
     public bool HasQuorum { get; set; } = true;
 
-    /// <summary>An older copy of their data was put back, and they know nothing of what came after it.</summary>
-    public bool HasLostPast => _wrong is not null;
+    /// <summary>Whether the monitors were restored from an older backup and know nothing of what happened after it.</summary>
+    public bool HasLostHistory => _rolledBack is not null;
 
-    /// <summary>As subscribers have it: made of the incrementals they are sent.</summary>
+    /// <summary>The newest map as subscribers have it, built from the incrementals that they are sent.</summary>
     public OsdMap Map => _maps[^1];
 
-    /// <summary>How wrong the wall clock is of whichever monitor leads now.</summary>
-    public long WallAheadMs { get; set; }
+    /// <summary>The wall clock error of the current leader.</summary>
+    public long WallClockOffsetMs { get; set; }
 
-    private long ClockMs => UnixStartMs + _world.Events.NowMs;
+    private long ClockMs => UnixStartMs + _simCluster.Events.NowMs;
 
-    /// <summary>Who does nothing for longer, and is up still, was overlooked: reports, and then the last epochs, take their time.</summary>
-    public static long NoticedWithinUs(ClusterOptions options) => (2 * SilentAfterUs(options)) + (5 * options.HeartbeatIntervalUs);
+    /// <summary>
+    /// Returns the time within which an unresponsive OSD must be marked down, allowing for the reports and the final epochs.
+    /// </summary>
+    public static long GetDetectionTimeoutUs(ClusterOptions options) =>
+        (2 * GetSilenceTimeoutUs(options)) + (5 * options.HeartbeatIntervalUs);
 
-    private static long SilentAfterUs(ClusterOptions options) => 2 * options.HeartbeatGraceUs;
+    private static long GetSilenceTimeoutUs(ClusterOptions options) => 2 * options.HeartbeatGraceUs;
 
-    /// <summary>The oldest map that they still have.</summary>
+    /// <summary>The oldest map that the monitors retain.</summary>
     public Epoch Oldest { get; private set; } = new(1);
 
-    public void ConnectionLost(Address other)
+    public void OnConnectionLost(Address other)
     {
     }
 
-    public void MapsRequested(Address by, Epoch after) => SendMaps(by, after);
+    public void OnMapRequest(Address by, Epoch after) => SendMaps(by, after);
 
     /// <summary>
-    /// An OSD fetches past maps, from an epoch on, or from the oldest there is. It gets none if the first is no longer kept.
+    /// Serves an OSD's request for past maps, starting at an epoch or at the oldest map. It returns none if the first has been trimmed.
     /// </summary>
-    public void HistoryRequested(SimOsd by, Epoch from, Action<IReadOnlyList<OsdMap>> answer)
+    public void OnHistoryRequest(SimOsd by, Epoch from, Action<IReadOnlyList<OsdMap>> answer)
     {
-        int life = by.Life;
-        _world.Network.Send(by.Address, Address.Monitor, () =>
+        int life = by.ProcessNumber;
+        _simCluster.Network.Send(by.Address, Address.Monitor, () =>
         {
-            if (HasLostPast)
+            if (HasLostHistory)
             {
-                return; // The OSD sees that they are not the right ones, and asks again.
+                return; // The OSD detects that these monitors have the wrong history, and retries.
             }
 
-            IReadOnlyList<OsdMap> maps = from == Epoch.None ? MapsFrom(Oldest) : from < Oldest ? [] : MapsFrom(from);
-            _world.Network.Send(Address.Monitor, by.Address, () => by.Run(() =>
+            IReadOnlyList<OsdMap> maps = from == Epoch.None ? GetMapsFrom(Oldest) : from < Oldest ? [] : GetMapsFrom(from);
+            _simCluster.Network.Send(Address.Monitor, by.Address, () => by.Run(() =>
             {
-                if (by.Life == life)
+                if (by.ProcessNumber == life)
                 {
                     answer(maps);
                 }
@@ -112,51 +115,52 @@ public sealed class SimMonitor : INetworkNode
     }
 
     /// <summary>
-    /// The monitors go on from an older copy of their data, unseen by any OSD, and then show everybody what they have made of it.
+    /// Restores the monitors from an older backup, lets them advance without any OSD seeing it, and then publishes the resulting maps.
     /// </summary>
-    /// <param name="lost">Epochs that are forgotten.</param>
-    /// <param name="changes">What is ordered meanwhile: each makes an epoch.</param>
-    public void LosePast(int lost, IEnumerable<Command> changes)
+    /// <param name="lost">The number of epochs that are lost.</param>
+    /// <param name="changes">The commands to apply in the meantime. Each creates an epoch.</param>
+    public void RollBackHistory(int lost, IEnumerable<Command> changes)
     {
-        _wrong = new WrongMonitors(_states[Math.Max(0, _states.Count - 1 - lost)]);
+        _rolledBack = new RolledBackMonitors(_states[Math.Max(0, _states.Count - 1 - lost)]);
         foreach (Command command in changes)
         {
-            _wrong.Apply(Entry([AsChange(command)]));
+            _rolledBack.Apply(CreateLogEntry([ToChange(command)]));
         }
 
-        _world.Trace($"mon: an older copy, of {_wrong.Origin.Point}, has got to {_wrong.State.Map!.Point}; lost is {Map.Point}");
-        foreach (Address subscriber in _world.Subscribers)
+        _simCluster.Trace(
+            $"mon: rolled back to {_rolledBack.Origin.Version} and advanced to {_rolledBack.State.Map!.Version}; {Map.Version} is lost");
+        foreach (Address subscriber in _simCluster.Subscribers)
         {
             Publish(subscriber, Map.Epoch);
         }
     }
 
-    /// <summary>Makes a map that no rule would: a pool is missing, without a word that it was removed.</summary>
-    /// <returns>Puts the pool back.</returns>
+    /// <summary>Creates an invalid map in which a pool is missing without being recorded as removed.</summary>
+    /// <returns>An action that restores the pool.</returns>
     public Action HidePool(Pool pool)
     {
-        Edit(m => m with { Pools = m.Pools.Remove(pool.Id) });
-        return () => Edit(m => m.Pools.ContainsKey(pool.Id) ? m : m with { Pools = m.Pools.Add(pool.Id, pool) });
+        EditMap(m => m with { Pools = m.Pools.Remove(pool.Id) });
+        return () => EditMap(m => m.Pools.ContainsKey(pool.Id) ? m : m with { Pools = m.Pools.Add(pool.Id, pool) });
     }
 
-    /// <summary>Their newest data is back.</summary>
-    public void RestorePast()
+    /// <summary>Restores the monitors' newest data.</summary>
+    public void RestoreHistory()
     {
-        if (_wrong is not null)
+        if (_rolledBack is not null)
         {
-            _world.Trace("mon: the newest data is back");
-            _wrong = null;
+            _simCluster.Trace("mon: newest data restored");
+            _rolledBack = null;
         }
     }
 
-    /// <summary>An admin's order.</summary>
-    public void Order(Command command) => Propose(AsChange(command));
+    /// <summary>Submits an administrative command.</summary>
+    public void Submit(Command command) => Propose(ToChange(command));
 
-    /// <summary>The same, of somebody who waits for the result. Ordered again, it is given the first one.</summary>
-    public void Order(Command command, Action<ChangeResult> answered)
+    /// <summary>Submits a command and reports its result. A resubmitted command gets the result of the first submission.</summary>
+    public void Submit(Command command, Action<ChangeResult> onResult)
     {
-        Change change = AsChange(command);
-        _answers.Add(change, answered);
+        Change change = ToChange(command);
+        _callbacks.Add(change, onResult);
         Propose(change);
     }
 
@@ -177,39 +181,39 @@ public sealed class SimMonitor : INetworkNode
             CrushWeight = 1,
             Incarnation = incarnation,
             Generation = generation,
-            Rules = Rules.Newest,
+            FeatureLevel = FeatureGates.Latest,
         },
     });
 
-    public void FailureReported(FailureReport report)
+    public void OnFailureReport(FailureReport report)
     {
-        _failures.Add(Map, report, _world.Events.NowMs);
-        JudgeFailures();
+        _failures.Add(Map, report, _simCluster.Events.NowMs);
+        EvaluateFailures();
     }
 
-    public void StatsReported(OsdStat stat) => _stats.Report(Map, stat, [], _world.Events.NowMs);
+    public void OnStatsReport(OsdStat stat) => _stats.Record(Map, stat, [], _simCluster.Events.NowMs);
 
-    /// <summary>The OSD itself, before it stops, or its host, having seen it die.</summary>
+    /// <summary>Marks an OSD down at its own request before it stops, or at the request of its host after it has died.</summary>
     public void MarkDown(OsdId osd, string address, DownCause cause)
     {
-        if (Map.Osd(osd) is { Up: true } state && state.DataAddress == address)
+        if (Map.GetOsd(osd) is { Up: true } state && state.DataAddress == address)
         {
             Propose(new Change { OsdMarkDown = new OsdMarkDown { Osd = osd.Value, UpFrom = state.UpFrom.Value, Cause = cause } });
         }
     }
 
-    public void UpThruRequested(OsdId osd, Epoch upFrom, Epoch epoch) => Propose(new Change
+    public void OnUpThruRequest(OsdId osd, Epoch upFrom, Epoch epoch) => Propose(new Change
     {
         OsdAlive = new OsdAlive { Osd = osd.Value, UpFrom = upFrom.Value, UpThru = epoch.Value },
     });
 
-    public void PgTempRequested(OsdId by, Epoch upFrom, PgId pg, ImmutableArray<OsdId> acting)
+    public void OnPgTempRequest(OsdId by, Epoch upFrom, PgId pg, ImmutableArray<OsdId> acting)
     {
         var entry = new PgTempRequest.Types.Entry { Pool = pg.Pool, Seed = pg.Seed, Acting = { acting.Select(static o => o.Value) } };
         Propose(new Change { PgTemp = new PgTempRequest { Osd = by.Value, UpFrom = upFrom.Value, Entries = { entry } } });
     }
 
-    private Change AsChange(Command command)
+    private Change ToChange(Command command)
     {
         command.Id = command.Id.IsEmpty ? WireGuid.Write(new Guid(++_lastCommand, 0, 0, new byte[8])) : command.Id;
         return new Change { Command = command };
@@ -221,15 +225,16 @@ public sealed class SimMonitor : INetworkNode
         if (!_proposing)
         {
             _proposing = true;
-            _world.Events.After(_world.Random.Between(_world.Options.ProposeMinUs, _world.Options.ProposeMaxUs), Commit);
+            _simCluster.Events.Schedule(
+                _simCluster.Random.NextInRange(_simCluster.Options.ProposeMinUs, _simCluster.Options.ProposeMaxUs), Commit);
         }
     }
 
     private void Commit()
     {
-        if (!HasQuorum || HasLostPast) // The OSDs tell them at once that they know more, and they change nothing.
+        if (!HasQuorum || HasLostHistory) // The OSDs immediately report that they have newer maps, so the monitors make no changes.
         {
-            _world.Events.After(_world.Options.ProposeMaxUs, Commit);
+            _simCluster.Events.Schedule(_simCluster.Options.ProposeMaxUs, Commit);
             return;
         }
 
@@ -243,41 +248,41 @@ public sealed class SimMonitor : INetworkNode
             if (results[i].Retry)
             {
                 Change again = changes[i];
-                _world.Events.After(results[i].RetryAfterMs * 1000, () => Propose(again));
+                _simCluster.Events.Schedule(results[i].RetryAfterMs * 1000, () => Propose(again));
             }
             else if (changes[i].Command is { } command && results[i].Status != CommandStatus.Ok)
             {
-                _world.Trace($"mon: {command.ActionCase}: {results[i].Message}");
+                _simCluster.Trace($"mon: {command.ActionCase}: {results[i].Message}");
             }
 
-            if (_answers.Remove(changes[i], out Action<ChangeResult>? answered))
+            if (_callbacks.Remove(changes[i], out Action<ChangeResult>? onResult))
             {
-                answered(results[i]);
+                onResult(results[i]);
             }
         }
 
         if (Map.Epoch > before.Epoch)
         {
-            _world.Trace($"mon: {MapChangeText.Of(before, Map)}");
-            foreach (Address subscriber in _world.Subscribers)
+            _simCluster.Trace($"mon: {MapChangeFormatter.Format(before, Map)}");
+            foreach (Address subscriber in _simCluster.Subscribers)
             {
                 Publish(subscriber, before.Epoch);
             }
         }
     }
 
-    private LogEntry Entry(Change[] changes) => new()
+    private LogEntry CreateLogEntry(Change[] changes) => new()
     {
-        StampUnixMs = ClockMs + WallAheadMs,
+        StampUnixMs = ClockMs + WallClockOffsetMs,
         ClockMs = ClockMs,
         Changes = { changes },
         Limits = _limits,
-        Rules = Rules.Newest,
+        FeatureLevel = FeatureGates.Latest,
     };
 
     private IReadOnlyList<ChangeResult> Apply(Change[] changes)
     {
-        AppliedEntry applied = _state.Apply(Entry(changes));
+        AppliedEntry applied = _state.Apply(CreateLogEntry(changes));
         _state = applied.State;
         if (_states.Count == 0 || _state.Epoch > _states[^1].Epoch)
         {
@@ -291,93 +296,96 @@ public sealed class SimMonitor : INetworkNode
         else if (_state.Epoch > Map.Epoch)
         {
             Invariant.Require(
-                _state.History.TryGetDelta(_state.Epoch, out ReadOnlyMemory<byte> delta), "the newest epoch is in the history");
+                _state.History.TryGetDelta(_state.Epoch, out ReadOnlyMemory<byte> delta), "the newest epoch must be in the history");
             _maps.Add(Map.Apply(OsdMapIncremental.Decode(delta.Span)));
         }
 
         return applied.Results;
     }
 
-    private void Edit(Func<OsdMap, OsdMap> change)
+    private void EditMap(Func<OsdMap, OsdMap> change)
     {
         OsdMap before = _state.Map!;
-        OsdMap next = change(before).Succeeding(before);
-        _state = _state with { Map = next, History = _state.History.Advance(before, next), Digests = _state.Digests.With(next) };
+        OsdMap next = change(before).AsSuccessorOf(before);
+        _state = _state with { Map = next, History = _state.History.Append(before, next), Digests = _state.Digests.WithMap(next) };
         _states.Add(_state);
         _maps.Add(next);
-        _world.Trace($"mon: {MapChangeText.Of(before, next)}");
-        foreach (Address subscriber in _world.Subscribers)
+        _simCluster.Trace($"mon: {MapChangeFormatter.Format(before, next)}");
+        foreach (Address subscriber in _simCluster.Subscribers)
         {
             Publish(subscriber, before.Epoch);
         }
     }
 
-    private void JudgeFailures()
+    private void EvaluateFailures()
     {
-        long now = _world.Events.NowMs;
-        foreach (OsdMarkDown verdict in _failures.Judge(Map, _liveness, now).Concat(_silence.Judge(Map, _stats, _failures, _liveness, now)))
+        long now = _simCluster.Events.NowMs;
+        foreach (OsdMarkDown verdict in _failures.Evaluate(Map, _liveness, now).Concat(
+            _silence.Evaluate(Map, _stats, _failures, _liveness, now)))
         {
-            _world.Trace($"mon: osd.{verdict.Osd} is down: {verdict.Reason}");
+            _simCluster.Trace($"mon: osd.{verdict.Osd} is down: {verdict.Reason}");
             Propose(new Change { OsdMarkDown = verdict });
         }
     }
 
     private void Tick()
     {
-        _world.Events.After(_world.Options.HeartbeatIntervalUs, Tick);
+        _simCluster.Events.Schedule(_simCluster.Options.HeartbeatIntervalUs, Tick);
         TrimMaps();
-        JudgeFailures();
-        foreach (OsdMarkOut verdict in OutJudge.Judge(_state, _liveness, ClockMs, leadingForMs: long.MaxValue))
+        EvaluateFailures();
+        foreach (OsdMarkOut verdict in AutoOutPolicy.Evaluate(_state, _liveness, ClockMs, leaderForMs: long.MaxValue))
         {
             Propose(new Change { OsdMarkOut = verdict });
         }
 
-        foreach (NamespacesRemoved removed in RemovalJudge.Judge(Map, ViewPgs))
+        foreach (NamespacesRemoved removed in PurgeCompletionDetector.Evaluate(Map, GetPgViews))
         {
             Propose(new Change { NamespacesRemoved = removed });
         }
 
-        foreach (SnapshotsTrimmed trimmed in TrimJudge.Judge(Map, ViewPgs))
+        foreach (SnapshotsTrimmed trimmed in TrimCompletionDetector.Evaluate(Map, GetPgViews))
         {
             Propose(new Change { SnapshotsTrimmed = trimmed });
         }
     }
 
-    /// <summary>PGs that are not clean need the maps since they were, to know who may hold their writes.</summary>
+    /// <summary>
+    /// Trims old maps. PGs that are not clean need all maps since they were last clean, to determine which OSDs may have their writes.
+    /// </summary>
     private void TrimMaps()
     {
         uint needed = Map.Pools.Values
             .SelectMany(static pool => Enumerable.Range(0, (int)pool.PgNum).Select(seed => new PgId(pool.Id, (uint)seed)))
-            .Select(pg => !_world.Stats.TryGetValue(pg, out Cairn.Pg.Info.PgStats? stats) ? Epoch.None
+            .Select(pg => !_simCluster.Stats.TryGetValue(pg, out Cairn.Pg.Info.PgStats? stats) ? Epoch.None
                 : stats.LastEpochClean > Epoch.None ? stats.LastEpochClean : stats.Created)
             .DefaultIfEmpty(Map.Epoch).Min().Value;
         uint newest = Map.Epoch.Value;
-        uint oldest = Math.Min(needed, newest - Math.Min(newest, _world.Options.MonitorMapsMin));
-        oldest = Math.Max(oldest, newest - Math.Min(newest, _world.Options.MonitorMapsMax));
+        uint oldest = Math.Min(needed, newest - Math.Min(newest, _simCluster.Options.MonitorMapsMin));
+        oldest = Math.Max(oldest, newest - Math.Min(newest, _simCluster.Options.MonitorMapsMax));
         Oldest = new Epoch(Math.Max(Oldest.Value, oldest));
     }
 
-    /// <summary>For checkers, which know them all.</summary>
-    internal OsdMap MapOf(Epoch epoch) => _maps[(int)epoch.Value - 1];
+    /// <summary>Returns any past map, for checkers, even if it has been trimmed.</summary>
+    internal OsdMap GetMap(Epoch epoch) => _maps[(int)epoch.Value - 1];
 
-    private IReadOnlyList<OsdMap> MapsFrom(Epoch epoch) => [.. _maps.Skip((int)epoch.Value - 1)];
+    private IReadOnlyList<OsdMap> GetMapsFrom(Epoch epoch) => [.. _maps.Skip((int)epoch.Value - 1)];
 
-    private PgView[] ViewPgs() =>
+    private PgView[] GetPgViews() =>
     [
         .. from pool in Map.Pools.Values
            from seed in Enumerable.Range(0, (int)pool.PgNum)
            let pg = new PgId(pool.Id, (uint)seed)
-           let stats = _world.Stats.GetValueOrDefault(pg)
-           let through = stats?.ClearedThrough.Value ?? 0
+           let stats = _simCluster.Stats.GetValueOrDefault(pg)
+           let through = stats?.TrimmedThrough.Value ?? 0
            let stat = stats is null ? null : new PgStat { NamespacesRemovedThrough = through, SnapshotsTrimmedThrough = through }
-           select new PgView(pg, stat, "", default, _world.Placement.Map(Map, pg)),
+           select new PgView(pg, stat, "", default, _simCluster.PlacementCache.Map(Map, pg)),
     ];
 
     private void Publish(Address to, Epoch after)
     {
-        if (_world.Random.Chance(_world.Options.LateMapShare))
+        if (_simCluster.Random.NextBool(_simCluster.Options.LateMapShare))
         {
-            _world.Events.After(_world.Random.Between(500_000, 4_000_000), () => SendMaps(to, after));
+            _simCluster.Events.Schedule(_simCluster.Random.NextInRange(500_000, 4_000_000), () => SendMaps(to, after));
         }
         else
         {
@@ -387,20 +395,21 @@ public sealed class SimMonitor : INetworkNode
 
     private void SendMaps(Address to, Epoch after)
     {
-        if (after <= _wrong?.Origin.Epoch)
+        if (after <= _rolledBack?.Origin.Epoch)
         {
-            // Who has seen nothing of what is lost could be misled. He asks their leader first, who has heard of it from the other OSDs.
+            // A subscriber that has seen none of the lost epochs could be misled. It checks with the leader first, which has learned of the
+            // loss from the other OSDs.
             return;
         }
 
-        IReadOnlyList<OsdMap> maps = _wrong is null
-            ? (after < Oldest ? [Map] : MapsFrom(after.Next))
-            : _wrong.MapsAfter(after, isWhole: _world.Random.Chance(0.5));
-        MapPoint? past = (_wrong?.State ?? _state).Digests.Near(after);
-        Epoch oldest = _wrong is null ? Oldest : new Epoch(1);
+        IReadOnlyList<OsdMap> maps = _rolledBack is null
+            ? (after < Oldest ? [Map] : GetMapsFrom(after.Next))
+            : _rolledBack.GetMapsAfter(after, fullMapOnly: _simCluster.Random.NextBool(0.5));
+        MapVersion? past = (_rolledBack?.State ?? _state).Digests.FindNearest(after);
+        Epoch oldest = _rolledBack is null ? Oldest : new Epoch(1);
         if (maps.Count > 0)
         {
-            _world.Network.Send(Address.Monitor, to, () => _world.SubscriberAt(to).MapsReceived(maps, past, oldest));
+            _simCluster.Network.Send(Address.Monitor, to, () => _simCluster.GetSubscriber(to).OnMaps(maps, past, oldest));
         }
     }
 }

@@ -2,61 +2,59 @@ using System.Globalization;
 using Cairn.Maps;
 using Cairn.Maps.History;
 using Cairn.Pg.Inputs;
-using Cairn.Simulation.Chance;
 using Cairn.Simulation.Network;
+using Cairn.Simulation.Randomness;
 using Cairn.Simulation.Stores;
 
 namespace Cairn.Simulation.Cluster;
 
-/// <summary>
-/// An OSD's machine: a disk that outlives the processes run on it, one after another, and the switch that kills or halts them.
-/// </summary>
+/// <summary>An OSD's host. It has a disk that outlives the successive processes, and can kill or pause them.</summary>
 public sealed class SimOsd : INetworkNode, IMapSubscriber
 {
-    private readonly World _world;
-    private readonly Queue<Action> _heldBack = new();
+    private readonly SimCluster _simCluster;
+    private readonly Queue<Action> _deferred = new();
 
-    public SimOsd(World world, OsdId id)
+    public SimOsd(SimCluster simCluster, OsdId id)
     {
-        _world = world;
+        _simCluster = simCluster;
         Id = id;
-        Disk = NewDisk();
-        WallAheadMs = DrawWallAheadMs(world.Random);
-        world.Network.Attach(Address, this);
+        Disk = CreateDisk();
+        WallClockOffsetMs = PickWallClockOffsetMs(simCluster.Random);
+        simCluster.Network.Attach(Address, this);
     }
 
     public OsdId Id { get; }
 
-    public Address Address => Address.Of(Id);
+    public Address Address => Address.FromOsd(Id);
 
     public SimDisk Disk { get; private set; }
 
-    /// <summary>Disks it has had before this one.</summary>
+    /// <summary>The number of disks that it had before this one.</summary>
     public int DisksLost { get; private set; }
 
-    public Guid DiskUuid => MonitorCommands.DiskUuid(Id.Value, DisksLost);
+    public Guid DiskUuid => SimCommands.GetDiskUuid(Id.Value, DisksLost);
 
-    /// <summary>That of its certificate.</summary>
+    /// <summary>The generation of its certificate.</summary>
     public uint Generation { get; set; }
 
-    /// <summary>Null while nothing runs.</summary>
-    public OsdProcess? Process { get; private set; }
+    /// <summary>The running process, or null if there is none.</summary>
+    public SimOsdProcess? Process { get; private set; }
 
     public bool IsRunning => Process is not null;
 
-    /// <summary>How wrong its wall clock is.</summary>
-    public long WallAheadMs { get; set; }
+    /// <summary>The error of its wall clock.</summary>
+    public long WallClockOffsetMs { get; set; }
 
-    /// <summary>Halted as by SIGSTOP: it does nothing, and knows nothing of the time that passes.</summary>
+    /// <summary>Whether it is paused, as by SIGSTOP. It then does nothing and is unaware that time passes.</summary>
     public bool IsPaused { get; private set; }
 
-    public int Life { get; private set; }
+    public int ProcessNumber { get; private set; }
 
-    /// <summary>What the disk is said to have room for. It takes more all the same.</summary>
-    public StoreRoom Room { get; private set; }
+    /// <summary>The fullness that the disk reports. It accepts more data regardless.</summary>
+    public StoreFullness Fullness { get; private set; }
 
-    public static long DrawWallAheadMs(SeededRandom random) =>
-        random.Chance(0.5) ? random.Between(-2_000, 2_000) : random.Between(-10_000_000, 10_000_000);
+    public static long PickWallClockOffsetMs(SeededRandom random) =>
+        random.NextBool(0.5) ? random.NextInRange(-2_000, 2_000) : random.NextInRange(-10_000_000, 10_000_000);
 
     public void Start()
     {
@@ -65,13 +63,13 @@ public sealed class SimOsd : INetworkNode, IMapSubscriber
             return;
         }
 
-        Life++;
-        _world.Trace($"{Id}: starts");
-        Process = new OsdProcess(_world, this, _world.Random.Fork());
+        ProcessNumber++;
+        _simCluster.Trace($"{Id}: started");
+        Process = new SimOsdProcess(_simCluster, this, _simCluster.Random.Fork());
         Process.Start();
     }
 
-    /// <summary>kill -9, or power loss: the same to a store that promises to be whole after either.</summary>
+    /// <summary>Simulates kill -9 or a power loss, which are equivalent for a store that is crash-consistent after either.</summary>
     public void Kill()
     {
         if (!IsRunning)
@@ -79,38 +77,38 @@ public sealed class SimOsd : INetworkNode, IMapSubscriber
             return;
         }
 
-        _world.Trace($"{Id}: killed");
+        _simCluster.Trace($"{Id}: killed");
         Process = null;
-        Life++;
+        ProcessNumber++;
         IsPaused = false;
-        _heldBack.Clear();
+        _deferred.Clear();
         Disk.Crash();
-        _world.Network.BreakAll(Address);
+        _simCluster.Network.BreakAll(Address);
     }
 
-    /// <summary>The process ends, and another begins with what is on the disk.</summary>
-    public void StartOver()
+    /// <summary>Stops the process and starts another one from the data on the disk.</summary>
+    public void Restart()
     {
         Kill();
         Start();
     }
 
-    /// <summary>The disk is gone with all there was on it; the process that is started next has an empty one.</summary>
+    /// <summary>Destroys the disk and all its data. The next process starts with an empty one.</summary>
     public void LoseDisk()
     {
         Kill();
-        _world.Trace($"{Id}: its disk is lost");
+        _simCluster.Trace($"{Id}: disk lost");
         DisksLost++;
-        Disk = NewDisk();
+        Disk = CreateDisk();
     }
 
-    public void SetRoom(StoreRoom room)
+    public void SetFullness(StoreFullness fullness)
     {
-        if (Room != room)
+        if (Fullness != fullness)
         {
-            _world.Trace($"{Id}: has room: {room}");
-            Room = room;
-            Run(() => Process!.OnRoomChanged());
+            _simCluster.Trace($"{Id}: fullness changed to {fullness}");
+            Fullness = fullness;
+            Run(() => Process!.OnFullnessChanged());
         }
     }
 
@@ -118,7 +116,7 @@ public sealed class SimOsd : INetworkNode, IMapSubscriber
     {
         if (IsRunning && !IsPaused)
         {
-            _world.Trace($"{Id}: halted");
+            _simCluster.Trace($"{Id}: paused");
             IsPaused = true;
         }
     }
@@ -130,20 +128,22 @@ public sealed class SimOsd : INetworkNode, IMapSubscriber
             return;
         }
 
-        _world.Trace($"{Id}: goes on");
+        _simCluster.Trace($"{Id}: resumed");
         IsPaused = false;
-        while (!IsPaused && _heldBack.TryDequeue(out Action? action))
+        while (!IsPaused && _deferred.TryDequeue(out Action? action))
         {
             action();
         }
     }
 
-    /// <summary>Everything that reaches the process goes through here: it is lost with the process, and waits while it is halted.</summary>
+    /// <summary>
+    /// Delivers an input to the process. It is dropped if no process is running, and deferred while the process is paused.
+    /// </summary>
     public void Run(Action action)
     {
         if (IsPaused)
         {
-            _heldBack.Enqueue(action);
+            _deferred.Enqueue(action);
         }
         else if (IsRunning)
         {
@@ -151,15 +151,15 @@ public sealed class SimOsd : INetworkNode, IMapSubscriber
         }
     }
 
-    private SimDisk NewDisk() => new(_world.Events, _world.Random.Fork(), _world.Options.Disk);
+    private SimDisk CreateDisk() => new(_simCluster.Events, _simCluster.Random.Fork(), _simCluster.Options.Disk);
 
-    public void MapsReceived(IReadOnlyList<OsdMap> maps, MapPoint? past, Epoch oldest) =>
-        Run(() => Process!.MapsReceived(maps, past, oldest));
+    public void OnMaps(IReadOnlyList<OsdMap> maps, MapVersion? past, Epoch oldest) =>
+        Run(() => Process!.OnMaps(maps, past, oldest));
 
-    public void ConnectionLost(Address other)
+    public void OnConnectionLost(Address other)
     {
     }
 
-    /// <summary>Names one process at one network address, as host, port and nonce do.</summary>
-    public string AddressOf(int incarnation) => string.Create(CultureInfo.InvariantCulture, $"{Id}/{Life}.{incarnation}");
+    /// <summary>Returns an address that identifies one process, as host, port and nonce do.</summary>
+    public string GetAddress(int incarnation) => string.Create(CultureInfo.InvariantCulture, $"{Id}/{ProcessNumber}.{incarnation}");
 }

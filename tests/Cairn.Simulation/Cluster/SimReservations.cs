@@ -5,26 +5,26 @@ using Cairn.Pg.Reservations;
 
 namespace Cairn.Simulation.Cluster;
 
-/// <summary>An OSD's books of reservations.</summary>
-public sealed class SimReservations(World world, OsdProcess process)
+/// <summary>The reservations of an OSD.</summary>
+public sealed class SimReservations(SimCluster simCluster, SimOsdProcess process)
 {
-    private readonly Dictionary<ReservationSide, Reserver> _books = new()
+    private readonly Dictionary<ReservationKind, Reserver> _reservers = new()
     {
-        [ReservationSide.Local] = new Reserver(slotsMax: 2),
-        [ReservationSide.Remote] = new Reserver(slotsMax: 2),
-        [ReservationSide.Scrub] = new Reserver(slotsMax: 1),
-        [ReservationSide.Removal] = new Reserver(slotsMax: 1),
+        [ReservationKind.Local] = new Reserver(maxSlots: 2),
+        [ReservationKind.Remote] = new Reserver(maxSlots: 2),
+        [ReservationKind.Scrub] = new Reserver(maxSlots: 1),
+        [ReservationKind.Removal] = new Reserver(maxSlots: 1),
     };
 
-    public void Request(PgId pg, ReservationSide side, int priority) => Tell(side, _books[side].Request(pg, priority));
+    public void Request(PgId pg, ReservationKind side, int priority) => Notify(side, _reservers[side].Request(pg, priority));
 
-    public void Release(PgId pg, ReservationSide side) => Tell(side, _books[side].Release(pg));
+    public void Release(PgId pg, ReservationKind side) => Notify(side, _reservers[side].Release(pg));
 
-    private void Tell(ReservationSide side, IReadOnlyList<ReservationChange> changes)
+    private void Notify(ReservationKind side, IReadOnlyList<ReservationChange> changes)
     {
         foreach (ReservationChange change in changes)
         {
-            world.Coverage.Count("path", $"{side} reservation {(change.Granted ? "granted" : "taken back for a more urgent one")}");
+            simCluster.Coverage.Count("path", $"{side} reservation {(change.Granted ? "granted" : "preempted")}");
             process.Post(change.Pg, change.Granted ? new ReservationGranted(side) : new ReservationRevoked(side));
         }
     }

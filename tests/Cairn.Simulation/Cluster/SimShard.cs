@@ -6,13 +6,13 @@ using Cairn.Pg;
 using Cairn.Pg.Effects;
 using Cairn.Pg.Hosting;
 using Cairn.Pg.Inputs;
-using Cairn.Simulation.Chance;
+using Cairn.Simulation.Randomness;
 
 namespace Cairn.Simulation.Cluster;
 
 /// <summary>
-/// One shard of an OSD: the product's own <see cref="PgRoster{T}"/>, with what a thread does for it. Its work is done in order; sometimes
-/// it pauses, and the other shards run ahead.
+/// One shard of an OSD: the product's own <see cref="PgRegistry{T}"/> plus a simulation of its thread. It runs its work in order, and
+/// sometimes pauses so that other shards run ahead.
 /// </summary>
 public sealed class SimShard
 {
@@ -20,12 +20,12 @@ public sealed class SimShard
     private const long PauseMaxUs = 3_000;
     private const long LongPauseMaxUs = 400_000;
 
-    /// <summary>Far above what all epochs of a history cost.</summary>
+    /// <summary>Far more than all epochs of a run require.</summary>
     private const int StepsMax = 100_000;
 
-    private readonly World _world;
-    private readonly SimOsd _machine;
-    private readonly OsdProcess _process;
+    private readonly SimCluster _simCluster;
+    private readonly SimOsd _simOsd;
+    private readonly SimOsdProcess _process;
     private readonly SeededRandom _random;
     private readonly EffectExecutor _executor;
     private readonly EffectList _effects = new();
@@ -34,149 +34,150 @@ public sealed class SimShard
     private bool _isBusy;
     private HostingEffect? _lastEffect;
 
-    public SimShard(World world, SimOsd machine, OsdProcess process, PgShards shards, int number, SeededRandom random)
+    public SimShard(SimCluster simCluster, SimOsd simOsd, SimOsdProcess process, PgShardTracker shards, int number, SeededRandom random)
     {
-        _world = world;
-        _machine = machine;
+        _simCluster = simCluster;
+        _simOsd = simOsd;
         _process = process;
         _random = random;
-        _life = machine.Life;
-        _executor = new EffectExecutor(world, machine, process, this, random.Fork());
-        Roster = new PgRoster<PgHost>(process.Environment, shards, number, process.Maps.Find, static group => new PgHost(group));
+        _life = simOsd.ProcessNumber;
+        _executor = new EffectExecutor(simCluster, simOsd, process, this, random.Fork());
+        CertificateValidator = new PgRegistry<PgHost>(
+            process.Environment, shards, number, process.Maps.Find, static group => new PgHost(group));
     }
 
-    public PgRoster<PgHost> Roster { get; }
+    public PgRegistry<PgHost> CertificateValidator { get; }
 
-    /// <summary>Does some work, now or when what came before is done.</summary>
+    /// <summary>Runs work now, or after the work that is already queued.</summary>
     public void Post(Action work)
     {
         _mailbox.Enqueue(work);
         if (!_isBusy)
         {
             _isBusy = true;
-            GoOn();
+            ProcessMailbox();
         }
     }
 
     public void Load(PgId pg, OsdMap map) => Post(() =>
     {
-        Roster.Load(pg, map);
-        Settle();
-        CountRestart(Roster.Find(pg)!.Group.Core);
+        CertificateValidator.Load(pg, map);
+        RunUntilIdle();
+        CountRestart(CertificateValidator.Find(pg)!.Group.Core);
     });
 
     public void Receive(SimArrival arrival) => Post(() => Accept(arrival));
 
-    /// <summary>Gives one input to a PG and carries out what comes of it.</summary>
+    /// <summary>Passes one input to a PG and executes the resulting effects.</summary>
     public void Feed(PgHost host, PgInput input)
     {
-        while (host.IsBehind && Roster.StepFor(host, _process.Now, _effects))
+        while (host.IsBehind && CertificateValidator.TryAdvancePg(host, _process.Now, _effects))
         {
-            CarryOut(host);
+            Execute(host);
         }
 
         host.Group.Handle(input, _process.Now, _effects);
-        CarryOut(host);
+        Execute(host);
     }
 
     public void Tick()
     {
-        Roster.OnTick(_process.Now.MonotonicMs);
-        foreach (PgHost host in Roster.All.ToList())
+        CertificateValidator.OnTick(_process.Now.MonotonicMs);
+        foreach (PgHost host in CertificateValidator.All.ToList())
         {
             Feed(host, new Tick());
         }
     }
 
-    public void PlanWake(PgHost host, long atMs)
+    public void ScheduleWake(PgHost host, long atMs)
     {
-        if (atMs >= host.WakePlannedMs)
+        if (atMs >= host.NextWakeMs)
         {
             return;
         }
 
-        host.WakePlannedMs = atMs;
-        After(Math.Max(0, atMs - _process.Now.MonotonicMs) * 1005, () =>
+        host.NextWakeMs = atMs;
+        Schedule(Math.Max(0, atMs - _process.Now.MonotonicMs) * 1005, () =>
         {
-            if (host.WakePlannedMs == atMs)
+            if (host.NextWakeMs == atMs)
             {
-                host.WakePlannedMs = long.MaxValue;
+                host.NextWakeMs = long.MaxValue;
                 Feed(host, new Tick());
             }
         });
     }
 
-    private void After(long delayUs, Action work) => _world.Events.After(delayUs, () => _machine.Run(() =>
+    private void Schedule(long delayUs, Action work) => _simCluster.Events.Schedule(delayUs, () => _simOsd.Run(() =>
     {
-        if (_machine.Life == _life)
+        if (_simOsd.ProcessNumber == _life)
         {
             Post(work);
         }
     }));
 
-    private void GoOn()
+    private void ProcessMailbox()
     {
-        while (_machine.Life == _life && _mailbox.TryPeek(out Action? work))
+        while (_simOsd.ProcessNumber == _life && _mailbox.TryPeek(out Action? work))
         {
-            if (_random.Chance(PauseShare))
+            if (_random.NextBool(PauseShare))
             {
-                long pauseUs = _random.Between(1, _random.Chance(PauseShare) ? LongPauseMaxUs : PauseMaxUs);
-                _world.Events.After(pauseUs, () => _machine.Run(GoOn));
+                long pauseUs = _random.NextInRange(1, _random.NextBool(PauseShare) ? LongPauseMaxUs : PauseMaxUs);
+                _simCluster.Events.Schedule(pauseUs, () => _simOsd.Run(ProcessMailbox));
                 return;
             }
 
             _mailbox.Dequeue();
             work();
-            Settle();
+            RunUntilIdle();
         }
 
         _isBusy = false;
     }
 
-    private void Settle()
+    private void RunUntilIdle()
     {
         int steps = 0;
-        while (!Roster.IsAtRest)
+        while (!CertificateValidator.IsIdle)
         {
-            Invariant.Require(++steps < StepsMax, $"{_machine.Id} comes to rest after an input: {_lastEffect}");
-            if (Roster.Step(_process.Now, _effects) is { } host)
+            Invariant.Require(++steps < StepsMax, $"{_simOsd.Id} must become idle after an input; last effect: {_lastEffect}");
+            if (CertificateValidator.ProcessNextPg(_process.Now, _effects) is { } host)
             {
-                CarryOut(host);
+                Execute(host);
             }
-            else if (Roster.TryTake(out HostingEffect? effect))
+            else if (CertificateValidator.TryDequeueEffect(out HostingEffect? effect))
             {
-                CarryOut(effect);
+                Execute(effect);
             }
         }
     }
 
-    private void CarryOut(HostingEffect effect)
+    private void Execute(HostingEffect effect)
     {
         _lastEffect = effect;
-        _world.Coverage.Count(
-            "hosting", effect is FetchHistory { From.Value: 0 } ? "FetchHistory from the oldest map" : effect.GetType().Name);
+        _simCluster.Coverage.Count(
+            "hosting", effect is FetchMapHistory { From.Value: 0 } ? "FetchMapHistory from the oldest map" : effect.GetType().Name);
         switch (effect)
         {
-            case ArriveAgain again:
-                Accept((SimArrival)again.Arrival);
+            case RedeliverItem again:
+                Accept((SimArrival)again.Item);
                 break;
-            case WantMap:
+            case FetchMap:
                 _process.RequestMaps();
                 break;
-            case FetchHistory fetch:
+            case FetchMapHistory fetch:
                 _process.FetchHistory(fetch);
                 break;
-            case AnswerForAbsent answer:
+            case ReplyForAbsentPg answer:
                 _executor.SendTo(answer.To, answer.Message);
                 break;
-            case HandOver { Child: var child }:
-                _process.ShardOf(child.Id).Post(() => _process.ShardOf(child.Id).Roster.Adopt(child));
+            case TransferSplitChild { Child: var child }:
+                _process.GetShard(child.Id).Post(() => _process.GetShard(child.Id).CertificateValidator.AdoptSplitChild(child));
                 break;
-            case LookAgainSoon:
-                After(1_000, Roster.LookAgain);
+            case ScheduleRecheck:
+                Schedule(1_000, CertificateValidator.RetryWaiting);
                 break;
             default:
-                throw new InvariantException($"the simulated shell does not know the effect {effect.GetType().Name}");
+                throw new InvariantException($"the simulator does not support the effect {effect.GetType().Name}");
         }
     }
 
@@ -184,7 +185,7 @@ public sealed class SimShard
     {
         if (arrival is MessageArrival message)
         {
-            if (Roster.Receive(message.From, message.Message, message, out PgHost? host) == Reception.Here)
+            if (CertificateValidator.Route(message.From, message.Message, message, out PgHost? host) == RoutingResult.Deliverable)
             {
                 Feed(host!, new MessageReceived(message.From, message.Message));
             }
@@ -197,53 +198,53 @@ public sealed class SimShard
 
     private void Accept(OpArrival arrival, OsdOp op, SimClient client)
     {
-        Reception reception = Roster.Receive(op, client.Rights, arrival, out PgHost? host, out OsdOpReply? refusal);
-        if (reception == Reception.Here)
+        RoutingResult reception = CertificateValidator.Route(op, client.Rights, arrival, out PgHost? host, out OsdOpReply? refusal);
+        if (reception == RoutingResult.Deliverable)
         {
-            Feed(host!, new ClientOp(op.HeldUp(_process.Now.MonotonicMs - arrival.ArrivedMs), client.Number, client.Rights));
+            Feed(host!, new ClientOp(op.WithDelay(_process.Now.MonotonicMs - arrival.ArrivedMs), client.Number, client.Rights));
         }
         else if (refusal is not null)
         {
-            _executor.Answer(client, refusal);
+            _executor.SendReply(client, refusal);
         }
-        else if (reception == Reception.NotHere && Roster.Map is { } map)
+        else if (reception == RoutingResult.Undeliverable && CertificateValidator.Map is { } map)
         {
             _executor.DropClientOp(client, op.Id, map.Epoch);
         }
     }
 
-    private void CarryOut(PgHost host)
+    private void Execute(PgHost host)
     {
-        NoteState(host);
-        _executor.CarryOut(host, _effects);
+        RecordState(host);
+        _executor.Execute(host, _effects);
     }
 
-    private void NoteState(PgHost host)
+    private void RecordState(PgHost host)
     {
         PgCore pg = host.Group.Core;
-        if (host.NotedHead != Eversion.Zero && Roster.Map is { } map)
+        if (host.LastHead != Eversion.Zero && CertificateValidator.Map is { } map)
         {
-            _world.Fences.OnHandled(_world, map, pg, host.NotedHead);
-            _world.Rights.OnHandled(_world, map, pg, host.NotedHead);
+            _simCluster.Fences.OnHandled(_simCluster, map, pg, host.LastHead);
+            _simCluster.Authorization.OnHandled(_simCluster, map, pg, host.LastHead);
         }
 
-        // What has waited for the PG may be carried out by the very input that makes it active.
+        // Operations that were waiting for the PG may be executed by the same input that activates it.
         string state = pg.State.GetType().Name;
-        host.NotedHead = pg.IsPrimary && (pg.IsActive || state == "Activating") ? pg.Log.Head : Eversion.Zero;
-        if (state != host.NotedState)
+        host.LastHead = pg.IsPrimary && (pg.IsActive || state == "Activating") ? pg.Log.Head : Eversion.Zero;
+        if (state != host.LastState)
         {
-            _world.Coverage.Count("peering", state);
-            _world.Trace($"{_machine.Id} pg {pg.Id}: {host.NotedState} -> {state} in {pg.Interval}; {host.Group.Info}");
-            string before = host.NotedState;
-            host.NotedState = state;
-            _world.Peering.OnState(_world, _machine, host.Group, before);
+            _simCluster.Coverage.Count("peering", state);
+            _simCluster.Trace($"{_simOsd.Id} pg {pg.Id}: {host.LastState} -> {state} in {pg.Interval}; {host.Group.Info}");
+            string before = host.LastState;
+            host.LastState = state;
+            _simCluster.Peering.OnState(_simCluster, _simOsd, host.Group, before);
         }
     }
 
     private void CountRestart(PgCore pg)
     {
-        bool isHalf = !pg.LastBackfill.IsComplete;
-        _world.Coverage.Count("path", isHalf ? pg.LastBackfill.IsNothing ? "restart of an unfilled copy" : "restart of a half filled copy"
+        bool isBackfilling = !pg.LastBackfill.IsComplete;
+        _simCluster.Coverage.Count("path", isBackfilling ? pg.LastBackfill.IsAtStart ? "restart before backfill" : "restart during backfill"
             : pg.Missing.IsEmpty ? "restart" : "restart with missing objects");
     }
 }

@@ -1,6 +1,6 @@
 namespace Cairn.Simulation.Coverage;
 
-/// <summary>How often something worth seeing was seen: PG states, messages, events of the core with their numbers left out.</summary>
+/// <summary>Counts how often notable things occurred: PG states, messages, and core events with their numbers masked.</summary>
 public sealed class CoverageCounts
 {
     private readonly SortedDictionary<(string Kind, string Name), long> _counts = new(Comparer<(string, string)>.Create(
@@ -18,7 +18,7 @@ public sealed class CoverageCounts
         }
     }
 
-    /// <summary>Words with a digit become <c>#</c>: ids, versions and counts.</summary>
-    public static string WithoutNumbers(string text) =>
+    /// <summary>Replaces words that contain a digit, such as IDs, versions and counts, with <c>#</c>.</summary>
+    public static string MaskNumbers(string text) =>
         string.Join(' ', text.Split(' ').Select(static word => word.Any(char.IsAsciiDigit) ? "#" : word));
 }

@@ -1,9 +1,9 @@
 namespace Cairn.Simulation.Coverage;
 
-/// <summary>What a soak must have entered: a path that no history takes is one that no history tests.</summary>
+/// <summary>The code paths that a soak run must cover. A path that no run takes is not tested.</summary>
 public static class ExpectedPaths
 {
-    /// <summary>Kind, a part of the name, and whether a few hundred histories suffice.</summary>
+    /// <summary>The kind, a substring of the name, and whether a few hundred runs are enough to cover it.</summary>
     private static readonly IReadOnlyList<(string Kind, string Part, bool IsCommon)> All =
     [
         ("peering", "GetInfo", true),
@@ -46,13 +46,13 @@ public static class ExpectedPaths
         ("event", "UndoneMissing", false),
         ("event", "UndoneToOlderMissing", false),
         ("event", "UndoneByNewer", true),
-        ("event", "clean without this copy", true),
+        ("event", "no longer needs this replica", true),
         ("event", "its pool was removed", true),
         ("event", "does not match its checksum", false),
         ("event", "ReadError", false),
 
-        ("message", "PgNotify of a half filled copy", true),
-        ("message", "PgNotify of an empty copy", true),
+        ("message", "PgNotify of a partially backfilled replica", true),
+        ("message", "PgNotify of an empty replica", true),
         ("message", "PgActivate for backfill from the start", true),
         ("message", "PgActivate with log entries", true),
         ("message", "PgActivate with nothing new", true),
@@ -63,19 +63,19 @@ public static class ExpectedPaths
         ("message", "RepOp LostRevert", false),
         ("message", "RepOp LostDelete", false),
         ("message", "RepOp beyond last_backfill", true),
-        ("message", "RepOp for an object that is missing there", true),
-        ("message", "Push of what changed", true),
-        ("message", "Push of a whole object", true),
-        ("message", "Push of an older state", true),
-        ("message", "Push of a long past", true),
-        ("message", "Push of a first piece", true),
-        ("message", "Push of a middle piece", true),
-        ("message", "Push of a last piece", true),
-        ("message", "Pull of a further piece", true),
+        ("message", "RepOp for a missing object", true),
+        ("message", "Push of changed ranges", true),
+        ("message", "Push of a complete object", true),
+        ("message", "Push of a snapshot clone", true),
+        ("message", "Push of a long clone chain", true),
+        ("message", "Push of a first chunk", true),
+        ("message", "Push of a middle chunk", true),
+        ("message", "Push of a last chunk", true),
+        ("message", "Pull of a subsequent chunk", true),
         ("message", "PullRefused", false),
         ("message", "BackfillScan from the start", true),
-        ("message", "BackfillScan further on", true),
-        ("message", "BackfillProgress on the way", true),
+        ("message", "BackfillScan continued", true),
+        ("message", "BackfillProgress partial", true),
         ("message", "BackfillProgress complete", true),
         ("message", "BackfillRemove", true),
         ("message", "ReserveRequest for backfill", true),
@@ -84,35 +84,35 @@ public static class ExpectedPaths
         ("message", "PgRemove", true),
 
         ("path", "recovery ahead of the queue", true),
-        ("path", "Local reservation taken back", false),
-        ("path", "Remote reservation taken back", false),
-        ("path", "restart of a half filled copy", false),
-        ("path", "restart of an unfilled copy", false),
+        ("path", "Local reservation preempted", false),
+        ("path", "Remote reservation preempted", false),
+        ("path", "restart during backfill", false),
+        ("path", "restart before backfill", false),
         ("path", "restart with missing objects", true),
         ("path", "boot with a new disk", true),
         ("path", "split", true),
         ("path", "volume taken over", true),
-        ("path", "lost the right while it waited", true),
+        ("path", "lost access while it was queued", true),
         ("path", "Removal reservation granted", true),
-        ("path", "snapshot made", true),
-        ("path", "snapshot made in a pause", true),
+        ("path", "snapshot created", true),
+        ("path", "snapshot created while paused", true),
         ("path", "snapshot read", true),
         ("path", "object restored", true),
         ("path", "clone reads its parent", true),
-        ("path", "clone brings an object up", true),
-        ("path", "clone keeps what came first", true),
-        ("path", "clone hides an object of its parent", true),
+        ("path", "clone copies up an object", true),
+        ("path", "copy-up loses a race", true),
+        ("path", "clone masks an object of its parent", true),
         ("path", "clone outlives its parent's snapshot", true),
 
-        ("hosting", "ArriveAgain", true),
-        ("hosting", "WantMap", true),
-        ("hosting", "AnswerForAbsent", true),
-        ("hosting", "HandOver", true),
-        ("hosting", "LookAgainSoon", true),
-        ("hosting", "FetchHistory from the oldest map", false),
-        ("hosting", "history that is no longer kept", false),
-        ("hosting", "starts over", false),
-        ("hosting", "a stored copy is older than the maps", true),
+        ("hosting", "RedeliverItem", true),
+        ("hosting", "FetchMap", true),
+        ("hosting", "ReplyForAbsentPg", true),
+        ("hosting", "TransferSplitChild", true),
+        ("hosting", "ScheduleRecheck", true),
+        ("hosting", "FetchMapHistory from the oldest map", false),
+        ("hosting", "map history was trimmed", false),
+        ("hosting", "intermediate maps were trimmed", false),
+        ("hosting", "a stored replica is older than the maps", true),
 
         ("fault", "bit rot", true),
         ("fault", "disk lost", true),
@@ -122,13 +122,13 @@ public static class ExpectedPaths
         ("fault", "unfound deleted", false),
     ];
 
-    /// <param name="fewHistories">Only what is common.</param>
-    public static IReadOnlyList<string> NeverEntered(CoverageCounts counts, bool fewHistories)
+    /// <param name="commonOnly">Whether to check only the common paths.</param>
+    public static IReadOnlyList<string> FindUncovered(CoverageCounts counts, bool commonOnly)
     {
         var seen = counts.Counts.ToLookup(static c => c.Kind, static c => c.Name);
         return
         [
-            .. All.Where(e => (e.IsCommon || !fewHistories) && !seen[e.Kind].Any(n => n.Contains(e.Part, StringComparison.Ordinal)))
+            .. All.Where(e => (e.IsCommon || !commonOnly) && !seen[e.Kind].Any(n => n.Contains(e.Part, StringComparison.Ordinal)))
                 .Select(static e => $"{e.Kind}: {e.Part}"),
         ];
     }

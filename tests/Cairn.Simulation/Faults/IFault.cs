@@ -1,17 +1,17 @@
-using Cairn.Simulation.Chance;
 using Cairn.Simulation.Cluster;
+using Cairn.Simulation.Randomness;
 
 namespace Cairn.Simulation.Faults;
 
-/// <summary>One kind of misfortune. It plans itself into a world's events; <see cref="Heal"/> ends all it did.</summary>
+/// <summary>One kind of fault. It schedules itself in the simulation's event queue, and <see cref="Heal"/> undoes its effects.</summary>
 public interface IFault
 {
-    void Start(World world, SeededRandom random, long untilUs);
+    void Start(SimCluster simCluster, SeededRandom random, long untilUs);
 
-    void Heal(World world);
+    void Heal(SimCluster simCluster);
 
-    /// <summary>What an admin orders once the cluster is calm again.</summary>
-    void Mend(World world)
+    /// <summary>Runs the administrative commands that are needed once the cluster is stable again.</summary>
+    void Repair(SimCluster simCluster)
     {
     }
 }

@@ -1,23 +1,24 @@
-using Cairn.Simulation.Chance;
 using Cairn.Simulation.Cluster;
+using Cairn.Simulation.Randomness;
 
 namespace Cairn.Simulation.Faults;
 
-/// <summary>A misfortune that strikes again and again, at random times around a mean.</summary>
+/// <summary>A fault that is injected repeatedly, at random intervals around a mean.</summary>
 public abstract class RepeatedFault(long meanGapUs) : IFault
 {
-    public void Start(World world, SeededRandom random, long untilUs) => Plan(world, random, untilUs);
+    public void Start(SimCluster simCluster, SeededRandom random, long untilUs) => ScheduleNext(simCluster, random, untilUs);
 
-    public abstract void Heal(World world);
+    public abstract void Heal(SimCluster simCluster);
 
-    protected abstract void Strike(World world, SeededRandom random, long untilUs);
+    protected abstract void Inject(SimCluster simCluster, SeededRandom random, long untilUs);
 
-    private void Plan(World world, SeededRandom random, long untilUs) => world.Events.After(random.Between(0, 2 * meanGapUs), () =>
+    private void ScheduleNext(SimCluster simCluster, SeededRandom random, long untilUs) =>
+        simCluster.Events.Schedule(random.NextInRange(0, 2 * meanGapUs), () =>
     {
-        if (world.Events.NowUs < untilUs)
+        if (simCluster.Events.NowUs < untilUs)
         {
-            Strike(world, random, untilUs);
-            Plan(world, random, untilUs);
+            Inject(simCluster, random, untilUs);
+            ScheduleNext(simCluster, random, untilUs);
         }
     });
 }

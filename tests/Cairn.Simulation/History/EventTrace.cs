@@ -3,19 +3,21 @@ using Cairn.Common;
 
 namespace Cairn.Simulation.History;
 
-/// <summary>What happened, for people. Keeps the last lines, or all of them; always a checksum over all, to compare two runs.</summary>
-/// <param name="linesMax">0: none are kept.</param>
+/// <summary>
+/// A human-readable trace of a run. It retains the most recent lines, and always a checksum of all lines for comparing two runs.
+/// </summary>
+/// <param name="linesMax">The number of lines to retain, or 0 for none.</param>
 public sealed class EventTrace(int linesMax)
 {
     private readonly Queue<string> _lines = new();
 
-    /// <summary>Equal for two runs only if they were the same.</summary>
+    /// <summary>A checksum that is equal for two runs only if they were identical.</summary>
     public uint Checksum { get; private set; }
 
     public IEnumerable<string> Lines => _lines;
 
-    /// <summary>Lines are costly: what is only for people need not be put together when nobody keeps it.</summary>
-    public bool IsKept => linesMax > 0;
+    /// <summary>Whether lines are retained. Formatting is expensive, so purely informational lines can be skipped otherwise.</summary>
+    public bool IsEnabled => linesMax > 0;
 
     public void Add(long atUs, string text)
     {

@@ -3,7 +3,7 @@ using Cairn.Objects.Operations;
 
 namespace Cairn.Simulation.History;
 
-/// <summary>One operation of one client on one object: what it asked, when, and what it was told.</summary>
+/// <summary>One operation by one client on one object, with its steps, timing and reply.</summary>
 public sealed class Operation
 {
     public required int Client { get; init; }
@@ -16,11 +16,14 @@ public sealed class Operation
 
     public required long InvokedUs { get; set; }
 
-    /// <summary>long.MaxValue while there is no answer: it may take effect at any time, or never.</summary>
+    /// <summary>
+    /// The time of the reply, or long.MaxValue if there is none, in which case the operation may take effect at any time or never.
+    /// </summary>
     public long AnsweredUs { get; set; } = long.MaxValue;
 
     /// <summary>
-    /// It takes effect before this, whenever the answer comes, or never: somebody has taken over what it was about.
+    /// The time before which it takes effect, if at all, regardless of when the reply arrives, because another client has taken over its
+    /// volume.
     /// </summary>
     public long NotAfterUs { get; set; } = long.MaxValue;
 

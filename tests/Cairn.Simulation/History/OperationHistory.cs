@@ -4,7 +4,7 @@ using Cairn.Simulation.Time;
 
 namespace Cairn.Simulation.History;
 
-/// <summary>Every operation of every client, by object: what the checkers judge.</summary>
+/// <summary>All operations of all clients, grouped by object, for the checkers to verify.</summary>
 public sealed class OperationHistory(EventQueue events)
 {
     private readonly SortedDictionary<ObjectId, List<Operation>> _byObject = [];
@@ -15,7 +15,7 @@ public sealed class OperationHistory(EventQueue events)
 
     public int AnsweredCount { get; private set; }
 
-    public Operation Invoked(int client, RequestId id, ObjectId target, IReadOnlyList<ObjectOp> steps)
+    public Operation RecordInvocation(int client, RequestId id, ObjectId target, IReadOnlyList<ObjectOp> steps)
     {
         var operation = new Operation { Client = client, Id = id, Object = target, Steps = steps, InvokedUs = events.NowUs };
         if (!_byObject.TryGetValue(target, out List<Operation>? operations))
@@ -28,19 +28,19 @@ public sealed class OperationHistory(EventQueue events)
         return operation;
     }
 
-    /// <summary>What somebody learned of an object without asking it.</summary>
-    public void Learned(int client, ObjectId target, ObjectOp step, OpStatus status, long sinceUs)
+    /// <summary>Records what a client learned about an object without accessing it directly.</summary>
+    public void RecordObservation(int client, ObjectId target, ObjectOp step, OpStatus status, long sinceUs)
     {
-        Operation operation = Invoked(client, default, target, [step]);
+        Operation operation = RecordInvocation(client, default, target, [step]);
         operation.InvokedUs = sinceUs;
-        Answered(operation, new OsdOpReply(default, status, default, []));
+        RecordReply(operation, new OsdOpReply(default, status, default, []));
     }
 
-    public void Answered(Operation operation, OsdOpReply reply)
+    public void RecordReply(Operation operation, OsdOpReply reply)
     {
         if (reply.Status == OpStatus.OutcomeUnknown)
         {
-            return; // As good as none.
+            return; // This is equivalent to no reply.
         }
 
         operation.Reply = reply;

@@ -9,12 +9,12 @@ public enum Role : byte
     Client,
 }
 
-/// <summary>Who takes part in the simulated network.</summary>
+/// <summary>The address of a node in the simulated network.</summary>
 public readonly record struct Address(Role Role, int Number)
 {
     public static Address Monitor => new(Role.Monitor, 0);
 
-    public static Address Of(OsdId osd) => new(Role.Osd, osd.Value);
+    public static Address FromOsd(OsdId osd) => new(Role.Osd, osd.Value);
 
     public static Address Client(int number) => new(Role.Client, number);
 

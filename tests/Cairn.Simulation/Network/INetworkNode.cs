@@ -1,13 +1,13 @@
 namespace Cairn.Simulation.Network;
 
-/// <summary>Someone at an address: a monitor, a client, or the processes an OSD lives in one after another.</summary>
+/// <summary>A node at an address: a monitor, a client, or the successive processes of an OSD.</summary>
 public interface INetworkNode
 {
     bool IsRunning { get; }
 
-    /// <summary>Grows with each restart: messages to an earlier process are lost.</summary>
-    int Life { get; }
+    /// <summary>Incremented on each restart. Messages to an earlier process are lost.</summary>
+    int ProcessNumber { get; }
 
-    /// <summary>The connection broke: what was sent and not answered may be lost.</summary>
-    void ConnectionLost(Address other);
+    /// <summary>Called when the connection breaks. Unanswered messages may have been lost.</summary>
+    void OnConnectionLost(Address other);
 }

@@ -1,11 +1,12 @@
-using Cairn.Simulation.Chance;
+using Cairn.Simulation.Randomness;
 using Cairn.Simulation.Time;
 
 namespace Cairn.Simulation.Network;
 
 /// <summary>
-/// Connections between everyone: messages of one direction of one connection arrive in order or not at all; those of different connections
-/// overtake each other. A connection that breaks loses what is on its way in both directions, and both ends learn of it, sometime.
+/// Simulates connections between all nodes. Messages in one direction of a connection arrive in order or not at all, and messages on
+/// different connections can be reordered. A connection that breaks loses its in-flight messages in both directions, and both ends are
+/// eventually notified.
 /// </summary>
 public sealed class SimNetwork(EventQueue events, SeededRandom random, NetworkOptions options)
 {
@@ -13,65 +14,66 @@ public sealed class SimNetwork(EventQueue events, SeededRandom random, NetworkOp
     private readonly Dictionary<Address, INetworkNode> _nodes = [];
     private readonly HashSet<(Address From, Address To)> _blocked = [];
 
-    /// <summary>Messages delivered so far.</summary>
+    /// <summary>The number of messages delivered so far.</summary>
     public long Delivered { get; private set; }
 
-    public bool IsWhole => _blocked.Count == 0;
+    public bool IsFullyConnected => _blocked.Count == 0;
 
     public void Attach(Address address, INetworkNode node) => _nodes[address] = node;
 
     /// <param name="deliver">Runs at the receiver when the message arrives.</param>
     public void Send(Address from, Address to, Action deliver)
     {
-        Link link = LinkOf(from, to);
+        Link link = GetLink(from, to);
         if (_blocked.Contains((from, to)) || !_nodes[to].IsRunning)
         {
-            NoticeLoss(from, to);
+            NotifyLoss(from, to);
             return;
         }
 
-        long delay = random.Chance(options.SlowShare)
-            ? random.Between(options.DelayMaxUs, options.SlowDelayMaxUs)
-            : random.Between(options.DelayMinUs, options.DelayMaxUs);
+        long delay = random.NextBool(options.SlowShare)
+            ? random.NextInRange(options.DelayMaxUs, options.SlowDelayMaxUs)
+            : random.NextInRange(options.DelayMinUs, options.DelayMaxUs);
         long arrival = Math.Max(events.NowUs + delay + link.ExtraUs, link.LastArrivalUs);
         link.LastArrivalUs = arrival;
         int session = link.Session;
-        int life = _nodes[to].Life;
-        events.After(arrival - events.NowUs, () =>
+        int processNumber = _nodes[to].ProcessNumber;
+        events.Schedule(arrival - events.NowUs, () =>
         {
-            // What travels when the link is cut, the connection breaks, or the receiver dies, is lost.
-            if (link.Session == session && _nodes[to].Life == life && _nodes[to].IsRunning && !_blocked.Contains((from, to)))
+            // A message in flight is lost if the link is cut, the connection breaks, or the receiver dies.
+            if (link.Session == session && _nodes[to].ProcessNumber == processNumber && _nodes[to].IsRunning
+                && !_blocked.Contains((from, to)))
             {
                 Delivered++;
                 deliver();
             }
             else
             {
-                NoticeLoss(from, to);
+                NotifyLoss(from, to);
             }
         });
     }
 
-    /// <summary>Breaks the connection between two: both learn of it within a second.</summary>
+    /// <summary>Breaks the connection between two nodes. Both are notified within a second.</summary>
     public void Break(Address a, Address b)
     {
-        LinkOf(a, b).Session++;
-        LinkOf(b, a).Session++;
-        NoticeLoss(a, b);
-        NoticeLoss(b, a);
+        GetLink(a, b).Session++;
+        GetLink(b, a).Session++;
+        NotifyLoss(a, b);
+        NotifyLoss(b, a);
     }
 
-    /// <summary>Nothing gets from one to the other any more. What the other way round does is not touched.</summary>
+    /// <summary>Blocks all messages from one node to another. The opposite direction is unaffected.</summary>
     public void Block(Address from, Address to) => _blocked.Add((from, to));
 
     public void Unblock(Address from, Address to) => _blocked.Remove((from, to));
 
     public void UnblockAll() => _blocked.Clear();
 
-    /// <summary>A way that is congested: everything on it takes that much longer.</summary>
-    public void Delay(Address from, Address to, long extraUs) => LinkOf(from, to).ExtraUs = extraUs;
+    /// <summary>Simulates a congested link on which every message takes this much longer.</summary>
+    public void Delay(Address from, Address to, long extraUs) => GetLink(from, to).ExtraUs = extraUs;
 
-    public void HurryAll()
+    public void ClearDelays()
     {
         foreach (Link link in _links.Values)
         {
@@ -81,37 +83,37 @@ public sealed class SimNetwork(EventQueue events, SeededRandom random, NetworkOp
 
     public bool IsBlocked(Address from, Address to) => _blocked.Contains((from, to));
 
-    /// <summary>Breaks all connections of one that died: the others' systems refuse or reset them.</summary>
-    public void BreakAll(Address of)
+    /// <summary>Breaks all connections of a node that died, as its peers would see them refused or reset.</summary>
+    public void BreakAll(Address address)
     {
-        foreach (Address other in _nodes.Keys.Where(o => o != of))
+        foreach (Address other in _nodes.Keys.Where(o => o != address))
         {
-            Break(of, other);
+            Break(address, other);
         }
     }
 
-    // A sender is told once per loss at most every so often, and late: as a TCP stack does after its retries.
-    private void NoticeLoss(Address at, Address other)
+    // A sender is notified of losses late and at a limited rate, as by a TCP stack after its retries.
+    private void NotifyLoss(Address at, Address other)
     {
-        Link link = LinkOf(at, other);
+        Link link = GetLink(at, other);
         if (link.NoticePending)
         {
             return;
         }
 
         link.NoticePending = true;
-        int life = _nodes[at].Life;
-        events.After(random.Between(1_000, 1_000_000), () =>
+        int processNumber = _nodes[at].ProcessNumber;
+        events.Schedule(random.NextInRange(1_000, 1_000_000), () =>
         {
             link.NoticePending = false;
-            if (_nodes[at].Life == life && _nodes[at].IsRunning)
+            if (_nodes[at].ProcessNumber == processNumber && _nodes[at].IsRunning)
             {
-                _nodes[at].ConnectionLost(other);
+                _nodes[at].OnConnectionLost(other);
             }
         });
     }
 
-    private Link LinkOf(Address from, Address to)
+    private Link GetLink(Address from, Address to)
     {
         if (!_links.TryGetValue((from, to), out Link? link))
         {

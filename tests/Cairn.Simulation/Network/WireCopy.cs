@@ -6,15 +6,16 @@ using Cairn.Pg.Messages;
 namespace Cairn.Simulation.Network;
 
 /// <summary>
-/// What the other end gets of a message: every one goes through the real codec, so that what is lost on the wire is lost here too.
+/// Produces a message as the receiver sees it. Every message goes through the real codec, so anything that is lost on the wire is also lost
+/// here.
 /// </summary>
 public static class WireCopy
 {
-    /// <param name="isOlder">One of the two ends is an older program's.</param>
-    public static PgMessage Of(PgMessage message, bool isOlder)
+    /// <param name="isOlder">Whether one of the two ends runs an older release.</param>
+    public static PgMessage Create(PgMessage message, bool isOlder)
     {
-        bool isNews = message is RepOp { Have: not null } || (message is Push push && push.Since != Eversion.Zero);
-        Invariant.Require(!isOlder || !isNews, $"an older program would take {message} for something else");
+        bool needsNewerRelease = message is RepOp { Have: not null } || (message is Push push && push.Since != Eversion.Zero);
+        Invariant.Require(!isOlder || !needsNewerRelease, $"an older release would misinterpret {message}");
         var header = new ArrayBufferWriter<byte>(256);
         var payload = new List<ReadOnlyMemory<byte>>();
         PgMessageCodec.Encode(message, header, payload);
@@ -29,7 +30,7 @@ public static class WireCopy
         var details = new ArrayBufferWriter<byte>();
         if (!isOlder)
         {
-            PgMessageCodec.EncodeDetails(message, details);
+            PgMessageCodec.EncodeExtensions(message, details);
         }
 
         return PgMessageCodec.Decode(header.WrittenSpan, data, details.WrittenSpan);

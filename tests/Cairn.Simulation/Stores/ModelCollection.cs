@@ -4,7 +4,7 @@ using Cairn.Objects;
 namespace Cairn.Simulation.Stores;
 
 /// <summary>
-/// One PG's objects, metadata and log in a <see cref="ModelStore"/>. Immutable, so that a crash is going back to an older one.
+/// One PG's objects, metadata and log in a <see cref="ModelStore"/>. It is immutable, so a crash simply reverts to an older instance.
 /// </summary>
 public sealed record ModelCollection
 {
@@ -17,40 +17,40 @@ public sealed record ModelCollection
 
     public ImmutableSortedDictionary<Eversion, byte[]> Log { get; init; } = ImmutableSortedDictionary<Eversion, byte[]>.Empty;
 
-    public ModelCollection Change(ObjectId id, Func<ModelObject, ModelObject> change) =>
-        this with { Objects = Objects.SetItem(id, change(Objects.GetValueOrDefault(id, ModelObject.Empty))) };
+    public ModelCollection Update(ObjectId id, Func<ModelObject, ModelObject> update) =>
+        this with { Objects = Objects.SetItem(id, update(Objects.GetValueOrDefault(id, ModelObject.Empty))) };
 
-    /// <summary>Keeps an object as it is, under a snapshot.</summary>
-    public ModelCollection Keep(ObjectId head, ObjectId target) => Objects.TryGetValue(head, out ModelObject? now)
+    /// <summary>Creates a snapshot clone of an object.</summary>
+    public ModelCollection CreateClone(ObjectId head, ObjectId target) => Objects.TryGetValue(head, out ModelObject? now)
         ? this with { Objects = Objects.SetItem(target, now).SetItem(head, now with { Older = target.Snapshot }) }
         : this;
 
-    /// <summary>Removes an object with all that is kept of it, or one older state.</summary>
+    /// <summary>Removes an object with all its clones, or a single clone.</summary>
     public ModelCollection Remove(ObjectId id)
     {
-        if (!Objects.TryGetValue(id, out ModelObject? gone))
+        if (!Objects.TryGetValue(id, out ModelObject? removed))
         {
             return this;
         }
 
         ModelCollection rest = this with { Objects = Objects.Remove(id) };
-        return id.Snapshot != ObjectId.Head ? rest.Change(NewerThan(id), o => o with { Older = gone.Older })
-            : gone.Older == 0 ? rest
-            : rest with { Objects = rest.Objects.RemoveRange(rest.Objects.Keys.Where(o => o.Family.Equals(id)).ToList()) };
+        return id.Snapshot != ObjectId.Head ? rest.Update(GetNextNewer(id), o => o with { Older = removed.Older })
+            : removed.Older == 0 ? rest
+            : rest with { Objects = rest.Objects.RemoveRange(rest.Objects.Keys.Where(o => o.HeadId.Equals(id)).ToList()) };
     }
 
-    public ObjectId NewerThan(ObjectId kept)
+    public ObjectId GetNextNewer(ObjectId clone)
     {
-        ObjectId id = kept.Family;
-        while (Objects[id].Older != kept.Snapshot)
+        ObjectId id = clone.HeadId;
+        while (Objects[id].Older != clone.Snapshot)
         {
-            id = id.At(Objects[id].Older);
+            id = id.AtSnapshot(Objects[id].Older);
         }
 
         return id;
     }
 
-    /// <summary>As <see cref="Change"/>, but nothing happens to an object that is not there.</summary>
-    public ModelCollection ChangeExisting(ObjectId id, Func<ModelObject, ModelObject> change) =>
-        Objects.ContainsKey(id) ? Change(id, change) : this;
+    /// <summary>Like <see cref="Update"/>, but does nothing if the object does not exist.</summary>
+    public ModelCollection UpdateExisting(ObjectId id, Func<ModelObject, ModelObject> update) =>
+        Objects.ContainsKey(id) ? Update(id, update) : this;
 }

@@ -4,14 +4,16 @@ using Cairn.Objects;
 
 namespace Cairn.Simulation.Stores;
 
-/// <summary>An object in a <see cref="ModelStore"/>. Immutable, the data array by convention: a write makes a new one.</summary>
+/// <summary>
+/// An object in a <see cref="ModelStore"/>. It is immutable, including the data array by convention: a write creates a new array.
+/// </summary>
 public sealed record ModelObject
 {
     public static ModelObject Empty { get; } = new();
 
     public byte[] Data { get; init; } = [];
 
-    /// <summary>Which of its bytes the disk has. All others are holes, and read as zeroes.</summary>
+    /// <summary>Which of its bytes are allocated. All others are holes and read as zeros.</summary>
     public bool[] IsStored { get; init; } = [];
 
     public Eversion Version { get; init; }
@@ -21,11 +23,11 @@ public sealed record ModelObject
     /// <inheritdoc cref="ObjectStat.Since"/>
     public ulong Since { get; init; }
 
-    /// <inheritdoc cref="ObjectStat.Older"/>
+    /// <inheritdoc cref="ObjectStat.OlderClone"/>
     public ulong Older { get; init; }
 
-    /// <inheritdoc cref="ObjectStat.IsGone"/>
-    public bool IsGone { get; init; }
+    /// <inheritdoc cref="ObjectStat.IsWhiteout"/>
+    public bool IsWhiteout { get; init; }
 
     public ImmutableSortedDictionary<string, byte[]> Xattrs { get; init; } =
         ImmutableSortedDictionary.Create<string, byte[]>(Utf8Order.Instance);
@@ -33,10 +35,11 @@ public sealed record ModelObject
     public ImmutableSortedDictionary<string, byte[]> Omap { get; init; } =
         ImmutableSortedDictionary.Create<string, byte[]>(Utf8Order.Instance);
 
-    /// <summary>The disk's bytes are not those written: reading them is an error until the object is replaced.</summary>
+    /// <summary>Whether the stored bytes are corrupt, so that reads fail until the object is replaced.</summary>
     public bool Corrupt { get; init; }
 
-    public ObjectStat Stat => new((ulong)Data.Length, Version, ModifiedUnixMs) { Since = Since, Older = Older, IsGone = IsGone };
+    public ObjectStat Stat =>
+        new((ulong)Data.Length, Version, ModifiedUnixMs) { Since = Since, OlderClone = Older, IsWhiteout = IsWhiteout };
 
     public ModelObject Write(ulong offset, ReadOnlySpan<byte> bytes)
     {
@@ -46,7 +49,7 @@ public sealed record ModelObject
         bool[] stored = new bool[data.Length];
         IsStored.CopyTo(stored, 0);
         stored.AsSpan((int)offset, bytes.Length).Fill(true);
-        // Only a write over everything makes the bad bytes good.
+        // Only a complete overwrite clears the corruption.
         return this with { Data = data, IsStored = stored, Corrupt = Corrupt && !(offset == 0 && bytes.Length >= Data.Length) };
     }
 
@@ -71,15 +74,15 @@ public sealed record ModelObject
         return this with { Data = data, IsStored = stored, Corrupt = Corrupt && size > 0 };
     }
 
-    /// <summary>A checksum over everything a client can see: equal on replicas that are equal.</summary>
-    public uint Fingerprint()
+    /// <summary>Computes a checksum of everything that a client can see. It is equal for identical replicas.</summary>
+    public uint ComputeFingerprint()
     {
         uint crc = Crc32C.Compute(Data);
         crc = Crc32C.Append(crc, BitConverter.GetBytes(Version.Version));
         crc = Crc32C.Append(crc, BitConverter.GetBytes(Version.Epoch.Value));
         crc = Crc32C.Append(crc, BitConverter.GetBytes(Since));
         crc = Crc32C.Append(crc, BitConverter.GetBytes(Older));
-        crc = Crc32C.Append(crc, [IsGone ? (byte)1 : (byte)0]);
+        crc = Crc32C.Append(crc, [IsWhiteout ? (byte)1 : (byte)0]);
         foreach (var (key, value) in Xattrs.Concat(Omap))
         {
             crc = Crc32C.Append(crc, System.Text.Encoding.UTF8.GetBytes(key));

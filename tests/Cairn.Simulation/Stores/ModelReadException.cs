@@ -1,4 +1,4 @@
 namespace Cairn.Simulation.Stores;
 
-/// <summary>The bytes on the modelled disk are not those that were written.</summary>
+/// <summary>The data on the modeled disk is corrupt.</summary>
 public sealed class ModelReadException(string message) : IOException(message);

@@ -6,8 +6,8 @@ using Cairn.Objects.Transactions;
 namespace Cairn.Simulation.Stores;
 
 /// <summary>
-/// A disk with the engine's contract: a transaction is seen at once, durable only when flushed, in order; a crash keeps some
-/// prefix of what was not flushed (at least nothing, at most all), each transaction whole or not at all.
+/// A model of a disk with the storage engine's contract: a transaction is visible immediately and becomes durable, in order, only when
+/// flushed. A crash preserves any prefix of the unflushed transactions, each atomically.
 /// </summary>
 public sealed class ModelStore : IObjectCatalog
 {
@@ -15,13 +15,13 @@ public sealed class ModelStore : IObjectCatalog
     private ImmutableSortedDictionary<PgId, ModelCollection> _durable = ImmutableSortedDictionary<PgId, ModelCollection>.Empty;
     private ulong _lastTicket;
 
-    /// <summary>What readers see: everything submitted.</summary>
+    /// <summary>The state that readers see, which includes everything submitted.</summary>
     public ImmutableSortedDictionary<PgId, ModelCollection> Content { get; private set; } =
         ImmutableSortedDictionary<PgId, ModelCollection>.Empty;
 
     public int UnflushedCount => _unflushed.Count;
 
-    /// <returns>A ticket, for <see cref="Flush"/>: rising by one.</returns>
+    /// <returns>A sequential ticket to pass to <see cref="Flush"/>.</returns>
     public ulong Submit(PgId pg, StoreTransaction transaction)
     {
         Content = TransactionApplier.Apply(Content, pg, transaction);
@@ -39,7 +39,7 @@ public sealed class ModelStore : IObjectCatalog
         }
     }
 
-    /// <summary>Power loss: of the transactions not flushed, the first <paramref name="survivors"/> happen to be on the disk.</summary>
+    /// <summary>Simulates a power loss in which the first <paramref name="survivors"/> unflushed transactions reach the disk.</summary>
     public void Crash(int survivors)
     {
         for (int i = 0; i < survivors && _unflushed.TryDequeue(out var next); i++)
@@ -51,22 +51,22 @@ public sealed class ModelStore : IObjectCatalog
         Content = _durable;
     }
 
-    /// <summary>Spoils an object's data where it lies, without anyone noticing yet.</summary>
-    /// <returns>False if there is no such object, it has no data, or its bytes may still change on the way to the disk.</returns>
+    /// <summary>Silently corrupts an object's data on disk.</summary>
+    /// <returns>False if the object does not exist, has no data, or has unflushed changes.</returns>
     public bool Corrupt(PgId pg, ObjectId id)
     {
         if (_unflushed.Count > 0 || !Content.TryGetValue(pg, out ModelCollection? collection)
             || !collection.Objects.TryGetValue(id, out ModelObject? found) || found.Data.Length == 0
-            || (id.Snapshot != ObjectId.Head && ListChanges(pg, id).Count == 0))
+            || (id.Snapshot != ObjectId.Head && ListChangedRanges(pg, id).Count == 0))
         {
-            return false; // An older state that has no bytes of its own has none that could rot.
+            return false; // A snapshot clone with no data of its own has nothing to corrupt.
         }
 
-        Content = _durable = Content.SetItem(pg, collection.Change(id, static o => o with { Corrupt = true }));
+        Content = _durable = Content.SetItem(pg, collection.Update(id, static o => o with { Corrupt = true }));
         return true;
     }
 
-    /// <returns>Null if the object is not there.</returns>
+    /// <returns>The data, or null if the object does not exist.</returns>
     /// <exception cref="ModelReadException">The data does not match its checksum.</exception>
     public ReadOnlyMemory<byte>? Read(PgId pg, ObjectId id, ulong offset, ulong length)
     {
@@ -84,7 +84,9 @@ public sealed class ModelStore : IObjectCatalog
         return found.Data.AsMemory(from, (int)Math.Min(length, (ulong)(found.Data.Length - from)));
     }
 
-    /// <summary>Whether there is such a log entry, but a crash could take it. After a split it may be the parent's still.</summary>
+    /// <summary>
+    /// Whether the log entry exists but could be lost in a crash. After a split, it may still be stored in the parent PG.
+    /// </summary>
     public bool IsVolatile(PgId pg, Eversion version) =>
         Content.GetValueOrDefault(pg)?.Log.ContainsKey(version) == true
         && !_durable.Any(c => c.Key.Pool == pg.Pool && c.Value.Log.ContainsKey(version));
@@ -100,7 +102,7 @@ public sealed class ModelStore : IObjectCatalog
         return found is not null;
     }
 
-    public IReadOnlyList<StoredRange> ListData(PgId pg, ObjectId id, ulong offset, ulong length)
+    public IReadOnlyList<StoredRange> ListAllocatedRanges(PgId pg, ObjectId id, ulong offset, ulong length)
     {
         bool[] stored = Find(pg, id)?.IsStored ?? [];
         ulong end = Math.Min((ulong)stored.Length, offset + Math.Min(length, ulong.MaxValue - offset));
@@ -117,23 +119,24 @@ public sealed class ModelStore : IObjectCatalog
     }
 
     /// <remarks>
-    /// Exactly what differs, and what is data in one of the two only. A real store tells what was written: whoever relies on more is found
-    /// out.
+    /// Returns exactly the ranges that differ or are allocated in only one of the two. A real store reports everything that was written, so
+    /// code that relies on more is caught.
     /// </remarks>
-    public IReadOnlyList<StoredRange> ListChanges(PgId pg, ObjectId kept)
+    public IReadOnlyList<StoredRange> ListChangedRanges(PgId pg, ObjectId clone)
     {
         ModelCollection collection = Content[pg];
-        if (collection.Objects[kept] is { Corrupt: true } spoiled)
+        if (collection.Objects[clone] is { Corrupt: true } corrupt)
         {
-            return [new StoredRange(0, (ulong)spoiled.Data.Length)]; // What rotted was its own, and stays so whatever newer states become.
+            // The corrupt data belonged to this clone, and still does regardless of what happens to newer versions.
+            return [new StoredRange(0, (ulong)corrupt.Data.Length)];
         }
 
-        ModelObject then = collection.Objects[kept], later = collection.Objects[collection.NewerThan(kept)];
+        ModelObject older = collection.Objects[clone], later = collection.Objects[collection.GetNextNewer(clone)];
         List<StoredRange> found = [];
-        for (int at = 0; at < then.Data.Length; at++)
+        for (int at = 0; at < older.Data.Length; at++)
         {
             bool isIn = at < later.Data.Length;
-            if (then.Data[at] != (isIn ? later.Data[at] : 0) || then.IsStored[at] != (isIn && later.IsStored[at]))
+            if (older.Data[at] != (isIn ? later.Data[at] : 0) || older.IsStored[at] != (isIn && later.IsStored[at]))
             {
                 StoredRange.Append(found, (ulong)at, (ulong)at + 1);
             }

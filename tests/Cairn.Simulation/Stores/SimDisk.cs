@@ -1,24 +1,25 @@
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
-using Cairn.Simulation.Chance;
+using Cairn.Simulation.Randomness;
 using Cairn.Simulation.Time;
 
 namespace Cairn.Simulation.Stores;
 
 /// <summary>
-/// A model store on simulated hardware: flushes, one after another, take time; what was submitted meanwhile goes with the next.
+/// A model store on simulated hardware. Flushes run one at a time and take time, and transactions submitted in the meantime go into the
+/// next flush.
 /// </summary>
 public sealed class SimDisk(EventQueue events, SeededRandom random, DiskOptions options)
 {
     private readonly List<(ulong Ticket, Action Durable)> _waiting = [];
     private bool _flushing;
-    private int _life;
+    private int _processNumber;
 
     public ModelStore Store { get; } = new();
 
-    /// <summary>Grows times that much slower, for a fault.</summary>
-    public int Slowness { get; set; } = 1;
+    /// <summary>The factor by which a fault slows down the disk.</summary>
+    public int SlowdownFactor { get; set; } = 1;
 
     public int WaitingCount => _waiting.Count;
 
@@ -31,29 +32,29 @@ public sealed class SimDisk(EventQueue events, SeededRandom random, DiskOptions 
         }
     }
 
-    /// <summary>Reads as of some moment between now and the answer.</summary>
-    public void Read(PgId pg, ObjectId id, ulong offset, ulong length, Action<ReadOnlyMemory<byte>?, string?> answer)
+    /// <summary>Reads the state at some point between now and the completion.</summary>
+    public void Read(PgId pg, ObjectId id, ulong offset, ulong length, Action<ReadOnlyMemory<byte>?, string?> onRead)
     {
-        int life = _life;
-        bool early = random.Chance(0.5);
+        int processNumber = _processNumber;
+        bool early = random.NextBool(0.5);
         (ReadOnlyMemory<byte>? Data, string? Error) result = early ? TryRead(pg, id, offset, length) : default;
-        events.After(random.Between(20, options.ReadMaxUs) * Slowness, () =>
+        events.Schedule(random.NextInRange(20, options.ReadMaxUs) * SlowdownFactor, () =>
         {
-            if (life == _life)
+            if (processNumber == _processNumber)
             {
                 result = early ? result : TryRead(pg, id, offset, length);
-                answer(result.Data, result.Error);
+                onRead(result.Data, result.Error);
             }
         });
     }
 
-    /// <summary>The process dies, and perhaps the power with it: nothing is answered any more.</summary>
+    /// <summary>Simulates a process crash, possibly with a power loss. Pending operations never complete.</summary>
     public void Crash()
     {
-        _life++;
+        _processNumber++;
         _flushing = false;
         _waiting.Clear();
-        Store.Crash(random.Below(Store.UnflushedCount + 1));
+        Store.Crash(random.NextBelow(Store.UnflushedCount + 1));
     }
 
     private (ReadOnlyMemory<byte>? Data, string? Error) TryRead(PgId pg, ObjectId id, ulong offset, ulong length)
@@ -71,24 +72,24 @@ public sealed class SimDisk(EventQueue events, SeededRandom random, DiskOptions 
     private void StartFlush()
     {
         _flushing = true;
-        int life = _life;
+        int processNumber = _processNumber;
         int covered = _waiting.Count;
-        long took = random.Chance(options.SlowShare)
-            ? random.Between(options.FlushMaxUs, options.SlowFlushMaxUs)
-            : random.Between(options.FlushMinUs, options.FlushMaxUs);
-        GoOn(done: 0);
+        long durationUs = random.NextBool(options.SlowShare)
+            ? random.NextInRange(options.FlushMaxUs, options.SlowFlushMaxUs)
+            : random.NextInRange(options.FlushMinUs, options.FlushMaxUs);
+        ScheduleStep(done: 0);
 
-        // In steps, so that a disk that is well again is so at once.
-        void GoOn(int done) => events.After(took, () =>
+        // Wait in steps, so that a disk that has recovered speeds up immediately.
+        void ScheduleStep(int done) => events.Schedule(durationUs, () =>
         {
-            if (life != _life)
+            if (processNumber != _processNumber)
             {
                 return;
             }
 
-            if (done + 1 < Slowness)
+            if (done + 1 < SlowdownFactor)
             {
-                GoOn(done + 1);
+                ScheduleStep(done + 1);
             }
             else
             {

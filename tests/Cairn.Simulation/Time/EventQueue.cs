@@ -2,29 +2,29 @@ using Cairn.Common;
 
 namespace Cairn.Simulation.Time;
 
-/// <summary>Simulated time and what is to happen in it. Events of one moment happen in the order they were planned.</summary>
+/// <summary>The simulated clock and its scheduled events. Events at the same time run in the order in which they were scheduled.</summary>
 public sealed class EventQueue
 {
     private readonly PriorityQueue<Action, (long AtUs, ulong Order)> _events = new();
     private ulong _order;
 
-    /// <summary>Microseconds since the simulation began.</summary>
+    /// <summary>Microseconds since the simulation started.</summary>
     public long NowUs { get; private set; }
 
     public long NowMs => NowUs / 1000;
 
     public int Count => _events.Count;
 
-    /// <summary>Events that have happened.</summary>
-    public long Happened { get; private set; }
+    /// <summary>The number of events that have run.</summary>
+    public long ProcessedCount { get; private set; }
 
-    public void After(long delayUs, Action action)
+    public void Schedule(long delayUs, Action action)
     {
-        Invariant.Require(delayUs >= 0, "nothing happens in the past");
+        Invariant.Require(delayUs >= 0, "an event cannot be scheduled in the past");
         _events.Enqueue(action, (NowUs + delayUs, _order++));
     }
 
-    /// <summary>Lets everything up to a moment happen.</summary>
+    /// <summary>Runs all events up to the given time.</summary>
     public void RunUntil(long untilUs)
     {
         while (RunNext(untilUs))
@@ -34,7 +34,7 @@ public sealed class EventQueue
         NowUs = Math.Max(NowUs, untilUs);
     }
 
-    /// <returns>False if nothing is left to happen before then.</returns>
+    /// <returns>False if no event is scheduled before that time.</returns>
     public bool RunNext(long untilUs)
     {
         if (!_events.TryPeek(out _, out var first) || first.AtUs > untilUs)
@@ -44,7 +44,7 @@ public sealed class EventQueue
 
         Action action = _events.Dequeue();
         NowUs = first.AtUs;
-        Happened++;
+        ProcessedCount++;
         action();
         return true;
     }

@@ -3,24 +3,25 @@ using Cairn.Maps.Commands;
 using Cairn.Maps.Namespaces;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
-using Cairn.Simulation.Chance;
 using Cairn.Simulation.Cluster;
+using Cairn.Simulation.Randomness;
 using static Cairn.Simulation.Workloads.CloneModel;
 
 namespace Cairn.Simulation.Workloads;
 
 /// <summary>
-/// One process with one volume, which may be a clone. It sends the steps that <c>Volume.Clones.cs</c> of the library sends: that code
-/// runs on tasks and can't be simulated itself, so whoever changes it there changes it here.
+/// One process with one volume, which may be a clone. It sends the same steps as <c>CloneLayer</c> in the library. That code runs on tasks
+/// and cannot be simulated directly, so any change there must be mirrored here.
 /// </summary>
-internal sealed class CloneHost(World world, SeededRandom random, ClonedVolumes all, CloneModel volume, SimClient client, long untilUs)
+internal sealed class CloneHost(
+    SimCluster simCluster, SeededRandom random, CloneWorkload workload, CloneModel volume, SimClient client, long untilUs)
 {
     private const int Outstanding = 2;
     private const long ThinkMaxUs = 900_000;
-    private const long RestMaxUs = 800_000;
+    private const long PauseMaxUs = 800_000;
     private const long RetryUs = 500_000;
 
-    /// <summary>As it was when the volume was opened: the process does not forget its parent.</summary>
+    /// <summary>The parent at the time the volume was opened. The process keeps using it after a flatten.</summary>
     private readonly Origin? _parent = volume.Parent;
 
     private readonly HashSet<int> _mayExist = [];
@@ -28,8 +29,8 @@ internal sealed class CloneHost(World world, SeededRandom random, ClonedVolumes 
     private readonly HashSet<int> _parentHas = [];
     private readonly HashSet<int> _changingBlocks = [];
 
-    /// <summary>Objects that are being brought up, each with those who wait for that.</summary>
-    private readonly Dictionary<int, List<Action>> _bringingUp = [];
+    /// <summary>The objects that are being copied up, each with its waiters.</summary>
+    private readonly Dictionary<int, List<Action>> _pendingCopyUps = [];
 
     private bool _isOpen;
 
@@ -37,33 +38,34 @@ internal sealed class CloneHost(World world, SeededRandom random, ClonedVolumes 
 
     public CloneModel Volume => volume;
 
-    /// <summary>Nothing can change what the volume shows, neither of this process nor of one before it.</summary>
-    public bool IsQuiet => _isOpen && _changingBlocks.Count == 0;
+    /// <summary>Whether no write from this process or an earlier one can still change the volume's contents.</summary>
+    public bool IsIdle => _isOpen && _changingBlocks.Count == 0;
 
-    /// <summary>Takes the volume over, and uses it until the process is killed.</summary>
+    /// <summary>Takes over the volume and uses it until the process is killed.</summary>
     public void Open()
     {
-        if (!client.IsRunning || world.Events.NowUs >= untilUs)
+        if (!client.IsRunning || simCluster.Events.NowUs >= untilUs)
         {
             return;
         }
 
-        client.Command(TakeOver.Ask(volume.Id, client.Map.Epoch, client.Entity, client.Identity, "", share: false), result =>
+        client.Command(
+            TakeoverProtocol.CreateAcquireCommand(volume.Id, client.Map.Epoch, client.Entity, client.Identity, "", join: false), result =>
         {
             if (result.Status != CommandStatus.Ok)
             {
-                Later(RetryUs, Open);
+                Schedule(RetryUs, Open);
                 return;
             }
 
             var epoch = new Epoch(result.Epoch);
-            Find(epoch, volume, ObjectId.Head, _mayExist, _parent is null
-                ? Begin
-                : () => Find(epoch, _parent.Volume, _parent.Snapshot, _parentHas, Begin));
+            FindObjects(epoch, volume, ObjectId.Head, _mayExist, _parent is null
+                ? StartWorkload
+                : () => FindObjects(epoch, _parent.Volume, _parent.Snapshot, _parentHas, StartWorkload));
         });
     }
 
-    /// <summary>Reads everything as somebody who does not hold the volume, and so knows nothing of what exists.</summary>
+    /// <summary>Reads everything as a client that does not own the lock and therefore does not know which objects exist.</summary>
     public void ReadAll()
     {
         for (int index = 0; index < volume.Names.Count; index++)
@@ -74,92 +76,92 @@ internal sealed class CloneHost(World world, SeededRandom random, ClonedVolumes 
         }
     }
 
-    /// <summary>Asks every PG which objects it has: for the volume's own that is also the barrier of the take-over.</summary>
-    private void Find(Epoch epoch, CloneModel of, ulong snapshot, HashSet<int> found, Action then)
+    /// <summary>Queries every PG for its objects. For the volume's own objects, this is also the takeover barrier.</summary>
+    private void FindObjects(Epoch epoch, CloneModel target, ulong snapshot, HashSet<int> found, Action onDone)
     {
-        void Again() => Find(epoch, of, snapshot, found, then);
-        PgId[] pgs = [.. TakeOver.PgsToAnswer(client.Map, of.Id.Pool)];
+        void Retry() => FindObjects(epoch, target, snapshot, found, onDone);
+        PgId[] pgs = [.. TakeoverProtocol.GetBarrierPgs(client.Map, target.Id.Pool)];
         if (client.Map.Epoch < epoch || pgs.Length == 0)
         {
-            Later(50_000, Again);
+            Schedule(50_000, Retry);
             return;
         }
 
         int left = pgs.Length;
         foreach (PgId pg in pgs)
         {
-            client.Ask(pg, new FindObjectsOp(of.Id.Name, of.Names) { Snapshot = snapshot }, reply =>
+            client.SendUnchecked(pg, new FindObjectsOp(target.Id.Name, target.Names) { Snapshot = snapshot }, reply =>
             {
                 if (reply.Status != OpStatus.Ok)
                 {
-                    all.TellRefused($"the search in pg {pg} for objects of {of.Id}", reply);
+                    workload.ReportFailure($"the search in pg {pg} for objects of {target.Id}", reply);
                     return;
                 }
 
                 byte[] bits = reply.Results[0].Data.ToArray();
-                found.UnionWith(Enumerable.Range(0, of.Names.Count).Where(i => (bits[i / 8] & (1 << (i % 8))) != 0));
+                found.UnionWith(Enumerable.Range(0, target.Names.Count).Where(i => (bits[i / 8] & (1 << (i % 8))) != 0));
                 if (--left == 0)
                 {
-                    // If PGs split meanwhile, some objects may have been told of by nobody.
-                    (TakeOver.PgsToAnswer(client.Map, of.Id.Pool).Count() == pgs.Length ? then : Again)();
+                    // If PGs split in the meantime, some objects may not have been reported by any PG.
+                    (TakeoverProtocol.GetBarrierPgs(client.Map, target.Id.Pool).Count() == pgs.Length ? onDone : Retry)();
                 }
             });
         }
     }
 
-    private void Begin()
+    private void StartWorkload()
     {
         _isOpen = true;
         for (int i = 0; i < Outstanding; i++)
         {
-            Next();
+            IssueNext();
         }
 
         if (_parent is not null)
         {
-            MakeIndependent(0);
+            Flatten(0);
         }
     }
 
-    private void Next()
+    private void IssueNext()
     {
-        if (world.Events.NowUs < untilUs)
+        if (simCluster.Events.NowUs < untilUs)
         {
-            Use(random.Below(volume.Names.Count), () => Later(random.Between(0, ThinkMaxUs), Next));
+            AccessObject(random.NextBelow(volume.Names.Count), () => Schedule(random.NextInRange(0, ThinkMaxUs), IssueNext));
         }
     }
 
-    /// <summary>Brings up one object after the other, and then leaves the parent.</summary>
-    private void MakeIndependent(int index)
+    /// <summary>Copies up one object at a time, and then detaches the parent.</summary>
+    private void Flatten(int index)
     {
         if (index == volume.Names.Count)
         {
             volume.Parent = null;
         }
-        else if (!MustBringUp(index))
+        else if (!NeedsCopyUp(index))
         {
-            MakeIndependent(index + 1);
+            Flatten(index + 1);
         }
-        else if (world.Events.NowUs < untilUs)
+        else if (simCluster.Events.NowUs < untilUs)
         {
-            BringUp(index, () => Later(random.Between(10_000, RestMaxUs), () => MakeIndependent(index + 1)));
-            if (random.Chance(0.6))
+            CopyUp(index, () => Schedule(random.NextInRange(10_000, PauseMaxUs), () => Flatten(index + 1)));
+            if (random.NextBool(0.6))
             {
-                Use(index, static () => { }); // By chance alone the two would seldom meet at one object.
+                AccessObject(index, static () => { }); // By chance alone, a copy-up and client I/O would rarely hit the same object.
             }
         }
     }
 
-    /// <summary>Reads the object, or writes or discards one of its blocks or all of them.</summary>
-    private void Use(int index, Action then)
+    /// <summary>Reads the object, or writes or discards one or all of its blocks.</summary>
+    private void AccessObject(int index, Action onDone)
     {
-        bool isWhole = random.Chance(0.4), isDiscard = random.Chance(0.4);
-        int within = isWhole ? 0 : random.Below(BlocksInObject), count = isWhole ? BlocksInObject : 1;
+        bool isFullObject = random.NextBool(0.4), isDiscard = random.NextBool(0.4);
+        int within = isFullObject ? 0 : random.NextBelow(BlocksInObject), count = isFullObject ? BlocksInObject : 1;
         int first = (index * BlocksInObject) + within;
         IEnumerable<int> blocks = Enumerable.Range(first, count);
-        if (random.Chance(0.35) || volume.IsFrozen || client.Map.Epoch < volume.ThawsIn || _changingBlocks.Overlaps(blocks))
+        if (random.NextBool(0.35) || volume.IsFrozen || client.Map.Epoch < volume.ThawEpoch || _changingBlocks.Overlaps(blocks))
         {
-            Read(index, then);
+            Read(index, onDone);
             return;
         }
 
@@ -167,131 +169,132 @@ internal sealed class CloneHost(World world, SeededRandom random, ClonedVolumes 
         byte[] data = volume.BeginChange(first, count, isDiscard);
         ulong offset = (ulong)(within * BlockBytes);
         ObjectOp step = !isDiscard ? new WriteOp(offset, data)
-            : !isWhole ? new ZeroOp(offset, BlockBytes)
-            : _parentHas.Contains(index) ? new WriteFullOp(default) // An empty object hides the parent's.
+            : !isFullObject ? new ZeroOp(offset, BlockBytes)
+            : _parentHas.Contains(index) ? new WriteFullOp(default) // An empty object masks the parent's.
             : new RemoveOp();
-        void Change() => Ask(volume.ObjectAt(index), [step], _ =>
+        void ApplyChange() => SendWithRetry(volume.GetObjectId(index), [step], _ =>
         {
             if (step is WriteOp or WriteFullOp)
             {
-                NoteOwn(index);
+                MarkOwned(index);
             }
 
             if (step is WriteFullOp)
             {
-                world.Coverage.Count("path", "clone hides an object of its parent");
+                simCluster.Coverage.Count("path", "clone masks an object of its parent");
             }
 
             volume.EndChange(first, count);
             _changingBlocks.ExceptWith(blocks);
-            then();
+            onDone();
         });
 
-        if (isWhole)
+        if (isFullObject)
         {
-            Change();
+            ApplyChange();
         }
         else
         {
-            BringUp(index, Change);
+            CopyUp(index, ApplyChange);
         }
     }
 
-    private void Read(int index, Action then)
+    private void Read(int index, Action onDone)
     {
         int[] begun = volume.BeginRead(index);
-        void Judge(byte[] data)
+        void Verify(byte[] data)
         {
-            if (volume.EndRead(index, begun, data) is { } wrong)
+            if (volume.EndRead(index, begun, data) is { } problem)
             {
-                all.Tell("a clone shows what was written to it, and else its parent's snapshot", wrong);
+                workload.ReportViolation("a clone returns its own writes, and otherwise its parent snapshot", problem);
             }
 
-            then();
+            onDone();
         }
 
-        void ReadBelow() => ReadParent(index, Judge, whenGone: () => Read(index, then));
+        void ReadFromParent() => ReadParent(index, Verify, onSnapshotRemoved: () => Read(index, onDone));
         if (!_mayExist.Contains(index))
         {
-            ReadBelow();
+            ReadFromParent();
             return;
         }
 
-        Ask(volume.ObjectAt(index), [new ReadOp(0, ObjectBytes)], reply =>
+        SendWithRetry(volume.GetObjectId(index), [new ReadOp(0, ObjectBytes)], reply =>
         {
             if (reply.Status == OpStatus.Ok)
             {
-                Judge(DataOf(reply));
+                Verify(GetData(reply));
             }
             else
             {
-                ReadBelow();
+                ReadFromParent();
             }
         });
     }
 
-    /// <param name="whenGone">Called instead if the clone has become independent meanwhile, and the snapshot was removed.</param>
-    private void ReadParent(int index, Action<byte[]> then, Action whenGone)
+    /// <param name="onSnapshotRemoved">Called instead if the clone has been flattened in the meantime and the snapshot was removed.</param>
+    private void ReadParent(int index, Action<byte[]> onDone, Action onSnapshotRemoved)
     {
         if (!_parentHas.Contains(index))
         {
-            then(new byte[ObjectBytes]);
+            onDone(new byte[ObjectBytes]);
             return;
         }
 
-        Ask(_parent!.ObjectAt(index), [new ReadOp(0, ObjectBytes)], reply =>
+        SendWithRetry(_parent!.GetObjectId(index), [new ReadOp(0, ObjectBytes)], reply =>
         {
             if (reply.Status != OpStatus.NoSuchSnapshot)
             {
-                world.Coverage.Count("path", "clone reads its parent");
-                then(DataOf(reply));
+                simCluster.Coverage.Count("path", "clone reads its parent");
+                onDone(GetData(reply));
             }
             else if (volume.Parent is null)
             {
-                Later(RetryUs, whenGone);
+                Schedule(RetryUs, onSnapshotRemoved);
             }
             else
             {
-                all.TellRefused($"the read of {_parent.ObjectAt(index)}", reply);
+                workload.ReportFailure($"the read of {_parent.GetObjectId(index)}", reply);
             }
         });
     }
 
-    private bool MustBringUp(int index) => _parentHas.Contains(index) && !_own.Contains(index);
+    private bool NeedsCopyUp(int index) => _parentHas.Contains(index) && !_own.Contains(index);
 
-    /// <summary>Gives the clone an object with all that its parent has there, unless it has one.</summary>
-    private void BringUp(int index, Action then)
+    /// <summary>Copies up the parent's data for an object, unless the clone already has the object.</summary>
+    private void CopyUp(int index, Action onDone)
     {
-        if (!MustBringUp(index))
+        if (!NeedsCopyUp(index))
         {
-            then();
+            onDone();
             return;
         }
 
-        if (!_bringingUp.TryAdd(index, [then]))
+        if (!_pendingCopyUps.TryAdd(index, [onDone]))
         {
-            _bringingUp[index].Add(then);
+            _pendingCopyUps[index].Add(onDone);
             return;
         }
 
         void End()
         {
-            NoteOwn(index);
-            _bringingUp.Remove(index, out List<Action>? waiting);
-            waiting!.ForEach(static go => go());
+            MarkOwned(index);
+            _pendingCopyUps.Remove(index, out List<Action>? waiting);
+            waiting!.ForEach(static resume => resume());
         }
 
-        void Write(byte[] data) => Ask(volume.ObjectAt(index), [new CreateOp(Exclusive: true), .. WritesOf(data)], reply =>
+        void Write(byte[] data) =>
+            SendWithRetry(volume.GetObjectId(index), [new CreateOp(Exclusive: true), .. BuildSparseWrites(data)], reply =>
         {
-            world.Coverage.Count("path", reply.Status == OpStatus.Ok ? "clone brings an object up" : "clone keeps what came first");
+            simCluster.Coverage.Count("path", reply.Status == OpStatus.Ok ? "clone copies up an object" : "copy-up loses a race");
             End();
         });
 
-        void Copy() => ReadParent(index, Write, whenGone: End);
+        void Copy() => ReadParent(index, Write, onSnapshotRemoved: End);
         if (_mayExist.Contains(index))
         {
-            // What a PG found may have been removed, if its primary lacked it then: only the object itself can tell.
-            Ask(volume.ObjectAt(index), [new StatOp()], reply => (reply.Status == OpStatus.Ok ? End : (Action)Copy)());
+            // An object that a PG reported may have been removed if it was missing on the primary, so stat the object itself.
+            SendWithRetry(volume.GetObjectId(index), [new StatOp()], reply => (reply.Status == OpStatus.Ok ? End : (Action)Copy)());
         }
         else
         {
@@ -299,14 +302,15 @@ internal sealed class CloneHost(World world, SeededRandom random, ClonedVolumes 
         }
     }
 
-    private void NoteOwn(int index)
+    private void MarkOwned(int index)
     {
         _mayExist.Add(index);
         _own.Add(index);
     }
 
-    /// <summary>Tries again until the answer tells something about the object.</summary>
-    private void Ask(ObjectId target, IReadOnlyList<ObjectOp> steps, Action<OsdOpReply> then) => client.Ask(target, steps, reply =>
+    /// <summary>Sends an operation, retrying until the reply is definitive.</summary>
+    private void SendWithRetry(ObjectId target, IReadOnlyList<ObjectOp> steps, Action<OsdOpReply> onDone) =>
+        client.SendUnchecked(target, steps, reply =>
     {
         switch (reply.Status)
         {
@@ -314,18 +318,18 @@ internal sealed class CloneHost(World world, SeededRandom random, ClonedVolumes 
             case OpStatus.NotFound when steps[0] is ReadOp or StatOp or RemoveOp:
             case OpStatus.Exists when steps[0] is CreateOp:
             case OpStatus.NoSuchSnapshot when target.Snapshot != ObjectId.Head:
-                then(reply);
+                onDone(reply);
                 break;
             case OpStatus.NoSpace or OpStatus.OutcomeUnknown or OpStatus.IoError:
-                Later(RetryUs, () => Ask(target, steps, then));
+                Schedule(RetryUs, () => SendWithRetry(target, steps, onDone));
                 break;
             default:
-                all.TellRefused($"{steps[0].Kind} of {target}", reply);
+                workload.ReportFailure($"{steps[0].Kind} of {target}", reply);
                 break;
         }
     });
 
-    private void Later(long delayUs, Action action) => world.Events.After(delayUs, () =>
+    private void Schedule(long delayUs, Action action) => simCluster.Events.Schedule(delayUs, () =>
     {
         if (client.IsRunning)
         {
@@ -333,15 +337,15 @@ internal sealed class CloneHost(World world, SeededRandom random, ClonedVolumes 
         }
     });
 
-    /// <summary>Blocks of zeroes are left out.</summary>
-    private static IEnumerable<ObjectOp> WritesOf(byte[] data) =>
+    /// <summary>Builds the writes for the data, skipping blocks of zeros.</summary>
+    private static IEnumerable<ObjectOp> BuildSparseWrites(byte[] data) =>
         from block in Enumerable.Range(0, BlocksInObject)
         let at = block * BlockBytes
         where data.AsSpan(at, BlockBytes).ContainsAnyExcept((byte)0)
         select new WriteOp((ulong)at, data.AsMemory(at, BlockBytes));
 
-    /// <summary>Behind an object's end there are zeroes, and so there are where no object is.</summary>
-    private static byte[] DataOf(OsdOpReply reply)
+    /// <summary>Returns the data that was read, with zeros beyond the object's end or if it does not exist.</summary>
+    private static byte[] GetData(OsdOpReply reply)
     {
         byte[] data = new byte[ObjectBytes];
         if (reply.Status == OpStatus.Ok)

@@ -8,8 +8,8 @@ using Cairn.Simulation.History;
 namespace Cairn.Simulation.Workloads;
 
 /// <summary>
-/// What a volume must show, block by block, wherever the bytes lie. As on a disk, a block has one change under way at a time: so its
-/// values form a line, and a read must give one that was not yet replaced when the read began.
+/// The expected contents of a volume, block by block, wherever the data is stored. As on a disk, a block has one write in flight at a time,
+/// so its values form a sequence, and a read must return one that had not been replaced when the read started.
 /// </summary>
 internal sealed class CloneModel
 {
@@ -20,12 +20,12 @@ internal sealed class CloneModel
     private readonly int _number;
     private readonly List<byte[]>[] _values;
 
-    /// <summary>Of each block, the first of its values that it may still have.</summary>
+    /// <summary>For each block, the index of the oldest value that it may still have.</summary>
     private readonly int[] _oldest;
 
     private int _written;
 
-    /// <summary>Makes a volume of zeroes.</summary>
+    /// <summary>Creates a volume filled with zeros.</summary>
     public CloneModel(long pool, int objects)
         : this(pool, 0, [.. Enumerable.Range(0, objects * BlocksInObject).Select(static _ => new List<byte[]> { new byte[BlockBytes] })])
     {
@@ -34,7 +34,7 @@ internal sealed class CloneModel
     private CloneModel(long pool, int number, List<byte[]>[] values)
     {
         (_number, _values, _oldest) = (number, values, new int[values.Length]);
-        Id = new NamespaceId(pool, VolumeNamespace.Of(string.Create(CultureInfo.InvariantCulture, $"clone-{number}")));
+        Id = new NamespaceId(pool, VolumeNamespace.GetName(string.Create(CultureInfo.InvariantCulture, $"clone-{number}")));
         int objects = values.Length / BlocksInObject;
         Names = [.. Enumerable.Range(0, objects).Select(static i => i.ToString("x16", CultureInfo.InvariantCulture))];
     }
@@ -43,23 +43,23 @@ internal sealed class CloneModel
 
     public IReadOnlyList<string> Names { get; }
 
-    /// <summary>What it was cloned from; null: nothing, or it has become independent.</summary>
+    /// <summary>The snapshot that it was cloned from, or null if it is not a clone or has been flattened.</summary>
     public Origin? Parent { get; set; }
 
-    /// <summary>No change may begin, since a snapshot is being made.</summary>
+    /// <summary>Whether new writes are blocked because a snapshot is being created.</summary>
     public bool IsFrozen { get; set; }
 
-    /// <summary>The epoch of its snapshot: a host writes on only when it has that map.</summary>
-    public Epoch ThawsIn { get; set; }
+    /// <summary>The epoch of its snapshot. A host resumes writing only when it has that map.</summary>
+    public Epoch ThawEpoch { get; set; }
 
-    public ObjectId ObjectAt(int index) => new(Id.Pool, Id.Name, Names[index]);
+    public ObjectId GetObjectId(int index) => new(Id.Pool, Id.Name, Names[index]);
 
-    /// <summary>The snapshot must have been made while no change was under way.</summary>
+    /// <summary>Creates the model of a clone. The snapshot must have been created while no write was in flight.</summary>
     public CloneModel CloneAt(ulong snapshot) =>
         new(Id.Pool, _number + 1, [.. _values.Select((v, block) => v[_oldest[block]..])]) { Parent = new Origin(this, snapshot) };
 
-    /// <summary>From now on these blocks may have new values.</summary>
-    /// <returns>Their bytes: zeroes, or else unlike all others.</returns>
+    /// <summary>Records that these blocks may have new values from now on.</summary>
+    /// <returns>The new data: zeros for a discard, and otherwise unique bytes.</returns>
     public byte[] BeginChange(int first, int count, bool isDiscard)
     {
         for (int block = first; block < first + count; block++)
@@ -72,7 +72,7 @@ internal sealed class CloneModel
         return [.. _values[first..(first + count)].SelectMany(static v => v[^1])];
     }
 
-    /// <summary>From now on these blocks have nothing older than their newest values.</summary>
+    /// <summary>Records that these blocks can no longer have anything older than their newest values.</summary>
     public void EndChange(int first, int count)
     {
         for (int block = first; block < first + count; block++)
@@ -81,22 +81,22 @@ internal sealed class CloneModel
         }
     }
 
-    /// <returns>What <see cref="EndRead"/> needs to know of this moment.</returns>
+    /// <returns>The state that <see cref="EndRead"/> needs about the start of the read.</returns>
     public int[] BeginRead(int index) => _oldest[(index * BlocksInObject)..((index + 1) * BlocksInObject)];
 
     /// <param name="data">All bytes of the object.</param>
-    /// <returns>What is wrong with them; null: nothing.</returns>
-    public string? EndRead(int index, int[] begun, byte[] data)
+    /// <returns>A description of the mismatch, or null if the data is valid.</returns>
+    public string? EndRead(int index, int[] oldestAtStart, byte[] data)
     {
         for (int i = 0; i < BlocksInObject; i++)
         {
             int block = (index * BlocksInObject) + i;
             byte[] read = data[(i * BlockBytes)..((i + 1) * BlockBytes)];
-            int found = _values[block].FindIndex(begun[i], v => v.AsSpan().SequenceEqual(read));
+            int found = _values[block].FindIndex(oldestAtStart[i], v => v.AsSpan().SequenceEqual(read));
             if (found < 0)
             {
-                return $"block {i} of {ObjectAt(index)} reads as {OperationText.Of(read)}, and can only be "
-                    + string.Join(" or ", _values[block].Skip(begun[i]).Select(static v => OperationText.Of(v)));
+                return $"block {i} of {GetObjectId(index)} reads as {OperationFormatter.Format(read)}, but expected "
+                    + string.Join(" or ", _values[block].Skip(oldestAtStart[i]).Select(static v => OperationFormatter.Format(v)));
             }
 
             _oldest[block] = Math.Max(_oldest[block], found);
@@ -107,6 +107,6 @@ internal sealed class CloneModel
 
     internal sealed record Origin(CloneModel Volume, ulong Snapshot)
     {
-        public ObjectId ObjectAt(int index) => Volume.ObjectAt(index).At(Snapshot);
+        public ObjectId GetObjectId(int index) => Volume.GetObjectId(index).AtSnapshot(Snapshot);
     }
 }

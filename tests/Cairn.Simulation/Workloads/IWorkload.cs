@@ -1,14 +1,14 @@
-using Cairn.Simulation.Chance;
 using Cairn.Simulation.Cluster;
+using Cairn.Simulation.Randomness;
 
 namespace Cairn.Simulation.Workloads;
 
-/// <summary>What clients do all along.</summary>
+/// <summary>The client activity during a simulation.</summary>
 public interface IWorkload
 {
-    /// <param name="untilUs">No new operations after this.</param>
-    void Start(World world, SeededRandom random, long pool, long untilUs);
+    /// <param name="untilUs">The time after which no new operations start.</param>
+    void Start(SimCluster simCluster, SeededRandom random, long pool, long untilUs);
 
-    /// <summary>Makes the final look at everything that was touched.</summary>
-    void Finish(World world, long pool);
+    /// <summary>Performs the final reads of everything that was accessed.</summary>
+    void Finish(SimCluster simCluster, long pool);
 }

@@ -6,71 +6,73 @@ using Cairn.Maps.Commands;
 using Cairn.Maps.Namespaces;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
-using Cairn.Simulation.Chance;
 using Cairn.Simulation.Cluster;
+using Cairn.Simulation.Randomness;
 
 namespace Cairn.Simulation.Workloads;
 
 /// <summary>
-/// A host that may hold a volume: takes it over by the product's steps, writes and reads it, and stops when it is told that others do.
+/// A host that may own a volume's lock. It takes over the volume with the product's steps, writes and reads it, and stops when it is
+/// fenced.
 /// </summary>
 internal sealed class VolumeHost(
-    World world, SeededRandom random, VolumeHosts volumes, long pool, int objects, int outstanding, long untilUs)
+    SimCluster simCluster, SeededRandom random, VolumeTakeoverWorkload volumes, long pool, int objects, int outstanding, long untilUs)
 {
-    /// <summary>Grows when what was begun for the volume is of no interest any more.</summary>
+    /// <summary>Incremented to invalidate all work that was started for the volume.</summary>
     private int _attempt;
 
-    private bool _isTaking;
+    private bool _isAcquiring;
     private int _values;
 
-    public SimClient Client { get; private set; } = world.AddClient();
+    public SimClient Client { get; private set; } = simCluster.AddClient();
 
-    public bool IsHolder { get; private set; }
+    public bool IsOwner { get; private set; }
 
-    public void Lose()
+    public void MarkLockLost()
     {
-        IsHolder = false;
-        _isTaking = false;
+        IsOwner = false;
+        _isAcquiring = false;
         _attempt++;
     }
 
-    /// <summary>Its process dies with all that it had under way, and another begins.</summary>
+    /// <summary>Kills its process with all in-flight operations, and starts another.</summary>
     public void Restart()
     {
-        Lose();
+        MarkLockLost();
         Client.Kill();
-        Client = world.AddClient();
+        Client = simCluster.AddClient();
     }
 
-    public void Take()
+    public void AcquireLock()
     {
-        if (Client.IsBanned)
+        if (Client.IsBlocklisted)
         {
             Restart();
         }
 
-        if (_isTaking || Client.IsPaused || world.Events.NowUs >= untilUs)
+        if (_isAcquiring || Client.IsPaused || simCluster.Events.NowUs >= untilUs)
         {
             return;
         }
 
-        Lose();
-        _isTaking = true;
+        MarkLockLost();
+        _isAcquiring = true;
         int attempt = _attempt;
         string ns = volumes.Namespace;
         Epoch seen = Client.Map.Epoch;
         var id = new NamespaceId(pool, ns);
-        Command command = TakeOver.Ask(id, seen, ClientCaps.Administrator, Client.Identity, "", share: random.Chance(0.1));
+        Command command = TakeoverProtocol.CreateAcquireCommand(
+            id, seen, ClientCaps.Administrator, Client.Identity, "", join: random.NextBool(0.1));
         Client.Command(command, result =>
         {
             if (result.Status == CommandStatus.Ok)
             {
-                world.TakeOvers.OnAccepted(id, seen, new Epoch(result.Epoch));
+                simCluster.Takeovers.OnAccepted(id, seen, new Epoch(result.Epoch));
                 WaitForMap(attempt, id, new Epoch(result.Epoch));
             }
             else if (attempt == _attempt)
             {
-                _isTaking = false;
+                _isAcquiring = false;
             }
         });
     }
@@ -84,23 +86,23 @@ internal sealed class VolumeHost(
 
         if (Client.Map.Epoch >= epoch && !Client.IsPaused)
         {
-            AskAll(attempt, id, epoch);
+            QueryAllPgs(attempt, id, epoch);
         }
         else
         {
-            world.Events.After(50_000, () => WaitForMap(attempt, id, epoch));
+            simCluster.Events.Schedule(50_000, () => WaitForMap(attempt, id, epoch));
         }
     }
 
-    private void AskAll(int attempt, NamespaceId id, Epoch epoch)
+    private void QueryAllPgs(int attempt, NamespaceId id, Epoch epoch)
     {
-        PgId[] pgs = [.. TakeOver.PgsToAnswer(Client.Map, pool)];
+        PgId[] pgs = [.. TakeoverProtocol.GetBarrierPgs(Client.Map, pool)];
         int left = pgs.Length;
-        long askedUs = world.Events.NowUs;
+        long queriedUs = simCluster.Events.NowUs;
         HashSet<ObjectId> found = [];
         foreach (PgId pg in pgs)
         {
-            Client.Ask(pg, new ListObjectsOp(null, objects, id.Name), reply =>
+            Client.SendUnchecked(pg, new ListObjectsOp(null, objects, id.Name), reply =>
             {
                 found.UnionWith(reply.Results[0].Objects);
                 if (--left > 0 || attempt != _attempt)
@@ -108,67 +110,68 @@ internal sealed class VolumeHost(
                     return;
                 }
 
-                if (TakeOver.PgsToAnswer(Client.Map, pool).Count() != pgs.Length)
+                if (TakeoverProtocol.GetBarrierPgs(Client.Map, pool).Count() != pgs.Length)
                 {
-                    AskAll(attempt, id, epoch); // Some split meanwhile, and their objects may have been told of by nobody.
+                    // Some PGs split in the meantime, so their objects may not have been reported by any PG.
+                    QueryAllPgs(attempt, id, epoch);
                     return;
                 }
 
-                world.TakeOvers.OnTakenOver(world, Client, id, epoch);
-                foreach (ObjectId target in volumes.ObjectsOf(pool))
+                simCluster.Takeovers.OnTakenOver(simCluster, Client, id, epoch);
+                foreach (ObjectId target in volumes.GetObjectIds(pool))
                 {
                     OpStatus status = found.Contains(target) ? OpStatus.Ok : OpStatus.NotFound;
-                    world.Operations.Learned(Client.Number, target, new AssertExistsOp(), status, askedUs);
+                    simCluster.Operations.RecordObservation(Client.Number, target, new AssertExistsOp(), status, queriedUs);
                 }
 
-                Begin();
+                StartWorkload();
             });
         }
     }
 
-    private void Begin()
+    private void StartWorkload()
     {
-        _isTaking = false;
-        IsHolder = true;
+        _isAcquiring = false;
+        IsOwner = true;
         for (int i = 0; i < outstanding; i++)
         {
-            Next(_attempt);
+            IssueNext(_attempt);
         }
     }
 
-    private void Next(int attempt)
+    private void IssueNext(int attempt)
     {
-        if (attempt != _attempt || world.Events.NowUs >= untilUs)
+        if (attempt != _attempt || simCluster.Events.NowUs >= untilUs)
         {
             return;
         }
 
         if (Client.IsPaused)
         {
-            world.Events.After(20_000, () => Next(attempt));
+            simCluster.Events.Schedule(20_000, () => IssueNext(attempt));
             return;
         }
 
-        ObjectId target = volumes.ObjectsOf(pool).ElementAt(random.Below(objects));
-        Client.Submit(target, [Choose()], reply =>
+        ObjectId target = volumes.GetObjectIds(pool).ElementAt(random.NextBelow(objects));
+        Client.Submit(target, [ChooseStep()], reply =>
         {
             if (reply.Status == OpStatus.Fenced && attempt == _attempt)
             {
-                Lose();
+                MarkLockLost();
             }
 
-            world.Events.After(random.Between(0, 100_000), () => Next(attempt));
+            simCluster.Events.Schedule(random.NextInRange(0, 100_000), () => IssueNext(attempt));
         });
     }
 
-    private ObjectOp Choose() => random.Below(10) switch
+    private ObjectOp ChooseStep() => random.NextBelow(10) switch
     {
         < 4 => new ReadOp(0, 0),
-        < 7 => new WriteOp((ulong)random.Below(24), Value()),
-        < 9 => new AppendOp(Value()),
+        < 7 => new WriteOp((ulong)random.NextBelow(24), CreateValue()),
+        < 9 => new AppendOp(CreateValue()),
         _ => new RemoveOp(),
     };
 
-    private byte[] Value() =>
+    private byte[] CreateValue() =>
         Encoding.ASCII.GetBytes(string.Create(CultureInfo.InvariantCulture, $"{(char)('A' + (Client.Number % 26))}{_values++};"));
 }

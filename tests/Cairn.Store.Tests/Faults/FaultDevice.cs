@@ -2,21 +2,21 @@ using Cairn.Store.Devices;
 
 namespace Cairn.Store.Tests.Faults;
 
-/// <summary>A recording disk's only file, as a raw device.</summary>
+/// <summary>Uses the only file of a simulated disk as a raw device.</summary>
 internal static class FaultDevice
 {
     public const string Name = "device";
     public const string FastName = "fast";
     private const int Bytes = 32 << 20;
 
-    /// <summary>Makes two devices that are the halves of one store. A sync of the one does nothing for the other.</summary>
-    public static SplitStorage MakePair(FaultStorage disk) =>
-        SplitStorage.Pair(new DeviceStorage(Make(disk)), new DeviceStorage(Make(disk, FastName)), TemporaryStore.Identity);
+    /// <summary>Creates the two devices of a split store. Syncing one does not sync the other.</summary>
+    public static SplitStorage CreatePair(FaultStorage disk) =>
+        SplitStorage.Create(new DeviceStorage(Create(disk)), new DeviceStorage(Create(disk, FastName)), TemporaryStore.Identity);
 
     public static SplitStorage OpenPair(FaultStorage disk) =>
-        SplitStorage.Join(new DeviceStorage(disk.Open(Name, create: false)), new DeviceStorage(disk.Open(FastName, create: false)));
+        SplitStorage.Assemble(new DeviceStorage(disk.Open(Name, create: false)), new DeviceStorage(disk.Open(FastName, create: false)));
 
-    public static IBlockFile Make(FaultStorage disk, string name = Name)
+    public static IBlockFile Create(FaultStorage disk, string name = Name)
     {
         IBlockFile device = disk.Open(name, create: true);
         disk.SyncDirectory("");
@@ -26,8 +26,8 @@ internal static class FaultDevice
         return device;
     }
 
-    /// <summary>Takes back a block that was written: what a power cut before its sync may do.</summary>
-    public static void Forget(FaultStorage disk, ReadOnlySpan<byte> block)
+    /// <summary>Erases a written block, as a power loss before its sync might.</summary>
+    public static void EraseBlock(FaultStorage disk, ReadOnlySpan<byte> block)
     {
         foreach (FaultInode file in disk.Names.Values)
         {
@@ -40,6 +40,6 @@ internal static class FaultDevice
             }
         }
 
-        Assert.Fail("the block is nowhere");
+        Assert.Fail("the block was not found on the disk");
     }
 }

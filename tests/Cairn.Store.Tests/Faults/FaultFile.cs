@@ -10,7 +10,7 @@ internal sealed class FaultFile(FaultStorage storage, string name, FaultInode in
 
     public long Length => inode.Length;
 
-    public bool NotesFirstWrites => storage.NotesFirstWrites;
+    public bool HasFirstWritePenalty => storage.NotesFirstWrites;
 
     public void Allocate(long offset, long length)
     {
@@ -34,21 +34,21 @@ internal sealed class FaultFile(FaultStorage storage, string name, FaultInode in
         inode.Read(offset, buffer);
     }
 
-    public void ReadCached(long offset, Span<byte> buffer)
+    public void ReadBuffered(long offset, Span<byte> buffer)
     {
         Read(offset, buffer);
         inode.Cache(offset, buffer.Length);
-        Spoil(buffer);
+        CorruptIfEnabled(buffer);
     }
 
     public int ReadIfCached(long offset, Span<byte> buffer)
     {
         int count = inode.ReadIfCached(offset, buffer);
-        Spoil(buffer[..count]);
+        CorruptIfEnabled(buffer[..count]);
         return count;
     }
 
-    public void ForgetCached(long offset, int length) => storage.IsPageCacheWrong = false;
+    public void InvalidateCache(long offset, int length) => storage.IsPageCacheCorrupt = false;
 
     public void Write(long offset, ReadOnlySpan<byte> data)
     {
@@ -66,14 +66,14 @@ internal sealed class FaultFile(FaultStorage storage, string name, FaultInode in
         Put(offset, data);
     }
 
-    public FilePlace? Find(long offset, int length, bool isToWrite) => new(this, offset);
+    public FileLocation? FindPhysicalLocation(long offset, int length, bool isToWrite) => new(this, offset);
 
     public void Sync() => Sync(0, long.MaxValue);
 
     public void Sync(long offset, long length)
     {
         storage.Fault?.Invoke(DiskCall.Sync, name);
-        if (storage.Honest)
+        if (storage.HonorsSyncs)
         {
             storage.Record(new SyncEvent(inode, offset, offset + length));
         }
@@ -83,9 +83,9 @@ internal sealed class FaultFile(FaultStorage storage, string name, FaultInode in
     {
     }
 
-    private void Spoil(Span<byte> cached)
+    private void CorruptIfEnabled(Span<byte> cached)
     {
-        if (storage.IsPageCacheWrong && !cached.IsEmpty)
+        if (storage.IsPageCacheCorrupt && !cached.IsEmpty)
         {
             cached[0] ^= 1;
         }
@@ -93,7 +93,7 @@ internal sealed class FaultFile(FaultStorage storage, string name, FaultInode in
 
     private void Put(long offset, ReadOnlySpan<byte> data) => storage.Record(new WriteEvent(inode, (int)offset, data.ToArray()));
 
-    /// <summary>What O_DIRECT would refuse is refused here too.</summary>
+    /// <summary>Rejects any I/O that O_DIRECT would reject.</summary>
     private static void RequireAligned(long offset, ReadOnlySpan<byte> memory)
     {
         Assert.Equal(0, offset % IBlockFile.BlockSize);

@@ -3,8 +3,8 @@ using System.IO.Hashing;
 namespace Cairn.Store.Tests.Faults;
 
 /// <summary>
-/// A file's content apart from its name. Pages are never changed in place, and the list of them not once it is shared: the image of a disk
-/// that nothing is written to costs nothing. Safe for several callers: FASTER writes two pages of a spilling index at a time.
+/// The content of a file, without its name. Pages are immutable and the page list is copied on write, so an unmodified disk image costs
+/// nothing. Thread-safe, because FASTER writes two pages of a spilling index concurrently.
 /// </summary>
 internal sealed class FaultInode
 {
@@ -12,26 +12,26 @@ internal sealed class FaultInode
 
     private readonly Lock _lock = new();
 
-    /// <summary>Null: zeroes.</summary>
+    /// <summary>The pages. A null page is all zeroes.</summary>
     private Page?[] _pages = [];
 
-    /// <summary>A copy has the same list.</summary>
+    /// <summary>Whether a copy shares the page list.</summary>
     private bool _isShared;
 
-    /// <summary>Pages that the kernel's page cache has.</summary>
+    /// <summary>The pages that are in the simulated page cache.</summary>
     private readonly HashSet<int> _cached = [];
 
     public int Length { get; private set; }
 
-    /// <summary>Equal for equal content.</summary>
-    public UInt128 Digest { get; private set; }
+    /// <summary>A hash that is equal for equal content.</summary>
+    public UInt128 ContentHash { get; private set; }
 
     public FaultInode Copy()
     {
         lock (_lock)
         {
             _isShared = true;
-            return new FaultInode { _pages = _pages, _isShared = true, Length = Length, Digest = Digest };
+            return new FaultInode { _pages = _pages, _isShared = true, Length = Length, ContentHash = ContentHash };
         }
     }
 
@@ -41,7 +41,7 @@ internal sealed class FaultInode
         {
             while (!result.IsEmpty)
             {
-                (int page, int at, int count) = Place(offset, result.Length);
+                (int page, int at, int count) = MapToPage(offset, result.Length);
                 if (_pages[page] is { } written)
                 {
                     written.Bytes.AsSpan(at, count).CopyTo(result);
@@ -65,7 +65,7 @@ internal sealed class FaultInode
         }
     }
 
-    /// <returns>Bytes read, up to the first page that is not cached.</returns>
+    /// <returns>The number of bytes read, up to the first page that is not cached.</returns>
     public int ReadIfCached(long offset, Span<byte> result)
     {
         lock (_lock)
@@ -94,11 +94,11 @@ internal sealed class FaultInode
 
             while (!data.IsEmpty)
             {
-                (int page, int at, int count) = Place(offset, data.Length);
+                (int page, int at, int count) = MapToPage(offset, data.Length);
                 _cached.Remove(page);
                 Page? before = _pages[page];
-                Page? after = Changed(before, page, at, data[..count]);
-                Digest ^= (before?.Hash ?? 0) ^ (after?.Hash ?? 0);
+                Page? after = CopyWithChange(before, page, at, data[..count]);
+                ContentHash ^= (before?.Hash ?? 0) ^ (after?.Hash ?? 0);
                 _pages[page] = after;
                 offset += count;
                 data = data[count..];
@@ -121,7 +121,7 @@ internal sealed class FaultInode
         }
     }
 
-    /// <summary>A bit of the file, mostly where there is something.</summary>
+    /// <summary>Chooses a random bit of the file, usually in a page that contains data.</summary>
     public int ChooseBit(Random random)
     {
         List<int> used = [.. Enumerable.Range(0, Length / PageBytes).Where(page => _pages[page] is not null)];
@@ -138,7 +138,7 @@ internal sealed class FaultInode
         Write(bit / 8, one);
     }
 
-    private static Page? Changed(Page? page, int number, int at, ReadOnlySpan<byte> data)
+    private static Page? CopyWithChange(Page? page, int number, int at, ReadOnlySpan<byte> data)
     {
         byte[] bytes;
         if (data.Length == PageBytes)
@@ -155,12 +155,12 @@ internal sealed class FaultInode
         return bytes.AsSpan().ContainsAnyExcept((byte)0) ? new Page(bytes, XxHash128.HashToUInt128(bytes, number)) : null;
     }
 
-    private static (int Page, int At, int Count) Place(long offset, int length)
+    private static (int Page, int At, int Count) MapToPage(long offset, int length)
     {
         int at = (int)(offset % PageBytes);
         return ((int)(offset / PageBytes), at, Math.Min(length, PageBytes - at));
     }
 
-    /// <param name="Hash">Of the content and the place in the file.</param>
+    /// <param name="Hash">The hash of the content and its position in the file.</param>
     private sealed record Page(byte[] Bytes, UInt128 Hash);
 }

@@ -6,13 +6,15 @@ using Cairn.Store.Rings;
 
 namespace Cairn.Store.Tests.Faults;
 
-/// <summary>A ring over the recording disk. As with the kernel's, a durable write makes nothing durable but itself.</summary>
-/// <param name="isAttended">A thread of the pool plays its loop. Else only who stands in does anything.</param>
-internal sealed class FaultRing(bool isAttended = true) : DiskRing
+/// <summary>A ring over the simulated disk. As with io_uring, a durable write makes only its own data durable.</summary>
+/// <param name="isPolled">
+/// Whether a thread pool thread acts as the ring's loop. Otherwise, operations run only when the ring is polled explicitly.
+/// </param>
+internal sealed class FaultRing(bool isPolled = true) : DiskRing
 {
     private const int IoError = 5;
 
-    private readonly ConcurrentQueue<Action> _begun = new();
+    private readonly ConcurrentQueue<Action> _pending = new();
     private int _reads;
     private int _writes;
 
@@ -20,12 +22,12 @@ internal sealed class FaultRing(bool isAttended = true) : DiskRing
 
     public int Writes => Volatile.Read(ref _writes);
 
-    internal override int RoomForReads => int.MaxValue;
+    internal override int FreeReadSlots => int.MaxValue;
 
-    internal override bool IsBusy => !_begun.IsEmpty;
+    internal override bool IsBusy => !_pending.IsEmpty;
 
-    /// <summary>Does something as the ring's loop.</summary>
-    public T AsLoop<T>(Func<T> work)
+    /// <summary>Runs a function as the ring's loop.</summary>
+    public T RunOnLoop<T>(Func<T> work)
     {
         Current = this;
         try
@@ -38,69 +40,69 @@ internal sealed class FaultRing(bool isAttended = true) : DiskRing
         }
     }
 
-    public void AsLoop(Action work) => AsLoop(() =>
+    public void RunOnLoop(Action work) => RunOnLoop(() =>
     {
         work();
         return 0;
     });
 
-    /// <summary>Commits a transaction as an OSD's loop does.</summary>
+    /// <summary>Commits a transaction the way an OSD's loop does.</summary>
     public async Task CommitAsync(ObjectStore store, PgId pg, StoreTransaction transaction)
     {
-        var durable = new Durable();
-        store.Submit(pg, transaction, durable, 0, more: true);
-        AsLoop(store.Kick);
-        if (await Task.WhenAny(durable.Task, store.Failed) != durable.Task)
+        var commitCompletion = new CommitCompletion();
+        store.Submit(pg, transaction, commitCompletion, 0, more: true);
+        RunOnLoop(store.Kick);
+        if (await Task.WhenAny(commitCompletion.Task, store.Failed) != commitCompletion.Task)
         {
             throw await store.Failed;
         }
     }
 
-    internal override void Read(FilePlace from, BlockPiece buffer, IRingWaiter waiter)
+    internal override void Read(FileLocation from, IoBuffer buffer, IRingWaiter waiter)
     {
         Interlocked.Increment(ref _reads);
-        Begin(waiter, () =>
+        Enqueue(waiter, () =>
         {
             unsafe
             {
-                from.File.ReadCached(from.Offset, new Span<byte>(buffer.Start, buffer.Length));
+                from.File.ReadBuffered(from.Offset, new Span<byte>(buffer.Start, buffer.Length));
             }
 
             return buffer.Length;
         });
     }
 
-    internal override void WriteDurably(FilePlace to, ReadOnlySpan<BlockPiece> pieces, IRingWaiter waiter)
+    internal override void WriteDurably(FileLocation to, ReadOnlySpan<IoBuffer> pieces, IRingWaiter waiter)
     {
         Interlocked.Increment(ref _writes);
-        BlockPiece[] kept = [.. pieces];
-        Begin(waiter, () =>
+        IoBuffer[] copy = [.. pieces];
+        Enqueue(waiter, () =>
         {
-            int length = (int)BlockPiece.LengthOf(kept);
-            to.File.Write(to.Offset, kept);
+            int length = (int)IoBuffer.GetTotalLength(copy);
+            to.File.Write(to.Offset, copy);
             ((FaultFile)to.File).Sync(to.Offset, length);
             return length;
         });
     }
 
-    internal override void StandIn(int waitMs)
+    internal override void Poll(int waitMs)
     {
-        while (_begun.TryDequeue(out Action? operation))
+        while (_pending.TryDequeue(out Action? operation))
         {
             operation();
         }
     }
 
-    private void Begin(IRingWaiter waiter, Func<int> operation)
+    private void Enqueue(IRingWaiter waiter, Func<int> operation)
     {
-        _begun.Enqueue(() => waiter.Ended(ResultOf(operation)));
-        if (isAttended)
+        _pending.Enqueue(() => waiter.OnCompleted(GetResult(operation)));
+        if (isPolled)
         {
-            ThreadPool.QueueUserWorkItem(_ => AsLoop(() => StandIn(0)));
+            ThreadPool.QueueUserWorkItem(_ => RunOnLoop(() => Poll(0)));
         }
     }
 
-    private static int ResultOf(Func<int> operation)
+    private static int GetResult(Func<int> operation)
     {
         try
         {
@@ -116,8 +118,8 @@ internal sealed class FaultRing(bool isAttended = true) : DiskRing
         }
     }
 
-    private sealed class Durable() : TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously), ICommitSink
+    private sealed class CommitCompletion() : TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously), ICommitSink
     {
-        public void Committed(PgId pg, ulong token) => SetResult();
+        public void OnCommitted(PgId pg, ulong token) => SetResult();
     }
 }

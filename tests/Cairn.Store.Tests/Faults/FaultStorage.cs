@@ -6,8 +6,8 @@ using Cairn.Store.Devices;
 namespace Cairn.Store.Tests.Faults;
 
 /// <summary>
-/// A disk in memory that writes down all that happens to it, so that a power cut can be put at any place afterwards, and that fails,
-/// runs full or slows down on demand.
+/// An in-memory disk that records every operation, so that a power loss can later be simulated at any point. It can also fail, fill up or
+/// slow down on demand.
 /// </summary>
 internal sealed class FaultStorage : IBlockStorage
 {
@@ -18,13 +18,13 @@ internal sealed class FaultStorage : IBlockStorage
 
     public FaultStorage(List<DiskEvent>? events = null) => _events = events ?? [];
 
-    /// <summary>What it says of itself: in a history, a sync is of one file all the same.</summary>
-    public bool SyncsAsOne { get; init; }
+    /// <summary>The value reported to the store. In the recorded history, a sync still covers only one file.</summary>
+    public bool HasSharedSync { get; init; }
 
-    /// <summary>As <see cref="IBlockFile.NotesFirstWrites"/> of its files.</summary>
+    /// <summary>The value of <see cref="IBlockFile.HasFirstWritePenalty"/> for its files.</summary>
     public bool NotesFirstWrites { get; init; } = true;
 
-    /// <summary>Of the file system below.</summary>
+    /// <summary>The free space of the simulated file system.</summary>
     public long FreeBytes
     {
         get
@@ -40,36 +40,35 @@ internal sealed class FaultStorage : IBlockStorage
     public int FreeBytesQueries => Volatile.Read(ref _freeBytesQueries);
 
     /// <summary>
-    /// The machine after its process was killed at some place in a history: all that was written is there, but what was not synced can
-    /// still be lost with power. The new disk's history begins with that of the old.
+    /// Creates the disk as it is after the process was killed at a point in a history: all writes are present, but unsynced ones can still
+    /// be lost in a power loss. The new disk's history starts with that of the old one.
     /// </summary>
-    public static FaultStorage AfterKill(IReadOnlyList<DiskEvent> events, int at)
+    public static FaultStorage CreateAfterKill(IReadOnlyList<DiskEvent> events, int at)
     {
         var storage = new FaultStorage();
         var inodes = new Dictionary<FaultInode, FaultInode>();
-        FaultInode Twin(FaultInode inode) => inodes.TryGetValue(inode, out FaultInode? twin) ? twin : inodes[inode] = new FaultInode();
-        foreach (DiskEvent happened in events.Take(at))
+        FaultInode Mapped(FaultInode inode) =>
+            inodes.TryGetValue(inode, out FaultInode? mapInode) ? mapInode : inodes[inode] = new FaultInode();
+        foreach (DiskEvent diskEvent in events.Take(at))
         {
-            DiskEvent twin = happened switch
+            DiskEvent mapped = diskEvent switch
             {
-                WriteEvent write => write with { Inode = Twin(write.Inode) },
-                SyncEvent sync => sync with { Inode = Twin(sync.Inode) },
-                NameEvent { Inode: { } inode } created => created with { Inode = Twin(inode) },
-                RenameEvent renamed => renamed with { Inode = Twin(renamed.Inode) },
-                _ => happened,
+                WriteEvent write => write with { Inode = Mapped(write.Inode) },
+                SyncEvent sync => sync with { Inode = Mapped(sync.Inode) },
+                NameEvent { Inode: { } inode } created => created with { Inode = Mapped(inode) },
+                RenameEvent renamed => renamed with { Inode = Mapped(renamed.Inode) },
+                _ => diskEvent,
             };
-            storage.Record(twin);
+            storage.Record(mapped);
         }
 
         return storage;
     }
 
-    /// <summary>
-    /// A disk of its own with the content that this one has at one moment, also while a store writes to it, and no history.
-    /// </summary>
+    /// <summary>Creates an independent point-in-time copy of the disk without its history. This is safe while a store is writing.</summary>
     public FaultStorage Copy()
     {
-        var copy = new FaultStorage { SyncsAsOne = SyncsAsOne };
+        var copy = new FaultStorage { HasSharedSync = HasSharedSync };
         lock (_lock)
         {
             foreach ((string name, FaultInode inode) in _names)
@@ -81,28 +80,28 @@ internal sealed class FaultStorage : IBlockStorage
         return copy;
     }
 
-    /// <summary>Equal for disks of equal content.</summary>
-    public UInt128 Digest()
+    /// <summary>Computes a hash that is equal for disks with equal content.</summary>
+    public UInt128 ComputeDigest()
     {
         UInt128 digest = 0;
         foreach ((string name, FaultInode inode) in Names)
         {
-            digest ^= XxHash128.HashToUInt128(Encoding.UTF8.GetBytes($"{name} {inode.Length} {inode.Digest}"));
+            digest ^= XxHash128.HashToUInt128(Encoding.UTF8.GetBytes($"{name} {inode.Length} {inode.ContentHash}"));
         }
 
         return digest;
     }
 
-    /// <summary>Called before each call, with its kind and file; throws to make it fail.</summary>
+    /// <summary>A hook called before each operation with its kind and file name. It throws to make the operation fail.</summary>
     public Action<DiskCall, string>? Fault { get; set; }
 
-    /// <summary>What comes from the kernel's page cache is not what the disk has.</summary>
-    public bool IsPageCacheWrong { get; set; }
+    /// <summary>Whether data read from the page cache differs from the data on disk.</summary>
+    public bool IsPageCacheCorrupt { get; set; }
 
-    /// <summary>False: syncs are answered without being written down, as a disk that lies does.</summary>
-    public bool Honest { get; set; } = true;
+    /// <summary>Whether syncs are recorded. If false, they succeed without effect, as on a disk that ignores flushes.</summary>
+    public bool HonorsSyncs { get; set; } = true;
 
-    /// <summary>The files there are now.</summary>
+    /// <summary>The current files.</summary>
     public IReadOnlyDictionary<string, FaultInode> Names
     {
         get
@@ -114,7 +113,7 @@ internal sealed class FaultStorage : IBlockStorage
         }
     }
 
-    /// <summary>How much has happened so far.</summary>
+    /// <summary>The number of events recorded so far.</summary>
     public int EventCount
     {
         get
@@ -126,11 +125,11 @@ internal sealed class FaultStorage : IBlockStorage
         }
     }
 
-    /// <summary>The whole history, of a disk that no store uses any more.</summary>
+    /// <summary>The entire history. No store may be using the disk.</summary>
     public IReadOnlyList<DiskEvent> Events => _events;
 
-    /// <summary>What has happened after the first so many events, also while more does.</summary>
-    public IReadOnlyList<DiskEvent> EventsAfter(int count)
+    /// <summary>Returns the events after the given number. This is safe while more are being recorded.</summary>
+    public IReadOnlyList<DiskEvent> GetEventsAfter(int count)
     {
         lock (_lock)
         {
@@ -140,26 +139,26 @@ internal sealed class FaultStorage : IBlockStorage
 
     public void Put(string name, FaultInode inode) => _names[name] = inode;
 
-    /// <summary>Makes the change, if it is one, and writes it down: a history has them in the order in which they were made.</summary>
-    public void Record(DiskEvent happened)
+    /// <summary>Applies an event and records it atomically, so the history has the order in which changes were made.</summary>
+    public void Record(DiskEvent diskEvent)
     {
         lock (_lock)
         {
-            (happened as WriteEvent)?.Apply();
-            PowerCut.Change(_names, happened);
-            _events.Add(happened);
+            (diskEvent as WriteEvent)?.Apply();
+            PowerLossSimulator.ApplyNameChange(_names, diskEvent);
+            _events.Add(diskEvent);
             Monitor.PulseAll(_lock);
         }
     }
 
-    /// <summary>Returns when so much more has been recorded, or after a while.</summary>
-    public void AwaitEvents(int count, TimeSpan longest)
+    /// <summary>Waits until the given number of additional events has been recorded, or the timeout expires.</summary>
+    public void WaitForEvents(int count, TimeSpan timeout)
     {
         long started = Stopwatch.GetTimestamp();
         lock (_lock)
         {
             int until = _events.Count + count;
-            while (_events.Count < until && longest - Stopwatch.GetElapsedTime(started) is { Ticks: > 0 } left)
+            while (_events.Count < until && timeout - Stopwatch.GetElapsedTime(started) is { Ticks: > 0 } left)
             {
                 Monitor.Wait(_lock, left);
             }
@@ -227,7 +226,7 @@ internal sealed class FaultStorage : IBlockStorage
     public void SyncDirectory(string directory)
     {
         Fault?.Invoke(DiskCall.SyncDirectory, directory);
-        if (Honest)
+        if (HonorsSyncs)
         {
             Record(new DirectorySyncEvent());
         }

@@ -2,9 +2,9 @@ namespace Cairn.Store.Tests.Faults;
 
 public sealed class FaultStorageTests
 {
-    /// <summary>A store makes files for its WAL whenever it likes: tests look at the disk meanwhile.</summary>
+    /// <summary>A store creates WAL files in the background while tests inspect the disk.</summary>
     [Fact]
-    public async Task A_disk_in_use_is_copied_as_it_was_at_one_moment()
+    public async Task Copying_a_disk_that_is_in_use_gives_a_consistent_snapshot()
     {
         var disk = new FaultStorage();
         using var copied = new CancellationTokenSource();
@@ -17,7 +17,7 @@ public sealed class FaultStorageTests
                 disk.Delete($"{i - 100:d9}");
             }
         });
-        disk.AwaitEvents(1000, Hang.Limit);
+        disk.WaitForEvents(1000, Hang.Limit);
         try
         {
             for (int copy = 0; copy < 1000; copy++)

@@ -1,6 +1,6 @@
 namespace Cairn.Store.Tests.Faults;
 
-/// <summary>What befalls a disk from some call on, or at that call only.</summary>
+/// <summary>A fault that affects either one disk call or all calls from that one on.</summary>
 public enum InjectedFault
 {
     Error,
@@ -8,10 +8,10 @@ public enum InjectedFault
     Full,
     FullOnce,
 
-    /// <summary>A write that ends half way, once.</summary>
+    /// <summary>One write stops halfway.</summary>
     ShortWrite,
 
-    /// <summary>Nothing fails; some calls take milliseconds.</summary>
+    /// <summary>No call fails, but some take several milliseconds.</summary>
     Slow,
 }
 

@@ -2,25 +2,25 @@ using Cairn.Store.Devices;
 
 namespace Cairn.Store.Tests.Faults;
 
-/// <summary>A file that takes space as that is allocated or written, on a file system that may run full.</summary>
+/// <summary>A sparse file that consumes space as it is allocated or written, on a file system that can fill up.</summary>
 internal sealed class SparseDevice(IBlockFile device) : IBlockFile
 {
     private readonly HashSet<long> _blocks = [];
 
-    /// <summary>No block is given any more to who has it not.</summary>
+    /// <summary>Whether allocating new blocks fails.</summary>
     public bool IsFull { get; set; }
 
     public string Name => device.Name;
 
     public long Length => device.Length;
 
-    public long SpaceMax => IsFull ? (long)_blocks.Count * IBlockFile.BlockSize : long.MaxValue;
+    public long MaxSpace => IsFull ? (long)_blocks.Count * IBlockFile.BlockSize : long.MaxValue;
 
     public void Allocate(long offset, long length)
     {
         for (long at = offset; at < offset + length; at += IBlockFile.BlockSize)
         {
-            Take(at);
+            AllocateBlock(at);
         }
     }
 
@@ -30,7 +30,7 @@ internal sealed class SparseDevice(IBlockFile device) : IBlockFile
     {
         for (int done = 0; done < data.Length; done += IBlockFile.BlockSize)
         {
-            Take(offset + done);
+            AllocateBlock(offset + done);
             device.Write(offset + done, data.Slice(done, IBlockFile.BlockSize));
         }
     }
@@ -41,7 +41,7 @@ internal sealed class SparseDevice(IBlockFile device) : IBlockFile
     {
     }
 
-    private void Take(long offset)
+    private void AllocateBlock(long offset)
     {
         if (!_blocks.Contains(offset) && IsFull)
         {

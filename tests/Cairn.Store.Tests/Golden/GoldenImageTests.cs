@@ -9,12 +9,12 @@ using Cairn.Store.Tools;
 namespace Cairn.Store.Tests.Golden;
 
 /// <summary>
-/// Stores of each format version there was, read by today's code. After a change of the format: raise its version, teach the reader the one
-/// before, and add an image (CAIRN_STORE_GOLDEN=folder writes one); never replace an old one.
+/// Reads stores of every past format version with the current code. After a format change, increment the version, keep support for reading
+/// the previous one, and add an image (CAIRN_STORE_GOLDEN=DIRECTORY writes one). Never replace an old image.
 /// </summary>
 public sealed class GoldenImageTests
 {
-    private const string Kept = "size=300000 version=0'0 at=0 data=300000:02937089";
+    private const string CloneDescription = "size=300000 version=0'0 at=0 data=300000:02937089";
 
     [Theory]
     [InlineData("v1")]
@@ -22,63 +22,63 @@ public sealed class GoldenImageTests
     [InlineData("v3")]
     [InlineData("v4")]
     [InlineData("v5")]
-    public async Task A_store_of_an_earlier_day_is_read_and_gone_on_with(string version)
+    public async Task A_store_of_an_earlier_format_can_be_read_and_written(string version)
     {
-        await using Stream packed = Resource(version + ".tar.gz");
-        using var expected = new StreamReader(Resource(version + ".txt"));
+        await using Stream packed = OpenResource(version + ".tar.gz");
+        using var expected = new StreamReader(OpenResource(version + ".txt"));
         string content = await expected.ReadToEndAsync();
         if (string.CompareOrdinal(version, "v5") < 0)
         {
-            // Before there were snapshots nothing led from an object to its older state. It is there, but not found from the object.
-            content = content.Replace($" 3:bulk@4 {Kept}\n", "", StringComparison.Ordinal);
+            // Before snapshots were supported, a head did not link to its clone. The clone exists, but cannot be reached from the head.
+            content = content.Replace($" 3:bulk@4 {CloneDescription}\n", "", StringComparison.Ordinal);
         }
 
         FaultStorage storage = GoldenImage.Read(packed);
-        Assert.Empty(Fsck.Run(GoldenImage.StoreOn(storage.Copy()), GoldenImage.Options).Errors);
+        Assert.Empty(Fsck.Run(GoldenImage.OpenStorage(storage.Copy()), GoldenImage.Options).Errors);
 
-        ObjectStore store = ObjectStore.Open(GoldenImage.StoreOn(storage), GoldenImage.Options);
-        Assert.Equal(content, await StoreText.Describe(store));
-        ObjectId kept = new ObjectId(3, "", "bulk").At(4);
-        PgId pg = store.ListCollections().Single(p => store.TryStat(p, kept, out _));
-        using (StoreBuffer? data = await store.ReadAsync(pg, kept, 0, 300_000, CancellationToken.None))
+        ObjectStore store = ObjectStore.Open(GoldenImage.OpenStorage(storage), GoldenImage.Options);
+        Assert.Equal(content, await StoreFormatter.Describe(store));
+        ObjectId cloneDescription = new ObjectId(3, "", "bulk").AtSnapshot(4);
+        PgId pg = store.ListCollections().Single(p => store.TryStat(p, cloneDescription, out _));
+        using (StoreBuffer? data = await store.ReadAsync(pg, cloneDescription, 0, 300_000, CancellationToken.None))
         {
-            Assert.EndsWith(StoreText.Digest(data!.Memory.Span), Kept, StringComparison.Ordinal);
+            Assert.EndsWith(StoreFormatter.FormatDigest(data!.Memory.Span), CloneDescription, StringComparison.Ordinal);
         }
 
         Assert.Equal(TemporaryStore.Identity, store.Identity);
         await store.SubmitAsync(new PgId(9, 0), new StoreTransaction().Add(new CreateCollection()), CancellationToken.None);
         await store.DisposeAsync();
 
-        ObjectStore again = ObjectStore.Open(GoldenImage.StoreOn(storage), GoldenImage.Options);
-        Assert.Equal(content + "pg 9.0\n", await StoreText.Describe(again));
+        ObjectStore again = ObjectStore.Open(GoldenImage.OpenStorage(storage), GoldenImage.Options);
+        Assert.Equal(content + "pg 9.0\n", await StoreFormatter.Describe(again));
         await again.DisposeAsync();
     }
 
     [Fact]
-    public async Task What_is_written_today_is_what_the_newest_image_holds()
+    public async Task The_current_code_writes_the_content_of_the_newest_image()
     {
-        FaultStorage storage = await GoldenImage.MakeOnDevice();
+        FaultStorage storage = await GoldenImage.CreateOnDevice();
         FaultStorage written = storage.Copy();
-        ObjectStore store = ObjectStore.Open(GoldenImage.StoreOn(storage), GoldenImage.Options);
-        string content = await StoreText.Describe(store);
-        await store.CloseAsync();
-        if (Environment.GetEnvironmentVariable("CAIRN_STORE_GOLDEN") is { } folder)
+        ObjectStore store = ObjectStore.Open(GoldenImage.OpenStorage(storage), GoldenImage.Options);
+        string content = await StoreFormatter.Describe(store);
+        await store.CloseWithoutCheckpointAsync();
+        if (Environment.GetEnvironmentVariable("CAIRN_STORE_GOLDEN") is { } directory)
         {
-            await using FileStream packed = File.Create(Path.Combine(folder, "new.tar.gz"));
+            await using FileStream packed = File.Create(Path.Combine(directory, "new.tar.gz"));
             GoldenImage.Write(written, packed);
-            await File.WriteAllTextAsync(Path.Combine(folder, "new.txt"), content);
+            await File.WriteAllTextAsync(Path.Combine(directory, "new.txt"), content);
         }
 
-        using var expected = new StreamReader(Resource("v5.txt"));
+        using var expected = new StreamReader(OpenResource("v5.txt"));
         Assert.Equal(await expected.ReadToEndAsync(), content);
     }
 
     [Theory]
     [InlineData("superblock")]
     [InlineData("manifest")]
-    public async Task A_store_of_a_newer_version_is_refused_by_name(string file)
+    public async Task A_store_with_a_newer_version_is_rejected_and_the_error_names_the_file(string file)
     {
-        FaultStorage storage = await GoldenImage.Make();
+        FaultStorage storage = await GoldenImage.Create();
         FaultInode inode = storage.Names[file];
         const uint Newer = Superblock.FormatVersion + 1;
         byte[] version = BitConverter.GetBytes(Newer);
@@ -89,12 +89,12 @@ public sealed class GoldenImageTests
     }
 
     [Fact]
-    public async Task A_store_of_an_older_version_becomes_one_of_this_when_it_goes_to_work()
+    public async Task A_store_with_an_older_version_is_upgraded_when_it_is_opened()
     {
-        await using Stream packed = Resource("v1.tar.gz");
+        await using Stream packed = OpenResource("v1.tar.gz");
         FaultStorage storage = GoldenImage.Read(packed);
         Assert.Empty(Fsck.Run(storage, GoldenImage.Options).Errors);
-        Assert.Equal(1u, Superblock.Read(storage).Version); // Looking at it changes nothing.
+        Assert.Equal(1u, Superblock.Read(storage).Version); // Inspecting the store does not upgrade it.
 
         ObjectStore store = ObjectStore.Open(storage, GoldenImage.Options);
         Assert.Equal(Superblock.FormatVersion, Superblock.Read(storage).Version);
@@ -102,21 +102,21 @@ public sealed class GoldenImageTests
             new PgId(3, 0x1f),
             new StoreTransaction().Add(new SetLog(new Eversion(new Epoch(7), 1), new byte[] { 1 })),
             CancellationToken.None);
-        await store.CloseAsync();
+        await store.CloseWithoutCheckpointAsync();
         ObjectStore again = ObjectStore.Open(storage, GoldenImage.Options);
         Assert.Single(again.ListLog(new PgId(3, 0x1f)));
         await again.DisposeAsync();
     }
 
     [Fact]
-    public async Task A_damaged_version_is_healed_from_the_other_copy()
+    public async Task A_corrupt_version_field_is_recovered_from_the_other_copy()
     {
-        FaultStorage storage = await GoldenImage.Make();
+        FaultStorage storage = await GoldenImage.Create();
         storage.Names["superblock"].Write(8, BitConverter.GetBytes(Superblock.FormatVersion + 1));
-        await ObjectStore.Open(storage, GoldenImage.Options).CloseAsync();
+        await ObjectStore.Open(storage, GoldenImage.Options).CloseWithoutCheckpointAsync();
     }
 
-    private static Stream Resource(string name) =>
+    private static Stream OpenResource(string name) =>
         typeof(GoldenImageTests).Assembly.GetManifestResourceStream($"Golden.{name}")
-            ?? throw new InvalidOperationException($"there is no Golden/{name}");
+            ?? throw new InvalidOperationException($"resource Golden/{name} not found");
 }

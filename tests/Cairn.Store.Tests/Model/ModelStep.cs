@@ -5,17 +5,17 @@ using Cairn.Objects.Transactions;
 
 namespace Cairn.Store.Tests.Model;
 
-/// <summary>One step of a history: a transaction, whether it is waited for, and what happens to the store behind it.</summary>
+/// <summary>One step of a history: a transaction, whether to wait for it, and what happens to the store afterwards.</summary>
 internal sealed record ModelStep(PgId Pg, StoreTransaction Transaction, bool Wait, AfterStep After)
 {
     public static List<ModelStep> Generate(int seed, int count)
     {
-        var history = new History(seed);
+        var transactionGenerator = new TransactionGenerator(seed);
         var random = new Random(seed);
         var steps = new List<ModelStep>(count);
         for (int i = 0; i < count; i++)
         {
-            (PgId pg, StoreTransaction transaction) = history.Next();
+            (PgId pg, StoreTransaction transaction) = transactionGenerator.Next();
             int after = random.Next(60);
             steps.Add(new ModelStep(
                 pg, transaction, random.Next(3) == 0, after <= (int)AfterStep.Compare ? (AfterStep)after : AfterStep.Nothing));
@@ -27,7 +27,7 @@ internal sealed record ModelStep(PgId Pg, StoreTransaction Transaction, bool Wai
     public override string ToString()
     {
         var text = new StringBuilder();
-        text.Append(CultureInfo.InvariantCulture, $"{Pg}{(Wait ? ", waited for" : "")}:");
+        text.Append(CultureInfo.InvariantCulture, $"{Pg}{(Wait ? ", awaited" : "")}:");
         foreach (StoreOp op in Transaction.Ops)
         {
             text.Append(' ').Append(op switch
@@ -38,7 +38,7 @@ internal sealed record ModelStep(PgId Pg, StoreTransaction Transaction, bool Wai
                 CloneObject clone => $"CloneObject {clone.Object} {clone.Target}",
                 SetMeta set => $"SetMeta {set.Key} ({set.Value.Length} bytes)",
                 SetLog set => $"SetLog {set.Version} ({set.Value.Length} bytes)",
-                ObjectStoreOp other => $"{other.GetType().Name} {other.Object}",
+                PerObjectStoreOp other => $"{other.GetType().Name} {other.Object}",
                 _ => op.ToString(),
             }).Append(';');
         }

@@ -6,14 +6,14 @@ using Cairn.Objects.Transactions;
 
 namespace Cairn.Store.Tests.Model;
 
-/// <summary>What the store must do, in the plainest words: dictionaries and byte arrays.</summary>
+/// <summary>A reference model of the store, built from dictionaries and byte arrays.</summary>
 internal sealed class ModelStore
 {
     private readonly SortedDictionary<PgId, ModelCollection> _collections = [];
 
     public IReadOnlyDictionary<PgId, ModelCollection> Collections => _collections;
 
-    /// <summary>Whether each operation has its collection: in a history cut down by the shrinker some have not.</summary>
+    /// <summary>Whether the collection exists for every operation. In a shrunk history, it may not.</summary>
     public bool Accepts(PgId pg, StoreTransaction transaction)
     {
         bool exists = _collections.ContainsKey(pg);
@@ -44,10 +44,10 @@ internal sealed class ModelStore
                     break;
                 case SplitCollection split:
                     _collections.TryAdd(split.Child, new ModelCollection());
-                    ObjectId[] gone = [.. _collections[pg].Objects.Keys.Where(
-                        o => ObjectHash.StableMod(o.Hash, split.PgNum, ObjectHash.MaskFor(split.PgNum)) == split.Child.Seed)];
-                    Array.ForEach(gone, id => _collections[split.Child].Remove(id.Family));
-                    foreach (ObjectId id in gone)
+                    ObjectId[] moving = [.. _collections[pg].Objects.Keys.Where(
+                        o => ObjectHash.StableMod(o.Hash, split.PgNum, ObjectHash.GetPgNumMask(split.PgNum)) == split.Child.Seed)];
+                    Array.ForEach(moving, id => _collections[split.Child].Remove(id.HeadId));
+                    foreach (ObjectId id in moving)
                     {
                         _collections[pg].Objects.Remove(id, out ModelObject? moved);
                         _collections[split.Child].Objects[id] = moved!;
@@ -61,7 +61,7 @@ internal sealed class ModelStore
         }
     }
 
-    /// <summary>Everything in it as text, to compare with <see cref="StoreText"/>.</summary>
+    /// <summary>Formats the entire content as text, for comparison with <see cref="StoreFormatter"/>.</summary>
     public string Describe()
     {
         var text = new StringBuilder();
@@ -70,18 +70,18 @@ internal sealed class ModelStore
             text.Append(CultureInfo.InvariantCulture, $"pg {pg}\n");
             foreach ((string key, byte[] value) in collection.Meta)
             {
-                text.Append(CultureInfo.InvariantCulture, $" meta {key}={StoreText.Digest(value)}\n");
+                text.Append(CultureInfo.InvariantCulture, $" meta {key}={StoreFormatter.FormatDigest(value)}\n");
             }
 
             foreach ((Eversion version, byte[] value) in collection.Log)
             {
-                text.Append(CultureInfo.InvariantCulture, $" log {version}={StoreText.Digest(value)}\n");
+                text.Append(CultureInfo.InvariantCulture, $" log {version}={StoreFormatter.FormatDigest(value)}\n");
             }
 
             foreach ((ObjectId id, ModelObject o) in collection.Objects)
             {
-                var stat = new ObjectStat((ulong)o.Data.Length, o.Version, o.ModifiedUnixMs) { Since = o.Since, IsGone = o.IsGone };
-                StoreText.Object(text, id, stat, o.Data, o.Xattrs, o.Omap);
+                var stat = new ObjectStat((ulong)o.Data.Length, o.Version, o.ModifiedUnixMs) { Since = o.Since, IsWhiteout = o.IsWhiteout };
+                StoreFormatter.AppendObject(text, id, stat, o.Data, o.Xattrs, o.Omap);
             }
         }
 
@@ -97,13 +97,13 @@ internal sealed class ModelCollection
 
     public SortedDictionary<Eversion, byte[]> Log { get; } = [];
 
-    /// <summary>An object goes with its older states.</summary>
+    /// <summary>Removes an object. Removing a head also removes its clones.</summary>
     public void Remove(ObjectId id)
     {
         Objects.Remove(id);
-        foreach (ObjectId kept in Objects.Keys.Where(o => id.Snapshot == ObjectId.Head && o.Family.Equals(id)).ToList())
+        foreach (ObjectId clone in Objects.Keys.Where(o => id.Snapshot == ObjectId.Head && o.HeadId.Equals(id)).ToList())
         {
-            Objects.Remove(kept);
+            Objects.Remove(clone);
         }
     }
 
@@ -153,9 +153,9 @@ internal sealed class ModelCollection
 
                 break;
             case RemoveXattr or ClearXattrs or RemoveOmap or ClearOmap:
-                Objects.GetValueOrDefault(((ObjectStoreOp)op).Object)?.Apply((ObjectStoreOp)op);
+                Objects.GetValueOrDefault(((PerObjectStoreOp)op).Object)?.Apply((PerObjectStoreOp)op);
                 break;
-            case ObjectStoreOp change:
+            case PerObjectStoreOp change:
                 if (!Objects.TryGetValue(change.Object, out ModelObject? o))
                 {
                     Objects[change.Object] = o = new ModelObject();
@@ -177,7 +177,7 @@ internal sealed class ModelObject
 
     public ulong Since { get; private set; }
 
-    public bool IsGone { get; private set; }
+    public bool IsWhiteout { get; private set; }
 
     public SortedDictionary<string, byte[]> Xattrs { get; private init; } = new(Utf8Order.Instance);
 
@@ -189,12 +189,12 @@ internal sealed class ModelObject
         Version = Version,
         ModifiedUnixMs = ModifiedUnixMs,
         Since = Since,
-        IsGone = IsGone,
+        IsWhiteout = IsWhiteout,
         Xattrs = new(Xattrs, Utf8Order.Instance),
         Omap = new(Omap, Utf8Order.Instance),
     };
 
-    public void Apply(ObjectStoreOp op)
+    public void Apply(PerObjectStoreOp op)
     {
         switch (op)
         {
@@ -213,8 +213,8 @@ internal sealed class ModelObject
                 Version = set.Version;
                 ModifiedUnixMs = set.ModifiedUnixMs;
                 break;
-            case SetShown set:
-                (Since, IsGone) = (set.Since, set.IsGone);
+            case SetSnapshotInfo set:
+                (Since, IsWhiteout) = (set.Since, set.IsWhiteout);
                 break;
             case SetXattr set:
                 Xattrs[set.Name] = set.Value.ToArray();

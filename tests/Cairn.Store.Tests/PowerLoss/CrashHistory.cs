@@ -12,32 +12,32 @@ using Cairn.Store.Tools;
 namespace Cairn.Store.Tests.PowerLoss;
 
 /// <summary>
-/// A random history on a recording disk. Whatever a crash leaves is a prefix of it, so it can be gone on with from there, and crash again.
+/// A random history on a simulated disk. A crash always leaves a prefix of it, so the history can continue from there and crash again.
 /// </summary>
 internal sealed class CrashHistory
 {
-    /// <summary>How much a store that has crashed does before it crashes again.</summary>
-    public const int FurtherTransactions = 8;
+    /// <summary>The number of transactions that a store runs after a crash before it crashes again.</summary>
+    public const int TransactionsAfterCrash = 8;
 
-    private const int EventsMeanwhile = 20;
-    private static readonly TimeSpan LongestHold = TimeSpan.FromMilliseconds(10);
+    private const int EventsDuringCheckpoint = 20;
+    private static readonly TimeSpan MaxDelay = TimeSpan.FromMilliseconds(10);
     private static readonly IndexPool Indexes = new();
 
-    /// <summary>Everything small: within a few transactions files roll, segments fill, and maintenance has work.</summary>
+    /// <summary>Small limits, so that files roll over, segments fill up and maintenance runs within a few transactions.</summary>
     private readonly StoreOptions _options = TemporaryStore.Small with
     {
-        WalBytesMax = 1 << 20,
-        StagedBytesMax = 128 << 10,
+        MaxWalBytes = 1 << 20,
+        MaxStagedBytes = 128 << 10,
         WalFileBytes = 256 << 10,
         IndexMemoryBytes = 8 << 20,
         IndexPool = Indexes,
-        WalSealAfter = TimeSpan.FromMilliseconds(1),
+        WalSealDelay = TimeSpan.FromMilliseconds(1),
     };
 
     private readonly List<(PgId Pg, StoreTransaction Transaction)> _transactions = [];
     private readonly List<string> _states = [];
 
-    /// <summary>What was found on disks already looked at, by their digests.</summary>
+    /// <summary>The content of the disk images already checked, by digest.</summary>
     private readonly Dictionary<UInt128, string> _found = [];
     private readonly int _seed;
     private readonly bool _onDevice;
@@ -46,11 +46,12 @@ internal sealed class CrashHistory
     private readonly int _count;
     private readonly bool _churn;
 
-    /// <param name="onDevice">The store is on a raw device, which is the recording disk's only file.</param>
+    /// <param name="onDevice">Whether the store is on a raw device, which is the simulated disk's only file.</param>
     /// <param name="churn">
-    /// Little is alive in a store so small that segments are cleaned and written anew all the time; else a bit of everything.
+    /// Whether to overwrite a little live data in a store so small that segments are constantly cleaned and reused, instead of using a mix
+    /// of all operations.
     /// </param>
-    /// <param name="split">Besides that device it has a fast one for its log and index.</param>
+    /// <param name="split">Whether the store also has a fast device for its WAL and index.</param>
     public CrashHistory(int seed, bool onDevice, bool churn, bool split = false)
     {
         _split = split;
@@ -60,26 +61,26 @@ internal sealed class CrashHistory
         _count = churn ? 110 : 60;
         if (seed % 2 == 1)
         {
-            _options = _options with { SettleAfter = seed % 3 };
+            _options = _options with { InPlaceDestageDelay = seed % 3 };
         }
 
         if (churn)
         {
-            // On a device the WAL has two of the segments. Any pause is long enough to make one ready for it.
+            // On a device, the WAL holds two of the segments. Any pause is long enough to pre-zero one.
             int capacity = split ? 9 << 19 : (onDevice ? 7 : 6) << 20;
-            _options = _options with { CapacityBytes = capacity, IdleAfter = TimeSpan.FromMilliseconds(1) };
+            _options = _options with { CapacityBytes = capacity, IdleTimeout = TimeSpan.FromMilliseconds(1) };
         }
 
-        var history = new History(seed, largeBytesMax: 100_000);
+        var transactionGenerator = new TransactionGenerator(seed, largeBytesMax: 100_000);
         var random = new Random(seed);
         var model = new ModelStore();
         _states.Add(model.Describe());
-        for (int i = 0; i < _count + FurtherTransactions; i++)
+        for (int i = 0; i < _count + TransactionsAfterCrash; i++)
         {
-            (PgId pg, StoreTransaction transaction) = churn ? Overwrite(i, random) : history.Next();
+            (PgId pg, StoreTransaction transaction) = churn ? CreateOverwrite(i, random) : transactionGenerator.Next();
             if (!churn && seed % 4 == 1 && i == _count / 3)
             {
-                AddLog(transaction, random);
+                AddLargeLog(transaction, random);
             }
 
             _transactions.Add((pg, transaction));
@@ -88,36 +89,36 @@ internal sealed class CrashHistory
         }
     }
 
-    /// <summary>How many different disks were looked at.</summary>
-    public int DisksSeen => _found.Count;
+    /// <summary>The number of distinct disk images checked.</summary>
+    public int DistinctImages => _found.Count;
 
-    /// <summary>It writes what it can of three histories in five.</summary>
+    /// <summary>The ring that commits whatever it can in three of every five histories.</summary>
     public FaultRing Ring { get; } = new();
 
-    /// <summary>Runs the whole history on a new disk.</summary>
-    public async Task<FaultStorage> Record(bool honest)
+    /// <summary>Runs the entire history on a new disk.</summary>
+    public async Task<FaultStorage> Record(bool honorsSyncs)
     {
         var storage = new FaultStorage { NotesFirstWrites = !_onDevice || _seed % 4 == 0 };
         if (_split)
         {
-            FaultDevice.MakePair(storage).Dispose();
+            FaultDevice.CreatePair(storage).Dispose();
         }
         else if (_onDevice)
         {
-            FaultDevice.Make(storage).Dispose();
+            FaultDevice.Create(storage).Dispose();
         }
 
-        ObjectStore.Create(StorageOf(storage), TemporaryStore.Identity, _options);
-        storage.Honest = honest;
+        ObjectStore.Create(OpenStorage(storage), TemporaryStore.Identity, _options);
+        storage.HonorsSyncs = honorsSyncs;
         storage.Record(new AcknowledgedEvent(0));
         if (_churn)
         {
-            // Much is written between the beginning of a checkpoint and its end, unless what is to come waits for it.
+            // Slow down checkpoints so that many writes happen during each one, unless those writes are waiting for it.
             storage.Fault = (call, name) =>
             {
                 if (call == DiskCall.Write && name.StartsWith("index/", StringComparison.Ordinal))
                 {
-                    storage.AwaitEvents(EventsMeanwhile, LongestHold);
+                    storage.WaitForEvents(EventsDuringCheckpoint, MaxDelay);
                 }
             };
         }
@@ -127,11 +128,11 @@ internal sealed class CrashHistory
     }
 
     /// <summary>
-    /// Opens the store and goes on behind the first <paramref name="done"/> transactions, with checkpoints and restarts between.
+    /// Opens the store and continues after the first <paramref name="done"/> transactions, with checkpoints and restarts in between.
     /// </summary>
     public async Task Run(FaultStorage storage, int done, int count, Random random)
     {
-        ObjectStore store = ObjectStore.Open(StorageOf(storage), _options);
+        ObjectStore store = ObjectStore.Open(OpenStorage(storage), _options);
         var sink = new RecordingSink(storage, done);
         for (int i = done; i < done + count; i++)
         {
@@ -142,9 +143,9 @@ internal sealed class CrashHistory
             }
             else
             {
-                // As an OSD's loop does.
+                // Submit the way an OSD's loop does.
                 store.Submit(pg, transaction, sink, (ulong)(i + 1), more: true);
-                Ring.AsLoop(store.Kick);
+                Ring.RunOnLoop(store.Kick);
             }
 
             if (random.Next(_churn ? 8 : 2) == 0)
@@ -158,55 +159,58 @@ internal sealed class CrashHistory
                     await store.CheckpointAsync();
                     break;
                 case 1:
-                    await store.CloseAsync();
-                    store = ObjectStore.Open(StorageOf(storage), _options);
+                    await store.CloseWithoutCheckpointAsync();
+                    store = ObjectStore.Open(OpenStorage(storage), _options);
                     break;
             }
         }
 
-        await (random.Next(3) == 0 ? store.CloseAsync() : store.DisposeAsync());
+        await (random.Next(3) == 0 ? store.CloseWithoutCheckpointAsync() : store.DisposeAsync());
     }
 
-    /// <summary>Loads the store that a crash left, and requires what was acknowledged, nothing by halves, and a clean fsck.</summary>
-    /// <returns>How many transactions are there.</returns>
-    public async Task<int> Check(FaultStorage storage, int acknowledged, string where)
+    /// <summary>
+    /// Loads the store left by a crash, and asserts that it contains all acknowledged transactions and no partial ones, and passes fsck.
+    /// </summary>
+    /// <returns>The number of transactions in the store.</returns>
+    public async Task<int> Check(FaultStorage storage, int acknowledged, string context)
     {
-        // Between two writes nothing on the disk changes: what was found on it once is compared with what was acknowledged since.
-        UInt128 digest = storage.Digest();
+        // The disk does not change between two writes, so reuse the content found earlier and compare it with what has been acknowledged
+        // since.
+        UInt128 digest = storage.ComputeDigest();
         if (!_found.TryGetValue(digest, out string? found))
         {
-            found = await Look(storage, where);
+            found = await LoadAndDescribe(storage, context);
             _found.Add(digest, found);
         }
 
         int state = _states.FindIndex(acknowledged, s => s == found);
         Assert.True(
             state >= 0,
-            $"seed {_seed}, {where}: {acknowledged} acknowledged, found "
-            + $"{_states.IndexOf(found)}:\n{found}\nwanted:\n{_states[acknowledged]}");
+            $"seed {_seed}, {context}: {acknowledged} acknowledged, "
+            + $"found {_states.IndexOf(found)}:\n{found}\nexpected:\n{_states[acknowledged]}");
         return state;
     }
 
-    private async Task<string> Look(FaultStorage storage, string where)
+    private async Task<string> LoadAndDescribe(FaultStorage storage, string context)
     {
         try
         {
-            using EngineContext engine = StoreLoader.Load(StorageOf(storage), _options);
+            using EngineContext engine = StoreLoader.Load(OpenStorage(storage), _options);
             IReadOnlyList<string> errors = Fsck.Run(engine).Errors;
-            Assert.True(errors.Count == 0, $"seed {_seed}, {where}: fsck: {string.Join("; ", errors)}");
-            return await StoreText.Describe(new StoreView(engine));
+            Assert.True(errors.Count == 0, $"seed {_seed}, {context}: fsck: {string.Join("; ", errors)}");
+            return await StoreFormatter.Describe(new StoreView(engine));
         }
         catch (Exception e) when (e is not Xunit.Sdk.XunitException)
         {
-            throw new InvalidOperationException($"seed {_seed}, {where}: {e.Message}", e);
+            throw new InvalidOperationException($"seed {_seed}, {context}: {e.Message}", e);
         }
     }
 
     /// <summary>
-    /// Of each segment an eighth stays alive for longer than it takes to write all segments: none is free without cleaning. Half of the
-    /// data is bulk, half just too small for that, and stays where the WAL has it.
+    /// Creates an overwrite such that an eighth of each segment stays live for longer than it takes to write all segments, so none is free
+    /// without cleaning. Half of the data is bulk; the other half is just below that size and is destaged in place.
     /// </summary>
-    private static (PgId Pg, StoreTransaction Transaction) Overwrite(int number, Random random)
+    private static (PgId Pg, StoreTransaction Transaction) CreateOverwrite(int number, Random random)
     {
         byte[] data = new byte[number % 16 < 8 ? 64 << 10 : 60 << 10];
         random.NextBytes(data);
@@ -217,8 +221,8 @@ internal sealed class CrashHistory
         return (new PgId(1, 0), transaction.Add(new SetMeta("n", BitConverter.GetBytes(number))));
     }
 
-    /// <summary>Larger than a file of the WAL, and than a segment, as the log is that a PG takes over after its OSD was away.</summary>
-    private static void AddLog(StoreTransaction transaction, Random random)
+    /// <summary>Adds more data than fits in a WAL file or a segment, like the log that a PG merges after its OSD was down.</summary>
+    private static void AddLargeLog(StoreTransaction transaction, Random random)
     {
         for (int i = 0; i < 150; i++)
         {
@@ -228,7 +232,7 @@ internal sealed class CrashHistory
         }
     }
 
-    private IBlockStorage StorageOf(FaultStorage disk) =>
+    private IBlockStorage OpenStorage(FaultStorage disk) =>
         _split ? FaultDevice.OpenPair(disk) : _onDevice ? new DeviceStorage(disk.Open(FaultDevice.Name, create: false)) : disk;
 
     private sealed class RecordingSink(FaultStorage storage, int count) : ICommitSink
@@ -236,7 +240,7 @@ internal sealed class CrashHistory
         private readonly object _lock = new();
         private int _count = count;
 
-        public void Committed(PgId pg, ulong token)
+        public void OnCommitted(PgId pg, ulong token)
         {
             storage.Record(new AcknowledgedEvent((int)token));
             lock (_lock)

@@ -12,94 +12,102 @@ using Change = Cairn.Maps.Commands.Command;
 namespace Cairn.Cli.Auth;
 
 /// <summary>
-/// `cairn auth`: the cluster's CA and the certificates by which its entities know each other, which are files; and what clients may do,
-/// which the monitors keep.
+/// `cairn auth`: manages the cluster's CA and entity certificates, which are files, and client capabilities, which the monitors store.
 /// </summary>
 internal static class AuthCommands
 {
-    public static readonly Option<DirectoryInfo?> Folder = new("--tls-dir")
+    public static readonly Option<DirectoryInfo?> TlsDirectoryOption = new("--tls-dir")
     {
-        Description = "Where the CA is. Else tls_dir of the configuration.",
+        Description = "Directory that contains the CA certificate and key. Default: tls_dir from the configuration.",
         HelpName = "DIR",
     };
 
-    public static Command Create() => new("auth", "The cluster's CA, the certificates of daemons and clients, and what clients may do.")
+    public static Command Create() => new("auth", "Manage the cluster's CA, certificates and client capabilities.")
     {
-        Init(), RenewCa(), RotateCaCommand.Create(), IssueCommand.Create(), TokenCommands.Token(), TokenCommands.Join(), Renew(), Revoke(),
-        CapsCommands.Add(), CapsCommands.Caps(), CapsCommands.Get(), CapsCommands.List(), CapsCommands.Remove(),
+        CreateInitCommand(), CreateRenewCaCommand(), RotateCaCommand.Create(), IssueCommand.Create(), TokenCommands.CreateTokenCommand(),
+        TokenCommands.CreateJoinCommand(), CreateRenewCommand(), CreateRevokeCommand(),
+        CapsCommands.CreateAddCommand(), CapsCommands.CreateSetCapsCommand(), CapsCommands.CreateGetCommand(),
+        CapsCommands.CreateListCommand(), CapsCommands.CreateRemoveCommand(),
     };
 
-    private static Command Init()
+    private static Command CreateInitCommand()
     {
-        Argument<Guid> fsid = new("fsid") { Description = "The cluster's id." };
-        return new Command("init", "Makes the CA of a new cluster.") { fsid, Folder }.Runs((cli, _) =>
+        Argument<Guid> fsid = new("fsid") { Description = "Cluster ID." };
+        return new Command("init", "Create the CA for a new cluster.") { fsid, TlsDirectoryOption }.WithAction((cli, _) =>
         {
-            string folder = FolderOf(cli);
-            ClusterCa.Create(folder, cli.Get(fsid), cli.Time).Dispose();
-            cli.Show(new AuthView("ca", folder), output => output.WriteLine(
-                $"made {folder}/ca.crt and ca.key: who has ca.key can become anyone in this cluster"));
+            string directory = GetTlsDirectory(cli);
+            ClusterCa.Create(directory, cli.Get(fsid), cli.Time).Dispose();
+            cli.Show(new AuthView("ca", directory), output => output.WriteLine(
+                $"created {directory}/ca.crt and ca.key; keep ca.key secret: it can issue a certificate for any entity in this cluster"));
             return Task.CompletedTask;
         });
     }
 
-    private static Command RenewCa() =>
-        new Command("renew-ca", "Makes the CA's certificate last longer. What it has issued stays valid.") { Folder }.Runs((cli, _) =>
+    private static Command CreateRenewCaCommand() =>
+        new Command("renew-ca",
+            "Extend the validity period of the CA certificate. Issued certificates remain valid.") { TlsDirectoryOption }.WithAction(
+                (cli, _) =>
         {
-            string folder = FolderOf(cli);
-            using ClusterCa ca = ClusterCa.Open(folder);
-            ca.Renew(folder, cli.Time);
+            string directory = GetTlsDirectory(cli);
+            using ClusterCa ca = ClusterCa.Open(directory);
+            ca.Renew(directory, cli.Time);
             cli.Show(
-                new AuthView("ca", folder),
-                output => output.WriteLine($"made {folder}/ca.crt anew: copy it to every host, and restart the daemons one by one"));
+                new AuthView("ca", directory),
+                output => output.WriteLine($"renewed {directory}/ca.crt; copy it to every host, then restart the daemons one at a time"));
             return Task.CompletedTask;
         });
 
-    private static Command Revoke()
+    private static Command CreateRevokeCommand()
     {
-        Argument<EntityName> entity = CertificateOrder.EntityArgument();
-        Option<bool> confirm = CertificateOrder.ConfirmOption();
-        return new Command("revoke", "Voids all certificates and tokens of an entity, at once. A client keeps its capabilities.")
+        Argument<EntityName> entity = CertificateRequestOptions.CreateEntityArgument();
+        Option<bool> confirm = CertificateRequestOptions.CreateConfirmOption();
+        return new Command("revoke", "Revoke all certificates and join tokens of an entity immediately. A client keeps its capabilities.")
         {
             entity, confirm,
-        }.Runs(async (cli, ct) =>
+        }.WithAction(async (cli, ct) =>
         {
             EntityName name = cli.Get(entity);
             if (name == cli.Config.Entity && !cli.Get(confirm))
             {
                 throw new CliException(
                     ErrorCode.ConfirmationRequired,
-                    $"you are {name}, and would be shut out: confirm that with --yes-i-really-mean-it, "
-                    + $"or get a new certificate in place of the old ones ('cairn auth issue {name}')");
+                    $"cannot revoke {name}: it is your own identity, so you would be locked out; pass --yes-i-really-mean-it to proceed, "
+                    + $"or replace its certificates with 'cairn auth issue {name}'");
             }
 
             await WarnIfUnknownAsync(cli, name, ct);
-            await cli.ApplyAsync(new Change { AuthRevoke = new AuthRevoke { Entity = name.ToString(), Confirm = cli.Get(confirm) } }, ct);
+            await cli.ExecuteCommandAsync(
+                new Change { AuthRevoke = new AuthRevoke { Entity = name.ToString(), Confirm = cli.Get(confirm) } }, ct);
         });
     }
 
-    /// <summary>An unknown name is mostly mistyped. It is no error, since certificates may exist that the monitors never saw.</summary>
+    /// <summary>
+    /// Warns about an unknown entity name, which is usually a typo. It is not an error, because certificates can exist that the monitors
+    /// have never seen.
+    /// </summary>
     public static async Task WarnIfUnknownAsync(Invocation cli, EntityName entity, CancellationToken cancellationToken)
     {
-        OsdMap map = await cli.Monitors.MapAsync(cancellationToken);
+        OsdMap map = await cli.Monitors.GetMapAsync(cancellationToken);
         string name = entity.ToString();
         bool isKnown = name == ClientCaps.Administrator || map.Auth.ContainsKey(name)
             || map.Monitors.Members.Any(m => $"mon.{m.Name}" == name)
             || Enumerable.Range(0, map.Osds.Length).Any(osd => map.Osds[osd] is not null && EntityName.Osd(osd) == entity);
         if (!isKnown)
         {
-            await cli.Error.WriteLineAsync($"cairn: the cluster has no {name}: check the spelling ('cairn auth ls' lists the clients)");
+            await cli.Error.WriteLineAsync($"cairn: {name} does not exist in this cluster; run 'cairn auth ls' to list the clients");
         }
     }
 
-    private static Command Renew() =>
-        new Command("renew", "Renews your own certificate, and learns which CAs there are. Programs do that by themselves when it is due.")
-            .Runs(async (cli, ct) =>
+    private static Command CreateRenewCommand() =>
+        new Command(
+            "renew", "Renew this client's certificate and update its trusted CAs. Running daemons and clients do this automatically.")
+            .WithAction(async (cli, ct) =>
             {
-                await cli.Monitors.RenewAsync(ct);
+                await cli.Monitors.RenewCertificateAsync(ct);
                 EntityIdentity own = cli.Monitors.Identity;
-                if (own.WhyNotKept is { } why)
+                if (own.SaveError is { } saveError)
                 {
-                    throw new CliException(ErrorCode.IoError, $"the renewed certificate can't be written: {why}");
+                    throw new CliException(ErrorCode.IoError, $"cannot write the renewed certificate: {saveError}");
                 }
 
                 cli.Show(
@@ -107,7 +115,7 @@ internal static class AuthCommands
                     output => output.WriteLine($"renewed {cli.Config.TlsDirectory}/{own.Name}.crt"));
             });
 
-    public static string FolderOf(Invocation cli) => cli.Get(Folder)?.FullName ?? cli.Config.TlsDirectory;
+    public static string GetTlsDirectory(Invocation cli) => cli.Get(TlsDirectoryOption)?.FullName ?? cli.Config.TlsDirectory;
 }
 
-internal sealed record AuthView(string Entity, string Folder);
+internal sealed record AuthView(string Entity, string TlsDirectory);

@@ -10,15 +10,17 @@ using Change = Cairn.Maps.Commands.Command;
 namespace Cairn.Cli.Auth;
 
 /// <summary>
-/// What clients may do. The words are those of `ceph auth`; in place of a key a client has a certificate, from `cairn auth issue`.
+/// Commands that manage client capabilities. The syntax is that of `ceph auth`, but a client authenticates with a certificate from `cairn
+/// auth issue` instead of a key.
 /// </summary>
 internal static class CapsCommands
 {
-    private static readonly Argument<string> Entity = new("entity") { Description = "client.backup." };
+    private static readonly Argument<string> Entity = new("entity") { Description = "Client name, for example client.backup." };
 
-    private static readonly Argument<Capabilities> Given = new("caps")
+    private static readonly Argument<Capabilities> CapsArgument = new("caps")
     {
-        Description = "Pairs: mon 'allow r' osd 'allow rw pool=backup'. What is not named is not allowed.",
+        Description =
+            "Pairs of service and capability, for example: mon 'allow r' osd 'allow rw pool=backup'. Anything not listed is denied.",
         Arity = ArgumentArity.ZeroOrMore,
         CustomParser = result =>
         {
@@ -28,7 +30,9 @@ internal static class CapsCommands
             {
                 if (words[i] is not ("mon" or "osd") || i + 1 == words.Length)
                 {
-                    result.AddError($"expected pairs, as in mon 'allow r' osd 'allow rw pool=x', found '{words[i]}'.");
+                    result.AddError(
+                        $"invalid capabilities at '{words[i]}': expected pairs of service and capability, "
+                        + "such as mon 'allow r' osd 'allow rw pool=x'");
                 }
                 else if (words[i] == "mon")
                 {
@@ -44,45 +48,49 @@ internal static class CapsCommands
         },
     };
 
-    public static Command Add() => new Command("add", "Lets a client in, with these capabilities; issue a certificate to it too.")
+    public static Command CreateAddCommand() =>
+        new Command("add", "Add a client with the given capabilities. The client also needs a certificate (see 'cairn auth issue').")
     {
-        Entity, Given,
-    }.Runs((cli, ct) =>
-        cli.ApplyAsync(new Change { AuthAdd = new AuthAdd { Entity = cli.Get(Entity), Caps = cli.Get(Given) } }, ct));
+        Entity, CapsArgument,
+    }.WithAction((cli, ct) =>
+        cli.ExecuteCommandAsync(new Change { AuthAdd = new AuthAdd { Entity = cli.Get(Entity), Caps = cli.Get(CapsArgument) } }, ct));
 
-    public static Command Caps() => new Command("caps", "Replaces all capabilities of a client.") { Entity, Given }.Runs((cli, ct) =>
-        cli.ApplyAsync(new Change { AuthCaps = new AuthCaps { Entity = cli.Get(Entity), Caps = cli.Get(Given) } }, ct));
+    public static Command CreateSetCapsCommand() =>
+        new Command("caps", "Replace all capabilities of a client.") { Entity, CapsArgument }.WithAction((cli, ct) =>
+        cli.ExecuteCommandAsync(new Change { AuthCaps = new AuthCaps { Entity = cli.Get(Entity), Caps = cli.Get(CapsArgument) } }, ct));
 
-    public static Command Remove()
+    public static Command CreateRemoveCommand()
     {
-        Command command = new("rm", "Takes all capabilities of a client away, and voids its certificates.") { Entity };
+        Command command = new("rm", "Remove a client's capabilities and revoke its certificates.") { Entity };
         command.Aliases.Add("del");
-        return command.Runs((cli, ct) => cli.ApplyAsync(new Change { AuthRemove = new AuthRemove { Entity = cli.Get(Entity) } }, ct));
+        return command.WithAction(
+            (cli, ct) => cli.ExecuteCommandAsync(new Change { AuthRemove = new AuthRemove { Entity = cli.Get(Entity) } }, ct));
     }
 
-    public static Command Get() => new Command("get", "Shows what a client may do.") { Entity }.Runs(async (cli, ct) =>
+    public static Command CreateGetCommand() => new Command("get", "Show a client's capabilities.") { Entity }.WithAction(async (cli, ct) =>
     {
-        OsdMap map = await cli.Monitors.MapAsync(ct);
+        OsdMap map = await cli.Monitors.GetMapAsync(ct);
         string entity = cli.Get(Entity);
         if (!map.Auth.ContainsKey(entity) && entity != ClientCaps.Administrator)
         {
-            throw new CliException(ErrorCode.ClientNotFound, $"there is no {entity}");
+            throw new CliException(ErrorCode.ClientNotFound, $"{entity} does not exist");
         }
 
-        CapsView caps = CapsView.Of(map, entity);
+        CapsView caps = CapsView.From(map, entity);
         cli.Show(caps, caps.Write);
     });
 
-    public static Command List()
+    public static Command CreateListCommand()
     {
-        Command command = new("ls", "Lists the clients and what they may do.");
+        Command command = new("ls", "List clients and their capabilities.");
         command.Aliases.Add("list");
-        return command.Runs(async (cli, ct) =>
+        return command.WithAction(async (cli, ct) =>
         {
-            OsdMap map = await cli.Monitors.MapAsync(ct);
+            OsdMap map = await cli.Monitors.GetMapAsync(ct);
             IReadOnlyList<CapsView> all =
             [
-                .. map.Auth.Keys.Append(ClientCaps.Administrator).Distinct().Order(StringComparer.Ordinal).Select(e => CapsView.Of(map, e)),
+                .. map.Auth.Keys.Append(ClientCaps.Administrator).Distinct().Order(StringComparer.Ordinal).Select(
+                    e => CapsView.From(map, e)),
             ];
             cli.Show(all, output =>
             {

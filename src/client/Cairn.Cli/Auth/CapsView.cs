@@ -3,16 +3,16 @@ using Cairn.Maps.Auth;
 
 namespace Cairn.Cli.Auth;
 
-/// <param name="OpenTokens">How many tokens for this client have not been used yet.</param>
+/// <param name="OpenTokens">The number of unused join tokens for this client.</param>
 internal sealed record CapsView(string Entity, string Mon, string Osd, int OpenTokens)
 {
-    public static CapsView Of(OsdMap map, string entity)
+    public static CapsView From(OsdMap map, string entity)
     {
-        ClientCaps caps = ClientCaps.Of(map, entity);
-        return new CapsView(entity, caps.Mon, caps.Osd, map.Keys.Invitations.Count(i => i.Entity == entity));
+        ClientCaps caps = ClientCaps.Get(map, entity);
+        return new CapsView(entity, caps.Mon, caps.Osd, map.Revocations.JoinTokens.Count(i => i.Entity == entity));
     }
 
-    /// <summary>As Ceph prints them.</summary>
+    /// <summary>Writes the capabilities in Ceph's format.</summary>
     public void Write(TextWriter output)
     {
         output.WriteLine(Entity);
@@ -20,7 +20,7 @@ internal sealed record CapsView(string Entity, string Mon, string Osd, int OpenT
         WriteCaps(output, "osd", Osd);
         if (OpenTokens > 0)
         {
-            output.WriteLine($"\ttokens: {OpenTokens} not used yet");
+            output.WriteLine($"\ttokens: {OpenTokens} unused");
         }
     }
 

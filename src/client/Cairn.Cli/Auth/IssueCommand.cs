@@ -17,130 +17,136 @@ using Command = System.CommandLine.Command;
 namespace Cairn.Cli.Auth;
 
 /// <summary>
-/// `cairn auth issue`: a new key and certificate, which void the entity's earlier ones. Where the CA's key is, this program signs, and
-/// needs no certificate of its own. Elsewhere the monitors sign, for a token that this program makes and uses at once.
+/// `cairn auth issue`: issues a new key and certificate, and revokes the entity's earlier ones. On a host that has the CA key, the command
+/// signs the certificate itself and needs no certificate of its own. On other hosts it creates a join token and redeems it immediately, so
+/// that the monitors sign.
 /// </summary>
 internal sealed class IssueCommand
 {
-    private static readonly TimeSpan ProbePatience = TimeSpan.FromSeconds(3);
-    private static readonly TimeSpan TokenTime = TimeSpan.FromMinutes(2);
+    private static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan TokenLifetime = TimeSpan.FromMinutes(2);
 
-    private readonly CertificateOrder _order = new();
+    private readonly CertificateRequestOptions _request = new();
 
     private readonly Option<DirectoryInfo?> _into = new("--into")
     {
-        Description = "Where the new files go. Else beside ca.crt.", HelpName = "DIR",
+        Description = "Directory to write the new files to. Default: the directory that contains ca.crt.", HelpName = "DIR",
     };
 
     private readonly Option<bool> _offline = new("--offline")
     {
-        Description = "Asks no monitor, and so voids nothing: for a cluster that does not run yet. It needs the CA's key.",
+        Description = "Do not contact the monitors or revoke anything. Use this before the cluster is running. Requires the CA key.",
     };
 
     private readonly Option<bool> _ifNeeded = new("--if-needed")
     {
-        Description = "Does nothing if a certificate of the entity is there that counts.",
+        Description = "Do nothing if the entity already has a valid certificate in the target directory.",
     };
 
     public static Command Create()
     {
         IssueCommand issue = new();
-        CertificateOrder order = issue._order;
-        return new Command("issue", "Issues a certificate and key to an entity, and voids those that it had.")
+        CertificateRequestOptions request = issue._request;
+        return new Command("issue", "Issue a certificate and key to an entity, and revoke its earlier certificates.")
         {
-            order.Entity, AuthCommands.Folder, issue._into, order.Hosts, order.KeepOld, order.Confirm, issue._offline, issue._ifNeeded,
-        }.Runs(issue.RunAsync);
+            request.Entity, AuthCommands.TlsDirectoryOption, issue._into, request.Hosts, request.KeepOld, request.Confirm, issue._offline,
+            issue._ifNeeded,
+        }.WithAction(issue.RunAsync);
     }
 
     private async Task RunAsync(Invocation cli, CancellationToken cancellationToken)
     {
-        EntityName entity = cli.Get(_order.Entity);
-        string folder = AuthCommands.FolderOf(cli);
-        string target = cli.Get(_into)?.FullName ?? folder;
+        EntityName entity = cli.Get(_request.Entity);
+        string tlsDirectory = AuthCommands.GetTlsDirectory(cli);
+        string target = cli.Get(_into)?.FullName ?? tlsDirectory;
         AuthView view = new(entity.ToString(), target);
-        if (cli.Get(_ifNeeded) && Counts(target, entity, cli.Get(_offline) ? null : await cli.Monitors.MapAsync(cancellationToken)))
+        if (cli.Get(_ifNeeded)
+            && HasValidCertificate(target, entity, cli.Get(_offline) ? null : await cli.Monitors.GetMapAsync(cancellationToken)))
         {
-            cli.Show(view, output => output.WriteLine($"{target}/{entity}.crt is there, and counts"));
+            cli.Show(view, output => output.WriteLine($"{target}/{entity}.crt exists and is valid"));
             return;
         }
 
-        if (!await TryIssueHereAsync(cli, folder, target, cancellationToken))
+        if (!await TryIssueLocallyAsync(cli, tlsDirectory, target, cancellationToken))
         {
             await TokenCommands.RedeemAsync(
-                await _order.InviteAsync(cli, TokenTime, cancellationToken), target, cli.Time, cancellationToken);
+                await _request.CreateTokenAsync(cli, TokenLifetime, cancellationToken), target, cli.Time, cancellationToken);
         }
 
         cli.Show(view, output => output.WriteLine($"issued {target}/{entity}.crt and {entity}.key"));
     }
 
-    /// <returns>False if the key of the CA that issues certificates now is not on this host.</returns>
-    private async Task<bool> TryIssueHereAsync(Invocation cli, string folder, string target, CancellationToken cancellationToken)
+    /// <returns>False if the key of the current CA is not on this host.</returns>
+    private async Task<bool> TryIssueLocallyAsync(Invocation cli, string tlsDirectory, string target, CancellationToken cancellationToken)
     {
-        EntityName entity = cli.Get(_order.Entity);
-        Authorities known = Authorities.Read(folder);
-        using ClusterCa? ca = cli.Get(_offline) ? ClusterCa.Open(folder) : TryOpen(folder, known.Current);
+        EntityName entity = cli.Get(_request.Entity);
+        TrustedCas trustedCas = TrustedCas.Read(tlsDirectory);
+        using ClusterCa? ca = cli.Get(_offline) ? ClusterCa.Open(tlsDirectory) : TryOpenCa(tlsDirectory, trustedCas.Current);
         if (ca is null)
         {
             return false;
         }
 
-        uint generation = Math.Max(GenerationIn(folder, entity), GenerationIn(target, entity));
+        uint generation = Math.Max(ReadGeneration(tlsDirectory, entity), ReadGeneration(target, entity));
         if (!cli.Get(_offline))
         {
-            await using Monitors monitors = new(
-            cli.Config, cli.Time, null, ca.Impersonate(EntityName.Client("admin"), known, cli.Time));
-            ProbeReply[] replies = await ProbeAsync(monitors, cancellationToken);
+            await using MonitorConnection monitorConnection = new(
+            cli.Config, cli.Time, null, ca.CreateEphemeralIdentity(EntityName.Client("admin"), trustedCas, cli.Time));
+            ProbeReply[] replies = await ProbeMonitorsAsync(monitorConnection, cancellationToken);
             if (replies.Any(static r => r is { HasLeader: true, Epoch: > 0 }))
             {
-                OsdMap map = await monitors.MapAsync(cancellationToken);
-                if (monitors.Identity.Authorities.Current.Subject != ca.Certificate.Subject)
+                OsdMap map = await monitorConnection.GetMapAsync(cancellationToken);
+                if (monitorConnection.Identity.TrustedCas.Current.Subject != ca.Certificate.Subject)
                 {
                     return false;
                 }
 
-                Directory.CreateDirectory(target); // What fails for want of a place must void nothing.
-                generation = await VoidOldAsync(cli, monitors, cancellationToken) ?? map.GenerationFor(entity.ToString());
+                Directory.CreateDirectory(target); // If the directory cannot be created, fail before anything is revoked.
+                generation = await RevokeOldCertificatesAsync(cli, monitorConnection, cancellationToken)
+                    ?? map.GetNextCertGeneration(entity.ToString());
             }
             else
             {
                 generation = replies.Select(static r => r.Epoch).Append(generation).Max();
                 await cli.Error.WriteLineAsync(
-                    $"cairn: {(replies.Length == 0 ? "no monitor answers" : "the monitors have no quorum")}, so earlier certificates of "
-                    + $"{entity} are not voided. If this one is refused as taken back, run the command again when a monitor runs");
+                    $"cairn: earlier certificates of {entity} were not revoked because "
+                    + $"{(replies.Length == 0 ? "no monitor responded" : "the monitors have no quorum")}; "
+                    + "if the new certificate is rejected as revoked, run this command again once the monitors are available");
             }
         }
 
-        ca.Issue(target, new Credential(entity, generation), cli.Time, cli.Get(_order.Hosts) ?? []);
+        ca.Issue(target, new Credential(entity, generation), cli.Time, cli.Get(_request.Hosts) ?? []);
         return true;
     }
 
     /// <returns>The generation for the new certificate, or null if nothing was revoked.</returns>
-    private async Task<uint?> VoidOldAsync(Invocation cli, Monitors monitors, CancellationToken cancellationToken)
+    private async Task<uint?> RevokeOldCertificatesAsync(
+        Invocation cli, MonitorConnection monitorConnection, CancellationToken cancellationToken)
     {
-        if (cli.Get(_order.KeepOld))
+        if (cli.Get(_request.KeepOld))
         {
             return null;
         }
 
-        AuthRevoke revoke = new() { Entity = cli.Get(_order.Entity).ToString(), Confirm = cli.Get(_order.Confirm) };
-        CommandResult result = await monitors.SubmitAsync(new Change { AuthRevoke = revoke }, cancellationToken);
+        AuthRevoke revoke = new() { Entity = cli.Get(_request.Entity).ToString(), Confirm = cli.Get(_request.Confirm) };
+        CommandResult result = await monitorConnection.SubmitAsync(new Change { AuthRevoke = revoke }, cancellationToken);
         if (result.Status == CommandStatus.Invalid)
         {
-            // Older programs run. New hosts must be able to join in the middle of an upgrade too.
-            await cli.Error.WriteLineAsync($"cairn: earlier certificates of {revoke.Entity} are not voided: {result.Message}");
+            // The cluster still has daemons of an older release. New hosts must be able to join during an upgrade.
+            await cli.Error.WriteLineAsync($"cairn: earlier certificates of {revoke.Entity} were not revoked: {result.Message}");
             return null;
         }
 
         return result.Status == CommandStatus.Ok ? result.Generation : throw new CliException(result.Code, result.Message);
     }
 
-    /// <summary>Asks all monitors at once, and waits no longer when one of them knows a leader.</summary>
-    private static async Task<ProbeReply[]> ProbeAsync(Monitors monitors, CancellationToken cancellationToken)
+    /// <summary>Probes all monitors concurrently, and returns as soon as one reports a leader.</summary>
+    private static async Task<ProbeReply[]> ProbeMonitorsAsync(MonitorConnection monitorConnection, CancellationToken cancellationToken)
     {
         List<ProbeReply> replies = [];
-        bool isAnyDistrusted = false;
-        CallOptions options = new(deadline: monitors.Time.GetDeadline(ProbePatience), cancellationToken: cancellationToken);
-        Task<ProbeReply>[] probes = [.. monitors.Each.Select(m => m.ProbeAsync(new ProbeRequest(), options).ResponseAsync)];
+        bool hasUntrustedMonitor = false;
+        CallOptions options = new(deadline: monitorConnection.Time.GetDeadline(ProbeTimeout), cancellationToken: cancellationToken);
+        Task<ProbeReply>[] probes = [.. monitorConnection.Clients.Select(m => m.ProbeAsync(new ProbeRequest(), options).ResponseAsync)];
         await foreach (Task<ProbeReply> probe in Task.WhenEach(probes))
         {
             if (probe.IsCompletedSuccessfully)
@@ -154,24 +160,24 @@ internal sealed class IssueCommand
             else if (probe.Exception?.InnerException is RpcException { Status.DebugException: { } cause }
                 && cause.GetBaseException() is AuthenticationException)
             {
-                isAnyDistrusted = true;
+                hasUntrustedMonitor = true;
             }
         }
 
         cancellationToken.ThrowIfCancellationRequested();
-        return replies.Count == 0 && isAnyDistrusted
+        return replies.Count == 0 && hasUntrustedMonitor
             ? throw new CliException(
                 ErrorCode.CertificateUntrusted,
-                "the monitors have certificates of another CA than this host's. If the CA was changed, join with a token: "
-                + "'cairn auth token'")
+                "the monitors' certificates were issued by a CA that this host does not trust; if the CA was rotated, "
+                + "rejoin with a token from 'cairn auth token'")
             : [.. replies];
     }
 
-    private static ClusterCa? TryOpen(string folder, X509Certificate2 authority)
+    private static ClusterCa? TryOpenCa(string tlsDirectory, X509Certificate2 authority)
     {
         try
         {
-            return ClusterCa.Open(folder, authority);
+            return ClusterCa.Open(tlsDirectory, authority);
         }
         catch (IdentityException)
         {
@@ -179,12 +185,12 @@ internal sealed class IssueCommand
         }
     }
 
-    private static bool Counts(string folder, EntityName entity, OsdMap? map)
+    private static bool HasValidCertificate(string tlsDirectory, EntityName entity, OsdMap? map)
     {
         try
         {
-            using EntityIdentity identity = EntityIdentity.Load(folder, entity);
-            return identity.Credential.RevocationIn(map) is null;
+            using EntityIdentity identity = EntityIdentity.Load(tlsDirectory, entity);
+            return identity.Credential.GetRevocationReason(map) is null;
         }
         catch (IdentityException)
         {
@@ -192,12 +198,14 @@ internal sealed class IssueCommand
         }
     }
 
-    /// <summary>Finds the generation of the old certificate. Without a monitor to ask, the new one gets the same.</summary>
-    private static uint GenerationIn(string folder, EntityName entity)
+    /// <summary>
+    /// Reads the generation of the old certificate. If no monitor is available, the new certificate gets the same generation.
+    /// </summary>
+    private static uint ReadGeneration(string tlsDirectory, EntityName entity)
     {
         try
         {
-            using X509Certificate2 old = X509CertificateLoader.LoadCertificateFromFile(Path.Combine(folder, $"{entity}.crt"));
+            using X509Certificate2 old = X509CertificateLoader.LoadCertificateFromFile(Path.Combine(tlsDirectory, $"{entity}.crt"));
             return Credential.TryRead(old, out Credential holder) ? holder.Generation : 0;
         }
         catch (Exception e) when (e is IOException or System.Security.Cryptography.CryptographicException)

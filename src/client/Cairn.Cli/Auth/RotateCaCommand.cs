@@ -15,133 +15,143 @@ using Cairn.Security;
 using Google.Protobuf;
 using Grpc.Core;
 using Grpc.Net.Client;
-using AuthorityList = Cairn.Maps.Wire.AuthorityList;
-using AuthSetAuthorities = Cairn.Maps.Commands.AuthSetAuthorities;
+using TrustedCaList = Cairn.Maps.Wire.TrustedCaList;
+using AuthSetTrustedCas = Cairn.Maps.Commands.AuthSetTrustedCas;
 using Change = Cairn.Maps.Commands.Command;
 
 namespace Cairn.Cli.Auth;
 
 /// <summary>
-/// `cairn auth rotate-ca`: takes the next of three steps to a new CA. Before a step that could shut a daemon out, it connects to each of
-/// them as it will be afterwards. Clients can't be asked, so the time between the steps is left to whoever knows them.
+/// `cairn auth rotate-ca`: performs the next of the three steps of a CA rotation. Before a step that could lock a daemon out, it tests a
+/// connection to every daemon with the certificates that apply after the step. Clients cannot be checked, so the administrator decides how
+/// long to wait between steps.
 /// </summary>
 internal static class RotateCaCommand
 {
-    /// <summary>Daemons learn of a step with the next map, and renew their certificates within seconds.</summary>
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
-    private static readonly TimeSpan CallPatience = TimeSpan.FromSeconds(3);
-    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(200);
+    /// <summary>Daemons learn of a step from the next map and renew their certificates within seconds.</summary>
+    private static readonly TimeSpan ReadyTimeout = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(200);
 
     public static Command Create()
     {
-        Option<bool> confirm = OsdMarkCommands.Confirm("Daemons that are not ready are shut out, until they are issued new certificates.");
-        return new Command("rotate-ca", "Takes the next of three steps to a new CA, while the cluster runs. It needs the CA's key.")
+        Option<bool> confirm = OsdMarkCommands.CreateConfirmOption(
+            "Proceed even if some daemons are not ready. They will be locked out until they are issued new certificates.");
+        return new Command("rotate-ca", "Perform the next step of the three-step online CA rotation. Requires the CA's private key.")
         {
             confirm,
-        }.Runs(async (cli, ct) =>
+        }.WithAction(async (cli, ct) =>
         {
-            OsdMap map = await cli.Monitors.MapAsync(ct);
-            AuthorityList now = map.Keys.Authorities ?? new AuthorityList();
-            (AuthorityList wanted, string advice) = now switch
+            OsdMap map = await cli.Monitors.GetMapAsync(ct);
+            TrustedCaList existing = map.Revocations.TrustedCas ?? new TrustedCaList();
+            (TrustedCaList wanted, string nextStepHint) = existing switch
             {
-                { Next.IsEmpty: false } => await SwitchAsync(cli, map, now, cli.Get(confirm), ct),
-                { Former.IsEmpty: false } => await RetireAsync(cli, map, now, cli.Get(confirm), ct),
-                _ => Add(cli, now),
+                { Next.IsEmpty: false } => await SwitchToNextCaAsync(cli, map, existing, cli.Get(confirm), ct),
+                { Previous.IsEmpty: false } => await RetirePreviousCaAsync(cli, map, existing, cli.Get(confirm), ct),
+                _ => AddNextCa(cli, existing),
             };
-            wanted.Version = now.Version + 1;
-            await cli.ApplyAsync(new Change { AuthSetAuthorities = new AuthSetAuthorities { Authorities = wanted } }, ct);
-            cli.Monitors.Identity.Take(null, Authorities.Of(wanted));
-            await cli.Error.WriteLineAsync(advice);
+            wanted.Version = existing.Version + 1;
+            await cli.ExecuteCommandAsync(new Change { AuthSetTrustedCas = new AuthSetTrustedCas { TrustedCas = wanted } }, ct);
+            cli.Monitors.Identity.Update(null, TrustedCas.From(wanted));
+            await cli.Error.WriteLineAsync(nextStepHint);
         });
     }
 
-    private static (AuthorityList, string) Add(Invocation cli, AuthorityList now)
+    private static (TrustedCaList, string) AddNextCa(Invocation cli, TrustedCaList existing)
     {
-        X509Certificate2 current = cli.Monitors.Identity.Authorities.Current;
-        ClusterCa.Open(cli.Config.TlsDirectory, current).Dispose(); // The new key is to be where monitors read the old one.
-        using ClusterCa next = ClusterCa.CreateNext(cli.Config.TlsDirectory, cli.Config.Fsid, now.Version + 1, cli.Time);
+        X509Certificate2 current = cli.Monitors.Identity.TrustedCas.Current;
+        ClusterCa.Open(cli.Config.TlsDirectory, current).Dispose(); // The new key must be stored where the monitors read the old one.
+        using ClusterCa next = ClusterCa.CreateSuccessor(cli.Config.TlsDirectory, cli.Config.Fsid, existing.Version + 1, cli.Time);
         return (
-            new AuthorityList { Current = ByteString.CopyFrom(current.RawData), Next = ByteString.CopyFrom(next.Certificate.RawData) },
-            $"Step 1 of 3. Copy {cli.Config.TlsDirectory}/ca.key to your backup, and to the other monitors that have the old one. "
-            + "On hosts where no client runs all the time, run 'cairn auth renew'. Then run this command again.");
+            new TrustedCaList { Current = ByteString.CopyFrom(current.RawData), Next = ByteString.CopyFrom(next.Certificate.RawData) },
+            $"Step 1 of 3 complete. Back up {cli.Config.TlsDirectory}/ca.key and copy it to the other monitors that have the old key. "
+            + "On hosts without a long-running client, run 'cairn auth renew'. Then run this command again.");
     }
 
-    private static async Task<(AuthorityList, string)> SwitchAsync(
-        Invocation cli, OsdMap map, AuthorityList now, bool isConfirmed, CancellationToken cancellationToken)
+    private static async Task<(TrustedCaList, string)> SwitchToNextCaAsync(
+        Invocation cli, OsdMap map, TrustedCaList existing, bool isConfirmed, CancellationToken cancellationToken)
     {
         if (!isConfirmed)
         {
-            await RequireAllAsync(cli, map, now.Next, Authorities.Of(now), "do(es) not trust the new CA yet", cancellationToken);
+            await WaitForDaemonsReadyAsync(
+                cli, map, existing.Next, TrustedCas.From(existing), "do not trust the new CA yet", cancellationToken);
         }
 
         return (
-            new AuthorityList { Current = now.Next, Former = now.Current },
-            "Step 2 of 3. Daemons and clients that run renew their certificates now. On other hosts run 'cairn auth renew' for each "
-            + "client. Then run this command again.");
+            new TrustedCaList { Current = existing.Next, Previous = existing.Current },
+            "Step 2 of 3 complete. Running daemons and clients are renewing their certificates. On other hosts, "
+            + "run 'cairn auth renew' for each client. Then run this command again.");
     }
 
-    private static async Task<(AuthorityList, string)> RetireAsync(
-        Invocation cli, OsdMap map, AuthorityList now, bool isConfirmed, CancellationToken cancellationToken)
+    private static async Task<(TrustedCaList, string)> RetirePreviousCaAsync(
+        Invocation cli, OsdMap map, TrustedCaList existing, bool isConfirmed, CancellationToken cancellationToken)
     {
-        if (!cli.Monitors.Identity.IsOfCurrentAuthority)
+        if (!cli.Monitors.Identity.IsIssuedByCurrentCa)
         {
-            await cli.Monitors.RenewAsync(cancellationToken);
+            await cli.Monitors.RenewCertificateAsync(cancellationToken);
         }
 
-        AuthorityList wanted = new() { Current = now.Current };
+        TrustedCaList wanted = new() { Current = existing.Current };
         if (!isConfirmed)
         {
-            await RequireAllAsync(cli, map, now.Current, Authorities.Of(wanted), "lack(s) a certificate of the new CA", cancellationToken);
+            await WaitForDaemonsReadyAsync(
+                cli, map, existing.Current, TrustedCas.From(wanted), "do not have a certificate from the new CA yet", cancellationToken);
         }
 
-        return (wanted, "Step 3 of 3. Whoever has not renewed needs 'cairn auth issue' or a token.");
+        return (wanted,
+            "Step 3 of 3 complete. Any entity that has not renewed its certificate now needs 'cairn auth issue' or a join token.");
     }
 
-    /// <summary>Waits until each daemon answers a call with a certificate of <paramref name="issuer"/>, and is trusted in turn.</summary>
-    /// <exception cref="CliException">Some do not.</exception>
-    private static async Task RequireAllAsync(
-        Invocation cli, OsdMap map, ByteString issuer, Authorities trusted, string fault, CancellationToken cancellationToken)
+    /// <summary>
+    /// Waits until every daemon accepts a certificate from <paramref name="issuer"/> and presents a trusted certificate itself.
+    /// </summary>
+    /// <exception cref="CliException">A daemon is down or did not become ready in time.</exception>
+    private static async Task WaitForDaemonsReadyAsync(
+        Invocation cli, OsdMap map, ByteString issuer, TrustedCas trusted, string failureDescription, CancellationToken cancellationToken)
     {
-        const string Otherwise = "or confirm with --yes-i-really-mean-it";
+        const string OverrideHint = "or pass --yes-i-really-mean-it to proceed anyway";
         OsdId[] osds =
-            [.. Enumerable.Range(0, map.Osds.Length).Select(static i => new OsdId(i)).Where(o => map.Osd(o) is { Destroyed: false })];
+            [.. Enumerable.Range(0, map.Osds.Length).Select(static i => new OsdId(i)).Where(o => map.GetOsd(o) is { Destroyed: false })];
         if (osds.Where(o => !map.IsUp(o)).ToArray() is { Length: > 0 } down)
         {
             throw new CliException(
-                ErrorCode.OsdDown, $"{string.Join(", ", down)} is/are down, and would be shut out: start or remove them, {Otherwise}");
+                ErrorCode.OsdDown,
+                $"OSDs that are down would be locked out ({string.Join(", ", down)}); start or remove them, {OverrideHint}");
         }
 
         using X509Certificate2 authority = X509CertificateLoader.LoadCertificate(issuer.Span);
         using ClusterCa ca = ClusterCa.Open(cli.Config.TlsDirectory, authority);
-        using EntityIdentity asNew = ca.Impersonate(EntityName.Client("admin"), trusted, cli.Time);
+        using EntityIdentity newIdentity = ca.CreateEphemeralIdentity(EntityName.Client("admin"), trusted, cli.Time);
         List<(EntityName Name, string Address)> waiting =
         [
             .. map.Monitors.Members.Select(static m => (EntityName.Monitor(m.Name), m.Address)),
-            .. osds.Select(o => (EntityName.Osd(o.Value), map.Osd(o)!.AdminAddress)),
+            .. osds.Select(o => (EntityName.Osd(o.Value), map.GetOsd(o)!.AdminAddress)),
         ];
-        for (long started = cli.Time.GetTimestamp(); ; await Task.Delay(Pause, cli.Time, cancellationToken))
+        for (long started = cli.Time.GetTimestamp(); ; await Task.Delay(PollInterval, cli.Time, cancellationToken))
         {
-            bool[] answers = await Task.WhenAll(waiting.Select(d => AnswersAsync(d.Name, d.Address, asNew, cancellationToken)));
-            waiting = [.. waiting.Where((_, i) => !answers[i])];
+            bool[] reachable = await Task.WhenAll(waiting.Select(d => CanConnectAsync(d.Name, d.Address, newIdentity, cancellationToken)));
+            waiting = [.. waiting.Where((_, i) => !reachable[i])];
             if (waiting.Count == 0)
             {
                 return;
             }
 
-            if (cli.Time.GetElapsedTime(started) > Patience)
+            if (cli.Time.GetElapsedTime(started) > ReadyTimeout)
             {
                 throw new CliException(
                     ErrorCode.Unavailable,
-                    $"{string.Join(", ", waiting.Select(static d => d.Name))} {fault}, or can't be reached: see their logs, {Otherwise}");
+                    $"some daemons are unreachable or {failureDescription} ({string.Join(", ", waiting.Select(static d => d.Name))}); "
+                    + "check their logs, "
+                    + $"{OverrideHint}");
             }
         }
     }
 
-    private static async Task<bool> AnswersAsync(
-        EntityName daemon, string address, EntityIdentity asWhom, CancellationToken cancellationToken)
+    private static async Task<bool> CanConnectAsync(
+        EntityName daemon, string address, EntityIdentity identity, CancellationToken cancellationToken)
     {
-        using GrpcChannel channel = GrpcChannels.Create(HostPort.Parse(address), asWhom, daemon.Type);
-        CallOptions options = new(deadline: asWhom.Time.GetDeadline(CallPatience), cancellationToken: cancellationToken);
+        using GrpcChannel channel = GrpcChannelFactory.Create(HostPort.Parse(address), identity, daemon.Type);
+        CallOptions options = new(deadline: identity.Time.GetDeadline(CallTimeout), cancellationToken: cancellationToken);
         try
         {
             if (daemon.IsOsd)
@@ -158,7 +168,7 @@ internal static class RotateCaCommand
         catch (RpcException e)
         {
             cancellationToken.ThrowIfCancellationRequested();
-            return e.StatusCode == StatusCode.PermissionDenied; // It has let the connection in.
+            return e.StatusCode == StatusCode.PermissionDenied; // The daemon accepted the connection.
         }
     }
 }

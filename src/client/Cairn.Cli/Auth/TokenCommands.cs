@@ -15,84 +15,90 @@ using Google.Protobuf;
 
 namespace Cairn.Cli.Auth;
 
-/// <summary>`cairn auth token` and `auth join`: a new host gets its certificate for one line of text, and no key is copied.</summary>
+/// <summary>
+/// `cairn auth token` and `auth join`: a new host obtains its certificate with a one-line join token, so no key has to be copied.
+/// </summary>
 internal static class TokenCommands
 {
     private const string Prefix = "cairn1.";
     private const int FsidBytes = 16;
 
-    public static Command Token()
+    public static Command CreateTokenCommand()
     {
-        CertificateOrder order = new();
-        Option<TimeSpan> duration = Arguments.Duration("--for", "How long the token can be used. Default 1h.", "1h");
-        return new Command("token", "Prints a token, for which 'cairn auth join' gets the entity's certificate on another host, once.")
+        CertificateRequestOptions request = new();
+        Option<TimeSpan> duration = ArgumentFactory.CreateDurationOption("--for", "Lifetime of the token. Default: 1h.", "1h");
+        return new Command(
+            "token", "Create a single-use join token, which 'cairn auth join' exchanges for the entity's certificate on another host.")
         {
-            order.Entity, duration, order.Hosts, order.KeepOld, order.Confirm,
-        }.Runs(async (cli, ct) =>
+            request.Entity, duration, request.Hosts, request.KeepOld, request.Confirm,
+        }.WithAction(async (cli, ct) =>
         {
-            await AuthCommands.WarnIfUnknownAsync(cli, cli.Get(order.Entity), ct);
-            string text = Prefix + Base64Url.EncodeToString((await order.InviteAsync(cli, cli.Get(duration), ct)).ToByteArray());
-            cli.Show(new TokenView(cli.Get(order.Entity).ToString(), text), output => output.WriteLine(text));
+            await AuthCommands.WarnIfUnknownAsync(cli, cli.Get(request.Entity), ct);
+            string text = Prefix + Base64Url.EncodeToString((await request.CreateTokenAsync(cli, cli.Get(duration), ct)).ToByteArray());
+            cli.Show(new TokenView(cli.Get(request.Entity).ToString(), text), output => output.WriteLine(text));
         });
     }
 
-    public static Command Join()
+    public static Command CreateJoinCommand()
     {
-        Argument<string> text = new("token") { Description = "What 'cairn auth token' printed, or - to read it from standard input." };
-        return new Command("join", "Makes a key here, and gets its certificate for a token. Writes the configuration if there is none.")
+        Argument<string> text = new("token") { Description = "Token printed by 'cairn auth token', or - to read it from standard input." };
+        return new Command("join",
+            "Generate a key on this host and obtain its certificate with a join token. Also writes a configuration file if none exists.")
         {
             text,
-        }.Runs(async (cli, ct) =>
+        }.WithAction(async (cli, ct) =>
         {
-            Token token = Parse(cli.Get(text) == "-" ? await Console.In.ReadToEndAsync(ct) : cli.Get(text));
+            Token token = ParseToken(cli.Get(text) == "-" ? await Console.In.ReadToEndAsync(ct) : cli.Get(text));
             Guid fsid = new(token.Fsid.Span, bigEndian: true);
-            string path = Path.GetFullPath(cli.ConfPath ?? ConfigFiles.FromEnvironment ?? ConfigFiles.System);
+            string path = Path.GetFullPath(cli.ConfPath ?? ConfigFileLocator.EnvironmentPath ?? ConfigFileLocator.SystemPath);
             if (!File.Exists(path))
             {
                 Directory.CreateDirectory(Path.GetDirectoryName(path)!);
-                PemFiles.Replace(path, ConfigurationOf(token, fsid), isSecret: false);
+                PemFile.Replace(path, FormatConfigFile(token, fsid), isSecret: false);
             }
 
-            CairnConfig config = KnownOptions.LoadConfig(path, EntityOf(token).ToString());
+            CairnConfig config = KnownOptions.LoadConfig(path, GetEntity(token).ToString());
             if (config.Fsid != fsid)
             {
                 throw new CliException(
-                    ErrorCode.WrongCluster, $"{path} is of cluster {config.Fsid}, the token of {fsid}: name another file with --conf");
+                    ErrorCode.WrongCluster,
+                    $"{path} belongs to cluster {config.Fsid}, but the token is for cluster {fsid}; use --conf to specify another file");
             }
 
             await RedeemAsync(token, config.TlsDirectory, cli.Time, ct);
             cli.Show(
                 new AuthView(config.Entity.ToString(), config.TlsDirectory),
-                output => output.WriteLine($"this host is {config.Entity} now: see {path} and {config.TlsDirectory}"));
+                output => output.WriteLine(
+                    $"joined the cluster as {config.Entity}; the configuration is in {path} and the certificate in {config.TlsDirectory}"));
         });
     }
 
-    /// <summary>Uses a token, and writes the key, its certificate and ca.crt into the folder.</summary>
-    public static async Task RedeemAsync(Token token, string folder, TimeProvider time, CancellationToken cancellationToken)
+    /// <summary>Redeems a token, and writes the key, its certificate and ca.crt to the directory.</summary>
+    public static async Task RedeemAsync(Token token, string directory, TimeProvider time, CancellationToken cancellationToken)
     {
-        EntityName entity = EntityOf(token);
-        Directory.CreateDirectory(folder);
-        // The key is on disk before the token is used. So a folder that can't be written costs no token, and after a lost answer the
-        // command can be run again: the monitors answer the same token for the same key.
-        string pending = Path.Combine(folder, $"{entity}.pending");
-        using ECDsa key = ClusterCa.NewKey();
+        EntityName entity = GetEntity(token);
+        Directory.CreateDirectory(directory);
+        // Write the key before redeeming the token. That way an unwritable directory does not use up the token, and the command can be
+        // repeated after a lost response: the monitors accept the same token again for the same key.
+        string pending = Path.Combine(directory, $"{entity}.pending");
+        using ECDsa key = ClusterCa.GenerateKey();
         if (File.Exists(pending))
         {
             key.ImportFromPem(await File.ReadAllTextAsync(pending, cancellationToken));
         }
         else
         {
-            PemFiles.Replace(pending, key.ExportPkcs8PrivateKeyPem(), isSecret: true);
+            PemFile.Replace(pending, key.ExportPkcs8PrivateKeyPem(), isSecret: true);
         }
 
-        (X509Certificate2 certificate, Authorities authorities) =
-            await CertificateDesk.RedeemAsync(token, key, time, cancellationToken);
-        PemFiles.WriteAuthorities(folder, authorities);
-        PemFiles.WriteIdentity(folder, entity, key, certificate);
+        (X509Certificate2 certificate, TrustedCas trustedCas) =
+            await CertificateClient.RedeemJoinTokenAsync(token, key, time, cancellationToken);
+        PemFile.WriteTrustedCas(directory, trustedCas);
+        PemFile.WriteIdentity(directory, entity, key, certificate);
         File.Delete(pending);
     }
 
-    private static Token Parse(string text)
+    private static Token ParseToken(string text)
     {
         try
         {
@@ -100,8 +106,8 @@ internal static class TokenCommands
             Token token = trimmed.StartsWith(Prefix, StringComparison.Ordinal)
                 ? Messaging.Wire.Token.Parser.ParseFrom(Base64Url.DecodeFromChars(trimmed[Prefix.Length..]))
                 : new Token();
-            _ = Authorities.Of(0, token.Authorities);
-            _ = EntityOf(token);
+            _ = TrustedCas.From(0, token.TrustedCas);
+            _ = GetEntity(token);
             return token is { Fsid.Length: FsidBytes, Monitors.Count: > 0, MsMode: "crc" or "secure" }
                 && token.Monitors.All(static m => HostPort.TryParse(m, out _))
                 ? token
@@ -109,13 +115,13 @@ internal static class TokenCommands
         }
         catch (Exception e) when (e is FormatException or InvalidProtocolBufferException or CryptographicException)
         {
-            throw new CliException(ErrorCode.Usage, $"that is no token, or only a part of one: it is one word that begins with '{Prefix}'");
+            throw new CliException(ErrorCode.Usage, $"invalid or incomplete token: expected a single word that starts with '{Prefix}'");
         }
     }
 
-    private static EntityName EntityOf(Token token) => EntityName.Parse(Claim.Parser.ParseFrom(token.Claim).Entity);
+    private static EntityName GetEntity(Token token) => EntityName.Parse(Claim.Parser.ParseFrom(token.Claim).Entity);
 
-    private static string ConfigurationOf(Token token, Guid fsid) => $"""
+    private static string FormatConfigFile(Token token, Guid fsid) => $"""
         [global]
         fsid = {fsid}
         mon_host = {string.Join(',', token.Monitors)}

@@ -7,38 +7,39 @@ using Change = Cairn.Maps.Commands.Command;
 
 namespace Cairn.Cli.Balancing;
 
-/// <summary>`cairn osd balance`: what the balancer would do on the newest map, shown or done at once.</summary>
+/// <summary>`cairn osd balance`: computes a balancer plan for the latest map, and shows it or applies it immediately.</summary>
 internal static class BalanceCommand
 {
-    private static readonly Option<bool> Apply = new("--apply") { Description = "Does it; without this option nothing changes." };
+    private static readonly Option<bool> Apply = new("--apply")
+        { Description = "Apply the plan. Without this option, nothing is changed." };
     private static readonly Option<string[]> Pools =
-        new("--pool", "-p") { Description = "Only this pool. May be repeated.", HelpName = "NAME", DefaultValueFactory = _ => [] };
-    private static readonly Option<int> MovesMax = Arguments.Number(
-        "--max-moves", "Replicas to move, at most.", 100, n => n >= 1, "at least 1");
-    private static readonly Option<double> Deviation = Arguments.Decimal(
-        "--max-deviation", "PGs that an OSD may be from its fair share of a pool. Default 1.", 1);
+        new("--pool", "-p") { Description = "Balance only this pool. Can be repeated.", HelpName = "NAME", DefaultValueFactory = _ => [] };
+    private static readonly Option<int> MaxMoves = ArgumentFactory.CreateIntOption(
+        "--max-moves", "Maximum number of replicas to move.", 100, n => n >= 1, "at least 1");
+    private static readonly Option<double> Deviation = ArgumentFactory.CreateDecimalParameter(
+        "--max-deviation", "Number of PGs by which an OSD may deviate from its target PG count for a pool. Default: 1.", 1);
 
     public static Command Create() =>
-        new Command("balance", "Evens out how many PGs OSDs have, by upmap entries: a dry run, unless told to apply it.")
+        new Command("balance", "Balance PGs across OSDs with upmap entries. This is a dry run unless --apply is given.")
         {
-            Apply, Pools, MovesMax, Deviation,
-        }.Runs(async (cli, ct) =>
+            Apply, Pools, MaxMoves, Deviation,
+        }.WithAction(async (cli, ct) =>
         {
             if (!(cli.Get(Deviation) >= 1))
             {
-                throw new CliException(ErrorCode.Usage, "--max-deviation is at least 1: PGs are whole");
+                throw new CliException(ErrorCode.Usage, "--max-deviation must be at least 1");
             }
 
-            OsdMap map = await cli.Monitors.MapAsync(ct);
+            OsdMap map = await cli.Monitors.GetMapAsync(ct);
             long[] pools = cli.Get(Pools) is { Length: > 0 } names ? [.. names.Select(n => map.RequirePool(n).Id)] : [.. map.Pools.Keys];
-            BalancerPlan plan = UpmapBalancer.Propose(map, pools, cli.Get(MovesMax), cli.Get(Deviation));
+            BalancerPlan plan = UpmapBalancer.ComputePlan(map, pools, cli.Get(MaxMoves), cli.Get(Deviation));
             bool apply = cli.Get(Apply) && !plan.IsEmpty;
             if (apply)
             {
-                await cli.Monitors.ApplyAsync(new Change { UpmapPlan = plan.ToCommand(map) }, ct);
+                await cli.Monitors.ExecuteCommandAsync(new Change { UpmapPlan = plan.ToCommand(map) }, ct);
             }
 
-            BalancePlanView view = BalancePlanView.Of(map, plan, apply);
+            BalancePlanView view = BalancePlanView.From(map, plan, apply);
             cli.Show(view, output => view.Write(output));
         });
 }

@@ -9,75 +9,82 @@ namespace Cairn.Cli.Bench;
 /// <summary>`cairn bench`.</summary>
 internal static class BenchCommands
 {
-    private const int SizeMax = 64 << 20;
-    private const int InFlightMax = 4096;
-    private const int ThreadsMax = 1024;
-    private const long BytesInFlightMax = 4L << 30;
+    private const int MaxSize = 64 << 20;
+    private const int MaxInFlight = 4096;
+    private const int MaxThreads = 1024;
+    private const long MaxBytesInFlight = 4L << 30;
 
-    /// <summary>This must stay below the five seconds after which an interrupted program is ended.</summary>
-    private static readonly TimeSpan PatienceWhenInterrupted = TimeSpan.FromSeconds(3);
+    /// <summary>Must be less than the five seconds after which an interrupted command is terminated.</summary>
+    private static readonly TimeSpan InterruptTimeout = TimeSpan.FromSeconds(3);
 
-    private static readonly Option<string> PoolName = new("--pool", "-p") { Description = "The pool.", Required = true };
-    private static readonly Option<int> InFlight = Arguments.Number(
-        "--in-flight", "Operations at a time.", 16, n => n is >= 1 and <= InFlightMax, $"1 to {InFlightMax}", "-t");
-    private static readonly Option<int> Threads = Arguments.Number(
-        "--threads", "Clients that share them, each with connections of its own.",
-        1, n => n is >= 1 and <= ThreadsMax, $"1 to {ThreadsMax}");
+    private static readonly Option<string> PoolName = new("--pool", "-p") { Description = "Pool name.", Required = true };
+    private static readonly Option<int> InFlight = ArgumentFactory.CreateIntOption(
+        "--in-flight", "Number of concurrent operations.", 16, n => n is >= 1 and <= MaxInFlight, $"1 to {MaxInFlight}", "-t");
+    private static readonly Option<int> Threads = ArgumentFactory.CreateIntOption(
+        "--threads", "Number of client instances that issue the operations. Each client has its own connections.",
+        1, n => n is >= 1 and <= MaxThreads, $"1 to {MaxThreads}");
 
-    private static readonly Option<TimeSpan> Seconds = Arguments.Duration(
-        "--seconds", "How long; 0s: until each piece had its turn. Default 10s.", "10s");
-    private static readonly Option<TimeSpan> WarmUp = Arguments.Duration("--warm-up", "Do the same this long before measuring.");
+    private static readonly Option<TimeSpan> Seconds = ArgumentFactory.CreateDurationOption(
+        "--seconds", "Duration of the run; 0s makes a single pass over the data. Default: 10s.", "10s");
+    private static readonly Option<TimeSpan> WarmUp = ArgumentFactory.CreateDurationOption(
+        "--warm-up", "Run the workload for this long before measuring.");
     private static readonly Option<string> Name = new("--name")
     {
-        Description = "Objects are called NAME.0, NAME.1, ... Without it, a run that keeps nothing takes a name of its own.",
+        Description =
+            "Object name prefix. Objects are named NAME.0, NAME.1 and so on. If omitted, "
+            + "a unique prefix is used unless the objects are kept.",
         DefaultValueFactory = _ => "bench",
     };
-    private static readonly Option<int> Namespaces = Arguments.Number(
-        "--namespaces", "Namespaces that the objects are spread over.", 1, n => n is >= 1 and <= 10_000, "1 to 10000");
-    private static readonly Option<long> Size = Arguments.Bytes("--size", "Bytes of an object.", "4MiB", SizeMax);
+    private static readonly Option<int> Namespaces = ArgumentFactory.CreateIntOption(
+        "--namespaces", "Number of namespaces to spread the objects over.", 1, n => n is >= 1 and <= 10_000, "1 to 10000");
+    private static readonly Option<long> Size = ArgumentFactory.CreateBytesOption("--size", "Object size.", "4MiB", MaxSize);
     private static readonly Option<long> OpSize = new("--op-size")
     {
-        Description = "Bytes of an operation, a divisor of the object's. Else whole objects.",
+        Description = "Size of each operation; must divide the object size. Default: the object size.",
         HelpName = "BYTES",
-        CustomParser = static result => Quantity.ParseBytes(result.Tokens[0].Value) ?? -1,
+        CustomParser = static result => QuantityParser.ParseBytes(result.Tokens[0].Value) ?? -1,
     };
 
     private static readonly Option<bool> Verify =
-        new("--verify") { Description = "Check every byte that is read; after writing, read back all that was acknowledged." };
-    private static readonly Option<bool> Histogram = new("--histogram") { Description = "Show how the latencies spread." };
+        new("--verify") { Description = "Verify all data that is read. After writing, read back every acknowledged write." };
+    private static readonly Option<bool> Histogram = new("--histogram") { Description = "Show a latency histogram." };
 
-    public static Command Create() => new("bench", "Measures a pool.") { Write(), Read(), Mixed(), Clean() };
+    public static Command Create() =>
+        new("bench", "Benchmark a pool.") { CreateWriteCommand(), CreateReadCommand(), CreateMixedCommand(), CreateCleanupCommand() };
 
-    private static Command Write()
+    private static Command CreateWriteCommand()
     {
-        Option<int> objects = Arguments.Number(
-            "--objects", "Work on this many objects, again and again while time is left. Else each write is new.",
+        Option<int> objects = ArgumentFactory.CreateIntOption(
+            "--objects", "Number of objects to overwrite repeatedly until the run ends. By default, each operation writes new data.",
             0, static n => n >= 1, "at least 1");
         Option<bool> keep =
-            new("--keep") { Description = "Leave the objects for 'cairn bench read'; those not written whole by then are afterwards." };
-        Option<BenchPattern> pattern = PatternOption(
-            BenchPattern.Sequential, "sequential, random (of --objects), or overwrite: random, after all were written whole.");
-        Command command = new("write", "Writes objects.")
+            new("--keep")
+                { Description = "Keep the objects for 'cairn bench read'. Partially written objects are completed after the run." };
+        Option<BenchPattern> pattern = CreatePatternOption(
+            BenchPattern.Sequential, "sequential, random (within --objects), or overwrite (random, after prefilling all objects).");
+        Command command = new("write", "Run a write benchmark.")
         {
             PoolName, Size, OpSize, InFlight, Threads, Seconds, WarmUp, objects, pattern, Namespaces, Name, Verify, Histogram, keep,
         };
-        return command.Runs(async (cli, cancellationToken) =>
+        return command.WithAction(async (cli, cancellationToken) =>
         {
-            string name = cli.Get(keep) ? cli.Get(Name)! : NameForOnce(cli);
-            BenchOptions options = Parse(
+            string name = cli.Get(keep) ? cli.Get(Name)! : GetUniqueRunName(cli);
+            BenchOptions options = ParseOptions(
                 cli, (int)cli.Get(Size), cli.Get(objects), cli.Get(pattern), cli.Get(Namespaces)) with { Name = name };
             if (options.Objects == 0 && (options.Pattern != BenchPattern.Sequential || options.Duration == TimeSpan.Zero))
             {
-                throw new CliException(ErrorCode.InvalidArgument, "--objects is needed: how many there are to choose from");
+                throw new CliException(
+                    ErrorCode.InvalidArgument, "--objects is required if --pattern is not sequential or --seconds is 0s");
             }
 
-            await using BenchClients clients = await BenchClients.ConnectAsync(cli, options.Threads, cli.Get(PoolName)!, cancellationToken);
-            BenchWork work = new(clients.Pools, options, (ulong)Random.Shared.NextInt64());
-            long old = await MakeWayAsync(clients, options, cancellationToken);
-            return Show(cli, await RememberIfInterruptedAsync(cli, work, old, options.Name, cancellationToken, async () =>
+            await using BenchClientSet clients = await BenchClientSet.ConnectAsync(
+                cli, options.Threads, cli.Get(PoolName)!, cancellationToken);
+            BenchWorkload work = new(clients.Pools, options, (ulong)Random.Shared.NextInt64());
+            long old = await RemoveStaleObjectsAsync(clients, options, cancellationToken);
+            return ShowReport(cli, await RunInterruptibleAsync(cli, work, old, options.Name, cancellationToken, async () =>
             {
-                (BenchReport report, IReadOnlyList<long> written, long count) = await work.WriteAsync(
-                    clients.NewMeter(), cancellationToken);
+                (BenchReport report, IReadOnlyList<long> written, long count) = await work.RunWritesAsync(
+                    clients.CreateUsageMeter(), cancellationToken);
                 if (cli.Get(Verify))
                 {
                     BenchReport verified = await work.VerifyAsync(written, cancellationToken);
@@ -91,13 +98,13 @@ internal static class BenchCommands
 
                 if (cli.Get(keep))
                 {
-                    await work.CompleteAsync(written, count, cancellationToken);
-                    await work.RemoveAsync(count, old, cancellationToken);
-                    await work.SaveAsync(count, cancellationToken);
+                    await work.FillPartialObjectsAsync(written, count, cancellationToken);
+                    await work.RemoveObjectsAsync(count, old, cancellationToken);
+                    await work.SaveMetadataAsync(count, cancellationToken);
                 }
                 else
                 {
-                    await work.RemoveAsync(0, Math.Max(count, old), cancellationToken);
+                    await work.RemoveObjectsAsync(0, Math.Max(count, old), cancellationToken);
                 }
 
                 return report;
@@ -105,122 +112,134 @@ internal static class BenchCommands
         });
     }
 
-    private static Command Read()
+    private static Command CreateReadCommand()
     {
-        Option<BenchPattern> pattern = PatternOption(BenchPattern.Random, "random or sequential.");
-        Command command = new("read", "Reads what 'cairn bench write --keep' wrote.")
+        Option<BenchPattern> pattern = CreatePatternOption(BenchPattern.Random, "random or sequential.");
+        Command command = new("read", "Run a read benchmark on the objects written by 'cairn bench write --keep'.")
         {
             PoolName, OpSize, InFlight, Threads, Seconds, WarmUp, pattern, Name, Verify, Histogram,
         };
-        return command.Runs(async (cli, cancellationToken) =>
+        return command.WithAction(async (cli, cancellationToken) =>
         {
-            await using BenchClients clients = await BenchClients.ConnectAsync(
+            await using BenchClientSet clients = await BenchClientSet.ConnectAsync(
                 cli, cli.Get(Threads), cli.Get(PoolName)!, cancellationToken);
-            (long objects, int size, ulong seed, int namespaces) = await BenchWork.LoadAsync(
+            (long objects, int size, ulong seed, int namespaces) = await BenchWorkload.LoadMetadataAsync(
                 clients.Pools[0], cli.Get(Name)!, cancellationToken)
                 ?? throw new CliException(
-                    ErrorCode.ObjectNotFound, $"nothing to read: run 'cairn bench write --keep --name {cli.Get(Name)}' first");
-            BenchOptions options = Parse(cli, size, objects, cli.Get(pattern), namespaces);
-            return Show(
-                cli, await new BenchWork(clients.Pools, options, seed).ReadAsync(cli.Get(Verify), clients.NewMeter(), cancellationToken));
+                    ErrorCode.ObjectNotFound, $"no benchmark objects to read; run 'cairn bench write --keep --name {cli.Get(Name)}' first");
+            BenchOptions options = ParseOptions(cli, size, objects, cli.Get(pattern), namespaces);
+            return ShowReport(
+                cli,
+                await new BenchWorkload(clients.Pools, options, seed).RunReadsAsync(
+                    cli.Get(Verify), clients.CreateUsageMeter(), cancellationToken));
         });
     }
 
-    private static Command Mixed()
+    private static Command CreateMixedCommand()
     {
-        Option<int> reads = Arguments.Number("--read-percent", "Share of reads.", 70, static n => n is >= 0 and <= 100, "0 to 100");
-        Option<int> objects = Arguments.Number(
-            "--objects", "Objects to work on: written whole first, removed afterwards.", 1000, static n => n >= 1, "at least 1");
-        Command command = new("mixed", "Reads and overwrites pieces of objects.")
+        Option<int> reads = ArgumentFactory.CreateIntOption(
+            "--read-percent", "Percentage of operations that are reads.", 70, static n => n is >= 0 and <= 100, "0 to 100");
+        Option<int> objects = ArgumentFactory.CreateIntOption(
+            "--objects", "Number of objects. They are prefilled before the run and removed afterwards.", 1000, static n => n >= 1,
+            "at least 1");
+        Command command = new("mixed", "Run a benchmark of mixed reads and overwrites.")
         {
             PoolName, Size, OpSize, InFlight, Threads, Seconds, WarmUp, objects, reads, Namespaces, Name, Verify, Histogram,
         };
-        return command.Runs(async (cli, cancellationToken) =>
+        return command.WithAction(async (cli, cancellationToken) =>
         {
             BenchOptions options =
-                Parse(cli, (int)cli.Get(Size), cli.Get(objects), BenchPattern.Random, cli.Get(Namespaces)) with { Name = NameForOnce(cli) };
-            await using BenchClients clients = await BenchClients.ConnectAsync(cli, options.Threads, cli.Get(PoolName)!, cancellationToken);
-            BenchWork work = new(clients.Pools, options, (ulong)Random.Shared.NextInt64());
-            long old = await MakeWayAsync(clients, options, cancellationToken);
-            return Show(cli, await RememberIfInterruptedAsync(cli, work, old, options.Name, cancellationToken, async () =>
+                ParseOptions(cli, (int)cli.Get(Size), cli.Get(objects), BenchPattern.Random,
+                    cli.Get(Namespaces)) with { Name = GetUniqueRunName(cli) };
+            await using BenchClientSet clients = await BenchClientSet.ConnectAsync(
+                cli, options.Threads, cli.Get(PoolName)!, cancellationToken);
+            BenchWorkload work = new(clients.Pools, options, (ulong)Random.Shared.NextInt64());
+            long old = await RemoveStaleObjectsAsync(clients, options, cancellationToken);
+            return ShowReport(cli, await RunInterruptibleAsync(cli, work, old, options.Name, cancellationToken, async () =>
             {
-                BenchReport report = await work.MixedAsync(cli.Get(reads), cli.Get(Verify), clients.NewMeter(), cancellationToken);
-                await work.RemoveAsync(0, options.Objects, cancellationToken);
+                BenchReport report = await work.RunMixedAsync(
+                    cli.Get(reads), cli.Get(Verify), clients.CreateUsageMeter(), cancellationToken);
+                await work.RemoveObjectsAsync(0, options.Objects, cancellationToken);
                 return report;
             }));
         });
     }
 
-    private static Command Clean() =>
-        new Command("clean", "Removes what 'cairn bench write --keep' left, or one that was interrupted.")
+    private static Command CreateCleanupCommand() =>
+        new Command("clean", "Remove the objects left by 'cairn bench write --keep' or by an interrupted benchmark.")
         {
             PoolName, InFlight, Name,
-        }.Runs(async (cli, cancellationToken) =>
+        }.WithAction(async (cli, cancellationToken) =>
         {
-            await using BenchClients clients = await BenchClients.ConnectAsync(cli, 1, cli.Get(PoolName)!, cancellationToken);
-            bool isAny = false;
-            foreach (string name in cli.IsGiven(Name) ? [cli.Get(Name)!] : await BenchWork.FindAsync(
+            await using BenchClientSet clients = await BenchClientSet.ConnectAsync(cli, 1, cli.Get(PoolName)!, cancellationToken);
+            bool found = false;
+            foreach (string name in cli.IsSpecified(Name) ? [cli.Get(Name)!] : await BenchWorkload.FindRunsAsync(
                 clients.Pools[0], cli.Get(Name)!, cancellationToken))
             {
-                if (await BenchWork.LoadAsync(clients.Pools[0], name, cancellationToken) is { } left)
+                if (await BenchWorkload.LoadMetadataAsync(clients.Pools[0], name, cancellationToken) is { } leftover)
                 {
-                    await RemoveAsync(clients, name, cli.Get(InFlight), left, from: 0, cancellationToken);
-                    isAny = true;
+                    await RemoveRunObjectsAsync(clients, name, cli.Get(InFlight), leftover, from: 0, cancellationToken);
+                    found = true;
                 }
             }
 
-            if (!isAny)
+            if (!found)
             {
                 throw new CliException(
-                    ErrorCode.ObjectNotFound, $"nothing is left in pool '{cli.Get(PoolName)}' under the name '{cli.Get(Name)}'");
+                    ErrorCode.ObjectNotFound,
+                    $"no benchmark objects with the prefix '{cli.Get(Name)}' found in pool '{cli.Get(PoolName)}'");
             }
         });
 
     /// <summary>
-    /// Removes the objects of an earlier run with this name that this run won't overwrite. They would be forgotten otherwise.
+    /// Removes the objects of an earlier run with this name that this run will not overwrite. Otherwise they would be leaked.
     /// </summary>
-    /// <returns>How many objects stay.</returns>
-    private static async Task<long> MakeWayAsync(BenchClients clients, BenchOptions options, CancellationToken cancellationToken)
+    /// <returns>The number of objects that remain.</returns>
+    private static async Task<long> RemoveStaleObjectsAsync(
+        BenchClientSet clients, BenchOptions options, CancellationToken cancellationToken)
     {
-        if (await BenchWork.LoadAsync(clients.Pools[0], options.Name, cancellationToken) is not { } left)
+        if (await BenchWorkload.LoadMetadataAsync(clients.Pools[0], options.Name, cancellationToken) is not { } leftover)
         {
             return 0;
         }
 
-        long old = (left.Size, left.Namespaces) == (options.Size, options.Namespaces) ? Math.Min(left.Objects, options.Objects) : 0;
-        await RemoveAsync(clients, options.Name, options.InFlight, left, from: old, cancellationToken);
+        long old = (leftover.Size, leftover.Namespaces) == (options.Size, options.Namespaces)
+            ? Math.Min(leftover.Objects, options.Objects)
+            : 0;
+        await RemoveRunObjectsAsync(clients, options.Name, options.InFlight, leftover, from: old, cancellationToken);
         return old;
     }
 
-    private static async Task RemoveAsync(
-        BenchClients clients, string name, int inFlight, (long Objects, int Size, ulong Seed, int Namespaces) left,
+    private static async Task RemoveRunObjectsAsync(
+        BenchClientSet clients, string name, int inFlight, (long Objects, int Size, ulong Seed, int Namespaces) leftover,
         long from, CancellationToken cancellationToken)
     {
         BenchOptions options = new()
         {
-            Name = name, Size = left.Size, OpSize = left.Size, InFlight = inFlight,
-            Duration = TimeSpan.Zero, Objects = left.Objects, Namespaces = left.Namespaces,
+            Name = name, Size = leftover.Size, OpSize = leftover.Size, InFlight = inFlight,
+            Duration = TimeSpan.Zero, Objects = leftover.Objects, Namespaces = leftover.Namespaces,
         };
-        await new BenchWork(clients.Pools, options, left.Seed).RemoveAsync(from, left.Objects, cancellationToken);
+        await new BenchWorkload(clients.Pools, options, leftover.Seed).RemoveObjectsAsync(from, leftover.Objects, cancellationToken);
         if (from == 0)
         {
-            await BenchWork.ForgetAsync(clients.Pools[0], name, cancellationToken);
+            await BenchWorkload.RemoveMetadataAsync(clients.Pools[0], name, cancellationToken);
         }
     }
 
     /// <summary>
-    /// Picks a unique name. Two concurrent runs with one name would overwrite and remove each other's objects, and report that as damage.
+    /// Picks a unique name. Two concurrent runs with the same name would overwrite and remove each other's objects, and report that as
+    /// corruption.
     /// </summary>
-    private static string NameForOnce(Invocation cli) =>
-        cli.IsGiven(Name) ? cli.Get(Name)! : string.Create(CultureInfo.InvariantCulture, $"{cli.Get(Name)}.{Random.Shared.Next():x8}");
+    private static string GetUniqueRunName(Invocation cli) =>
+        cli.IsSpecified(Name) ? cli.Get(Name)! : string.Create(CultureInfo.InvariantCulture, $"{cli.Get(Name)}.{Random.Shared.Next():x8}");
 
     /// <summary>
     /// An interrupted command leaves its objects, and a record of them for <c>cairn bench clean</c>. Removing them could take as long as
     /// writing them did.
     /// </summary>
-    /// <param name="old">Objects of an earlier run that were there when it began.</param>
-    private static async Task<BenchReport> RememberIfInterruptedAsync(
-        Invocation cli, BenchWork work, long old, string name, CancellationToken cancellationToken, Func<Task<BenchReport>> measure)
+    /// <param name="old">The number of objects from an earlier run that existed when this run began.</param>
+    private static async Task<BenchReport> RunInterruptibleAsync(
+        Invocation cli, BenchWorkload work, long old, string name, CancellationToken cancellationToken, Func<Task<BenchReport>> measure)
     {
         try
         {
@@ -228,45 +247,46 @@ internal static class BenchCommands
         }
         catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
         {
-            using var patience = new CancellationTokenSource(PatienceWhenInterrupted, cli.Time);
+            using var timeout = new CancellationTokenSource(InterruptTimeout, cli.Time);
             try
             {
-                await work.SaveAsync(Math.Max(work.Objects, old), patience.Token);
+                await work.SaveMetadataAsync(Math.Max(work.Objects, old), timeout.Token);
             }
             catch (OperationCanceledException)
             {
                 throw new CliException(
                     ErrorCode.Interrupted,
-                    $"interrupted, and the pool takes nothing now: what was written ('{name}.0' and so on) stays");
+                    $"interrupted; the pool is not accepting writes, so remove the benchmark objects ('{name}.0' and so on) "
+                    + "manually later");
             }
 
             throw new CliException(
                 ErrorCode.Interrupted,
-                $"interrupted: 'cairn bench clean -p {cli.Get(PoolName)} --name {name}' removes what was written");
+                $"interrupted; run 'cairn bench clean -p {cli.Get(PoolName)} --name {name}' to remove the benchmark objects");
         }
     }
 
-    private static BenchOptions Parse(Invocation cli, int size, long objects, BenchPattern pattern, int namespaces)
+    private static BenchOptions ParseOptions(Invocation cli, int size, long objects, BenchPattern pattern, int namespaces)
     {
-        long opSize = cli.IsGiven(OpSize) ? cli.Get(OpSize) : size;
+        long opSize = cli.IsSpecified(OpSize) ? cli.Get(OpSize) : size;
         if (opSize < 1 || opSize > size || size % opSize != 0)
         {
-            throw new CliException(ErrorCode.InvalidArgument, $"--op-size must divide the object's {Units.Bytes(size)}");
+            throw new CliException(ErrorCode.InvalidArgument, $"--op-size must divide the object size ({UnitFormatter.FormatBytes(size)})");
         }
 
         if (cli.Get(WarmUp) > TimeSpan.Zero && cli.Get(Seconds) == TimeSpan.Zero)
         {
-            throw new CliException(ErrorCode.InvalidArgument, "--warm-up needs --seconds: else it does what is to be measured");
+            throw new CliException(ErrorCode.InvalidArgument, "--warm-up requires a nonzero --seconds");
         }
 
-        // A client without an operation would measure nothing.
+        // Every client needs at least one operation in flight.
         int inFlight = Math.Max(cli.Get(InFlight), cli.Get(Threads));
-        if (inFlight * opSize > BytesInFlightMax)
+        if (inFlight * opSize > MaxBytesInFlight)
         {
             throw new CliException(
                 ErrorCode.LimitExceeded,
-                $"{inFlight} operations of {Units.Bytes(opSize)} at a time: at most {Units.Bytes(BytesInFlightMax)} together, since each "
-                + "has its data in memory");
+                $"{inFlight} concurrent operations of {UnitFormatter.FormatBytes(opSize)} exceed the memory limit of "
+                + $"{UnitFormatter.FormatBytes(MaxBytesInFlight)}; reduce --in-flight or --op-size");
         }
 
         return new BenchOptions
@@ -284,13 +304,13 @@ internal static class BenchCommands
         };
     }
 
-    private static Option<BenchPattern> PatternOption(BenchPattern usual, string description) => new("--pattern")
+    private static Option<BenchPattern> CreatePatternOption(BenchPattern defaultPattern, string description) => new("--pattern")
     {
-        Description = $"Order of the operations: {description} Default {usual.ToString().ToLowerInvariant()}.",
-        DefaultValueFactory = _ => usual,
+        Description = $"Access pattern: {description} Default: {defaultPattern.ToString().ToLowerInvariant()}.",
+        DefaultValueFactory = _ => defaultPattern,
     };
 
-    private static int Show(Invocation cli, BenchReport report)
+    private static int ShowReport(Invocation cli, BenchReport report)
     {
         cli.Show(report, output =>
         {
@@ -300,6 +320,6 @@ internal static class BenchCommands
                 report.WriteHistogram(output);
             }
         });
-        return report.Errors == 0 && report.Mismatches is null or 0 ? ExitCode.Done : ExitCode.Failed;
+        return report.Errors == 0 && report.Mismatches is null or 0 ? ExitCode.Success : ExitCode.Failed;
     }
 }

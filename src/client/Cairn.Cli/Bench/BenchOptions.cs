@@ -1,22 +1,22 @@
 namespace Cairn.Cli.Bench;
 
-/// <summary>In which order the operations of a run go over its objects.</summary>
+/// <summary>The order in which a benchmark run accesses its objects.</summary>
 internal enum BenchPattern
 {
-    /// <summary>One piece after the other, one object after the other.</summary>
+    /// <summary>Chunk by chunk, object by object.</summary>
     Sequential,
 
-    /// <summary>Any piece of any object.</summary>
+    /// <summary>A random chunk of a random object.</summary>
     Random,
 
-    /// <summary>As <see cref="Random"/>, on objects that were written whole before the clock starts.</summary>
+    /// <summary>Like <see cref="Random"/>, on objects that are prefilled before the measurement starts.</summary>
     Overwrite,
 }
 
-/// <summary>What `cairn bench` was asked to do.</summary>
+/// <summary>The parameters of a `cairn bench` run.</summary>
 internal sealed record BenchOptions
 {
-    /// <summary>Objects are called NAME.0, NAME.1, ...</summary>
+    /// <summary>The object name prefix. Objects are named NAME.0, NAME.1 and so on.</summary>
     public required string Name { get; init; }
 
     /// <summary>The size of an object.</summary>
@@ -25,25 +25,25 @@ internal sealed record BenchOptions
     /// <summary>The size of an operation, which divides <see cref="Size"/>.</summary>
     public required int OpSize { get; init; }
 
-    /// <summary>Operations at a time, over all clients.</summary>
+    /// <summary>The number of concurrent operations across all clients.</summary>
     public required int InFlight { get; init; }
 
-    /// <summary>How long to run. With zero, the run covers each piece once.</summary>
+    /// <summary>The duration of the run. If zero, the run accesses each chunk once.</summary>
     public required TimeSpan Duration { get; init; }
 
-    /// <summary>Runs this long before it is measured.</summary>
+    /// <summary>How long the workload runs before the measurement starts.</summary>
     public TimeSpan WarmUp { get; init; }
 
-    /// <summary>How many distinct objects there are, or 0 for no limit. If time is left, the run starts over with the first.</summary>
+    /// <summary>The number of distinct objects, or 0 for no limit. If time remains, the run starts over with the first object.</summary>
     public long Objects { get; init; }
 
     public BenchPattern Pattern { get; init; }
 
-    /// <summary>Clients, each with connections of its own.</summary>
+    /// <summary>The number of clients, each with its own connections.</summary>
     public int Threads { get; init; } = 1;
 
-    /// <summary>Objects are spread over this many.</summary>
+    /// <summary>The number of namespaces that the objects are spread over.</summary>
     public int Namespaces { get; init; } = 1;
 
-    public int PiecesPerObject => Size / OpSize;
+    public int ChunksPerObject => Size / OpSize;
 }

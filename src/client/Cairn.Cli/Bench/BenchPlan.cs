@@ -1,51 +1,53 @@
 namespace Cairn.Cli.Bench;
 
 /// <summary>
-/// Maps each operation of a run to a piece of an object. The mapping is computable, so a run can be verified afterwards without a record.
+/// Maps each operation of a run to a chunk of an object. The mapping is deterministic, so a run can be verified afterwards without a log.
 /// </summary>
-/// <param name="options">What the run was asked to do.</param>
-/// <param name="seed">The seed of a random order. A run that repeated an earlier one's order would find its data in the caches.</param>
+/// <param name="options">The parameters of the run.</param>
+/// <param name="seed">
+/// The seed for the random order. A run that repeated the order of an earlier run would find its data in the caches.
+/// </param>
 internal sealed class BenchPlan(BenchOptions options, ulong seed)
 {
-    /// <summary>How many distinct pieces there are, or 0 for no limit.</summary>
-    public long Pieces => options.Objects * options.PiecesPerObject;
+    /// <summary>The number of distinct chunks, or 0 for no limit.</summary>
+    public long ChunkCount => options.Objects * options.ChunksPerObject;
 
-    /// <summary>The number of the piece that an operation is about.</summary>
-    public long PieceOf(long operation) => Pieces switch
+    /// <summary>Returns the number of the chunk that an operation accesses.</summary>
+    public long GetChunkNumber(long operation) => ChunkCount switch
     {
         0 => operation,
-        _ when options.Pattern == BenchPattern.Sequential => operation % Pieces,
-        _ => (long)Math.BigMul(Scatter(operation), (ulong)Pieces, out _), // This uses the upper bits.
+        _ when options.Pattern == BenchPattern.Sequential => operation % ChunkCount,
+        _ => (long)Math.BigMul(Hash(operation), (ulong)ChunkCount, out _), // This uses the upper bits.
     };
 
-    public long ObjectOf(long piece) => piece / options.PiecesPerObject;
+    public long GetObjectNumber(long chunk) => chunk / options.ChunksPerObject;
 
-    public int OffsetOf(long piece) => (int)(piece % options.PiecesPerObject) * options.OpSize;
+    public int GetOffset(long chunk) => (int)(chunk % options.ChunksPerObject) * options.OpSize;
 
-    /// <summary>Whether an operation of a mixed run reads.</summary>
-    /// <remarks>This uses the lower bits, so it is independent of the choice of piece.</remarks>
-    public bool IsRead(long operation, int readPercent) => (uint)Scatter(operation) % 100 < readPercent;
+    /// <summary>Whether an operation of a mixed run is a read.</summary>
+    /// <remarks>This uses the lower bits, so it is independent of the choice of chunk.</remarks>
+    public bool IsRead(long operation, int readPercent) => (uint)Hash(operation) % 100 < readPercent;
 
-    /// <summary>The pieces that acknowledged operations, and no failed one, wrote.</summary>
-    public IReadOnlyList<long> SurelyWritten(long operations, IReadOnlySet<long> failed)
+    /// <summary>Returns the chunks that were written by acknowledged operations and not touched by a failed one.</summary>
+    public IReadOnlyList<long> GetAcknowledgedChunks(long operations, IReadOnlySet<long> failed)
     {
-        HashSet<long> unsure = [.. failed.Select(PieceOf)];
+        HashSet<long> uncertain = [.. failed.Select(GetChunkNumber)];
         HashSet<long> written = [];
-        for (long operation = 0; operation < operations && (Pieces == 0 || written.Count + unsure.Count < Pieces); operation++)
+        for (long operation = 0; operation < operations && (ChunkCount == 0 || written.Count + uncertain.Count < ChunkCount); operation++)
         {
-            long piece = PieceOf(operation);
-            if (!unsure.Contains(piece))
+            long chunk = GetChunkNumber(operation);
+            if (!uncertain.Contains(chunk))
             {
-                written.Add(piece);
+                written.Add(chunk);
             }
         }
 
         return [.. written];
     }
 
-    /// <summary>The random number of an operation, for which no table is needed.</summary>
+    /// <summary>Derives a pseudorandom number from the operation number, without a lookup table.</summary>
     /// <remarks>Source: Steele, Lea, Flood, "Fast Splittable Pseudorandom Number Generators", 2014.</remarks>
-    private ulong Scatter(long operation)
+    private ulong Hash(long operation)
     {
         ulong mixed = seed + ((ulong)operation * 0x9E3779B97F4A7C15);
         mixed = (mixed ^ (mixed >> 30)) * 0xBF58476D1CE4E5B9;

@@ -3,7 +3,7 @@ using Cairn.Cli.Shell;
 
 namespace Cairn.Cli.Bench;
 
-/// <summary>What a benchmark measured. Latencies in milliseconds.</summary>
+/// <summary>The results of a benchmark. Latencies are in milliseconds.</summary>
 internal sealed record BenchReport
 {
     public required string Work { get; init; }
@@ -58,26 +58,26 @@ internal sealed record BenchReport
     /// <summary>The slowest client's number of operations, divided by the mean.</summary>
     public required double SlowestThreadShare { get; init; }
 
-    public required IReadOnlyList<HistogramBar> Histogram { get; init; }
+    public required IReadOnlyList<HistogramBucket> Histogram { get; init; }
 
-    /// <summary>Every process that answered, the client among them.</summary>
-    public required IReadOnlyList<ProcessCost> Processes { get; init; }
+    /// <summary>The resource usage of every process that responded, including the client.</summary>
+    public required IReadOnlyList<ProcessResourceUsage> Processes { get; init; }
 
     public required double ClientCpuUsPerOp { get; init; }
 
-    /// <summary>All processes together.</summary>
+    /// <summary>The CPU time per operation of all processes combined.</summary>
     public required double CpuUsPerOp { get; init; }
 
     public long? Verified { get; init; }
 
     public long? Mismatches { get; init; }
 
-    public static BenchReport Of(
-        string work, BenchOptions options, TimeSpan took, long done,
-        LatencyHistogram latencies, IReadOnlyList<ProcessCost> costs, long[] doneByThread)
+    public static BenchReport Create(
+        string work, BenchOptions options, TimeSpan elapsed, long done,
+        LatencyHistogram latencies, IReadOnlyList<ProcessResourceUsage> costs, long[] doneByThread)
     {
         static double Ms(double microseconds) => Math.Round(microseconds / 1000, 4);
-        double rate = done / took.TotalSeconds;
+        double rate = done / elapsed.TotalSeconds;
         return new BenchReport
         {
             Work = work,
@@ -88,18 +88,18 @@ internal sealed record BenchReport
             Threads = options.Threads,
             Namespaces = options.Namespaces,
             WarmUpSeconds = options.WarmUp.TotalSeconds,
-            Seconds = Math.Round(took.TotalSeconds, 3),
+            Seconds = Math.Round(elapsed.TotalSeconds, 3),
             Ops = done,
             OpsPerSecond = Math.Round(rate, 1),
             MibPerSecond = Math.Round(rate * options.OpSize / (1 << 20), 2),
             MeanMs = Ms(latencies.MeanMicroseconds),
-            P50Ms = Ms(latencies.Percentile(0.50)),
-            P90Ms = Ms(latencies.Percentile(0.90)),
-            P99Ms = Ms(latencies.Percentile(0.99)),
-            P999Ms = Ms(latencies.Percentile(0.999)),
+            P50Ms = Ms(latencies.GetPercentile(0.50)),
+            P90Ms = Ms(latencies.GetPercentile(0.90)),
+            P99Ms = Ms(latencies.GetPercentile(0.99)),
+            P999Ms = Ms(latencies.GetPercentile(0.999)),
             MaxMs = Ms(latencies.MaxMicroseconds),
             SlowestThreadShare = done == 0 ? 0 : Math.Round(doneByThread.Min() * (double)doneByThread.Length / done, 3),
-            Histogram = [.. latencies.ByPowersOfTwo().Select(static b => new HistogramBar(Ms(b.BelowMicroseconds), b.Count))],
+            Histogram = [.. latencies.GroupByPowersOfTwo().Select(static b => new HistogramBucket(Ms(b.BelowMicroseconds), b.Count))],
             Processes = costs,
             ClientCpuUsPerOp = Math.Round(costs.Where(static c => c.Name == "client").Sum(static c => c.CpuUsPerOp), 2),
             CpuUsPerOp = Math.Round(costs.Sum(static c => c.CpuUsPerOp), 2),
@@ -109,49 +109,53 @@ internal sealed record BenchReport
     public void Write(TextWriter output)
     {
         static string Ms(double ms) => ms.ToString(ms < 10 ? "0.000" : "0.0", CultureInfo.InvariantCulture) + " ms";
-        string piece = OpSize == Size ? "" : $", {Units.Bytes(OpSize)} an operation";
+        string opSizeText = OpSize == Size ? "" : $", {UnitFormatter.FormatBytes(OpSize)} per operation";
         output.WriteLine(
-            $"{Work}, {Pattern}, objects of {Units.Bytes(Size)}{piece}, {InFlight} in "
-            + $"flight{(Threads > 1 ? $" by {Threads} clients" : "")}, {Units.Number(Seconds, "0.0")} s");
-        output.WriteLine($"  ops        {Ops}{(Errors > 0 ? $", and {Errors} failed: {FirstError}" : "")}");
-        output.WriteLine($"  rate       {Units.Number(OpsPerSecond, "0")} ops/s, {Units.Number(MibPerSecond, "0.0")} MiB/s");
+            $"{Work}, {Pattern}, objects of {UnitFormatter.FormatBytes(Size)}{opSizeText}, {InFlight} in "
+            + $"flight{(Threads > 1 ? $" from {Threads} clients" : "")}, {UnitFormatter.FormatNumber(Seconds, "0.0")} s");
+        output.WriteLine($"  ops        {Ops}{(Errors > 0 ? $", {Errors} failed: {FirstError}" : "")}");
+        output.WriteLine(
+            $"  rate       {UnitFormatter.FormatNumber(OpsPerSecond, "0")} ops/s, {UnitFormatter.FormatNumber(MibPerSecond, "0.0")} MiB/s");
         output.WriteLine(
             $"  latency    mean {Ms(MeanMs)}  p50 {Ms(P50Ms)}  p90 {Ms(P90Ms)}  p99 {Ms(P99Ms)}  p99.9 {Ms(P999Ms)}  max {Ms(MaxMs)}");
-        output.WriteLine($"  stall      {Ms(LongestStallMs)}: longest time without any operation finishing");
+        output.WriteLine($"  stall      {Ms(LongestStallMs)} (longest interval without a completed operation)");
         if (Threads > 1)
         {
-            output.WriteLine($"  fairness   the slowest client did {Units.Number(100 * SlowestThreadShare, "0")} % of the mean");
+            output.WriteLine(
+                $"  fairness   the slowest client reached {UnitFormatter.FormatNumber(100 * SlowestThreadShare, "0")}% of the mean rate");
         }
 
-        output.WriteLine($"  CPU        {Units.Number(CpuUsPerOp, "0.0")} us an operation, all processes");
-        foreach (ProcessCost cost in Processes)
+        output.WriteLine($"  CPU        {UnitFormatter.FormatNumber(CpuUsPerOp, "0.0")} us per operation, all processes");
+        foreach (ProcessResourceUsage cost in Processes)
         {
             output.WriteLine(
-                $"    {cost.Name,-8} {Units.Number(cost.CpuSPer1000Ops, "0.0000")} s per 1000, {Units.Number(cost.PeakMemoryMib, "0")} "
-                + "MiB at most, "
-                + $"{cost.Collections} collections ({cost.FullCollections} full) of {Units.Number(cost.PauseMs, "0")} ms, "
-                + $"an operation: {Units.Number(cost.AllocatedBytesPerOp, "0")} B allocated, {Units.Number(cost.SendsPerOp)} sends, "
-                + $"{Units.Number(cost.ReceivesPerOp)} receives, {Units.Number(cost.WakesPerOp)} wakes");
+                $"    {cost.Name,-8} {UnitFormatter.FormatNumber(cost.CpuSPer1000Ops, "0.0000")} s per 1000 ops, "
+                + $"{UnitFormatter.FormatNumber(cost.PeakMemoryMib, "0")} MiB peak, {cost.Collections} GCs ({cost.FullCollections} full) "
+                + $"paused {UnitFormatter.FormatNumber(cost.PauseMs, "0")} ms; per operation: "
+                + $"{UnitFormatter.FormatNumber(cost.AllocatedBytesPerOp, "0")} B allocated, {UnitFormatter.FormatNumber(cost.SendsPerOp)} "
+                + $"sends, {UnitFormatter.FormatNumber(cost.ReceivesPerOp)} receives, "
+                + $"{UnitFormatter.FormatNumber(cost.WakesPerOp)} wakeups");
         }
 
         if (Verified is { } verified)
         {
-            output.WriteLine($"  verified   {verified} pieces, {Mismatches} differ{(Mismatches > 0 ? $": {FirstError}" : "")}");
+            output.WriteLine($"  verified   {verified} chunks, {Mismatches} mismatches{(Mismatches > 0 ? $": {FirstError}" : "")}");
         }
     }
 
-    /// <summary>How the latencies spread.</summary>
+    /// <summary>Writes the latency histogram.</summary>
     public void WriteHistogram(TextWriter output)
     {
         const int BarMax = 50;
         long most = Math.Max(1, Histogram.Select(static b => b.Count).DefaultIfEmpty().Max());
-        foreach (HistogramBar bar in Histogram)
+        foreach (HistogramBucket bar in Histogram)
         {
             output.WriteLine(
-                $"  < {Units.Number(bar.BelowMs, "0.###"),9} ms {bar.Count,9} {new string('#', (int)(bar.Count * BarMax / most))}");
+                $"  < {UnitFormatter.FormatNumber(bar.BelowMs, "0.###"),9} ms {bar.Count,9} "
+                + $"{new string('#', (int)(bar.Count * BarMax / most))}");
         }
     }
 }
 
-/// <param name="Count">Operations that took less than this, and not less than the bar before.</param>
-internal sealed record HistogramBar(double BelowMs, long Count);
+/// <param name="Count">The number of operations with a latency below this bucket's limit and at or above the previous one's.</param>
+internal sealed record HistogramBucket(double BelowMs, long Count);

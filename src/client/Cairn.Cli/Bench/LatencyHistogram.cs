@@ -3,8 +3,8 @@ using System.Numerics;
 namespace Cairn.Cli.Bench;
 
 /// <summary>
-/// Counts durations in buckets that are at most 1/64 wider than what they hold, so that percentiles are right to 2 % in a few KiB, however
-/// many operations there are. Not thread-safe: one a worker, merged at the end.
+/// Counts durations in buckets whose width is at most 1/64 of their value, so percentiles are accurate to 2 % and need only a few KiB
+/// regardless of the number of operations. Not thread-safe: each worker has its own histogram, and they are merged at the end.
 /// </summary>
 internal sealed class LatencyHistogram
 {
@@ -22,7 +22,7 @@ internal sealed class LatencyHistogram
     public void Add(TimeSpan duration)
     {
         long microseconds = Math.Max(0, (long)duration.TotalMicroseconds);
-        _counts[BucketOf(microseconds)]++;
+        _counts[GetBucket(microseconds)]++;
         Count++;
         SumMicroseconds += microseconds;
         MaxMicroseconds = Math.Max(MaxMicroseconds, microseconds);
@@ -42,17 +42,17 @@ internal sealed class LatencyHistogram
 
     public double MeanMicroseconds => Count == 0 ? 0 : (double)SumMicroseconds / Count;
 
-    /// <summary>The duration that this share of all did not exceed, microseconds.</summary>
-    public long Percentile(double share)
+    /// <summary>Returns the duration, in microseconds, that the given fraction of all samples did not exceed.</summary>
+    public long GetPercentile(double fraction)
     {
-        long rank = (long)Math.Ceiling(share * Count);
+        long rank = (long)Math.Ceiling(fraction * Count);
         long seen = 0;
         for (int bucket = 0; bucket < _counts.Length; bucket++)
         {
             seen += _counts[bucket];
             if (seen >= rank && seen > 0)
             {
-                return Math.Min(UpperBound(bucket), MaxMicroseconds);
+                return Math.Min(GetUpperBound(bucket), MaxMicroseconds);
             }
         }
 
@@ -60,15 +60,16 @@ internal sealed class LatencyHistogram
     }
 
     /// <summary>
-    /// Durations by powers of two: how many were below each bound and not below the one before, from the first that there was.
+    /// Groups the samples by powers of two, starting with the first nonempty group. Each count covers the range from the previous bound up
+    /// to, but excluding, its own.
     /// </summary>
-    public IEnumerable<(long BelowMicroseconds, long Count)> ByPowersOfTwo()
+    public IEnumerable<(long BelowMicroseconds, long Count)> GroupByPowersOfTwo()
     {
         long below = 0;
         for (int power = 0; below < Count; power++)
         {
             long count = 0;
-            for (int bucket = BucketOf((1L << power) >> 1); bucket < BucketOf(1L << power); bucket++)
+            for (int bucket = GetBucket((1L << power) >> 1); bucket < GetBucket(1L << power); bucket++)
             {
                 count += _counts[bucket];
             }
@@ -81,14 +82,14 @@ internal sealed class LatencyHistogram
         }
     }
 
-    // The first 64 buckets are one microsecond wide; after that, each power of two has 64.
-    private static int BucketOf(long value)
+    // The first 64 buckets are one microsecond wide. After that, each power of two has 64 buckets.
+    private static int GetBucket(long value)
     {
         int shift = Math.Max(0, BitOperations.Log2((ulong)Math.Max(value, 1)) - SubBits);
         return (shift * SubBuckets) + (int)(value >> shift);
     }
 
-    private static long UpperBound(int bucket)
+    private static long GetUpperBound(int bucket)
     {
         int shift = Math.Max(0, (bucket / SubBuckets) - 1);
         return ((bucket - ((long)shift * SubBuckets)) << shift) + ((1L << shift) - 1);

@@ -7,35 +7,35 @@ using Cairn.Hosting.Options;
 namespace Cairn.Cli.Cluster;
 
 /// <summary>
-/// Finds the cluster to use. It tries --conf, $CAIRN_CONF, the dev cluster that runs here, and then the cluster of this host.
+/// Finds the cluster to use. Tries --conf, $CAIRN_CONF, the running dev cluster and this host's configuration file, in that order.
 /// </summary>
 internal static class ClusterDiscovery
 {
     public static CairnConfig LoadConfig(string? confOption, string entity, IReadOnlyList<KeyValuePair<string, string>> overrides) =>
-        KnownOptions.LoadConfig(FindConf(confOption), entity, overrides);
+        KnownOptions.LoadConfig(FindConfigFile(confOption), entity, overrides);
 
-    public static string FindConf(string? confOption)
+    public static string FindConfigFile(string? confOption)
     {
         if (confOption is not null)
         {
             return confOption;
         }
 
-        if (ConfigFiles.FromEnvironment is { } fromEnvironment)
+        if (ConfigFileLocator.EnvironmentPath is { } fromEnvironment)
         {
             return fromEnvironment;
         }
 
-        if (DevPointer.FindRunning() is { } dev)
+        if (DevClusterPointerFile.FindRunning() is { } dev)
         {
             return dev.ConfPath;
         }
 
-        return File.Exists(ConfigFiles.System)
-            ? ConfigFiles.System
+        return File.Exists(ConfigFileLocator.SystemPath)
+            ? ConfigFileLocator.SystemPath
             : throw new CliException(
                 ErrorCode.ConfigUnreadable,
-                "no cluster found: no --conf, no $CAIRN_CONF, no running dev cluster ('cairn dev up' starts one), "
-                + $"and no {ConfigFiles.System}");
+                $"no cluster configuration found: {ConfigFileLocator.SystemPath} does not exist; "
+                + "specify a file with --conf or $CAIRN_CONF, or start a dev cluster with 'cairn dev up'");
     }
 }

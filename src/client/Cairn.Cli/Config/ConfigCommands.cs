@@ -9,59 +9,62 @@ using Wire = Cairn.Maps.Commands.Command;
 
 namespace Cairn.Cli.Config;
 
-/// <summary>`cairn config`: options that the monitors keep. They take the place of those in files.</summary>
+/// <summary>`cairn config`: manages the options stored by the monitors, which override those in configuration files.</summary>
 internal static class ConfigCommands
 {
-    private static readonly Argument<string> Who = new("who") { Description = "Whose: global, mon, osd, or one daemon's, such as osd.3." };
-    private static readonly Argument<string> Name = new("name") { Description = "The option." };
+    private static readonly Argument<string> EntityArgument = new("who")
+        { Description = "Daemons that the option applies to: global, mon, osd, or a single daemon such as osd.3." };
+    private static readonly Argument<string> Name = new("name") { Description = "Option name." };
 
-    public static Command Create() => new("config", "Options that the monitors keep for all, and those by which a daemon goes.")
+    public static Command Create() => new("config", "Manage the central configuration and show the options that daemons are using.")
     {
-        Set(), Remove(), Get(), Dump(), Show(), Explain(),
+        CreateSetCommand(), CreateRemoveCommand(), CreateGetCommand(), CreateDumpCommand(), CreateShowCommand(), CreateHelpCommand(),
     };
 
-    private static Command Set()
+    private static Command CreateSetCommand()
     {
-        Argument<string> value = new("value") { Description = "Its value." };
-        Command set = new("set", "Sets an option. Daemons that run obey within seconds, if they can.") { Who, Name, value };
-        return set.Runs(async (cli, cancellationToken) =>
+        Argument<string> value = new("value") { Description = "Option value." };
+        Command set = new("set", "Set an option. Running daemons apply it within seconds, unless it requires a restart.")
+            { EntityArgument, Name, value };
+        return set.WithAction(async (cli, cancellationToken) =>
         {
-            ConfigSet change = new() { Section = cli.Get(Who), Name = cli.Get(Name), Value = cli.Get(value) };
-            await cli.ApplyAsync(new Wire { ConfigSet = change }, cancellationToken);
-            if (KnownOptions.Find(cli.Get(Name)) is { TakesRestart: true } option)
+            ConfigSet change = new() { Section = cli.Get(EntityArgument), Name = cli.Get(Name), Value = cli.Get(value) };
+            await cli.ExecuteCommandAsync(new Wire { ConfigSet = change }, cancellationToken);
+            if (KnownOptions.Find(cli.Get(Name)) is { RequiresRestart: true } option)
             {
-                await cli.Error.WriteLineAsync($"daemons go by {option.Name} from their next start on");
+                await cli.Error.WriteLineAsync($"{option.Name} takes effect when the daemons are restarted");
             }
         });
     }
 
-    private static Command Show()
+    private static Command CreateShowCommand()
     {
-        Argument<string> daemon = new("daemon") { Description = "osd.3, or mon.a." };
-        Argument<string> part = new("name") { Description = "An option, or a part of its name.", DefaultValueFactory = _ => "" };
-        Option<bool> all = new("--all") { Description = "Those at their defaults, too." };
-        Command show = new("show", "Shows by which options a daemon goes now, and where each comes from.") { daemon, part, all };
-        return show.Runs(async (cli, cancellationToken) =>
+        Argument<string> daemon = new("daemon") { Description = "Daemon name, for example osd.3 or mon.a." };
+        Argument<string> part = new("name") { Description = "Option name, or part of one.", DefaultValueFactory = _ => "" };
+        Option<bool> all = new("--all") { Description = "Include options that have their default value." };
+        Command show = new("show", "Show the effective configuration of a running daemon and the source of each value.")
+            { daemon, part, all };
+        return show.WithAction(async (cli, cancellationToken) =>
         {
-            string wanted = OptionCatalog.Normalize(cli.Get(part));
-            bool isAll = cli.Get(all) || wanted.Length > 0;
-            ShowConfigReply reply = await DaemonOptions.AskAsync(cli, cli.Get(daemon), isAll, cancellationToken);
-            IReadOnlyList<OptionInForceView> view =
+            string filter = OptionCatalog.NormalizeName(cli.Get(part));
+            bool includeDefaults = cli.Get(all) || filter.Length > 0;
+            ShowConfigReply reply = await DaemonConfigQuery.QueryAsync(cli, cli.Get(daemon), includeDefaults, cancellationToken);
+            IReadOnlyList<EffectiveOptionView> view =
             [
-                .. reply.Options.Where(o => o.Name.Contains(wanted, StringComparison.Ordinal))
-                    .Select(static o => new OptionInForceView(o.Name, o.Value, o.Origin, o.Next)),
+                .. reply.Options.Where(o => o.Name.Contains(filter, StringComparison.Ordinal))
+                    .Select(static o => new EffectiveOptionView(o.Name, o.Value, o.Origin, o.PendingValue)),
             ];
-            if (view.Count == 0 && wanted.Length > 0)
+            if (view.Count == 0 && filter.Length > 0)
             {
-                throw new CliException(ErrorCode.OptionUnknown, $"there is no option '{wanted}'");
+                throw new CliException(ErrorCode.OptionUnknown, $"no option matches '{filter}'");
             }
 
             cli.Show(view, output =>
             {
-                TextTable table = new("OPTION", "VALUE", "FROM", "AFTER A RESTART");
-                foreach (OptionInForceView option in view)
+                TextTable table = new("OPTION", "VALUE", "SOURCE", "AFTER RESTART");
+                foreach (EffectiveOptionView option in view)
                 {
-                    table.Add(option.Name, option.Value, option.Origin, option.Next);
+                    table.AddRow(option.Name, option.Value, option.Origin, option.Next);
                 }
 
                 table.Write(output);
@@ -69,37 +72,43 @@ internal static class ConfigCommands
         });
     }
 
-    private static Command Remove() => new Command("rm", "Removes an option: then files and defaults hold again.") { Who, Name }.Runs(
-        (cli, cancellationToken) => cli.ApplyAsync(
-            new Wire { ConfigRemove = new ConfigRemove { Section = cli.Get(Who), Name = cli.Get(Name) } }, cancellationToken));
+    private static Command CreateRemoveCommand() =>
+        new Command(
+            "rm", "Remove an option from the central configuration, so that the value from the configuration file or the default applies.")
+            { EntityArgument, Name }.WithAction(
+        (cli, cancellationToken) => cli.ExecuteCommandAsync(
+            new Wire { ConfigRemove = new ConfigRemove { Section = cli.Get(EntityArgument), Name = cli.Get(Name) } }, cancellationToken));
 
-    private static Command Get()
+    private static Command CreateGetCommand()
     {
-        Argument<string> entity = new("entity") { Description = "A daemon: osd.3." };
-        return new Command("get", "Shows what the monitors keep for one daemon; the last of several lines holds.") { entity }.Runs(
-            (cli, cancellationToken) => ShowAsync(cli, cli.Get(entity), cancellationToken));
+        Argument<string> entity = new("entity") { Description = "Daemon name, for example osd.3." };
+        return new Command(
+            "get", "Show the central configuration options that apply to a daemon. If an option is listed more than once, "
+                + "the last entry takes effect.") { entity }.WithAction(
+            (cli, cancellationToken) => ShowCentralConfigAsync(cli, cli.Get(entity), cancellationToken));
     }
 
-    private static Command Dump() => new Command("dump", "Shows all options that the monitors keep.").Runs((cli, cancellationToken) =>
-        ShowAsync(cli, "", cancellationToken));
+    private static Command CreateDumpCommand() =>
+        new Command("dump", "Show all options in the central configuration.").WithAction((cli, cancellationToken) =>
+        ShowCentralConfigAsync(cli, "", cancellationToken));
 
-    private static Command Explain()
+    private static Command CreateHelpCommand()
     {
         Argument<string> part = new("name")
         {
-            Description = "An option, or a part of its name. Else all are shown.", DefaultValueFactory = _ => "",
+            Description = "Option name, or part of one. Default: all options.", DefaultValueFactory = _ => "",
         };
-        Command help = new("help", "Shows what options there are, in files and here: their defaults, ranges and meaning.") { part };
-        return help.Runs((cli, _) =>
+        Command help = new("help", "Describe the available configuration options, with their defaults and allowed values.") { part };
+        return help.WithAction((cli, _) =>
         {
-            string wanted = OptionCatalog.Normalize(cli.Get(part));
+            string filter = OptionCatalog.NormalizeName(cli.Get(part));
             IReadOnlyList<OptionView> found =
             [
-                .. KnownOptions.All.Where(o => o.Name.Contains(wanted, StringComparison.Ordinal)).Select(OptionView.Of),
+                .. KnownOptions.All.Where(o => o.Name.Contains(filter, StringComparison.Ordinal)).Select(OptionView.From),
             ];
             if (found.Count == 0)
             {
-                throw new CliException(ErrorCode.OptionUnknown, $"there is no option '{wanted}'");
+                throw new CliException(ErrorCode.OptionUnknown, $"no option matches '{filter}'");
             }
 
             cli.Show(found, output =>
@@ -108,14 +117,14 @@ internal static class ConfigCommands
                 {
                     output.WriteLine(
                         $"{option.Name} = {option.Default ?? "(none)"}{(option.Allowed.Length > 0 ? $"   ({option.Allowed})" : "")}");
-                    output.WriteLine($"    {option.Description}{(option.TakesRestart ? " Holds from the next start on." : "")}");
+                    output.WriteLine($"    {option.Description}{(option.RequiresRestart ? " Requires a restart." : "")}");
                 }
             });
             return Task.CompletedTask;
         });
     }
 
-    private static async Task ShowAsync(Invocation cli, string entity, CancellationToken cancellationToken)
+    private static async Task ShowCentralConfigAsync(Invocation cli, string entity, CancellationToken cancellationToken)
     {
         GetConfigReply reply = await cli.Monitors.CallAsync(
             (m, options) => m.GetConfigAsync(new GetConfigRequest { Entity = entity }, options), cancellationToken);
@@ -127,7 +136,7 @@ internal static class ConfigCommands
                 TextTable table = new("WHO", "OPTION", "VALUE");
                 foreach (ConfigView option in view)
                 {
-                    table.Add(option.Who, option.Name, option.Value);
+                    table.AddRow(option.Who, option.Name, option.Value);
                 }
 
                 table.Write(output);
@@ -136,19 +145,19 @@ internal static class ConfigCommands
 }
 
 /// <param name="Next">The value after a restart, or empty if it is the same.</param>
-internal sealed record OptionInForceView(string Name, string Value, string Origin, string Next);
+internal sealed record EffectiveOptionView(string Name, string Value, string Origin, string Next);
 
 internal sealed record ConfigView(string Who, string Name, string Value);
 
-/// <param name="Default">Null: it has to be set where it is needed.</param>
-/// <param name="Allowed">"between 1 and 64"; empty: any value of its kind.</param>
-internal sealed record OptionView(string Name, string Kind, string? Default, string Allowed, string Description, bool TakesRestart)
+/// <param name="Default">The default value, or null if the option must be set wherever it is needed.</param>
+/// <param name="Allowed">The allowed values, such as "between 1 and 64". Empty if any value of the option's type is allowed.</param>
+internal sealed record OptionView(string Name, string Kind, string? Default, string Allowed, string Description, bool RequiresRestart)
 {
-    public static OptionView Of(ConfigOption option) => new(
+    public static OptionView From(ConfigOption option) => new(
         option.Name,
         option.Kind.ToString().ToLowerInvariant(),
         option.Default,
-        option.Choices.Count > 0 ? string.Join(", ", option.Choices) : OptionValue.RangeOf(option),
+        option.Choices.Count > 0 ? string.Join(", ", option.Choices) : OptionValueParser.FormatRange(option),
         option.Doc,
-        option.TakesRestart);
+        option.RequiresRestart);
 }

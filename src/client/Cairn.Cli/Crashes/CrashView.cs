@@ -15,13 +15,14 @@ internal sealed record CrashView(
     string Stack,
     IReadOnlyList<string> Log)
 {
-    public static CrashView Of(CrashReport of) =>
-        new(of.Id, of.Daemon, of.UnixMs, of.Version, of.Times, of.Archived, of.Reason, of.Stack, [.. of.Log]);
+    public static CrashView From(CrashReport report) =>
+        new(report.Id, report.Daemon, report.UnixMs, report.Version, report.CrashCount, report.Archived, report.Reason, report.Stack,
+            [.. report.Log]);
 
     public void Write(TextWriter output)
     {
-        string often = Times > 1 ? $", {Times} times; this is the last" : "";
-        WriteLines(output, "", [$"{Daemon} {Version} at {Units.Timestamp(UnixMs)}{often}", Reason]);
+        string repeats = Times > 1 ? $" (latest of {Times} occurrences)" : "";
+        WriteLines(output, "", [$"{Daemon} {Version} at {UnitFormatter.FormatTimestamp(UnixMs)}{repeats}", Reason]);
         if (Stack.Length > 0)
         {
             output.WriteLine("exception:");
@@ -29,7 +30,7 @@ internal sealed record CrashView(
         }
 
         string journal = $"journalctl -u cairn-{Daemon.Replace('.', '@')}";
-        WriteLines(output, "", [Log.Count > 0 ? "last lines of its log:" : $"its last lines are in its host's journal: {journal}"]);
+        WriteLines(output, "", [Log.Count > 0 ? "recent log lines:" : $"for recent log lines, run this on the daemon's host: {journal}"]);
         WriteLines(output, "    ", Log);
     }
 
@@ -37,7 +38,7 @@ internal sealed record CrashView(
     {
         foreach (string line in lines)
         {
-            output.WriteLine(indent + PrintableText.Of(line.TrimEnd('\r')));
+            output.WriteLine(indent + PrintableText.Sanitize(line.TrimEnd('\r')));
         }
     }
 }

@@ -6,37 +6,40 @@ using Cairn.Crush.Tools;
 
 namespace Cairn.Cli.Crush;
 
-/// <summary>`cairn crush compare`: what a change of the map would move, and how long that takes.</summary>
+/// <summary>`cairn crush compare`: estimates how much data a map change would move and how long that would take.</summary>
 internal static class CrushCompareCommand
 {
-    private static readonly Argument<string> Before = new("before") { Description = "The map as it is." };
-    private static readonly Argument<string> After = new("after") { Description = "The map as it would be." };
-    private static readonly Option<int> Rule = new("--rule") { Description = "The rule's id, in both. Default 0.", HelpName = "ID" };
+    private static readonly Argument<string> Before = new("before") { Description = "File that contains the current CRUSH map." };
+    private static readonly Argument<string> After = new("after") { Description = "File that contains the proposed CRUSH map." };
+    private static readonly Option<int> Rule = new("--rule")
+        { Description = "ID of the rule, which must exist in both maps. Default: 0.", HelpName = "ID" };
     private static readonly Option<int> NumRep =
-        new("--num-rep") { Description = "Replicas or shards. Default 3.", HelpName = "N", DefaultValueFactory = _ => 3 };
+        new("--num-rep")
+            { Description = "Number of replicas to map for each PG. Default: 3.", HelpName = "N", DefaultValueFactory = _ => 3 };
     private static readonly Option<int> Pgs =
-        new("--pgs") { Description = "PGs to map. Default 32768.", HelpName = "N", DefaultValueFactory = _ => 32768 };
+        new("--pgs") { Description = "Number of PGs to map. Default: 32768.", HelpName = "N", DefaultValueFactory = _ => 32768 };
     private static readonly Option<int?> PoolId =
-        new("--pool-id") { Description = "Hashes the pool into the input, as PGs of a pool are.", HelpName = "ID" };
-    private static readonly Option<string[]> BeforeWeight = WeightOption("--weight-before", "before");
-    private static readonly Option<string[]> AfterWeight = WeightOption("--weight-after", "after");
-    private static readonly Option<long> Bytes = Arguments.Bytes(
-        "--bytes", "Data in the cluster, all replicas counted: turns shares into bytes.", "0", long.MaxValue);
-    private static readonly Option<long> Rate = Arguments.Bytes(
-        "--rate", "Bytes a second that recovery moves: turns bytes into time.", "0", long.MaxValue);
+        new("--pool-id")
+            { Description = "Hash this pool ID into each CRUSH input value, to reproduce the PG placement of that pool.", HelpName = "ID" };
+    private static readonly Option<string[]> BeforeWeight = CreateWeightOption("--weight-before", "before");
+    private static readonly Option<string[]> AfterWeight = CreateWeightOption("--weight-after", "after");
+    private static readonly Option<long> Bytes = ArgumentFactory.CreateBytesOption(
+        "--bytes", "Total data in the cluster, including all replicas. Used to estimate the bytes moved.", "0", long.MaxValue);
+    private static readonly Option<long> Rate = ArgumentFactory.CreateBytesOption(
+        "--rate", "Recovery throughput in bytes per second. Used to estimate the duration.", "0", long.MaxValue);
 
-    public static Command Create() => new Command("compare", "Shows how much data moves if one map replaces another.")
+    public static Command Create() => new Command("compare", "Estimate how much data moves if one CRUSH map replaces another.")
     {
         Before, After, Rule, NumRep, Pgs, PoolId, BeforeWeight, AfterWeight, Bytes, Rate,
-    }.Runs((cli, _) =>
+    }.WithAction((cli, _) =>
     {
         Run(cli);
         return Task.CompletedTask;
     });
 
-    private static Option<string[]> WeightOption(string name, string when) => new(name)
+    private static Option<string[]> CreateWeightOption(string name, string when) => new(name)
     {
-        Description = $"OSD WEIGHT: the override weight (reweight) of a device {when} the change. May be repeated.",
+        Description = $"Set the override weight (reweight) of a device {when} the change. Can be repeated.",
         HelpName = "OSD WEIGHT",
         Arity = new ArgumentArity(2, 100_000),
         AllowMultipleArgumentsPerToken = true,
@@ -45,26 +48,26 @@ internal static class CrushCompareCommand
 
     private static void Run(Invocation cli)
     {
-        CrushMap before = CrushFiles.Read(cli.Get(Before));
-        CrushMap after = CrushFiles.Read(cli.Get(After));
+        CrushMap before = CrushMapFile.Read(cli.Get(Before));
+        CrushMap after = CrushMapFile.Read(cli.Get(After));
         (int rule, int numRep, int pgs) = (cli.Get(Rule), cli.Get(NumRep), cli.Get(Pgs));
         if (!before.Rules.ContainsKey(rule) || !after.Rules.ContainsKey(rule))
         {
-            throw new CliException(ErrorCode.CrushRuleNotFound, $"rule {rule} is not in both maps");
+            throw new CliException(ErrorCode.CrushRuleNotFound, $"rule {rule} must exist in both maps");
         }
 
         if (numRep is <= 0 or > 1000 || pgs is <= 0 or > 10_000_000)
         {
-            throw new CliException(ErrorCode.Usage, "--num-rep is between 1 and 1000, --pgs between 1 and 10000000");
+            throw new CliException(ErrorCode.Usage, "--num-rep must be between 1 and 1000, and --pgs between 1 and 10000000");
         }
 
         uint[] inputs =
             [.. Enumerable.Range(0, pgs).Select(x => cli.Get(PoolId) is int pool ? CrushHash.Hash((uint)x, (uint)pool) : (uint)x)];
-        CrushMovement movement = CrushFiles.Guard(() => CrushMovement.Compare(
+        DataMovementEstimate movement = CrushMapFile.TranslateErrors(() => DataMovementEstimate.Compare(
             before,
-            CrushTester.BuildWeights(before, CrushFiles.ParseWeights(cli.Get(BeforeWeight)!)),
+            CrushTester.BuildWeights(before, CrushMapFile.ParseWeights(cli.Get(BeforeWeight)!)),
             after,
-            CrushTester.BuildWeights(after, CrushFiles.ParseWeights(cli.Get(AfterWeight)!)),
+            CrushTester.BuildWeights(after, CrushMapFile.ParseWeights(cli.Get(AfterWeight)!)),
             rule,
             numRep,
             inputs));
@@ -75,14 +78,15 @@ internal static class CrushCompareCommand
 
     private static void Write(CrushCompareView view, TextWriter output)
     {
-        CrushMovement movement = view.Movement;
+        DataMovementEstimate movement = view.Movement;
         output.WriteLine(
-            FormattableString.Invariant($"ideal           {movement.Ideal * 100:F4} % of the data: the weight that changes hands"));
+            FormattableString.Invariant(
+                $"ideal           {movement.Ideal * 100:F4}% of the data (the share of weight that is reassigned)"));
         output.WriteLine(FormattableString.Invariant(
-            $"moved           {movement.MovedShare * 100:F4} % of the replicas ({movement.Moved} of {movement.Replicas})"));
-        output.WriteLine(FormattableString.Invariant($"places changed  {movement.PlacesChangedShare * 100:F4} %"));
+            $"moved           {movement.MovedShare * 100:F4}% of the replicas ({movement.Moved} of {movement.Replicas})"));
+        output.WriteLine(FormattableString.Invariant($"slots changed   {movement.PositionsChangedShare * 100:F4}%"));
         output.WriteLine(FormattableString.Invariant(
-            $"PGs touched     {movement.InputsTouchedShare * 100:F4} % ({movement.InputsTouched} of {movement.Inputs})"));
+            $"PGs affected    {movement.InputsTouchedShare * 100:F4}% ({movement.InputsTouched} of {movement.Inputs})"));
         if (view.MovedBytes is { } moved)
         {
             output.WriteLine(FormattableString.Invariant($"data            {(double)moved / (1L << 30):N1} GiB"));
@@ -95,6 +99,6 @@ internal static class CrushCompareCommand
     }
 }
 
-/// <param name="MovedBytes">Null: nobody said how much data there is.</param>
+/// <param name="MovedBytes">Null if the amount of data was not given.</param>
 /// <param name="Seconds">Null if the amount of data or the transfer rate was not given.</param>
-internal sealed record CrushCompareView(CrushMovement Movement, long? MovedBytes, double? Seconds);
+internal sealed record CrushCompareView(DataMovementEstimate Movement, long? MovedBytes, double? Seconds);

@@ -6,61 +6,65 @@ using Cairn.Crush.Tools;
 
 namespace Cairn.Cli.Crush;
 
-/// <summary>`cairn crush`: CRUSH maps on this machine, without a cluster; what `crushtool` does.</summary>
+/// <summary>`cairn crush`: works on local CRUSH map files without a cluster, like `crushtool`.</summary>
 internal static class CrushOfflineCommands
 {
     private static readonly Argument<string> MapFile =
-        new("map") { Description = "A CRUSH map, as text or compiled; - is standard input." };
+        new("map") { Description = "CRUSH map file, text or compiled, or - for standard input." };
     private static readonly Option<string> Out =
-        new("-o", "--output") { Description = "Where to write; standard output if not given.", HelpName = "FILE" };
+        new("-o", "--output") { Description = "Output file. Default: standard output.", HelpName = "FILE" };
 
-    public static Command Create() => new("crush", "Works on CRUSH maps: check, test, compare, build, show.")
+    public static Command Create() => new("crush", "Check, test, compare, build and display CRUSH map files offline.")
     {
-        Compile(), Decompile(), CrushTestCommand.Create(), CrushCompareCommand.Create(), Build(), Tree(),
+        CreateCompileCommand(), CreateDecompileCommand(), CrushTestCommand.Create(), CrushCompareCommand.Create(), CreateBuildCommand(),
+        CreateTreeCommand(),
     };
 
-    private static Command Compile()
+    private static Command CreateCompileCommand()
     {
-        Option<bool> binary = new("--binary") { Description = "Writes Ceph's compiled form, as `crushtool -c` does, in place of text." };
-        return new Command("compile", "Checks a map, and writes it out canonically: with all ids, shadow trees and weights.")
+        Option<bool> binary = new("--binary") { Description = "Write Ceph's binary format, like 'crushtool -c', instead of text." };
+        return new Command("compile", "Validate a CRUSH map and write it in canonical form, with explicit IDs, shadow trees and weights.")
         {
             MapFile, Out, binary,
-        }.Runs(
-            (cli, ct) => CrushFiles.WriteAsync(cli, CrushFiles.Read(cli.Get(MapFile)), cli.Get(Out), cli.Get(binary), ct));
+        }.WithAction(
+            (cli, ct) => CrushMapFile.WriteAsync(cli, CrushMapFile.Read(cli.Get(MapFile)), cli.Get(Out), cli.Get(binary), ct));
     }
 
-    private static Command Decompile()
+    private static Command CreateDecompileCommand()
     {
         Option<CrushTextDialect> dialect = new("--dialect")
         {
             Description =
-                "Any: weights that read back the same. Pacific: as Ceph 16 prints, 3 decimals. Quincy: as later releases, 5 decimals.",
+                "Weight format: Any (round-trips exactly), Pacific (3 decimals, like Ceph 16) or Quincy (5 decimals, like later releases).",
         };
-        return new Command("decompile", "Writes a map in the text form of `crushtool -d`.") { MapFile, Out, dialect }.Runs((cli, ct) =>
-            CrushFiles.WriteTextAsync(cli, CrushText.Write(CrushFiles.Read(cli.Get(MapFile)), cli.Get(dialect)), cli.Get(Out), ct));
+        return new Command("decompile", "Write a CRUSH map in the text format of 'crushtool -d'.") { MapFile, Out, dialect }.WithAction(
+            (cli, ct) =>
+            CrushMapFile.WriteTextAsync(cli, CrushText.Write(CrushMapFile.Read(cli.Get(MapFile)), cli.Get(dialect)), cli.Get(Out), ct));
     }
 
-    private static Command Build()
+    private static Command CreateBuildCommand()
     {
-        Option<int> count = new("--num-osds") { Description = "Devices.", Required = true, HelpName = "N" };
+        Option<int> count = new("--num-osds") { Description = "Number of OSDs in the generated map.", Required = true, HelpName = "N" };
         Argument<string[]> layers = new("layer")
         {
-            Description = "TYPE ALGORITHM SIZE for each level, from the lowest; size 0 is one bucket of all.",
+            Description = "TYPE ALGORITHM SIZE for each layer, lowest first. A size of 0 puts all items in one bucket.",
             Arity = ArgumentArity.OneOrMore,
         };
-        return new Command("build", "Builds a map of layers: --num-osds 320 node straw2 4 rack straw2 20 root straw2 0.")
+        return new Command(
+            "build", "Build a CRUSH map from layers of buckets, for example: --num-osds 320 node straw2 4 rack straw2 20 root straw2 0.")
         {
             count, layers, Out,
-        }.Runs((cli, ct) =>
+        }.WithAction((cli, ct) =>
         {
-            CrushMap map = CrushFiles.Guard(() => CrushLayer.Build(cli.Get(count), ParseLayers(cli.Get(layers))));
-            return CrushFiles.WriteAsync(cli, map, cli.Get(Out), binary: false, ct);
+            CrushMap map = CrushMapFile.TranslateErrors(() => CrushLayer.Build(cli.Get(count), ParseLayers(cli.Get(layers))));
+            return CrushMapFile.WriteAsync(cli, map, cli.Get(Out), binary: false, ct);
         });
     }
 
-    private static Command Tree() => new Command("tree", "Shows the hierarchy of a map.") { MapFile }.Runs((cli, _) =>
+    private static Command CreateTreeCommand() =>
+        new Command("tree", "Show the bucket hierarchy of a CRUSH map file.") { MapFile }.WithAction((cli, _) =>
     {
-        CrushTreeView.Show(cli, CrushFiles.Read(cli.Get(MapFile)));
+        CrushTreeView.Show(cli, CrushMapFile.Read(cli.Get(MapFile)));
         return Task.CompletedTask;
     });
 
@@ -68,7 +72,7 @@ internal static class CrushOfflineCommands
     {
         if (words.Length % 3 != 0)
         {
-            throw new CliException(ErrorCode.Usage, "layers are given as triples: TYPE ALGORITHM SIZE");
+            throw new CliException(ErrorCode.Usage, "each layer requires three values: TYPE ALGORITHM SIZE");
         }
 
         var layers = new List<CrushLayer>();
@@ -76,10 +80,10 @@ internal static class CrushOfflineCommands
         {
             BucketAlgorithm algorithm = BucketAlgorithmNames.Find(layer[1])
                 ?? throw new CliException(
-                    ErrorCode.Usage, $"'{layer[1]}' is no bucket algorithm: expected uniform, list, tree, straw or straw2");
+                    ErrorCode.Usage, $"unknown bucket algorithm '{layer[1]}': expected uniform, list, tree, straw or straw2");
             if (!int.TryParse(layer[2], out int size))
             {
-                throw new CliException(ErrorCode.Usage, $"'{layer[2]}' is no size");
+                throw new CliException(ErrorCode.Usage, $"invalid layer size '{layer[2]}': expected an integer");
             }
 
             layers.Add(new CrushLayer(layer[0], algorithm, size));

@@ -4,7 +4,7 @@ using Cairn.Crush;
 
 namespace Cairn.Cli.Crush;
 
-/// <summary>A bucket or device of a map's hierarchy, parents before children; what is in no bucket comes last.</summary>
+/// <summary>A bucket or device in a map's hierarchy. Parents precede their children, and devices that are in no bucket come last.</summary>
 internal sealed record CrushTreeRow(int Id, string Name, string Type, int Depth, double Weight, string? Class = null);
 
 internal static class CrushTreeView
@@ -14,39 +14,39 @@ internal static class CrushTreeView
         List<CrushTreeRow> rows = [];
         foreach (CrushBucket root in map.Tree.Roots)
         {
-            Add(map, rows, root.Id, root.Weight, 0);
+            AddSubtreeRows(map, rows, root.Id, root.Weight, 0);
         }
 
-        foreach (CrushDevice device in map.Devices.Values.Where(d => map.Tree.WeightOf(d.Id) is null))
+        foreach (CrushDevice device in map.Devices.Values.Where(d => map.Tree.GetWeight(d.Id) is null))
         {
-            Add(map, rows, device.Id, 0, 0);
+            AddSubtreeRows(map, rows, device.Id, 0, 0);
         }
 
         cli.Show<IReadOnlyList<CrushTreeRow>>(rows, output => Write(rows, output));
     }
 
-    private static void Add(CrushMap map, List<CrushTreeRow> rows, int id, uint weight, int depth)
+    private static void AddSubtreeRows(CrushMap map, List<CrushTreeRow> rows, int id, uint weight, int depth)
     {
         string? deviceClass = map.Devices.TryGetValue(id, out CrushDevice? device) ? device.Class : null;
-        rows.Add(new CrushTreeRow(id, map.Tree.NameOf(id), map.Tree.TypeNameOf(id), depth, weight / 65536.0, deviceClass));
+        rows.Add(new CrushTreeRow(id, map.Tree.GetName(id), map.Tree.GetTypeName(id), depth, weight / 65536.0, deviceClass));
         if (id < 0)
         {
             foreach (CrushItem item in map.Buckets[id].Items)
             {
-                Add(map, rows, item.Id, item.Weight, depth + 1);
+                AddSubtreeRows(map, rows, item.Id, item.Weight, depth + 1);
             }
         }
     }
 
     private static void Write(IReadOnlyList<CrushTreeRow> rows, TextWriter output)
     {
-        TextTable table = new TextTable("ID", "CLASS", "WEIGHT", "TYPE NAME").Right(0, 2);
+        TextTable table = new TextTable("ID", "CLASS", "WEIGHT", "TYPE NAME").AlignRight(0, 2);
         foreach (CrushTreeRow row in rows)
         {
-            table.Add(
+            table.AddRow(
                 row.Id.ToString(CultureInfo.InvariantCulture),
                 row.Class ?? "",
-                Units.Number(row.Weight, "0.00000"),
+                UnitFormatter.FormatNumber(row.Weight, "0.00000"),
                 new string(' ', 4 * row.Depth) + (row.Id >= 0 ? row.Name : $"{row.Type} {row.Name}"));
         }
 

@@ -1,38 +1,43 @@
 using System.Text.Json;
+using System.Text.Json.Serialization;
 using Cairn.Cli.Shell;
 
 namespace Cairn.Cli.Dev;
 
-/// <summary>A cluster of processes on this machine, as its folder's dev.json records it.</summary>
+/// <summary>A cluster of local processes, as recorded in dev.json in its directory.</summary>
 internal sealed record DevCluster
 {
     private const string FileName = "dev.json";
 
-    public required string Folder { get; init; }
+    [JsonPropertyName("folder")]
+    public required string RootDirectory { get; init; }
 
     public required Guid Fsid { get; init; }
 
-    /// <summary>Whether `cairn dev up` chose the folder; then `dev down` removes it.</summary>
-    public bool OwnsFolder { get; init; }
+    /// <summary>Whether `cairn dev up` chose the directory, in which case `dev down` removes it.</summary>
+    [JsonPropertyName("owns_folder")]
+    public bool OwnsDirectory { get; init; }
 
-    /// <summary>Monitors first, each kind by id.</summary>
+    /// <summary>The daemons: monitors first, then OSDs, each sorted by ID.</summary>
     public IReadOnlyList<DevDaemon> Daemons { get; init; } = [];
 
-    public string ConfPath => Path.Combine(Folder, "cairn.conf");
+    public string ConfPath => Path.Combine(RootDirectory, "cairn.conf");
 
     public IEnumerable<DevDaemon> Monitors => Daemons.Where(d => d.IsMonitor);
 
     public IEnumerable<DevDaemon> Osds => Daemons.Where(d => !d.IsMonitor);
 
-    public string LogOf(DevDaemon daemon) => Path.Combine(Folder, "log", daemon.Name + ".log");
+    public string GetLogPath(DevDaemon daemon) => Path.Combine(RootDirectory, "log", daemon.Name + ".log");
 
-    public string DataOf(DevDaemon daemon) => Path.Combine(Folder, daemon.Name);
+    public string GetDataDirectory(DevDaemon daemon) => Path.Combine(RootDirectory, daemon.Name);
 
-    public DevDaemon Find(string name) => Daemons.FirstOrDefault(d => d.Name == name)
+    public DevDaemon GetDaemon(string name) => Daemons.FirstOrDefault(d => d.Name == name)
         ?? throw new CliException(
-            ErrorCode.NotFound, $"the dev cluster in {Folder} has no '{name}': it has {string.Join(", ", Daemons.Select(d => d.Name))}");
+            ErrorCode.NotFound,
+            $"the dev cluster in {RootDirectory} has no daemon '{name}' "
+            + $"(its daemons: {string.Join(", ", Daemons.Select(d => d.Name))})");
 
-    public DevCluster With(IEnumerable<DevDaemon> changed)
+    public DevCluster WithDaemons(IEnumerable<DevDaemon> changed)
     {
         Dictionary<string, DevDaemon> byName = changed.ToDictionary(d => d.Name);
         return this with
@@ -41,9 +46,9 @@ internal sealed record DevCluster
         };
     }
 
-    public static DevCluster? TryLoad(string folder)
+    public static DevCluster? TryLoad(string directory)
     {
-        string path = Path.Combine(folder, FileName);
+        string path = Path.Combine(directory, FileName);
         if (!File.Exists(path))
         {
             return null;
@@ -52,50 +57,53 @@ internal sealed record DevCluster
         DevCluster? cluster;
         try
         {
-            cluster = JsonSerializer.Deserialize(File.ReadAllText(path), CliJson.Default.DevCluster);
+            cluster = JsonSerializer.Deserialize(File.ReadAllText(path), CliJsonContext.Default.DevCluster);
         }
         catch (JsonException e)
         {
-            throw new CliException(ErrorCode.FileCorrupt, $"{path} is damaged: {e.Message}");
+            throw new CliException(ErrorCode.FileCorrupt, $"{path} is corrupt: {e.Message}");
         }
 
-        return cluster is null || RealPath(cluster.Folder) == RealPath(folder)
+        return cluster is null || ResolvePath(cluster.RootDirectory) == ResolvePath(directory)
             ? cluster
             : throw new CliException(
                 ErrorCode.InvalidArgument,
-                $"{folder} is a copy of the dev cluster in {cluster.Folder}, or was moved from there: its files name that folder");
+                $"cannot use the dev cluster in {directory}: it was copied or moved from {cluster.RootDirectory}, "
+                + "and its files still refer to that directory");
     }
 
-    private static string RealPath(string folder)
+    private static string ResolvePath(string directory)
     {
-        string path = Path.TrimEndingDirectorySeparator(Path.GetFullPath(folder));
+        string path = Path.TrimEndingDirectorySeparator(Path.GetFullPath(directory));
         return Directory.Exists(path) ? Directory.ResolveLinkTarget(path, returnFinalTarget: true)?.FullName ?? path : path;
     }
 
-    /// <summary>Locks and reloads the cluster for a command that adds a daemon. Two at once would choose the same name.</summary>
-    public (DevCluster Cluster, IDisposable Turn) TakeTurn()
+    /// <summary>
+    /// Locks and reloads the cluster for a command that adds a daemon. Two concurrent commands would otherwise choose the same name.
+    /// </summary>
+    public (DevCluster Cluster, IDisposable Lock) LockAndReload()
     {
-        FileStream turn;
+        FileStream lockFile;
         try
         {
-            turn = new FileStream(Path.Combine(Folder, "dev.lock"), FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None);
+            lockFile = new FileStream(Path.Combine(RootDirectory, "dev.lock"), FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None);
         }
         catch (IOException e) when (e is not FileNotFoundException and not DirectoryNotFoundException)
         {
             throw new CliException(
                 ErrorCode.ConcurrentChange,
-                $"another command is adding a daemon to the dev cluster in {Folder}: try again when it is done");
+                $"another command is adding a daemon to the dev cluster in {RootDirectory}; try again when it has finished");
         }
 
-        return (TryLoad(Folder) ?? this, turn);
+        return (TryLoad(RootDirectory) ?? this, lockFile);
     }
 
-    /// <summary>Replaces the file whole: a reader never sees half of it.</summary>
+    /// <summary>Replaces the file atomically, so that a reader never sees partial contents.</summary>
     public void Save()
     {
-        string path = Path.Combine(Folder, FileName);
+        string path = Path.Combine(RootDirectory, FileName);
         string next = $"{path}.{Environment.ProcessId}";
-        File.WriteAllText(next, JsonSerializer.Serialize(this, CliJson.Default.DevCluster) + "\n");
+        File.WriteAllText(next, JsonSerializer.Serialize(this, CliJsonContext.Default.DevCluster) + "\n");
         File.Move(next, path, overwrite: true);
     }
 }

@@ -4,41 +4,42 @@ using Cairn.Cli.Shell;
 
 namespace Cairn.Cli.Dev;
 
-/// <summary>`cairn dev`: a whole cluster of real processes on loopback.</summary>
+/// <summary>`cairn dev`: runs a complete cluster of real processes on the loopback interface.</summary>
 internal static class DevCommands
 {
-    public static readonly Option<string?> Folder = new("--dir", "-d")
+    public static readonly Option<string?> DirectoryOption = new("--dir", "-d")
     {
-        Description = "The cluster's folder. Else the dev cluster that runs here.",
+        Description = "Directory of the dev cluster. Default: the dev cluster running on this host.",
         HelpName = "DIR",
     };
 
-    public static Command Create() => new("dev", "A whole cluster of separate processes on this machine, to try things and to test.")
+    public static Command Create() => new("dev", "Run a local cluster for development and testing.")
     {
         DevUpCommand.Create(),
         DevStatusCommand.Create(),
         DevDownCommand.Create(),
-        DevControlCommands.Start(),
-        DevControlCommands.Stop(),
-        DevControlCommands.Kill(),
-        DevControlCommands.Freeze(),
-        DevControlCommands.Thaw(),
-        DevControlCommands.AddOsd(),
-        DevControlCommands.AddMonitor(),
+        DevControlCommands.CreateStartCommand(),
+        DevControlCommands.CreateStopCommand(),
+        DevControlCommands.CreateKillCommand(),
+        DevControlCommands.CreateFreezeCommand(),
+        DevControlCommands.CreateThawCommand(),
+        DevControlCommands.CreateAddOsdCommand(),
+        DevControlCommands.CreateAddMonitorCommand(),
     };
 
-    /// <summary>The cluster that --dir, --conf, $CAIRN_CONF or the pointer file names, in that order.</summary>
-    public static DevCluster Find(Invocation cli)
+    /// <summary>Finds the cluster specified by --dir, --conf, $CAIRN_CONF or the pointer file, in that order.</summary>
+    public static DevCluster FindCluster(Invocation cli)
     {
-        string? folder = cli.Get(Folder);
-        if (folder is null && (cli.ConfPath ?? Environment.GetEnvironmentVariable("CAIRN_CONF")) is { Length: > 0 } conf)
+        string? directory = cli.Get(DirectoryOption);
+        if (directory is null && (cli.ConfPath ?? Environment.GetEnvironmentVariable("CAIRN_CONF")) is { Length: > 0 } conf)
         {
-            folder = Path.GetDirectoryName(Path.GetFullPath(conf));
+            directory = Path.GetDirectoryName(Path.GetFullPath(conf));
         }
 
-        return folder is null
-            ? DevPointer.Find() ?? throw new CliException(ErrorCode.DevClusterNotFound, "no dev cluster here: 'cairn dev up' starts one")
-            : DevCluster.TryLoad(Path.GetFullPath(folder)) ?? throw new CliException(
-                ErrorCode.DevClusterNotFound, $"there is no dev cluster in {folder}");
+        return directory is null
+            ? DevClusterPointerFile.Find()
+                ?? throw new CliException(ErrorCode.DevClusterNotFound, "no dev cluster found; run 'cairn dev up' to start one")
+            : DevCluster.TryLoad(Path.GetFullPath(directory)) ?? throw new CliException(
+                ErrorCode.DevClusterNotFound, $"no dev cluster found in {directory}");
     }
 }

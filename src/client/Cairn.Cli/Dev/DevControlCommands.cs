@@ -4,41 +4,43 @@ using Cairn.Hosting;
 
 namespace Cairn.Cli.Dev;
 
-/// <summary>Does to single daemons of a dev cluster what failures do to those of a real one.</summary>
+/// <summary>Commands that start, stop and inject failures into individual daemons of a dev cluster.</summary>
 internal static class DevControlCommands
 {
     private static readonly Argument<string[]> Names = new("name")
     {
-        Description = "Daemons: osd.2 mon.a, or 'all', 'osds', 'mons'.",
+        Description = "Daemon names, such as osd.2 or mon.a, or one of 'all', 'osds' and 'mons'.",
         Arity = ArgumentArity.OneOrMore,
     };
 
-    public static Command Start()
+    public static Command CreateStartCommand()
     {
-        Option<bool> noWait = new("--no-wait") { Description = "Do not wait until they serve." };
-        return new Command("start", "Starts daemons that do not run.")
+        Option<bool> noWait = new("--no-wait") { Description = "Do not wait for the daemons to become ready." };
+        return new Command("start", "Start daemons that are not running.")
         {
-            Names, DevCommands.Folder, noWait,
-        }.Runs(async (cli, cancellationToken) =>
+            Names, DevCommands.DirectoryOption, noWait,
+        }.WithAction(async (cli, cancellationToken) =>
         {
-            DevCluster cluster = DevCommands.Find(cli);
+            DevCluster cluster = DevCommands.FindCluster(cli);
             if (cli.Get(noWait))
             {
-                DevLauncher.StartDead(cluster, Chosen(cli, cluster));
+                DevLauncher.StartIfStopped(cluster, SelectDaemons(cli, cluster));
             }
             else
             {
-                await new DevLauncher(TextWriter.Null, cli.Time).ResumeAsync(cluster, Chosen(cli, cluster), cancellationToken);
+                await new DevLauncher(TextWriter.Null, cli.Time).StartStoppedDaemonsAsync(
+                    cluster, SelectDaemons(cli, cluster), cancellationToken);
             }
         });
     }
 
-    public static Command Stop() => new Command("stop", "Stops daemons with SIGTERM.")
+    public static Command CreateStopCommand() => new Command("stop", "Stop daemons with SIGTERM.")
     {
-        Names, DevCommands.Folder,
-    }.Runs(async (cli, cancellationToken) =>
+        Names, DevCommands.DirectoryOption,
+    }.WithAction(async (cli, cancellationToken) =>
     {
-        IReadOnlyList<DevDaemon> killed = await DevStopper.StopAsync(Chosen(cli, DevCommands.Find(cli)), cli.Time, cancellationToken);
+        IReadOnlyList<DevDaemon> killed = await DevDaemonStopper.StopAsync(
+            SelectDaemons(cli, DevCommands.FindCluster(cli)), cli.Time, cancellationToken);
         if (killed.Count > 0)
         {
             throw new CliException(
@@ -46,73 +48,76 @@ internal static class DevControlCommands
         }
     });
 
-    public static Command Kill() => new Command("kill", "Ends daemons with SIGKILL: a crash, but for that nobody is told of it.")
+    public static Command CreateKillCommand() =>
+        new Command("kill", "Kill daemons with SIGKILL to simulate a crash. No crash report is generated.")
     {
-        Names, DevCommands.Folder,
-    }.Runs(async (cli, cancellationToken) =>
+        Names, DevCommands.DirectoryOption,
+    }.WithAction(async (cli, cancellationToken) =>
     {
-        DevCluster cluster = DevCommands.Find(cli);
-        IReadOnlyList<DevDaemon> daemons = Chosen(cli, cluster);
-        await DevStopper.KillAsync(daemons, cli.Time, cancellationToken);
-        foreach (string folder in daemons.Select(cluster.DataOf).Where(Directory.Exists))
+        DevCluster cluster = DevCommands.FindCluster(cli);
+        IReadOnlyList<DevDaemon> daemons = SelectDaemons(cli, cluster);
+        await DevDaemonStopper.KillAsync(daemons, cli.Time, cancellationToken);
+        foreach (string directory in daemons.Select(cluster.GetDataDirectory).Where(Directory.Exists))
         {
-            RunningMark.Clear(folder); // This was deliberate, so it is not reported as a crash.
+            CrashMarker.Remove(directory); // This was deliberate, so it is not reported as a crash.
         }
     });
 
-    public static Command Freeze() => Signals("freeze", "Stops daemons with SIGSTOP: they hang.", Signal.Stop);
+    public static Command CreateFreezeCommand() =>
+        CreateSignalCommand("freeze", "Suspend daemons with SIGSTOP to simulate a hang.", Signal.Stop);
 
-    public static Command Thaw() => Signals("thaw", "Lets frozen daemons go on.", Signal.Continue);
+    public static Command CreateThawCommand() => CreateSignalCommand("thaw", "Resume suspended daemons with SIGCONT.", Signal.Continue);
 
-    public static Command AddOsd() => new Command("add-osd", "Adds one OSD and waits until it is up.")
+    public static Command CreateAddOsdCommand() => new Command("add-osd", "Add an OSD and wait until it is up.")
     {
-        DevCommands.Folder,
-    }.Runs(async (cli, cancellationToken) =>
+        DevCommands.DirectoryOption,
+    }.WithAction(async (cli, cancellationToken) =>
     {
-        (DevCluster cluster, IDisposable turn) = DevCommands.Find(cli).TakeTurn();
-        using (turn)
+        (DevCluster cluster, IDisposable clusterLock) = DevCommands.FindCluster(cli).LockAndReload();
+        using (clusterLock)
         {
             cluster = await new DevLauncher(TextWriter.Null, cli.Time).AddOsdAsync(cluster, cancellationToken);
         }
 
-        cli.Show(DevView.Of(cluster), output => output.WriteLine(cluster.Osds.Last().Name));
+        cli.Show(DevClusterView.From(cluster), output => output.WriteLine(cluster.Osds.Last().Name));
     });
 
-    public static Command AddMonitor()
+    public static Command CreateAddMonitorCommand()
     {
-        Command command = new("add-mon", "Adds one monitor and waits until it counts. 'cairn mon rm' removes one.") { DevCommands.Folder };
-        return command.Runs(async (cli, cancellationToken) =>
+        Command command = new("add-mon", "Add a monitor and wait until it joins the quorum. Use 'cairn mon rm' to remove one.")
+            { DevCommands.DirectoryOption };
+        return command.WithAction(async (cli, cancellationToken) =>
         {
-            (DevCluster cluster, IDisposable turn) = DevCommands.Find(cli).TakeTurn();
-            using (turn)
+            (DevCluster cluster, IDisposable clusterLock) = DevCommands.FindCluster(cli).LockAndReload();
+            using (clusterLock)
             {
                 cluster = await new DevLauncher(TextWriter.Null, cli.Time).AddMonitorAsync(cluster, cancellationToken);
             }
 
-            cli.Show(DevView.Of(cluster), output => output.WriteLine(cluster.Monitors.Last().Name));
+            cli.Show(DevClusterView.From(cluster), output => output.WriteLine(cluster.Monitors.Last().Name));
         });
     }
 
-    private static Command Signals(string name, string description, int signal) =>
-        new Command(name, description) { Names, DevCommands.Folder }.Runs((cli, _) =>
+    private static Command CreateSignalCommand(string name, string description, int signal) =>
+        new Command(name, description) { Names, DevCommands.DirectoryOption }.WithAction((cli, _) =>
         {
-            foreach (DevDaemon daemon in Chosen(cli, DevCommands.Find(cli)))
+            foreach (DevDaemon daemon in SelectDaemons(cli, DevCommands.FindCluster(cli)))
             {
                 if (!Signal.Send(daemon, signal))
                 {
-                    throw new CliException(ErrorCode.Unavailable, $"{daemon.Name} does not run");
+                    throw new CliException(ErrorCode.Unavailable, $"{daemon.Name} is not running");
                 }
             }
 
             return Task.CompletedTask;
         });
 
-    private static IReadOnlyList<DevDaemon> Chosen(Invocation cli, DevCluster cluster) =>
+    private static IReadOnlyList<DevDaemon> SelectDaemons(Invocation cli, DevCluster cluster) =>
         [.. cli.Get(Names).SelectMany(name => name switch
         {
             "all" => cluster.Daemons,
             "osds" => cluster.Osds,
             "mons" => cluster.Monitors,
-            _ => [cluster.Find(name)],
+            _ => [cluster.GetDaemon(name)],
         }).Distinct()];
 }

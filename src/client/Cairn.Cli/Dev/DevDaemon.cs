@@ -9,10 +9,10 @@ internal sealed record DevDaemon
 {
     public required string Name { get; init; }
 
-    /// <summary>0: not started.</summary>
+    /// <summary>The process ID, or 0 if the daemon has not been started.</summary>
     public int Pid { get; init; }
 
-    /// <summary>Clock ticks between the machine's boot and the process's start (field 22 of /proc/PID/stat).</summary>
+    /// <summary>The start time of the process, in clock ticks since boot (field 22 of /proc/PID/stat).</summary>
     public ulong StartTicks { get; init; }
 
     [JsonIgnore]
@@ -22,5 +22,5 @@ internal sealed record DevDaemon
     public string Id => Name[(Name.IndexOf('.', StringComparison.Ordinal) + 1)..];
 
     [JsonIgnore]
-    public bool IsAlive => ProcFs.Read(Pid) is { IsRunning: true } process && process.StartTicks == StartTicks;
+    public bool IsAlive => ProcessStat.Read(Pid) is { IsRunning: true } process && process.StartTicks == StartTicks;
 }

@@ -17,37 +17,39 @@ using Grpc.Core;
 
 namespace Cairn.Cli.Dev;
 
-/// <summary>Makes the folders of a dev cluster and starts its daemons, as much at once as their order allows.</summary>
+/// <summary>Creates the directories of a dev cluster and starts its daemons, in parallel where their dependencies allow.</summary>
 internal sealed class DevLauncher(TextWriter progress, TimeProvider time)
 {
-    private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(50);
-    private static readonly TimeSpan StartMax = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(50);
+    private static readonly TimeSpan StartTimeout = TimeSpan.FromSeconds(60);
 
     public TimeProvider Time => time;
 
     /// <summary>Creates a cluster, and returns when all OSDs are up.</summary>
-    public async Task<DevCluster> CreateAsync(
+    public async Task<DevCluster> CreateClusterAsync(
         DevCluster cluster, IPAddress address, IReadOnlyList<KeyValuePair<string, string>> settings, CancellationToken cancellationToken)
     {
-        DevConf.Write(cluster, address, settings);
-        // Checks the settings before anything starts.
+        DevConfigWriter.Write(cluster, address, settings);
+        // Validate the settings before starting anything.
         CairnConfig config = KnownOptions.LoadConfig(cluster.ConfPath, "client.admin");
         IssueCertificates(cluster, config.TlsDirectory);
         cluster.Save();
 
         Dictionary<DevDaemon, Guid> uuids = cluster.Osds.ToDictionary(o => o, _ => Guid.NewGuid());
-        progress.WriteLine($"making {cluster.Monitors.Count()} monitors and {cluster.Osds.Count()} OSDs in {cluster.Folder}");
-        // The ids are known beforehand, so the OSDs' stores are made while the monitors elect their leader.
+        progress.WriteLine(
+            $"creating {UnitFormatter.Pluralize(cluster.Monitors.Count(), "monitor")} "
+            + $"and {UnitFormatter.Pluralize(cluster.Osds.Count(), "OSD")} in {cluster.RootDirectory}");
+        // The IDs are known in advance, so the OSDs' stores are created while the monitors elect a leader.
         Task stores = Task.WhenAll(
-            uuids.Select(o => DaemonPrograms.MkfsAsync(cluster, o.Key, ["--uuid", o.Value.ToString()], cancellationToken)));
-        await Task.WhenAll(cluster.Monitors.Select(m => DaemonPrograms.MkfsAsync(cluster, m, ["--new-cluster"], cancellationToken)));
-        cluster = Start(cluster, cluster.Monitors);
-        await using Monitors monitors = new(config, time);
-        await WaitForLeaderAsync(cluster, cluster.Monitors, monitors, cancellationToken);
-        await Task.WhenAll(uuids.Select(o => CreateOsdAsync(monitors, o.Key, o.Value, cancellationToken)));
+            uuids.Select(o => DaemonProcessRunner.MkfsAsync(cluster, o.Key, ["--uuid", o.Value.ToString()], cancellationToken)));
+        await Task.WhenAll(cluster.Monitors.Select(m => DaemonProcessRunner.MkfsAsync(cluster, m, ["--new-cluster"], cancellationToken)));
+        cluster = StartDaemons(cluster, cluster.Monitors);
+        await using MonitorConnection monitorConnection = new(config, time);
+        await WaitForLeaderAsync(cluster, cluster.Monitors, monitorConnection, cancellationToken);
+        await Task.WhenAll(uuids.Select(o => CreateOsdAsync(monitorConnection, o.Key, o.Value, cancellationToken)));
         await stores;
-        cluster = Start(cluster, cluster.Osds);
-        await WaitForOsdsAsync(cluster, [.. cluster.Osds], Epoch.None, monitors, cancellationToken);
+        cluster = StartDaemons(cluster, cluster.Osds);
+        await WaitForOsdsAsync(cluster, [.. cluster.Osds], Epoch.None, monitorConnection, cancellationToken);
         return cluster;
     }
 
@@ -58,15 +60,15 @@ internal sealed class DevLauncher(TextWriter progress, TimeProvider time)
         DevDaemon osd = new() { Name = $"osd.{id}" };
         CairnConfig config = KnownOptions.LoadConfig(cluster.ConfPath, "client.admin");
         Guid uuid = Guid.NewGuid();
-        await using Monitors monitors = new(config, time);
-        await IssueAsync(config, monitors, osd, cancellationToken);
-        await CreateOsdAsync(monitors, osd, uuid, cancellationToken);
-        await DaemonPrograms.MkfsAsync(cluster, osd, ["--uuid", uuid.ToString()], cancellationToken);
+        await using MonitorConnection monitorConnection = new(config, time);
+        await IssueCertificateAsync(config, monitorConnection, osd, cancellationToken);
+        await CreateOsdAsync(monitorConnection, osd, uuid, cancellationToken);
+        await DaemonProcessRunner.MkfsAsync(cluster, osd, ["--uuid", uuid.ToString()], cancellationToken);
         // Write the section only once the OSD exists. Otherwise a retry would write it again, and a file with a duplicate option is
         // rejected.
-        await File.AppendAllTextAsync(cluster.ConfPath, DevConf.OsdSection(osd), cancellationToken);
-        cluster = Start(cluster, [osd]);
-        await WaitForOsdsAsync(cluster, [osd], Epoch.None, monitors, cancellationToken);
+        await File.AppendAllTextAsync(cluster.ConfPath, DevConfigWriter.FormatOsdSection(osd), cancellationToken);
+        cluster = StartDaemons(cluster, [osd]);
+        await WaitForOsdsAsync(cluster, [osd], Epoch.None, monitorConnection, cancellationToken);
         return cluster;
     }
 
@@ -75,58 +77,61 @@ internal sealed class DevLauncher(TextWriter progress, TimeProvider time)
     {
         DevDaemon monitor = new() { Name = $"mon.{(char)(cluster.Monitors.Max(static m => m.Id[0]) + 1)}" };
         CairnConfig config = KnownOptions.LoadConfig(cluster.ConfPath, "client.admin");
-        await using Monitors monitors = new(config, time);
-        await IssueAsync(config, monitors, monitor, cancellationToken);
-        SetAside(cluster.DataOf(monitor));
-        (string address, string raft) = DevConf.AddMonitor(cluster, monitor);
-        await monitors.ApplyAsync(
+        await using MonitorConnection monitorConnection = new(config, time);
+        await IssueCertificateAsync(config, monitorConnection, monitor, cancellationToken);
+        ArchiveOldDirectory(cluster.GetDataDirectory(monitor));
+        (string address, string raft) = DevConfigWriter.AddMonitor(cluster, monitor);
+        await monitorConnection.ExecuteCommandAsync(
             new Command { MonAdd = new MonAdd { Name = monitor.Id, Address = address, RaftAddress = raft } }, cancellationToken);
-        await DaemonPrograms.MkfsAsync(cluster, monitor, [], cancellationToken);
-        cluster = Start(cluster, [monitor]);
-        await WaitAsync(
+        await DaemonProcessRunner.MkfsAsync(cluster, monitor, [], cancellationToken);
+        cluster = StartDaemons(cluster, [monitor]);
+        await WaitUntilAsync(
             cluster,
             [monitor],
             $"{monitor.Name} to join",
-            async _ => (await monitors.MonStatAsync(cancellationToken)).Monitors.Any(m => m.Name == monitor.Id && m.InQuorum),
+            async _ => (await monitorConnection.GetMonStatAsync(cancellationToken)).Monitors.Any(m => m.Name == monitor.Id && m.InQuorum),
             cancellationToken);
         return cluster;
     }
 
     /// <summary>
-    /// Starts those of the given daemons that don't run, and waits until they serve. Others may stay dead, for a user who wants to see what
-    /// the cluster does then.
+    /// Starts those of the given daemons that are not running, and waits until they are ready. Other daemons stay down, so that a user can
+    /// see how the cluster behaves without them.
     /// </summary>
-    public async Task<DevCluster> ResumeAsync(DevCluster cluster, IEnumerable<DevDaemon> daemons, CancellationToken cancellationToken)
+    public async Task<DevCluster> StartStoppedDaemonsAsync(
+        DevCluster cluster, IEnumerable<DevDaemon> daemons, CancellationToken cancellationToken)
     {
         DevDaemon[] dead = [.. daemons.Where(d => !d.IsAlive)];
         DevDaemon[] deadOsds = [.. dead.Where(d => !d.IsMonitor)];
-        cluster = Start(cluster, dead.Where(d => d.IsMonitor));
-        await using Monitors monitors = new(KnownOptions.LoadConfig(cluster.ConfPath, "client.admin"), time);
-        await WaitForLeaderAsync(cluster, dead.Where(d => d.IsMonitor), monitors, cancellationToken);
-        cluster = await ForgetRemovedAsync(cluster, monitors, cancellationToken);
+        cluster = StartDaemons(cluster, dead.Where(d => d.IsMonitor));
+        await using MonitorConnection monitorConnection = new(KnownOptions.LoadConfig(cluster.ConfPath, "client.admin"), time);
+        await WaitForLeaderAsync(cluster, dead.Where(d => d.IsMonitor), monitorConnection, cancellationToken);
+        cluster = await PruneRemovedMonitorsAsync(cluster, monitorConnection, cancellationToken);
         if (deadOsds.Length == 0)
         {
             return cluster;
         }
 
-        // One that was removed from the cluster can't come back to it.
-        OsdMap map = await monitors.MapAsync(cancellationToken);
-        DevDaemon[] osds = [.. deadOsds.Where(o => map.Osd(IdOf(o)) is not null)];
+        // An OSD that was removed from the cluster cannot rejoin it.
+        OsdMap map = await monitorConnection.GetMapAsync(cancellationToken);
+        DevDaemon[] osds = [.. deadOsds.Where(o => map.GetOsd(GetOsdId(o)) is not null)];
         if (osds.Length == 0)
         {
             throw new CliException(
                 ErrorCode.OsdNotFound,
-                $"{string.Join(", ", deadOsds.Select(o => o.Name))} was removed from the cluster: 'cairn dev add-osd' adds another");
+                $"cannot start {string.Join(", ", deadOsds.Select(o => o.Name))}: no longer in the cluster; "
+                + "run 'cairn dev add-osd' to add a new OSD");
         }
 
-        cluster = Start(cluster, osds);
-        await WaitForOsdsAsync(cluster, osds, map.Epoch, monitors, cancellationToken);
+        cluster = StartDaemons(cluster, osds);
+        await WaitForOsdsAsync(cluster, osds, map.Epoch, monitorConnection, cancellationToken);
         return cluster;
     }
 
-    private static async Task<DevCluster> ForgetRemovedAsync(DevCluster cluster, Monitors monitors, CancellationToken cancellationToken)
+    private static async Task<DevCluster> PruneRemovedMonitorsAsync(
+        DevCluster cluster, MonitorConnection monitorConnection, CancellationToken cancellationToken)
     {
-        MonStatReply stat = await monitors.MonStatAsync(cancellationToken);
+        MonStatReply stat = await monitorConnection.GetMonStatAsync(cancellationToken);
         DevCluster left = cluster with
         {
             Daemons = [.. cluster.Daemons.Where(d => !d.IsMonitor || d.IsAlive || stat.Monitors.Any(m => m.Name == d.Id))],
@@ -135,45 +140,49 @@ internal sealed class DevLauncher(TextWriter progress, TimeProvider time)
         return left;
     }
 
-    /// <summary>Starts those that do not run.</summary>
-    public static DevCluster StartDead(DevCluster cluster, IEnumerable<DevDaemon> daemons) =>
-        Start(cluster, daemons.Where(d => !d.IsAlive));
+    /// <summary>Starts those of the given daemons that are not running.</summary>
+    public static DevCluster StartIfStopped(DevCluster cluster, IEnumerable<DevDaemon> daemons) =>
+        StartDaemons(cluster, daemons.Where(d => !d.IsAlive));
 
-    private static DevCluster Start(DevCluster cluster, IEnumerable<DevDaemon> daemons)
+    private static DevCluster StartDaemons(DevCluster cluster, IEnumerable<DevDaemon> daemons)
     {
-        DevCluster started = cluster.With([.. daemons.Select(d => DaemonPrograms.Start(cluster, d))]);
+        DevCluster started = cluster.WithDaemons([.. daemons.Select(d => DaemonProcessRunner.Start(cluster, d))]);
         started.Save();
         return started;
     }
 
-    /// <summary>Moves away the folder of a removed monitor with the same name. A new monitor must not start with it.</summary>
-    private void SetAside(string folder)
+    /// <summary>Renames the directory of a removed monitor with the same name. A new monitor must not reuse it.</summary>
+    private void ArchiveOldDirectory(string directory)
     {
-        if (Directory.Exists(folder))
+        if (Directory.Exists(directory))
         {
-            Directory.Move(folder, $"{folder}.removed-{time.GetUtcNow():yyyyMMddTHHmmssfff}");
+            Directory.Move(directory, $"{directory}.removed-{time.GetUtcNow():yyyyMMddTHHmmssfff}");
         }
     }
 
-    private void IssueCertificates(DevCluster cluster, string tlsFolder)
+    private void IssueCertificates(DevCluster cluster, string tlsDirectory)
     {
-        using ClusterCa ca = ClusterCa.Create(tlsFolder, cluster.Fsid, time);
+        using ClusterCa ca = ClusterCa.Create(tlsDirectory, cluster.Fsid, time);
         foreach (string name in cluster.Daemons.Select(d => d.Name).Append("client.admin"))
         {
-            ca.Issue(tlsFolder, EntityName.Parse(name), time);
+            ca.Issue(tlsDirectory, EntityName.Parse(name), time);
         }
     }
 
-    /// <summary>The name may have been another daemon's, whose certificates were voided when it was removed.</summary>
-    private async Task IssueAsync(CairnConfig config, Monitors monitors, DevDaemon daemon, CancellationToken cancellationToken)
+    /// <summary>
+    /// Issues a certificate with the current generation. The name may have belonged to a removed daemon, whose certificates were revoked.
+    /// </summary>
+    private async Task IssueCertificateAsync(
+        CairnConfig config, MonitorConnection monitorConnection, DevDaemon daemon, CancellationToken cancellationToken)
     {
-        uint generation = (await monitors.MapAsync(cancellationToken)).GenerationFor(daemon.Name);
+        uint generation = (await monitorConnection.GetMapAsync(cancellationToken)).GetNextCertGeneration(daemon.Name);
         using ClusterCa ca = ClusterCa.Open(config.TlsDirectory);
         ca.Issue(config.TlsDirectory, new Credential(EntityName.Parse(daemon.Name), generation), time);
     }
 
-    private static Task CreateOsdAsync(Monitors monitors, DevDaemon osd, Guid uuid, CancellationToken cancellationToken) =>
-        monitors.ApplyAsync(
+    private static Task CreateOsdAsync(
+        MonitorConnection monitorConnection, DevDaemon osd, Guid uuid, CancellationToken cancellationToken) =>
+        monitorConnection.ExecuteCommandAsync(
             new Command
             {
                 OsdCreate = new OsdCreate
@@ -184,48 +193,49 @@ internal sealed class DevLauncher(TextWriter progress, TimeProvider time)
             },
             cancellationToken);
 
-    private static OsdId IdOf(DevDaemon osd) => new(int.Parse(osd.Id, CultureInfo.InvariantCulture));
+    private static OsdId GetOsdId(DevDaemon osd) => new(int.Parse(osd.Id, CultureInfo.InvariantCulture));
 
     private async Task WaitForLeaderAsync(
-        DevCluster cluster, IEnumerable<DevDaemon> started, Monitors monitors, CancellationToken cancellationToken)
+        DevCluster cluster, IEnumerable<DevDaemon> started, MonitorConnection monitorConnection, CancellationToken cancellationToken)
     {
         int alive = cluster.Monitors.Count(m => m.IsAlive);
-        await WaitAsync(
+        await WaitUntilAsync(
             cluster,
             started,
             "the monitors to elect a leader",
             async deadline =>
             {
-                if (monitors.Identity.HasEnded && !await TryRenewAsync(monitors, cancellationToken))
+                if (monitorConnection.Identity.IsExpired && !await TryRenewCertificateAsync(monitorConnection, cancellationToken))
                 {
                     return false;
                 }
 
-                foreach (MonitorService.MonitorServiceClient monitor in monitors.Each)
+                foreach (MonitorService.MonitorServiceClient monitor in monitorConnection.Clients)
                 {
                     ProbeReply? reply = await TryProbeAsync(monitor, deadline, cancellationToken);
-                    // Epoch 1 creates the cluster. Before it, commands are refused.
+                    // Epoch 1 creates the cluster. Commands are rejected until then.
                     if (reply is { HasLeader: true, Epoch: > 0 })
                     {
                         return true;
                     }
 
-                    // Count the members that the monitor knows, not those in the cluster's folder: a promoted monitor needs no others.
-                    if (reply?.Monitors is { Members.Count: > 0 } known && alive * 2 <= known.Members.Count)
+                    // Count the members that the monitor knows of, not those in the cluster's directory: a promoted monitor needs no
+                    // others.
+                    if (reply?.Monitors is { Members.Count: > 0 } monMap && alive * 2 <= monMap.Members.Count)
                     {
                         throw new CliException(
                             ErrorCode.MonitorUnreachable,
-                            $"{alive} of {known.Members.Count} monitors run: they have no leader before most do");
+                            $"only {alive} of {monMap.Members.Count} monitors are running; a majority is required to elect a leader");
                     }
                 }
 
                 return false;
             },
             cancellationToken);
-        progress.WriteLine("the monitors have a leader");
+        progress.WriteLine("the monitors have elected a leader");
     }
 
-    /// <returns>Null: it does not run, or not yet.</returns>
+    /// <returns>Null if the monitor is not running or not ready yet.</returns>
     private static async Task<ProbeReply?> TryProbeAsync(
         MonitorService.MonitorServiceClient monitor, DateTime deadline, CancellationToken cancellationToken)
     {
@@ -235,15 +245,15 @@ internal sealed class DevLauncher(TextWriter progress, TimeProvider time)
         }
         catch (RpcException e) when (e.StatusCode is StatusCode.Unavailable or StatusCode.Internal)
         {
-            return null; // Internal: TLS failed, since its certificate has ended and is not renewed yet.
+            return null; // Internal means that TLS failed, because the monitor's certificate has expired and has not been renewed yet.
         }
     }
 
-    private static async Task<bool> TryRenewAsync(Monitors monitors, CancellationToken cancellationToken)
+    private static async Task<bool> TryRenewCertificateAsync(MonitorConnection monitorConnection, CancellationToken cancellationToken)
     {
         try
         {
-            await monitors.RenewAsync(cancellationToken);
+            await monitorConnection.RenewCertificateAsync(cancellationToken);
             return true;
         }
         catch (MonitorException e) when (e.Status == StatusCode.Unavailable)
@@ -252,30 +262,31 @@ internal sealed class DevLauncher(TextWriter progress, TimeProvider time)
         }
     }
 
-    /// <param name="before">The newest map when they were started. An OSD that was just killed may still be up in it.</param>
+    /// <param name="before">The latest epoch when the OSDs were started. An OSD that was just killed may still be up in that map.</param>
     private async Task WaitForOsdsAsync(
-        DevCluster cluster, IReadOnlyCollection<DevDaemon> started, Epoch before, Monitors monitors, CancellationToken cancellationToken)
+        DevCluster cluster, IReadOnlyCollection<DevDaemon> started, Epoch before, MonitorConnection monitorConnection,
+        CancellationToken cancellationToken)
     {
-        await WaitAsync(
+        await WaitUntilAsync(
             cluster,
             started,
-            $"{started.Count} OSDs to be up",
+            $"{UnitFormatter.Pluralize(started.Count, "OSD")} to come up",
             async _ =>
             {
-                OsdMap map = await monitors.MapAsync(cancellationToken);
-                return started.All(o => map.Osd(IdOf(o)) is { Up: true } osd && osd.UpFrom > before);
+                OsdMap map = await monitorConnection.GetMapAsync(cancellationToken);
+                return started.All(o => map.GetOsd(GetOsdId(o)) is { Up: true } osd && osd.UpFrom > before);
             },
             cancellationToken);
-        progress.WriteLine($"{started.Count} OSDs are up");
+        progress.WriteLine(started.Count == 1 ? "1 OSD is up" : $"{started.Count} OSDs are up");
     }
 
-    /// <param name="started">The wait fails if one of these daemons ends.</param>
-    private async Task WaitAsync(
+    /// <param name="started">The wait fails if one of these daemons exits.</param>
+    private async Task WaitUntilAsync(
         DevCluster cluster, IEnumerable<DevDaemon> started, string what,
         Func<DateTime, Task<bool>> isDone, CancellationToken cancellationToken)
     {
-        DevDaemon[] awaited = [.. started.Select(d => cluster.Find(d.Name))];
-        DateTime end = time.GetDeadline(StartMax);
+        DevDaemon[] awaited = [.. started.Select(d => cluster.GetDaemon(d.Name))];
+        DateTime end = time.GetDeadline(StartTimeout);
         while (true)
         {
             try
@@ -290,19 +301,21 @@ internal sealed class DevLauncher(TextWriter progress, TimeProvider time)
                 // Not listening yet.
             }
 
-            if (awaited.FirstOrDefault(d => !d.IsAlive && !DevLog.SaysItWasRemoved(cluster, d)) is { } dead)
+            if (awaited.FirstOrDefault(d => !d.IsAlive && !DevLogReader.WasMonitorRemoved(cluster, d)) is { } dead)
             {
                 throw new CliException(
-                    ErrorCode.ProgramFailed, $"{dead.Name} ended while waiting for {what}: {DevLog.LastLine(cluster, dead)}");
+                    ErrorCode.ProgramFailed, $"{dead.Name} exited while waiting for {what}: {DevLogReader.ReadLastLine(cluster, dead)}");
             }
 
             if (time.GetUtcNow().UtcDateTime > end)
             {
                 throw new CliException(
-                    ErrorCode.TimedOut, $"waited {Units.Age(StartMax)} for {what}; the logs are in {Path.Combine(cluster.Folder, "log")}");
+                    ErrorCode.TimedOut,
+                    $"timed out after {UnitFormatter.FormatDuration(StartTimeout)} waiting for {what}; "
+                    + $"see the logs in {Path.Combine(cluster.RootDirectory, "log")}");
             }
 
-            await Task.Delay(Poll, time, cancellationToken);
+            await Task.Delay(PollInterval, time, cancellationToken);
         }
     }
 }

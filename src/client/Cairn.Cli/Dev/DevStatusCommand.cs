@@ -4,32 +4,33 @@ using Cairn.Cli.Shell;
 
 namespace Cairn.Cli.Dev;
 
-/// <summary>`cairn dev status`: the processes; 0 if all run.</summary>
+/// <summary>`cairn dev status`: lists the processes, and exits with 0 if all are running.</summary>
 internal static class DevStatusCommand
 {
     public static Command Create() =>
-        new Command("status", "Shows the processes of the dev cluster; fails unless all run.") { DevCommands.Folder }.Runs((cli, _) =>
+        new Command("status", "Show the processes of the dev cluster. Exits with an error unless all are running.")
+            { DevCommands.DirectoryOption }.WithAction((cli, _) =>
         {
-            DevView view = DevView.Of(DevCommands.Find(cli));
+            DevClusterView view = DevClusterView.From(DevCommands.FindCluster(cli));
             cli.Show(
                 view,
                 output =>
                 {
-                    output.WriteLine($"{view.Fsid} in {view.Folder}");
-                    TextTable table = new TextTable("NAME", "STATE", "PID", "CPU", "RSS", "LOG").Right(2, 3, 4);
-                    foreach (DevView.Daemon d in view.Daemons)
+                    output.WriteLine($"{view.Fsid} in {view.Directory}");
+                    TextTable table = new TextTable("NAME", "STATE", "PID", "CPU", "RSS", "LOG").AlignRight(2, 3, 4);
+                    foreach (DevClusterView.Daemon d in view.Daemons)
                     {
-                        table.Add(
+                        table.AddRow(
                             d.Name,
                             d.State,
                             d.Pid == 0 ? "" : d.Pid.ToString(CultureInfo.InvariantCulture),
-                            Units.Number(d.CpuSeconds) + "s",
-                            Units.Bytes(d.ResidentBytes),
+                            UnitFormatter.FormatNumber(d.CpuSeconds) + "s",
+                            UnitFormatter.FormatBytes(d.ResidentBytes),
                             d.Log);
                     }
 
                     table.Write(output);
                 });
-            return Task.FromResult(view.Daemons.All(d => d.State == "running") ? ExitCode.Done : ExitCode.Failed);
+            return Task.FromResult(view.Daemons.All(d => d.State == "running") ? ExitCode.Success : ExitCode.Failed);
         });
 }

@@ -8,20 +8,21 @@ using Cairn.Client;
 
 namespace Cairn.Cli.Dev;
 
-/// <summary>`cairn dev up`: makes a cluster, or starts again one that was stopped or killed.</summary>
+/// <summary>`cairn dev up`: creates a cluster, or restarts one that was stopped or killed.</summary>
 internal static class DevUpCommand
 {
-    private const int OsdsMax = 64;
+    private const int MaxOsds = 64;
 
     public static Command Create()
     {
         // An even number of monitors tolerates no more failures than the odd number below it.
-        Option<int> mons = Arguments.Number("--mons", "Monitors: 1, 3 or 5.", 3, n => n is 1 or 3 or 5, "1, 3 or 5");
-        Option<int> osds = Arguments.Number(
-            "--osds", "OSDs, each on a host of its own in CRUSH.", 4, n => n is >= 0 and <= OsdsMax, $"0 to {OsdsMax}");
+        Option<int> mons = ArgumentFactory.CreateIntOption(
+            "--mons", "Number of monitors: 1, 3 or 5.", 3, n => n is 1 or 3 or 5, "1, 3 or 5");
+        Option<int> osds = ArgumentFactory.CreateIntOption(
+            "--osds", "Number of OSDs. Each is placed on its own CRUSH host.", 4, n => n is >= 0 and <= MaxOsds, $"0 to {MaxOsds}");
         Option<string[]> settings = new("--set")
         {
-            Description = "An option of the new cluster's configuration; can be given again.",
+            Description = "Set a configuration option for the new cluster. Can be repeated.",
             HelpName = "NAME=VALUE",
         };
         Option<string> address = new("--address")
@@ -29,83 +30,86 @@ internal static class DevUpCommand
             Description = "Loopback address that the daemons listen on. Default: a random address in 127.0.0.0/8.",
             HelpName = "IP",
         };
-        Command command = new("up", "Starts a dev cluster, and returns when all of it is up.")
+        Command command = new("up", "Start a dev cluster and wait until all its daemons are up.")
         {
-            mons, osds, DevCommands.Folder, address, settings,
+            mons, osds, DevCommands.DirectoryOption, address, settings,
         };
-        return command.Runs(async (cli, cancellationToken) =>
+        return command.WithAction(async (cli, cancellationToken) =>
         {
             long started = cli.Time.GetTimestamp();
             DevLauncher launcher = new(cli.IsJson ? TextWriter.Null : cli.Output, cli.Time);
-            DevCluster? old = FindStopped(cli);
+            DevCluster? old = FindStoppedCluster(cli);
             DevCluster cluster = old is null
-                ? await CreateAsync(
+                ? await CreateClusterAsync(
                     launcher,
                     ParseAddress(cli.Get(address)),
-                    NewCluster(cli, cli.Get(mons), cli.Get(osds)),
-                    Settings.Parse(cli.Get(settings) ?? []),
+                    PrepareNewCluster(cli, cli.Get(mons), cli.Get(osds)),
+                    SettingParser.Parse(cli.Get(settings) ?? []),
                     cancellationToken)
-                : await launcher.ResumeAsync(old, old.Daemons, cancellationToken);
-            bool isFound = DevPointer.FindRunning() is not { } other || other.Folder == cluster.Folder;
-            if (isFound)
+                : await launcher.StartStoppedDaemonsAsync(old, old.Daemons, cancellationToken);
+            bool isDefault = DevClusterPointerFile.FindRunning() is not { } other || other.RootDirectory == cluster.RootDirectory;
+            if (isDefault)
             {
-                DevPointer.Write(cluster);
+                DevClusterPointerFile.Write(cluster);
             }
 
-            TimeSpan took = cli.Time.GetElapsedTime(started);
+            TimeSpan elapsed = cli.Time.GetElapsedTime(started);
             cli.Show(
-                DevView.Of(cluster),
+                DevClusterView.From(cluster),
                 output =>
                 {
-                    output.WriteLine($"up in {Units.Age(took)}");
+                    output.WriteLine($"cluster started in {UnitFormatter.FormatDuration(elapsed)}");
                     output.WriteLine();
-                    output.WriteLine(isFound ? "`cairn` finds this cluster by itself. Try:"
-                        : $"Another dev cluster runs, so first:  export CAIRN_CONF={cluster.ConfPath}");
+                    output.WriteLine(isDefault ? "The cairn command uses this cluster automatically. Try:"
+                        : $"Another dev cluster is running. To use this one, first run:  export CAIRN_CONF={cluster.ConfPath}");
                     output.WriteLine("  cairn status");
                     output.WriteLine("  cairn pool create mine && cairn put -p mine FILE && cairn ls -p mine");
-                    output.WriteLine($"  cairn dev kill osd.0           # logs: {Path.Combine(cluster.Folder, "log")}");
+                    output.WriteLine($"  cairn dev kill osd.0           # logs: {Path.Combine(cluster.RootDirectory, "log")}");
                     output.WriteLine("  cairn dev down");
                 });
         });
     }
 
     private static IPAddress ParseAddress(string? text) =>
-        text is null ? DevConf.RandomAddress()
+        text is null ? DevConfigWriter.PickRandomLoopbackAddress()
         : IPAddress.TryParse(text, out IPAddress? ip) && ip.AddressFamily == AddressFamily.InterNetwork && IPAddress.IsLoopback(ip) ? ip
         : throw new CliException(ErrorCode.InvalidArgument, $"'{text}' is not an IPv4 loopback address: use an address in 127.0.0.0/8");
 
-    /// <summary>Finds an existing cluster in the chosen folder that is not fully running.</summary>
-    private static DevCluster? FindStopped(Invocation cli)
+    /// <summary>Finds an existing cluster in the chosen directory that is not fully running.</summary>
+    private static DevCluster? FindStoppedCluster(Invocation cli)
     {
-        DevCluster? old = cli.Get(DevCommands.Folder) is { } folder ? DevCluster.TryLoad(Path.GetFullPath(folder)) : DevPointer.Find();
+        DevCluster? old = cli.Get(DevCommands.DirectoryOption) is { } directory
+            ? DevCluster.TryLoad(Path.GetFullPath(directory))
+            : DevClusterPointerFile.Find();
         if (old is not null && old.Daemons.All(d => d.IsAlive))
         {
             throw new CliException(
                 ErrorCode.DevClusterRunning,
-                $"a dev cluster already runs in {old.Folder}: 'cairn dev down' stops it, --dir makes another beside it");
+                $"a dev cluster is already running in {old.RootDirectory}; stop it with 'cairn dev down', or use --dir to create another");
         }
 
         return old;
     }
 
-    private static DevCluster NewCluster(Invocation cli, int mons, int osds)
+    private static DevCluster PrepareNewCluster(Invocation cli, int mons, int osds)
     {
         Guid fsid = Guid.NewGuid();
-        string? given = cli.Get(DevCommands.Folder);
-        string folder = given is null
-            ? Path.Combine(ConfigFiles.StateFolder, $"dev-{fsid.ToString()[..8]}")
+        string? given = cli.Get(DevCommands.DirectoryOption);
+        string directory = given is null
+            ? Path.Combine(ConfigFileLocator.StateDirectory, $"dev-{fsid.ToString()[..8]}")
             : Path.GetFullPath(given);
-        if (Directory.Exists(folder) && Directory.EnumerateFileSystemEntries(folder).Any())
+        if (Directory.Exists(directory) && Directory.EnumerateFileSystemEntries(directory).Any())
         {
-            throw new CliException(ErrorCode.NotEmpty, $"{folder} is not empty, and no dev cluster: choose another folder");
+            throw new CliException(
+                ErrorCode.NotEmpty, $"{directory} is not empty and does not contain a dev cluster; choose another directory");
         }
 
-        Directory.CreateDirectory(folder, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
+        Directory.CreateDirectory(directory, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
         return new DevCluster
         {
-            Folder = folder,
+            RootDirectory = directory,
             Fsid = fsid,
-            OwnsFolder = given is null,
+            OwnsDirectory = given is null,
             Daemons =
             [
                 .. Enumerable.Range(0, mons).Select(i => new DevDaemon { Name = $"mon.{(char)('a' + i)}" }),
@@ -114,7 +118,7 @@ internal static class DevUpCommand
         };
     }
 
-    private static async Task<DevCluster> CreateAsync(
+    private static async Task<DevCluster> CreateClusterAsync(
         DevLauncher launcher,
         IPAddress address,
         DevCluster cluster,
@@ -123,15 +127,15 @@ internal static class DevUpCommand
     {
         try
         {
-            return await launcher.CreateAsync(cluster, address, settings, cancellationToken);
+            return await launcher.CreateClusterAsync(cluster, address, settings, cancellationToken);
         }
         catch (Exception)
         {
-            // Kill the daemons that were started so far. The logs stay.
-            if (DevCluster.TryLoad(cluster.Folder) is { } started)
+            // Kill the daemons started so far, but keep their logs.
+            if (DevCluster.TryLoad(cluster.RootDirectory) is { } started)
             {
-                await DevStopper.KillAsync(started.Daemons, launcher.Time, CancellationToken.None);
-                File.Delete(Path.Combine(cluster.Folder, "dev.json"));
+                await DevDaemonStopper.KillAsync(started.Daemons, launcher.Time, CancellationToken.None);
+                File.Delete(Path.Combine(cluster.RootDirectory, "dev.json"));
             }
 
             throw;

@@ -2,7 +2,7 @@ using Cairn.Linux;
 
 namespace Cairn.Cli.Dev;
 
-/// <summary>Signals by their numbers on Linux.</summary>
+/// <summary>Linux signal numbers, and a way to send them to daemons.</summary>
 internal static class Signal
 {
     public const int Kill = 9;
@@ -10,6 +10,6 @@ internal static class Signal
     public const int Continue = 18;
     public const int Stop = 19;
 
-    /// <summary>Sends it if the daemon lives; says whether it did.</summary>
+    /// <summary>Sends a signal if the daemon is running, and returns whether it was sent.</summary>
     public static bool Send(DevDaemon daemon, int signal) => daemon.IsAlive && Libc.kill(daemon.Pid, signal) == 0;
 }

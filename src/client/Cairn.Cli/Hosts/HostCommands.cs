@@ -9,101 +9,113 @@ using Commands = Cairn.Maps.Commands;
 
 namespace Cairn.Cli.Hosts;
 
-/// <summary>`cairn host`. A host is a bucket of the CRUSH map that has OSDs.</summary>
+/// <summary>`cairn host`. A host is a CRUSH bucket that contains OSDs.</summary>
 internal static class HostCommands
 {
-    public static Command Create() => new("host", "The hosts of the OSDs: their disks, maintenance, removal.")
+    public static Command Create() => new("host", "Manage OSD hosts: list their disks, put them into maintenance mode or remove them.")
     {
-        List(),
+        CreateListCommand(),
         HostDisksCommand.Create(),
-        new Command("maintenance", "A host that is switched off for a while, and keeps its data.") { Enter(), Exit() },
-        Remove(),
+        new Command(
+            "maintenance", "Manage maintenance mode, in which a host can be offline temporarily without triggering data movement.")
+                { CreateMaintenanceEnterCommand(), CreateMaintenanceExitCommand() },
+        CreateRemoveCommand(),
     };
 
-    private static Command List() => new Command("ls", "Lists the hosts.").Runs(async (cli, cancellationToken) =>
+    private static Command CreateListCommand() => new Command("ls", "List hosts.").WithAction(async (cli, cancellationToken) =>
     {
         IReadOnlyList<HostRow> rows =
-            HostRow.Of(await cli.Monitors.MapAsync(cancellationToken), await cli.Monitors.DfAsync(cancellationToken));
+            HostRow.From(await cli.Monitors.GetMapAsync(cancellationToken), await cli.Monitors.GetDfAsync(cancellationToken));
         cli.Show(rows, output => HostRow.Write(output, rows));
     });
 
-    private static Command Enter()
+    private static Command CreateMaintenanceEnterCommand()
     {
-        Argument<string> host = Host();
-        Option<bool> force = new("--force") { Description = "Also if PGs would stop serving, or the monitors would lose their quorum." };
-        Command enter = new("enter", "Asks whether a host may be switched off, and if so keeps its OSDs in meanwhile.") { host, force };
-        return enter.Runs(async (cli, cancellationToken) =>
+        Argument<string> host = CreateHostArgument();
+        Option<bool> force = new("--force")
+            { Description = "Proceed even if PGs would become inactive or the monitors would lose quorum." };
+        Command enter = new(
+            "enter", "Put a host into maintenance mode: check that it can be shut down safely, and prevent its OSDs from being marked out.")
+                { host, force };
+        return enter.WithAction(async (cli, cancellationToken) =>
         {
             string name = cli.Get(host);
-            Commands.OsdHold hold = new()
+            Commands.OsdMaintenance maintenance = new()
             {
-                Osds = { await OsdChoice.ResolveAsync(cli, [name], cancellationToken) },
+                Osds = { await OsdSelector.ResolveAsync(cli, [name], cancellationToken) },
                 Maintenance = true,
                 Force = cli.Get(force),
-                Named = name,
+                DisplayName = name,
             };
-            Commands.CommandResult result = await cli.Monitors.ApplyAsync(new Commands.Command { OsdHold = hold }, cancellationToken);
-            cli.Show(ChangeView.Of(result), output => output.WriteLine(
-                $"{name} may be switched off now. When it runs again: cairn host maintenance exit {name}"));
+            Commands.CommandResult result = await cli.Monitors.ExecuteCommandAsync(
+                new Commands.Command { OsdMaintenance = maintenance }, cancellationToken);
+            cli.Show(CommandResultView.From(result), output => output.WriteLine(
+                $"{name} is in maintenance mode and can be shut down; when it is back online, run 'cairn host maintenance exit {name}'"));
         });
     }
 
-    private static Command Exit()
+    private static Command CreateMaintenanceExitCommand()
     {
-        Argument<string> host = Host();
-        Option<bool> force = new("--force") { Description = "Also if some of its OSDs are down: their data is then copied elsewhere." };
-        Command exit = new("exit", "Ends the maintenance of a host whose OSDs are up again.") { host, force };
-        return exit.Runs(async (cli, cancellationToken) =>
+        Argument<string> host = CreateHostArgument();
+        Option<bool> force = new("--force")
+            { Description =
+                "Proceed even if some of the host's OSDs are down. They will be marked out, and their data recovered on other OSDs." };
+        Command exit = new("exit", "Take a host out of maintenance mode after its OSDs are back up.") { host, force };
+        return exit.WithAction(async (cli, cancellationToken) =>
         {
             string name = cli.Get(host);
-            IReadOnlyList<int> osds = await OsdChoice.ResolveAsync(cli, [name], cancellationToken);
-            OsdMap map = await cli.Monitors.MapAsync(cancellationToken);
-            int[] down = [.. osds.Where(id => map.Osd(new OsdId(id)) is { Up: false, In: true })];
+            IReadOnlyList<int> osds = await OsdSelector.ResolveAsync(cli, [name], cancellationToken);
+            OsdMap map = await cli.Monitors.GetMapAsync(cancellationToken);
+            int[] down = [.. osds.Where(id => map.GetOsd(new OsdId(id)) is { Up: false, In: true })];
             if (down.Length > 0 && !cli.Get(force))
             {
                 throw new CliException(
                     ErrorCode.OsdDown,
-                    $"still down, and would be marked out: {string.Join(", ", down.Select(static id => $"osd.{id}"))}. "
-                    + $"'cairn wait osd {down[0]} up' waits; --force ends the maintenance all the same");
+                    $"cannot exit maintenance mode: some OSDs are still down and would be marked out "
+                    + $"({string.Join(", ", down.Select(static id => $"osd.{id}"))}); wait for them with 'cairn wait osd {down[0]} up', "
+                    + "or use --force");
             }
 
-            Commands.OsdHold hold = new() { Osds = { osds }, Maintenance = true, Release = true, Named = name };
-            await cli.ApplyAsync(new Commands.Command { OsdHold = hold }, cancellationToken);
+            Commands.OsdMaintenance maintenance = new() { Osds = { osds }, Maintenance = true, Release = true, DisplayName = name };
+            await cli.ExecuteCommandAsync(new Commands.Command { OsdMaintenance = maintenance }, cancellationToken);
         });
     }
 
-    private static Command Remove()
+    private static Command CreateRemoveCommand()
     {
-        Argument<string> host = Host();
-        Option<TimeSpan> timeout = OsdRetireCommands.Timeout();
-        Command remove = new("rm", "Empties a host, stops its OSDs and removes all, when that is safe. Its data moves once.")
+        Argument<string> host = CreateHostArgument();
+        Option<TimeSpan> timeout = OsdRetireCommands.CreateTimeoutOption();
+        Command remove = new(
+            "rm", "Drain a host's OSDs, stop and remove them when it is safe to do so, and remove the host from the CRUSH map.")
         {
             host, timeout,
         };
-        return remove.Runs(async (cli, cancellationToken) =>
+        return remove.WithAction(async (cli, cancellationToken) =>
         {
             string name = cli.Get(host);
-            OsdMap map = await cli.Monitors.MapAsync(cancellationToken);
-            CrushBucket bucket = map.Crush.Tree.FindBucket(name) is { } found && map.Crush.Tree.TypeNameOf(found.Id) == "host"
+            OsdMap map = await cli.Monitors.GetMapAsync(cancellationToken);
+            CrushBucket bucket = map.Crush.Tree.FindBucket(name) is { } found && map.Crush.Tree.GetTypeName(found.Id) == "host"
                 ? found
-                : throw new CliException(ErrorCode.HostNotFound, $"there is no host '{name}': see 'cairn host ls'");
-            await RequireNoMonitorAsync(cli, name, cancellationToken);
-            int[] osds = [.. map.Crush.Tree.DevicesUnder(bucket.Id).Where(id => map.Osd(new OsdId(id)) is not null)];
+                : throw new CliException(ErrorCode.HostNotFound, $"host '{name}' does not exist; see 'cairn host ls'");
+            await ThrowIfHostRunsMonitorAsync(cli, name, cancellationToken);
+            int[] osds = [.. map.Crush.Tree.GetDevicesUnder(bucket.Id).Where(id => map.GetOsd(new OsdId(id)) is not null)];
             if (osds.Length > 0)
             {
-                await new Retirement(cli, cli.Get(timeout), cancellationToken).RemoveAsync(osds, name);
+                await new OsdDecommissioner(cli, cli.Get(timeout), cancellationToken).RemoveAsync(osds, name);
             }
 
-            Commands.Command gone = new() { CrushRemove = new Commands.CrushRemove { Item = name } };
-            await cli.Monitors.ApplyAsync(gone, cancellationToken);
-            OsdRetireCommands.Show(cli, osds, $"{name} is removed, and may be switched off. There, cairn-zap-disk DISK wipes its disks");
+            Commands.Command removeBucket = new() { CrushRemove = new Commands.CrushRemove { Item = name } };
+            await cli.Monitors.ExecuteCommandAsync(removeBucket, cancellationToken);
+            OsdRetireCommands.ShowResult(
+                cli, osds, $"removed host {name}; it can now be shut down. To wipe its disks, run 'cairn-zap-disk DISK' on the host");
         });
     }
 
     /// <summary>
-    /// A removed host will be switched off, so it must not have a monitor. How many monitors should remain is the operator's decision.
+    /// Fails if the host runs a monitor, because a removed host will be shut down. The administrator decides how many monitors should
+    /// remain.
     /// </summary>
-    private static async Task RequireNoMonitorAsync(Invocation cli, string host, CancellationToken cancellationToken)
+    private static async Task ThrowIfHostRunsMonitorAsync(Invocation cli, string host, CancellationToken cancellationToken)
     {
         SafetyRequest request = new() { Buckets = { host } };
         SafetyReply reply = await cli.Monitors.CallAsync((m, options) => m.AskSafetyAsync(request, options), cancellationToken);
@@ -111,10 +123,10 @@ internal static class HostCommands
         {
             throw new CliException(
                 ErrorCode.InUse,
-                $"{monitor} runs on {host}: first add a monitor elsewhere, and 'cairn mon rm {monitor["mon.".Length..]}'. "
-                + $"Nothing was changed; 'cairn osd retire {host}' takes only the OSDs away");
+                $"cannot remove {host}: {monitor} runs on it. Add a monitor on another host and run 'cairn mon rm "
+                + $"{monitor["mon.".Length..]}' first, or remove only the OSDs with 'cairn osd retire {host}'. Nothing was changed");
         }
     }
 
-    private static Argument<string> Host() => new("host") { Description = "A host, as 'cairn host ls' names it." };
+    private static Argument<string> CreateHostArgument() => new("host") { Description = "Host name, as shown by 'cairn host ls'." };
 }

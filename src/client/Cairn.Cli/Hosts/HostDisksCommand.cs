@@ -7,26 +7,26 @@ using Grpc.Core;
 
 namespace Cairn.Cli.Hosts;
 
-/// <summary>`cairn host disks`: one OSD of each host is asked for all disks there.</summary>
+/// <summary>`cairn host disks`: queries one OSD on each host for all of that host's disks.</summary>
 internal static class HostDisksCommand
 {
-    private const int HostsAtOnce = 32;
+    private const int MaxConcurrentHosts = 32;
 
     public static Command Create()
     {
-        Argument<string[]> hosts = new("host") { Description = "Only these hosts.", Arity = ArgumentArity.ZeroOrMore };
-        Option<bool> free = new("--free") { Description = "Only disks that a new OSD could have." };
-        Command disks = new("disks", "Lists the disks of all hosts that have an OSD, and what is on them.") { hosts, free };
-        return disks.Runs(async (cli, cancellationToken) =>
+        Argument<string[]> hosts = new("host") { Description = "Show only these hosts.", Arity = ArgumentArity.ZeroOrMore };
+        Option<bool> free = new("--free") { Description = "Show only disks that are available for a new OSD." };
+        Command disks = new("disks", "List the disks of all OSD hosts, and show whether each disk is in use or available.") { hosts, free };
+        return disks.WithAction(async (cli, cancellationToken) =>
         {
-            OsdMap map = await cli.Monitors.MapAsync(cancellationToken);
-            using OsdAdmins admins = new(cli.Config, cli.Time);
+            OsdMap map = await cli.Monitors.GetMapAsync(cancellationToken);
+            using OsdAdminClients admins = new(cli.Config, cli.Time);
             List<DiskRow> rows = [];
-            int code = ExitCode.Done;
-            foreach (IGrouping<string, OsdId>[] some in Choose(map, cli.Get(hosts)).Chunk(HostsAtOnce))
+            int code = ExitCode.Success;
+            foreach (IGrouping<string, OsdId>[] batch in SelectHosts(map, cli.Get(hosts)).Chunk(MaxConcurrentHosts))
             {
                 foreach ((DiskRow[] found, string? problem) in await Task.WhenAll(
-                    some.Select(host => AskAsync(admins, map, host, cancellationToken))))
+                    batch.Select(host => QueryHostAsync(admins, map, host, cancellationToken))))
                 {
                     rows.AddRange(found.Where(disk => disk.Free || !cli.Get(free)));
                     if (problem is not null)
@@ -42,43 +42,45 @@ internal static class HostDisksCommand
         });
     }
 
-    private static IEnumerable<IGrouping<string, OsdId>> Choose(OsdMap map, string[] wanted)
+    private static IEnumerable<IGrouping<string, OsdId>> SelectHosts(OsdMap map, string[] names)
     {
         ILookup<string, OsdId> all = Enumerable.Range(0, map.Osds.Length)
-            .Where(id => map.Osds[id] is not null && HostRow.NameOf(map, id) is not null)
-            .ToLookup(id => HostRow.NameOf(map, id)!, static id => new OsdId(id));
-        return wanted.FirstOrDefault(name => !all.Contains(name)) is { } unknown
-            ? throw new CliException(ErrorCode.HostNotFound, $"no OSD is on a host '{unknown}'. There, 'cairn-osd disks' lists its disks")
-            : all.Where(host => wanted.Length == 0 || wanted.Contains(host.Key)).OrderBy(static host => host.Key, StringComparer.Ordinal);
+            .Where(id => map.Osds[id] is not null && HostRow.GetHostName(map, id) is not null)
+            .ToLookup(id => HostRow.GetHostName(map, id)!, static id => new OsdId(id));
+        return names.FirstOrDefault(name => !all.Contains(name)) is { } unknown
+            ? throw new CliException(
+                ErrorCode.HostNotFound, $"no OSD found on host '{unknown}'; to list its disks, run 'cairn-osd disks' on that host")
+            : all.Where(host => names.Length == 0 || names.Contains(host.Key)).OrderBy(static host => host.Key, StringComparer.Ordinal);
     }
 
-    private static async Task<(DiskRow[] Disks, string? Problem)> AskAsync(
-        OsdAdmins admins, OsdMap map, IGrouping<string, OsdId> host, CancellationToken cancellationToken)
+    private static async Task<(DiskRow[] Disks, string? Problem)> QueryHostAsync(
+        OsdAdminClients admins, OsdMap map, IGrouping<string, OsdId> host, CancellationToken cancellationToken)
     {
         if (host.Where(map.IsUp).ToArray() is not [OsdId osd, ..])
         {
-            return ([], $"no OSD is up on {host.Key} that could list its disks");
+            return ([], $"cannot list the disks of {host.Key}: none of its OSDs is up");
         }
 
         try
         {
-            ListDisksReply reply = await admins.Of(map, osd).ListDisksAsync(
+            ListDisksReply reply = await admins.GetClient(map, osd).ListDisksAsync(
                 new ListDisksRequest(), deadline: admins.Deadline, cancellationToken: cancellationToken);
-            return ([.. reply.Disks.Select(d => DiskRow.Of(host.Key, d))], null);
+            return ([.. reply.Disks.Select(d => DiskRow.From(host.Key, d))], null);
         }
         catch (RpcException e) when (!cancellationToken.IsCancellationRequested)
         {
-            string why = e.StatusCode == StatusCode.Unimplemented ? "it runs an older program" : ErrorReport.Sentence(e);
-            return ([], $"{osd} did not list the disks of {host.Key}: {why}");
+            string reason = e.StatusCode == StatusCode.Unimplemented ? "the OSD runs an older release" : ErrorPrinter.FormatMessage(e);
+            return ([], $"cannot list the disks of {host.Key} through {osd}: {reason}");
         }
     }
 
     private static void Write(TextWriter output, List<DiskRow> rows)
     {
-        TextTable table = new TextTable("HOST", "DISK", "SIZE", "CLASS", "MODEL", "SERIAL", "USE").Right(2);
+        TextTable table = new TextTable("HOST", "DISK", "SIZE", "CLASS", "MODEL", "SERIAL", "USE").AlignRight(2);
         foreach (DiskRow row in rows)
         {
-            table.Add(row.Host, row.Path, Units.Bytes(row.Bytes), row.DeviceClass, row.Model, row.Serial, row.Free ? "free" : row.Use);
+            table.AddRow(row.Host, row.Path, UnitFormatter.FormatBytes(row.Bytes), row.DeviceClass, row.Model, row.Serial,
+                row.Free ? "free" : row.Use);
         }
 
         table.Write(output);
@@ -89,6 +91,6 @@ internal sealed record DiskRow(string Host, string Path, ulong Bytes, string Dev
 {
     public bool Free => Use.Length == 0;
 
-    public static DiskRow Of(string host, ListDisksReply.Types.Disk disk) =>
-        new(host, disk.Path, disk.Bytes, disk.DeviceClass, disk.Model, disk.Serial, disk.Use);
+    public static DiskRow From(string host, ListDisksReply.Types.Disk disk) =>
+        new(host, disk.Path, disk.Bytes, disk.DeviceClass, disk.Model, disk.Serial, disk.UnavailableReason);
 }

@@ -5,14 +5,14 @@ using Cairn.Messaging.Wire;
 
 namespace Cairn.Cli.Hosts;
 
-/// <summary>One host of `cairn host ls`.</summary>
-/// <param name="NoOut">Those of its OSDs that have the flag noout for themselves.</param>
+/// <summary>One row of `cairn host ls`.</summary>
+/// <param name="NoOut">The host's OSDs that have the per-OSD noout flag.</param>
 internal sealed record HostRow(
     string Host, IReadOnlyList<int> Osds, int Up, int In, ulong CapacityBytes, ulong UsedBytes, bool Maintenance, IReadOnlyList<int> NoOut)
 {
-    public static IReadOnlyList<HostRow> Of(OsdMap map, DfReply space) =>
+    public static IReadOnlyList<HostRow> From(OsdMap map, DfReply space) =>
     [
-        .. space.Osds.GroupBy(osd => NameOf(map, osd.Osd_)).Where(static host => host.Key is not null)
+        .. space.Osds.GroupBy(osd => GetHostName(map, osd.Osd_)).Where(static host => host.Key is not null)
             .OrderBy(static host => host.Key, StringComparer.Ordinal)
             .Select(static host => new HostRow(
                 host.Key!,
@@ -25,20 +25,20 @@ internal sealed record HostRow(
                 [.. host.Where(static o => o.NoOut).Select(static o => o.Osd_)])),
     ];
 
-    /// <returns>Null: the OSD has no place in the CRUSH map yet.</returns>
-    public static string? NameOf(OsdMap map, int osd) => map.Crush.Tree.LocationOf(osd) is [var parent, ..] ? parent.Name : null;
+    /// <returns>Null if the OSD has no location in the CRUSH map yet.</returns>
+    public static string? GetHostName(OsdMap map, int osd) => map.Crush.Tree.GetLocation(osd) is [var parent, ..] ? parent.Name : null;
 
     public static void Write(TextWriter output, IReadOnlyList<HostRow> rows)
     {
-        TextTable table = new TextTable("HOST", "UP", "IN", "SIZE", "USED", "STATE", "OSDS").Right(1, 2, 3, 4);
+        TextTable table = new TextTable("HOST", "UP", "IN", "SIZE", "USED", "STATE", "OSDS").AlignRight(1, 2, 3, 4);
         foreach (HostRow row in rows)
         {
-            table.Add(
+            table.AddRow(
                 row.Host,
                 row.Up.ToString(CultureInfo.InvariantCulture),
                 row.In.ToString(CultureInfo.InvariantCulture),
-                Units.Bytes(row.CapacityBytes),
-                Units.Bytes(row.UsedBytes),
+                UnitFormatter.FormatBytes(row.CapacityBytes),
+                UnitFormatter.FormatBytes(row.UsedBytes),
                 row.Maintenance ? "maintenance" : row.NoOut.Count > 0 ? "noout" : "",
                 string.Join(',', row.Osds));
         }

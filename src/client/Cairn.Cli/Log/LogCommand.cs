@@ -7,49 +7,50 @@ using Grpc.Core;
 
 namespace Cairn.Cli.Log;
 
-/// <summary>`cairn log`: who ran which command, and how the cluster's health changed.</summary>
+/// <summary>`cairn log`: shows who ran which command, and how the cluster's health changed.</summary>
 internal static class LogCommand
 {
     private const string Commands = "command";
     private const string Health = "health";
 
-    private static readonly TimeSpan Pause = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);
 
     public static Command Create()
     {
         Argument<string[]> text = new("text")
         {
-            Description = "Only what has these words in it, as they stand: osd out 3, noout, OSD_DOWN.",
+            Description = "Show only entries that contain this exact text, for example: osd out 3, noout, OSD_DOWN.",
             Arity = ArgumentArity.ZeroOrMore,
         };
-        Option<DateTimeOffset?> since = Time("--since", "Begin with this time: \"2 days ago\", yesterday, \"2026-12-21 14:00\".");
-        Option<DateTimeOffset?> until = Time("--until", "End before this time.");
+        Option<DateTimeOffset?> since = CreateTimeOption(
+            "--since", "Show entries from this time onward, for example \"2 days ago\", yesterday or \"2026-12-21 14:00\".");
+        Option<DateTimeOffset?> until = CreateTimeOption("--until", "Show entries before this time.");
         Option<string?> who = new("--who")
         {
-            Description = "Only commands of this client (client.admin), or from this address.", HelpName = "NAME",
+            Description = "Show only commands from this client (such as client.admin) or address.", HelpName = "NAME",
         };
         Option<string?> what = new("--what")
         {
-            Description = "Only commands, or only changes of health.", HelpName = $"{Commands}|{Health}",
+            Description = "Show only entries of this type: commands or health changes.", HelpName = $"{Commands}|{Health}",
         };
         what.AcceptOnlyFromAmong(Commands, Health);
-        Option<uint> last = new("--last", "-n") { Description = "No more than so many, the newest." };
-        Option<bool> follow = new("--follow") { Description = "Go on with what is yet to come, until interrupted." };
-        return new Command("log", "Shows who had what done, and since when the cluster's health is what it is.")
+        Option<uint> last = new("--last", "-n") { Description = "Maximum number of entries to show, counting back from the most recent." };
+        Option<bool> follow = new("--follow") { Description = "Show new entries as they arrive, until interrupted." };
+        return new Command("log", "Show the cluster log of administrative commands and health changes.")
         {
             text, since, until, who, what, last, follow,
-        }.Runs((cli, cancellationToken) =>
+        }.WithAction((cli, cancellationToken) =>
         {
             if (cli.Get(follow) && cli.Get(until) is not null)
             {
-                throw new CliException(ErrorCode.Usage, "say either --follow or --until");
+                throw new CliException(ErrorCode.Usage, "--follow and --until cannot be used together");
             }
 
             RecordFilter filter = new()
             {
                 SinceUnixMs = cli.Get(since)?.ToUnixTimeMilliseconds() ?? 0,
                 UntilUnixMs = cli.Get(until)?.ToUnixTimeMilliseconds() ?? 0,
-                Who = cli.Get(who) ?? "",
+                Sender = cli.Get(who) ?? "",
                 Kind = cli.Get(what) switch { Commands => RecordKind.Command, Health => RecordKind.Health, _ => RecordKind.Any },
                 Text = string.Join(' ', cli.Get(text)),
                 Last = cli.Get(last),
@@ -65,7 +66,7 @@ internal static class LogCommand
             try
             {
                 await ShowAsync(cli, filter, cancellationToken);
-                await Task.Delay(Pause, cli.Time, cancellationToken);
+                await Task.Delay(PollInterval, cli.Time, cancellationToken);
             }
             catch (Exception) when (cancellationToken.IsCancellationRequested)
             {
@@ -73,7 +74,7 @@ internal static class LogCommand
             }
             catch (MonitorException e) when (e.Status == StatusCode.Unavailable)
             {
-                cli.Error.WriteLine("cairn: lost the monitors, looking for them");
+                cli.Error.WriteLine("cairn: lost the connection to the monitors; reconnecting");
             }
         }
     }
@@ -81,9 +82,9 @@ internal static class LogCommand
     /// <summary>Shows the matching records, and advances the filter past them.</summary>
     private static async Task ShowAsync(Invocation cli, RecordFilter filter, CancellationToken cancellationToken)
     {
-        foreach (ClusterRecord record in await cli.Monitors.ListAsync((m, options) => m.ReadLog(filter, options), cancellationToken))
+        foreach (ClusterRecord record in await cli.Monitors.ReadStreamAsync((m, options) => m.ReadLog(filter, options), cancellationToken))
         {
-            RecordView view = RecordView.Of(record);
+            LogRecordView view = LogRecordView.From(record);
             cli.Show(view, view.Write);
             filter.After = record.Number;
             filter.Last = 0;
@@ -92,19 +93,19 @@ internal static class LogCommand
         cli.Output.Flush();
     }
 
-    private static Option<DateTimeOffset?> Time(string name, string description) => new(name)
+    private static Option<DateTimeOffset?> CreateTimeOption(string name, string description) => new(name)
     {
         Description = description,
         HelpName = "TIME",
         CustomParser = static result =>
         {
             string text = result.Tokens[0].Value;
-            if (PastTime.ParseLoosely(text, TimeProvider.System.GetLocalNow()) is { } time)
+            if (PastTimeParser.ParseLenient(text, TimeProvider.System.GetLocalNow()) is { } time)
             {
                 return time;
             }
 
-            result.AddError($"'{text}' is no time: expected \"2 days ago\", yesterday, 14:00 or \"2026-12-21 14:00\".");
+            result.AddError($"invalid time '{text}': expected a value such as \"2 days ago\", yesterday, 14:00 or \"2026-12-21 14:00\"");
             return null;
         },
     };

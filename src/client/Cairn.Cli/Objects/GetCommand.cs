@@ -4,21 +4,23 @@ using Cairn.Client;
 
 namespace Cairn.Cli.Objects;
 
-/// <summary>`cairn get`: objects back into files, standard output or a whole tree.</summary>
+/// <summary>`cairn get`: downloads objects to a file, standard output or a directory tree.</summary>
 internal static class GetCommand
 {
     public static Command Create()
     {
-        Argument<string> name = new("name") { Description = "The object; with -r, the directory to fill." };
+        Argument<string> name = new("name") { Description = "Object name, or the destination directory with -r." };
         Argument<string?> target =
-            new("file") { Description = "The file; '-' is standard output. Else named as the object.", Arity = ArgumentArity.ZeroOrOne };
+            new("file") { Description = "Destination file, or - for standard output. Default: the last component of the object name.",
+                Arity = ArgumentArity.ZeroOrOne };
         Option<bool> recursive =
-            new("--recursive", "-r") { Description = "All objects, or those that begin with --prefix, as a tree of files." };
-        Command command = new("get", "Fetches an object into a file or standard output, or a whole tree.")
+            new("--recursive", "-r")
+                { Description = "Download all objects, or those whose names start with --prefix, into a directory tree." };
+        Command command = new("get", "Download an object to a file or standard output, or many objects to a directory.")
         {
             name, target, recursive, ObjectOptions.Pool, ObjectOptions.Namespace, ObjectOptions.Prefix, ObjectOptions.InFlight,
         };
-        return command.Runs((cli, cancellationToken) => ObjectOptions.WithPoolAsync(
+        return command.WithAction((cli, cancellationToken) => ObjectOptions.WithPoolAsync(
             cli,
             pool =>
             {
@@ -26,46 +28,48 @@ internal static class GetCommand
                 if (cli.Get(recursive))
                 {
                     return cli.Get(target) is null
-                        ? GetTreeAsync(cli, pool, cli.Get(name), prefix, cancellationToken)
-                        : throw new CliException(ErrorCode.Usage, "with -r there is one argument: the directory to fill");
+                        ? DownloadDirectoryAsync(cli, pool, cli.Get(name), prefix, cancellationToken)
+                        : throw new CliException(ErrorCode.Usage, "-r takes exactly one argument: the destination directory");
                 }
 
-                string wanted = prefix + cli.Get(name);
-                string path = cli.Get(target) ?? Path.GetFileName(wanted);
-                return path is "-" or "/dev/stdout" ? GetToOutputAsync(pool, wanted, cancellationToken)
-                    : GetFileAsync(cli, pool, wanted, path, cancellationToken);
+                string objectName = prefix + cli.Get(name);
+                string path = cli.Get(target) ?? Path.GetFileName(objectName);
+                return path is "-" or "/dev/stdout" ? DownloadToStdoutAsync(pool, objectName, cancellationToken)
+                    : DownloadFileAsync(cli, pool, objectName, path, cancellationToken);
             },
             cancellationToken));
     }
 
-    private static async Task GetToOutputAsync(PoolContext pool, string name, CancellationToken cancellationToken)
+    private static async Task DownloadToStdoutAsync(PoolContext pool, string name, CancellationToken cancellationToken)
     {
         await using Stream output = new StandardOutput();
         await new StripedObject(pool, name).DownloadToAsync(output, null, cancellationToken);
     }
 
-    private static async Task GetFileAsync(Invocation cli, PoolContext pool, string name, string path, CancellationToken cancellationToken)
+    private static async Task DownloadFileAsync(
+        Invocation cli, PoolContext pool, string name, string path, CancellationToken cancellationToken)
     {
         if (path.Length == 0 || Directory.Exists(path))
         {
-            throw new CliException(ErrorCode.WrongFileType, $"'{path}' is a directory: name the file");
+            throw new CliException(ErrorCode.WrongFileType, $"'{path}' is a directory; specify a file name");
         }
 
         StripedInfo info = await new StripedObject(pool, name).StatAsync(cancellationToken);
         TransferView view = await TransferProgress.RunAsync(cli, name, info.Size, async count =>
         {
-            await ReceivedFile.FetchAsync(new StripedObject(pool, name), path, count, cancellationToken);
-            count.FileDone();
+            await FileDownload.DownloadToPathAsync(new StripedObject(pool, name), path, count, cancellationToken);
+            count.RecordFileCompleted();
         });
-        Show(cli, view);
+        PrintSummary(cli, view);
     }
 
-    private static async Task GetTreeAsync(
-        Invocation cli, PoolContext pool, string folder, string prefix, CancellationToken cancellationToken)
+    private static async Task DownloadDirectoryAsync(
+        Invocation cli, PoolContext pool, string directory, string prefix, CancellationToken cancellationToken)
     {
-        TreeDownload download = new(pool, folder, prefix, cli.Get(ObjectOptions.InFlight));
-        Show(cli, await TransferProgress.RunAsync(cli, folder, null, count => download.RunAsync(count, cancellationToken)));
+        TreeDownload download = new(pool, directory, prefix, cli.Get(ObjectOptions.InFlight));
+        PrintSummary(cli, await TransferProgress.RunAsync(cli, directory, null, count => download.RunAsync(count, cancellationToken)));
     }
 
-    private static void Show(Invocation cli, TransferView view) => cli.Show(view, output => output.WriteLine($"fetched {view.Sentence}"));
+    private static void PrintSummary(Invocation cli, TransferView view) =>
+        cli.Show(view, output => output.WriteLine($"downloaded {view.Summary}"));
 }

@@ -6,29 +6,29 @@ using Cairn.Common;
 
 namespace Cairn.Cli.Objects;
 
-/// <summary>`cairn ls`: the objects of a pool, PG by PG and so in no order; `| sort` sorts.</summary>
+/// <summary>`cairn ls`: lists the objects in a pool. They are listed PG by PG, so the output is unsorted.</summary>
 internal static class ListCommand
 {
     private const int StatsInFlight = 64;
 
     public static Command Create()
     {
-        Option<bool> detail = new("--long", "-l") { Description = "With size, time and mode." };
+        Option<bool> detail = new("--long", "-l") { Description = "Show the mode, size and modification time." };
         Option<bool> all = new("--all")
         {
-            Description = "Objects of all namespaces, the pieces of striped files too: NAMESPACE, a tab, NAME.",
+            Description = "List objects in all namespaces as NAMESPACE<tab>NAME, including the underlying objects of striped objects.",
         };
         Command command =
-            new("ls", "Lists the objects of a pool.") { detail, all, ObjectOptions.Pool, ObjectOptions.Namespace, ObjectOptions.Prefix };
-        return command.Runs((cli, cancellationToken) => ObjectOptions.WithPoolAsync(
+            new("ls", "List the objects in a pool.") { detail, all, ObjectOptions.Pool, ObjectOptions.Namespace, ObjectOptions.Prefix };
+        return command.WithAction((cli, cancellationToken) => ObjectOptions.WithPoolAsync(
             cli,
             async pool =>
             {
                 string prefix = cli.Get(ObjectOptions.Prefix)!;
                 List<ObjectView> shown = [];
-                // Names are printed as the other commands accept them. A tab within a name is escaped.
-                string Named(ObjectView view) =>
-                    (cli.Get(all) ? PrintableText.Of(view.Namespace) + "\t" : "") + PrintableText.Of(view.Name);
+                // Names are printed in the form that the other commands accept. A tab within a name is escaped.
+                string FormatName(ObjectView view) =>
+                    (cli.Get(all) ? PrintableText.Sanitize(view.Namespace) + "\t" : "") + PrintableText.Sanitize(view.Name);
                 IAsyncEnumerable<ListedObject> found =
                     (cli.Get(all) ? pool.ListAllObjectsAsync(cancellationToken) : pool.ListObjectsAsync(cancellationToken))
                     .Where(o => o.Name.StartsWith(prefix, StringComparison.Ordinal));
@@ -36,7 +36,7 @@ internal static class ListCommand
                 IAsyncEnumerable<ObjectView?> views = found.SelectPipelinedAsync(
                     StatsInFlight,
                     o => cli.Get(detail) ? StatAsync(pool.WithNamespace(o.Namespace), o, cancellationToken)
-                        : Task.FromResult<ObjectView?>(ObjectView.Of(o)));
+                        : Task.FromResult<ObjectView?>(ObjectView.From(o)));
                 await foreach (ObjectView? view in views)
                 {
                     if (view is not null && cli.IsJson)
@@ -45,7 +45,7 @@ internal static class ListCommand
                     }
                     else if (view is not null)
                     {
-                        cli.Output.WriteLine(cli.Get(detail) ? Line(view, Named(view)) : Named(view));
+                        cli.Output.WriteLine(cli.Get(detail) ? FormatLine(view, FormatName(view)) : FormatName(view));
                     }
                 }
 
@@ -57,12 +57,12 @@ internal static class ListCommand
             cancellationToken));
     }
 
-    /// <returns>Null if it was removed meanwhile.</returns>
+    /// <returns>Null if the object was removed in the meantime.</returns>
     private static async Task<ObjectView?> StatAsync(PoolContext pool, ListedObject found, CancellationToken cancellationToken)
     {
         try
         {
-            return ObjectView.Of(found, await new StripedObject(pool, found.Name).StatAsync(cancellationToken));
+            return ObjectView.From(found, await new StripedObject(pool, found.Name).StatAsync(cancellationToken));
         }
         catch (ObjectNotFoundException)
         {
@@ -70,7 +70,7 @@ internal static class ListCommand
         }
     }
 
-    private static string Line(ObjectView view, string name) => string.Create(
+    private static string FormatLine(ObjectView view, string name) => string.Create(
         CultureInfo.InvariantCulture,
-        $"{view.Mode ?? "-",6}  {view.Size,14}  {Units.Timestamp(view.ModifiedUnixMs ?? 0)}  {name}");
+        $"{view.Mode ?? "-",6}  {view.Size,14}  {UnitFormatter.FormatTimestamp(view.ModifiedUnixMs ?? 0)}  {name}");
 }

@@ -4,40 +4,41 @@ using Cairn.Client;
 
 namespace Cairn.Cli.Objects;
 
-/// <summary>What every object command takes, and how it gets to its pool.</summary>
+/// <summary>The options shared by all object commands, and the code that opens their pool.</summary>
 internal static class ObjectOptions
 {
-    private const int InFlightMax = 256;
+    private const int MaxInFlight = 256;
 
-    public static readonly Option<string> Pool = new("--pool", "-p") { Description = "The pool.", Required = true };
+    public static readonly Option<string> Pool = new("--pool", "-p") { Description = "Pool name.", Required = true };
 
     public static readonly Option<string> Namespace =
-        new("--namespace", "-N") { Description = "The namespace in the pool.", DefaultValueFactory = _ => "" };
+        new("--namespace", "-N") { Description = "Namespace within the pool.", DefaultValueFactory = _ => "" };
 
     public static readonly Option<string> Prefix = new("--prefix")
     {
-        Description = "Object names begin so: with -r, put before each file's path, and taken off again.",
+        Description = "Object name prefix. With -r, it is added to each file's path on upload and stripped on download.",
         DefaultValueFactory = _ => "",
     };
 
-    public static readonly Option<int> InFlight = Arguments.Number(
-        "--in-flight", "Files at a time.", 24, n => n is >= 1 and <= InFlightMax, $"1 to {InFlightMax}");
+    public static readonly Option<int> InFlight = ArgumentFactory.CreateIntOption(
+        "--in-flight", "Number of files to process concurrently.", 24, n => n is >= 1 and <= MaxInFlight, $"1 to {MaxInFlight}");
 
     public static readonly Option<bool> Striped = new("--striped")
     {
-        Description = "Spread files of more than 4 MiB over several objects, as is always done with those of more than 90 MiB.",
+        Description = "Store files larger than 4 MiB as striped objects. Files larger than 90 MiB are always striped.",
     };
 
     /// <summary>
-    /// Returns the file as `put` stores it. If it fits into one operation, it is one plain object, which any client can read whole.
+    /// Returns the object that `put` writes a file to. A file that fits in one operation is stored as a single plain object, which any
+    /// client can read.
     /// </summary>
-    public static StripedObject ToStore(Invocation cli, PoolContext pool, string name) =>
+    public static StripedObject CreateUploadTarget(Invocation cli, PoolContext pool, string name) =>
         new(pool, name) { PlainBytesMax = cli.Get(Striped) ? StripedObject.ObjectSize : StripedObject.PlainBytesLimit };
 
-    /// <summary>Runs a command's body against the pool that was given.</summary>
+    /// <summary>Runs a command's body against the specified pool.</summary>
     public static async Task WithPoolAsync(Invocation cli, Func<PoolContext, Task> body, CancellationToken cancellationToken)
     {
-        await using CairnClient client = await cli.Quorum.WatchAsync(
+        await using CairnClient client = await cli.Quorum.AwaitWithQuorumWarningAsync(
             CairnClient.ConnectAsync(cli.ClientOptions, cancellationToken));
         PoolContext pool = await client.OpenPoolAsync(cli.Get(Pool)!, cancellationToken);
         string nspace = cli.Get(Namespace)!;

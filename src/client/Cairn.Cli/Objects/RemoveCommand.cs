@@ -5,36 +5,36 @@ using Cairn.Client;
 
 namespace Cairn.Cli.Objects;
 
-/// <summary>`cairn rm`: objects by name, or all below a prefix.</summary>
+/// <summary>`cairn rm`: removes objects by name or by prefix.</summary>
 internal static class RemoveCommand
 {
     public static Command Create()
     {
-        Argument<string[]> names = new("name") { Description = "Objects.", Arity = ArgumentArity.ZeroOrMore };
-        Option<bool> recursive = new("--recursive", "-r") { Description = "All objects that begin with --prefix." };
-        Command command = new("rm", "Removes objects.")
+        Argument<string[]> names = new("name") { Description = "Object names.", Arity = ArgumentArity.ZeroOrMore };
+        Option<bool> recursive = new("--recursive", "-r") { Description = "Remove all objects whose names start with --prefix." };
+        Command command = new("rm", "Remove objects.")
         {
             names, recursive, ObjectOptions.Pool, ObjectOptions.Namespace, ObjectOptions.Prefix, ObjectOptions.InFlight,
         };
-        return command.Runs((cli, cancellationToken) =>
+        return command.WithAction((cli, cancellationToken) =>
         {
             string prefix = cli.Get(ObjectOptions.Prefix)!;
             bool isTree = cli.Get(recursive);
             if (isTree ? prefix.Length == 0 || cli.Get(names).Length > 0 : cli.Get(names).Length == 0)
             {
-                throw new CliException(ErrorCode.Usage, "name the objects, or give -r with a --prefix that is not empty");
+                throw new CliException(ErrorCode.Usage, "specify either object names, or -r with a nonempty --prefix");
             }
 
             return ObjectOptions.WithPoolAsync(
                 cli,
                 async pool =>
                 {
-                    IAsyncEnumerable<string> doomed = isTree ? BelowAsync(pool, prefix, cancellationToken)
+                    IAsyncEnumerable<string> targets = isTree ? ListByPrefixAsync(pool, prefix, cancellationToken)
                         : cli.Get(names).Select(n => prefix + n).ToAsyncEnumerable();
                     int removed = 0;
                     ConcurrentQueue<string> missing = [];
                     await Parallel.ForEachAsync(
-                        doomed,
+                        targets,
                         new ParallelOptions
                         {
                             MaxDegreeOfParallelism = cli.Get(ObjectOptions.InFlight),
@@ -49,12 +49,12 @@ internal static class RemoveCommand
                             }
                             catch (ObjectNotFoundException e)
                             {
-                                // As with `rm`, a missing object does not stop the others. In a tree, somebody else has removed it
-                                // meanwhile.
+                                // As with `rm`, a missing object does not stop the others from being removed. With -r, it means that
+                                // another client has just removed it.
                                 missing.Enqueue(e.Message);
                             }
                         });
-                    RemovedView view = new(removed);
+                    RemoveResultView view = new(removed);
                     cli.Show(view, output => output.WriteLine(removed == 1 ? "removed 1 object" : $"removed {removed} objects"));
                     if (!isTree && !missing.IsEmpty)
                     {
@@ -65,7 +65,7 @@ internal static class RemoveCommand
         });
     }
 
-    private static async IAsyncEnumerable<string> BelowAsync(
+    private static async IAsyncEnumerable<string> ListByPrefixAsync(
         PoolContext pool, string prefix, [System.Runtime.CompilerServices.EnumeratorCancellation] CancellationToken cancellationToken)
     {
         await foreach (ListedObject found in pool.ListObjectsAsync(cancellationToken))
@@ -78,4 +78,4 @@ internal static class RemoveCommand
     }
 }
 
-internal sealed record RemovedView(int Removed);
+internal sealed record RemoveResultView(int Removed);

@@ -6,31 +6,34 @@ using Spectre.Console;
 
 namespace Cairn.Cli.Objects;
 
-/// <summary>Shows a bar while a transfer runs: on a terminal only, and on standard error, so that data can go to standard output.</summary>
+/// <summary>
+/// Shows a progress bar during a transfer. The bar is drawn only on a terminal, and on standard error so that data can go to standard
+/// output.
+/// </summary>
 internal static class TransferProgress
 {
-    private static readonly TimeSpan Refresh = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan RefreshInterval = TimeSpan.FromMilliseconds(100);
 
-    /// <param name="total">Bytes to come; null if that is not known.</param>
-    /// <returns>What was moved, and in what time.</returns>
-    public static async Task<TransferView> RunAsync(Invocation cli, string title, long? total, Func<TransferCount, Task> transfer)
+    /// <param name="total">The total number of bytes, or null if unknown.</param>
+    /// <returns>The amount of data transferred and the time taken.</returns>
+    public static async Task<TransferView> RunAsync(Invocation cli, string title, long? total, Func<TransferCounter, Task> transfer)
     {
-        TransferCount count = new();
+        TransferCounter count = new();
         long started = cli.Time.GetTimestamp();
         Task running = transfer(count);
         if (!Console.IsErrorRedirected && !cli.IsJson)
         {
-            await ShowAsync(PrintableText.Of(title), total, count, running, cli.Time);
+            await ShowProgressBarAsync(PrintableText.Sanitize(title), total, count, running, cli.Time);
         }
 
         await running;
-        TimeSpan took = cli.Time.GetElapsedTime(started);
-        return new TransferView(count.Files, count.Bytes, Math.Round(took.TotalSeconds, 3));
+        TimeSpan elapsed = cli.Time.GetElapsedTime(started);
+        return new TransferView(count.Files, count.Bytes, Math.Round(elapsed.TotalSeconds, 3));
     }
 
-    private static async Task ShowAsync(string title, long? total, TransferCount count, Task running, TimeProvider time)
+    private static async Task ShowProgressBarAsync(string title, long? total, TransferCounter count, Task running, TimeProvider time)
     {
-        IAnsiConsole console = AnsiConsole.Create(new AnsiConsoleSettings { Out = new ErrorTerminal() });
+        IAnsiConsole console = AnsiConsole.Create(new AnsiConsoleSettings { Out = new StderrConsoleOutput() });
         Progress progress = console.Progress()
             .AutoClear(true)
             .Columns(
@@ -47,26 +50,26 @@ internal static class TransferProgress
             while (!running.IsCompleted)
             {
                 bar.Value = count.Bytes;
-                bar.Description = count.Files > 0 ? $"{Markup.Escape(title)} ({count.Files} files)" : Markup.Escape(title);
-                await Task.WhenAny(running, Task.Delay(Refresh, time, CancellationToken.None));
+                bar.Description = count.Files > 0 ? $"{Markup.Escape(title)} ({count.Files} file(s))" : Markup.Escape(title);
+                await Task.WhenAny(running, Task.Delay(RefreshInterval, time, CancellationToken.None));
             }
 
             bar.Value = count.Bytes;
         });
     }
 
-    /// <summary>The bar is drawn with escape codes, which must get past <see cref="PrintableWriter"/>.</summary>
-    private sealed class ErrorTerminal : IAnsiConsoleOutput
+    /// <summary>The bar is drawn with escape codes, which must bypass <see cref="EscapingTextWriter"/>.</summary>
+    private sealed class StderrConsoleOutput : IAnsiConsoleOutput
     {
-        private readonly AnsiConsoleOutput _measured = new(Console.Error);
+        private readonly AnsiConsoleOutput _consoleOutput = new(Console.Error);
 
-        public TextWriter Writer => PrintableWriter.RawError;
+        public TextWriter Writer => EscapingTextWriter.RawError;
 
         public bool IsTerminal => true;
 
-        public int Width => _measured.Width;
+        public int Width => _consoleOutput.Width;
 
-        public int Height => _measured.Height;
+        public int Height => _consoleOutput.Height;
 
         public void SetEncoding(Encoding encoding)
         {

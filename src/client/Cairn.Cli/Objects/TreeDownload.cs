@@ -5,79 +5,81 @@ using Cairn.Client;
 namespace Cairn.Cli.Objects;
 
 /// <summary>
-/// Downloads objects as a tree of files. Anybody who can write the pool chooses the names, so none may lead out of the tree, by ".." or
-/// through a symbolic link. That is why links are created last, and no directory on the way may be a link.
+/// Downloads objects into a directory tree. Object names are chosen by anyone who can write to the pool, so no name may escape the tree
+/// through ".." or a symbolic link. Links are therefore created last, and no parent directory may be a link.
 /// </summary>
 internal sealed class TreeDownload(PoolContext pool, string root, string prefix, int inFlight)
 {
     private readonly string _root = Path.GetFullPath(root);
-    private readonly TreeFolders _folders = new(Path.GetFullPath(root));
-    private readonly ConcurrentBag<SpecialFile> _specials = [];
-    private readonly ConcurrentBag<CliException> _refused = [];
+    private readonly DownloadDirectoryCreator _directories = new(Path.GetFullPath(root));
+    private readonly ConcurrentBag<DeferredFileEntry> _specialFiles = [];
+    private readonly ConcurrentBag<CliException> _failures = [];
 
-    public async Task RunAsync(TransferCount count, CancellationToken cancellationToken)
+    public async Task RunAsync(TransferCounter count, CancellationToken cancellationToken)
     {
         Directory.CreateDirectory(_root);
         await Parallel.ForEachAsync(
-            WantedAsync(cancellationToken),
+            ListByPrefixAsync(cancellationToken),
             new ParallelOptions { MaxDegreeOfParallelism = inFlight, CancellationToken = cancellationToken },
             async (name, token) =>
             {
                 try
                 {
-                    await ReceiveAsync(name, count, token);
+                    await DownloadObjectAsync(name, count, token);
                 }
                 catch (ObjectNotFoundException)
                 {
-                    // Somebody has removed it since it was listed.
+                    // The object was removed after it was listed.
                 }
                 catch (CliException e)
                 {
-                    _refused.Add(e); // One bad name should not stop the others.
+                    _failures.Add(e); // One bad name should not stop the others.
                 }
             });
-        _folders.Open(_specials.Select(static s => s.Path).ToHashSet());
-        foreach (SpecialFile special in _specials)
+        _directories.ApplyDefaultPermissions(_specialFiles.Select(static s => s.Path).ToHashSet());
+        foreach (DeferredFileEntry special in _specialFiles)
         {
             try
             {
-                special.Make();
+                special.Create();
             }
             catch (Exception e) when (e is IOException or UnauthorizedAccessException)
             {
-                // The pool may have a link, and objects below its name too.
-                _refused.Add(new CliException(ErrorCode.IoError, $"can't make {special.Path}: {e.Message}"));
+                // The pool may contain both a link and objects below the link's name.
+                _failures.Add(new CliException(ErrorCode.IoError, $"cannot create {special.Path}: {e.Message}"));
             }
         }
 
-        if (_refused.TryPeek(out CliException? refused))
+        if (_failures.TryPeek(out CliException? failure))
         {
-            throw new CliException(refused.Code, $"{refused.Message} ({_refused.Count} such: all else is there)");
+            throw new CliException(
+                failure.Code, $"{failure.Message} ({_failures.Count} failed in total; all other objects were downloaded)");
         }
     }
 
-    private async Task ReceiveAsync(string name, TransferCount count, CancellationToken cancellationToken)
+    private async Task DownloadObjectAsync(string name, TransferCounter count, CancellationToken cancellationToken)
     {
-        string path = PathOf(_root, name[prefix.Length..]);
-        _folders.Prepare(Path.GetDirectoryName(path)!);
-        if (await ReceivedFile.ReceiveAsync(new StripedObject(pool, name), path, count, cancellationToken) is { } special)
+        string path = GetSafePath(_root, name[prefix.Length..]);
+        _directories.EnsureDirectory(Path.GetDirectoryName(path)!);
+        if (await FileDownload.DownloadAtomicallyAsync(new StripedObject(pool, name), path, count, cancellationToken) is { } special)
         {
-            _specials.Add(special);
+            _specialFiles.Add(special);
         }
 
-        count.FileDone();
+        count.RecordFileCompleted();
     }
 
-    /// <exception cref="CliException">The name is no path below the root.</exception>
-    internal static string PathOf(string root, string name)
+    /// <exception cref="CliException">The name is not a valid path below the root.</exception>
+    internal static string GetSafePath(string root, string name)
     {
         bool isSafe = name.Length > 0 && !name.Contains('\0', StringComparison.Ordinal)
             && name.Split('/').All(part => part is not ("" or "." or ".."));
         return isSafe ? Path.Combine(root, name)
-            : throw new CliException(ErrorCode.UnsafePath, $"object '{name}' can't be a file below {root}: fetch it by its name");
+            : throw new CliException(
+                ErrorCode.UnsafePath, $"object name '{name}' is not a valid path under {root}; download the object individually");
     }
 
-    private async IAsyncEnumerable<string> WantedAsync(
+    private async IAsyncEnumerable<string> ListByPrefixAsync(
         [System.Runtime.CompilerServices.EnumeratorCancellation] CancellationToken cancellationToken)
     {
         await foreach (ListedObject found in pool.ListObjectsAsync(cancellationToken))

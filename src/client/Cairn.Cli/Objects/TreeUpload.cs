@@ -6,20 +6,20 @@ using Cairn.Client;
 namespace Cairn.Cli.Objects;
 
 /// <summary>
-/// Stores a directory tree: files, links as links, and empty directories. Many small files are in flight at once; of large ones only two,
-/// since each is in memory whole, or has many pieces in flight.
+/// Uploads a directory tree: files, symbolic links and empty directories. Many small files are uploaded concurrently, but only two large
+/// ones, because each is either held entirely in memory or has many writes in flight.
 /// </summary>
-/// <param name="toStore">Returns the object to store for a name.</param>
-internal sealed class TreeUpload(Func<string, StripedObject> toStore, string root, string prefix, int inFlight) : IDisposable
+/// <param name="createTarget">Returns the destination object for a name.</param>
+internal sealed class TreeUpload(Func<string, StripedObject> createTarget, string root, string prefix, int inFlight) : IDisposable
 {
     private const int LargeInFlight = 2;
 
-    private const UnixFileMode UsualFolderMode = UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute
+    private const UnixFileMode DefaultDirectoryMode = UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute
         | UnixFileMode.GroupRead | UnixFileMode.GroupExecute | UnixFileMode.OtherRead | UnixFileMode.OtherExecute;
 
     private readonly SemaphoreSlim _large = new(LargeInFlight);
 
-    public static FileStream Open(string path) => new(path, new FileStreamOptions
+    public static FileStream OpenSourceFile(string path) => new(path, new FileStreamOptions
     {
         Mode = FileMode.Open,
         Access = FileAccess.Read,
@@ -28,46 +28,49 @@ internal sealed class TreeUpload(Func<string, StripedObject> toStore, string roo
         Options = FileOptions.SequentialScan,
     });
 
-    public long TotalBytes() => Entries().Sum(static e => e is FileInfo { LinkTarget: null, Exists: true } file ? file.Length : 0);
+    public long GetTotalBytes() =>
+        EnumerateEntries().Sum(static e => e is FileInfo { LinkTarget: null, Exists: true } file ? file.Length : 0);
 
-    public Task RunAsync(TransferCount count, CancellationToken cancellationToken) =>
+    public Task RunAsync(TransferCounter count, CancellationToken cancellationToken) =>
         Parallel.ForEachAsync(
-            Entries(),
+            EnumerateEntries(),
             new ParallelOptions { MaxDegreeOfParallelism = inFlight, CancellationToken = cancellationToken },
             async (entry, token) =>
             {
                 try
                 {
-                    await StoreAsync(entry, count, token);
-                    count.FileDone();
+                    await UploadEntryAsync(entry, count, token);
+                    count.RecordFileCompleted();
                 }
                 catch (Exception e) when (e is FileNotFoundException or DirectoryNotFoundException)
                 {
-                    // It was deleted after it was listed, as the files of running programs may be.
+                    // The file was deleted after it was listed, which can happen to the files of running applications.
                 }
             });
 
     public void Dispose() => _large.Dispose();
 
-    /// <summary>Lists everything except non-empty directories with the usual mode. Those are recreated along with their contents.</summary>
-    private IEnumerable<FileSystemInfo> Entries()
+    /// <summary>
+    /// Enumerates everything except nonempty directories with the default mode, which are recreated along with their contents.
+    /// </summary>
+    private IEnumerable<FileSystemInfo> EnumerateEntries()
     {
-        // Links are not followed: they could lead out of the tree, or in circles. Without a predicate of its own an enumeration does follow
-        // them.
+        // Do not follow links: they could point outside the tree or form a cycle. An enumeration follows them unless it has its own
+        // predicate.
         EnumerationOptions everything =
             new() { RecurseSubdirectories = true, AttributesToSkip = FileAttributes.None, IgnoreInaccessible = false };
         return new FileSystemEnumerable<FileSystemInfo>(root, static (ref FileSystemEntry e) => e.ToFileSystemInfo(), everything)
         {
             ShouldRecursePredicate = static (ref FileSystemEntry e) => (e.Attributes & FileAttributes.ReparsePoint) == 0,
-        }.Where(IsStoredItself).Select(RequireStorable);
+        }.Where(NeedsOwnObject).Select(ValidateFileType);
     }
 
-    private static bool IsStoredItself(FileSystemInfo entry)
+    private static bool NeedsOwnObject(FileSystemInfo entry)
     {
         try
         {
             return entry is FileInfo || entry.LinkTarget is not null || !Directory.EnumerateFileSystemEntries(entry.FullName).Any()
-                || entry.UnixFileMode != UsualFolderMode;
+                || entry.UnixFileMode != DefaultDirectoryMode;
         }
         catch (DirectoryNotFoundException)
         {
@@ -75,34 +78,37 @@ internal sealed class TreeUpload(Func<string, StripedObject> toStore, string roo
         }
     }
 
-    // Refuses pipes, sockets and devices. Opening a pipe would block until somebody writes to it.
-    private static FileSystemInfo RequireStorable(FileSystemInfo entry) =>
-        entry is DirectoryInfo || entry.LinkTarget is not null || FileKind.At(entry.FullName) is not { IsPlain: false }
+    // Rejects pipes, sockets and devices. Opening a pipe would block until another process writes to it.
+    private static FileSystemInfo ValidateFileType(FileSystemInfo entry) =>
+        entry is DirectoryInfo || entry.LinkTarget is not null || FileModeInfo.FromPath(entry.FullName) is not { IsRegularFile: false }
             ? entry
             : throw new CliException(
-                ErrorCode.WrongFileType, $"{entry.FullName} is a pipe, socket or device: only files, links and directories can be stored");
+                ErrorCode.WrongFileType,
+                $"cannot upload {entry.FullName}: it is a pipe, socket or device; only regular files, "
+                + "symbolic links and directories are supported");
 
-    private async Task StoreAsync(FileSystemInfo entry, TransferCount count, CancellationToken cancellationToken)
+    private async Task UploadEntryAsync(FileSystemInfo entry, TransferCounter count, CancellationToken cancellationToken)
     {
-        StripedObject stored = toStore(prefix + Path.GetRelativePath(root, entry.FullName));
+        StripedObject stored = createTarget(prefix + Path.GetRelativePath(root, entry.FullName));
         if (entry.LinkTarget is { } target)
         {
             using MemoryStream text = new(Encoding.UTF8.GetBytes(target));
-            await stored.UploadAsync(text, FileKind.SymbolicLink.ToXattrs(), count, cancellationToken);
+            await stored.UploadAsync(text, FileModeInfo.SymbolicLink.ToXattrs(), count, cancellationToken);
         }
         else if (entry is DirectoryInfo)
         {
-            await stored.UploadAsync(Stream.Null, FileKind.Directory(entry.UnixFileMode).ToXattrs(), count, cancellationToken);
+            await stored.UploadAsync(Stream.Null, FileModeInfo.ForDirectory(entry.UnixFileMode).ToXattrs(), count, cancellationToken);
         }
         else
         {
-            await StoreFileAsync(entry, stored, count, cancellationToken);
+            await UploadFileAsync(entry, stored, count, cancellationToken);
         }
     }
 
-    private async Task StoreFileAsync(FileSystemInfo entry, StripedObject stored, TransferCount count, CancellationToken cancellationToken)
+    private async Task UploadFileAsync(
+        FileSystemInfo entry, StripedObject stored, TransferCounter count, CancellationToken cancellationToken)
     {
-        await using FileStream file = Open(entry.FullName);
+        await using FileStream file = OpenSourceFile(entry.FullName);
         bool isLarge = file.Length > StripedObject.ObjectSize;
         if (isLarge)
         {
@@ -111,7 +117,7 @@ internal sealed class TreeUpload(Func<string, StripedObject> toStore, string roo
 
         try
         {
-            await stored.UploadAsync(file, FileKind.RegularFile(entry.UnixFileMode).ToXattrs(), count, cancellationToken);
+            await stored.UploadAsync(file, FileModeInfo.ForRegularFile(entry.UnixFileMode).ToXattrs(), count, cancellationToken);
         }
         finally
         {

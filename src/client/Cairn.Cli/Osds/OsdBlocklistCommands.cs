@@ -8,48 +8,52 @@ using Change = Cairn.Maps.Commands.Command;
 
 namespace Cairn.Cli.Osds;
 
-/// <summary>`cairn osd blocklist`: clients whose operations the OSDs refuse for a while.</summary>
+/// <summary>`cairn osd blocklist`: manages the clients whose operations the OSDs temporarily reject.</summary>
 internal static class OsdBlocklistCommands
 {
-    private static readonly Argument<string> Who =
-        new("client") { Description = "client.backup, or one process of it: client.backup:1234567." };
+    private static readonly Argument<string> ClientArgument =
+        new("client") { Description = "Client name (client.backup), or a single instance of it (client.backup:1234567)." };
 
-    public static Command Create() => new("blocklist", "Fences clients off: OSDs refuse whatever they ask.") { Add(), Remove(), List() };
+    public static Command Create() => new("blocklist", "Manage the blocklist. OSDs reject all requests from blocklisted clients.")
+        { CreateAddCommand(), CreateRemoveCommand(), CreateListCommand() };
 
-    private static Command Add()
+    private static Command CreateAddCommand()
     {
-        Option<TimeSpan> duration = Arguments.Duration("--for", "How long.", "1h");
-        return new Command("add", """
-            Fences a client off. When this returns without an error, each OSD that is up knows it: nothing of the client is applied any
-            more, not even what had waited there. An OSD that can't hear of it, cut off from all monitors but not from other OSDs, may go on
-            until it is marked down: it is named.
-            """) { Who, duration }.Runs(async (cli, ct) =>
+        Option<TimeSpan> duration = ArgumentFactory.CreateDurationOption("--for", "Time until the blocklist entry expires.", "1h");
+        return new Command(
+            "add", "Add a client to the blocklist. When the command succeeds, all running OSDs reject further operations from the client, "
+                + "including queued ones. An OSD that can reach other OSDs but no monitor may continue to serve the client until it is "
+                + "marked down; in that case, the command fails and reports that OSD.") { ClientArgument, duration }.WithAction(
+                    async (cli, ct) =>
         {
-            BlocklistAdd ban = new() { Who = cli.Get(Who), DurationMs = (ulong)cli.Get(duration).TotalMilliseconds };
-            CommandResult result = await cli.Monitors.ApplyAsync(new Change { BlocklistAdd = ban }, ct);
-            using OsdAdmins osds = new(cli.Config, cli.Time);
-            IReadOnlyList<OsdId> unaware = await new EpochAwareness(cli.Monitors, osds).WaitAsync(new Epoch(result.Epoch), ct);
-            if (unaware.Count > 0)
+            BlocklistAdd entry = new() { Entity = cli.Get(ClientArgument), DurationMs = (ulong)cli.Get(duration).TotalMilliseconds };
+            CommandResult result = await cli.Monitors.ExecuteCommandAsync(new Change { BlocklistAdd = entry }, ct);
+            using OsdAdminClients osds = new(cli.Config, cli.Time);
+            IReadOnlyList<OsdId> unconfirmed = await new EpochWaiter(cli.Monitors, osds).WaitAsync(new Epoch(result.Epoch), ct);
+            if (unconfirmed.Count > 0)
             {
-                string names = string.Join(", ", unaware.Select(static o => $"osd.{o.Value}"));
+                string names = string.Join(", ", unconfirmed.Select(static o => $"osd.{o.Value}"));
                 throw new CliException(
                     ErrorCode.OutcomeUnknown,
-                    $"{result.Message}, but {names} did not confirm it and may still carry out its operations: "
-                    + "run this again, or mark them down");
+                    $"{result.Message}, but {names} did not confirm the change and may still accept the client's operations; "
+                    + "run this command again, or mark those OSDs down");
             }
 
-            cli.Show(ChangeView.Of(result), output => output.WriteLine(result.Message));
+            cli.Show(CommandResultView.From(result), output => output.WriteLine(result.Message));
         });
     }
 
-    private static Command Remove() => new Command("rm", "Lets a client in again.") { Who }.Runs((cli, ct) =>
-        cli.ApplyAsync(new Change { BlocklistRemove = new BlocklistRemove { Who = cli.Get(Who) } }, ct));
+    private static Command CreateRemoveCommand() =>
+        new Command("rm", "Remove a client from the blocklist.") { ClientArgument }.WithAction((cli, ct) =>
+        cli.ExecuteCommandAsync(new Change { BlocklistRemove = new BlocklistRemove { Entity = cli.Get(ClientArgument) } }, ct));
 
-    private static Command List() => new Command("ls", "Lists who is fenced off, and until when.").Runs(async (cli, ct) =>
+    private static Command CreateListCommand() =>
+        new Command("ls", "List blocklisted clients and when their entries expire.").WithAction(async (cli, ct) =>
     {
-        OsdMap map = await cli.Monitors.MapAsync(ct);
-        // Bans expire by the monitors' own clock. An older monitor reports none, and uses Unix time.
-        long clockMs = (await cli.Monitors.MonStatAsync(ct)).ClockMs;
+        OsdMap map = await cli.Monitors.GetMapAsync(ct);
+        // Blocklist entries expire according to the monitors' own clock. A monitor of an older release does not report that clock, and uses
+        // Unix time.
+        long clockMs = (await cli.Monitors.GetMonStatAsync(ct)).ClockMs;
         DateTimeOffset zero = clockMs == 0 ? DateTimeOffset.UnixEpoch : cli.Time.GetUtcNow() - TimeSpan.FromMilliseconds(clockMs);
         IReadOnlyDictionary<string, string> all = map.Blocklist.ToDictionary(
             b => b.Key, b => zero.AddMilliseconds(b.Value).ToString("yyyy-MM-ddTHH:mm:ssZ", null));

@@ -5,12 +5,12 @@ using Cairn.Messaging.Wire;
 
 namespace Cairn.Cli.Osds;
 
-/// <summary>`cairn osd df`: how full each OSD is, and how evenly data is spread.</summary>
+/// <summary>`cairn osd df`: shows the utilization of each OSD and how evenly data is distributed.</summary>
 internal static class OsdDfCommand
 {
-    public static Command Create() => new Command("df", "Shows how full each OSD is.").Runs(async (cli, cancellationToken) =>
+    public static Command Create() => new Command("df", "Show the utilization of each OSD.").WithAction(async (cli, cancellationToken) =>
     {
-        OsdDfView view = OsdDfView.Of(await cli.Monitors.DfAsync(cancellationToken));
+        OsdDfView view = OsdDfView.From(await cli.Monitors.GetDfAsync(cancellationToken));
         cli.Show(view, view.Write);
     });
 }
@@ -29,7 +29,7 @@ internal sealed record OsdDfView(IReadOnlyList<OsdDfView.Row> Osds, ulong Capaci
         ulong AvailableBytes,
         uint Pgs);
 
-    public static OsdDfView Of(DfReply reply) => new(
+    public static OsdDfView From(DfReply reply) => new(
         [.. reply.Osds.Select(o => new Row(
             o.Osd_,
             o.Up ? "up" : "down",
@@ -48,28 +48,30 @@ internal sealed record OsdDfView(IReadOnlyList<OsdDfView.Row> Osds, ulong Capaci
     public void Write(TextWriter output)
     {
         double average = CapacityBytes > 0 ? (double)UsedBytes / CapacityBytes : 0;
-        TextTable table = new TextTable("ID", "WEIGHT", "REWEIGHT", "SIZE", "USED", "DATA", "AVAIL", "%USE", "VAR", "PGS", "STATUS").Right(
+        TextTable table =
+            new TextTable("ID", "WEIGHT", "REWEIGHT", "SIZE", "USED", "DATA", "AVAIL", "%USE", "VAR", "PGS", "STATUS").AlignRight(
             0, 1, 2, 3, 4, 5, 6, 7, 8, 9);
         foreach (Row row in Osds)
         {
             double use = row.CapacityBytes > 0 ? (double)row.UsedBytes / row.CapacityBytes : 0;
-            table.Add(
+            table.AddRow(
                 row.Id.ToString(CultureInfo.InvariantCulture),
-                Units.Number(row.CrushWeight, "0.00000"),
-                Units.Number(row.Reweight, "0.00000"),
-                Units.Bytes(row.CapacityBytes),
-                Units.Bytes(row.UsedBytes),
-                Units.Bytes(row.StoredBytes),
-                Units.Bytes(row.AvailableBytes),
-                Units.Number(100 * use),
-                Units.Number(average > 0 ? use / average : 0),
+                UnitFormatter.FormatNumber(row.CrushWeight, "0.00000"),
+                UnitFormatter.FormatNumber(row.Reweight, "0.00000"),
+                UnitFormatter.FormatBytes(row.CapacityBytes),
+                UnitFormatter.FormatBytes(row.UsedBytes),
+                UnitFormatter.FormatBytes(row.StoredBytes),
+                UnitFormatter.FormatBytes(row.AvailableBytes),
+                UnitFormatter.FormatNumber(100 * use),
+                UnitFormatter.FormatNumber(average > 0 ? use / average : 0),
                 row.Pgs.ToString(CultureInfo.InvariantCulture),
                 row.Status);
         }
 
         table.Write(output);
         output.WriteLine(
-            $"TOTAL {Units.Bytes(CapacityBytes)}, {Units.Bytes(UsedBytes)} used ({Units.Number(100 * average)}%), "
-            + $"{Units.Bytes(AvailableBytes)} available");
+            $"TOTAL {UnitFormatter.FormatBytes(CapacityBytes)}, "
+            + $"{UnitFormatter.FormatBytes(UsedBytes)} used ({UnitFormatter.FormatNumber(100 * average)}%), "
+            + $"{UnitFormatter.FormatBytes(AvailableBytes)} available");
     }
 }

@@ -6,20 +6,21 @@ using Cairn.Maps;
 
 namespace Cairn.Cli.Osds;
 
-/// <summary>`cairn osd stat` and `cairn osd dump`: what the map says.</summary>
+/// <summary>`cairn osd stat` and `cairn osd dump`: display the OSD map.</summary>
 internal static class OsdDumpCommands
 {
-    public static Command Stat() => new Command("stat", "Counts the OSDs that are up and in.").Runs(async (cli, cancellationToken) =>
+    public static Command CreateStatCommand() =>
+        new Command("stat", "Show how many OSDs are up and in.").WithAction(async (cli, cancellationToken) =>
     {
-        OsdDumpView view = OsdDumpView.Of(await cli.Monitors.MapAsync(cancellationToken));
+        OsdDumpView view = OsdDumpView.From(await cli.Monitors.GetMapAsync(cancellationToken));
         cli.Show(
             new OsdStatView(view.Epoch, view.Osds.Count, view.Osds.Count(o => o.Up), view.Osds.Count(o => o.In)),
             output => output.WriteLine(view.Counts));
     });
 
-    public static Command Dump() => new Command("dump", "Shows the OSDMap.").Runs(async (cli, cancellationToken) =>
+    public static Command CreateDumpCommand() => new Command("dump", "Show the OSD map.").WithAction(async (cli, cancellationToken) =>
     {
-        OsdDumpView view = OsdDumpView.Of(await cli.Monitors.MapAsync(cancellationToken));
+        OsdDumpView view = OsdDumpView.From(await cli.Monitors.GetMapAsync(cancellationToken));
         cli.Show(view, view.Write);
     });
 }
@@ -44,23 +45,23 @@ internal sealed record OsdDumpView(
 
     internal string Counts => $"{Osds.Count} osds: {Osds.Count(o => o.Up)} up, {Osds.Count(o => o.In)} in; epoch e{Epoch}";
 
-    public static OsdDumpView Of(OsdMap map) => new(
+    public static OsdDumpView From(OsdMap map) => new(
         map.Fsid,
         map.Epoch.Value,
         map.ModifiedUnixMs,
-        FlagNames.Join(map.Flags),
+        OsdMapFlagNames.Format(map.Flags),
         map.FullRatio,
         map.BackfillfullRatio,
         map.NearfullRatio,
-        [.. map.Osds.Select((o, id) => (State: o, Id: id)).Where(o => o.State is not null).Select(o => OfOsd(o.Id, o.State!))],
-        [.. map.Pools.Values.Select(p => Cli.Pools.PoolView.Of(p, map))],
+        [.. map.Osds.Select((o, id) => (State: o, Id: id)).Where(o => o.State is not null).Select(o => FromOsd(o.Id, o.State!))],
+        [.. map.Pools.Values.Select(p => Cli.Pools.PoolView.From(p, map))],
         map.PgTemp.ToDictionary(p => p.Key.ToString(), p => p.Value.Select(o => o.Value).ToArray()));
 
     public void Write(TextWriter output)
     {
         output.WriteLine($"epoch {Epoch}");
         output.WriteLine($"fsid {Fsid}");
-        output.WriteLine($"modified {Units.Timestamp(ModifiedUnixMs)}");
+        output.WriteLine($"modified {UnitFormatter.FormatTimestamp(ModifiedUnixMs)}");
         output.WriteLine($"flags {(Flags.Length > 0 ? Flags : "-")}");
         output.WriteLine(string.Create(
             CultureInfo.InvariantCulture, $"full_ratio {FullRatio} backfillfull_ratio {BackfillfullRatio} nearfull_ratio {NearfullRatio}"));
@@ -83,7 +84,7 @@ internal sealed record OsdDumpView(
         }
     }
 
-    private static Osd OfOsd(int id, OsdState state) => new(
+    private static Osd FromOsd(int id, OsdState state) => new(
         id, state.Uuid, state.Up, state.In, (double)state.Weight / OsdState.FullWeight, (double)state.PrimaryAffinity / OsdState.FullWeight,
         state.UpFrom.Value, state.UpThru.Value, state.DownAt.Value, state.LostAt.Value,
         state.DataAddress, state.HeartbeatAddress, state.AdminAddress);

@@ -5,33 +5,39 @@ using Commands = Cairn.Maps.Commands;
 
 namespace Cairn.Cli.Osds;
 
-/// <summary>Switches of the whole cluster.</summary>
+/// <summary>Commands that set cluster flags, per-OSD flags and full ratios.</summary>
 internal static class OsdFlagCommands
 {
-    public static Command Set()
+    public static Command CreateSetCommand()
     {
-        Argument<string[]> flags = Flags();
-        return new Command("set", "Sets flags of the cluster.") { flags }.Runs((cli, ct) =>
-            cli.ApplyAsync(new Commands.Command { ChangeFlags = new Commands.ChangeFlags { Set = { cli.Get(flags) } } }, ct));
+        Argument<string[]> flags = CreateFlagsArgument();
+        return new Command("set", "Set cluster-wide flags.") { flags }.WithAction((cli, ct) =>
+            cli.ExecuteCommandAsync(new Commands.Command { ChangeFlags = new Commands.ChangeFlags { Set = { cli.Get(flags) } } }, ct));
     }
 
-    public static Command Unset()
+    public static Command CreateUnsetCommand()
     {
-        Argument<string[]> flags = Flags();
-        return new Command("unset", "Clears flags of the cluster.") { flags }.Runs((cli, ct) =>
-            cli.ApplyAsync(new Commands.Command { ChangeFlags = new Commands.ChangeFlags { Unset = { cli.Get(flags) } } }, ct));
+        Argument<string[]> flags = CreateFlagsArgument();
+        return new Command("unset", "Unset cluster-wide flags.") { flags }.WithAction((cli, ct) =>
+            cli.ExecuteCommandAsync(new Commands.Command { ChangeFlags = new Commands.ChangeFlags { Unset = { cli.Get(flags) } } }, ct));
     }
 
-    public static Command SetGroup() => Group("set-group", "Keeps some OSDs in, however long they are down.", release: false);
+    public static Command CreateSetGroupCommand() =>
+        CreateGroupFlagCommand("set-group", "Set noout on specific OSDs, so that they are not marked out while down.", release: false);
 
-    public static Command UnsetGroup() => Group("unset-group", "Lets these OSDs be marked out again.", release: true);
+    public static Command CreateUnsetGroupCommand() =>
+        CreateGroupFlagCommand("unset-group", "Unset noout on specific OSDs.", release: true);
 
-    public static Command SetRatios()
+    public static Command CreateSetRatiosCommand()
     {
-        Option<double?> nearfull = new("--nearfull") { Description = "Warn above this share of an OSD's space." };
-        Option<double?> backfillfull = new("--backfillfull") { Description = "No backfill to an OSD above this share." };
-        Option<double?> full = new("--full") { Description = "No writes above this share." };
-        return new Command("set-ratios", "Sets how full is too full.") { nearfull, backfillfull, full }.Runs((cli, ct) =>
+        Option<double?> nearfull = new("--nearfull")
+            { Description = "Fraction of an OSD's capacity above which a health warning is raised." };
+        Option<double?> backfillfull = new("--backfillfull")
+            { Description = "Fraction of an OSD's capacity above which the OSD no longer accepts backfill." };
+        Option<double?> full = new("--full")
+            { Description = "Fraction of an OSD's capacity above which client writes to the OSD are refused." };
+        return new Command("set-ratios", "Set the nearfull, backfillfull and full ratios.") { nearfull, backfillfull, full }.WithAction(
+            (cli, ct) =>
         {
             Commands.SetFullRatios ratios = new();
             if (cli.Get(nearfull) is { } n)
@@ -49,29 +55,30 @@ internal static class OsdFlagCommands
                 ratios.Full = f;
             }
 
-            return cli.ApplyAsync(new Commands.Command { SetFullRatios = ratios }, ct);
+            return cli.ExecuteCommandAsync(new Commands.Command { SetFullRatios = ratios }, ct);
         });
     }
 
-    private static Command Group(string name, string description, bool release)
+    private static Command CreateGroupFlagCommand(string name, string description, bool release)
     {
-        Argument<string> flag = new Argument<string>("flag") { Description = "noout. The other flags are the whole cluster's." }
+        Argument<string> flag = new Argument<string>("flag") { Description = "Flag name. Only noout can be set per OSD." }
             .AcceptOnlyFromAmong("noout");
-        Argument<string[]> osds = OsdChoice.Argument();
-        return new Command(name, description) { flag, osds }.Runs(async (cli, ct) =>
+        Argument<string[]> osds = OsdSelector.CreateArgument();
+        return new Command(name, description) { flag, osds }.WithAction(async (cli, ct) =>
         {
-            Commands.OsdHold hold = new()
+            Commands.OsdMaintenance maintenance = new()
             {
-                Osds = { await OsdChoice.ResolveAsync(cli, cli.Get(osds), ct) }, Release = release, Named = string.Join(' ', cli.Get(osds)),
+                Osds = { await OsdSelector.ResolveAsync(cli, cli.Get(osds), ct) }, Release = release,
+                DisplayName = string.Join(' ', cli.Get(osds)),
             };
-            await cli.ApplyAsync(new Commands.Command { OsdHold = hold }, ct);
+            await cli.ExecuteCommandAsync(new Commands.Command { OsdMaintenance = maintenance }, ct);
         });
     }
 
-    private static Argument<string[]> Flags()
+    private static Argument<string[]> CreateFlagsArgument()
     {
-        Argument<string[]> flags = new("flag") { Description = FlagNames.List, Arity = ArgumentArity.OneOrMore };
-        flags.CompletionSources.Add(FlagNames.Names);
-        return flags;
+        Argument<string[]> argument = new("flag") { Description = OsdMapFlagNames.List, Arity = ArgumentArity.OneOrMore };
+        argument.CompletionSources.Add(OsdMapFlagNames.Names);
+        return argument;
     }
 }

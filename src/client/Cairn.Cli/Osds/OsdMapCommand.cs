@@ -5,23 +5,23 @@ using Cairn.Maps;
 
 namespace Cairn.Cli.Osds;
 
-/// <summary>`cairn osd map POOL OBJECT`: where an object lives. Computed, as clients do; the object need not exist.</summary>
+/// <summary>`cairn osd map POOL OBJECT`: computes an object's placement the way clients do. The object does not have to exist.</summary>
 internal static class OsdMapCommand
 {
     public static Command Create()
     {
-        Argument<string> pool = new("pool") { Description = "The pool." };
-        Argument<string> name = new("object") { Description = "The object's name." };
-        Option<string> nspace = new("--namespace", "-N") { Description = "The object's namespace.", DefaultValueFactory = _ => "" };
-        return new Command("map", "Says in which PG, and on which OSDs, an object is.")
+        Argument<string> pool = new("pool") { Description = "Pool name." };
+        Argument<string> name = new("object") { Description = "Object name." };
+        Option<string> nspace = new("--namespace", "-N") { Description = "Namespace of the object.", DefaultValueFactory = _ => "" };
+        return new Command("map", "Show the PG and OSDs that an object maps to.")
         {
             pool, name, nspace,
-        }.Runs(async (cli, cancellationToken) =>
+        }.WithAction(async (cli, cancellationToken) =>
         {
-            OsdMap map = await cli.Monitors.MapAsync(cancellationToken);
-            Pool of = map.RequirePool(cli.Get(pool));
-            PgId pg = map.ObjectToPg(of.Id, cli.Get(nspace)!, cli.Get(name));
-            ObjectMapView view = ObjectMapView.Of(map, of, cli.Get(name), pg);
+            OsdMap map = await cli.Monitors.GetMapAsync(cancellationToken);
+            Pool targetPool = map.RequirePool(cli.Get(pool));
+            PgId pg = map.ObjectToPg(targetPool.Id, cli.Get(nspace)!, cli.Get(name));
+            ObjectMapView view = ObjectMapView.From(map, targetPool, cli.Get(name), pg);
             cli.Show(view, output => output.WriteLine(
                 $"e{view.Epoch} pool '{view.Pool}' ({view.PoolId}) object '{view.ObjName}' -> pg {view.Pgid} -> up {view.UpText} acting "
                 + $"{view.ActingText}"));
@@ -32,7 +32,7 @@ internal static class OsdMapCommand
 internal sealed record ObjectMapView(
     uint Epoch, string Pool, long PoolId, string ObjName, string Pgid, int[] Up, int UpPrimary, int[] Acting, int ActingPrimary)
 {
-    public static ObjectMapView Of(OsdMap map, Pool pool, string name, PgId pg)
+    public static ObjectMapView From(OsdMap map, Pool pool, string name, PgId pg)
     {
         PgMapping mapping = map.MapPg(pg);
         return new ObjectMapView(
@@ -47,7 +47,7 @@ internal sealed record ObjectMapView(
             mapping.ActingPrimary.Value);
     }
 
-    internal string UpText => Pgs.OsdSet.Text(Up, UpPrimary);
+    internal string UpText => Pgs.OsdSetFormatter.Format(Up, UpPrimary);
 
-    internal string ActingText => Pgs.OsdSet.Text(Acting, ActingPrimary);
+    internal string ActingText => Pgs.OsdSetFormatter.Format(Acting, ActingPrimary);
 }

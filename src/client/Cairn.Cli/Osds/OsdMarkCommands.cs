@@ -5,40 +5,46 @@ using Commands = Cairn.Maps.Commands;
 
 namespace Cairn.Cli.Osds;
 
-/// <summary>What an admin says about an OSD's liveness and share of the data.</summary>
+/// <summary>Commands with which an administrator overrides an OSD's state and its share of the data.</summary>
 internal static class OsdMarkCommands
 {
-    public static Command Out() => Mark("out", "Moves the data away from OSDs; they stay out until marked in.", static osds => new()
+    public static Command CreateMarkOutCommand() => CreateMarkCommand(
+        "out", "Mark OSDs out, so that their data moves to other OSDs. The OSDs stay out until they are marked in.", static osds => new()
     {
         OsdOut = new Commands.OsdOut { Osds = { osds } },
     });
 
-    public static Command In() => Mark("in", "Lets data be placed on OSDs again.", static osds => new()
+    public static Command CreateMarkInCommand() =>
+        CreateMarkCommand("in", "Mark OSDs in, so that data is placed on them again.", static osds => new()
     {
         OsdIn = new Commands.OsdIn { Osds = { osds } },
     });
 
-    public static Command Down() => Mark("down", "Marks OSDs down. One that lives boots again.", static osds => new()
+    public static Command CreateMarkDownCommand() =>
+        CreateMarkCommand("down", "Mark OSDs down. An OSD that is still running is marked up again automatically.", static osds => new()
     {
         OsdDown = new Commands.OsdDown { Osds = { osds } },
     });
 
-    public static Command Reweight()
+    public static Command CreateReweightCommand()
     {
-        Argument<OsdId> osd = Arguments.Osd();
-        Argument<double> weight = Arguments.Decimal("weight", "0 (out) to 1.");
-        return new Command("reweight", "Sets the share of data an OSD gets of what CRUSH gives it.") { osd, weight }.Runs((cli, ct) =>
-            cli.ApplyAsync(
+        Argument<OsdId> osd = ArgumentFactory.CreateOsdArgument();
+        Argument<double> weight = ArgumentFactory.CreateDecimalParameter("weight", "Override weight, from 0 (out) to 1.");
+        return new Command("reweight", "Set an OSD's override weight: the fraction of its CRUSH-assigned data that it keeps.") { osd,
+            weight }.WithAction((cli, ct) =>
+            cli.ExecuteCommandAsync(
                 new Commands.Command { OsdReweight = new Commands.OsdReweight { Osd = cli.Get(osd).Value, Weight = cli.Get(weight) } },
                 ct));
     }
 
-    public static Command PrimaryAffinity()
+    public static Command CreateSetPrimaryAffinityCommand()
     {
-        Argument<OsdId> osd = Arguments.Osd();
-        Argument<double> affinity = Arguments.Decimal("affinity", "0 (never, if another can) to 1.");
-        return new Command("primary-affinity", "Sets how readily an OSD is made primary.") { osd, affinity }.Runs((cli, ct) =>
-            cli.ApplyAsync(
+        Argument<OsdId> osd = ArgumentFactory.CreateOsdArgument();
+        Argument<double> affinity = ArgumentFactory.CreateDecimalParameter(
+            "affinity", "Primary affinity, from 0 (avoid using the OSD as primary) to 1.");
+        return new Command("primary-affinity", "Set how likely an OSD is to be chosen as primary.") { osd, affinity }.WithAction(
+            (cli, ct) =>
+            cli.ExecuteCommandAsync(
                 new Commands.Command
                 {
                     OsdPrimaryAffinity = new Commands.OsdPrimaryAffinity { Osd = cli.Get(osd).Value, Affinity = cli.Get(affinity) },
@@ -46,21 +52,23 @@ internal static class OsdMarkCommands
                 ct));
     }
 
-    public static Command Lost()
+    public static Command CreateMarkLostCommand()
     {
-        Argument<OsdId> osd = Arguments.Osd();
-        Option<bool> confirm = Confirm("Its newest data is given up.");
-        return new Command("lost", "Lets PGs go on without what only this OSD may hold.") { osd, confirm }.Runs((cli, ct) =>
-            cli.ApplyAsync(
+        Argument<OsdId> osd = ArgumentFactory.CreateOsdArgument();
+        Option<bool> confirm = CreateConfirmOption("Confirm that the OSD's most recent writes may be permanently lost.");
+        return new Command(
+            "lost", "Mark an OSD as permanently lost, so that PGs stop waiting for data that may exist only on that OSD.") { osd,
+            confirm }.WithAction((cli, ct) =>
+            cli.ExecuteCommandAsync(
                 new Commands.Command { OsdLost = new Commands.OsdLost { Osd = cli.Get(osd).Value, Confirm = cli.Get(confirm) } }, ct));
     }
 
-    internal static Option<bool> Confirm(string consequence) => new("--yes-i-really-mean-it") { Description = consequence };
+    internal static Option<bool> CreateConfirmOption(string consequence) => new("--yes-i-really-mean-it") { Description = consequence };
 
-    private static Command Mark(string name, string description, Func<IReadOnlyList<int>, Commands.Command> change)
+    private static Command CreateMarkCommand(string name, string description, Func<IReadOnlyList<int>, Commands.Command> change)
     {
-        Argument<string[]> osds = OsdChoice.Argument();
-        return new Command(name, description) { osds }.Runs(async (cli, ct) =>
-            await cli.ApplyAsync(change(await OsdChoice.ResolveAsync(cli, cli.Get(osds), ct)), ct));
+        Argument<string[]> osds = OsdSelector.CreateArgument();
+        return new Command(name, description) { osds }.WithAction(async (cli, ct) =>
+            await cli.ExecuteCommandAsync(change(await OsdSelector.ResolveAsync(cli, cli.Get(osds), ct)), ct));
     }
 }

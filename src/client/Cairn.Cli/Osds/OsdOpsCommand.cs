@@ -7,31 +7,32 @@ using Cairn.Maps;
 
 namespace Cairn.Cli.Osds;
 
-/// <summary>`cairn osd ops`: what an OSD is busy with, and since when.</summary>
+/// <summary>`cairn osd ops`: lists an OSD's in-flight operations and their ages.</summary>
 internal static class OsdOpsCommand
 {
     public static Command Create()
     {
-        Argument<OsdId> osd = Arguments.Osd();
-        Option<bool> slow = new("--slow") { Description = "Only those older than osd_op_complaint_time, which make SLOW_OPS of health." };
-        Option<bool> past = new("--past") { Description = "Those that took long and have been answered, instead." };
-        return new Command("ops", "Lists the client operations that an OSD has not answered, oldest first.")
+        Argument<OsdId> osd = ArgumentFactory.CreateOsdArgument();
+        Option<bool> slow = new("--slow")
+            { Description = "Show only operations older than osd_op_complaint_time, which raise the SLOW_OPS health check." };
+        Option<bool> past = new("--past") { Description = "Show completed slow operations instead of operations in flight." };
+        return new Command("ops", "List the client operations in flight on an OSD, oldest first.")
         {
             osd, slow, past,
-        }.Runs(async (cli, cancellationToken) =>
+        }.WithAction(async (cli, cancellationToken) =>
         {
-            OsdMap map = await cli.Monitors.MapAsync(cancellationToken);
-            using OsdAdmins admins = new(cli.Config, cli.Time);
-            ListOpsReply reply = await admins.Of(map, cli.Get(osd)).ListOpsAsync(
-                new ListOpsRequest { Past = cli.Get(past) }, deadline: admins.Deadline, cancellationToken: cancellationToken);
+            OsdMap map = await cli.Monitors.GetMapAsync(cancellationToken);
+            using OsdAdminClients admins = new(cli.Config, cli.Time);
+            ListOpsReply reply = await admins.GetClient(map, cli.Get(osd)).ListOpsAsync(
+                new ListOpsRequest { History = cli.Get(past) }, deadline: admins.Deadline, cancellationToken: cancellationToken);
             if (cli.Get(past))
             {
-                PastOpsView answered = PastOpsView.Of(reply);
-                cli.Show(answered, answered.Write);
+                HistoricOpsView history = HistoricOpsView.From(reply);
+                cli.Show(history, history.Write);
                 return;
             }
 
-            OsdOpsView view = OsdOpsView.Of(reply, onlySlow: cli.Get(slow));
+            OsdOpsView view = OsdOpsView.From(reply, onlySlow: cli.Get(slow));
             cli.Show(view, view.Write);
         });
     }
@@ -42,7 +43,7 @@ internal sealed record OsdOpsView(ulong ComplaintMs, IReadOnlyList<OsdOpsView.Op
     internal sealed record Op(
         string Request, string Pgid, string Object, string Steps, string Client, string State, ulong AgeMs, bool Slow);
 
-    public static OsdOpsView Of(ListOpsReply reply, bool onlySlow) => new(
+    public static OsdOpsView From(ListOpsReply reply, bool onlySlow) => new(
         reply.ComplaintMs,
         [
             .. reply.Ops
@@ -52,16 +53,16 @@ internal sealed record OsdOpsView(ulong ComplaintMs, IReadOnlyList<OsdOpsView.Op
 
     public void Write(TextWriter output)
     {
-        TextTable table = new TextTable("AGE", "REQUEST", "CLIENT", "PG", "OBJECT", "STEPS", "STATE").Right(0);
+        TextTable table = new TextTable("AGE", "REQUEST", "CLIENT", "PG", "OBJECT", "STEPS", "STATE").AlignRight(0);
         foreach (Op op in Ops)
         {
-            table.Add(
-                Units.Number(op.AgeMs / 1000.0, "0.000") + "s", op.Request, op.Client,
+            table.AddRow(
+                UnitFormatter.FormatNumber(op.AgeMs / 1000.0, "0.000") + "s", op.Request, op.Client,
                 op.Pgid, op.Object, op.Steps, op.Slow ? op.State + " (slow)" : op.State);
         }
 
         table.Write(output);
         output.WriteLine(string.Create(
-            CultureInfo.InvariantCulture, $"{Ops.Count} ops, {Ops.Count(o => o.Slow)} of them slow (over {ComplaintMs / 1000.0:0.###} s)"));
+            CultureInfo.InvariantCulture, $"{Ops.Count} ops, {Ops.Count(o => o.Slow)} slow (older than {ComplaintMs / 1000.0:0.###} s)"));
     }
 }

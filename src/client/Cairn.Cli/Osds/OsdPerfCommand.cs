@@ -5,44 +5,44 @@ using Cairn.Messaging.Wire;
 
 namespace Cairn.Cli.Osds;
 
-/// <summary>`cairn osd perf`: which disk, or which network, is slow.</summary>
+/// <summary>`cairn osd perf`: helps find a slow disk or network link.</summary>
 internal static class OsdPerfCommand
 {
     public static Command Create() =>
-        new Command("perf", "Shows how long each OSD's disk takes, and its peers to answer it.").Runs(async (cli, cancellationToken) =>
+        new Command("perf", "Show the disk and heartbeat latencies of each OSD.").WithAction(async (cli, cancellationToken) =>
         {
-            OsdPerfView view = OsdPerfView.Of(await cli.Monitors.DfAsync(cancellationToken));
+            OsdPerfView view = OsdPerfView.From(await cli.Monitors.GetDfAsync(cancellationToken));
             cli.Show(view, view.Write);
         });
 }
 
-internal sealed record OsdPerfView(IReadOnlyList<OsdPerfView.Pace> Osds)
+internal sealed record OsdPerfView(IReadOnlyList<OsdPerfView.OsdLatency> Osds)
 {
     /// <param name="CommitLatencyMs">
-    /// The median of the last seconds, or 0 if the disk was idle. The read latency is measured the same way.
+    /// The median over the last few seconds, or 0 if the disk was idle. The read latency is measured the same way.
     /// </param>
-    /// <param name="LastingCommitLatencyMs">The 25th percentile of the last minutes, or 0 if it is not known yet.</param>
-    internal sealed record Pace(
+    /// <param name="SustainedCommitLatencyMs">The 25th percentile over the last few minutes, or 0 if it is not known yet.</param>
+    internal sealed record OsdLatency(
         int Id,
         string DeviceClass,
         double CommitLatencyMs,
         double ReadLatencyMs,
-        double LastingCommitLatencyMs,
-        double LastingReadLatencyMs,
+        double SustainedCommitLatencyMs,
+        double SustainedReadLatencyMs,
         ulong SlowestHeartbeatMs,
         ulong ReadErrors,
         string Version,
         string Status,
         string DiskIo);
 
-    public static OsdPerfView Of(DfReply reply) => new(
-        [.. reply.Osds.Select(o => new Pace(
+    public static OsdPerfView From(DfReply reply) => new(
+        [.. reply.Osds.Select(o => new OsdLatency(
             o.Osd_,
             o.DeviceClass,
-            Ms(o.Stat?.CommitLatencyUs),
-            Ms(o.Stat?.ReadLatencyUs),
-            Ms(o.Stat?.LastingCommitLatencyUs),
-            Ms(o.Stat?.LastingReadLatencyUs),
+            ToMilliseconds(o.Stat?.CommitLatencyUs),
+            ToMilliseconds(o.Stat?.ReadLatencyUs),
+            ToMilliseconds(o.Stat?.SustainedCommitLatencyUs),
+            ToMilliseconds(o.Stat?.SustainedReadLatencyUs),
             o.Stat?.SlowestHeartbeatMs ?? 0,
             o.Stat?.ReadErrors ?? 0,
             o.Stat?.Version ?? "",
@@ -53,17 +53,17 @@ internal sealed record OsdPerfView(IReadOnlyList<OsdPerfView.Pace> Osds)
     {
         TextTable table = new TextTable(
             "ID", "CLASS", "COMMIT", "READ", "COMMIT/2MIN", "READ/2MIN", "HEARTBEAT", "READ ERRORS", "VERSION", "STATUS", "DISK I/O")
-            .Right(0, 2, 3, 4, 5, 6, 7);
-        foreach (Pace row in Osds)
+            .AlignRight(0, 2, 3, 4, 5, 6, 7);
+        foreach (OsdLatency row in Osds)
         {
-            table.Add(
+            table.AddRow(
                 row.Id.ToString(CultureInfo.InvariantCulture),
                 row.DeviceClass,
-                Time(row.CommitLatencyMs),
-                Time(row.ReadLatencyMs),
-                Time(row.LastingCommitLatencyMs),
-                Time(row.LastingReadLatencyMs),
-                Time(row.SlowestHeartbeatMs),
+                FormatLatency(row.CommitLatencyMs),
+                FormatLatency(row.ReadLatencyMs),
+                FormatLatency(row.SustainedCommitLatencyMs),
+                FormatLatency(row.SustainedReadLatencyMs),
+                FormatLatency(row.SlowestHeartbeatMs),
                 row.ReadErrors.ToString(CultureInfo.InvariantCulture),
                 row.Version,
                 row.Status,
@@ -73,7 +73,7 @@ internal sealed record OsdPerfView(IReadOnlyList<OsdPerfView.Pace> Osds)
         table.Write(output);
     }
 
-    private static double Ms(ulong? us) => (us ?? 0) / 1000.0;
+    private static double ToMilliseconds(ulong? us) => (us ?? 0) / 1000.0;
 
-    private static string Time(double ms) => ms > 0 ? $"{Units.Number(ms, "0.0")}ms" : "";
+    private static string FormatLatency(double ms) => ms > 0 ? $"{UnitFormatter.FormatNumber(ms, "0.0")}ms" : "";
 }

@@ -4,47 +4,58 @@ using Cairn.Maps;
 
 namespace Cairn.Cli.Osds;
 
-/// <summary>`cairn osd replace` and `cairn osd retire`: all steps of taking a disk away, each when it is safe.</summary>
+/// <summary>
+/// `cairn osd replace` and `cairn osd retire`: perform every step of taking a disk out of service, each as soon as it is safe.
+/// </summary>
 internal static class OsdRetireCommands
 {
-    public static Command Replace()
+    public static Command CreateReplaceCommand()
     {
-        Argument<OsdId> osd = Arguments.Osd();
+        Argument<OsdId> osd = ArgumentFactory.CreateOsdArgument();
         Option<bool> now = new("--now")
         {
-            Description = "Do not copy its data first. PGs then have one copy less until the new disk is filled.",
+            Description = "Do not drain the OSD first. Its PGs are degraded until the new disk is backfilled.",
         };
-        Option<TimeSpan> timeout = Timeout();
-        Command replace = new("replace", "Empties an OSD, stops it and gives its disk up, when that is safe. Its number is kept.")
+        Option<TimeSpan> timeout = CreateTimeoutOption();
+        Command replace = new(
+            "replace",
+            "Prepare an OSD for disk replacement: drain it, then stop and destroy it when it is safe to do so. The OSD ID is kept.")
         {
             osd, now, timeout,
         };
-        return replace.Runs(async (cli, cancellationToken) =>
+        return replace.WithAction(async (cli, cancellationToken) =>
         {
             int id = cli.Get(osd).Value;
-            await new Retirement(cli, cli.Get(timeout), cancellationToken).ReplaceAsync(cli.Get(osd), cli.Get(now));
-            Show(cli, [id], $"the disk of osd.{id} may be pulled. For the new one, on its host: cairn-bootstrap-osd --id {id} ...");
+            await new OsdDecommissioner(cli, cli.Get(timeout), cancellationToken).ReplaceAsync(cli.Get(osd), cli.Get(now));
+            ShowResult(
+                cli, [id], $"the disk of osd.{id} can now be removed; after installing the new one, "
+                    + $"run 'cairn-bootstrap-osd --id {id} ...' on its host");
         });
     }
 
-    public static Command Retire()
+    public static Command CreateRetireCommand()
     {
-        Argument<string[]> osds = OsdChoice.Argument();
-        Option<TimeSpan> timeout = Timeout();
-        Command retire = new("retire", "Empties OSDs, stops and removes them, when that is safe. Their data moves once.") { osds, timeout };
-        return retire.Runs(async (cli, cancellationToken) =>
+        Argument<string[]> osds = OsdSelector.CreateArgument();
+        Option<TimeSpan> timeout = CreateTimeoutOption();
+        Command retire = new(
+            "retire", "Drain OSDs, then stop and remove them when it is safe to do so. The removal causes no further data movement.")
+            { osds, timeout };
+        return retire.WithAction(async (cli, cancellationToken) =>
         {
-            IReadOnlyList<int> ids = await OsdChoice.ResolveAsync(cli, cli.Get(osds), cancellationToken);
-            await new Retirement(cli, cli.Get(timeout), cancellationToken).RemoveAsync(ids, bucket: null);
-            Show(cli, ids, $"removed {string.Join(", ", ids.Select(static id => $"osd.{id}"))}. On their hosts: cairn-zap-disk DISK");
+            IReadOnlyList<int> ids = await OsdSelector.ResolveAsync(cli, cli.Get(osds), cancellationToken);
+            await new OsdDecommissioner(cli, cli.Get(timeout), cancellationToken).RemoveAsync(ids, bucket: null);
+            ShowResult(
+                cli, ids, $"removed {string.Join(", ", ids.Select(static id => $"osd.{id}"))}; to wipe the disks, "
+                    + "run 'cairn-zap-disk DISK' on their hosts");
         });
     }
 
-    internal static Option<TimeSpan> Timeout() =>
-        Arguments.Duration("--timeout", "Give up waiting after this time. The same command goes on later, as it does after Ctrl-C.");
+    internal static Option<TimeSpan> CreateTimeoutOption() =>
+        ArgumentFactory.CreateDurationOption(
+            "--timeout", "Maximum time to wait. After a timeout or Ctrl-C, run the same command again to resume.");
 
-    internal static void Show(Invocation cli, IReadOnlyList<int> osds, string sentence) =>
-        cli.Show(new RetiredView(osds), output => output.WriteLine(sentence));
+    internal static void ShowResult(Invocation cli, IReadOnlyList<int> osds, string message) =>
+        cli.Show(new RetireResultView(osds), output => output.WriteLine(message));
 }
 
-internal sealed record RetiredView(IReadOnlyList<int> Osds);
+internal sealed record RetireResultView(IReadOnlyList<int> Osds);

@@ -3,7 +3,7 @@ using Cairn.Maps;
 
 namespace Cairn.Cli.Osds;
 
-/// <summary>A bucket or an OSD, in the order of the tree: parents before children.</summary>
+/// <summary>A bucket or an OSD in tree order: parents precede their children.</summary>
 internal sealed record OsdTreeRow(
     int Id,
     string Name,
@@ -17,7 +17,7 @@ internal sealed record OsdTreeRow(
 {
     private const double One = OsdState.FullWeight;
 
-    public static IReadOnlyList<OsdTreeRow> Of(OsdMap map)
+    public static IReadOnlyList<OsdTreeRow> From(OsdMap map)
     {
         List<OsdTreeRow> rows = [];
         HashSet<int> seen = [];
@@ -27,7 +27,7 @@ internal sealed record OsdTreeRow(
             Add(root.Id, root.Weight, 0);
         }
 
-        // OSDs that exist but were not placed yet.
+        // OSDs that exist but have no CRUSH location yet.
         for (int id = 0; id < map.Osds.Length; id++)
         {
             if (map.Osds[id] is not null && !seen.Contains(id))
@@ -43,12 +43,12 @@ internal sealed record OsdTreeRow(
             if (id >= 0)
             {
                 seen.Add(id);
-                rows.Add(OfOsd(map, id, weight, depth));
+                rows.Add(FromOsd(map, id, weight, depth));
                 return;
             }
 
             CrushBucket bucket = map.Crush.Buckets[id];
-            rows.Add(new OsdTreeRow(id, bucket.Name, tree.TypeNameOf(id), depth, bucket.Weight / One));
+            rows.Add(new OsdTreeRow(id, bucket.Name, tree.GetTypeName(id), depth, bucket.Weight / One));
             foreach (CrushItem item in bucket.Items)
             {
                 Add(item.Id, item.Weight, depth + 1);
@@ -56,9 +56,9 @@ internal sealed record OsdTreeRow(
         }
     }
 
-    private static OsdTreeRow OfOsd(OsdMap map, int id, uint weight, int depth)
+    private static OsdTreeRow FromOsd(OsdMap map, int id, uint weight, int depth)
     {
-        OsdState? osd = map.Osd(new OsdId(id));
+        OsdState? osd = map.GetOsd(new OsdId(id));
         string status = osd is null ? "DNE" : osd.Destroyed ? "destroyed" : osd.Up ? "up" : "down";
         string? deviceClass = map.Crush.Devices.TryGetValue(id, out CrushDevice? device) ? device.Class : null;
         return new OsdTreeRow(

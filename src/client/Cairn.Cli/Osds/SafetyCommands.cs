@@ -5,43 +5,45 @@ using Cairn.Messaging.Wire;
 
 namespace Cairn.Cli.Osds;
 
-/// <summary>Questions before something is switched off. Exit code 0 is yes, 1 is no.</summary>
+/// <summary>Safety checks to run before stopping or destroying daemons. The exit code is 0 if it is safe and 1 if not.</summary>
 internal static class SafetyCommands
 {
-    public static Command OsdOkToStop() => Osds(
+    public static Command CreateOsdOkToStopCommand() => CreateOsdCheckCommand(
         "ok-to-stop",
-        "Says whether OSDs may stop, all of them at once, with every PG still serving. Of a host also its monitor.",
-        SafetyQuestion.Stop);
+        "Check whether OSDs can be stopped at the same time without making any PG inactive. If a host is specified, "
+        + "its monitor is also checked.",
+        SafetyCheckKind.Stop);
 
-    public static Command OsdSafeToDestroy() => Osds(
-        "safe-to-destroy", "Says whether the data of OSDs may be given up: nothing needs it.", SafetyQuestion.Destroy);
+    public static Command CreateOsdSafeToDestroyCommand() => CreateOsdCheckCommand(
+        "safe-to-destroy", "Check whether OSDs can be destroyed without losing data that is still needed.", SafetyCheckKind.Destroy);
 
-    public static Command MonOkToStop()
+    public static Command CreateMonOkToStopCommand()
     {
         Argument<string[]> names = new("mon")
         {
-            Description = "Monitors (a or mon.a), or hosts that they run on.",
+            Description = "Monitors (a or mon.a), or the hosts that they run on.",
             Arity = ArgumentArity.OneOrMore,
         };
-        return new Command("ok-to-stop", "Says whether monitors may stop, all of them at once, with a quorum left.") { names }
-            .Runs((cli, ct) => AskAsync(cli, new SafetyRequest
+        return new Command("ok-to-stop", "Check whether monitors can be stopped at the same time without losing quorum.") { names }
+            .WithAction((cli, ct) => RunCheckAsync(cli, new SafetyRequest
             {
                 Monitors = { cli.Get(names).Select(n => n.StartsWith("mon.", StringComparison.Ordinal) ? n[4..] : n) },
             }, ct));
     }
 
-    private static Command Osds(string name, string description, SafetyQuestion question)
+    private static Command CreateOsdCheckCommand(string name, string description, SafetyCheckKind kind)
     {
-        Argument<string[]> osds = new("osd")
+        Argument<string[]> targets = new("osd")
         {
-            Description = "OSDs (3 or osd.3), or hosts and other buckets of the CRUSH map.", Arity = ArgumentArity.OneOrMore,
+            Description = "OSDs (3 or osd.3), or CRUSH buckets such as hosts. A bucket selects all OSDs under it.",
+            Arity = ArgumentArity.OneOrMore,
         };
-        return new Command(name, description) { osds }.Runs((cli, ct) =>
+        return new Command(name, description) { targets }.WithAction((cli, ct) =>
         {
-            SafetyRequest request = new() { Question = question };
-            foreach (string text in cli.Get(osds))
+            SafetyRequest request = new() { Kind = kind };
+            foreach (string text in cli.Get(targets))
             {
-                if (Arguments.TryParseOsd(text, out OsdId osd))
+                if (ArgumentFactory.TryParseOsd(text, out OsdId osd))
                 {
                     request.Osds.Add(osd.Value);
                 }
@@ -51,17 +53,20 @@ internal static class SafetyCommands
                 }
             }
 
-            return AskAsync(cli, request, ct);
+            return RunCheckAsync(cli, request, ct);
         });
     }
 
-    private static async Task<int> AskAsync(Invocation cli, SafetyRequest request, CancellationToken cancellationToken)
+    private static async Task<int> RunCheckAsync(Invocation cli, SafetyRequest request, CancellationToken cancellationToken)
     {
         SafetyReply reply = await cli.Monitors.CallAsync((m, options) => m.AskSafetyAsync(request, options), cancellationToken);
-        string? code = reply.Safe ? null : (ErrorCodes.FromNumber(reply.ErrorNumber) ?? ErrorCode.Refused).Name();
+        string? code = reply.Safe ? null : (ErrorCodes.FromNumber(reply.ErrorNumber) ?? ErrorCode.Refused).GetName();
         SafetyView view = new(reply.Safe, code, reply.Reason, [.. reply.Daemons], [.. reply.Detail]);
-        cli.Show(view, output => output.WriteLine(view.Safe ? $"yes: {string.Join(", ", view.Daemons)}" : $"no: {view.Reason}"));
-        return view.Safe ? ExitCode.Done : ExitCode.Failed;
+        cli.Show(view, output =>
+            output.WriteLine(
+                view.Safe ? $"safe to {(request.Kind == SafetyCheckKind.Destroy ? "destroy" : "stop")} {string.Join(", ", view.Daemons)}"
+                    : $"not safe: {view.Reason}"));
+        return view.Safe ? ExitCode.Success : ExitCode.Failed;
     }
 }
 

@@ -10,7 +10,7 @@ internal sealed record PgRow(
     ulong LogEntries, ulong ScrubErrors, long LastScrubUnixMs, long LastDeepScrubUnixMs,
     int[] BlockedBy, ulong RecoveredBytes)
 {
-    public static PgRow Of(PgStat stat) => new(
+    public static PgRow From(PgStat stat) => new(
         new PgId(stat.Pool, stat.Seed).ToString(),
         stat.State.Length > 0 ? stat.State : "unknown",
         stat.Objects,
@@ -32,7 +32,7 @@ internal sealed record PgRow(
         [.. stat.BlockedBy],
         stat.RecoveredBytes);
 
-    internal string UpText => OsdSet.Text(Up, UpPrimary);
+    internal string UpText => OsdSetFormatter.Format(Up, UpPrimary);
 
-    internal string ActingText => OsdSet.Text(Acting, ActingPrimary);
+    internal string ActingText => OsdSetFormatter.Format(Acting, ActingPrimary);
 }

@@ -8,7 +8,7 @@ internal sealed record PgSummaryView(
     ulong Bytes, ulong UsedBytes, ulong AvailableBytes, ulong CapacityBytes,
     ulong ObjectCopies, ulong ObjectsDegraded, ulong ObjectsMisplaced, ulong ObjectsUnfound)
 {
-    public static PgSummaryView Of(StatusReply reply) => new(
+    public static PgSummaryView From(StatusReply reply) => new(
         reply.Epoch, reply.Pgs, reply.PgStates.ToDictionary(s => s.State, s => s.Pgs),
         reply.Objects, reply.Bytes, reply.UsedBytes, reply.AvailableBytes,
         reply.CapacityBytes, reply.ObjectCopies, reply.ObjectsDegraded, reply.ObjectsMisplaced, reply.ObjectsUnfound);
@@ -17,13 +17,15 @@ internal sealed record PgSummaryView(
     {
         string states = string.Join(", ", PgStates.Select(s => $"{s.Value} {s.Key}"));
         string line =
-            $"{Pgs} pgs: {(states.Length > 0 ? states : "none")}; {Units.Bytes(Bytes)} data, {Units.Bytes(UsedBytes)} used, "
-            + $"{Units.Bytes(AvailableBytes)} / {Units.Bytes(CapacityBytes)} avail";
-        line += Share(ObjectsDegraded, ObjectCopies, "degraded") + Share(ObjectsMisplaced, ObjectCopies, "misplaced") + Share(
+            $"{Pgs} pgs: {(states.Length > 0 ? states : "none")}; {UnitFormatter.FormatBytes(Bytes)} data, "
+            + $"{UnitFormatter.FormatBytes(UsedBytes)} used, "
+            + $"{UnitFormatter.FormatBytes(AvailableBytes)} / {UnitFormatter.FormatBytes(CapacityBytes)} avail";
+        line += FormatRatio(ObjectsDegraded, ObjectCopies, "degraded") + FormatRatio(ObjectsMisplaced, ObjectCopies, "misplaced")
+            + FormatRatio(
             ObjectsUnfound, Objects, "unfound");
         output.WriteLine(line);
     }
 
-    private static string Share(ulong part, ulong whole, string what) =>
-        part == 0 ? "" : $"; {part}/{whole} objects {what} ({Units.Percent(part, whole)}%)";
+    private static string FormatRatio(ulong part, ulong total, string what) =>
+        part == 0 ? "" : $"; {part}/{total} objects {what} ({UnitFormatter.FormatPercent(part, total)}%)";
 }

@@ -10,21 +10,24 @@ namespace Cairn.Cli.Pools;
 /// <summary>`cairn pool`.</summary>
 internal static class PoolCommands
 {
-    public static Command Create() => new("pool", "The pools: names for sets of objects, with their copies and placement groups.")
+    public static Command Create() => new("pool", "Manage pools.")
     {
-        New(), List(), Remove(), Rename(), Set(), Get(), AutoscaleStatusCommand.Create(),
+        CreateNewPoolCommand(), CreateListCommand(), CreateRemoveCommand(), CreateRenameCommand(), CreateSetCommand(), CreateGetCommand(),
+        AutoscaleStatusCommand.Create(),
     };
 
-    private static Command New()
+    private static Command CreateNewPoolCommand()
     {
-        Argument<string> name = Name();
-        Option<uint> pgNum = new("--pg-num") { Description = "Placement groups, for good. Else it gets more of them as it grows." };
-        Option<int> size = new("--size") { Description = "Copies of each object. Else osd_pool_default_size." };
-        Option<int> minSize = new("--min-size") { Description = "Fewer copies than this, and a PG takes no I/O. Else size - size / 2." };
-        Option<string> rule = new("--rule") { Description = "The CRUSH rule.", DefaultValueFactory = _ => "" };
-        Option<bool> force = new("--force") { Description = "Even if the OSDs there are can't hold that many copies." };
-        return new Command("create", "Makes a pool.") { name, pgNum, size, minSize, rule, force }.Runs((cli, ct) =>
-            cli.ApplyAsync(
+        Argument<string> name = CreateNameArgument();
+        Option<uint> pgNum = new("--pg-num")
+            { Description = "Fixed number of placement groups. If omitted, the autoscaler adds PGs as the pool grows." };
+        Option<int> size = new("--size") { Description = "Number of replicas of each object. Default: osd_pool_default_size." };
+        Option<int> minSize = new("--min-size")
+            { Description = "Minimum number of replicas that a PG needs to serve I/O. Default: size - size / 2." };
+        Option<string> rule = new("--rule") { Description = "CRUSH rule name.", DefaultValueFactory = _ => "" };
+        Option<bool> force = new("--force") { Description = "Create the pool even if there are too few OSDs to place all replicas." };
+        return new Command("create", "Create a pool.") { name, pgNum, size, minSize, rule, force }.WithAction((cli, ct) =>
+            cli.ExecuteCommandAsync(
                 new Commands.Command
                 {
                     PoolCreate = new Commands.PoolCreate
@@ -40,13 +43,13 @@ internal static class PoolCommands
                 ct));
     }
 
-    private static Command List()
+    private static Command CreateListCommand()
     {
-        Option<bool> detail = new("--long", "-l") { Description = "With copies, PGs and rule." };
-        return new Command("ls", "Lists the pools.") { detail }.Runs(async (cli, cancellationToken) =>
+        Option<bool> detail = new("--long", "-l") { Description = "Show each pool's size, PG count and CRUSH rule." };
+        return new Command("ls", "List pools.") { detail }.WithAction(async (cli, cancellationToken) =>
         {
-            OsdMap map = await cli.Monitors.MapAsync(cancellationToken);
-            IReadOnlyList<PoolView> pools = [.. map.Pools.Values.Select(p => PoolView.Of(p, map))];
+            OsdMap map = await cli.Monitors.GetMapAsync(cancellationToken);
+            IReadOnlyList<PoolView> pools = [.. map.Pools.Values.Select(p => PoolView.From(p, map))];
             cli.Show(
                 pools,
                 output =>
@@ -59,62 +62,66 @@ internal static class PoolCommands
         });
     }
 
-    private static Command Remove()
+    private static Command CreateRemoveCommand()
     {
-        Argument<string> name = Name();
-        Argument<string> again = new("again") { Description = "The name once more: all its objects are deleted." };
-        return new Command("rm", "Removes a pool with all its objects.") { name, again }.Runs((cli, ct) =>
-            cli.ApplyAsync(
-                new Commands.Command { PoolRemove = new Commands.PoolRemove { Name = cli.Get(name), ConfirmName = cli.Get(again) } }, ct));
+        Argument<string> name = CreateNameArgument();
+        Argument<string> confirmName = new("confirm-pool")
+            { Description = "Pool name, repeated to confirm that all its objects will be deleted." };
+        return new Command("rm", "Remove a pool and all its objects.") { name, confirmName }.WithAction((cli, ct) =>
+            cli.ExecuteCommandAsync(
+                new Commands.Command { PoolRemove = new Commands.PoolRemove { Name = cli.Get(name), ConfirmName = cli.Get(confirmName) } },
+                ct));
     }
 
-    private static Command Rename()
+    private static Command CreateRenameCommand()
     {
-        Argument<string> name = Name();
-        Argument<string> newName = new("new-name") { Description = "The new name." };
-        return new Command("rename", "Renames a pool.") { name, newName }.Runs((cli, ct) =>
-            cli.ApplyAsync(
+        Argument<string> name = CreateNameArgument();
+        Argument<string> newName = new("new-name") { Description = "New name of the pool." };
+        return new Command("rename", "Rename a pool.") { name, newName }.WithAction((cli, ct) =>
+            cli.ExecuteCommandAsync(
                 new Commands.Command { PoolRename = new Commands.PoolRename { Name = cli.Get(name), NewName = cli.Get(newName) } }, ct));
     }
 
-    private static Command Set()
+    private static Command CreateSetCommand()
     {
-        Argument<string> name = Name();
+        Argument<string> name = CreateNameArgument();
         Argument<string> variable = new("variable")
         {
-            Description = $"One of {string.Join(", ", PoolOptions.All.Select(static o => o.Name))}.",
+            Description = $"Pool setting: one of {string.Join(", ", PoolOptions.All.Select(static o => o.Name))}.",
         };
-        Argument<string> value = new("value") { Description = "Its value; bytes also as 10GiB, times as 12h." };
-        Option<bool> force = new("--force") { Description = "More copies than can be placed, or a single one." };
-        return new Command("set", "Sets a variable of a pool.") { name, variable, value, force }.Runs((cli, ct) =>
+        Argument<string> value = new("value") { Description = "New value. Sizes and durations can have units, such as 10GiB or 12h." };
+        Option<bool> force = new("--force")
+            { Description = "Allow a size of 1, or a size that exceeds the number of replicas that CRUSH can place." };
+        return new Command("set", "Change a pool setting.") { name, variable, value, force }.WithAction((cli, ct) =>
         {
             Commands.PoolSet set =
                 new() { Pool = cli.Get(name), Variable = cli.Get(variable), Value = cli.Get(value), Force = cli.Get(force) };
             long? number = PoolOptions.Find(set.Variable)?.Unit switch
             {
-                PoolUnit.Bytes => Quantity.ParseBytes(set.Value),
-                PoolUnit.Seconds => (long?)Quantity.ParseDuration(set.Value)?.TotalSeconds,
+                PoolOptionUnit.Bytes => QuantityParser.ParseBytes(set.Value),
+                PoolOptionUnit.Seconds => (long?)QuantityParser.ParseDuration(set.Value)?.TotalSeconds,
                 _ => null,
             };
             set.Value = number?.ToString(CultureInfo.InvariantCulture) ?? set.Value;
-            return cli.ApplyAsync(new Commands.Command { PoolSet = set }, ct);
+            return cli.ExecuteCommandAsync(new Commands.Command { PoolSet = set }, ct);
         });
     }
 
-    private static Command Get()
+    private static Command CreateGetCommand()
     {
-        Argument<string> name = Name();
-        Argument<string> variable = new("variable") { Description = "Which one; 'all' is all.", DefaultValueFactory = _ => "all" };
-        return new Command("get", "Shows variables of a pool.") { name, variable }.Runs(async (cli, cancellationToken) =>
+        Argument<string> name = CreateNameArgument();
+        Argument<string> variable = new("variable") { Description = "Pool setting to show, or 'all'.", DefaultValueFactory = _ => "all" };
+        return new Command("get", "Show pool settings.") { name, variable }.WithAction(async (cli, cancellationToken) =>
         {
-            OsdMap map = await cli.Monitors.MapAsync(cancellationToken);
-            KeyValuePair<string, string>[] all = [.. PoolOptions.Of(map.RequirePool(cli.Get(name)), map)];
-            string wanted = cli.Get(variable);
-            KeyValuePair<string, string>[] shown = [.. all.Where(v => wanted == "all" || v.Key == wanted)];
+            OsdMap map = await cli.Monitors.GetMapAsync(cancellationToken);
+            KeyValuePair<string, string>[] all = [.. PoolOptions.GetAll(map.RequirePool(cli.Get(name)), map)];
+            string requested = cli.Get(variable);
+            KeyValuePair<string, string>[] shown = [.. all.Where(v => requested == "all" || v.Key == requested)];
             if (shown.Length == 0)
             {
                 throw new CliException(
-                    ErrorCode.OptionUnknown, $"a pool has no variable '{wanted}': it has {string.Join(", ", all.Select(v => v.Key))}");
+                    ErrorCode.OptionUnknown,
+                    $"unknown pool setting '{requested}': expected one of {string.Join(", ", all.Select(v => v.Key))}");
             }
 
             cli.Show<IReadOnlyDictionary<string, string>>(
@@ -129,5 +136,5 @@ internal static class PoolCommands
         });
     }
 
-    private static Argument<string> Name() => new("pool") { Description = "The pool's name." };
+    private static Argument<string> CreateNameArgument() => new("pool") { Description = "Pool name." };
 }

@@ -8,7 +8,7 @@ internal sealed record PoolView(
     long Id, string Name, string Type, int Size, int MinSize, uint PgNum, uint PgpNum, string CrushRule, string Flags,
     ulong QuotaMaxBytes, ulong QuotaMaxObjects, uint CreatedIn, IReadOnlyDictionary<string, string> Options)
 {
-    public static PoolView Of(Pool pool, OsdMap map) => new(
+    public static PoolView From(Pool pool, OsdMap map) => new(
         pool.Id,
         pool.Name,
         pool.Type.ToString().ToLowerInvariant(),
@@ -25,7 +25,7 @@ internal sealed record PoolView(
         pool.CreatedIn.Value,
         pool.Options);
 
-    /// <summary>As in `cairn osd dump`.</summary>
+    /// <summary>The pool's line in `cairn osd dump`.</summary>
     internal string Line => string.Create(
         CultureInfo.InvariantCulture,
         $"pool {Id} '{Name}' {Type} size {Size} min_size {MinSize} crush_rule {CrushRule} pg_num {PgNum} pgp_num {PgpNum} flags {Flags}");

@@ -7,13 +7,13 @@ internal sealed record ScrubView(bool Deep, int Pgs, IReadOnlyList<string> Incon
     public void Write(TextWriter output)
     {
         output.WriteLine(
-            $"{(Deep ? "deep-scrubbed" : "scrubbed")} {Pgs} PGs in {Units.Age(TimeSpan.FromSeconds(Seconds))}: "
-            + $"{(Errors == 0 ? "all copies agree" : $"{Errors} errors")}");
+            $"{(Deep ? "deep-scrubbed" : "scrubbed")} {Pgs} PG(s) in {UnitFormatter.FormatDuration(TimeSpan.FromSeconds(Seconds))}: "
+                + $"{(Errors == 0 ? "no errors" : $"{Errors} error(s)")}");
         foreach (string pg in Inconsistent)
         {
             output.WriteLine(
-                $"  {pg} is inconsistent: 'cairn pg list-inconsistent {pg}' names the objects, 'cairn scrub --repair {pg}' rewrites bad "
-                + "copies from good ones");
+                $"  {pg} is inconsistent: run 'cairn pg list-inconsistent {pg}' to list the objects, "
+                + $"or 'cairn scrub --repair {pg}' to rebuild the bad replicas from good ones");
         }
     }
 }

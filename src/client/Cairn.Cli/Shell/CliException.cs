@@ -1,6 +1,6 @@
 namespace Cairn.Cli.Shell;
 
-/// <summary>Ends the command. The message is the sentence that the user reads.</summary>
+/// <summary>Fails the command. The message is shown to the user.</summary>
 internal sealed class CliException(ErrorCode code, string message) : Exception(message), IHasErrorCode
 {
     public ErrorCode Code { get; } = code;

@@ -4,16 +4,16 @@ namespace Cairn.Cli.Shell;
 
 internal static class CommandExtensions
 {
-    /// <summary>Sets what the command does. Any exception ends it with one sentence on standard error.</summary>
-    public static Command Runs(this Command command, Func<Invocation, CancellationToken, Task> body) =>
-        command.Runs(async (cli, cancellationToken) =>
+    /// <summary>Sets the command's action. An exception fails the command with a one-line message on standard error.</summary>
+    public static Command WithAction(this Command command, Func<Invocation, CancellationToken, Task> body) =>
+        command.WithAction(async (cli, cancellationToken) =>
         {
             await body(cli, cancellationToken);
-            return ExitCode.Done;
+            return ExitCode.Success;
         });
 
-    /// <inheritdoc cref="Runs(Command, Func{Invocation, CancellationToken, Task})"/>
-    public static Command Runs(this Command command, Func<Invocation, CancellationToken, Task<int>> body)
+    /// <inheritdoc cref="WithAction(Command, Func{Invocation, CancellationToken, Task})"/>
+    public static Command WithAction(this Command command, Func<Invocation, CancellationToken, Task<int>> body)
     {
         command.SetAction(async (parsed, cancellationToken) =>
         {
@@ -24,7 +24,7 @@ internal static class CommandExtensions
             }
             catch (Exception e)
             {
-                return ErrorReport.Write(e, cli.Error, cli.IsJson, cancellationToken);
+                return ErrorPrinter.Write(e, cli.Error, cli.IsJson, cancellationToken);
             }
         });
         return command;

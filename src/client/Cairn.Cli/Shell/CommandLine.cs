@@ -3,37 +3,37 @@ using System.CommandLine.Invocation;
 
 namespace Cairn.Cli.Shell;
 
-/// <summary>The whole `cairn` command line: parses, runs the command, turns what goes wrong into one sentence and an exit code.</summary>
+/// <summary>The `cairn` command line: parses the arguments, runs the command, and turns failures into a message and an exit code.</summary>
 internal static class CommandLine
 {
     public static async Task<int> RunAsync(string[] args, TextWriter output, TextWriter error)
     {
-        string? advice = CephWords.Advise(args);
-        args = advice is null ? CephWords.Translate(args) ?? args : args;
-        ParseResult parsed = Root().Parse(args, new ParserConfiguration { ResponseFileTokenReplacer = null });
+        string? hint = CephAliases.FindHint(args);
+        args = hint is null ? CephAliases.Translate(args) ?? args : args;
+        ParseResult parsed = CreateRootCommand().Parse(args, new ParserConfiguration { ResponseFileTokenReplacer = null });
         // The token is read directly, because reading the option's value throws if it is invalid.
         bool isJson = parsed.GetResult(GlobalOptions.Format)?.Tokens is [{ Value: "json" or "json-pretty" }];
-        if (advice is not null)
+        if (hint is not null)
         {
-            return ErrorReport.Write(ErrorCode.Usage, advice, error, isJson);
+            return ErrorPrinter.Write(ErrorCode.Usage, hint, error, isJson);
         }
 
-        if (parsed.Action is ParseErrorAction && Suggestions.OfUnknown(parsed, args) is var (message, group))
+        if (parsed.Action is ParseErrorAction && CommandSuggester.DescribeUnknownCommand(parsed, args) is var (message, group))
         {
-            // All other errors follow from this one, because the rest was parsed as another command.
-            ErrorReport.Write(ErrorCode.Usage, message, error, isJson);
+            // Any other errors are consequences of this one, because the remaining arguments were parsed for the wrong command.
+            ErrorPrinter.Write(ErrorCode.Usage, message, error, isJson);
             await (isJson ? TextWriter.Null : error).WriteLineAsync($"Try '{group} --help'.");
             return ExitCode.Usage;
         }
 
         if (parsed.Action is ParseErrorAction)
         {
-            foreach (string wrong in parsed.Errors.Select(e => e.Message).Distinct())
+            foreach (string parseError in parsed.Errors.Select(e => e.Message).Distinct())
             {
-                ErrorReport.Write(ErrorCode.Usage, wrong, error, isJson);
+                ErrorPrinter.Write(ErrorCode.Usage, parseError, error, isJson);
             }
 
-            await (isJson ? TextWriter.Null : error).WriteLineAsync($"Try '{PathOf(parsed)} --help'.");
+            await (isJson ? TextWriter.Null : error).WriteLineAsync($"Try '{GetCommandPath(parsed)} --help'.");
             return ExitCode.Usage;
         }
 
@@ -47,15 +47,15 @@ internal static class CommandLine
                 ProcessTerminationTimeout = TimeSpan.FromSeconds(5),
             });
         }
-        catch (IOException e) when (StandardOutput.HasNoReader(e))
+        catch (IOException e) when (StandardOutput.IsBrokenPipe(e))
         {
-            return ExitCode.Unread; // This happens with help text, which is written outside our commands.
+            return ExitCode.BrokenPipe; // This happens with help text, which is written outside our commands.
         }
     }
 
-    public static RootCommand Root()
+    public static RootCommand CreateRootCommand()
     {
-        RootCommand root = new("Cairn, a distributed object store.")
+        RootCommand root = new("Manage and use a Cairn distributed storage cluster.")
         {
             Status.StatusCommand.Create(),
             Status.HealthCommand.Create(),
@@ -85,7 +85,7 @@ internal static class CommandLine
             Config.ConfigCommands.Create(),
             Auth.AuthCommands.Create(),
             Dev.DevCommands.Create(),
-            CompleteCommand.Create(Root),
+            CompleteCommand.Create(CreateRootCommand),
         };
         foreach (Option option in GlobalOptions.All)
         {
@@ -95,7 +95,7 @@ internal static class CommandLine
         return root;
     }
 
-    private static string PathOf(ParseResult parsed)
+    private static string GetCommandPath(ParseResult parsed)
     {
         List<string> names = [];
         for (System.CommandLine.Parsing.SymbolResult? at = parsed.CommandResult;

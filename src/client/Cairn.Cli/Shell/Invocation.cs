@@ -8,16 +8,16 @@ using Cairn.Configuration;
 
 namespace Cairn.Cli.Shell;
 
-/// <summary>One run of one command: its arguments, the cluster it is about, and where results go.</summary>
+/// <summary>A single run of a command: its arguments, its cluster and its output streams.</summary>
 internal sealed class Invocation(ParseResult parsed) : IAsyncDisposable
 {
-    // Object names may contain any character. They are not escaped, because people read them and they don't end up in web pages.
-    private static readonly CliJson Json = new(
-        new JsonSerializerOptions(CliJson.Default.Options) { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping });
+    // Object names may contain any character. They are not escaped, because the output is read by people and is not embedded in web pages.
+    private static readonly CliJsonContext Json = new(
+        new JsonSerializerOptions(CliJsonContext.Default.Options) { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping });
 
     private CairnConfig? _config;
-    private Monitors? _monitors;
-    private QuorumNotice? _quorum;
+    private MonitorConnection? _monitors;
+    private QuorumWaitReporter? _quorum;
 
     public TextWriter Output { get; } = parsed.InvocationConfiguration.Output;
 
@@ -27,16 +27,16 @@ internal sealed class Invocation(ParseResult parsed) : IAsyncDisposable
 
     public bool IsJson { get; } = parsed.GetValue(GlobalOptions.Format) == OutputFormat.Json;
 
-    /// <summary>The options of the client that asks, in the cluster that was meant.</summary>
+    /// <summary>The configuration for the selected client and cluster.</summary>
     public CairnConfig Config => _config ??= ClusterDiscovery.LoadConfig(
         ConfPath,
         $"client.{parsed.GetValue(GlobalOptions.Id)}",
-        Settings.Parse(parsed.GetValue(GlobalOptions.Set) ?? []));
+        SettingParser.Parse(parsed.GetValue(GlobalOptions.Set) ?? []));
 
-    /// <summary>The file that --conf names, if any.</summary>
+    /// <summary>The file given with --conf, if any.</summary>
     public string? ConfPath => parsed.GetValue(GlobalOptions.Conf);
 
-    /// <summary>The arguments with which another command asks the same cluster, as the same client.</summary>
+    /// <summary>The arguments that make another command use the same cluster and client.</summary>
     public string[] ClusterArguments =>
     [
         .. Config.Path is { } path ? (string[])["--conf", path] : [],
@@ -46,19 +46,19 @@ internal sealed class Invocation(ParseResult parsed) : IAsyncDisposable
 
     public CairnClientOptions ClientOptions => new(Config) { Time = Time };
 
-    public Monitors Monitors => _monitors ??= new Monitors(Config, Time, Quorum);
+    public MonitorConnection Monitors => _monitors ??= new MonitorConnection(Config, Time, Quorum);
 
-    /// <summary>Says whom a command waits for.</summary>
-    public QuorumNotice Quorum => _quorum ??= new QuorumNotice(Config, Error, Time);
+    /// <summary>Reports which monitors the command is waiting for.</summary>
+    public QuorumWaitReporter Quorum => _quorum ??= new QuorumWaitReporter(Config, Error, Time);
 
     public T Get<T>(Argument<T> argument) => parsed.GetValue(argument)!;
 
     public T? Get<T>(Option<T> option) => parsed.GetValue(option);
 
-    public bool IsGiven(Option option) => parsed.GetResult(option) is { Implicit: false };
+    public bool IsSpecified(Option option) => parsed.GetResult(option) is { Implicit: false };
 
-    /// <summary>Prints a result: as JSON if that was asked for, else as <paramref name="plain"/> writes it.</summary>
-    public void Show<T>(T result, Action<TextWriter> plain)
+    /// <summary>Prints a result as JSON if that format was requested, and otherwise with <paramref name="writePlain"/>.</summary>
+    public void Show<T>(T result, Action<TextWriter> writePlain)
     {
         if (IsJson)
         {
@@ -66,18 +66,19 @@ internal sealed class Invocation(ParseResult parsed) : IAsyncDisposable
         }
         else
         {
-            plain(Output);
+            writePlain(Output);
         }
     }
 
-    /// <summary>Applies a change, and prints what the cluster says of it.</summary>
-    public async Task ApplyAsync(Maps.Commands.Command command, CancellationToken cancellationToken)
+    /// <summary>Applies a change and prints the cluster's response.</summary>
+    public async Task ExecuteCommandAsync(Maps.Commands.Command command, CancellationToken cancellationToken)
     {
-        Maps.Commands.CommandResult result = await Monitors.ApplyAsync(command, cancellationToken);
-        Show(ChangeView.Of(result), output => output.WriteLine(result.Message.Length > 0 ? result.Message : $"done in e{result.Epoch}"));
+        Maps.Commands.CommandResult result = await Monitors.ExecuteCommandAsync(command, cancellationToken);
+        Show(CommandResultView.From(result),
+            output => output.WriteLine(result.Message.Length > 0 ? result.Message : $"applied in epoch {result.Epoch}"));
     }
 
-    /// <summary>One line of JSON.</summary>
+    /// <summary>Prints a result as one line of JSON.</summary>
     public void ShowJson<T>(T result) => Output.WriteLine(ToJson(result));
 
     public static string ToJson<T>(T result) => JsonSerializer.Serialize(result, (JsonTypeInfo<T>)Json.GetTypeInfo(typeof(T))!);

@@ -5,14 +5,14 @@ using Cairn.Linux;
 namespace Cairn.Cli.Shell;
 
 /// <summary>
-/// Standard output that reports a broken pipe. .NET's own stream ignores a reader that is gone, so an endless command would run for ever,
-/// and a listing of a pool to its end.
+/// A standard output stream that reports a broken pipe. .NET's own stream ignores that error, so a command without an end would run
+/// forever, and a pool listing would run to completion.
 /// </summary>
 internal sealed class StandardOutput : Stream
 {
     private const int Descriptor = 1;
     private const int Interrupted = 4;
-    private const int Busy = 11; // EAGAIN: our parent has made the pipe non-blocking.
+    private const int WouldBlock = 11; // EAGAIN: the parent process made the pipe nonblocking.
     private const int BrokenPipe = 32;
     private const short Writable = 4; // POLLOUT
 
@@ -30,10 +30,10 @@ internal sealed class StandardOutput : Stream
         set => throw new NotSupportedException();
     }
 
-    public static bool HasNoReader(Exception e) => e is IOException { HResult: BrokenPipe };
+    public static bool IsBrokenPipe(Exception e) => e is IOException { HResult: BrokenPipe };
 
-    /// <summary>Opens a text writer that flushes each line at once.</summary>
-    public static TextWriter OpenText() => new PrintableWriter(new StreamWriter(new StandardOutput()) { AutoFlush = true });
+    /// <summary>Opens a text writer that flushes after every write.</summary>
+    public static TextWriter OpenText() => new EscapingTextWriter(new StreamWriter(new StandardOutput()) { AutoFlush = true });
 
     public override unsafe void Write(ReadOnlySpan<byte> buffer)
     {
@@ -46,14 +46,14 @@ internal sealed class StandardOutput : Stream
             }
 
             int error = written < 0 ? Marshal.GetLastPInvokeError() : 0;
-            if (error == Busy)
+            if (error == WouldBlock)
             {
-                var awaited = new PollRecord(Descriptor, Writable);
-                _ = Libc.poll(ref awaited, 1, Timeout.Infinite);
+                var pollDescriptor = new PollDescriptor(Descriptor, Writable);
+                _ = Libc.poll(ref pollDescriptor, 1, Timeout.Infinite);
             }
             else if (error is not 0 and not Interrupted)
             {
-                throw new IOException($"can't write to standard output: {Marshal.GetPInvokeErrorMessage(error)}", error);
+                throw new IOException($"cannot write to standard output: {Marshal.GetPInvokeErrorMessage(error)}", error);
             }
 
             buffer = buffer[(int)Math.Max(0, written)..];

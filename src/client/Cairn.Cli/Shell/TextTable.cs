@@ -3,15 +3,16 @@ using Cairn.Common;
 namespace Cairn.Cli.Shell;
 
 /// <summary>
-/// Columns of text, as wide as their widest cell, so that output can be read, and cut by other programs. Empty cells print as '-'.
+/// A text table whose columns are as wide as their widest cell. Empty cells are printed as '-', so that scripts can split the output on
+/// whitespace.
 /// </summary>
 internal sealed class TextTable(params string[] header)
 {
     private readonly List<string[]> _rows = [];
     private readonly bool[] _rightAligned = new bool[header.Length];
 
-    /// <summary>Numbers line up on their right.</summary>
-    public TextTable Right(params int[] columns)
+    /// <summary>Right-aligns the given columns, typically those with numbers.</summary>
+    public TextTable AlignRight(params int[] columns)
     {
         foreach (int column in columns)
         {
@@ -21,14 +22,14 @@ internal sealed class TextTable(params string[] header)
         return this;
     }
 
-    public void Add(params string[] cells)
+    public void AddRow(params string[] cells)
     {
         if (cells.Length != header.Length)
         {
-            throw new ArgumentException($"{cells.Length} cells for {header.Length} columns", nameof(cells));
+            throw new ArgumentException($"the row has {cells.Length} cells, but the table has {header.Length} columns", nameof(cells));
         }
 
-        _rows.Add([.. cells.Select(PrintableText.Of)]);
+        _rows.Add([.. cells.Select(PrintableText.Sanitize)]);
     }
 
     public void Write(TextWriter output)

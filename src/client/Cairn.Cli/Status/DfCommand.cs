@@ -5,13 +5,13 @@ using Cairn.Messaging.Wire;
 
 namespace Cairn.Cli.Status;
 
-/// <summary>`cairn df`: space, by pool.</summary>
+/// <summary>`cairn df`: shows space usage by pool.</summary>
 internal static class DfCommand
 {
     public static Command Create() =>
-        new Command("df", "Shows the space of the cluster and of its pools.").Runs(async (cli, cancellationToken) =>
+        new Command("df", "Show the space usage of the cluster and its pools.").WithAction(async (cli, cancellationToken) =>
         {
-            DfView view = DfView.Of(await cli.Monitors.DfAsync(cancellationToken));
+            DfView view = DfView.From(await cli.Monitors.GetDfAsync(cancellationToken));
             cli.Show(view, view.Write);
         });
 }
@@ -20,7 +20,7 @@ internal sealed record DfView(ulong CapacityBytes, ulong UsedBytes, ulong Availa
 {
     internal sealed record Pool(long Id, string Name, uint Pgs, ulong Objects, ulong Bytes, ulong UsedBytes, ulong AvailableBytes);
 
-    public static DfView Of(DfReply reply) => new(
+    public static DfView From(DfReply reply) => new(
         reply.CapacityBytes,
         reply.UsedBytes,
         reply.AvailableBytes,
@@ -29,20 +29,21 @@ internal sealed record DfView(ulong CapacityBytes, ulong UsedBytes, ulong Availa
     public void Write(TextWriter output)
     {
         output.WriteLine(
-            $"{Units.Bytes(UsedBytes)} used of {Units.Bytes(CapacityBytes)} ({Units.Percent(UsedBytes, CapacityBytes)}%), "
-            + $"{Units.Bytes(AvailableBytes)} available");
+            $"{UnitFormatter.FormatBytes(UsedBytes)} used of {UnitFormatter.FormatBytes(CapacityBytes)} "
+            + $"({UnitFormatter.FormatPercent(UsedBytes, CapacityBytes)}%), "
+            + $"{UnitFormatter.FormatBytes(AvailableBytes)} available");
         output.WriteLine();
-        TextTable table = new TextTable("POOL", "ID", "PGS", "OBJECTS", "STORED", "USED", "MAX AVAIL").Right(1, 2, 3, 4, 5, 6);
+        TextTable table = new TextTable("POOL", "ID", "PGS", "OBJECTS", "STORED", "USED", "MAX AVAIL").AlignRight(1, 2, 3, 4, 5, 6);
         foreach (Pool pool in Pools)
         {
-            table.Add(
+            table.AddRow(
                 pool.Name,
                 pool.Id.ToString(CultureInfo.InvariantCulture),
                 pool.Pgs.ToString(CultureInfo.InvariantCulture),
-                Units.Count(pool.Objects),
-                Units.Bytes(pool.Bytes),
-                Units.Bytes(pool.UsedBytes),
-                Units.Bytes(pool.AvailableBytes));
+                UnitFormatter.FormatCount(pool.Objects),
+                UnitFormatter.FormatBytes(pool.Bytes),
+                UnitFormatter.FormatBytes(pool.UsedBytes),
+                UnitFormatter.FormatBytes(pool.AvailableBytes));
         }
 
         table.Write(output);

@@ -5,40 +5,43 @@ using Commands = Cairn.Maps.Commands;
 
 namespace Cairn.Cli.Status;
 
-/// <summary>`cairn health [detail]`, and muting of single checks.</summary>
+/// <summary>`cairn health [detail]`, and the commands that mute individual health checks.</summary>
 internal static class HealthCommand
 {
-    public static Command Create() => new Command("health", "Says whether the cluster is well, and if not why.")
+    public static Command Create() => new Command("health", "Show the cluster's health and any failed health checks.")
     {
-        new Command("detail", "Says it about every OSD and PG concerned.").Runs((cli, ct) => ShowAsync(cli, withDetail: true, ct)),
-        Mute(),
-        Unmute(),
-    }.Runs((cli, ct) => ShowAsync(cli, withDetail: false, ct));
+        new Command("detail", "Show health checks in detail, including every affected OSD and PG.").WithAction(
+            (cli, ct) => ShowAsync(cli, withDetail: true, ct)),
+        CreateMuteCommand(),
+        CreateUnmuteCommand(),
+    }.WithAction((cli, ct) => ShowAsync(cli, withDetail: false, ct));
 
     private static async Task ShowAsync(Invocation cli, bool withDetail, CancellationToken cancellationToken)
     {
-        HealthRequest request = new() { Detail = withDetail, CertificateEndsUnixMs = cli.Monitors.CertificateEndsUnixMs };
-        HealthView view = HealthView.Of(await cli.Monitors.CallAsync((m, options) => m.HealthAsync(request, options), cancellationToken));
+        HealthRequest request = new() { Detail = withDetail, CertificateExpiryUnixMs = cli.Monitors.CertificateExpiryUnixMs };
+        HealthView view = HealthView.From(await cli.Monitors.CallAsync((m, options) => m.HealthAsync(request, options), cancellationToken));
         cli.Show(view, output => view.Write(output, withDetail));
     }
 
-    private static Command Mute()
+    private static Command CreateMuteCommand()
     {
-        Argument<string> code = new("code") { Description = "The check: OSD_DOWN, PG_DEGRADED, ..." };
-        Option<TimeSpan> duration = Arguments.Duration("--for", "How long: 10m, 2h. Else until unmuted.");
-        Option<bool> sticky = new("--sticky") { Description = "Stay muted when it gets worse, or goes away and comes back." };
-        return new Command("mute", "Leaves a check out of the cluster's health.") { code, duration, sticky }.Runs(async (cli, ct) =>
+        Argument<string> code = new("code") { Description = "Health check code, such as OSD_DOWN or PG_DEGRADED." };
+        Option<TimeSpan> duration = ArgumentFactory.CreateDurationOption(
+            "--for", "Duration of the mute, such as 10m or 2h. Default: until the check is unmuted.");
+        Option<bool> sticky = new("--sticky") { Description = "Keep the check muted even if the condition worsens, or clears and recurs." };
+        return new Command("mute", "Mute a health check, so that it does not affect the cluster's health status.") { code, duration,
+            sticky }.WithAction(async (cli, ct) =>
         {
             Commands.HealthMute mute =
                 new() { Code = cli.Get(code), DurationMs = (ulong)cli.Get(duration).TotalMilliseconds, Sticky = cli.Get(sticky) };
-            await cli.ApplyAsync(new Commands.Command { HealthMute = mute }, ct);
+            await cli.ExecuteCommandAsync(new Commands.Command { HealthMute = mute }, ct);
         });
     }
 
-    private static Command Unmute()
+    private static Command CreateUnmuteCommand()
     {
-        Argument<string> code = new("code") { Description = "The check." };
-        return new Command("unmute", "Counts a muted check again.") { code }.Runs((cli, ct) =>
-            cli.ApplyAsync(new Commands.Command { HealthUnmute = new Commands.HealthUnmute { Code = cli.Get(code) } }, ct));
+        Argument<string> code = new("code") { Description = "Health check code." };
+        return new Command("unmute", "Unmute a health check.") { code }.WithAction((cli, ct) =>
+            cli.ExecuteCommandAsync(new Commands.Command { HealthUnmute = new Commands.HealthUnmute { Code = cli.Get(code) } }, ct));
     }
 }

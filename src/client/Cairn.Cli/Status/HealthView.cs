@@ -8,11 +8,11 @@ internal sealed record HealthView(string Status, IReadOnlyList<HealthView.Check>
 {
     internal sealed record Check(string Code, string Severity, string Summary, IReadOnlyList<string> Detail, bool Muted, long SinceUnixMs);
 
-    public static HealthView Of(HealthReport report) => new(
-        Word(report.Status),
-        [.. report.Checks.Select(c => new Check(c.Code, Word(c.Severity), c.Summary, [.. c.Detail], c.Muted, c.SinceUnixMs))]);
+    public static HealthView From(HealthReport report) => new(
+        FormatSeverity(report.Status),
+        [.. report.Checks.Select(c => new Check(c.Code, FormatSeverity(c.Severity), c.Summary, [.. c.Detail], c.Muted, c.SinceUnixMs))]);
 
-    public static string Word(HealthSeverity severity) => severity switch
+    public static string FormatSeverity(HealthSeverity severity) => severity switch
     {
         HealthSeverity.HealthOk => "HEALTH_OK",
         HealthSeverity.HealthWarn => "HEALTH_WARN",
@@ -22,7 +22,7 @@ internal sealed record HealthView(string Status, IReadOnlyList<HealthView.Check>
     public void Write(TextWriter output, bool withDetail)
     {
         Check[] shown = [.. Checks.Where(c => withDetail || !c.Muted)];
-        string summaries = PrintableText.Of(string.Join("; ", shown.Where(c => !c.Muted).Select(c => c.Summary)));
+        string summaries = PrintableText.Sanitize(string.Join("; ", shown.Where(c => !c.Muted).Select(c => c.Summary)));
         int muted = Checks.Count(c => c.Muted);
         output.WriteLine($"{Status}{(summaries.Length > 0 ? " " : "")}{summaries}{(muted > 0 ? $" ({muted} muted)" : "")}");
         if (!withDetail)
@@ -33,15 +33,16 @@ internal sealed record HealthView(string Status, IReadOnlyList<HealthView.Check>
         foreach (Check check in shown)
         {
             string mark = check.Severity == "HEALTH_ERR" ? "ERR" : "WRN";
-            output.WriteLine($"[{mark}] {check.Code}: {PrintableText.Of(check.Summary)}{Since(check)}{(check.Muted ? " (muted)" : "")}");
+            output.WriteLine(
+                $"[{mark}] {check.Code}: {PrintableText.Sanitize(check.Summary)}{FormatSince(check)}{(check.Muted ? " (muted)" : "")}");
             foreach (string line in check.Detail)
             {
-                output.WriteLine($"    {PrintableText.Of(line)}");
+                output.WriteLine($"    {PrintableText.Sanitize(line)}");
             }
         }
     }
 
-    private static string Since(Check check)
+    private static string FormatSince(Check check)
     {
         DateTime since = DateTimeOffset.FromUnixTimeMilliseconds(check.SinceUnixMs).LocalDateTime;
         return check.SinceUnixMs == 0 ? "" : string.Create(CultureInfo.InvariantCulture, $", since {since:yyyy-MM-dd HH:mm:ss}");

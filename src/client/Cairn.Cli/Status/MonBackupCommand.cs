@@ -13,14 +13,15 @@ internal static class MonBackupCommand
     {
         Argument<string> file = new("file")
         {
-            Description = "Where to; - is standard output. A file that is there is replaced once the new one is whole.",
+            Description = "Destination file, or - for standard output. An existing file is replaced only after the new backup is complete.",
         };
-        Command command = new("backup", "Writes what the monitors know to a file: 'cairn-mon restore' makes a monitor of it.") { file };
-        return command.Runs(async (cli, cancellationToken) =>
+        Command command = new("backup", "Back up the monitors' state to a file. Use 'cairn-mon restore' to restore a monitor from it.")
+            { file };
+        return command.WithAction(async (cli, cancellationToken) =>
         {
             if (cli.Get(file) != "-")
             {
-                RequirePlace(cli.Get(file));
+                ValidateDestination(cli.Get(file));
             }
 
             BackupReply reply = await cli.Monitors.CallAsync(
@@ -33,24 +34,26 @@ internal static class MonBackupCommand
             }
 
             await WriteAsync(Path.GetFullPath(cli.Get(file)), reply.File.Memory, cancellationToken);
-            cli.Output.WriteLine($"map e{reply.Epoch} and all that goes with it: {Units.Bytes(reply.File.Length)} in {cli.Get(file)}");
+            cli.Output.WriteLine(
+                $"backed up the monitor state at epoch {reply.Epoch} to {cli.Get(file)} ({UnitFormatter.FormatBytes(reply.File.Length)})");
         });
     }
 
-    private static void RequirePlace(string path)
+    private static void ValidateDestination(string path)
     {
         if (path.Length == 0 || Path.EndsInDirectorySeparator(path) || Directory.Exists(path))
         {
-            throw new CliException(ErrorCode.Usage, $"'{path}' names no file: say which, as in {Path.Join(path, "monitors.backup")}");
+            throw new CliException(
+                ErrorCode.Usage, $"'{path}' is not a file name; specify a file, such as {Path.Join(path, "monitors.backup")}");
         }
 
-        if (Path.GetDirectoryName(Path.GetFullPath(path)) is var folder && !Directory.Exists(folder))
+        if (Path.GetDirectoryName(Path.GetFullPath(path)) is var directory && !Directory.Exists(directory))
         {
-            throw new CliException(ErrorCode.FileNotFound, $"can't write {path}: there is no folder {folder}");
+            throw new CliException(ErrorCode.FileNotFound, $"cannot write {path}: directory {directory} does not exist");
         }
     }
 
-    /// <summary>A backup that was cut off must not take the place of the last one.</summary>
+    /// <summary>Writes the file atomically, so that an incomplete backup never replaces the previous one.</summary>
     private static async Task WriteAsync(string path, ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken)
     {
         string part = Path.Combine(Path.GetDirectoryName(path)!, $".{Path.GetRandomFileName()}.part");
@@ -67,8 +70,9 @@ internal static class MonBackupCommand
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            // The message names the temporary file, of which nobody has heard.
-            throw new CliException(ErrorCode.IoError, $"can't write the backup: {e.Message.Replace(part, path, StringComparison.Ordinal)}");
+            // The exception message names the temporary file, which means nothing to the user.
+            throw new CliException(
+                ErrorCode.IoError, $"cannot write the backup: {e.Message.Replace(part, path, StringComparison.Ordinal)}");
         }
         finally
         {

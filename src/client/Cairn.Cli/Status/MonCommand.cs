@@ -8,42 +8,42 @@ namespace Cairn.Cli.Status;
 /// <summary>`cairn mon`.</summary>
 internal static class MonCommand
 {
-    public static Command Create() => new("mon", "The monitors.")
+    public static Command Create() => new("mon", "Manage monitors.")
     {
-        new Command("stat", "Shows the quorum and its leader.").Runs(async (cli, cancellationToken) =>
+        new Command("stat", "Show the monitor quorum and its leader.").WithAction(async (cli, cancellationToken) =>
         {
-            MonView view = MonView.Of(await cli.Monitors.MonStatAsync(cancellationToken));
-            QuorumPresence? presence = view.Leader.Length > 0 ? null : await cli.Quorum.AskAsync(cancellationToken);
-            view = presence is null ? view : view.With(presence);
+            MonStatView view = MonStatView.From(await cli.Monitors.GetMonStatAsync(cancellationToken));
+            QuorumProbeResult? probeResult = view.Leader.Length > 0 ? null : await cli.Quorum.ProbeAsync(cancellationToken);
+            view = probeResult is null ? view : view.WithProbeResult(probeResult);
             cli.Show(
                 view,
                 output =>
                 {
-                    output.WriteLine(presence?.WhyNone() ?? view.Sentence);
+                    output.WriteLine(probeResult?.GetNoQuorumReason() ?? view.Summary);
                     TextTable table = new("NAME", "ADDRESS", "RAFT", "QUORUM");
-                    foreach (MonView.Monitor monitor in view.Monitors)
+                    foreach (MonStatView.Monitor monitor in view.Monitors)
                     {
-                        table.Add(
+                        table.AddRow(
                             monitor.Name,
                             monitor.Address,
                             monitor.RaftAddress,
-                            StateOf(monitor, view.Leader));
+                            FormatQuorumState(monitor, view.Leader));
                     }
 
                     table.Write(output);
                 });
         }),
-        MonMemberCommands.Add(),
-        MonMemberCommands.Replace(),
-        MonMemberCommands.Remove(),
-        SafetyCommands.MonOkToStop(),
+        MonMemberCommands.CreateAddCommand(),
+        MonMemberCommands.CreateReplaceCommand(),
+        MonMemberCommands.CreateRemoveCommand(),
+        SafetyCommands.CreateMonOkToStopCommand(),
         MonBackupCommand.Create(),
     };
 
-    private static string StateOf(MonView.Monitor monitor, string leader) => monitor switch
+    private static string FormatQuorumState(MonStatView.Monitor monitor, string leader) => monitor switch
     {
         { Joining: true } => "joining",
-        { Answers: { } answers } => answers ? "alive" : "no answer",
+        { Reachable: { } reachable } => reachable ? "alive" : "unreachable",
         { InQuorum: false } => "out",
         _ => monitor.Name == leader ? "leader" : "in",
     };

@@ -9,66 +9,73 @@ using MonRemove = Cairn.Maps.Commands.MonRemove;
 namespace Cairn.Cli.Status;
 
 /// <summary>
-/// `cairn mon add`, `mon rm` and `mon replace`: who the monitors are. Running monitors, OSDs and clients learn of it by themselves.
+/// `cairn mon add`, `mon rm` and `mon replace`: change the monitor membership. Running monitors, OSDs and clients learn of changes
+/// automatically.
 /// </summary>
 internal static class MonMemberCommands
 {
     private const int DefaultPort = 3300;
 
-    public static Command Add() => Change(
+    public static Command CreateAddCommand() => CreateMembershipCommand(
         "add",
-        "Lets a monitor join. It counts once it runs and has caught up; cairn-bootstrap-mon on its host does this and starts it.",
+        "Add a monitor to the cluster. It joins the quorum once it is running and has caught up. To add and start a monitor in one step, "
+        + "run 'cairn-bootstrap-mon' on its host.",
         moves: false);
 
-    public static Command Replace() => Change(
+    public static Command CreateReplaceCommand() => CreateMembershipCommand(
         "replace",
-        "Gives a monitor another address, or another host: start it there, and it takes its place as soon as it has caught up.",
+        "Move a monitor to a new address or host. The new instance replaces the old one once it has been started and has caught up.",
         moves: true);
 
-    public static Command Remove()
+    public static Command CreateRemoveCommand()
     {
-        Argument<string> name = new("name") { Description = "The monitor: c." };
-        return new Command("rm", "Removes a monitor, which then ends by itself.") { name }.Runs((cli, cancellationToken) =>
-            cli.ApplyAsync(new Maps.Commands.Command { MonRemove = new MonRemove { Name = NameOf(cli.Get(name)) } }, cancellationToken));
+        Argument<string> name = new("name") { Description = "Monitor name, for example c." };
+        return new Command("rm", "Remove a monitor from the cluster. The removed monitor's daemon exits automatically.")
+            { name }.WithAction((cli, cancellationToken) =>
+            cli.ExecuteCommandAsync(
+                new Maps.Commands.Command { MonRemove = new MonRemove { Name = ParseName(cli.Get(name)) } }, cancellationToken));
     }
 
-    private static Command Change(string verb, string description, bool moves)
+    private static Command CreateMembershipCommand(string verb, string description, bool moves)
     {
-        Argument<string> name = new("name") { Description = "The monitor: d." };
+        Argument<string> name = new("name") { Description = "Monitor name, for example d." };
         Argument<string> address = new("address")
         {
-            Description = $"HOST or HOST:PORT, where it serves. The port is {DefaultPort} if none is given.",
+            Description = $"Address that the monitor listens on, as HOST or HOST:PORT. Default port: {DefaultPort}.",
         };
         Option<string?> raft = new("--raft")
         {
-            Description = "Where it speaks with the other monitors. Else the port after that one.", HelpName = "HOST:PORT",
+            Description = "Address for Raft traffic between monitors. Default: the same host and the next port.", HelpName = "HOST:PORT",
         };
-        return new Command(verb, description) { name, address, raft }.Runs((cli, cancellationToken) =>
+        return new Command(verb, description) { name, address, raft }.WithAction((cli, cancellationToken) =>
         {
-            HostPort serves = Parse(cli.Get(address));
-            HostPort speaks = cli.Get(raft) is { } given ? Parse(given) : serves with { Port = serves.Port + 1 };
+            HostPort serviceAddress = ParseAddress(cli.Get(address));
+            HostPort raftAddress = cli.Get(raft) is { } given
+                ? ParseAddress(given)
+                : serviceAddress with { Port = serviceAddress.Port + 1 };
             MonAdd add = new()
             {
-                Name = NameOf(cli.Get(name)), Address = serves.ToString(), RaftAddress = speaks.ToString(), Moves = moves,
+                Name = ParseName(cli.Get(name)), Address = serviceAddress.ToString(), RaftAddress = raftAddress.ToString(), IsMove = moves,
             };
-            return cli.ApplyAsync(new Maps.Commands.Command { MonAdd = add }, cancellationToken);
+            return cli.ExecuteCommandAsync(new Maps.Commands.Command { MonAdd = add }, cancellationToken);
         });
     }
 
-    /// <summary>"d" or "mon.d".</summary>
-    private static string NameOf(string text) => text.StartsWith("mon.", StringComparison.Ordinal) ? text[4..] : text;
+    /// <summary>Accepts "d" or "mon.d".</summary>
+    private static string ParseName(string text) => text.StartsWith("mon.", StringComparison.Ordinal) ? text[4..] : text;
 
-    private static HostPort Parse(string text) =>
+    private static HostPort ParseAddress(string text) =>
         (HostPort.TryParse(text, out HostPort address)
             || HostPort.TryParse(string.Create(CultureInfo.InvariantCulture, $"{text}:{DefaultPort}"), out address))
-        && !IsMistypedNumber(address.Host)
+        && !IsMalformedIPv4(address.Host)
             ? address
             : throw new CliException(
-                ErrorCode.Usage, $"'{text}' is no address: expected HOST or HOST:PORT (an IPv6 host stands in brackets)");
+                ErrorCode.Usage, $"invalid address '{text}': expected HOST or HOST:PORT, with an IPv6 address in brackets");
 
     /// <summary>
-    /// No host's name has only digits and dots. 999.1.1.1 would pass for a name all the same, and 10.0.1 would be taken for 10.0.0.1.
+    /// Detects a malformed IPv4 address. A host name never consists only of digits and dots, but 999.1.1.1 would otherwise be accepted as
+    /// one, and 10.0.1 would be parsed as 10.0.0.1.
     /// </summary>
-    private static bool IsMistypedNumber(string host) =>
+    private static bool IsMalformedIPv4(string host) =>
         host.All(static c => c == '.' || char.IsAsciiDigit(c)) && !(IPAddress.TryParse(host, out IPAddress? ip) && ip.ToString() == host);
 }

@@ -4,17 +4,17 @@ using Cairn.Messaging.Wire;
 
 namespace Cairn.Cli.Status;
 
-/// <summary>`cairn status`: the cluster on one page.</summary>
+/// <summary>`cairn status`: shows an overview of the cluster.</summary>
 internal static class StatusCommand
 {
     public static Command Create()
     {
-        Command command = new("status", "Shows the cluster on one page.") { Aliases = { "-s" } };
-        return command.Runs(async (cli, cancellationToken) =>
+        Command command = new("status", "Show an overview of the cluster's status.") { Aliases = { "-s" } };
+        return command.WithAction(async (cli, cancellationToken) =>
         {
-            StatusRequest request = new() { CertificateEndsUnixMs = cli.Monitors.CertificateEndsUnixMs };
+            StatusRequest request = new() { CertificateExpiryUnixMs = cli.Monitors.CertificateExpiryUnixMs };
             StatusReply reply = await cli.Monitors.CallAsync((m, options) => m.StatusAsync(request, options), cancellationToken);
-            StatusView view = StatusView.Of(reply);
+            StatusView view = StatusView.From(reply);
             cli.Show(view, view.Write);
         });
     }

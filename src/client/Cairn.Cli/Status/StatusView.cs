@@ -5,22 +5,22 @@ using Cairn.Messaging.Wire;
 
 namespace Cairn.Cli.Status;
 
-/// <summary>What `cairn status` shows.</summary>
+/// <summary>The output of `cairn status`.</summary>
 internal sealed record StatusView(
     Guid Fsid,
     HealthView Health,
-    MonView Monitors,
-    StatusView.OsdsPart Osds,
-    StatusView.DataPart Data,
-    StatusView.IoPart Io,
-    StatusView.RecoveryPart? Recovery)
+    MonStatView Monitors,
+    StatusView.OsdSection Osds,
+    StatusView.DataSection Data,
+    StatusView.IoSection Io,
+    StatusView.RecoverySection? Recovery)
 {
-    /// <param name="SecondsLeft">Null: recovery has only just begun, or it stands still.</param>
-    internal sealed record RecoveryPart(ulong BytesLeft, double? SecondsLeft);
+    /// <param name="SecondsLeft">The estimated time remaining, or null if recovery has only just started or is stalled.</param>
+    internal sealed record RecoverySection(ulong BytesLeft, double? SecondsLeft);
 
-    internal sealed record OsdsPart(uint Epoch, uint Total, uint Up, uint In, IReadOnlyList<string> Flags);
+    internal sealed record OsdSection(uint Epoch, uint Total, uint Up, uint In, IReadOnlyList<string> Flags);
 
-    internal sealed record DataPart(
+    internal sealed record DataSection(
         uint Pools,
         uint Pgs,
         IReadOnlyDictionary<string, uint> PgStates,
@@ -34,7 +34,7 @@ internal sealed record StatusView(
         ulong UsedBytes,
         ulong AvailableBytes);
 
-    internal sealed record IoPart(
+    internal sealed record IoSection(
         double ReadBytesPerSecond,
         double WriteBytesPerSecond,
         double ReadOpsPerSecond,
@@ -42,12 +42,12 @@ internal sealed record StatusView(
         double RecoveredBytesPerSecond,
         double RecoveredObjectsPerSecond);
 
-    public static StatusView Of(StatusReply reply) => new(
+    public static StatusView From(StatusReply reply) => new(
         new Guid(reply.Fsid.Span, bigEndian: true),
-        HealthView.Of(reply.Health),
-        MonView.Of(reply.Monitors),
-        new OsdsPart(reply.Epoch, reply.Osds, reply.OsdsUp, reply.OsdsIn, [.. reply.Flags]),
-        new DataPart(
+        HealthView.From(reply.Health),
+        MonStatView.From(reply.Monitors),
+        new OsdSection(reply.Epoch, reply.Osds, reply.OsdsUp, reply.OsdsIn, [.. reply.Flags]),
+        new DataSection(
             reply.Pools,
             reply.Pgs,
             reply.PgStates.ToDictionary(s => s.State, s => s.Pgs),
@@ -60,14 +60,14 @@ internal sealed record StatusView(
             reply.CapacityBytes,
             reply.UsedBytes,
             reply.AvailableBytes),
-        new IoPart(
+        new IoSection(
             reply.ReadBytesPerSecond,
             reply.WriteBytesPerSecond,
             reply.ReadOpsPerSecond,
             reply.WriteOpsPerSecond,
             reply.RecoveredBytesPerSecond,
             reply.RecoveredObjectsPerSecond),
-        reply.Recovery is { } left ? new RecoveryPart(left.BytesLeft, left.MsLeft > 0 ? left.MsLeft / 1000.0 : null) : null);
+        reply.Recovery is { } left ? new RecoverySection(left.BytesLeft, left.MsLeft > 0 ? left.MsLeft / 1000.0 : null) : null);
 
     public void Write(TextWriter output)
     {
@@ -81,7 +81,7 @@ internal sealed record StatusView(
 
         output.WriteLine();
         output.WriteLine("  services:");
-        output.WriteLine($"    mon: {Monitors.Sentence}");
+        output.WriteLine($"    mon: {Monitors.Summary}");
         output.WriteLine($"    osd: {Osds.Total} osds: {Osds.Up} up, {Osds.In} in; epoch e{Osds.Epoch}");
         if (Osds.Flags.Count > 0)
         {
@@ -91,9 +91,10 @@ internal sealed record StatusView(
         output.WriteLine();
         output.WriteLine("  data:");
         output.WriteLine($"    pools:   {Data.Pools} pools, {Data.Pgs} pgs");
-        output.WriteLine($"    objects: {Units.Count(Data.Objects)} objects, {Units.Bytes(Data.Bytes)}");
+        output.WriteLine($"    objects: {UnitFormatter.FormatCount(Data.Objects)} objects, {UnitFormatter.FormatBytes(Data.Bytes)}");
         output.WriteLine(
-            $"    usage:   {Units.Bytes(Data.UsedBytes)} used, {Units.Bytes(Data.AvailableBytes)} / {Units.Bytes(Data.CapacityBytes)} "
+            $"    usage:   {UnitFormatter.FormatBytes(Data.UsedBytes)} used, {UnitFormatter.FormatBytes(Data.AvailableBytes)} / "
+            + $"{UnitFormatter.FormatBytes(Data.CapacityBytes)} "
             + "avail");
         WritePgs(output);
         WriteIo(output);
@@ -102,19 +103,19 @@ internal sealed record StatusView(
     private void WritePgs(TextWriter output)
     {
         List<string> lines = [];
-        void AddShare(ulong copies, string what)
+        void AddRatio(ulong copies, string what)
         {
             if (copies > 0)
             {
                 lines.Add(
                     string.Create(
                         CultureInfo.InvariantCulture,
-                        $"{copies}/{Data.ObjectCopies} object copies {what} ({Units.Percent(copies, Data.ObjectCopies)}%)"));
+                        $"{copies}/{Data.ObjectCopies} objects {what} ({UnitFormatter.FormatPercent(copies, Data.ObjectCopies)}%)"));
             }
         }
 
-        AddShare(Data.ObjectsDegraded, "degraded");
-        AddShare(Data.ObjectsMisplaced, "misplaced");
+        AddRatio(Data.ObjectsDegraded, "degraded");
+        AddRatio(Data.ObjectsMisplaced, "misplaced");
         if (Data.ObjectsUnfound > 0)
         {
             lines.Add($"{Data.ObjectsUnfound}/{Data.Objects} objects unfound");
@@ -142,22 +143,24 @@ internal sealed record StatusView(
         if (isClient)
         {
             output.WriteLine(
-                $"    client:   {Units.Bytes(Io.ReadBytesPerSecond)}/s rd, {Units.Bytes(Io.WriteBytesPerSecond)}/s wr, "
-                + $"{Units.Count(Io.ReadOpsPerSecond)} op/s rd, {Units.Count(Io.WriteOpsPerSecond)} op/s wr");
+                $"    client:   {UnitFormatter.FormatBytes(Io.ReadBytesPerSecond)}/s rd, "
+                + $"{UnitFormatter.FormatBytes(Io.WriteBytesPerSecond)}/s wr, "
+                + $"{UnitFormatter.FormatCount(Io.ReadOpsPerSecond)} op/s rd, {UnitFormatter.FormatCount(Io.WriteOpsPerSecond)} op/s wr");
         }
 
         if (isRecovery)
         {
             output.WriteLine(
-                $"    recovery: {Units.Bytes(Io.RecoveredBytesPerSecond)}/s, {Units.Count(Io.RecoveredObjectsPerSecond)} objects/s");
+                $"    recovery: {UnitFormatter.FormatBytes(Io.RecoveredBytesPerSecond)}/s, "
+                + $"{UnitFormatter.FormatCount(Io.RecoveredObjectsPerSecond)} objects/s");
         }
 
         if (Recovery is { } left)
         {
             string time = left.SecondsLeft is { } seconds
-                ? $"about {Units.Age(TimeSpan.FromSeconds(Math.Ceiling(seconds)))}"
-                : "no estimate until it has been advancing for some seconds";
-            output.WriteLine($"    to copy:  {Units.Bytes(left.BytesLeft)}, {time}");
+                ? $"about {UnitFormatter.FormatDuration(TimeSpan.FromSeconds(Math.Ceiling(seconds)))}"
+                : "time remaining unknown";
+            output.WriteLine($"    to copy:  {UnitFormatter.FormatBytes(left.BytesLeft)}, {time}");
         }
     }
 }

@@ -12,14 +12,15 @@ internal static class VersionsCommand
 {
     public static Command Create()
     {
-        Command command = new("versions", "Shows which program each daemon runs, and what waits for those that are behind.");
-        return command.Runs(async (cli, cancellationToken) =>
+        Command command = new(
+            "versions", "Show the version of each daemon, and the features that are waiting for older daemons to be upgraded.");
+        return command.WithAction(async (cli, cancellationToken) =>
         {
-            VersionsReply reply = await AskAsync(cli, cancellationToken);
+            VersionsReply reply = await QueryAsync(cli, cancellationToken);
             VersionsView view = new(
-                [.. reply.Daemons.Select(static d => new VersionsView.Program(d.Name, d.Version, d.Rules))],
-                reply.Rules,
-                reply.OsdRules,
+                [.. reply.Daemons.Select(static d => new VersionsView.DaemonVersion(d.Name, d.Version, d.FeatureLevel))],
+                reply.FeatureLevel,
+                reply.OsdFeatureLevel,
                 [.. reply.Waiting]);
             cli.Show(view, output => Write(view, output));
         });
@@ -27,31 +28,31 @@ internal static class VersionsCommand
 
     private static void Write(VersionsView view, TextWriter output)
     {
-        TextTable table = new("VERSION", "RULES", "DAEMONS");
+        TextTable table = new("VERSION", "FEATURE LEVEL", "DAEMONS");
         foreach (var group in view.Daemons
-            .GroupBy(static d => (d.Version, d.Rules))
-            .OrderByDescending(static g => g.Key.Rules)
+            .GroupBy(static d => (d.Version, d.FeatureLevel))
+            .OrderByDescending(static g => g.Key.FeatureLevel)
             .ThenBy(static g => g.Key.Version, StringComparer.Ordinal))
         {
-            table.Add(
-                group.Key.Rules == 0 ? "no answer" : group.Key.Version.Length == 0 ? "older" : group.Key.Version,
-                group.Key.Rules == 0 ? "" : group.Key.Rules.ToString(CultureInfo.InvariantCulture),
+            table.AddRow(
+                group.Key.FeatureLevel == 0 ? "unreachable" : group.Key.Version.Length == 0 ? "older" : group.Key.Version,
+                group.Key.FeatureLevel == 0 ? "" : group.Key.FeatureLevel.ToString(CultureInfo.InvariantCulture),
                 string.Join(" ", group.Select(static d => d.Name)));
         }
 
         table.Write(output);
-        output.WriteLine($"the monitors' log goes by rules {view.Rules}, all OSDs understand {view.OsdRules}");
+        output.WriteLine($"the monitors use feature level {view.FeatureLevel}; all OSDs support feature level {view.OsdFeatureLevel}");
         foreach (string line in view.Waiting)
         {
             output.WriteLine(line);
         }
     }
 
-    /// <summary>While a cluster is upgraded, not every monitor can tell.</summary>
-    private static async Task<VersionsReply> AskAsync(Invocation cli, CancellationToken cancellationToken)
+    /// <summary>Queries the monitors in turn. During an upgrade, some of them may not support the call.</summary>
+    private static async Task<VersionsReply> QueryAsync(Invocation cli, CancellationToken cancellationToken)
     {
         RpcException? last = null;
-        foreach (MonitorService.MonitorServiceClient monitor in cli.Monitors.Each)
+        foreach (MonitorService.MonitorServiceClient monitor in cli.Monitors.Clients)
         {
             try
             {
@@ -67,12 +68,13 @@ internal static class VersionsCommand
         throw new CliException(
             last?.StatusCode == StatusCode.Unimplemented ? ErrorCode.UpgradeRequired : ErrorCode.MonitorUnreachable,
             last?.StatusCode == StatusCode.Unimplemented
-                ? "the monitors run an older program, which can't tell: upgrade one of them first"
-                : $"no monitor answers: {last?.Status.Detail}");
+                ? "the monitors run an older release that does not report versions; upgrade at least one monitor first"
+                : $"no monitor responded: {last?.Status.Detail}");
     }
 }
 
-internal sealed record VersionsView(IReadOnlyList<VersionsView.Program> Daemons, uint Rules, uint OsdRules, IReadOnlyList<string> Waiting)
+internal sealed record VersionsView(
+    IReadOnlyList<VersionsView.DaemonVersion> Daemons, uint FeatureLevel, uint OsdFeatureLevel, IReadOnlyList<string> Waiting)
 {
-    internal sealed record Program(string Name, string Version, uint Rules);
+    internal sealed record DaemonVersion(string Name, string Version, uint FeatureLevel);
 }

@@ -4,18 +4,20 @@ using Cairn.Messaging.Wire;
 
 namespace Cairn.Cli.Top;
 
-/// <summary>`cairn top`: who keeps the cluster busy.</summary>
+/// <summary>`cairn top`: shows the sources of load on the cluster.</summary>
 internal static class TopCommand
 {
     private const string ClearScreen = "\e[H\e[2J";
 
-    private static readonly TimeSpan Pause = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan RefreshInterval = TimeSpan.FromSeconds(2);
 
     public static Command Create()
     {
-        Option<int> rows = Arguments.Number("--rows", "Clients and OSDs to name.", 10, static n => n is >= 1 and <= 1000, "1 to 1000");
-        Option<bool> once = new("--once") { Description = "Show it once, as when the output is no terminal." };
-        return new Command("top", "Shows the busiest pools, clients and OSDs, until interrupted.") { rows, once }.Runs(async (cli, ct) =>
+        Option<int> rows = ArgumentFactory.CreateIntOption(
+            "--rows", "Number of clients and OSDs to show.", 10, static n => n is >= 1 and <= 1000, "1 to 1000");
+        Option<bool> once = new("--once") { Description = "Print once and exit. This is the default if the output is not a terminal." };
+        return new Command("top", "Show the busiest pools, clients and OSDs, refreshing until interrupted.") { rows, once }.WithAction(
+            async (cli, ct) =>
         {
             bool isLive = !cli.Get(once) && !cli.IsJson && !Console.IsOutputRedirected;
             LoadRequest request = new() { Rows = (uint)cli.Get(rows) };
@@ -23,17 +25,17 @@ internal static class TopCommand
             {
                 do
                 {
-                    TopView view = TopView.Of(await cli.Monitors.CallAsync((m, options) => m.LoadAsync(request, options), ct));
+                    TopView view = TopView.From(await cli.Monitors.CallAsync((m, options) => m.LoadAsync(request, options), ct));
                     cli.Output.Write(isLive ? ClearScreen : "");
                     cli.Show(view, view.Write);
                     cli.Output.Flush();
-                    await Task.Delay(isLive ? Pause : TimeSpan.Zero, cli.Time, ct);
+                    await Task.Delay(isLive ? RefreshInterval : TimeSpan.Zero, cli.Time, ct);
                 }
                 while (isLive);
             }
             catch (Exception) when (isLive && ct.IsCancellationRequested)
             {
-                // That is how it ends.
+                // An interrupt is the normal way to exit.
             }
         });
     }

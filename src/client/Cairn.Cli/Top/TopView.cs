@@ -4,29 +4,31 @@ using Cairn.Messaging.Wire;
 
 namespace Cairn.Cli.Top;
 
-/// <summary>What `cairn top` shows. In each list the busiest comes first.</summary>
+/// <summary>The output of `cairn top`. Each list is sorted with the busiest entry first.</summary>
 internal sealed record TopView(
-    IReadOnlyList<TopView.NamedLoad> Pools, IReadOnlyList<TopView.LoadOfClient> Clients, IReadOnlyList<TopView.NamedLoad> Osds)
+    IReadOnlyList<TopView.LoadRow> Pools, IReadOnlyList<TopView.ClientRow> Clients, IReadOnlyList<TopView.LoadRow> Osds)
 {
-    /// <param name="LatencyMs">The mean time from the arrival at the OSD to the answer.</param>
-    internal sealed record Flow(double OpsPerSecond, double BytesPerSecond, double LatencyMs)
+    /// <param name="LatencyMs">The mean time from a request's arrival at the OSD to the reply.</param>
+    internal sealed record IoStats(double OpsPerSecond, double BytesPerSecond, double LatencyMs)
     {
-        public static Flow Of(double ops, double bytes, double seconds) => new(ops, bytes, ops > 0 ? 1000 * seconds / ops : 0);
+        public static IoStats From(double ops, double bytes, double seconds) => new(ops, bytes, ops > 0 ? 1000 * seconds / ops : 0);
 
-        public string[] Cells() => OpsPerSecond > 0
-            ? [Units.Count(Math.Ceiling(OpsPerSecond)), $"{Units.Bytes(BytesPerSecond)}/s", $"{Units.Number(LatencyMs)}ms"]
+        public string[] ToCells() => OpsPerSecond > 0
+            ? [UnitFormatter.FormatCount(Math.Ceiling(OpsPerSecond)), $"{UnitFormatter.FormatBytes(BytesPerSecond)}/s",
+                $"{UnitFormatter.FormatNumber(LatencyMs)}ms"]
             : ["", "", ""];
     }
 
-    internal sealed record NamedLoad(string Name, Flow Reads, Flow Writes);
+    internal sealed record LoadRow(string Name, IoStats Reads, IoStats Writes);
 
-    /// <param name="Client">Empty: all that are not named.</param>
-    internal sealed record LoadOfClient(string Client, string Host, string Pool, Flow Reads, Flow Writes);
+    /// <param name="Client">The client name, or empty for the total of all unlisted clients.</param>
+    internal sealed record ClientRow(string Client, string Host, string Pool, IoStats Reads, IoStats Writes);
 
-    public static TopView Of(LoadReply reply) => new(
-        [.. reply.Pools.Select(Named)],
-        [.. reply.Clients.Select(static r => new LoadOfClient(r.Load.Client, r.Load.Host, r.Name, Reads(r.Load), Writes(r.Load)))],
-        [.. reply.Osds.Select(Named)]);
+    public static TopView From(LoadReply reply) => new(
+        [.. reply.Pools.Select(ToLoadRow)],
+        [.. reply.Clients.Select(
+            static r => new ClientRow(r.Load.Client, r.Load.Host, r.Name, GetReadStats(r.Load), GetWriteStats(r.Load)))],
+        [.. reply.Osds.Select(ToLoadRow)]);
 
     public void Write(TextWriter output)
     {
@@ -40,21 +42,21 @@ internal sealed record TopView(
         Write(output, ["OSD"], Osds.Select(static o => ((string[])[o.Name], o.Reads, o.Writes)));
     }
 
-    private static void Write(TextWriter output, string[] titles, IEnumerable<(string[] Names, Flow Reads, Flow Writes)> rows)
+    private static void Write(TextWriter output, string[] titles, IEnumerable<(string[] Names, IoStats Reads, IoStats Writes)> rows)
     {
-        TextTable table = new([.. titles, "READS/S", "READ", "READ TIME", "WRITES/S", "WRITTEN", "WRITE TIME"]);
-        table.Right([.. Enumerable.Range(titles.Length, 6)]);
-        foreach ((string[] names, Flow reads, Flow writes) in rows)
+        TextTable table = new([.. titles, "READS/S", "READ", "READ LAT", "WRITES/S", "WRITE", "WRITE LAT"]);
+        table.AlignRight([.. Enumerable.Range(titles.Length, 6)]);
+        foreach ((string[] names, IoStats reads, IoStats writes) in rows)
         {
-            table.Add([.. names, .. reads.Cells(), .. writes.Cells()]);
+            table.AddRow([.. names, .. reads.ToCells(), .. writes.ToCells()]);
         }
 
         table.Write(output);
     }
 
-    private static NamedLoad Named(LoadReply.Types.Row row) => new(row.Name, Reads(row.Load), Writes(row.Load));
+    private static LoadRow ToLoadRow(LoadReply.Types.Row row) => new(row.Name, GetReadStats(row.Load), GetWriteStats(row.Load));
 
-    private static Flow Reads(ClientLoad load) => Flow.Of(load.ReadOps, load.ReadBytes, load.ReadSeconds);
+    private static IoStats GetReadStats(ClientLoad load) => IoStats.From(load.ReadOps, load.ReadBytes, load.ReadSeconds);
 
-    private static Flow Writes(ClientLoad load) => Flow.Of(load.WriteOps, load.WriteBytes, load.WriteSeconds);
+    private static IoStats GetWriteStats(ClientLoad load) => IoStats.From(load.WriteOps, load.WriteBytes, load.WriteSeconds);
 }

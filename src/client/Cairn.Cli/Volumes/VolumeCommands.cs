@@ -11,58 +11,63 @@ namespace Cairn.Cli.Volumes;
 /// <summary>`cairn volume`.</summary>
 internal static class VolumeCommands
 {
-    private static readonly TimeSpan s_outagePatience = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan OutageTimeout = TimeSpan.FromSeconds(5);
 
-    public static Command Create() => new("volume", "The volumes: disks for virtual machines and hosts.")
+    public static Command Create() => new("volume", "Manage volumes: block devices for virtual machines and hosts.")
     {
-        New(), List(), Info(), Resize(), Rename(), Set(),
-        VolumeTrashCommands.Remove(), VolumeTrashCommands.Trash(), VolumeTrashCommands.Release(),
-        VolumeSnapshotCommands.Create(), OriginCommands.Restore(), OriginCommands.Clone(), OriginCommands.Flatten(), OriginCommands.Diff(),
-        VolumeTransfer.Export(), VolumeTransfer.Import(), VolumeAttach.Attach(), VolumeAttach.Detach(), VolumeAttach.Attached(),
-        VolumeServe.Create(), VolumeBench.Create(),
+        CreateNewVolumeCommand(), CreateListCommand(), CreateInfoCommand(), CreateResizeCommand(), CreateRenameCommand(),
+        CreateSetCommand(),
+        VolumeTrashCommands.CreateRemoveCommand(), VolumeTrashCommands.CreateTrashCommand(), VolumeTrashCommands.CreateReleaseLockCommand(),
+        VolumeSnapshotCommands.Create(), SnapshotOperationCommands.CreateRestoreCommand(),
+        SnapshotOperationCommands.CreateCloneCommand(), SnapshotOperationCommands.CreateFlattenCommand(),
+        SnapshotOperationCommands.CreateDiffCommand(),
+        VolumeTransferCommands.CreateExportCommand(), VolumeTransferCommands.CreateImportCommand(),
+        VolumeAttachCommands.CreateAttachCommand(), VolumeAttachCommands.CreateDetachCommand(),
+        VolumeAttachCommands.CreateListAttachedCommand(),
+        VolumeServeCommand.Create(), VolumeBenchCommands.Create(),
     };
 
-    private static Command New()
+    private static Command CreateNewVolumeCommand()
     {
-        Argument<VolumePath> path = VolumeArguments.Volume();
-        Argument<VolumeSize> size = VolumeArguments.Size(isChange: false);
-        Option<long> objectSize = Arguments.Bytes(
-            "--object-size", "Bytes of the objects that it lies in, a power of two.", "4MiB", 32 << 20);
-        return new Command("create", "Makes a volume. It takes no space until something is written.")
+        Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument();
+        Argument<VolumeSize> size = VolumeArguments.CreateSizeArgument(isChange: false);
+        Option<long> objectSize = ArgumentFactory.CreateBytesOption(
+            "--object-size", "Size of the objects that store the volume; must be a power of two.", "4MiB", 32 << 20);
+        return new Command("create", "Create a volume. It uses no space until data is written.")
         {
             path, size, objectSize,
-        }.Runs((cli, ct) =>
-            WithVolumesAsync(
+        }.WithAction((cli, ct) =>
+            WithVolumePoolAsync(
                 cli,
                 cli.Get(path),
                 async (volumes, name) =>
                 {
-                    VolumeInfo made = await volumes.CreateAsync(name, cli.Get(size).Bytes, (int)cli.Get(objectSize), ct);
-                    Show(cli, made, $"made volume {made} of {Units.Bytes(made.Size)}");
+                    VolumeInfo created = await volumes.CreateAsync(name, cli.Get(size).Bytes, (int)cli.Get(objectSize), ct);
+                    ShowResult(cli, created, $"created volume {created} ({UnitFormatter.FormatBytes(created.Size)})");
                 },
                 ct));
     }
 
-    private static Command List()
+    private static Command CreateListCommand()
     {
-        Argument<string?> pool = new("pool") { Description = "Only this pool's.", Arity = ArgumentArity.ZeroOrOne };
-        return new Command("ls", "Lists the volumes, with who writes them and what they wait for.")
+        Argument<string?> pool = new("pool") { Description = "List only the volumes in this pool.", Arity = ArgumentArity.ZeroOrOne };
+        return new Command("ls", "List volumes and show the state and exclusive lock owner of each.")
         {
             pool,
-        }.Runs(async (cli, cancellationToken) =>
+        }.WithAction(async (cli, cancellationToken) =>
         {
-            await using CairnClient client = await cli.Quorum.WatchAsync(
+            await using CairnClient client = await cli.Quorum.AwaitWithQuorumWarningAsync(
                 CairnClient.ConnectAsync(cli.ClientOptions, cancellationToken));
             List<VolumeView> all = [];
             foreach (string name in cli.Get(pool) is { } one ? [one] : client.Map.Pools.Values.Select(static p => p.Name))
             {
                 VolumePool volumes = await VolumePool.OpenAsync(client, name, cancellationToken);
-                string state = VolumeView.StateOf(client.Map, name);
+                string state = VolumeView.GetPoolIoStatus(client.Map, name);
                 try
                 {
-                    List<VolumeInfo> found = await WithinOutageAsync(
+                    List<VolumeInfo> found = await WithOutageTimeoutAsync(
                         cli, name, state, volumes.ListAsync(cancellationToken).ToListAsync(cancellationToken).AsTask(), cancellationToken);
-                    all.AddRange(found.Select(v => VolumeView.Of(v, state, volumes.WriterOf(v))));
+                    all.AddRange(found.Select(v => VolumeView.From(v, state, volumes.GetLockOwner(v))));
                 }
                 catch (CairnException e) when (e.Status == CairnStatus.PermissionDenied && cli.Get(pool) is null)
                 {
@@ -78,31 +83,32 @@ internal static class VolumeCommands
         });
     }
 
-    private static Command Info()
+    private static Command CreateInfoCommand()
     {
-        Argument<VolumePath> path = VolumeArguments.Volume();
+        Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument();
         return new Command(
-            "info", "Shows a volume: its size, how much of it is written, who writes it, and what each snapshot alone holds.")
+            "info", "Show a volume's size, allocated space and exclusive lock owner, and the space used by each snapshot.")
         {
             path,
-        }.Runs(async (cli, cancellationToken) =>
+        }.WithAction(async (cli, cancellationToken) =>
         {
-            VolumePath of = cli.Get(path);
-            await using CairnClient client = await cli.Quorum.WatchAsync(
+            VolumePath volumePath = cli.Get(path);
+            await using CairnClient client = await cli.Quorum.AwaitWithQuorumWarningAsync(
                 CairnClient.ConnectAsync(cli.ClientOptions, cancellationToken));
-            VolumePool volumes = await VolumePool.OpenAsync(client, of.Pool, cancellationToken);
-            string state = VolumeView.StateOf(client.Map, of.Pool);
-            await using Volume volume = await WithinOutageAsync(
-                cli, of.Pool, state, volumes.OpenAsync(of.Name, readOnly: true, cancellationToken), cancellationToken);
-            long written = await WithinOutageAsync(cli, of.Pool, state, CountWrittenAsync(volume, cancellationToken), cancellationToken);
-            VolumeView view = VolumeView.Of(volume.Info, state, volumes.WriterOf(volume.Info), written);
-            view = await WithinOutageAsync(
-                cli, of.Pool, state, AddSnapshotsAsync(view, volumes, volume.Info, cancellationToken), cancellationToken);
+            VolumePool volumes = await VolumePool.OpenAsync(client, volumePath.Pool, cancellationToken);
+            string state = VolumeView.GetPoolIoStatus(client.Map, volumePath.Pool);
+            await using Volume volume = await WithOutageTimeoutAsync(
+                cli, volumePath.Pool, state, volumes.OpenAsync(volumePath.Name, readOnly: true, cancellationToken), cancellationToken);
+            long written = await WithOutageTimeoutAsync(
+                cli, volumePath.Pool, state, GetAllocatedBytesAsync(volume, cancellationToken), cancellationToken);
+            VolumeView view = VolumeView.From(volume.Info, state, volumes.GetLockOwner(volume.Info), written);
+            view = await WithOutageTimeoutAsync(
+                cli, volumePath.Pool, state, AddSnapshotInfoAsync(view, volumes, volume.Info, cancellationToken), cancellationToken);
             cli.Show(view, view.Write);
         });
     }
 
-    private static async Task<VolumeView> AddSnapshotsAsync(
+    private static async Task<VolumeView> AddSnapshotInfoAsync(
         VolumeView view, VolumePool volumes, VolumeInfo volume, CancellationToken cancellationToken) => view with
         {
             Parent = volume.IsClone ? await volumes.Clones.FindOriginAsync(volume, cancellationToken) : null,
@@ -110,11 +116,11 @@ internal static class VolumeCommands
             Snapshots =
             [
                 .. (await volumes.Snapshots.GetUsageAsync(volume.Name, cancellationToken))
-                    .Select(static u => SnapshotView.Of(u.Snapshot, u.HeldBytes)),
+                    .Select(static u => SnapshotView.From(u.Snapshot, u.ExclusiveBytes)),
             ],
         };
 
-    private static async Task<long> CountWrittenAsync(Volume volume, CancellationToken cancellationToken)
+    private static async Task<long> GetAllocatedBytesAsync(Volume volume, CancellationToken cancellationToken)
     {
         long written = 0;
         await foreach (VolumeExtent extent in volume.MapAsync(0, volume.Size, cancellationToken))
@@ -125,49 +131,50 @@ internal static class VolumeCommands
         return written;
     }
 
-    /// <summary>Awaits a read from a pool. In an outage the wait is limited, because the user then wants to know what is wrong.</summary>
-    /// <param name="state">See <see cref="VolumeView.StateOf"/>.</param>
-    private static async Task<T> WithinOutageAsync<T>(
+    /// <summary>Awaits a read from a pool. During an outage the wait has a timeout, so that the user finds out what is wrong.</summary>
+    /// <param name="state">See <see cref="VolumeView.GetPoolIoStatus"/>.</param>
+    private static async Task<T> WithOutageTimeoutAsync<T>(
         Invocation cli, string pool, string state, Task<T> reading, CancellationToken cancellationToken)
     {
         try
         {
             return await reading.WaitAsync(
-                state == VolumeView.Fine ? Timeout.InfiniteTimeSpan : s_outagePatience, cli.Time, cancellationToken);
+                state == VolumeView.OkState ? Timeout.InfiniteTimeSpan : OutageTimeout, cli.Time, cancellationToken);
         }
         catch (TimeoutException)
         {
-            throw new CliException(ErrorCode.PgUnavailable, $"the volumes of pool '{pool}' can't be looked at now: the pool {state}");
+            throw new CliException(ErrorCode.PgUnavailable, $"cannot read the volumes in pool '{pool}': {state}");
         }
     }
 
-    private static Command Resize()
+    private static Command CreateResizeCommand()
     {
-        Argument<VolumePath> path = VolumeArguments.Volume();
-        Argument<VolumeSize> size = VolumeArguments.Size(isChange: true);
+        Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument();
+        Argument<VolumeSize> size = VolumeArguments.CreateSizeArgument(isChange: true);
         Option<bool> shrink = new("--allow-shrink")
         {
-            Description = "It may become smaller: what lies behind its new end is lost. It must not be in use.",
+            Description = "Allow the volume to shrink. Data beyond the new size is lost. The volume must not be in use.",
         };
-        return new Command("resize", "Changes a volume's size, also while it is in use.") { path, size, shrink }.Runs((cli, ct) =>
-            WithVolumesAsync(
+        return new Command("resize", "Resize a volume. A volume can be grown while it is in use.") { path, size, shrink }.WithAction(
+            (cli, ct) =>
+            WithVolumePoolAsync(
                 cli,
                 cli.Get(path),
                 async (volumes, name) =>
                 {
-                    long now = cli.Get(size).IsChange ? (await volumes.GetAsync(name, ct)).Size : 0;
-                    VolumeInfo changed = await volumes.ResizeAsync(name, cli.Get(size).From(now), cli.Get(shrink), ct);
-                    Show(cli, changed, $"volume {changed} has {Units.Bytes(changed.Size)} now");
+                    long current = cli.Get(size).IsChange ? (await volumes.GetAsync(name, ct)).Size : 0;
+                    VolumeInfo changed = await volumes.ResizeAsync(name, cli.Get(size).ApplyTo(current), cli.Get(shrink), ct);
+                    ShowResult(cli, changed, $"resized volume {changed} to {UnitFormatter.FormatBytes(changed.Size)}");
                 },
                 ct));
     }
 
-    private static Command Rename()
+    private static Command CreateRenameCommand()
     {
-        Argument<VolumePath> path = VolumeArguments.Volume();
-        Argument<string> newName = new("new-name") { Description = "Its new name, in the same pool." };
-        return new Command("rename", "Gives a volume another name. Who uses it goes on.") { path, newName }.Runs((cli, ct) =>
-            WithVolumesAsync(
+        Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument();
+        Argument<string> newName = new("new-name") { Description = "New name of the volume, within the same pool." };
+        return new Command("rename", "Rename a volume, even while it is in use.") { path, newName }.WithAction((cli, ct) =>
+            WithVolumePoolAsync(
                 cli,
                 cli.Get(path),
                 async (volumes, name) =>
@@ -175,56 +182,60 @@ internal static class VolumeCommands
                     string next = VolumePath.Parse(cli.Get(newName)) switch
                     {
                         null => cli.Get(newName),
-                        { } whole when whole.Pool == volumes.Name => whole.Name,
+                        { } qualified when qualified.Pool == volumes.Name => qualified.Name,
                         _ => throw new CliException(
-                            ErrorCode.InvalidArgument, "a volume stays in its pool: 'cairn volume export' and 'import' copy it to another"),
+                            ErrorCode.InvalidArgument,
+                            "cannot move a volume to another pool by renaming it; "
+                            + "copy it with 'cairn volume export' and 'cairn volume import'"),
                     };
                     await volumes.RenameAsync(name, next, ct);
                     VolumeInfo changed = await volumes.GetAsync(next, ct);
-                    Show(cli, changed, $"volume {volumes.Name}/{name} is {changed} now");
+                    ShowResult(cli, changed, $"renamed volume {volumes.Name}/{name} to {changed}");
                 },
                 ct));
     }
 
-    private static Command Set()
+    private static Command CreateSetCommand()
     {
-        Argument<VolumePath> path = VolumeArguments.Volume();
-        Argument<string> variable = new("variable") { Description = "iops: reads and writes a second. bps: their bytes a second." };
-        Argument<string> value = new("value") { Description = "Such as 1000 or 100MiB; 0: no limit." };
-        return new Command("set", "Limits what a volume may take of the cluster, also while it is in use.")
+        Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument();
+        Argument<string> variable = new("variable")
+            { Description = "Limit to set: iops (operations per second) or bps (bytes per second)." };
+        Argument<string> value = new("value") { Description = "New limit, such as 1000 or 100MiB, or 0 for no limit." };
+        return new Command("set", "Set an I/O limit on a volume, even while it is in use.")
         {
             path, variable, value,
-        }.Runs((cli, ct) =>
-            WithVolumesAsync(
+        }.WithAction((cli, ct) =>
+            WithVolumePoolAsync(
                 cli,
                 cli.Get(path),
                 async (volumes, name) =>
                 {
-                    long limit = Quantity.ParseBytes(cli.Get(value))
-                        ?? throw new CliException(ErrorCode.Usage, $"'{cli.Get(value)}' is no number: expected 1000 or 100MiB");
-                    VolumeLimits now = (await volumes.GetAsync(name, ct)).Limits;
+                    long limit = QuantityParser.ParseBytes(cli.Get(value))
+                        ?? throw new CliException(
+                            ErrorCode.Usage, $"invalid limit '{cli.Get(value)}': expected a value such as 1000 or 100MiB");
+                    VolumeLimits current = (await volumes.GetAsync(name, ct)).Limits;
                     VolumeInfo changed = await volumes.SetLimitsAsync(
                         name,
                         cli.Get(variable) switch
                         {
-                            "iops" => now with { OperationsPerSecond = limit },
-                            "bps" => now with { BytesPerSecond = limit },
+                            "iops" => current with { OperationsPerSecond = limit },
+                            "bps" => current with { BytesPerSecond = limit },
                             _ => throw new CliException(
-                                ErrorCode.Usage, $"a volume has no variable '{cli.Get(variable)}': it has iops and bps"),
+                                ErrorCode.Usage, $"unknown volume setting '{cli.Get(variable)}': expected iops or bps"),
                         },
                         ct);
-                    Show(cli, changed, $"set {cli.Get(variable)} of volume {changed} to {cli.Get(value)}");
+                    ShowResult(cli, changed, $"set {cli.Get(variable)} for volume {changed} to {cli.Get(value)}");
                 },
                 ct));
     }
 
-    internal static Task WithVolumesAsync(
+    internal static Task WithVolumePoolAsync(
         Invocation cli, VolumePath path, Func<VolumePool, string, Task> body, CancellationToken cancellationToken) =>
         VolumeArguments.WithPoolAsync(cli, path.Pool, volumes => body(volumes, path.Name), cancellationToken);
 
-    internal static void Show(Invocation cli, VolumeInfo volume, string sentence) =>
-        cli.Show(new VolumeChangeView(sentence, volume.Pool, volume.Name, volume.Id, volume.Size), output => output.WriteLine(sentence));
+    internal static void ShowResult(Invocation cli, VolumeInfo volume, string message) =>
+        cli.Show(new VolumeChangeView(message, volume.Pool, volume.Name, volume.Id, volume.Size), output => output.WriteLine(message));
 }
 
-/// <summary>What a command did to a volume.</summary>
+/// <summary>The result of a command that changed a volume.</summary>
 internal sealed record VolumeChangeView(string Message, string Pool, string Name, string Id, long Size);

@@ -4,124 +4,128 @@ using Cairn.Volumes;
 
 namespace Cairn.Cli.Volumes;
 
-/// <summary>`cairn volume rm`, `trash` and `release`: how a volume goes, and how one gets it back.</summary>
+/// <summary>`cairn volume rm`, `trash` and `release`: remove and restore volumes, and break their locks.</summary>
 internal static class VolumeTrashCommands
 {
-    public static Command Remove()
+    public static Command CreateRemoveCommand()
     {
-        Argument<VolumePath> path = VolumeArguments.Volume();
-        Option<TimeSpan> keep = Arguments.Duration("--keep", "How long it can be restored; 0s: not at all. Default 7d.", "7d");
-        return new Command("rm", "Removes a volume, at once whatever its size. For a week it can be restored from the trash.")
+        Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument();
+        Option<TimeSpan> keep = ArgumentFactory.CreateDurationOption(
+            "--keep", "Time to keep the volume in the trash; 0s deletes it immediately. Default: 7d.", "7d");
+        return new Command("rm", "Move a volume to the trash. By default, it can be restored for 7 days.")
         {
             path, keep,
-        }.Runs((cli, ct) =>
-            VolumeCommands.WithVolumesAsync(
+        }.WithAction((cli, ct) =>
+            VolumeCommands.WithVolumePoolAsync(
                 cli,
                 cli.Get(path),
                 async (volumes, name) =>
                 {
                     await volumes.RemoveAsync(name, cli.Get(keep), ct);
                     cli.Output.WriteLine(cli.Get(keep) > TimeSpan.Zero
-                        ? $"volume {cli.Get(path)} is in the trash: "
-                            + $"'cairn volume trash restore {cli.Get(path)}' gets it back within {Units.Age(cli.Get(keep))}"
-                        : $"volume {cli.Get(path)} is removed");
+                        ? $"moved volume {cli.Get(path)} to the trash; run 'cairn volume trash restore {cli.Get(path)}' within "
+                            + $"{UnitFormatter.FormatDuration(cli.Get(keep))} to restore it"
+                        : $"removed volume {cli.Get(path)}");
                 },
                 ct));
     }
 
-    public static Command Release()
+    public static Command CreateReleaseLockCommand()
     {
-        Argument<VolumePath> path = VolumeArguments.Volume();
+        Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument();
         return new Command(
             "release",
-            "Takes a volume from whoever writes it, such as a host that is gone: "
-            + "nothing more of theirs is applied, and the next who writes has it. "
-            + "If nobody writes it, this lets in clients that are refused because others wrote it meanwhile.")
+            "Break a volume's exclusive lock, for example after its host has failed. The lock owner is fenced, and the next writer "
+            + "acquires the lock. If the volume is not locked, this command instead readmits clients that were rejected because "
+            + "another client wrote to the volume.")
         {
             path,
-        }.Runs((cli, ct) => VolumeCommands.WithVolumesAsync(
+        }.WithAction((cli, ct) => VolumeCommands.WithVolumePoolAsync(
             cli,
             cli.Get(path),
             async (volumes, name) =>
             {
                 await volumes.ReleaseAsync(name, ct);
-                cli.Output.WriteLine($"nobody writes volume {cli.Get(path)} now");
+                cli.Output.WriteLine($"released the lock on volume {cli.Get(path)}");
             },
             ct));
     }
 
-    public static Command Trash() => new("trash", "The volumes that were removed.") { List(), Restore(), Purge() };
+    public static Command CreateTrashCommand() =>
+        new("trash", "Manage the volumes in the trash.") { CreateListCommand(), CreateRestoreCommand(), CreatePurgeCommand() };
 
-    private static Command List()
+    private static Command CreateListCommand()
     {
-        Argument<string> pool = new("pool") { Description = "The pool." };
-        return new Command("ls", "Lists what can be restored.") { pool }.Runs((cli, ct) =>
+        Argument<string> pool = new("pool") { Description = "Pool name." };
+        return new Command("ls", "List the volumes in a pool's trash.") { pool }.WithAction((cli, ct) =>
             VolumeArguments.WithPoolAsync(
                 cli,
                 cli.Get(pool),
                 volumes =>
                 {
-                    IReadOnlyList<TrashView> trash =
+                    IReadOnlyList<TrashEntryView> trash =
                     [
-                        .. volumes.Trash.Volumes.Select(static t => new TrashView(
-                            t.Volume.Pool, t.Volume.Name, t.Volume.Id, t.Volume.Size, t.Removed.ToUnixTimeMilliseconds(), t.IsGoing)),
+                        .. volumes.Trash.Volumes.Select(static t => new TrashEntryView(
+                            t.Volume.Pool, t.Volume.Name, t.Volume.Id, t.Volume.Size, t.Removed.ToUnixTimeMilliseconds(),
+                            t.IsBeingDeleted)),
                     ];
-                    cli.Show(trash, output => TrashView.WriteTable(output, trash));
+                    cli.Show(trash, output => TrashEntryView.WriteTable(output, trash));
                     return Task.CompletedTask;
                 },
                 ct));
     }
 
-    private static Command Restore()
+    private static Command CreateRestoreCommand()
     {
-        Argument<VolumePath> path = VolumeArguments.Volume("What it was called, or, if several were called so, its id: POOL/NAME.");
+        Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument(
+            "Former name of the volume, as POOL/NAME. If several volumes had that name, use POOL/ID.");
         Argument<string?> newName = new("new-name")
         {
-            Description = "Its name from now on. Else as before.",
+            Description = "Name of the restored volume. Default: its former name.",
             Arity = ArgumentArity.ZeroOrOne,
         };
-        return new Command("restore", "Gets a volume back.") { path, newName }.Runs((cli, ct) =>
-            VolumeCommands.WithVolumesAsync(
+        return new Command("restore", "Restore a volume from the trash.") { path, newName }.WithAction((cli, ct) =>
+            VolumeCommands.WithVolumePoolAsync(
                 cli,
                 cli.Get(path),
                 async (volumes, name) =>
                 {
-                    VolumeInfo back = await volumes.Trash.RestoreAsync(name, cli.Get(newName), ct);
-                    VolumeCommands.Show(cli, back, $"volume {back} is back");
+                    VolumeInfo restored = await volumes.Trash.RestoreAsync(name, cli.Get(newName), ct);
+                    VolumeCommands.ShowResult(cli, restored, $"restored volume {restored}");
                 },
                 ct));
     }
 
-    private static Command Purge()
+    private static Command CreatePurgeCommand()
     {
-        Argument<VolumePath> path = VolumeArguments.Volume("What it was called, or its id: POOL/NAME.");
-        return new Command("purge", "Removes the data of a volume in the trash now. Nothing brings it back.") { path }.Runs((cli, ct) =>
-            VolumeCommands.WithVolumesAsync(
+        Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument("Former name or ID of the volume, as POOL/NAME or POOL/ID.");
+        return new Command("purge", "Permanently delete a volume from the trash. This cannot be undone.") { path }.WithAction((cli, ct) =>
+            VolumeCommands.WithVolumePoolAsync(
                 cli,
                 cli.Get(path),
                 async (volumes, name) =>
                 {
                     await volumes.Trash.PurgeAsync(name, ct);
-                    cli.Output.WriteLine($"the data of {cli.Get(path)} is being removed");
+                    cli.Output.WriteLine($"deleting the data of {cli.Get(path)} in the background");
                 },
                 ct));
     }
 }
 
 /// <summary>A volume in the trash.</summary>
-internal sealed record TrashView(string Pool, string Name, string Id, long Size, long RemovedUnixMs, bool IsGoing)
+internal sealed record TrashEntryView(string Pool, string Name, string Id, long Size, long RemovedUnixMs, bool Deleting)
 {
-    public static void WriteTable(TextWriter output, IReadOnlyList<TrashView> trash)
+    public static void WriteTable(TextWriter output, IReadOnlyList<TrashEntryView> trash)
     {
-        TextTable table = new TextTable("VOLUME", "SIZE", "REMOVED", "ID", "STATE").Right(1);
-        foreach (TrashView volume in trash)
+        TextTable table = new TextTable("VOLUME", "SIZE", "REMOVED", "ID", "STATE").AlignRight(1);
+        foreach (TrashEntryView volume in trash)
         {
-            table.Add(
+            table.AddRow(
                 $"{volume.Pool}/{volume.Name}",
-                Units.Bytes(volume.Size),
-                Units.Timestamp(volume.RemovedUnixMs),
+                UnitFormatter.FormatBytes(volume.Size),
+                UnitFormatter.FormatTimestamp(volume.RemovedUnixMs),
                 volume.Id,
-                volume.IsGoing ? "its data is being removed" : "can be restored");
+                volume.Deleting ? "being deleted" : "restorable");
         }
 
         table.Write(output);

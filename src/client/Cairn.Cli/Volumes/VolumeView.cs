@@ -6,36 +6,37 @@ using Cairn.Volumes;
 
 namespace Cairn.Cli.Volumes;
 
-/// <summary>A volume as commands show it.</summary>
-/// <param name="Written">The bytes stored, not counting extra copies. Null if they were not counted.</param>
-/// <param name="Writer">Who writes it.</param>
-/// <param name="State">"ok", or what its users wait for.</param>
+/// <summary>A volume, for display.</summary>
+/// <param name="Written">The bytes stored, excluding replication. Null if they were not counted.</param>
+/// <param name="Writer">The client that has the volume open for writing.</param>
+/// <param name="State">"ok", or the reason why I/O is blocked.</param>
 internal sealed record VolumeView(
     string Pool, string Name, string Id, long Size, long? Written, int ObjectSize, long CreatedUnixMs,
     long OpsLimit, long BytesLimit, string Writer, string State)
 {
-    public const string Fine = "ok";
+    public const string OkState = "ok";
 
-    /// <summary>The snapshot that a clone was made from and still needs, such as "vms/base@golden".</summary>
+    /// <summary>The snapshot that a clone was created from and still depends on, such as "vms/base@golden".</summary>
     public string? Parent { get; init; }
 
-    /// <summary>The rules by which snapshots are taken and kept.</summary>
+    /// <summary>The retention rules of the snapshot schedule.</summary>
     public IReadOnlyList<string>? Keep { get; init; }
 
     public IReadOnlyList<SnapshotView>? Snapshots { get; init; }
 
-    /// <param name="state">See <see cref="StateOf"/>.</param>
-    public static VolumeView Of(VolumeInfo volume, string state, string writer, long? written = null) => new(
+    /// <param name="state">See <see cref="GetPoolIoStatus"/>.</param>
+    public static VolumeView From(VolumeInfo volume, string state, string writer, long? written = null) => new(
         volume.Pool, volume.Name, volume.Id, volume.Size, written, volume.ObjectSize, volume.Created.ToUnixTimeMilliseconds(),
         volume.Limits.OperationsPerSecond, volume.Limits.BytesPerSecond, writer,
-        volume.IsBeingRestored ? "being restored: nobody can use it" : state);
+        volume.IsBeingRestored ? "unavailable: being restored" : state);
 
     public static void WriteTable(TextWriter output, IReadOnlyList<VolumeView> volumes)
     {
-        TextTable table = new TextTable("VOLUME", "SIZE", "LIMITS", "WRITER", "STATE").Right(1);
+        TextTable table = new TextTable("VOLUME", "SIZE", "LIMITS", "WRITER", "STATE").AlignRight(1);
         foreach (VolumeView volume in volumes)
         {
-            table.Add($"{volume.Pool}/{volume.Name}", Units.Bytes(volume.Size), volume.Limits, volume.Writer, volume.State);
+            table.AddRow(
+                $"{volume.Pool}/{volume.Name}", UnitFormatter.FormatBytes(volume.Size), volume.Limits, volume.Writer, volume.State);
         }
 
         table.Write(output);
@@ -45,11 +46,12 @@ internal sealed record VolumeView(
     {
         output.WriteLine($"volume   {Pool}/{Name}");
         output.WriteLine($"id       {Id}");
-        output.WriteLine($"size     {Units.Bytes(Size)} ({Size} bytes), in objects of {Units.Bytes(ObjectSize)}");
-        output.WriteLine($"written  {(Written is { } written ? Units.Bytes(written) : "-")}");
-        output.WriteLine($"created  {Units.Timestamp(CreatedUnixMs)}");
+        output.WriteLine(
+            $"size     {UnitFormatter.FormatBytes(Size)} ({Size} bytes), in objects of {UnitFormatter.FormatBytes(ObjectSize)}");
+        output.WriteLine($"written  {(Written is { } written ? UnitFormatter.FormatBytes(written) : "-")}");
+        output.WriteLine($"created  {UnitFormatter.FormatTimestamp(CreatedUnixMs)}");
         output.WriteLine($"limits   {(Limits.Length > 0 ? Limits : "none")}");
-        output.WriteLine($"writer   {(Writer.Length > 0 ? Writer : "nobody")}");
+        output.WriteLine($"writer   {(Writer.Length > 0 ? Writer : "none")}");
         output.WriteLine($"state    {State}");
         if (Parent is not null)
         {
@@ -58,7 +60,7 @@ internal sealed record VolumeView(
 
         if (Keep is { Count: > 0 })
         {
-            output.WriteLine($"keeps    {string.Join(' ', Keep)}");
+            output.WriteLine($"schedule {string.Join(' ', Keep)}");
         }
 
         if (Snapshots is { Count: > 0 })
@@ -70,21 +72,24 @@ internal sealed record VolumeView(
 
     private string Limits => string.Join(
         ", ",
-        new[] { OpsLimit > 0 ? $"{Units.Count(OpsLimit)} ops/s" : "", BytesLimit > 0 ? $"{Units.Bytes(BytesLimit)}/s" : "" }
+        new[] { OpsLimit > 0 ? $"{UnitFormatter.FormatCount(OpsLimit)} ops/s" : "",
+            BytesLimit > 0 ? $"{UnitFormatter.FormatBytes(BytesLimit)}/s" : "" }
             .Where(static l => l.Length > 0));
 
-    /// <summary>What the users of a pool's volumes wait for; "ok": nothing.</summary>
-    public static string StateOf(OsdMap map, string pool)
+    /// <summary>Returns the reason why I/O to a pool's volumes is blocked, or "ok" if it is not.</summary>
+    public static string GetPoolIoStatus(OsdMap map, string pool)
     {
-        Pool? of = map.FindPool(pool);
-        int unserved = of is null ? 0 : TakeOver.PgsToAnswer(map, of.Id).Count(pg => !IsServed(map.MapPg(pg), of));
-        return map.Flags.HasFlag(OsdMapFlags.Pause) ? "waits: the cluster is paused"
-            : unserved > 0 ? $"waits: {unserved} of {of!.PgNum} placement groups have too few OSDs ('cairn health detail')"
-            : of is not null && of.Flags.HasFlag(PoolFlags.Full) ? "writes wait: the pool is full"
-            : map.Flags.HasFlag(OsdMapFlags.Full) ? "writes wait: the cluster is full"
-            : Fine;
+        Pool? found = map.FindPool(pool);
+        int unavailablePgs = found is null
+            ? 0
+            : TakeoverProtocol.GetBarrierPgs(map, found.Id).Count(pg => !IsPgAvailable(map.MapPg(pg), found));
+        return map.Flags.HasFlag(OsdMapFlags.Pause) ? "I/O blocked: the cluster is paused"
+            : unavailablePgs > 0 ? $"I/O blocked: {unavailablePgs} of {found!.PgNum} PGs have too few OSDs (see 'cairn health detail')"
+            : found is not null && found.Flags.HasFlag(PoolFlags.Full) ? "writes blocked: the pool is full"
+            : map.Flags.HasFlag(OsdMapFlags.Full) ? "writes blocked: the cluster is full"
+            : OkState;
     }
 
-    private static bool IsServed(PgMapping mapping, Pool pool) =>
-        mapping.ActingPrimary.IsReal && mapping.Acting.Count(static o => o.IsReal) >= pool.MinSize;
+    private static bool IsPgAvailable(PgMapping mapping, Pool pool) =>
+        mapping.ActingPrimary.IsValid && mapping.Acting.Count(static o => o.IsValid) >= pool.MinSize;
 }

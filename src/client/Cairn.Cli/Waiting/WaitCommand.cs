@@ -7,91 +7,96 @@ using Cairn.Messaging.Wire;
 
 namespace Cairn.Cli.Waiting;
 
-/// <summary>`cairn wait`: returns when the cluster is in the state that a script needs next, or fails when the time is up.</summary>
+/// <summary>`cairn wait`: returns when the cluster reaches the state that a script needs, or fails after a timeout.</summary>
 internal static class WaitCommand
 {
-    private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(200);
-    private static readonly Option<TimeSpan> Timeout = Arguments.Duration("--timeout", "Fail after this time. Default 120s.", "120s");
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(200);
+    private static readonly Option<TimeSpan> Timeout = ArgumentFactory.CreateDurationOption(
+        "--timeout", "Maximum time to wait. Default: 120s.", "120s");
 
-    public static Command Create() => new("wait", "Waits until the cluster is in a state.")
+    public static Command Create() => new("wait", "Wait until the cluster reaches a given state.")
     {
-        new Command("clean", "All PGs are active+clean, with all copies, on the OSDs where the map wants them.") { Timeout }
-            .Runs((cli, ct) => UntilAsync(cli, "clean", () => CleanAsync(cli, ct), ct)),
-        new Command("health-ok", "The cluster's health is HEALTH_OK.") { Timeout }
-            .Runs((cli, ct) => UntilAsync(cli, "HEALTH_OK", () => HealthAsync(cli, ct), ct)),
-        Osd(),
+        new Command("clean", "Wait until all PGs are active+clean, with no undersized or remapped PGs.") { Timeout }
+            .WithAction((cli, ct) => WaitUntilAsync(cli, "clean", () => GetUncleanReasonAsync(cli, ct), ct)),
+        new Command("health-ok", "Wait until the cluster's health is HEALTH_OK.") { Timeout }
+            .WithAction((cli, ct) => WaitUntilAsync(cli, "HEALTH_OK", () => GetUnhealthyReasonAsync(cli, ct), ct)),
+        CreateOsdCommand(),
     };
 
-    private static Command Osd()
+    private static Command CreateOsdCommand()
     {
-        Argument<OsdId> osd = Arguments.Osd();
-        Argument<string> state = new Argument<string>("state") { Description = "up, down, in or out." }.AcceptOnlyFromAmong(
+        Argument<OsdId> osd = ArgumentFactory.CreateOsdArgument();
+        Argument<string> state =
+            new Argument<string>("state") { Description = "State to wait for: up, down, in or out." }.AcceptOnlyFromAmong(
             "up", "down", "in", "out");
-        return new Command("osd", "An OSD is up, down, in or out.") { osd, state, Timeout }.Runs((cli, ct) =>
-            UntilAsync(cli, $"{cli.Get(osd)} {cli.Get(state)}", () => OsdAsync(cli, cli.Get(osd), cli.Get(state), ct), ct));
+        return new Command("osd", "Wait until an OSD is up, down, in or out.") { osd, state, Timeout }.WithAction((cli, ct) =>
+            WaitUntilAsync(
+                cli, $"{cli.Get(osd)} {cli.Get(state)}", () => GetOsdStateBlockerAsync(cli, cli.Get(osd), cli.Get(state), ct), ct));
     }
 
-    /// <param name="state">What is waited for.</param>
-    /// <param name="missing">What is still missing; null when nothing is.</param>
-    private static async Task UntilAsync(Invocation cli, string state, Func<Task<string?>> missing, CancellationToken cancellationToken)
+    /// <param name="state">The name of the awaited state.</param>
+    /// <param name="getBlocker">Returns the reason to keep waiting, or null when the state is reached.</param>
+    private static async Task WaitUntilAsync(
+        Invocation cli, string state, Func<Task<string?>> getBlocker, CancellationToken cancellationToken)
     {
         TimeSpan timeout = cli.Get(Timeout);
         long started = cli.Time.GetTimestamp();
         while (true)
         {
-            if (await missing() is not { } what)
+            if (await getBlocker() is not { } blocker)
             {
-                TimeSpan took = cli.Time.GetElapsedTime(started);
-                cli.Show(new WaitView(took.TotalSeconds), output => output.WriteLine($"{state} after {Units.Age(took)}"));
+                TimeSpan elapsed = cli.Time.GetElapsedTime(started);
+                cli.Show(new WaitResultView(elapsed.TotalSeconds),
+                    output => output.WriteLine($"{state} after {UnitFormatter.FormatDuration(elapsed)}"));
                 return;
             }
 
             if (cli.Time.GetElapsedTime(started) > timeout)
             {
-                throw new CliException(ErrorCode.TimedOut, $"waited {Units.Age(timeout)}: {what}");
+                throw new CliException(ErrorCode.TimedOut, $"timed out after {UnitFormatter.FormatDuration(timeout)}: {blocker}");
             }
 
-            await Task.Delay(Poll, cli.Time, cancellationToken);
+            await Task.Delay(PollInterval, cli.Time, cancellationToken);
         }
     }
 
-    private static async Task<string?> OsdAsync(Invocation cli, OsdId id, string state, CancellationToken cancellationToken)
+    private static async Task<string?> GetOsdStateBlockerAsync(Invocation cli, OsdId id, string state, CancellationToken cancellationToken)
     {
-        OsdState? osd = (await cli.Monitors.MapAsync(cancellationToken)).Osd(id);
+        OsdState? osd = (await cli.Monitors.GetMapAsync(cancellationToken)).GetOsd(id);
         if (osd is null)
         {
-            throw new CliException(ErrorCode.OsdNotFound, $"there is no {id}");
+            throw new CliException(ErrorCode.OsdNotFound, $"{id} does not exist");
         }
 
-        bool holds = state switch
+        bool isReached = state switch
         {
             "up" => osd.Up,
             "down" => !osd.Up,
             "in" => osd.In,
             _ => !osd.In,
         };
-        return holds ? null : $"{id} is {(osd.Up ? "up" : "down")} and {(osd.In ? "in" : "out")}";
+        return isReached ? null : $"{id} is {(osd.Up ? "up" : "down")} and {(osd.In ? "in" : "out")}";
     }
 
-    private static async Task<string?> HealthAsync(Invocation cli, CancellationToken cancellationToken)
+    private static async Task<string?> GetUnhealthyReasonAsync(Invocation cli, CancellationToken cancellationToken)
     {
-        StatusReply status = await cli.Monitors.StatusAsync(cancellationToken);
+        StatusReply status = await cli.Monitors.GetStatusAsync(cancellationToken);
         if (status.Health.Status != HealthSeverity.HealthOk)
         {
             return string.Join("; ", status.Health.Checks.Where(c => !c.Muted).Select(c => c.Summary));
         }
 
-        // A new leading monitor does not warn about unknown PGs for a while.
-        long unheard = status.PgStates.Where(static s => s.State.Split('+').Contains("unknown")).Sum(static s => s.Pgs);
-        return unheard == 0 ? null : $"{unheard} PGs have not told yet how they are";
+        // A newly elected leader does not warn about unknown PGs for a while.
+        long unreported = status.PgStates.Where(static s => s.State.Split('+').Contains("unknown")).Sum(static s => s.Pgs);
+        return unreported == 0 ? null : $"{unreported} PG(s) have not reported their state yet";
     }
 
-    private static async Task<string?> CleanAsync(Invocation cli, CancellationToken cancellationToken)
+    private static async Task<string?> GetUncleanReasonAsync(Invocation cli, CancellationToken cancellationToken)
     {
-        OsdMap map = await cli.Monitors.MapAsync(cancellationToken);
-        List<PgStat> stats = await cli.Monitors.ListAsync((m, options) => m.PgDump(new PgDumpRequest(), options), cancellationToken);
-        return Cleanness.WhatIsMissing(map, stats);
+        OsdMap map = await cli.Monitors.GetMapAsync(cancellationToken);
+        List<PgStat> stats = await cli.Monitors.ReadStreamAsync((m, options) => m.PgDump(new PgDumpRequest(), options), cancellationToken);
+        return CleanStateChecker.GetUncleanReason(map, stats);
     }
 }
 
-internal sealed record WaitView(double Seconds);
+internal sealed record WaitResultView(double Seconds);

@@ -10,34 +10,34 @@ using Grpc.Core;
 
 namespace Cairn.Cli.Watch;
 
-/// <summary>`cairn watch`: what happens, as it happens. Goes on with another monitor when the one it asked is gone.</summary>
+/// <summary>`cairn watch`: streams cluster events. Fails over to another monitor if the connection is lost.</summary>
 internal static class WatchCommand
 {
-    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan ReconnectDelay = TimeSpan.FromMilliseconds(500);
 
     public static Command Create()
     {
-        Option<uint> past = new("--past", "-n") { Description = "Begin with this many past events.", DefaultValueFactory = _ => 10 };
-        return new Command("watch", "Shows the events of the cluster as they happen, until interrupted.")
+        Option<uint> past = new("--past", "-n") { Description = "Number of past events to show first.", DefaultValueFactory = _ => 10 };
+        return new Command("watch", "Show cluster events as they happen, until interrupted.")
         {
             past,
-        }.Runs(async (cli, cancellationToken) =>
+        }.WithAction(async (cli, cancellationToken) =>
         {
             uint missed = cli.Get(past);
-            ShownEvents shown = new();
+            EventDeduplicator shown = new();
             while (true)
             {
-                shown.BeginAnew();
+                shown.StartNewStream();
                 try
                 {
-                    (_, AsyncServerStreamingCall<ClusterEvent> opened) = await cli.Monitors.OpenAsync(
-                        (m, options) => m.Watch(new WatchRequest { Past = missed }, options), cancellationToken);
+                    (_, AsyncServerStreamingCall<ClusterEvent> opened) = await cli.Monitors.OpenStreamAsync(
+                        (m, options) => m.Watch(new WatchRequest { ReplayCount = missed }, options), cancellationToken);
                     using AsyncServerStreamingCall<ClusterEvent> call = opened;
-                    await foreach (ClusterEvent at in call.ResponseStream.ReadAllAsync(cancellationToken))
+                    await foreach (ClusterEvent clusterEvent in call.ResponseStream.ReadAllAsync(cancellationToken))
                     {
-                        if (shown.Add(at))
+                        if (shown.TryAdd(clusterEvent))
                         {
-                            Write(cli, at);
+                            Write(cli, clusterEvent);
                         }
                     }
                 }
@@ -48,27 +48,29 @@ internal static class WatchCommand
                 catch (Exception e) when (e is MonitorException { Status: StatusCode.Unavailable }
                     or RpcException { StatusCode: StatusCode.Unavailable or StatusCode.Internal or StatusCode.Cancelled })
                 {
-                    cli.Error.WriteLine("cairn: lost the monitor, looking for another");
+                    cli.Error.WriteLine("cairn: lost the connection to the monitor; trying another monitor");
                 }
 
-                // What happened meanwhile is among the last hundred.
+                // Any events missed in the meantime are among the last hundred.
                 missed = 100;
-                await Task.Delay(Pause, cli.Time, cancellationToken);
+                await Task.Delay(ReconnectDelay, cli.Time, cancellationToken);
             }
         });
     }
 
-    private static void Write(Invocation cli, ClusterEvent at)
+    private static void Write(Invocation cli, ClusterEvent clusterEvent)
     {
         EventView view = new(
-            at.UnixMs, at.Kind.ToString(), HealthView.Word(at.Severity), at.Message, at.Epoch, at.Osd < 0 ? null : at.Osd, at.Code);
-        DateTime when = DateTimeOffset.FromUnixTimeMilliseconds(at.UnixMs).LocalDateTime;
+            clusterEvent.UnixMs, clusterEvent.Kind.ToString(), HealthView.FormatSeverity(clusterEvent.Severity), clusterEvent.Message,
+            clusterEvent.Epoch, clusterEvent.Osd < 0 ? null : clusterEvent.Osd, clusterEvent.Code);
+        DateTime when = DateTimeOffset.FromUnixTimeMilliseconds(clusterEvent.UnixMs).LocalDateTime;
         cli.Show(view, output => output.WriteLine(
-            string.Create(CultureInfo.InvariantCulture, $"{when:yyyy-MM-dd HH:mm:ss.fff} {Mark(at.Severity)} {at.Message}")));
+            string.Create(CultureInfo.InvariantCulture,
+                $"{when:yyyy-MM-dd HH:mm:ss.fff} {FormatSeverity(clusterEvent.Severity)} {clusterEvent.Message}")));
         cli.Output.Flush();
     }
 
-    private static string Mark(HealthSeverity severity) => severity switch
+    private static string FormatSeverity(HealthSeverity severity) => severity switch
     {
         HealthSeverity.HealthOk => "   ",
         HealthSeverity.HealthWarn => "WRN",

@@ -2,13 +2,13 @@ using Cairn.Maps.Commands;
 
 namespace Cairn.Client;
 
-/// <summary>The monitors refused a change of the cluster; nothing was changed. The message is theirs.</summary>
+/// <summary>The monitors rejected a change to the cluster, and nothing was changed. The message comes from the monitors.</summary>
 public sealed class CommandRefusedException : CairnException
 {
     internal CommandRefusedException(CommandResult result)
-        : base(StatusOf(result.Status), result.Message) => ErrorCode = result.Code;
+        : base(MapStatus(result.Status), result.Message) => ErrorCode = result.Code;
 
-    private static CairnStatus StatusOf(CommandStatus status) => status switch
+    private static CairnStatus MapStatus(CommandStatus status) => status switch
     {
         CommandStatus.Invalid => CairnStatus.InvalidArgument,
         CommandStatus.NotFound => CairnStatus.NotFound,

@@ -1,9 +1,9 @@
 namespace Cairn.Client;
 
 /// <summary>
-/// A compare or assert of a compound operation did not hold; nothing was changed. Where there is no object at all, it is an
-/// <see cref="ObjectNotFoundException"/>.
+/// A comparison or assertion in a compound operation failed, and nothing was changed. If the object does not exist,
+/// <see cref="ObjectNotFoundException"/> is thrown instead.
 /// </summary>
-/// <param name="message">One sentence for people.</param>
-/// <param name="status">What went wrong exactly.</param>
+/// <param name="message">The error message.</param>
+/// <param name="status">The specific error code.</param>
 public sealed class ConditionFailedException(string message, CairnStatus status) : CairnException(status, message);

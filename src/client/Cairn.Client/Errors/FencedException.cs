@@ -3,7 +3,7 @@ using Cairn.Objects.Operations;
 namespace Cairn.Client;
 
 /// <summary>
-/// This client may not write the volume: its process has not taken it, or another has taken it over. The write was refused and will never
-/// be applied. But if it was sent more than once, an earlier attempt may have been.
+/// This client may not write to the volume, because it has not acquired the lock or another client has taken it over. The write was
+/// rejected and will never be applied. However, if it was sent more than once, an earlier attempt may have been applied.
 /// </summary>
 internal sealed class FencedException(string message) : CairnException(OpStatus.Fenced, message);

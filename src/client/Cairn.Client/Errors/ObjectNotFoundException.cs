@@ -1,5 +1,5 @@
 namespace Cairn.Client;
 
-/// <summary>There is no such object.</summary>
-/// <param name="message">One sentence for people.</param>
+/// <summary>The object does not exist.</summary>
+/// <param name="message">The error message.</param>
 public sealed class ObjectNotFoundException(string message) : CairnException(CairnStatus.NotFound, message);

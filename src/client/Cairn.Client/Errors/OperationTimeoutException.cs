@@ -1,8 +1,8 @@
 namespace Cairn.Client;
 
-/// <summary>There was no answer in time (<see cref="CairnClientOptions.OperationTimeout"/>).</summary>
-/// <param name="message">One sentence for people.</param>
-/// <param name="mayBeApplied">The operation is a change, and was sent. In that case its buffers must never be modified again.</param>
+/// <summary>No reply arrived within <see cref="CairnClientOptions.OperationTimeout"/>.</summary>
+/// <param name="message">The error message.</param>
+/// <param name="mayBeApplied">Whether the operation is a write that has been sent. If so, its buffers must never be modified again.</param>
 public sealed class OperationTimeoutException(string message, bool mayBeApplied = true) : CairnException(CairnStatus.TimedOut, message)
 {
     /// <inheritdoc/>

@@ -1,5 +1,5 @@
 namespace Cairn.Client;
 
-/// <summary>There is no such pool, or it was removed.</summary>
-/// <param name="message">One sentence for people.</param>
+/// <summary>The pool does not exist or has been removed.</summary>
+/// <param name="message">The error message.</param>
 public sealed class PoolNotFoundException(string message) : CairnException(CairnStatus.NoSuchPool, message);

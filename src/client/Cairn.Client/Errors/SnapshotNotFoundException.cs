@@ -1,4 +1,4 @@
 namespace Cairn.Client;
 
-/// <summary>The snapshot does not exist, or exists no longer.</summary>
+/// <summary>The snapshot does not exist or has been removed.</summary>
 public sealed class SnapshotNotFoundException(string message) : CairnException(CairnStatus.NoSuchSnapshot, message);

@@ -1,7 +1,7 @@
 namespace Cairn.Client.Namespaces;
 
 /// <summary>
-/// Somebody else has changed a namespace's writers since the caller looked. Nothing was changed: check again, and decide again.
+/// Another client changed a namespace's writers after the caller read them. Nothing was changed; reread the state and decide again.
 /// </summary>
 internal sealed class NamespaceChangedException(string message) : IOException(message), IHasErrorCode
 {

@@ -5,27 +5,31 @@ using Cairn.Objects.Operations;
 
 namespace Cairn.Client.Objecter;
 
-/// <summary>Puts operations on the wire, and holds back those that an OSD refuses for now (see <see cref="SessionBackoffs"/>).</summary>
-/// <remarks><see cref="OsdObjecter"/> decides when an operation is to be sent, and makes every call under its lock.</remarks>
-internal sealed class OpSender(ulong clientId, OpLedger ops, SessionTable sessions, HeldSends held, TimeProvider time)
+/// <summary>
+/// Transmits operations, and holds back those for which an OSD has requested a backoff (see <see cref="SessionBackoffs"/>).
+/// </summary>
+/// <remarks><see cref="OsdObjecter"/> decides when an operation is sent, and makes every call under its lock.</remarks>
+internal sealed class OpSender(ulong clientId, InFlightOpTable ops, SessionTable sessions, SendBatcher batcher, TimeProvider time)
 {
     private Epoch _snapshotEpoch;
 
-    /// <summary>Remembers the newest snapshot that a reply told of. Later requests pass it on.</summary>
-    public void NoteSnapshotEpoch(Epoch epoch) => _snapshotEpoch = epoch > _snapshotEpoch ? epoch : _snapshotEpoch;
+    /// <summary>Records the latest snapshot epoch seen in a reply. Later requests carry it.</summary>
+    public void RecordSnapshotEpoch(Epoch epoch) => _snapshotEpoch = epoch > _snapshotEpoch ? epoch : _snapshotEpoch;
 
-    /// <summary>Sends an operation to its primary. If this map names none that can serve, it waits for the next map.</summary>
+    /// <summary>
+    /// Sends an operation to its primary. If this map has no primary that can serve it, the operation waits for the next map.
+    /// </summary>
     public void Send(OsdMap map, PendingOp op)
     {
         OsdId primary = op.Target!.Mapping.ActingPrimary;
-        if ((map.Flags & OsdMapFlags.Pause) != 0 || map.Osd(primary) is not { Up: true } state)
+        if ((map.Flags & OsdMapFlags.Pause) != 0 || map.GetOsd(primary) is not { Up: true } state)
         {
-            (op.Session, op.State) = (null, OpState.Unserved);
+            (op.Session, op.State) = (null, OpState.WaitingForMap);
             return;
         }
 
-        op.Session = sessions.Get(primary, state);
-        if (op.Session.Backoffs.Holds(op))
+        op.Session = sessions.GetOrCreate(primary, state);
+        if (op.Session.Backoffs.IsBlocked(op))
         {
             op.State = OpState.Held;
         }
@@ -37,83 +41,83 @@ internal sealed class OpSender(ulong clientId, OpLedger ops, SessionTable sessio
 
     public void Transmit(OsdMap map, PendingOp op)
     {
-        op.State = OpState.UnderWay;
+        op.State = OpState.Sent;
         op.SentEpoch = map.Epoch;
-        op.BegunIn = op.BegunIn == Epoch.None ? map.Epoch : op.BegunIn;
+        op.StartEpoch = op.StartEpoch == Epoch.None ? map.Epoch : op.StartEpoch;
         if (op.Session!.Connection is { } connection)
         {
-            if (held.IsToWait(op))
+            if (batcher.TryDefer(op))
             {
-                connection.Hold(MakeFrame(op), op.Lend(time));
+                connection.Enqueue(CreateFrame(op), op.BorrowBuffers(time));
             }
             else
             {
-                connection.Send(MakeFrame(op), op.Lend(time));
+                connection.Send(CreateFrame(op), op.BorrowBuffers(time));
             }
         }
     }
 
-    private OsdOpFrame MakeFrame(PendingOp op) =>
+    private OsdOpFrame CreateFrame(PendingOp op) =>
         new(new OsdOp(new RequestId(clientId, op.Sequence), op.Target!.Pg, op.Object, op.SentEpoch, op.Steps)
         {
-            Backoff = op.Session!.Backoffs.OrderFor(op.Target.Pg),
+            Backoff = op.Session!.Backoffs.GetBackoffId(op.Target.Pg),
             SnapshotEpoch = _snapshotEpoch > op.SentEpoch ? _snapshotEpoch : Epoch.None,
-            BegunIn = op.BegunIn,
+            StartEpoch = op.StartEpoch,
             Trace = op.Trace,
         })
         {
             FirstSent = op is { IsSent: true, IsWrite: true } ? op.FirstSent : null,
         };
 
-    public void BackOff(OsdMap map, OsdSession session, PendingOp op, OpRejectedFrame refusal)
+    public void HandleBackoff(OsdMap map, OsdSession session, PendingOp op, OpRejectedFrame rejection)
     {
         op.State = OpState.Held;
-        session.Backoffs.Obey(refusal.Backoff, refusal.IsOfObject, op);
-        if (refusal.IsOfObject)
+        session.Backoffs.Add(rejection.Backoff, rejection.IsObjectBackoff, op);
+        if (rejection.IsObjectBackoff)
         {
-            SendHeld(map, session, op.Target!.Pg);
+            SendHeldOps(map, session, op.Target!.Pg);
         }
     }
 
-    public void EndBackoff(OsdMap map, PendingOp answered)
+    public void ReleaseBackoff(OsdMap map, PendingOp completed)
     {
-        if (answered is { Session: { } session, Target: { } target } && session.Backoffs.End(answered))
+        if (completed is { Session: { } session, Target: { } target } && session.Backoffs.Release(completed))
         {
-            SendHeld(map, session, target.Pg);
+            SendHeldOps(map, session, target.Pg);
         }
     }
 
-    /// <summary>Ends all backoffs, because with a new map the OSDs may serve everything again.</summary>
-    public void EndBackoffs()
+    /// <summary>Ends all backoffs, because after a map change the OSDs may be able to serve everything again.</summary>
+    public void ReleaseAllBackoffs()
     {
         foreach (OsdSession session in sessions.All)
         {
-            session.Backoffs.EndAll();
+            session.Backoffs.ReleaseAll();
         }
     }
 
     /// <summary>
-    /// Sends the oldest held operation of each object again. If a whole PG is held, it does so for one object at a time. The OSD may take
-    /// a request and keep it waiting for ever while the PG serves others. That is why the next call asks for another object.
+    /// Resends the oldest held operation of each object. If an entire PG is held, only one object is retried per call. The OSD may accept a
+    /// request and block it indefinitely while the PG serves others, so the next call retries a different object.
     /// </summary>
-    public void AskAgain(OsdMap map)
+    public void RetryHeldOps(OsdMap map)
     {
-        HashSet<ObjectId> asked = [];
-        HashSet<PgId> askedPgs = [];
+        HashSet<ObjectId> retried = [];
+        HashSet<PgId> retriedPgs = [];
         foreach (PendingOp op in ops.InOrder)
         {
-            bool isFirst = op.Object is null || asked.Add(op.Object);
-            if (op.State == OpState.Held && isFirst && (!op.Session!.Backoffs.HoldsPg(op.Target!.Pg) || askedPgs.Add(op.Target.Pg)))
+            bool isFirst = op.Object is null || retried.Add(op.Object);
+            if (op.State == OpState.Held && isFirst && (!op.Session!.Backoffs.IsPgBlocked(op.Target!.Pg) || retriedPgs.Add(op.Target.Pg)))
             {
                 Transmit(map, op);
             }
         }
     }
 
-    private void SendHeld(OsdMap map, OsdSession session, PgId pg)
+    private void SendHeldOps(OsdMap map, OsdSession session, PgId pg)
     {
         foreach (PendingOp op in ops.InOrder.Where(
-            o => o.State == OpState.Held && o.Session == session && o.Target!.Pg == pg && !session.Backoffs.Holds(o)))
+            o => o.State == OpState.Held && o.Session == session && o.Target!.Pg == pg && !session.Backoffs.IsBlocked(o)))
         {
             Transmit(map, op);
         }

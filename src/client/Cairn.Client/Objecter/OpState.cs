@@ -1,23 +1,23 @@
 namespace Cairn.Client.Objecter;
 
-/// <summary>Where an operation is between its submission and its answer.</summary>
+/// <summary>The state of an operation between its submission and its reply.</summary>
 internal enum OpState
 {
-    /// <summary>It waits for room in the budget, behind others of this client.</summary>
+    /// <summary>Waiting for capacity in the budget, behind this client's other operations.</summary>
     Queued,
 
-    /// <summary>According to the newest map no OSD can serve it, so it waits for another map.</summary>
-    Unserved,
+    /// <summary>No OSD can serve it according to the latest map, so it is waiting for another map.</summary>
+    WaitingForMap,
 
-    /// <summary>It was sent to its session's OSD, or will be as soon as that is connected.</summary>
-    UnderWay,
+    /// <summary>Sent to its session's OSD, or will be as soon as the session is connected.</summary>
+    Sent,
 
-    /// <summary>The OSD asked to back off from its PG or object: see <see cref="SessionBackoffs"/>.</summary>
+    /// <summary>The OSD requested a backoff for its PG or object. See <see cref="SessionBackoffs"/>.</summary>
     Held,
 
-    /// <summary>The OSD dropped it, since it has another map: it is sent again once we have that one.</summary>
+    /// <summary>Dropped by the OSD, which has a different map. It is resent once the client has that map.</summary>
     Dropped,
 
-    /// <summary>It was answered, timed out, cancelled or refused. Whoever set this state completes it.</summary>
+    /// <summary>Completed, timed out, canceled or rejected. The code that set this state completes the operation.</summary>
     Finished,
 }

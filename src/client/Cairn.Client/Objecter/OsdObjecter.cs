@@ -12,14 +12,14 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Client.Objecter;
 
 /// <summary>
-/// Sends operations to the primaries of their PGs and sees them through: across map changes, lost connections and rejections it
-/// sends again, with the same request id, in the order of submission, so that an OSD applies each at most once and those of one
-/// object in order.
+/// Sends operations to the primaries of their PGs and tracks them to completion. After map changes, lost connections and rejections, it
+/// resends them with the same request ID and in submission order, so that an OSD applies each at most once, and those on one object in
+/// order.
 /// </summary>
 /// <remarks>
-/// One lock guards everything: what is done under it is short and never waits. <see cref="OpState"/> says where an operation
-/// is, <see cref="Resend"/> when it is sent again after a new map; so it is when its connection was lost, and when an OSD says
-/// that it dropped it.
+/// A single lock guards all state. Work under the lock is short and never blocks. <see cref="OpState"/> gives an operation's state, and
+/// <see cref="ResendPolicy"/> decides whether it is resent after a new map. It is also resent when its connection is lost, or when an OSD
+/// reports that it dropped it.
 /// </remarks>
 internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
 {
@@ -28,30 +28,30 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
     private readonly ObjecterOptions _options;
     private readonly ILogger _logger;
     private readonly Lock _lock = new();
-    private readonly OpLedger _ops;
+    private readonly InFlightOpTable _ops;
     private readonly SessionTable _sessions;
-    private readonly HeldSends _held;
+    private readonly SendBatcher _batcher;
     private readonly OpSender _sender;
-    private readonly StallWatch _stalls;
-    private readonly RevocationWatch _revocation;
+    private readonly StallDetector _stalls;
+    private readonly RevocationWatchdog _revocation;
     private readonly ITimer _timer;
-    private TaskCompletionSource _nextMap = NewSignal();
+    private TaskCompletionSource _nextMap = CreateMapSignal();
     private OsdMap? _map;
-    private PgTargets? _targets;
+    private PgTargetCache? _targets;
     private bool _isDisposed;
-    private bool _isOtherHistory;
+    private bool _hasDivergentHistory;
 
     public OsdObjecter(ObjecterOptions options, DataConnector connector, ILogger logger)
     {
         _options = options;
-        _ops = new OpLedger(options);
+        _ops = new InFlightOpTable(options);
         _sessions = new SessionTable(this, connector, logger);
-        _held = new HeldSends(_lock, connector, _ops);
-        _stalls = new StallWatch(logger);
-        _revocation = new RevocationWatch(connector.Options.Identity.Credential);
+        _batcher = new SendBatcher(_lock, connector, _ops);
+        _stalls = new StallDetector(logger);
+        _revocation = new RevocationWatchdog(connector.Options.Identity.Credential);
         _logger = logger;
         ClientId = BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(8));
-        _sender = new OpSender(ClientId, _ops, _sessions, _held, connector.Time);
+        _sender = new OpSender(ClientId, _ops, _sessions, _batcher, connector.Time);
         Time = connector.Time;
         TimeSpan tick = TimeSpan.FromMilliseconds(TickMs);
         _timer = Time.CreateTimer(static state => ((OsdObjecter)state!).Tick(), this, tick, tick);
@@ -59,35 +59,35 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
 
     public TimeProvider Time { get; }
 
-    /// <summary>Random, new for every start: names this client in request ids.</summary>
+    /// <summary>A random ID, new for every instance, that identifies this client in request IDs.</summary>
     public ulong ClientId { get; }
 
-    /// <summary>Null until the first one came.</summary>
+    /// <summary>The latest map, or null until the first one arrives.</summary>
     public OsdMap? Map => Volatile.Read(ref _map);
 
-    public int InFlight => _ops.Count;
+    public int InFlightCount => _ops.Count;
 
-    /// <summary>Operations that wait for half a minute or longer.</summary>
-    public int Stalled => _stalls.Stalled;
+    /// <summary>The number of operations that have been waiting for 30 seconds or longer.</summary>
+    public int StalledCount => _stalls.StalledCount;
 
     /// <summary>Submits an operation on an object.</summary>
-    /// <param name="describe">What it is done to, for the message of an exception.</param>
-    /// <param name="begunIn">The epoch by which the caller decided on it; none: the newest.</param>
-    /// <exception cref="CairnException">The OSD refused it: its kind says how.</exception>
-    public ValueTask<OpAnswer> SubmitAsync(
+    /// <param name="describe">Describes the operation's target, for exception messages.</param>
+    /// <param name="startEpoch">The epoch that the caller's decision was based on, or None for the latest.</param>
+    /// <exception cref="CairnException">The OSD rejected the operation. The exception type indicates why.</exception>
+    public ValueTask<OpResponse> SubmitAsync(
         ObjectId target,
         IReadOnlyList<ObjectOp> steps,
         Func<PendingOp, string> describe,
         CancellationToken cancellationToken,
-        Epoch begunIn = default) =>
-        SubmitAsync(new PendingOp(target.Pool, target, null, steps, describe) { BegunIn = begunIn }, cancellationToken);
+        Epoch startEpoch = default) =>
+        SubmitAsync(new PendingOp(target.Pool, target, null, steps, describe) { StartEpoch = startEpoch }, cancellationToken);
 
     /// <summary>Submits an operation on a PG.</summary>
-    public ValueTask<OpAnswer> SubmitAsync(
+    public ValueTask<OpResponse> SubmitAsync(
         PgId pg, IReadOnlyList<ObjectOp> steps, Func<PendingOp, string> describe, CancellationToken cancellationToken) =>
         SubmitAsync(new PendingOp(pg.Pool, null, pg, steps, describe), cancellationToken);
 
-    /// <summary>The map, once it is at least of this epoch.</summary>
+    /// <summary>Waits for a map of at least this epoch, and returns it.</summary>
     public async Task<OsdMap> WaitForMapAsync(Epoch epoch, CancellationToken cancellationToken)
     {
         while (true)
@@ -100,7 +100,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
                     return map;
                 }
 
-                ObjectDisposedException.ThrowIf(_isDisposed, typeof(CairnClient)); // None will come.
+                ObjectDisposedException.ThrowIf(_isDisposed, typeof(CairnClient)); // No further maps will arrive.
                 next = _nextMap.Task;
             }
 
@@ -108,44 +108,44 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         }
     }
 
-    public void OnOtherHistory()
+    public void OnMapHistoryReset()
     {
         lock (_lock)
         {
-            _isOtherHistory = true;
+            _hasDivergentHistory = true;
         }
     }
 
-    /// <summary>Takes a newer map: operations whose PG entered a new interval, or that were dropped, are sent again.</summary>
+    /// <summary>Applies a newer map. Operations that were dropped, or whose PG entered a new interval, are resent.</summary>
     public void OnMap(OsdMap map)
     {
         List<PendingOp> failed = [];
         lock (_lock)
         {
-            if (_isDisposed || (_map is { } have && map.Epoch <= have.Epoch && !_isOtherHistory))
+            if (_isDisposed || (_map is { } have && map.Epoch <= have.Epoch && !_hasDivergentHistory))
             {
                 return;
             }
 
-            _isOtherHistory = false;
+            _hasDivergentHistory = false;
 
-            // Past epochs we did not see, a PG may have been through intervals that our two maps do not show.
+            // If epochs were skipped, a PG may have gone through intervals that neither of the two maps shows.
             bool isGap = _map is not null && map.Epoch != _map.Epoch.Next;
             Volatile.Write(ref _map, map);
-            _targets = new PgTargets(map);
-            _sessions.Retire(map);
-            _sender.EndBackoffs();
+            _targets = new PgTargetCache(map);
+            _sessions.CloseStaleSessions(map);
+            _sender.ReleaseAllBackoffs();
             foreach (PendingOp op in _ops.InOrder.ToList())
             {
-                Retarget(map, op, isGap, failed);
+                RecalculateTarget(map, op, isGap, failed);
             }
 
-            AdmitWaiting();
+            AdmitWaitingOps();
             _nextMap.SetResult();
-            _nextMap = NewSignal();
+            _nextMap = CreateMapSignal();
         }
 
-        FailAll(failed, NoSuchPool);
+        FailAll(failed, CreatePoolNotFoundError);
     }
 
     internal void OnReply(OsdOpReply reply, PooledBuffer payload)
@@ -153,17 +153,17 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         PendingOp? op;
         lock (_lock)
         {
-            _sender.NoteSnapshotEpoch(reply.SnapshotEpoch);
+            _sender.RecordSnapshotEpoch(reply.SnapshotEpoch);
 
-            // An answer to an earlier attempt is as good: the request is the same.
+            // A reply to an earlier attempt is equally valid, because the request is the same.
             op = reply.Id.Client == ClientId ? _ops.Find(reply.Id.Sequence) : null;
             if (op is not null)
             {
-                _ops.Finish(op);
-                _ops.NoteAnswer(op, payload.Length);
-                _held.OnAnswer(op);
-                _sender.EndBackoff(_map!, op);
-                AdmitWaiting();
+                _ops.Remove(op);
+                _ops.RecordReplySize(op, payload.Length);
+                _batcher.OnReply(op);
+                _sender.ReleaseBackoff(_map!, op);
+                AdmitWaitingOps();
             }
         }
 
@@ -191,12 +191,13 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
 
             if (rejected.Backoff > 0)
             {
-                _sender.BackOff(_map!, session, op, rejected);
+                _sender.HandleBackoff(_map!, session, op, rejected);
                 return;
             }
 
-            // With a newer map than the attempt's, try again by it; else wait for the OSD's map, or, if it has none newer, for the tick.
-            (op.State, op.DroppedBy) = (OpState.Dropped, rejected.Epoch);
+            // If our map is newer than the attempt's, retry with it. Otherwise wait for the OSD's map or, if that is not newer, for the
+            // next tick.
+            (op.State, op.DroppedEpoch) = (OpState.Dropped, rejected.Epoch);
             if (_map is { } map && map.Epoch > op.SentEpoch && map.Epoch >= rejected.Epoch)
             {
                 _sender.Send(map, op);
@@ -204,7 +205,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         }
     }
 
-    internal void OnOpened(OsdSession session, DataConnection connection)
+    internal void OnConnected(OsdSession session, DataConnection connection)
     {
         lock (_lock)
         {
@@ -215,7 +216,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
             }
 
             session.Connection = connection;
-            session.ResetBackoff();
+            session.ResetReconnectDelay();
             session.Backoffs.Clear();
             foreach (PendingOp op in _ops.InOrder.Where(o => o.Session == session))
             {
@@ -224,7 +225,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
 
             if (connection.IsClosed)
             {
-                // It broke before we knew it: its OnClosed found another connection in the session.
+                // The connection broke before it was registered, so its OnClosed did not find it in the session.
                 session.Connection = null;
                 _sessions.Connect(session);
             }
@@ -253,40 +254,41 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
             }
             else
             {
-                _sessions.Drop(session);
+                _sessions.Remove(session);
             }
         }
     }
 
     /// <summary>
-    /// The session will not be connected. Fails all that it was to send; what was sent before may have been applied.
+    /// Handles a session that cannot be connected by failing its operations. Those that were sent earlier may have been applied.
     /// </summary>
-    /// <param name="disksWait">
-    /// What is asked of volumes waits on: who uses a disk can do nothing with an error that ends when somebody sets an OSD right.
+    /// <param name="volumesWait">
+    /// Whether operations on volumes keep waiting. The user of a block device cannot handle an error that will clear once an administrator
+    /// fixes the OSD.
     /// </param>
-    /// <returns>Something waits: try on.</returns>
-    internal bool OnUnreachable(OsdSession session, OpStatus status, Exception reason, bool disksWait = false)
+    /// <returns>Whether any operations are still waiting, in which case the caller keeps trying to connect.</returns>
+    internal bool OnUnreachable(OsdSession session, OpStatus status, Exception reason, bool volumesWait = false)
     {
         List<PendingOp> ops;
-        bool isWaitedFor;
+        bool hasWaiters;
         lock (_lock)
         {
-            ops = [.. _ops.InFlight.Where(o => o.Session == session && !(disksWait && o.IsOfDisk))];
-            ops.ForEach(_ops.Finish);
-            isWaitedFor = _ops.InFlight.Any(o => o.Session == session);
-            if (!isWaitedFor)
+            ops = [.. _ops.InFlight.Where(o => o.Session == session && !(volumesWait && o.IsVolumeOp))];
+            ops.ForEach(_ops.Remove);
+            hasWaiters = _ops.InFlight.Any(o => o.Session == session);
+            if (!hasWaiters)
             {
-                _sessions.Drop(session);
+                _sessions.Remove(session);
             }
 
-            AdmitWaiting();
+            AdmitWaitingOps();
         }
 
         FailAll(ops, op => new CairnException(
             op.MayBeApplied ? OpStatus.OutcomeUnknown : status,
-            $"can't talk to {session.Osd} at {session.Address}: {reason.Message}",
+            $"cannot communicate with {session.Osd} at {session.Address}: {reason.Message}",
             reason));
-        return isWaitedFor;
+        return hasWaiters;
     }
 
     public async ValueTask DisposeAsync()
@@ -302,7 +304,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
 
             _isDisposed = true;
             pending = [.. _ops.All];
-            pending.ForEach(_ops.Finish);
+            pending.ForEach(_ops.Remove);
             connections = [.. _sessions.All.Select(s => s.Connection).OfType<DataConnection>()];
             _nextMap.SetResult();
         }
@@ -313,14 +315,15 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         await closed.ConfigureAwait(false);
     }
 
-    private static TaskCompletionSource NewSignal() => new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private static TaskCompletionSource CreateMapSignal() => new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    private ValueTask<OpAnswer> SubmitAsync(PendingOp op, CancellationToken cancellationToken)
+    private ValueTask<OpResponse> SubmitAsync(PendingOp op, CancellationToken cancellationToken)
     {
         cancellationToken.ThrowIfCancellationRequested();
-        bool noSuchPool = false;
-        // A turn: what the operation sends leaves by this thread, after the lock, or, within a loop's turn, with what else that sends.
-        LoopTurn.Begin();
+        bool isPoolMissing = false;
+        // Defer the sends, so that this thread performs them after releasing the lock or, inside an event loop iteration, together with
+        // that iteration's other sends.
+        LoopIteration.Begin();
         try
         {
             lock (_lock)
@@ -328,25 +331,25 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
                 ObjectDisposedException.ThrowIf(_isDisposed, typeof(CairnClient));
                 op.SubmittedAt = op.IsWrite ? Time.GetTimestamp() : 0;
                 op.SubmittedMs = Time.GetMonotonicMs();
-                op.BegunIn = op.BegunIn == Epoch.None && _map is { } map ? map.Epoch : op.BegunIn;
-                noSuchPool = _ops.TryEnter(op) && !TrySend(op);
+                op.StartEpoch = op.StartEpoch == Epoch.None && _map is { } map ? map.Epoch : op.StartEpoch;
+                isPoolMissing = _ops.TryAdmit(op) && !TrySend(op);
             }
         }
         finally
         {
-            LoopTurn.End();
+            LoopIteration.End();
         }
 
-        if (noSuchPool)
+        if (isPoolMissing)
         {
-            op.Fail(NoSuchPool(op));
+            op.Fail(CreatePoolNotFoundError(op));
         }
         else if (cancellationToken.CanBeCanceled)
         {
             RegisterCancellation(op, cancellationToken);
         }
 
-        return op.Answer;
+        return op.Response;
     }
 
     private void RegisterCancellation(PendingOp op, CancellationToken cancellationToken)
@@ -370,7 +373,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         registration.Unregister();
     }
 
-    /// <summary>Gives up waiting for an operation; it may be applied all the same.</summary>
+    /// <summary>Stops waiting for an operation. It may still be applied.</summary>
     private void Abandon(PendingOp op, Exception error)
     {
         lock (_lock)
@@ -380,15 +383,15 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
                 return;
             }
 
-            _ops.GiveUp(op);
-            AdmitWaiting();
+            _ops.Abandon(op);
+            AdmitWaitingOps();
         }
 
         op.Fail(error);
     }
 
-    /// <summary>Sends an operation for the first time, or leaves it to the first map.</summary>
-    /// <returns>False: its pool does not exist, and it is off the books.</returns>
+    /// <summary>Sends an operation for the first time, or leaves it queued until the first map arrives.</summary>
+    /// <returns>False if its pool does not exist, in which case it has been removed from the table.</returns>
     private bool TrySend(PendingOp op)
     {
         if (_map is not { } map)
@@ -399,7 +402,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         op.Target = _targets!.Find(op);
         if (op.Target is null)
         {
-            _ops.Finish(op);
+            _ops.Remove(op);
             return false;
         }
 
@@ -407,33 +410,33 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         return true;
     }
 
-    private void AdmitWaiting()
+    private void AdmitWaitingOps()
     {
         while (_ops.TryAdmitNext() is { } next)
         {
             if (!TrySend(next))
             {
-                // Not under the lock: its waiter may submit again.
-                ThreadPool.UnsafeQueueUserWorkItem(static op => op.Fail(NoSuchPool(op)), next, preferLocal: false);
+                // Fail it outside the lock, because its continuation may submit another operation.
+                ThreadPool.UnsafeQueueUserWorkItem(static op => op.Fail(CreatePoolNotFoundError(op)), next, preferLocal: false);
             }
         }
     }
 
-    private static PoolNotFoundException NoSuchPool(PendingOp op) => new($"pool {op.Pool} does not exist");
+    private static PoolNotFoundException CreatePoolNotFoundError(PendingOp op) => new($"pool {op.Pool} does not exist");
 
-    private void Retarget(OsdMap map, PendingOp op, bool isGap, List<PendingOp> failed)
+    private void RecalculateTarget(OsdMap map, PendingOp op, bool isGap, List<PendingOp> failed)
     {
         PgTarget? target = _targets!.Find(op);
         if (target is null)
         {
-            _ops.Finish(op);
+            _ops.Remove(op);
             failed.Add(op);
             return;
         }
 
-        bool isDue = Resend.IsDue(op, op.Target, target, isGap, map.Epoch);
+        bool shouldResend = ResendPolicy.ShouldResend(op, op.Target, target, isGap, map.Epoch);
         op.Target = target;
-        if (isDue)
+        if (shouldResend)
         {
             _sender.Send(map, op);
         }
@@ -441,7 +444,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
 
     private void Tick()
     {
-        List<(PendingOp Op, string Silent)> late = [];
+        List<(PendingOp Op, string Silent)> timedOut = [];
         List<PendingOp> revoked;
         lock (_lock)
         {
@@ -455,43 +458,45 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
             {
                 foreach (PendingOp op in _ops.All.Where(o => now - o.SubmittedMs >= _options.OpTimeout.TotalMilliseconds).ToList())
                 {
-                    late.Add((op, WhoIsSilent(op)));
-                    _ops.GiveUp(op);
+                    timedOut.Add((op, DescribeWaitReason(op)));
+                    _ops.Abandon(op);
                 }
             }
 
-            revoked = _revocation.GiveUp(_map, _ops, now);
-            _stalls.Look(_ops.All, now, WhoIsSilent);
-            AdmitWaiting(); // None of those whose time is over.
+            revoked = _revocation.AbandonExpiredOps(_map, _ops, now);
+            _stalls.Check(_ops.All, now, DescribeWaitReason);
+            AdmitWaitingOps(); // This comes after the timeouts, so that no expired operation is admitted.
 
-            // Dropped by an OSD whose map is no newer than ours: it may have caught up with itself by now.
-            foreach (PendingOp op in _ops.InFlight.Where(o => Resend.HasMapOfDropper(o, _map!.Epoch)).OrderBy(static o => o.Sequence))
+            // Resend operations dropped by an OSD whose map is not newer than ours: it may have finished processing that map by now.
+            foreach (PendingOp op in _ops.InFlight.Where(o => ResendPolicy.CanResendDroppedOp(o, _map!.Epoch)).OrderBy(
+                static o => o.Sequence))
             {
                 _sender.Send(_map!, op);
             }
 
-            if (_sessions.All.Any(static s => s.Backoffs.IsAny))
+            if (_sessions.All.Any(static s => s.Backoffs.HasAny))
             {
-                _sender.AskAgain(_map!);
+                _sender.RetryHeldOps(_map!);
             }
         }
 
-        FailAll(revoked, _revocation.ErrorOf);
-        foreach ((PendingOp op, string silent) in late)
+        FailAll(revoked, _revocation.CreateError);
+        foreach ((PendingOp op, string blocker) in timedOut)
         {
             op.Fail(new OperationTimeoutException(
-                $"{op.Object?.ToString() ?? op.FixedPg.ToString()}: no answer from {silent} within {_options.OpTimeout.TotalSeconds} s",
+                $"{op.Object?.ToString() ?? op.FixedPg.ToString()}: timed out after {_options.OpTimeout.TotalSeconds} s waiting for "
+                + $"{blocker}",
                 op.MayBeApplied));
         }
     }
 
-    private string WhoIsSilent(PendingOp op) => op switch
+    private string DescribeWaitReason(PendingOp op) => op switch
     {
         { Session.Osd: var osd } => osd.ToString(),
-        { State: OpState.Queued } => "any OSD (it waited for others of this client: objecter_inflight_ops, objecter_inflight_op_bytes)",
-        _ when _map is null => "the monitors (no map has come)",
-        _ when (_map.Flags & OsdMapFlags.Pause) != 0 => "any OSD (the cluster is paused)",
-        _ => "any OSD (the PG has no primary)",
+        { State: OpState.Queued } => "this client's earlier operations (see objecter_inflight_ops and objecter_inflight_op_bytes)",
+        _ when _map is null => "the first map from the monitors",
+        _ when (_map.Flags & OsdMapFlags.Pause) != 0 => "the cluster to be unpaused",
+        _ => "the PG to have a primary OSD",
     };
 
     private static void FailAll(List<PendingOp> ops, Func<PendingOp, Exception> error)

@@ -7,12 +7,12 @@ using Cairn.Objects.Operations;
 namespace Cairn.Client.Objecter;
 
 /// <summary>
-/// The one connection to an OSD, made when first needed and again when it breaks. State is guarded by the objecter's lock.
+/// The single connection to an OSD, established on first use and reestablished when it breaks. Its state is guarded by the objecter's lock.
 /// </summary>
 internal sealed class OsdSession(OsdObjecter objecter, OsdId osd, HostPort address, Epoch upFrom) : IFrameHandler
 {
-    private const int BackoffMinMs = 20;
-    private const int BackoffMaxMs = 1000;
+    private const int MinBackoffMs = 20;
+    private const int MaxBackoffMs = 1000;
 
     public OsdId Osd { get; } = osd;
 
@@ -21,28 +21,28 @@ internal sealed class OsdSession(OsdObjecter objecter, OsdId osd, HostPort addre
     /// <summary>The epoch in which the OSD came up. A restarted OSD gets a new session.</summary>
     public Epoch UpFrom { get; } = upFrom;
 
-    /// <summary>Null while connecting.</summary>
+    /// <summary>The connection, or null while connecting.</summary>
     public DataConnection? Connection { get; set; }
 
-    /// <summary>The map no longer has this incarnation of the OSD: the session is not to be connected again.</summary>
+    /// <summary>Whether this incarnation of the OSD is no longer in the map, so that the session must not reconnect.</summary>
     public bool IsRetired { get; set; }
 
-    /// <summary>Whether the connection holds back operations for a batch.</summary>
+    /// <summary>Whether the connection is holding operations for a batch.</summary>
     public bool HoldsOps { get; set; }
 
     public SessionBackoffs Backoffs { get; } = new();
 
-    private int _backoffMs = BackoffMinMs;
+    private int _backoffMs = MinBackoffMs;
 
-    /// <summary>How long to wait before the next attempt.</summary>
-    public int NextBackoffMs()
+    /// <summary>Returns the delay before the next connection attempt.</summary>
+    public int GetNextReconnectDelayMs()
     {
-        int now = _backoffMs;
-        _backoffMs = Math.Min(_backoffMs * 2, BackoffMaxMs);
-        return now;
+        int delayMs = _backoffMs;
+        _backoffMs = Math.Min(_backoffMs * 2, MaxBackoffMs);
+        return delayMs;
     }
 
-    public void ResetBackoff() => _backoffMs = BackoffMinMs;
+    public void ResetReconnectDelay() => _backoffMs = MinBackoffMs;
 
     void IFrameHandler.OnFrame(DataConnection connection, Frame frame, PooledBuffer payload)
     {
@@ -56,7 +56,7 @@ internal sealed class OsdSession(OsdObjecter objecter, OsdId osd, HostPort addre
                 payload.Dispose();
                 break;
             default:
-                // Map notices and the like are ignored, because maps come from the monitors.
+                // Map notices and similar frames are ignored, because maps come from the monitors.
                 payload.Dispose();
                 break;
         }

@@ -11,17 +11,19 @@ using Cairn.Objects.Operations;
 
 namespace Cairn.Client.Objecter;
 
-/// <summary>An operation from its submission to its answer. Fields other than the first are guarded by the objecter's lock.</summary>
-internal sealed class PendingOp : IValueTaskSource<OpAnswer>, IDisposable, IThreadPoolWorkItem
+/// <summary>
+/// An operation from its submission to its reply. All mutable state except the completion source is guarded by the objecter's lock.
+/// </summary>
+internal sealed class PendingOp : IValueTaskSource<OpResponse>, IDisposable, IThreadPoolWorkItem
 {
     private readonly Func<PendingOp, string> _describe;
     private readonly Activity? _span;
-    private ManualResetValueTaskSourceCore<OpAnswer> _source;
-    private (OsdOpReply Reply, PooledBuffer Payload) _answer;
-    private int _awaited = 1; // Counts the answer, and each frame that is sent from the caller's buffers.
-    private bool _isSentAgain;
+    private ManualResetValueTaskSourceCore<OpResponse> _source;
+    private (OsdOpReply Reply, PooledBuffer Payload) _response;
+    private int _pendingCount = 1; // Counts the reply and each frame that is being sent from the caller's buffers.
+    private bool _isResent;
 
-    /// <param name="describe">Describes the operation's target, for the message of an exception.</param>
+    /// <param name="describe">Describes the operation's target, for exception messages.</param>
     public PendingOp(long pool, ObjectId? target, PgId? pg, IReadOnlyList<ObjectOp> steps, Func<PendingOp, string> describe)
     {
         _describe = describe;
@@ -33,16 +35,16 @@ internal sealed class PendingOp : IValueTaskSource<OpAnswer>, IDisposable, IThre
         for (int i = 0; i < steps.Count; i++)
         {
             PayloadBytes += steps[i].PayloadBytes;
-            AnswerBytes += steps[i].AnswerBytes;
+            ReplyBytes += steps[i].ReplyBytes;
             IsWrite |= steps[i].IsWrite;
         }
 
-        _span = ClientSpans.Begin(this);
+        _span = ClientTracer.StartSpan(this);
     }
 
     public long Pool { get; }
 
-    /// <summary>Null for an operation on <see cref="FixedPg"/>.</summary>
+    /// <summary>The target object, or null for an operation on <see cref="FixedPg"/>.</summary>
     public ObjectId? Object { get; }
 
     public PgId? FixedPg { get; }
@@ -51,22 +53,23 @@ internal sealed class PendingOp : IValueTaskSource<OpAnswer>, IDisposable, IThre
 
     public bool IsWrite { get; }
 
-    /// <summary>Whether the operation concerns a volume's data, or asks which of a volume's objects exist.</summary>
-    public bool IsOfDisk =>
-        VolumeNamespace.IsOne(Object?.Namespace ?? (Steps is [FindObjectsOp { Namespace: { } ns }, ..] ? ns : ""));
+    /// <summary>Whether the operation accesses a volume's data, or queries which of a volume's objects exist.</summary>
+    public bool IsVolumeOp =>
+        VolumeNamespace.IsVolume(Object?.Namespace ?? (Steps is [FindObjectsOp { Namespace: { } ns }, ..] ? ns : ""));
 
     /// <summary>
-    /// Whether this is a write that OSDs commit more cheaply in a batch. From 16 KiB on, batched writes were slower than separate ones.
+    /// Whether this is a write that OSDs commit more cheaply in a batch. At 16 KiB and above, batched writes measured slower than separate
+    /// ones.
     /// </summary>
-    public bool IsSmallWrite => IsWrite && PayloadBytes + AnswerBytes < 16 << 10;
+    public bool IsSmallWrite => IsWrite && PayloadBytes + ReplyBytes < 16 << 10;
 
     public long PayloadBytes { get; }
 
-    /// <summary>The most that it can return: see <see cref="ObjectOp.AnswerBytes"/>.</summary>
-    public long AnswerBytes { get; }
+    /// <summary>The maximum size of the reply. See <see cref="ObjectOp.ReplyBytes"/>.</summary>
+    public long ReplyBytes { get; }
 
-    /// <summary>Its share of the budget of bytes in flight, for what it sends and what it asks to read.</summary>
-    public long BookedBytes { get; set; }
+    /// <summary>The bytes reserved in the in-flight budget for the data that it sends and reads.</summary>
+    public long ReservedBytes { get; set; }
 
     public ulong Sequence { get; set; }
 
@@ -79,68 +82,68 @@ internal sealed class PendingOp : IValueTaskSource<OpAnswer>, IDisposable, IThre
     public OpState State { get; set; }
 
     /// <summary>
-    /// Its node in the list of operations that wait for room. Removal must be cheap, because very many may be cancelled at once.
+    /// Its node in the list of operations waiting for capacity. Removal must be cheap, because many operations may be canceled together.
     /// </summary>
-    public LinkedListNode<PendingOp>? Place { get; set; }
+    public LinkedListNode<PendingOp>? QueueNode { get; set; }
 
     public PgTarget? Target { get; set; }
 
-    /// <summary>Where it was sent, or will be when that session is connected; null: nowhere yet.</summary>
+    /// <summary>The session that it was sent on, or will be once connected. Null if it has none yet.</summary>
     public OsdSession? Session { get; set; }
 
     /// <summary>
-    /// The epoch of the map that the caller's decision was based on. If there was no map yet, it is None, and the first attempt's epoch
-    /// counts.
+    /// The epoch of the map that the caller's decision was based on. Before the first map it is None, and the epoch of the first attempt is
+    /// used.
     /// </summary>
-    public Epoch BegunIn { get; set; }
+    public Epoch StartEpoch { get; set; }
 
     /// <summary>The map epoch of the last attempt.</summary>
     public Epoch SentEpoch { get; set; }
 
-    /// <summary>The map epoch of the OSD that dropped it. This is only valid in the state Dropped.</summary>
-    public Epoch DroppedBy { get; set; }
+    /// <summary>The map epoch of the OSD that dropped it. Valid only in the Dropped state.</summary>
+    public Epoch DroppedEpoch { get; set; }
 
     public CancellationTokenRegistration Cancellation { get; set; }
 
-    public ValueTask<OpAnswer> Answer => new(this, _source.Version);
+    public ValueTask<OpResponse> Response => new(this, _source.Version);
 
-    /// <summary>What OSDs are told, so that their spans join this operation's. Null: nobody records it.</summary>
-    public TraceParent? Trace => _span?.AsParent();
+    /// <summary>The trace context sent to OSDs, so that their spans join this operation's. Null if it is not being traced.</summary>
+    public TraceParent? Trace => _span?.ToTraceParent();
 
     /// <summary>Whether it was sent at least once.</summary>
     public bool IsSent { get; private set; }
 
-    /// <summary>It changes something, and was sent: an OSD may carry it out at any time.</summary>
+    /// <summary>Whether it is a write that has been sent, so that an OSD may apply it at any time.</summary>
     public bool MayBeApplied => IsWrite && IsSent;
 
     /// <summary>When a write was first sent.</summary>
-    public FirstSending FirstSent { get; private set; }
+    public FirstSendTime FirstSent { get; private set; }
 
     /// <summary>Whether a frame that has not been sent yet still refers to its data.</summary>
-    public bool IsLent => Volatile.Read(ref _awaited) > 1;
+    public bool HasUnsentFrames => Volatile.Read(ref _pendingCount) > 1;
 
-    /// <summary>Lends the caller's buffers to one more frame, until the returned object is disposed.</summary>
-    public IDisposable Lend(TimeProvider time)
+    /// <summary>Lets one more frame reference the caller's buffers until the returned object is disposed.</summary>
+    public IDisposable BorrowBuffers(TimeProvider time)
     {
-        _isSentAgain = IsSent;
+        _isResent = IsSent;
         if (IsWrite && !IsSent)
         {
-            FirstSent = FirstSending.Now(time);
+            FirstSent = FirstSendTime.Now(time);
         }
 
         IsSent = true;
-        Interlocked.Increment(ref _awaited);
+        Interlocked.Increment(ref _pendingCount);
         return this;
     }
 
     /// <summary>
-    /// Hands the answer to the caller. If the operation was sent more than once, this waits until the last frame has left. The answer to
-    /// one frame says nothing about the others, and the caller is going to reuse its buffers.
+    /// Delivers the reply to the caller. If the operation was sent more than once, delivery waits until the last frame has been sent: a
+    /// reply to one frame says nothing about the others, and the caller will reuse its buffers.
     /// </summary>
     public void Complete(OsdOpReply reply, PooledBuffer payload)
     {
-        _answer = (reply, payload);
-        if (_isSentAgain)
+        _response = (reply, payload);
+        if (_isResent)
         {
             ((IDisposable)this).Dispose();
         }
@@ -152,7 +155,7 @@ internal sealed class PendingOp : IValueTaskSource<OpAnswer>, IDisposable, IThre
 
     void IDisposable.Dispose()
     {
-        if (Interlocked.Decrement(ref _awaited) == 0)
+        if (Interlocked.Decrement(ref _pendingCount) == 0)
         {
             ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false); // The sender may hold locks.
         }
@@ -162,34 +165,36 @@ internal sealed class PendingOp : IValueTaskSource<OpAnswer>, IDisposable, IThre
     void IThreadPoolWorkItem.Execute()
     {
         _source.RunContinuationsAsynchronously = false;
-        Give(_answer.Reply, _answer.Payload);
+        SetResult(_response.Reply, _response.Payload);
     }
 
-    /// <summary>Turns an error reply into its exception here, so that the methods in between need not await the answer.</summary>
-    private void Give(OsdOpReply reply, PooledBuffer payload)
+    /// <summary>
+    /// Completes the operation. An error reply is converted to an exception here, so that intermediate methods need not await the reply.
+    /// </summary>
+    private void SetResult(OsdOpReply reply, PooledBuffer payload)
     {
         if (reply.Status == OpStatus.Ok)
         {
-            _span?.End();
-            _source.SetResult(new OpAnswer(reply, payload));
+            _span?.EndSpan();
+            _source.SetResult(new OpResponse(reply, payload));
             return;
         }
 
         payload.Dispose();
-        Fail(StatusErrors.Create(reply.Status, _describe(this), reply.Message));
+        Fail(StatusExceptionFactory.Create(reply.Status, _describe(this), reply.Message));
     }
 
     public void Fail(Exception error)
     {
-        _span?.End(error.Message);
+        _span?.EndSpan(error.Message);
         _source.SetException(error);
     }
 
-    OpAnswer IValueTaskSource<OpAnswer>.GetResult(short token) => _source.GetResult(token);
+    OpResponse IValueTaskSource<OpResponse>.GetResult(short token) => _source.GetResult(token);
 
-    ValueTaskSourceStatus IValueTaskSource<OpAnswer>.GetStatus(short token) => _source.GetStatus(token);
+    ValueTaskSourceStatus IValueTaskSource<OpResponse>.GetStatus(short token) => _source.GetStatus(token);
 
-    void IValueTaskSource<OpAnswer>.OnCompleted(
+    void IValueTaskSource<OpResponse>.OnCompleted(
         Action<object?> continuation, object? state, short token, ValueTaskSourceOnCompletedFlags flags) =>
         _source.OnCompleted(continuation, state, token, flags);
 }

@@ -2,7 +2,7 @@ using Cairn.Maps;
 
 namespace Cairn.Client.Objecter;
 
-/// <summary>Where the operations of one PG go, by one map.</summary>
+/// <summary>The destination of one PG's operations according to one map.</summary>
 internal sealed class PgTarget(PgId pg, PgMapping mapping, Pool pool)
 {
     public PgId Pg { get; } = pg;
@@ -12,7 +12,8 @@ internal sealed class PgTarget(PgId pg, PgMapping mapping, Pool pool)
     public Pool Pool { get; } = pool;
 
     /// <summary>
-    /// Whether the PG is in the same interval in both maps. If so, its primary keeps the operations that it has, and nothing is resent.
+    /// Whether the PG is in the same interval in both maps. If so, its primary keeps the operations that it has received, and nothing is
+    /// resent.
     /// </summary>
     /// <remarks>Source: Ceph documentation, "interval": up set, acting set, their primaries, size, min_size, and no split.</remarks>
     public bool IsSameIntervalAs(PgTarget other) =>

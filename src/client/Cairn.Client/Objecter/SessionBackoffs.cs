@@ -5,51 +5,53 @@ using Cairn.Objects.Operations;
 namespace Cairn.Client.Objecter;
 
 /// <summary>
-/// Tracks the PGs and objects that an OSD has told this client to back off from, because it can't serve them and has no room to queue their
-/// requests. The client retries now and then. Once one request is answered, it sends all that it held back. The objecter's lock guards
-/// this.
+/// Tracks the PGs and objects for which an OSD has requested a backoff, because it cannot serve them and has no capacity to queue their
+/// requests. The client retries periodically, and sends everything that it held back once one request succeeds. Guarded by the objecter's
+/// lock.
 /// </summary>
 internal sealed class SessionBackoffs
 {
-    private readonly Dictionary<PgId, uint> _orders = [];
-    private readonly HashSet<(PgId Pg, ObjectId? Object)> _refused = [];
+    private readonly Dictionary<PgId, uint> _backoffIds = [];
+    private readonly HashSet<(PgId Pg, ObjectId? Object)> _blocked = [];
 
-    public bool IsAny => _refused.Count > 0;
+    public bool HasAny => _blocked.Count > 0;
 
     /// <summary>
-    /// The newest backoff order for the PG or one of its objects. Every request carries it, so that the OSD can recognize those that were
-    /// sent before the order.
+    /// Returns the ID of the latest backoff for the PG or one of its objects. Every request carries it, so that the OSD can recognize those
+    /// that were sent before the backoff.
     /// </summary>
-    public uint OrderFor(PgId pg) => _orders.Count > 0 && _orders.TryGetValue(pg, out uint order) ? order : OsdOp.NoBackoff;
+    public uint GetBackoffId(PgId pg) =>
+        _backoffIds.Count > 0 && _backoffIds.TryGetValue(pg, out uint backoffId) ? backoffId : OsdOp.NoBackoff;
 
-    public bool Holds(PendingOp op) => _refused.Count > 0 && (HoldsPg(op.Target!.Pg) || _refused.Contains((op.Target.Pg, op.Object)));
+    public bool IsBlocked(PendingOp op) =>
+        _blocked.Count > 0 && (IsPgBlocked(op.Target!.Pg) || _blocked.Contains((op.Target.Pg, op.Object)));
 
-    public bool HoldsPg(PgId pg) => _refused.Contains((pg, null));
+    public bool IsPgBlocked(PgId pg) => _blocked.Contains((pg, null));
 
-    /// <param name="isOfObject">The order is for the operation's object alone: the rest of the PG is served.</param>
-    public void Obey(uint order, bool isOfObject, PendingOp refused)
+    /// <param name="isObjectOnly">Whether the backoff applies only to the operation's object, while the rest of the PG is served.</param>
+    public void Add(uint backoffId, bool isObjectOnly, PendingOp rejected)
     {
-        PgId pg = refused.Target!.Pg;
-        _orders[pg] = Math.Max(order, OrderFor(pg));
-        if (isOfObject)
+        PgId pg = rejected.Target!.Pg;
+        _backoffIds[pg] = Math.Max(backoffId, GetBackoffId(pg));
+        if (isObjectOnly)
         {
-            _refused.Remove((pg, null));
+            _blocked.Remove((pg, null));
         }
 
-        _refused.Add((pg, isOfObject ? refused.Object : null));
+        _blocked.Add((pg, isObjectOnly ? rejected.Object : null));
     }
 
-    /// <summary>Ends the backoff after an operation was answered, which shows that its object is served.</summary>
+    /// <summary>Ends the backoff after an operation has completed, which shows that its object is being served.</summary>
     /// <returns>Whether held operations may now be sent.</returns>
-    public bool End(PendingOp answered) =>
-        _refused.Count > 0 && (_refused.Remove((answered.Target!.Pg, null)) | _refused.Remove((answered.Target.Pg, answered.Object)));
+    public bool Release(PendingOp completed) =>
+        _blocked.Count > 0 && (_blocked.Remove((completed.Target!.Pg, null)) | _blocked.Remove((completed.Target.Pg, completed.Object)));
 
-    public void EndAll() => _refused.Clear();
+    public void ReleaseAll() => _blocked.Clear();
 
-    /// <summary>Resets the state for a new connection, on which the OSD has forgotten its orders.</summary>
+    /// <summary>Resets the state for a new connection, on which the OSD has no record of earlier backoffs.</summary>
     public void Clear()
     {
-        _orders.Clear();
-        _refused.Clear();
+        _backoffIds.Clear();
+        _blocked.Clear();
     }
 }

@@ -8,8 +8,8 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Client.Objecter;
 
 /// <summary>
-/// The sessions with OSDs, one for each OSD that operations go to. A session connects when first needed, and reconnects until the map shows
-/// the OSD down or restarted. The objecter's lock guards everything except the connecting itself.
+/// The OSD sessions, one for each OSD that operations are sent to. A session connects on first use, and reconnects until the map shows the
+/// OSD as down or restarted. The objecter's lock guards everything except connecting.
 /// </summary>
 internal sealed class SessionTable(OsdObjecter objecter, DataConnector connector, ILogger logger)
 {
@@ -18,8 +18,8 @@ internal sealed class SessionTable(OsdObjecter objecter, DataConnector connector
 
     public IEnumerable<OsdSession> All => _sessions.Values;
 
-    /// <summary>The session with an OSD. A new one begins to connect.</summary>
-    public OsdSession Get(OsdId osd, OsdState state)
+    /// <summary>Returns the session for an OSD. A new session starts connecting.</summary>
+    public OsdSession GetOrCreate(OsdId osd, OsdState state)
     {
         if (!_sessions.TryGetValue(osd, out OsdSession? session))
         {
@@ -31,12 +31,12 @@ internal sealed class SessionTable(OsdObjecter objecter, DataConnector connector
         return session;
     }
 
-    /// <summary>Ends the sessions with incarnations of OSDs that the map no longer has.</summary>
-    public void Retire(OsdMap map)
+    /// <summary>Closes the sessions with OSD incarnations that are no longer in the map.</summary>
+    public void CloseStaleSessions(OsdMap map)
     {
         foreach (OsdSession session in _sessions.Values.ToList())
         {
-            if (map.Osd(session.Osd) is not { Up: true } state || state.UpFrom != session.UpFrom)
+            if (map.GetOsd(session.Osd) is not { Up: true } state || state.UpFrom != session.UpFrom)
             {
                 session.IsRetired = true;
                 _sessions.Remove(session.Osd);
@@ -45,8 +45,8 @@ internal sealed class SessionTable(OsdObjecter objecter, DataConnector connector
         }
     }
 
-    /// <summary>Forgets a session that nobody needs, or that can't be connected. The next operation makes another.</summary>
-    public void Drop(OsdSession session)
+    /// <summary>Removes a session that is unused or cannot be connected. The next operation creates a new one.</summary>
+    public void Remove(OsdSession session)
     {
         if (!session.IsRetired)
         {
@@ -54,10 +54,10 @@ internal sealed class SessionTable(OsdObjecter objecter, DataConnector connector
         }
     }
 
-    /// <summary>Connects, again and again until the session is retired. The objecter hears of the outcome.</summary>
+    /// <summary>Connects, retrying until the session is retired, and notifies the objecter of the outcome.</summary>
     public void Connect(OsdSession session) => _ = ConnectAsync(session);
 
-    /// <summary>Closes the connections and stops connecting. Don't call this under the lock.</summary>
+    /// <summary>Closes the connections and stops connecting. Must not be called under the lock.</summary>
     public async Task CloseAsync(IReadOnlyList<DataConnection> connections)
     {
         await _stopping.CancelAsync().ConfigureAwait(false);
@@ -77,14 +77,14 @@ internal sealed class SessionTable(OsdObjecter objecter, DataConnector connector
         {
             try
             {
-                objecter.OnOpened(session, await connector.ConnectAsync(
+                objecter.OnConnected(session, await connector.ConnectAsync(
                     session.Address, EntityName.Osd(session.Osd.Value), session, _stopping.Token).ConfigureAwait(false));
                 return;
             }
             catch (HandshakeException e) when (e.Reason is HandshakeFailure.WrongMode or HandshakeFailure.WrongVersion)
             {
-                // This lasts until one side is restarted with other settings. Only operations on volumes wait for that.
-                if (!objecter.OnUnreachable(session, OpStatus.NotSupported, e, disksWait: true))
+                // This persists until one side is restarted with different settings. Only operations on volumes wait for that.
+                if (!objecter.OnUnreachable(session, OpStatus.NotSupported, e, volumesWait: true))
                 {
                     return;
                 }
@@ -101,12 +101,12 @@ internal sealed class SessionTable(OsdObjecter objecter, DataConnector connector
             }
             catch (Exception e)
             {
-                // This is not a network error, so it would recur. The waiting callers must be told.
+                // This is not a network error, so it would recur. Fail the waiting operations.
                 objecter.OnUnreachable(session, OpStatus.IoError, e);
                 return;
             }
 
-            await Task.Delay(TimeSpan.FromMilliseconds(session.NextBackoffMs()), connector.Time).ConfigureAwait(false);
+            await Task.Delay(TimeSpan.FromMilliseconds(session.GetNextReconnectDelayMs()), connector.Time).ConfigureAwait(false);
         }
     }
 }

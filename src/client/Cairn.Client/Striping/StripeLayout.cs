@@ -5,34 +5,35 @@ using Cairn.Objects;
 namespace Cairn.Client.Striping;
 
 /// <summary>
-/// How a file larger than one object is striped. This is stored in an xattr of the first object, so both change atomically.
+/// The layout of a striped object. It is stored in an xattr of the first underlying object, so that both change atomically.
 /// </summary>
-/// <param name="Size">Bytes of the whole file.</param>
-/// <param name="ObjectSize">Bytes of each object but the last.</param>
+/// <param name="Size">The size of the entire striped object in bytes.</param>
+/// <param name="ObjectSize">The size of each object except the last.</param>
 /// <param name="Generation">
-/// A random number, new for each write of the file. So new pieces never overwrite those of a version that is still being read.
+/// A random number that is new for each upload, so that new stripe units never overwrite those of a version that is still being read.
 /// </param>
 internal sealed record StripeLayout(long Size, int ObjectSize, ulong Generation)
 {
-    public const string Xattr = StripedFiles.LayoutXattr;
+    public const string Xattr = StripedObjectFormat.LayoutXattr;
 
-    /// <summary>What <see cref="PieceName"/> adds to the file's name.</summary>
-    public const int PieceSuffixBytes = 1 + 16 + 1 + 8;
+    /// <summary>The length of the suffix that <see cref="GetUnitObjectName"/> appends to the object name.</summary>
+    public const int UnitSuffixBytes = 1 + 16 + 1 + 8;
 
     private const string Version = "1";
 
-    /// <summary>Objects after the first.</summary>
-    public int PieceCount => (int)((Size - 1) / ObjectSize);
+    /// <summary>The number of objects after the first.</summary>
+    public int ExtraUnitCount => (int)((Size - 1) / ObjectSize);
 
-    public int PieceLength(int index) => (int)Math.Min(ObjectSize, Size - ((long)index * ObjectSize));
+    public int GetUnitLength(int index) => (int)Math.Min(ObjectSize, Size - ((long)index * ObjectSize));
 
-    public string PieceName(string name, int index) => string.Create(CultureInfo.InvariantCulture, $"{name}.{Generation:x16}.{index:x8}");
+    public string GetUnitObjectName(string name, int index) =>
+        string.Create(CultureInfo.InvariantCulture, $"{name}.{Generation:x16}.{index:x8}");
 
     public byte[] Encode() =>
         Encoding.ASCII.GetBytes(string.Create(CultureInfo.InvariantCulture, $"{Version} {Size} {ObjectSize} {Generation:x16}"));
 
-    /// <returns>Null: there is no such file, or it is one object.</returns>
-    /// <exception cref="CairnException">Not a layout we know.</exception>
+    /// <returns>Null if the object does not exist or is not striped.</returns>
+    /// <exception cref="CairnException">The layout is not in a known format.</exception>
     public static async Task<StripeLayout?> FindAsync(PoolContext pool, string name, CancellationToken cancellationToken)
     {
         try
@@ -45,11 +46,11 @@ internal sealed record StripeLayout(long Size, int ObjectSize, ulong Generation)
         }
     }
 
-    /// <summary>The operation fails with <see cref="ConditionFailedException"/> if the file has another layout than this by now.</summary>
-    public static ObjectOperation AddCheck(ObjectOperation operation, StripeLayout? found) =>
-        operation.CompareXattr(Xattr, ValueComparison.Equal, found?.Encode() ?? []); // A missing xattr counts as empty.
+    /// <summary>Adds a step that fails the operation with <see cref="ConditionFailedException"/> if the layout has changed.</summary>
+    public static ObjectOperation AddLayoutAssertion(ObjectOperation operation, StripeLayout? found) =>
+        operation.CompareXattr(Xattr, ValueComparison.Equal, found?.Encode() ?? []); // A missing xattr is treated as empty.
 
-    /// <exception cref="CairnException">Not a layout we know.</exception>
+    /// <exception cref="CairnException">The layout is not in a known format.</exception>
     public static StripeLayout Decode(ReadOnlySpan<byte> bytes, string name)
     {
         string text = Encoding.ASCII.GetString(bytes);
@@ -64,7 +65,7 @@ internal sealed record StripeLayout(long Size, int ObjectSize, ulong Generation)
                 ? layout
                 : throw new CairnException(
                     CairnStatus.InvalidArgument,
-                    $"'{name}' has the striping layout '{text}', which this version does not know")
+                    $"'{name}' has the striping layout '{text}', which this release does not support")
                 {
                     ErrorCode = ErrorCode.UpgradeRequired,
                 };

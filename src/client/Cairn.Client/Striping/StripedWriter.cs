@@ -6,79 +6,82 @@ using Cairn.Objects;
 namespace Cairn.Client.Striping;
 
 /// <summary>
-/// One write of a <see cref="StripedObject"/>. A plain object is written in one operation. Otherwise the pieces are written first, and then
-/// the first object, which commits them.
+/// A single write of a <see cref="StripedObject"/>. A plain object is written in one operation. Otherwise the first stripe unit is written
+/// last, which commits the others.
 /// </summary>
-/// <param name="plainBytesMax">A file of up to this size becomes one plain object.</param>
-internal sealed class StripedWriter(PoolContext pool, PoolContext pieces, string name, int plainBytesMax, IProgress<long>? progress)
+/// <param name="maxPlainBytes">The maximum size that is written as a single plain object.</param>
+internal sealed class StripedWriter(PoolContext pool, PoolContext stripes, string name, int maxPlainBytes, IProgress<long>? progress)
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan CleanupTimeout = TimeSpan.FromSeconds(5);
 
-    // The size is known at the end, and no piece's name depends on it.
+    // The size is known only at the end, and the names of the underlying objects do not depend on it.
     private StripeLayout _layout = new(
         StripedObject.ObjectSize, StripedObject.ObjectSize, BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(8)));
 
-    // Whether the first object may point at the pieces, now or once an OSD gets to it.
-    private bool _mayCount;
+    // Whether the first object may reference the new stripe units, either now or once an OSD applies the write.
+    private bool _mayBeCommitted;
     private bool _hasFailed;
 
-    /// <summary>The version that was replaced, whose pieces are of no use any more; null: it had none.</summary>
+    /// <summary>The layout of the replaced version, whose stripe units are now obsolete, or null if it was not striped.</summary>
     public StripeLayout? Replaced { get; private set; }
 
-    /// <summary>Whether to remove xattrs of an earlier version that are not given again.</summary>
+    /// <summary>Whether to remove the xattrs of an earlier version that are not specified again.</summary>
     public bool ReplacesXattrs { get; init; }
 
     private bool IsStriped => _layout.Size > StripedObject.ObjectSize;
 
-    /// <returns>Bytes written.</returns>
+    /// <returns>The number of bytes written.</returns>
     public async Task<long> WriteAsync(Stream source, IReadOnlyDictionary<string, byte[]> xattrs, CancellationToken cancellationToken)
     {
-        PieceReader reader = new(source);
-        long plainMax = Math.Min(plainBytesMax, ObjectLimits.OperationBytesMax - xattrs.Sum(static x => (long)x.Value.Length));
-        List<Piece> start = await ReadStartAsync(reader, plainMax, cancellationToken).ConfigureAwait(false);
+        StripeUnitReader reader = new(source);
+        long maxPlain = Math.Min(maxPlainBytes, ObjectLimits.MaxOperationBytes - xattrs.Sum(static x => (long)x.Value.Length));
+        List<StripeUnit> start = await ReadLeadingUnitsAsync(reader, maxPlain, cancellationToken).ConfigureAwait(false);
         long length = start.Sum(static p => (long)p.Length);
-        if (!reader.HasEnded || length > plainMax || !await TryWritePlainAsync(start, xattrs, cancellationToken).ConfigureAwait(false))
+        if (!reader.HasEnded || length > maxPlain || !await TryWriteUnstripedAsync(start, xattrs, cancellationToken).ConfigureAwait(false))
         {
-            // If the file can't be replaced, fail before much data is sent.
+            // If the object cannot be replaced, fail before much data is sent.
             _ = await StripeLayout.FindAsync(pool, name, cancellationToken).ConfigureAwait(false);
-            await WritePiecesAsync(start.Skip(1), reader, cancellationToken).ConfigureAwait(false);
+            await WriteUnitsAsync(start.Skip(1), reader, cancellationToken).ConfigureAwait(false);
             length = _layout.Size;
             start.RemoveRange(1, start.Count - 1);
-            await ReplaceAsync(start, xattrs, cancellationToken).ConfigureAwait(false);
+            await ReplaceFirstObjectAsync(start, xattrs, cancellationToken).ConfigureAwait(false);
         }
 
         // Buffers are returned only after success, because an abandoned operation may still be sent from them.
-        start.ForEach(static p => p.Return());
+        start.ForEach(static p => p.ReturnBuffer());
         progress?.Report(start.Sum(static p => (long)p.Length));
         return length;
     }
 
-    /// <summary>Buffers the file until it ends or is too large for one object. The rest of a large file is sent piece by piece.</summary>
-    private static async Task<List<Piece>> ReadStartAsync(PieceReader reader, long plainMax, CancellationToken cancellationToken)
+    /// <summary>Buffers the input until it ends or is too large for one object. The rest is sent one stripe unit at a time.</summary>
+    private static async Task<List<StripeUnit>> ReadLeadingUnitsAsync(
+        StripeUnitReader reader, long maxPlain, CancellationToken cancellationToken)
     {
-        bool mayBePlain = reader.Expected <= plainMax;
-        List<Piece> start = [await reader.NextAsync(cancellationToken).ConfigureAwait(false)];
-        for (long length = start[0].Length; mayBePlain && !reader.HasEnded && length <= plainMax; length += start[^1].Length)
+        bool mayBePlain = reader.RemainingBytes <= maxPlain;
+        List<StripeUnit> start = [await reader.ReadNextAsync(cancellationToken).ConfigureAwait(false)];
+        for (long length = start[0].Length; mayBePlain && !reader.HasEnded && length <= maxPlain; length += start[^1].Length)
         {
-            start.Add(await reader.NextAsync(cancellationToken).ConfigureAwait(false));
+            start.Add(await reader.ReadNextAsync(cancellationToken).ConfigureAwait(false));
         }
 
         if (start.Count > 1 && start[^1].Length == 0)
         {
-            start[^1].Return();
+            start[^1].ReturnBuffer();
             start.RemoveAt(start.Count - 1);
         }
 
         return start;
     }
 
-    /// <returns>False if this cluster has lower limits than usual (<c>osd_max_write_size</c>, <c>osd_max_object_size</c>).</returns>
-    private async Task<bool> TryWritePlainAsync(
-        List<Piece> file, IReadOnlyDictionary<string, byte[]> xattrs, CancellationToken cancellationToken)
+    /// <returns>
+    /// False if this cluster's limits are lower than the defaults (<c>osd_max_write_size</c>, <c>osd_max_object_size</c>).
+    /// </returns>
+    private async Task<bool> TryWriteUnstripedAsync(
+        List<StripeUnit> file, IReadOnlyDictionary<string, byte[]> xattrs, CancellationToken cancellationToken)
     {
         try
         {
-            await ReplaceAsync(file, xattrs, cancellationToken).ConfigureAwait(false);
+            await ReplaceFirstObjectAsync(file, xattrs, cancellationToken).ConfigureAwait(false);
             return true;
         }
         catch (CairnException e) when (e.Status == CairnStatus.TooLarge && file.Count > 1)
@@ -87,28 +90,29 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext pieces, string
         }
     }
 
-    /// <summary>Replaces the first object, or all of a plain one.</summary>
-    private async Task ReplaceAsync(List<Piece> content, IReadOnlyDictionary<string, byte[]> xattrs, CancellationToken cancellationToken)
+    /// <summary>Replaces the first stripe unit of a striped object, or an entire plain object.</summary>
+    private async Task ReplaceFirstObjectAsync(
+        List<StripeUnit> content, IReadOnlyDictionary<string, byte[]> xattrs, CancellationToken cancellationToken)
     {
-        while (!await TryReplaceAsync(content, xattrs, cancellationToken).ConfigureAwait(false))
+        while (!await TryReplaceFirstObjectAsync(content, xattrs, cancellationToken).ConfigureAwait(false))
         {
-            // Another writer was faster: its pieces are what this one replaces now.
+            // Another writer got there first. This write now replaces that writer's version.
         }
     }
 
-    /// <summary>Changes the first object, if its layout is still the one that it had a moment ago.</summary>
-    private async Task<bool> TryReplaceAsync(
-        List<Piece> content, IReadOnlyDictionary<string, byte[]> xattrs, CancellationToken cancellationToken)
+    /// <summary>Replaces the first object, provided that its layout does not change after it is read.</summary>
+    private async Task<bool> TryReplaceFirstObjectAsync(
+        List<StripeUnit> content, IReadOnlyDictionary<string, byte[]> xattrs, CancellationToken cancellationToken)
     {
         StripeLayout? found = await StripeLayout.FindAsync(pool, name, cancellationToken).ConfigureAwait(false);
         if (found?.Generation == _layout.Generation)
         {
-            return true; // An earlier attempt was applied, but its answer was lost. The retry was then refused because of our own layout.
+            return true; // An earlier attempt was applied, but its reply was lost. The retry then failed because it found our own layout.
         }
 
-        _mayCount = false;
-        Replaced = found ?? Replaced; // If there is no layout, our own earlier attempt may have removed it, by writing a small file.
-        ObjectOperation operation = StripeLayout.AddCheck(new ObjectOperation().WriteFull(content[0].Data), found);
+        _mayBeCommitted = false;
+        Replaced = found ?? Replaced; // If no layout was found, our own earlier attempt may have removed it by writing a plain object.
+        ObjectOperation operation = StripeLayout.AddLayoutAssertion(new ObjectOperation().WriteFull(content[0].Data), found);
         for (int i = 1; i < content.Count; i++)
         {
             operation.Write((long)i * StripedObject.ObjectSize, content[i].Data);
@@ -128,7 +132,7 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext pieces, string
             operation.SetXattr(key, value);
         }
 
-        foreach (string key in ReplacesXattrs ? await FindXattrsAsync(cancellationToken).ConfigureAwait(false) : [])
+        foreach (string key in ReplacesXattrs ? await ListXattrNamesAsync(cancellationToken).ConfigureAwait(false) : [])
         {
             if (key != StripeLayout.Xattr && !xattrs.ContainsKey(key))
             {
@@ -136,7 +140,7 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext pieces, string
             }
         }
 
-        _mayCount = true;
+        _mayBeCommitted = true;
         try
         {
             await pool.OperateAsync(name, operation, cancellationToken).ConfigureAwait(false);
@@ -144,16 +148,16 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext pieces, string
         }
         catch (ConditionFailedException)
         {
-            return false; // The layout has changed, to another writer's or to our own.
+            return false; // The layout has changed, either to another writer's or to our own.
         }
         catch (CairnException e) when (e is not OperationTimeoutException && e.Status != CairnStatus.OutcomeUnknown)
         {
-            _mayCount = false; // The write was refused. After a timeout or an unknown outcome it may have been applied.
+            _mayBeCommitted = false; // The write was rejected. After a timeout or an unknown outcome, it may have been applied.
             throw;
         }
     }
 
-    private async Task<IEnumerable<string>> FindXattrsAsync(CancellationToken cancellationToken)
+    private async Task<IEnumerable<string>> ListXattrNamesAsync(CancellationToken cancellationToken)
     {
         try
         {
@@ -166,44 +170,45 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext pieces, string
     }
 
     /// <summary>
-    /// Cleans up after a failure: removes the pieces written so far, unless they may be part of the file. Errors are ignored here, so that
-    /// the caller sees the original failure.
+    /// Cleans up after a failure: removes the stripe units written so far, unless they may have been committed. Errors are ignored here, so
+    /// that the caller sees the original failure.
     /// </summary>
     /// <param name="isCancelled">
-    /// The caller has cancelled and is waiting, so pieces that can't be removed within a few seconds stay.
+    /// Whether the caller has canceled and is waiting, in which case stripe units that cannot be removed within a few seconds are left
+    /// behind.
     /// </param>
-    public async Task RemoveWrittenAsync(bool isCancelled)
+    public async Task RemoveWrittenUnitsAsync(bool isCancelled)
     {
-        if (_mayCount)
+        if (_mayBeCommitted)
         {
             return;
         }
 
-        using TimeoutSource limit = new(Patience, pool.Time);
-        Action? onRemoved = isCancelled ? null : () => limit.Restart(Patience); // Keep going while there is progress.
+        using TimeoutSource limit = new(CleanupTimeout, pool.Time);
+        Action? onRemoved = isCancelled ? null : () => limit.Restart(CleanupTimeout); // Extend the timeout as long as there is progress.
         try
         {
-            await RemovePiecesAsync(pieces, name, _layout, onRemoved, limit.Token).ConfigureAwait(false);
+            await RemoveUnitsAsync(stripes, name, _layout, onRemoved, limit.Token).ConfigureAwait(false);
         }
         catch (Exception e) when (e is IOException or OperationCanceledException)
         {
-            // What is left is not part of any file, and takes space only.
+            // The remaining stripe units are unreferenced and only waste space.
         }
     }
 
-    public static async Task RemovePiecesAsync(
-        PoolContext pieces, string name, StripeLayout layout, Action? onRemoved, CancellationToken cancellationToken)
+    public static async Task RemoveUnitsAsync(
+        PoolContext stripes, string name, StripeLayout layout, Action? onRemoved, CancellationToken cancellationToken)
     {
-        ParallelOptions options = new() { MaxDegreeOfParallelism = StripedObject.PiecesInFlight, CancellationToken = cancellationToken };
-        await Parallel.ForAsync(1, layout.PieceCount + 1, options, async (index, token) =>
+        ParallelOptions options = new() { MaxDegreeOfParallelism = StripedObject.MaxUnitsInFlight, CancellationToken = cancellationToken };
+        await Parallel.ForAsync(1, layout.ExtraUnitCount + 1, options, async (index, token) =>
         {
             try
             {
-                await pieces.RemoveAsync(layout.PieceName(name, index), token).ConfigureAwait(false);
+                await stripes.RemoveAsync(layout.GetUnitObjectName(name, index), token).ConfigureAwait(false);
             }
             catch (ObjectNotFoundException)
             {
-                // An earlier removal got this far, or the piece was never written.
+                // The stripe unit was removed by an earlier attempt, or was never written.
             }
 
             onRemoved?.Invoke();
@@ -211,70 +216,70 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext pieces, string
     }
 
     /// <summary>
-    /// Writes the pieces in parallel. When one fails, the others get a few seconds to finish, so that they can be removed. The wait is
-    /// limited because a piece whose PG is not serving would keep the caller from hearing of the failure.
+    /// Writes the stripe units in parallel. When one write fails, the others get a few seconds to finish, so that their objects can be
+    /// removed. The wait is limited because a PG that is not serving would otherwise keep the failure from reaching the caller.
     /// </summary>
-    /// <param name="held">The pieces that were read already, from the second on.</param>
-    private async Task WritePiecesAsync(IEnumerable<Piece> held, PieceReader reader, CancellationToken cancellationToken)
+    /// <param name="buffered">The stripe units that have already been read, starting with the second.</param>
+    private async Task WriteUnitsAsync(IEnumerable<StripeUnit> buffered, StripeUnitReader reader, CancellationToken cancellationToken)
     {
-        using TimeoutSource giveUp = new(Timeout.InfiniteTimeSpan, pool.Time, cancellationToken);
-        ParallelOptions options = new() { MaxDegreeOfParallelism = StripedObject.PiecesInFlight, CancellationToken = cancellationToken };
-        await Parallel.ForEachAsync(NumberAsync(held, reader, giveUp, cancellationToken), options, async (numbered, _) =>
+        using TimeoutSource abort = new(Timeout.InfiniteTimeSpan, pool.Time, cancellationToken);
+        ParallelOptions options = new() { MaxDegreeOfParallelism = StripedObject.MaxUnitsInFlight, CancellationToken = cancellationToken };
+        await Parallel.ForEachAsync(EnumerateUnitsAsync(buffered, reader, abort, cancellationToken), options, async (numbered, _) =>
         {
-            (int index, Piece piece) = numbered;
+            (int index, StripeUnit unit) = numbered;
             try
             {
-                await pieces.WriteFullAsync(_layout.PieceName(name, index), piece.Data, giveUp.Token).ConfigureAwait(false);
-                piece.Return();
-                progress?.Report(piece.Length);
+                await stripes.WriteFullAsync(_layout.GetUnitObjectName(name, index), unit.Data, abort.Token).ConfigureAwait(false);
+                unit.ReturnBuffer();
+                progress?.Report(unit.Length);
             }
             catch
             {
-                HaveOthersEnd(giveUp);
+                AbortOtherWrites(abort);
                 throw;
             }
         }).ConfigureAwait(false);
     }
 
-    private void HaveOthersEnd(TimeoutSource giveUp)
+    private void AbortOtherWrites(TimeoutSource abort)
     {
         if (!Interlocked.Exchange(ref _hasFailed, true))
         {
-            giveUp.Restart(Patience);
+            abort.Restart(CleanupTimeout);
         }
     }
 
-    /// <summary>Yields all pieces after the first with their numbers, and adds up the file's size.</summary>
-    private async IAsyncEnumerable<(int Index, Piece Piece)> NumberAsync(
-        IEnumerable<Piece> held,
-        PieceReader reader,
-        TimeoutSource giveUp,
+    /// <summary>Yields all stripe units after the first with their indexes, and accumulates the total size.</summary>
+    private async IAsyncEnumerable<(int Index, StripeUnit Piece)> EnumerateUnitsAsync(
+        IEnumerable<StripeUnit> buffered,
+        StripeUnitReader reader,
+        TimeoutSource abort,
         [EnumeratorCancellation] CancellationToken cancellationToken)
     {
-        Queue<Piece> ready = new(held);
+        Queue<StripeUnit> ready = new(buffered);
         for (int index = 1; ready.Count > 0 || !reader.HasEnded; index++)
         {
-            if (!ready.TryDequeue(out Piece piece))
+            if (!ready.TryDequeue(out StripeUnit unit))
             {
                 try
                 {
-                    piece = await reader.NextAsync(cancellationToken).ConfigureAwait(false);
+                    unit = await reader.ReadNextAsync(cancellationToken).ConfigureAwait(false);
                 }
                 catch
                 {
-                    HaveOthersEnd(giveUp);
+                    AbortOtherWrites(abort);
                     throw;
                 }
             }
 
-            if (piece.Length == 0)
+            if (unit.Length == 0)
             {
-                piece.Return();
+                unit.ReturnBuffer();
                 yield break;
             }
 
-            _layout = _layout with { Size = _layout.Size + piece.Length };
-            yield return (index, piece);
+            _layout = _layout with { Size = _layout.Size + unit.Length };
+            yield return (index, unit);
         }
     }
 }

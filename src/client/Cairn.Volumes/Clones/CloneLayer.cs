@@ -8,40 +8,40 @@ using Cairn.Volumes.Writing;
 
 namespace Cairn.Volumes.Clones;
 
-/// <summary>Lays a clone's own objects over those of its parent.</summary>
+/// <summary>Layers a cloned volume's own objects over those of its parent.</summary>
 /// <remarks>
-/// An object of the clone hides everything that the parent has in its place. So the first write to a part of an object brings the rest up
-/// from the parent, and a discard leaves an empty object. No object is removed while the volume is open. Others may still read it as a
-/// clone after the last object has been brought up.
+/// An object of the clone masks all of the parent's data in its range. The first write to part of an object therefore copies up the rest
+/// from the parent, and a discard leaves an empty object. No object is removed while the volume is open, because other clients may still
+/// read it as a clone after the last object has been copied up.
 /// </remarks>
-internal sealed class CloneLayer(Volume volume, PoolContext objects, VolumeHold hold)
+internal sealed class CloneLayer(Volume volume, PoolContext objects, ExclusiveLock exclusiveLock)
 {
     /// <summary>
-    /// A shorter run of zeroes between two pieces of data is written with them, because each separate piece has a cost too.
+    /// A shorter run of zeros between two data extents is written with them, because each separate extent also has a cost.
     /// </summary>
-    private const int GapBytesMin = 32 << 10;
+    private const int MinGapBytes = 32 << 10;
 
-    /// <summary>At most this many bytes are brought up from the parent at a time. Thousands of first writes may come at once.</summary>
-    private const int BroughtUpBytesMax = 32 << 20;
+    /// <summary>The maximum number of bytes being copied up concurrently. Thousands of first writes may arrive at the same time.</summary>
+    private const int MaxCopyUpBytes = 32 << 20;
 
     private readonly int _shift = int.Log2(volume.Info.ObjectSize);
 
-    private readonly ConcurrentDictionary<long, Task> _bringingUp = [];
-    private readonly SemaphoreSlim _roomToBringUp = new(Math.Max(1, BroughtUpBytesMax / volume.Info.ObjectSize));
+    private readonly ConcurrentDictionary<long, Task> _pendingCopyUps = [];
+    private readonly SemaphoreSlim _copyUpSlots = new(Math.Max(1, MaxCopyUpBytes / volume.Info.ObjectSize));
 
     /// <summary>
-    /// Holds the objects that the clone certainly has. An object that the cluster finds may have been removed, since a PG's primary does
-    /// not know that while it lacks the object. Taking such an object for the clone's own would hide the parent's data.
+    /// The objects that the clone is known to have. An object that the cluster reports as existing may have been removed, because a PG's
+    /// primary cannot know that while the object is missing on it. Treating such an object as the clone's own would mask the parent's data.
     /// </summary>
-    private readonly ObjectBitmap _own = new();
+    private readonly ObjectBitmap _owned = new();
 
-    /// <summary>Finds out which of these objects exist in the volume itself or show from its parent.</summary>
-    public async Task<BitArray> FindShownAsync(long first, int count)
+    /// <summary>Determines which of these objects exist in the volume itself or are inherited from its parent.</summary>
+    public async Task<BitArray> FindOwnOrInheritedObjectsAsync(long first, int count)
     {
-        BitArray found = await hold.FindAsync(first, count).ConfigureAwait(false);
+        BitArray found = await exclusiveLock.FindObjectsAsync(first, count).ConfigureAwait(false);
         if (volume.Parent is { } parent)
         {
-            await foreach (long number in parent.ListAsync(first, first + count).ConfigureAwait(false))
+            await foreach (long number in parent.ListObjectsAsync(first, first + count).ConfigureAwait(false))
             {
                 found[(int)(number - first)] = true;
             }
@@ -50,124 +50,128 @@ internal sealed class CloneLayer(Volume volume, PoolContext objects, VolumeHold 
         return found;
     }
 
-    /// <summary>Gives the clone an object with all that its parent has there, unless it has one.</summary>
-    /// <param name="isAdvice">See <see cref="Volume.ChangeAsync(long, IReadOnlyList{ObjectOp}, bool)"/>.</param>
-    /// <returns>True if there was anything to do.</returns>
-    public async ValueTask<bool> BringUpAsync(long number, bool isAdvice = false)
+    /// <summary>Copies up the parent's data for an object, unless the clone already has the object.</summary>
+    /// <param name="isHint">See <see cref="Volume.ModifyObjectAsync(long, IReadOnlyList{ObjectOp}, bool)"/>.</param>
+    /// <returns>True if the object was copied up.</returns>
+    public async ValueTask<bool> CopyUpAsync(long number, bool isHint = false)
     {
-        bool isDone = false;
-        await hold.EnsureAsync(number, number).ConfigureAwait(false);
-        while (!IsOwn(number) && await volume.Parent!.HasAsync(number).ConfigureAwait(false))
+        bool didCopy = false;
+        await exclusiveLock.EnsureAcquiredAsync(number, number).ConfigureAwait(false);
+        while (!IsCopiedUp(number) && await volume.Parent!.HasObjectAsync(number).ConfigureAwait(false))
         {
-            TaskCompletionSource mine = new(TaskCreationOptions.RunContinuationsAsynchronously);
-            Task first = _bringingUp.GetOrAdd(number, mine.Task);
-            if (first != mine.Task)
+            TaskCompletionSource completion = new(TaskCreationOptions.RunContinuationsAsynchronously);
+            Task first = _pendingCopyUps.GetOrAdd(number, completion.Task);
+            if (first != completion.Task)
             {
                 await first.ConfigureAwait(false);
-                continue; // If it failed, it is up to us.
+                continue; // If that copy-up failed, this call has to retry it.
             }
 
             try
             {
-                isDone = await BringUpOnceAsync(number, isAdvice).ConfigureAwait(false);
+                didCopy = await CopyUpCoreAsync(number, isHint).ConfigureAwait(false);
             }
             finally
             {
-                _bringingUp.TryRemove(number, out _);
-                mine.SetResult();
+                _pendingCopyUps.TryRemove(number, out _);
+                completion.SetResult();
             }
         }
 
-        return isDone;
+        return didCopy;
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
-    public async ValueTask WriteOverParentAsync(long offset, ReadOnlyMemory<byte> data)
+    public async ValueTask WriteWithCopyUpAsync(long offset, ReadOnlyMemory<byte> data)
     {
-        volume.Independence?.Begin(volume);
+        volume.Flattener?.Start(volume);
         long number = offset >> _shift;
-        bool hidesAll = volume.InObject(offset) == 0 && offset + data.Length >= Math.Min((number + 1) << _shift, volume.Parent!.Size);
-        if (!hidesAll)
+        bool coversObject = volume.GetOffsetInObject(offset) == 0
+            && offset + data.Length >= Math.Min((number + 1) << _shift, volume.Parent!.Size);
+        if (!coversObject)
         {
-            await BringUpAsync(number).ConfigureAwait(false);
+            await CopyUpAsync(number).ConfigureAwait(false);
         }
 
-        await volume.ChangeAsync(number, new WriteOp((ulong)volume.InObject(offset), data)).ConfigureAwait(false);
-        NoteOwn(number); // Only now: had it failed, what the parent has there would still have to come up.
+        await volume.ModifyObjectAsync(number, new WriteOp((ulong)volume.GetOffsetInObject(offset), data)).ConfigureAwait(false);
+        MarkCopiedUp(number); // Only after success: if the write had failed, the parent's data would still need a copy-up.
     }
 
-    /// <summary>Lists the objects in a range that the clone has or that show from its parent.</summary>
-    public async IAsyncEnumerable<long> ShownInAsync(ParentLayer parent, long offset, long end)
+    /// <summary>Lists the objects in a range that the clone has or inherits from its parent.</summary>
+    public async IAsyncEnumerable<long> ListOwnOrInheritedObjectsAsync(ParentLayer parent, long offset, long end)
     {
         (long next, long to) = (offset >> _shift, volume.CountObjects(end));
-        await foreach (long below in parent.ListAsync(next, to).ConfigureAwait(false))
+        await foreach (long parentObject in parent.ListObjectsAsync(next, to).ConfigureAwait(false))
         {
-            for (; (next = hold.Objects.NextOf(next, below)) < below; next++)
+            for (; (next = exclusiveLock.Objects.FindNext(next, parentObject)) < parentObject; next++)
             {
                 yield return next;
             }
 
-            yield return below;
-            next = below + 1;
+            yield return parentObject;
+            next = parentObject + 1;
         }
 
-        for (; (next = hold.Objects.NextOf(next, to)) < to; next++)
+        for (; (next = exclusiveLock.Objects.FindNext(next, to)) < to; next++)
         {
             yield return next;
         }
     }
 
-    /// <summary>Clears a part of an object so that nothing of the parent shows there.</summary>
-    /// <param name="isAdvice">
-    /// Says that nobody claims to rely on the zeroes. The parent is hidden all the same: a file system over a loop device does rely on
-    /// them, and its discards and zeroes arrive here alike.
+    /// <summary>Clears part of an object so that none of the parent's data is visible there.</summary>
+    /// <param name="isHint">
+    /// Whether the request is only a discard hint. The parent is masked regardless, because a file system on a loop device does rely on the
+    /// zeros, and its discards and write-zeroes requests are indistinguishable here.
     /// </param>
-    /// <returns>False if the parent has nothing there. The caller then clears the object as in any volume.</returns>
-    public async ValueTask<bool> TryHideAsync(long number, long from, long to, bool isAdvice)
+    /// <returns>False if the parent has no data there. The caller then clears the object as in any other volume.</returns>
+    public async ValueTask<bool> TryZeroInheritedRangeAsync(long number, long from, long to, bool isHint)
     {
-        if (volume.Parent is not { } parent || !await parent.HasAsync(number).ConfigureAwait(false))
+        if (volume.Parent is not { } parent || !await parent.HasObjectAsync(number).ConfigureAwait(false))
         {
             return false;
         }
 
-        volume.Independence?.Begin(volume);
+        volume.Flattener?.Start(volume);
         long start = number << _shift;
-        bool isWhole = from <= start && to >= start + volume.Info.ObjectSize;
-        if (isWhole)
+        bool coversObject = from <= start && to >= start + volume.Info.ObjectSize;
+        if (coversObject)
         {
-            await volume.ChangeAsync(number, new WriteFullOp(default), isAdvice).ConfigureAwait(false);
-            NoteOwn(number);
+            await volume.ModifyObjectAsync(number, new WriteFullOp(default), isHint).ConfigureAwait(false);
+            MarkCopiedUp(number);
         }
         else
         {
-            await BringUpAsync(number, isAdvice).ConfigureAwait(false);
+            await CopyUpAsync(number, isHint).ConfigureAwait(false);
             from = Math.Max(from, start);
             to = Math.Min(to, start + volume.Info.ObjectSize);
-            await volume.ChangeAsync(number, new ZeroOp((ulong)(from - start), (ulong)(to - from)), isAdvice).ConfigureAwait(false);
+            await volume.ModifyObjectAsync(number, new ZeroOp((ulong)(from - start), (ulong)(to - from)), isHint).ConfigureAwait(false);
         }
 
         return true;
     }
 
-    private bool IsOwn(long number) => _own.Knows(number) && _own.MayExist(number);
+    private bool IsCopiedUp(long number) => _owned.IsLoaded(number) && _owned.MayExist(number);
 
-    private void NoteOwn(long number)
+    private void MarkCopiedUp(long number)
     {
-        hold.Objects.Add(number);
-        if (!_own.Knows(number))
+        exclusiveLock.Objects.Add(number);
+        if (!_owned.IsLoaded(number))
         {
-            _own.Learn(ObjectBitmap.ChunkOf(number), new BitArray(ObjectBitmap.ChunkObjects));
+            _owned.LoadChunk(ObjectBitmap.GetChunkIndex(number), new BitArray(ObjectBitmap.ChunkObjects));
         }
 
-        _own.Add(number);
+        _owned.Add(number);
     }
 
-    /// <summary>Asks for the object itself. The answer waits until the PG's primary has the object, or knows that it was removed.</summary>
+    /// <summary>
+    /// Checks whether the object exists by querying it directly. The reply waits until the PG's primary has the object or knows that it was
+    /// removed.
+    /// </summary>
     public async Task<bool> HasObjectAsync(long number)
     {
         try
         {
-            await objects.StatAsync(VolumeNames.ObjectName(number)).ConfigureAwait(false);
+            await objects.StatAsync(VolumeNames.GetObjectName(number)).ConfigureAwait(false);
             return true;
         }
         catch (ObjectNotFoundException)
@@ -176,42 +180,43 @@ internal sealed class CloneLayer(Volume volume, PoolContext objects, VolumeHold 
         }
     }
 
-    /// <returns>False if the clone had the object already.</returns>
-    private async Task<bool> BringUpOnceAsync(long number, bool isAdvice)
+    /// <returns>False if the clone already had the object.</returns>
+    private async Task<bool> CopyUpCoreAsync(long number, bool isHint)
     {
-        if (hold.Objects.MayExist(number) && await HasObjectAsync(number).ConfigureAwait(false))
+        if (exclusiveLock.Objects.MayExist(number) && await HasObjectAsync(number).ConfigureAwait(false))
         {
-            NoteOwn(number);
+            MarkCopiedUp(number);
             return false;
         }
 
-        await _roomToBringUp.WaitAsync().ConfigureAwait(false);
+        await _copyUpSlots.WaitAsync().ConfigureAwait(false);
         try
         {
-            // The buffer goes back to its pool only after it was sent. After an error, somebody may still be using it.
-            VolumePiece piece = await volume.Parent!.ReadAsync(number << _shift, volume.Info.ObjectSize).ConfigureAwait(false);
+            // The buffer is returned to its pool only after it has been sent. After an error, it may still be in use.
+            ObjectChunk chunk = await volume.Parent!.ReadAsync(number << _shift, volume.Info.ObjectSize).ConfigureAwait(false);
             try
             {
-                // Another attempt of ours, or a write of the whole object, may be under way. In that case this one must do nothing.
-                await volume.ChangeAsync(number, [new CreateOp(Exclusive: true), .. WritesOf(piece.Data)], isAdvice).ConfigureAwait(false);
+                // An earlier attempt, or a full-object write, may be in flight. In that case this copy-up must have no effect.
+                await volume.ModifyObjectAsync(
+                    number, [new CreateOp(Exclusive: true), .. BuildSparseWrites(chunk.Data)], isHint).ConfigureAwait(false);
             }
             catch (ObjectExistsException)
             {
             }
 
-            piece.Dispose();
+            chunk.Dispose();
         }
         finally
         {
-            _roomToBringUp.Release();
+            _copyUpSlots.Release();
         }
 
-        NoteOwn(number);
+        MarkCopiedUp(number);
         return true;
     }
 
-    /// <summary>Returns the writes that give an empty object this data. They leave out long runs of zeroes.</summary>
-    private static IEnumerable<ObjectOp> WritesOf(ReadOnlyMemory<byte> data)
+    /// <summary>Returns the writes that fill an empty object with this data, skipping long runs of zeros.</summary>
+    private static IEnumerable<ObjectOp> BuildSparseWrites(ReadOnlyMemory<byte> data)
     {
         for (int at = 0; at < data.Length;)
         {
@@ -225,10 +230,10 @@ internal sealed class CloneLayer(Volume volume, PoolContext objects, VolumeHold 
             int end = start;
             do
             {
-                // The piece ends at the next block that begins a long enough run of zeroes.
+                // The extent ends at the next block that starts a sufficiently long run of zeros.
                 end = Math.Min(data.Length, end + Volume.SectorBytes);
             }
-            while (end < data.Length && data.Span[end..Math.Min(data.Length, end + GapBytesMin)].ContainsAnyExcept((byte)0));
+            while (end < data.Length && data.Span[end..Math.Min(data.Length, end + MinGapBytes)].ContainsAnyExcept((byte)0));
 
             yield return new WriteOp((ulong)start, data[start..end]);
             at = end;

@@ -4,106 +4,106 @@ using Cairn.Volumes.Writing;
 namespace Cairn.Volumes.Clones;
 
 /// <summary>
-/// The data that a clone shows where it has no object of its own: its parent at a snapshot. That never changes, so whatever is learned
-/// about it can be cached for good.
+/// The data that a cloned volume exposes where it has no object of its own: its parent snapshot. That data is immutable, so everything
+/// learned about it can be cached permanently.
 /// </summary>
 /// <param name="parent">The parent, opened at the snapshot. This object disposes it.</param>
-/// <param name="shown">The overlap with the parent: beyond this many bytes the clone shows nothing of it.</param>
-internal sealed class ParentLayer(Volume parent, long shown) : IAsyncDisposable
+/// <param name="overlap">The parent overlap. The clone exposes none of the parent's data beyond this many bytes.</param>
+internal sealed class ParentLayer(Volume parent, long overlap) : IAsyncDisposable
 {
     private readonly ObjectBitmap _objects = new();
-    private readonly SemaphoreSlim _asking = new(1, 1);
+    private readonly SemaphoreSlim _queryLock = new(1, 1);
     private readonly int _shift = int.Log2(parent.Info.ObjectSize);
 
-    private long _size = shown;
+    private long _size = overlap;
 
     public long Size => Volatile.Read(ref _size);
 
-    /// <summary>How many objects of the clone the parent may have something for.</summary>
+    /// <summary>The number of the clone's objects that the parent overlap covers.</summary>
     public long Objects => (Size + (1L << _shift) - 1) >> _shift;
 
     /// <summary>
-    /// Stops showing the parent, once the clone has copied everything. An object that the clone lacks from then on was removed.
+    /// Detaches the parent once the clone has been flattened. From then on, an object that the clone lacks has been removed.
     /// </summary>
-    public void Leave() => Volatile.Write(ref _size, 0);
+    public void Detach() => Volatile.Write(ref _size, 0);
 
     /// <summary>
-    /// Whether the parent has anything for this object of the clone. An object that only hides a grandparent's data counts, too.
+    /// Whether the parent has data for this object of the clone. An object that only masks a grandparent's data also counts.
     /// </summary>
-    public ValueTask<bool> HasAsync(long number) => number >= Objects ? ValueTask.FromResult(false)
-        : _objects.Knows(number) ? ValueTask.FromResult(_objects.MayExist(number))
-        : new ValueTask<bool>(AskAsync(number));
+    public ValueTask<bool> HasObjectAsync(long number) => number >= Objects ? ValueTask.FromResult(false)
+        : _objects.IsLoaded(number) ? ValueTask.FromResult(_objects.MayExist(number))
+        : new ValueTask<bool>(QueryObjectAsync(number));
 
-    /// <summary>Reads a piece that lies in one object.</summary>
-    /// <returns>The piece, which the caller must dispose.</returns>
-    public async ValueTask<VolumePiece> ReadAsync(long offset, int length)
+    /// <summary>Reads a range within a single object.</summary>
+    /// <returns>The data, which the caller must dispose.</returns>
+    public async ValueTask<ObjectChunk> ReadAsync(long offset, int length)
     {
-        int there = (int)Math.Clamp(Size - offset, 0, length);
-        return there > 0 && await HasAsync(offset >> _shift).ConfigureAwait(false)
-            ? new VolumePiece((await parent.ReadPieceAsync(offset, there).ConfigureAwait(false)).Stored, length)
-            : new VolumePiece(null, length);
+        int inOverlap = (int)Math.Clamp(Size - offset, 0, length);
+        return inOverlap > 0 && await HasObjectAsync(offset >> _shift).ConfigureAwait(false)
+            ? new ObjectChunk((await parent.ReadChunkAsync(offset, inOverlap).ConfigureAwait(false)).Stored, length)
+            : new ObjectChunk(null, length);
     }
 
-    /// <summary>Where the parent has data within a range of one object, in order and without gaps.</summary>
-    public async Task<IReadOnlyList<VolumeExtent>> MapAsync(long offset, long length)
+    /// <summary>Returns the parent's extents for a range within a single object, in order and without gaps.</summary>
+    public async Task<IReadOnlyList<VolumeExtent>> GetExtentsAsync(long offset, long length)
     {
         List<VolumeExtent> extents = [];
-        long there = Math.Clamp(Size - offset, 0, length);
-        there = there > 0 && await HasAsync(offset >> _shift).ConfigureAwait(false) ? there : 0;
-        if (there > 0)
+        long inOverlap = Math.Clamp(Size - offset, 0, length);
+        inOverlap = inOverlap > 0 && await HasObjectAsync(offset >> _shift).ConfigureAwait(false) ? inOverlap : 0;
+        if (inOverlap > 0)
         {
-            await foreach (VolumeExtent extent in parent.MapAsync(offset, there).ConfigureAwait(false))
+            await foreach (VolumeExtent extent in parent.MapAsync(offset, inOverlap).ConfigureAwait(false))
             {
                 extents.Add(extent);
             }
         }
 
-        if (there < length)
+        if (inOverlap < length)
         {
-            extents.Add(new VolumeExtent(offset + there, length - there, false));
+            extents.Add(new VolumeExtent(offset + inOverlap, length - inOverlap, false));
         }
 
         return extents;
     }
 
-    /// <summary>Those objects of the clone that the parent has something for.</summary>
+    /// <summary>Lists the objects of the clone for which the parent has data.</summary>
     /// <param name="to">The end of the range, exclusive.</param>
-    public async IAsyncEnumerable<long> ListAsync(
+    public async IAsyncEnumerable<long> ListObjectsAsync(
         long from, long to, [EnumeratorCancellation] CancellationToken cancellationToken = default)
     {
         to = Math.Min(to, Objects);
         while (from < to)
         {
             cancellationToken.ThrowIfCancellationRequested();
-            if (await HasAsync(from).ConfigureAwait(false))
+            if (await HasObjectAsync(from).ConfigureAwait(false))
             {
                 yield return from;
             }
 
-            from = _objects.NextOf(from + 1, to); // It stops where nothing is known yet, too.
+            from = _objects.FindNext(from + 1, to); // This also stops at objects whose state is not known yet.
         }
     }
 
     public ValueTask DisposeAsync() => parent.DisposeAsync();
 
-    private async Task<bool> AskAsync(long number)
+    private async Task<bool> QueryObjectAsync(long number)
     {
-        await _asking.WaitAsync().ConfigureAwait(false);
+        await _queryLock.WaitAsync().ConfigureAwait(false);
         try
         {
-            if (!_objects.Knows(number))
+            if (!_objects.IsLoaded(number))
             {
-                int chunk = ObjectBitmap.ChunkOf(number);
+                int chunk = ObjectBitmap.GetChunkIndex(number);
                 long start = (long)chunk * ObjectBitmap.ChunkObjects;
                 int count = (int)Math.Min(Objects - start, ObjectBitmap.ChunkObjects);
-                _objects.Learn(chunk, await parent.CloneLayer.FindShownAsync(start, count).ConfigureAwait(false));
+                _objects.LoadChunk(chunk, await parent.CloneLayer.FindOwnOrInheritedObjectsAsync(start, count).ConfigureAwait(false));
             }
 
             return _objects.MayExist(number);
         }
         finally
         {
-            _asking.Release();
+            _queryLock.Release();
         }
     }
 }

@@ -8,18 +8,19 @@ using Google.Protobuf;
 namespace Cairn.Volumes.Directory;
 
 /// <summary>
-/// The snapshot records in a pool's directory: their names, and which clones need them. The map says which snapshots exist.
+/// The snapshot records in a pool's volume directory, which store snapshot names and child volumes. The map determines which snapshots
+/// exist.
 /// </summary>
 internal sealed class SnapshotDirectory(VolumeDirectory volumes)
 {
     private const string RecordPrefix = "snapshot/";
     private const int PageEntries = 500;
 
-    /// <summary>Lists the records of a volume's snapshots, by number. Some may belong to snapshots that are gone.</summary>
+    /// <summary>Lists the records of a volume's snapshots by ID. Some may belong to snapshots that have been removed.</summary>
     public async Task<IReadOnlyDictionary<ulong, SnapshotRecord>> ListAsync(string volume, CancellationToken cancellationToken)
     {
         Dictionary<ulong, SnapshotRecord> records = [];
-        string prefix = RecordKey(volume, "");
+        string prefix = GetRecordKey(volume, "");
         string after = prefix;
         bool more = true;
         while (more)
@@ -42,7 +43,7 @@ internal sealed class SnapshotDirectory(VolumeDirectory volumes)
         return records;
     }
 
-    /// <summary>Lists the ids of the volumes that have snapshot records.</summary>
+    /// <summary>Lists the IDs of the volumes that have snapshot records.</summary>
     public async IAsyncEnumerable<string> ListVolumesAsync([EnumeratorCancellation] CancellationToken cancellationToken)
     {
         string after = RecordPrefix;
@@ -57,46 +58,47 @@ internal sealed class SnapshotDirectory(VolumeDirectory volumes)
 
     /// <returns>The snapshot's record, or null if it has none.</returns>
     public async Task<SnapshotRecord?> GetAsync(string volume, ulong snapshot, CancellationToken cancellationToken) =>
-        (await volumes.GetOmapAsync([RecordKey(volume, snapshot)], cancellationToken).ConfigureAwait(false))
+        (await volumes.GetOmapAsync([GetRecordKey(volume, snapshot)], cancellationToken).ConfigureAwait(false))
             .Values.Select(SnapshotRecord.Parser.ParseFrom).FirstOrDefault();
 
-    /// <returns>The number of the snapshot of this name; null: there is none.</returns>
+    /// <returns>The ID of the snapshot with this name, or null if there is none.</returns>
     public async Task<ulong?> FindAsync(string volume, string name, CancellationToken cancellationToken) =>
-        (await volumes.GetOmapAsync([NameKey(volume, name)], cancellationToken).ConfigureAwait(false)).Values.FirstOrDefault() is { } number
+        (await volumes.GetOmapAsync([GetNameKey(volume, name)], cancellationToken).ConfigureAwait(
+            false)).Values.FirstOrDefault() is { } number
             ? ulong.Parse(Encoding.UTF8.GetString(number), NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture)
             : null;
 
     /// <summary>Names a snapshot that has no record yet.</summary>
-    /// <returns>False if the name is taken, or the snapshot has a record already.</returns>
-    public Task<bool> TryNameAsync(string volume, ulong snapshot, string name, CancellationToken cancellationToken) =>
-        volumes.TryAsync(
+    /// <returns>False if the name is in use or the snapshot already has a record.</returns>
+    public Task<bool> TrySetNameAsync(string volume, ulong snapshot, string name, CancellationToken cancellationToken) =>
+        volumes.TryOperateAsync(
             new ObjectOperation()
-                .CompareOmap(NameKey(volume, name), ValueComparison.Equal, default)
-                .CompareOmap(RecordKey(volume, snapshot), ValueComparison.Equal, default)
+                .CompareOmap(GetNameKey(volume, name), ValueComparison.Equal, default)
+                .CompareOmap(GetRecordKey(volume, snapshot), ValueComparison.Equal, default)
                 .SetOmap(
                 [
-                    VolumeDirectory.Entry(NameKey(volume, name), Encoding.UTF8.GetBytes(Digits(snapshot))),
-                    VolumeDirectory.Entry(
-                        RecordKey(volume, snapshot), new SnapshotRecord { Snapshot = snapshot, Name = name }.ToByteArray()),
+                    VolumeDirectory.CreateEntry(GetNameKey(volume, name), Encoding.UTF8.GetBytes(FormatSnapshotId(snapshot))),
+                    VolumeDirectory.CreateEntry(
+                        GetRecordKey(volume, snapshot), new SnapshotRecord { Snapshot = snapshot, Name = name }.ToByteArray()),
                 ]),
             cancellationToken);
 
-    /// <summary>Changes a snapshot's record, and retries if somebody else changed it meanwhile.</summary>
+    /// <summary>Updates a snapshot's record, retrying if another client changed it concurrently.</summary>
     /// <param name="change">Modifies the record that it is given. It may be called more than once.</param>
-    public async Task ChangeAsync(
+    public async Task UpdateAsync(
         string volume, ulong snapshot, Func<SnapshotRecord, Task> change, CancellationToken cancellationToken)
     {
-        string key = RecordKey(volume, snapshot);
+        string key = GetRecordKey(volume, snapshot);
         while (true)
         {
             byte[] before = (await volumes.GetOmapAsync([key], cancellationToken).ConfigureAwait(false)).Values.FirstOrDefault() ?? [];
             SnapshotRecord record = SnapshotRecord.Parser.ParseFrom(before);
             record.Snapshot = snapshot;
             await change(record).ConfigureAwait(false);
-            if (await volumes.TryAsync(
+            if (await volumes.TryOperateAsync(
                 new ObjectOperation()
                     .CompareOmap(key, ValueComparison.Equal, before)
-                    .SetOmapToMakeRoom([VolumeDirectory.Entry(key, record.ToByteArray())]),
+                    .SetOmapForReclaim([VolumeDirectory.CreateEntry(key, record.ToByteArray())]),
                 cancellationToken).ConfigureAwait(false))
             {
                 return;
@@ -104,21 +106,21 @@ internal sealed class SnapshotDirectory(VolumeDirectory volumes)
         }
     }
 
-    /// <summary>Forgets snapshots that are gone.</summary>
-    public async Task ForgetAsync(string volume, IEnumerable<SnapshotRecord> gone, CancellationToken cancellationToken)
+    /// <summary>Removes the records of deleted snapshots.</summary>
+    public async Task RemoveRecordsAsync(string volume, IEnumerable<SnapshotRecord> removed, CancellationToken cancellationToken)
     {
-        foreach (SnapshotRecord[] some in gone.Chunk(PageEntries))
+        foreach (SnapshotRecord[] batch in removed.Chunk(PageEntries))
         {
-            IEnumerable<string> keys = some.SelectMany(r => new[] { RecordKey(volume, r.Snapshot), NameKey(volume, r.Name) });
-            await volumes.TryAsync(new ObjectOperation().RemoveOmapKeys(keys), cancellationToken).ConfigureAwait(false);
+            IEnumerable<string> keys = batch.SelectMany(r => new[] { GetRecordKey(volume, r.Snapshot), GetNameKey(volume, r.Name) });
+            await volumes.TryOperateAsync(new ObjectOperation().RemoveOmapKeys(keys), cancellationToken).ConfigureAwait(false);
         }
     }
 
-    private static string RecordKey(string volume, ulong snapshot) => RecordKey(volume, Digits(snapshot));
+    private static string GetRecordKey(string volume, ulong snapshot) => GetRecordKey(volume, FormatSnapshotId(snapshot));
 
-    private static string RecordKey(string volume, string digits) => $"{RecordPrefix}{volume}/{digits}";
+    private static string GetRecordKey(string volume, string digits) => $"{RecordPrefix}{volume}/{digits}";
 
-    private static string NameKey(string volume, string name) => $"snapshot-name/{volume}/{name}";
+    private static string GetNameKey(string volume, string name) => $"snapshot-name/{volume}/{name}";
 
-    private static string Digits(ulong snapshot) => snapshot.ToString("x16", CultureInfo.InvariantCulture);
+    private static string FormatSnapshotId(ulong snapshot) => snapshot.ToString("x16", CultureInfo.InvariantCulture);
 }

@@ -7,7 +7,7 @@ using Google.Protobuf;
 
 namespace Cairn.Volumes.Directory;
 
-/// <summary>Which volumes a pool has: the omap of its object "volumes", as volumes.proto describes it.</summary>
+/// <summary>The list of a pool's volumes, stored in the omap of its "volumes" object as described in volumes.proto.</summary>
 /// <remarks>Every change is a compare-and-swap. If two clients change the same entry, one of them retries.</remarks>
 internal sealed class VolumeDirectory(PoolContext pool)
 {
@@ -18,19 +18,19 @@ internal sealed class VolumeDirectory(PoolContext pool)
 
     public PoolContext Pool => pool;
 
-    /// <exception cref="VolumeNotFoundException">There is no volume of this name.</exception>
+    /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
     public async Task<StoredVolume> GetAsync(string name, CancellationToken cancellationToken)
     {
         string? id = await FindIdAsync(name, cancellationToken).ConfigureAwait(false);
         StoredVolume? found = id is null ? null : (await ReadAsync([id], cancellationToken).ConfigureAwait(false)).GetValueOrDefault(id);
-        return found ?? throw new VolumeNotFoundException($"there is no volume '{name}' in pool '{pool.PoolName}'");
+        return found ?? throw new VolumeNotFoundException($"volume '{name}' does not exist in pool '{pool.PoolName}'");
     }
 
-    /// <returns>Null if there is no volume with this id.</returns>
+    /// <returns>The volume, or null if there is none with this ID.</returns>
     public async Task<StoredVolume?> FindAsync(string id, CancellationToken cancellationToken) =>
         (await ReadAsync([id], cancellationToken).ConfigureAwait(false)).GetValueOrDefault(id);
 
-    /// <returns>The volumes that exist, by id.</returns>
+    /// <returns>The volumes that exist, by ID.</returns>
     public async Task<IReadOnlyDictionary<string, StoredVolume>> ReadAsync(IEnumerable<string> ids, CancellationToken cancellationToken)
     {
         IReadOnlyDictionary<string, byte[]> found = await GetOmapAsync(
@@ -38,7 +38,7 @@ internal sealed class VolumeDirectory(PoolContext pool)
         return found.Values.Select(static v => new StoredVolume(v)).ToDictionary(static v => v.Record.Id, StringComparer.Ordinal);
     }
 
-    /// <summary>All volumes, in the order of their ids.</summary>
+    /// <summary>Lists all volumes, ordered by ID.</summary>
     public async IAsyncEnumerable<StoredVolume> ListAsync([EnumeratorCancellation] CancellationToken cancellationToken)
     {
         string after = RecordPrefix;
@@ -61,7 +61,7 @@ internal sealed class VolumeDirectory(PoolContext pool)
         }
     }
 
-    /// <exception cref="VolumeExistsException">The name is taken.</exception>
+    /// <exception cref="VolumeExistsException">The name is already in use.</exception>
     public async Task AddAsync(VolumeRecord record, CancellationToken cancellationToken)
     {
         ObjectOperation add = new ObjectOperation()
@@ -69,34 +69,34 @@ internal sealed class VolumeDirectory(PoolContext pool)
             .CompareOmap(NamePrefix + record.Name, ValueComparison.Equal, default)
             .SetOmap(
             [
-                Entry(NamePrefix + record.Name, Encoding.UTF8.GetBytes(record.Id)),
-                Entry(RecordPrefix + record.Id, record.ToByteArray()),
+                CreateEntry(NamePrefix + record.Name, Encoding.UTF8.GetBytes(record.Id)),
+                CreateEntry(RecordPrefix + record.Id, record.ToByteArray()),
             ]);
-        if (!await TryAsync(add, cancellationToken).ConfigureAwait(false))
+        if (!await TryOperateAsync(add, cancellationToken).ConfigureAwait(false))
         {
-            throw Taken(record.Name);
+            throw CreateExistsException(record.Name);
         }
     }
 
-    /// <summary>Changes a volume's record, and retries if somebody else changed it meanwhile.</summary>
+    /// <summary>Updates a volume's record, retrying if another client changed it concurrently.</summary>
     /// <param name="change">Modifies the copy that it is given. It may be called more than once.</param>
-    /// <returns>The record as it is now.</returns>
-    /// <exception cref="VolumeNotFoundException">There is no such volume.</exception>
-    public async Task<VolumeRecord> ChangeAsync(string name, Action<VolumeRecord> change, CancellationToken cancellationToken)
+    /// <returns>The updated record.</returns>
+    /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
+    public async Task<VolumeRecord> UpdateAsync(string name, Action<VolumeRecord> change, CancellationToken cancellationToken)
     {
         while (true)
         {
             StoredVolume before = await GetAsync(name, cancellationToken).ConfigureAwait(false);
             VolumeRecord after = before.Record.Clone();
             change(after);
-            if (await TryAsync(Replace(before, after), cancellationToken).ConfigureAwait(false))
+            if (await TryOperateAsync(BuildReplaceOperation(before, after), cancellationToken).ConfigureAwait(false))
             {
                 return after;
             }
         }
     }
 
-    /// <exception cref="VolumeExistsException">The new name is taken.</exception>
+    /// <exception cref="VolumeExistsException">The new name is already in use.</exception>
     public async Task RenameAsync(string name, string newName, CancellationToken cancellationToken)
     {
         while (true)
@@ -104,37 +104,37 @@ internal sealed class VolumeDirectory(PoolContext pool)
             StoredVolume before = await GetAsync(name, cancellationToken).ConfigureAwait(false);
             VolumeRecord after = before.Record.Clone();
             after.Name = newName;
-            ObjectOperation rename = Replace(before, after)
+            ObjectOperation rename = BuildReplaceOperation(before, after)
                 .RemoveOmapKeys([NamePrefix + name])
                 .CompareOmap(NamePrefix + newName, ValueComparison.Equal, default)
-                .SetOmap([Entry(NamePrefix + newName, Encoding.UTF8.GetBytes(after.Id))]);
-            if (await TryAsync(rename, cancellationToken).ConfigureAwait(false))
+                .SetOmap([CreateEntry(NamePrefix + newName, Encoding.UTF8.GetBytes(after.Id))]);
+            if (await TryOperateAsync(rename, cancellationToken).ConfigureAwait(false))
             {
                 return;
             }
 
             if (await FindIdAsync(newName, cancellationToken).ConfigureAwait(false) is not null)
             {
-                throw Taken(newName);
+                throw CreateExistsException(newName);
             }
         }
     }
 
-    /// <summary>Takes the volume out of the directory.</summary>
-    /// <returns>False: it was changed meanwhile.</returns>
+    /// <summary>Removes the volume from the directory.</summary>
+    /// <returns>False if the record has changed since it was read.</returns>
     public Task<bool> TryRemoveAsync(StoredVolume volume, CancellationToken cancellationToken) =>
-        TryAsync(
+        TryOperateAsync(
             new ObjectOperation()
                 .CompareOmap(RecordPrefix + volume.Record.Id, ValueComparison.Equal, volume.Bytes)
                 .RemoveOmapKeys([RecordPrefix + volume.Record.Id, NamePrefix + volume.Record.Name]),
             cancellationToken);
 
-    private VolumeExistsException Taken(string name) => new($"pool '{pool.PoolName}' has a volume '{name}' already");
+    private VolumeExistsException CreateExistsException(string name) => new($"volume '{name}' already exists in pool '{pool.PoolName}'");
 
-    private static ObjectOperation Replace(StoredVolume before, VolumeRecord after) =>
+    private static ObjectOperation BuildReplaceOperation(StoredVolume before, VolumeRecord after) =>
         new ObjectOperation()
             .CompareOmap(RecordPrefix + after.Id, ValueComparison.Equal, before.Bytes)
-            .SetOmap([Entry(RecordPrefix + after.Id, after.ToByteArray())]);
+            .SetOmap([CreateEntry(RecordPrefix + after.Id, after.ToByteArray())]);
 
     private async Task<string?> FindIdAsync(string name, CancellationToken cancellationToken) =>
         (await GetOmapAsync([NamePrefix + name], cancellationToken).ConfigureAwait(false)).Values.FirstOrDefault() is { } id
@@ -149,7 +149,7 @@ internal sealed class VolumeDirectory(PoolContext pool)
         }
         catch (ObjectNotFoundException)
         {
-            return new OmapPage([], More: false); // Nobody has made a volume here yet.
+            return new OmapPage([], More: false); // No volume has been created in this pool yet.
         }
     }
 
@@ -166,7 +166,7 @@ internal sealed class VolumeDirectory(PoolContext pool)
     }
 
     /// <returns>False if an entry has changed since it was read.</returns>
-    internal async Task<bool> TryAsync(ObjectOperation operation, CancellationToken cancellationToken)
+    internal async Task<bool> TryOperateAsync(ObjectOperation operation, CancellationToken cancellationToken)
     {
         try
         {
@@ -179,5 +179,5 @@ internal sealed class VolumeDirectory(PoolContext pool)
         }
     }
 
-    internal static KeyValuePair<string, ReadOnlyMemory<byte>> Entry(string key, byte[] value) => new(key, value);
+    internal static KeyValuePair<string, ReadOnlyMemory<byte>> CreateEntry(string key, byte[] value) => new(key, value);
 }

@@ -1,6 +1,6 @@
 namespace Cairn.Volumes.Snapshots;
 
-/// <summary>An immutable set of bytes of a volume, as sorted ranges that don't touch each other.</summary>
+/// <summary>An immutable set of byte ranges in a volume, sorted and non-adjacent.</summary>
 internal sealed class RangeSet
 {
     public RangeSet(IEnumerable<(long Start, long End)> ranges)
@@ -28,14 +28,14 @@ internal sealed class RangeSet
     public long Length => Ranges.Sum(static r => r.End - r.Start);
 
     /// <summary>Returns the intersection.</summary>
-    public RangeSet And(RangeSet other)
+    public RangeSet Intersect(RangeSet other)
     {
         List<(long, long)> common = [];
         for (int i = 0, k = 0; i < Ranges.Count && k < other.Ranges.Count;)
         {
             (long Start, long End) a = Ranges[i];
             (long Start, long End) b = other.Ranges[k];
-            // If the two don't overlap, this range is empty and gets dropped.
+            // If the two do not overlap, this range is empty and is dropped.
             common.Add((Math.Max(a.Start, b.Start), Math.Min(a.End, b.End)));
             i += a.End <= b.End ? 1 : 0;
             k += b.End <= a.End ? 1 : 0;
@@ -58,7 +58,7 @@ internal sealed class RangeSet
                 at = Math.Max(at, other.Ranges[k].End);
                 if (at >= end)
                 {
-                    break; // It may reach into the next one, too.
+                    break; // It may also overlap the next range.
                 }
             }
 

@@ -4,72 +4,74 @@ using Cairn.Volumes.Format;
 namespace Cairn.Volumes.Snapshots;
 
 /// <summary>
-/// Tracks a volume's size, and its overlap with its parent, at each of its snapshots. The volume's record notes them whenever they change,
-/// so they are known for every snapshot, whoever took it.
+/// Tracks a volume's size and parent overlap at each of its snapshots. Both are saved in the volume's record whenever they change, so they
+/// are known for every snapshot, regardless of which client created it.
 /// </summary>
 internal static class SizeHistory
 {
-    /// <summary>The record must stay small, because it is also the note that goes into the trash with the volume.</summary>
-    private const int EntriesMax = 24;
+    /// <summary>The record must stay small, because it is also stored as the trash entry when the volume is removed.</summary>
+    private const int MaxEntries = 24;
 
-    /// <summary>Returns the volume's sizes at a snapshot. The result's <see cref="PastSize.UpTo"/> is meaningless.</summary>
-    public static PastSize At(VolumeRecord record, ulong snapshot) =>
-        record.PastSizes.FirstOrDefault(p => p.UpTo >= snapshot) ?? Now(record);
+    /// <summary>Returns the volume's sizes at a snapshot. The result's <see cref="SizeHistoryEntry.UpTo"/> is meaningless.</summary>
+    public static SizeHistoryEntry GetAtSnapshot(VolumeRecord record, ulong snapshot) =>
+        record.SizeHistory.FirstOrDefault(p => p.UpTo >= snapshot) ?? GetCurrent(record);
 
     /// <summary>Changes the sizes, and preserves the old ones for the existing snapshots.</summary>
     /// <param name="snapshots">The volume's snapshots, in ascending order.</param>
-    /// <exception cref="VolumeException">There is no room for so much history.</exception>
-    public static void Change(VolumeRecord record, IReadOnlyList<ulong> snapshots, Action<VolumeRecord> change)
+    /// <exception cref="VolumeException">The size history is full.</exception>
+    public static void Update(VolumeRecord record, IReadOnlyList<ulong> snapshots, Action<VolumeRecord> change)
     {
-        PastSize before = Now(record);
+        SizeHistoryEntry before = GetCurrent(record);
         change(record);
         before.UpTo = snapshots.Count > 0 ? snapshots[^1] : 0;
-        if (before.UpTo > (record.PastSizes.Count > 0 ? record.PastSizes[^1].UpTo : 0))
+        if (before.UpTo > (record.SizeHistory.Count > 0 ? record.SizeHistory[^1].UpTo : 0))
         {
-            record.PastSizes.Add(before);
+            record.SizeHistory.Add(before);
         }
 
         Prune(record, snapshots);
-        if (record.PastSizes.Count > EntriesMax)
+        if (record.SizeHistory.Count > MaxEntries)
         {
             throw new VolumeException(
                 ErrorCode.LimitExceeded,
-                $"volume '{record.Name}' was resized {EntriesMax} times, each time with new snapshots since: remove the oldest first");
+                $"cannot resize volume '{record.Name}': its snapshots already span {MaxEntries} size changes; "
+                + "remove the oldest snapshots first");
         }
     }
 
     /// <summary>Drops entries that no snapshot uses any more, and the parent if nothing needs it.</summary>
     public static void Prune(VolumeRecord record, IReadOnlyList<ulong> snapshots)
     {
-        PastSize[] all = [.. record.PastSizes];
-        record.PastSizes.Clear();
-        PastSize next = Now(record);
+        SizeHistoryEntry[] all = [.. record.SizeHistory];
+        record.SizeHistory.Clear();
+        SizeHistoryEntry next = GetCurrent(record);
         for (int i = all.Length - 1; i >= 0; i--)
         {
             ulong after = i > 0 ? all[i - 1].UpTo : 0;
-            if (snapshots.Any(s => s > after && s <= all[i].UpTo) && !IsSame(all[i], next))
+            if (snapshots.Any(s => s > after && s <= all[i].UpTo) && !HaveSameSizes(all[i], next))
             {
-                record.PastSizes.Insert(0, all[i]);
+                record.SizeHistory.Insert(0, all[i]);
                 next = all[i]; // The next earlier entry is compared with this one, not with a dropped one.
             }
         }
 
-        if (record.Parent is { Size: 0 } && record.PastSizes.All(static p => p.ParentSize == 0))
+        if (record.Parent is { Size: 0 } && record.SizeHistory.All(static p => p.ParentSize == 0))
         {
             record.Parent = null;
         }
 
-        record.Needs.Remove(StoredVolume.NeedsParent);
+        record.RequiredFeatures.Remove(StoredVolume.ParentFeature);
         if (record.Parent is { Size: > 0 })
         {
-            record.Needs.Add(StoredVolume.NeedsParent);
+            record.RequiredFeatures.Add(StoredVolume.ParentFeature);
         }
     }
 
-    private static PastSize Now(VolumeRecord record) => new()
+    private static SizeHistoryEntry GetCurrent(VolumeRecord record) => new()
     {
-        Size = record.Size, SizeBefore = record.SizeBefore, ParentSize = record.Parent?.Size ?? 0,
+        Size = record.Size, PreviousSize = record.PreviousSize, ParentSize = record.Parent?.Size ?? 0,
     };
 
-    private static bool IsSame(PastSize a, PastSize b) => (a.Size, a.SizeBefore, a.ParentSize) == (b.Size, b.SizeBefore, b.ParentSize);
+    private static bool HaveSameSizes(SizeHistoryEntry a, SizeHistoryEntry b) =>
+        (a.Size, a.PreviousSize, a.ParentSize) == (b.Size, b.PreviousSize, b.ParentSize);
 }

@@ -4,12 +4,12 @@ using System.Numerics;
 namespace Cairn.Volumes.Writing;
 
 /// <summary>
-/// Records which objects of a volume exist, as known to its only writer. There is one bit for each object, loaded in chunks on first use.
-/// Reading, discarding or zeroing a missing object then costs no operation. Thread-safe.
+/// The object map of a volume, as known to its exclusive writer. It has one bit per object and is loaded in chunks on first use. Reading,
+/// discarding or zeroing a nonexistent object then requires no OSD operation. Thread-safe.
 /// </summary>
 internal sealed class ObjectBitmap
 {
-    /// <summary>1 TiB in objects of 4 MiB, for 32 KiB of memory.</summary>
+    /// <summary>Covers 1 TiB of 4 MiB objects with 32 KiB of memory.</summary>
     public const int ChunkObjects = 1 << 18;
 
     private const int BitsPerWord = 64;
@@ -17,16 +17,16 @@ internal sealed class ObjectBitmap
     private readonly Lock _lock = new();
     private ulong[]?[] _chunks = new ulong[]?[4];
 
-    public static int ChunkOf(long number) => (int)(number / ChunkObjects);
+    public static int GetChunkIndex(long number) => (int)(number / ChunkObjects);
 
-    /// <summary>Whether anything is known of the object.</summary>
-    public bool Knows(long number) => ChunkAt(ChunkOf(number)) is not null;
+    /// <summary>Whether the chunk that contains the object has been loaded.</summary>
+    public bool IsLoaded(long number) => GetChunk(GetChunkIndex(number)) is not null;
 
     /// <param name="exists">
-    /// Records which objects of a chunk exist, starting at its first. Objects beyond the given bits count as existing: the volume may have
-    /// grown without our knowledge, and somebody may have written there.
+    /// Which objects of the chunk exist, starting with its first. Objects beyond the given bits are assumed to exist, because the volume
+    /// may have been grown and written to by another client.
     /// </param>
-    public void Learn(int chunk, BitArray exists)
+    public void LoadChunk(int chunk, BitArray exists)
     {
         ulong[] words = new ulong[ChunkObjects / BitsPerWord];
         for (int i = 0; i < ChunkObjects; i++)
@@ -42,40 +42,42 @@ internal sealed class ObjectBitmap
                 Array.Resize(ref chunks, Math.Max(chunk + 1, chunks.Length * 2));
             }
 
-            chunks[chunk] ??= words; // Keep a chunk that is already there: it may record newer writes.
+            chunks[chunk] ??= words; // Keep an existing chunk, because it may record newer writes.
             Volatile.Write(ref _chunks, chunks);
         }
     }
 
-    /// <summary>Whether the object may exist. For an unknown object this is true, so that the caller asks the cluster.</summary>
+    /// <summary>
+    /// Whether the object may exist. It is true if the object's state is unknown, so that the caller queries the cluster.
+    /// </summary>
     public bool MayExist(long number) =>
-        ChunkAt(ChunkOf(number)) is not { } words || (Volatile.Read(ref words[WordOf(number)]) & BitOf(number)) != 0;
+        GetChunk(GetChunkIndex(number)) is not { } words || (Volatile.Read(ref words[GetWordIndex(number)]) & GetBitMask(number)) != 0;
 
     public void Add(long number)
     {
-        ref ulong word = ref ChunkAt(ChunkOf(number))![WordOf(number)];
-        if ((Volatile.Read(ref word) & BitOf(number)) == 0)
+        ref ulong word = ref GetChunk(GetChunkIndex(number))![GetWordIndex(number)];
+        if ((Volatile.Read(ref word) & GetBitMask(number)) == 0)
         {
-            Interlocked.Or(ref word, BitOf(number));
+            Interlocked.Or(ref word, GetBitMask(number));
         }
     }
 
-    public void Remove(long number) => Interlocked.And(ref ChunkAt(ChunkOf(number))![WordOf(number)], ~BitOf(number));
+    public void Remove(long number) => Interlocked.And(ref GetChunk(GetChunkIndex(number))![GetWordIndex(number)], ~GetBitMask(number));
 
     /// <returns>
-    /// Returns the first object that may exist, from <paramref name="from"/> up to but excluding <paramref name="to"/>. If there is none,
-    /// it returns <paramref name="to"/>.
+    /// The first object from <paramref name="from"/> up to but excluding <paramref name="to"/> that may exist, or <paramref name="to"/> if
+    /// there is none.
     /// </returns>
-    public long NextOf(long from, long to)
+    public long FindNext(long from, long to)
     {
         while (from < to)
         {
-            if (ChunkAt(ChunkOf(from)) is not { } words)
+            if (GetChunk(GetChunkIndex(from)) is not { } words)
             {
                 return from;
             }
 
-            ulong rest = Volatile.Read(ref words[WordOf(from)]) >> (int)(from % BitsPerWord);
+            ulong rest = Volatile.Read(ref words[GetWordIndex(from)]) >> (int)(from % BitsPerWord);
             if (rest != 0)
             {
                 return Math.Min(to, from + BitOperations.TrailingZeroCount(rest));
@@ -87,13 +89,13 @@ internal sealed class ObjectBitmap
         return to;
     }
 
-    private ulong[]? ChunkAt(int chunk)
+    private ulong[]? GetChunk(int chunk)
     {
         ulong[]?[] chunks = Volatile.Read(ref _chunks);
         return chunk < chunks.Length ? Volatile.Read(ref chunks[chunk]) : null;
     }
 
-    private static int WordOf(long number) => (int)(number % ChunkObjects) / BitsPerWord;
+    private static int GetWordIndex(long number) => (int)(number % ChunkObjects) / BitsPerWord;
 
-    private static ulong BitOf(long number) => 1UL << (int)(number % BitsPerWord);
+    private static ulong GetBitMask(long number) => 1UL << (int)(number % BitsPerWord);
 }

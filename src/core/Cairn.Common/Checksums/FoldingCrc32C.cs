@@ -7,27 +7,27 @@ using System.Runtime.Intrinsics.X86;
 namespace Cairn.Common.Checksums;
 
 /// <summary>
-/// CRC-32C by folding: four wide registers take in four blocks at a time, each carry-less multiplied past the blocks behind it. What is
-/// left at the end has the same remainder as all the data, and goes through the serial instruction.
+/// Computes CRC-32C by folding. Four wide registers consume four blocks at a time, and each is shifted past the following blocks by
+/// carry-less multiplication. The final value has the same remainder as the entire input and is reduced with the serial instruction.
 /// </summary>
 internal static class FoldingCrc32C
 {
-    /// <summary>For less data, the setup costs more than it gains.</summary>
-    public const int BytesMin = 256;
+    /// <summary>Below this size, the setup costs more than it gains.</summary>
+    public const int MinBytes = 256;
 
-    public const int WideBytesMin = 512;
+    public const int MinWideBytes = 512;
 
-    private static readonly (ulong Low, ulong High) Over64 = Crc32CPolynomial.FoldOver(64);
-    private static readonly (ulong Low, ulong High) Over256 = Crc32CPolynomial.FoldOver(256);
-    private static readonly (ulong Low, ulong High) Over32 = Crc32CPolynomial.FoldOver(32);
-    private static readonly (ulong Low, ulong High) Over128 = Crc32CPolynomial.FoldOver(128);
+    private static readonly (ulong Low, ulong High) Fold64 = Crc32CPolynomial.GetFoldConstants(64);
+    private static readonly (ulong Low, ulong High) Fold256 = Crc32CPolynomial.GetFoldConstants(256);
+    private static readonly (ulong Low, ulong High) Fold32 = Crc32CPolynomial.GetFoldConstants(32);
+    private static readonly (ulong Low, ulong High) Fold128 = Crc32CPolynomial.GetFoldConstants(128);
 
-    /// <summary>Takes in whole groups of 256 bytes, at least one, with 512-bit registers.</summary>
-    [MethodImpl(MethodImplOptions.AggressiveOptimization)] // It is hot at once, and tiering would optimise it late.
-    public static uint UpdateWide(uint state, ref ReadOnlySpan<byte> data)
+    /// <summary>Consumes one or more full groups of 256 bytes, using 512-bit registers.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)] // Hot from the start; tiered compilation would optimize it too late.
+    public static uint Update512(uint state, ref ReadOnlySpan<byte> data)
     {
         ref byte at = ref MemoryMarshal.GetReference(data);
-        Vector512<ulong> far = Vector512.Create(Vector256.Create(Vector128.Create(Over256.Low, Over256.High)));
+        Vector512<ulong> far = Vector512.Create(Vector256.Create(Vector128.Create(Fold256.Low, Fold256.High)));
         Vector512<ulong> a = Load512(ref at, 0) ^ Vector512.CreateScalar((ulong)state);
         Vector512<ulong> b = Load512(ref at, 64);
         Vector512<ulong> c = Load512(ref at, 128);
@@ -41,7 +41,7 @@ internal static class FoldingCrc32C
             d = Fold(d, far) ^ Load512(ref at, done + 192);
         }
 
-        Vector512<ulong> near = Vector512.Create(Vector256.Create(Vector128.Create(Over64.Low, Over64.High)));
+        Vector512<ulong> near = Vector512.Create(Vector256.Create(Vector128.Create(Fold64.Low, Fold64.High)));
         b ^= Fold(a, near);
         c ^= Fold(b, near);
         d ^= Fold(c, near);
@@ -49,12 +49,12 @@ internal static class FoldingCrc32C
         return Reduce(Reduce(0, d.GetLower()), d.GetUpper());
     }
 
-    /// <summary>Takes in whole groups of 128 bytes, at least one, with 256-bit registers.</summary>
-    [MethodImpl(MethodImplOptions.AggressiveOptimization)] // It is hot at once, and tiering would optimise it late.
-    public static uint Update(uint state, ref ReadOnlySpan<byte> data)
+    /// <summary>Consumes one or more full groups of 128 bytes, using 256-bit registers.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)] // Hot from the start; tiered compilation would optimize it too late.
+    public static uint Update256(uint state, ref ReadOnlySpan<byte> data)
     {
         ref byte at = ref MemoryMarshal.GetReference(data);
-        Vector256<ulong> far = Vector256.Create(Vector128.Create(Over128.Low, Over128.High));
+        Vector256<ulong> far = Vector256.Create(Vector128.Create(Fold128.Low, Fold128.High));
         Vector256<ulong> a = Load256(ref at, 0) ^ Vector256.CreateScalar((ulong)state);
         Vector256<ulong> b = Load256(ref at, 32);
         Vector256<ulong> c = Load256(ref at, 64);
@@ -68,7 +68,7 @@ internal static class FoldingCrc32C
             d = Fold(d, far) ^ Load256(ref at, done + 96);
         }
 
-        Vector256<ulong> near = Vector256.Create(Vector128.Create(Over32.Low, Over32.High));
+        Vector256<ulong> near = Vector256.Create(Vector128.Create(Fold32.Low, Fold32.High));
         b ^= Fold(a, near);
         c ^= Fold(b, near);
         d ^= Fold(c, near);

@@ -7,13 +7,13 @@ namespace Cairn;
 /// </remarks>
 public enum ErrorCode
 {
-    /// <summary>The operation failed for a reason that has no code of its own, or that an older daemon reported.</summary>
+    /// <summary>The operation failed, and either no more specific code applies or the daemon is too old to report one.</summary>
     Failed = 1,
 
     /// <summary>An unexpected exception occurred. This is a bug.</summary>
     Internal = 2,
 
-    /// <summary>The command line is invalid. Nothing was attempted.</summary>
+    /// <summary>The command line is invalid. The command was not run.</summary>
     Usage = 3,
 
     /// <summary>The command was interrupted.</summary>
@@ -25,25 +25,25 @@ public enum ErrorCode
     /// <summary>A name is empty or contains characters that are not allowed.</summary>
     InvalidName = 6,
 
-    /// <summary>Something that has no more specific code does not exist.</summary>
+    /// <summary>The requested item does not exist, and no more specific code applies.</summary>
     NotFound = 7,
 
-    /// <summary>The name or ID is already taken.</summary>
+    /// <summary>The name or ID is already in use.</summary>
     AlreadyExists = 8,
 
     /// <summary>The current state of the cluster does not allow the change.</summary>
     Refused = 9,
 
-    /// <summary>The operation can lose data or access, and requires explicit confirmation.</summary>
+    /// <summary>The operation can cause loss of data or access, and requires explicit confirmation.</summary>
     ConfirmationRequired = 10,
 
     /// <summary>The operation would exceed a limit.</summary>
     LimitExceeded = 11,
 
-    /// <summary>Something else changed the same state at the same time. Try again.</summary>
+    /// <summary>Another client or daemon changed the same state concurrently. Retry the operation.</summary>
     ConcurrentChange = 12,
 
-    /// <summary>The item cannot be removed or changed while something else uses it.</summary>
+    /// <summary>The item cannot be removed or changed while it is in use.</summary>
     InUse = 13,
 
     /// <summary>The directory, device or CRUSH bucket is not empty.</summary>
@@ -52,13 +52,13 @@ public enum ErrorCode
     /// <summary>The operation did not complete in time.</summary>
     TimedOut = 15,
 
-    /// <summary>A daemon cannot serve the request at the moment.</summary>
+    /// <summary>A daemon is temporarily unable to serve the request.</summary>
     Unavailable = 16,
 
-    /// <summary>This version does not support the operation.</summary>
+    /// <summary>This release does not support the operation.</summary>
     NotSupported = 17,
 
-    /// <summary>A daemon or this program must be upgraded first.</summary>
+    /// <summary>A daemon or this client must be upgraded first.</summary>
     UpgradeRequired = 18,
 
     /// <summary>A file, device or network operation failed.</summary>
@@ -70,19 +70,19 @@ public enum ErrorCode
     /// <summary>The local user lacks a required permission.</summary>
     FileAccessDenied = 102,
 
-    /// <summary>The path is a different kind of file than the command requires.</summary>
+    /// <summary>The path has the wrong file type, such as a directory instead of a regular file.</summary>
     WrongFileType = 103,
 
-    /// <summary>Writing the object would create a file outside the target directory.</summary>
+    /// <summary>Downloading the object would create a file outside the target directory.</summary>
     UnsafePath = 104,
 
-    /// <summary>The input is damaged or is not in the expected format.</summary>
+    /// <summary>The input file is corrupt or is not in the expected format.</summary>
     FileCorrupt = 105,
 
-    /// <summary>The input ends prematurely.</summary>
+    /// <summary>The input file is truncated.</summary>
     FileTruncated = 106,
 
-    /// <summary>A helper program or daemon could not be started, or exited with an error.</summary>
+    /// <summary>A helper process or daemon could not be started, or exited with an error.</summary>
     ProgramFailed = 107,
 
     /// <summary>The configuration file cannot be found or read.</summary>
@@ -91,7 +91,7 @@ public enum ErrorCode
     /// <summary>The configuration contains a syntax error.</summary>
     ConfigSyntax = 201,
 
-    /// <summary>No option or variable has this name.</summary>
+    /// <summary>The configuration option or variable is unknown.</summary>
     OptionUnknown = 202,
 
     /// <summary>The value is not valid for the option.</summary>
@@ -118,7 +118,7 @@ public enum ErrorCode
     /// <summary>The cluster rejects the certificate, usually because it was revoked or its daemon was removed.</summary>
     CertificateRejected = 304,
 
-    /// <summary>The join token is unknown, used, expired or revoked.</summary>
+    /// <summary>The join token is unknown, has already been used, has expired or was revoked.</summary>
     TokenInvalid = 305,
 
     /// <summary>The client does not exist.</summary>
@@ -172,7 +172,7 @@ public enum ErrorCode
     /// <summary>PGs are still mapped to the OSD.</summary>
     OsdHasPgs = 506,
 
-    /// <summary>The remaining OSDs cannot hold the data.</summary>
+    /// <summary>The remaining OSDs do not have enough free space for the data.</summary>
     InsufficientCapacity = 507,
 
     /// <summary>The pool does not exist.</summary>
@@ -235,10 +235,10 @@ public enum ErrorCode
     /// <summary>The cluster, an OSD or a local disk is full.</summary>
     NoSpace = 807,
 
-    /// <summary>The pool's quota is exhausted.</summary>
+    /// <summary>The pool has reached its quota.</summary>
     QuotaExceeded = 808,
 
-    /// <summary>The operation was applied, but the data that it read was lost.</summary>
+    /// <summary>The operation was applied, but the results of its read sub-operations are no longer available.</summary>
     ResultsLost = 809,
 
     /// <summary>The operation may or may not have been applied.</summary>
@@ -250,7 +250,7 @@ public enum ErrorCode
     /// <summary>The object was changed or removed while it was being read.</summary>
     ObjectChanged = 812,
 
-    /// <summary>No readable copy exists, or the stored data is inconsistent.</summary>
+    /// <summary>No readable replica exists, or the stored data is inconsistent.</summary>
     DataCorrupt = 813,
 
     /// <summary>The volume does not exist.</summary>
@@ -259,7 +259,7 @@ public enum ErrorCode
     /// <summary>A volume with this name already exists.</summary>
     VolumeExists = 901,
 
-    /// <summary>The volume is open for writing elsewhere.</summary>
+    /// <summary>Another client has the volume open for writing.</summary>
     VolumeInUse = 902,
 
     /// <summary>Another client has taken over the volume's exclusive lock.</summary>
@@ -274,7 +274,7 @@ public enum ErrorCode
     /// <summary>The volume is in the trash.</summary>
     VolumeInTrash = 906,
 
-    /// <summary>Clones depend on the volume or snapshot.</summary>
+    /// <summary>Cloned volumes depend on the volume or snapshot.</summary>
     VolumeHasClones = 907,
 
     /// <summary>The volume is already attached to this host.</summary>
@@ -286,7 +286,7 @@ public enum ErrorCode
     /// <summary>The volume's block device is mounted or open.</summary>
     VolumeMounted = 910,
 
-    /// <summary>No file system of the volume is mounted on this host.</summary>
+    /// <summary>The volume has no file system mounted on this host.</summary>
     VolumeNotMounted = 911,
 
     /// <summary>The snapshot does not exist.</summary>
@@ -298,7 +298,7 @@ public enum ErrorCode
     /// <summary>The snapshot is being removed.</summary>
     SnapshotRemoving = 914,
 
-    /// <summary>The volume does not match the starting point of the diff.</summary>
+    /// <summary>The volume does not match the diff's start snapshot.</summary>
     DiffMismatch = 915,
 
     /// <summary>The directory or device contains no OSD or monitor store.</summary>
@@ -310,10 +310,10 @@ public enum ErrorCode
     /// <summary>Another process has the store open.</summary>
     StoreInUse = 1002,
 
-    /// <summary>The store or device belongs to another daemon, or its devices do not belong together.</summary>
+    /// <summary>The store or device belongs to another daemon, or the devices belong to different stores.</summary>
     StoreMismatch = 1003,
 
-    /// <summary>The store is damaged, or its disk has failed.</summary>
+    /// <summary>The store is corrupt, or its device has failed.</summary>
     StoreFailed = 1004,
 
     /// <summary>The device that holds the store's WAL and index is missing.</summary>

@@ -6,26 +6,26 @@ using Cairn.Crush.Mapping;
 namespace Cairn.Crush.Binary;
 
 /// <summary>
-/// Reads Ceph's compiled form. A count is believed only as far as the bytes behind it go, so a few bad bytes cannot ask for gigabytes.
+/// Reads Ceph's compiled format. Each count is checked against the remaining input, so a few corrupt bytes cannot cause a huge allocation.
 /// </summary>
 internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
 {
     private readonly ReadOnlySpan<byte> _bytes = bytes;
-    private int _at;
+    private int _offset;
 
     // The format stores straw lengths although they follow from the weights. They are checked once the tunables are known.
     private readonly List<(int Bucket, uint[] Weights, uint[] Lengths)> _straws = [];
 
     public CrushMap Read()
     {
-        if (U32() != CrushBinary.Magic)
+        if (ReadUInt32() != CrushBinary.Magic)
         {
-            throw new CrushException(ErrorCode.CrushMapInvalid, "these bytes are no compiled CRUSH map: they do not begin as one");
+            throw new CrushException(ErrorCode.CrushMapInvalid, "not a compiled CRUSH map: bad magic number");
         }
 
-        int slots = Count(sizeof(uint), "buckets");
-        int ruleSlots = Count(sizeof(uint), "rules");
-        S32(); // The number of devices: it follows from their ids.
+        int slots = ReadCount(sizeof(uint), "buckets");
+        int ruleSlots = ReadCount(sizeof(uint), "rules");
+        ReadInt32(); // The number of devices, which can be derived from their ids.
         var buckets = ImmutableSortedDictionary.CreateBuilder<int, CrushBucket>();
         for (int slot = 0; slot < slots; slot++)
         {
@@ -38,19 +38,19 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
         var rules = ImmutableSortedDictionary.CreateBuilder<int, CrushRule>();
         for (int id = 0; id < ruleSlots; id++)
         {
-            if (U32() != 0)
+            if (ReadUInt32() != 0)
             {
                 rules.Add(id, ReadRule(id));
             }
         }
 
-        ImmutableSortedDictionary<int, string> types = Names("type");
-        ImmutableSortedDictionary<int, string> names = Names("item");
-        ImmutableSortedDictionary<int, string> ruleNames = Names("rule");
+        ImmutableSortedDictionary<int, string> types = ReadNames("type");
+        ImmutableSortedDictionary<int, string> names = ReadNames("item");
+        ImmutableSortedDictionary<int, string> ruleNames = ReadNames("rule");
         CrushTunables tunables = ReadTunables();
-        ImmutableSortedDictionary<int, int> deviceClasses = Numbers("device");
-        ImmutableSortedDictionary<int, string> classes = AtEnd ? ImmutableSortedDictionary<int, string>.Empty : Names("class");
-        ImmutableSortedDictionary<ShadowKey, int> shadows = ReadShadows();
+        ImmutableSortedDictionary<int, int> deviceClasses = ReadIdMap("device");
+        ImmutableSortedDictionary<int, string> classes = AtEnd ? ImmutableSortedDictionary<int, string>.Empty : ReadNames("class");
+        ImmutableSortedDictionary<ShadowKey, int> shadows = ReadShadowBuckets();
         CrushMap map = new()
         {
             Tunables = tunables,
@@ -64,36 +64,36 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
             Shadows = shadows,
             ChooseArgs = ReadChooseArgs(),
         };
-        RequireStraws(tunables);
+        ValidateStrawLengths(tunables);
         map.Validate();
         return map;
     }
 
     private CrushBucket? ReadBucket(int slot)
     {
-        uint algorithm = U32();
+        uint algorithm = ReadUInt32();
         if (algorithm == 0)
         {
             return null;
         }
 
-        int id = S32();
-        ushort type = (ushort)(U8() | (U8() << 8));
-        byte sameAlgorithm = U8();
-        byte hash = U8();
-        U32(); // Its weight: the sum of its items'.
+        int id = ReadInt32();
+        ushort type = (ushort)(ReadByte() | (ReadByte() << 8));
+        byte sameAlgorithm = ReadByte();
+        byte hash = ReadByte();
+        ReadUInt32(); // The bucket's weight, which is the sum of its items' weights.
         if (id != slot || algorithm != sameAlgorithm)
         {
             throw new CrushException(
                 ErrorCode.CrushMapInvalid,
-                $"bucket {id} of algorithm {algorithm} stands in the place of {slot}, algorithm {sameAlgorithm}");
+                $"corrupt bucket header: found id {id} in the slot for id {slot}, with algorithms {algorithm} and {sameAlgorithm}");
         }
 
-        int size = Count(sizeof(int), "items");
+        int size = ReadCount(sizeof(int), "items");
         var ids = new int[size];
         for (int i = 0; i < size; i++)
         {
-            ids[i] = S32();
+            ids[i] = ReadInt32();
         }
 
         uint[] weights = ReadWeights(id, (BucketAlgorithm)algorithm, size);
@@ -113,65 +113,68 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
         switch (algorithm)
         {
             case BucketAlgorithm.Uniform:
-                uint each = U32();
+                uint each = ReadUInt32();
                 return [.. Enumerable.Repeat(each, size)];
             case BucketAlgorithm.List:
-                (uint[] weights, uint[] sums) = Pairs(size);
-                return sums.AsSpan().SequenceEqual(CrushBinaryWriter.ListSums(weights))
+                (uint[] weights, uint[] sums) = ReadPairs(size);
+                return sums.AsSpan().SequenceEqual(CrushBinaryWriter.ComputeCumulativeWeights(weights))
                     ? weights
-                    : throw new CrushException(ErrorCode.CrushMapInvalid, $"the sums of list bucket {id} are not those of its weights");
+                    : throw new CrushException(
+                        ErrorCode.CrushMapInvalid, $"the cumulative weights of list bucket {id} do not match its item weights");
             case BucketAlgorithm.Tree:
-                uint[] nodes = U32s(U8());
-                return FromTree(id, nodes, size);
+                uint[] nodes = ReadUInt32Array(ReadByte());
+                return GetTreeWeights(id, nodes, size);
             case BucketAlgorithm.Straw:
-                (uint[] ofItems, uint[] lengths) = Pairs(size);
+                (uint[] ofItems, uint[] lengths) = ReadPairs(size);
                 _straws.Add((id, ofItems, lengths));
                 return ofItems;
             case BucketAlgorithm.Straw2:
-                return U32s(size);
+                return ReadUInt32Array(size);
             default:
-                throw new CrushException(ErrorCode.CrushMapInvalid, $"bucket {id} has the unknown algorithm {(byte)algorithm}");
+                throw new CrushException(ErrorCode.CrushMapInvalid, $"bucket {id} has unknown algorithm {(byte)algorithm}");
         }
     }
 
-    private static uint[] FromTree(int id, uint[] nodes, int size)
+    private static uint[] GetTreeWeights(int id, uint[] nodes, int size)
     {
-        if (size > 0 && TreeNodes.LeafOf(size - 1) >= nodes.Length)
+        if (size > 0 && TreeBucketLayout.GetLeaf(size - 1) >= nodes.Length)
         {
             throw new CrushException(
-                ErrorCode.CrushMapInvalid, $"the tree of bucket {id} has {nodes.Length} nodes, too few for {size} items");
+                ErrorCode.CrushMapInvalid, $"tree bucket {id} has {nodes.Length} node(s), too few for {size} item(s)");
         }
 
-        uint[] weights = [.. Enumerable.Range(0, size).Select(i => nodes[TreeNodes.LeafOf(i)])];
-        return nodes.AsSpan().SequenceEqual(TreeNodes.Weights([.. weights.Select(w => new CrushItem(0, w))]))
+        uint[] weights = [.. Enumerable.Range(0, size).Select(i => nodes[TreeBucketLayout.GetLeaf(i)])];
+        return nodes.AsSpan().SequenceEqual(TreeBucketLayout.ComputeWeights([.. weights.Select(w => new CrushItem(0, w))]))
             ? weights
-            : throw new CrushException(ErrorCode.CrushMapInvalid, $"the tree of bucket {id} does not follow from its items' weights");
+            : throw new CrushException(ErrorCode.CrushMapInvalid, $"the node weights of tree bucket {id} do not match its item weights");
     }
 
-    /// <summary>Rejects straw lengths from another calculation than the tunables name. Recomputing them would move data.</summary>
-    private readonly void RequireStraws(CrushTunables tunables)
+    /// <summary>
+    /// Rejects straw lengths that were not computed with the version given in the tunables. Recomputing them would move data.
+    /// </summary>
+    private readonly void ValidateStrawLengths(CrushTunables tunables)
     {
         foreach ((int bucket, uint[] weights, uint[] lengths) in _straws)
         {
-            if (!lengths.AsSpan().SequenceEqual(StrawLengths.Compute(tunables.StrawCalcVersion, weights)))
+            if (!lengths.AsSpan().SequenceEqual(StrawLengthCalculator.Compute(tunables.StrawCalcVersion, weights)))
             {
                 throw new CrushException(
                     ErrorCode.CrushMapInvalid,
-                    $"the straws of bucket {bucket} are not those of straw_calc_version {tunables.StrawCalcVersion}: have Ceph calculate "
-                    + "them (ceph osd crush reweight-all)");
+                    $"the straw lengths of bucket {bucket} do not match straw_calc_version {tunables.StrawCalcVersion}; "
+                    + "recalculate them with 'ceph osd crush reweight-all'");
             }
         }
     }
 
     private CrushRule ReadRule(int id)
     {
-        int length = Count(3 * sizeof(int), "steps");
-        U8(); // The rule set: the rule's id, since Ceph 12.
-        (byte type, byte minSize, byte maxSize) = (U8(), U8(), U8());
+        int length = ReadCount(3 * sizeof(int), "steps");
+        ReadByte(); // The ruleset, which equals the rule id since Ceph 12.
+        (byte type, byte minSize, byte maxSize) = (ReadByte(), ReadByte(), ReadByte());
         var steps = ImmutableArray.CreateBuilder<CrushStep>(length);
         for (int i = 0; i < length; i++)
         {
-            steps.Add(new CrushStep((CrushOp)S32(), S32(), S32()));
+            steps.Add(new CrushStep((CrushOp)ReadInt32(), ReadInt32(), ReadInt32()));
         }
 
         return new CrushRule
@@ -189,12 +192,12 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
     {
         CrushTunables tunables = CrushTunables.Legacy;
         tunables = AtEnd ? tunables
-            : tunables with { ChooseLocalTries = S32(), ChooseLocalFallbackTries = S32(), ChooseTotalTries = S32() };
-        tunables = AtEnd ? tunables : tunables with { ChooseLeafDescendOnce = S32() };
-        tunables = AtEnd ? tunables : tunables with { ChooseLeafVaryR = U8() };
-        tunables = AtEnd ? tunables : tunables with { StrawCalcVersion = U8() };
-        tunables = AtEnd ? tunables : tunables with { AllowedBucketAlgorithms = S32() };
-        tunables = AtEnd ? tunables : tunables with { ChooseLeafStable = U8() };
+            : tunables with { ChooseLocalTries = ReadInt32(), ChooseLocalFallbackTries = ReadInt32(), ChooseTotalTries = ReadInt32() };
+        tunables = AtEnd ? tunables : tunables with { ChooseLeafDescendOnce = ReadInt32() };
+        tunables = AtEnd ? tunables : tunables with { ChooseLeafVaryR = ReadByte() };
+        tunables = AtEnd ? tunables : tunables with { StrawCalcVersion = ReadByte() };
+        tunables = AtEnd ? tunables : tunables with { AllowedBucketAlgorithms = ReadInt32() };
+        tunables = AtEnd ? tunables : tunables with { ChooseLeafStable = ReadByte() };
         return tunables;
     }
 
@@ -208,21 +211,21 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
         {
             string? deviceClass = !deviceClasses.TryGetValue(id, out int number) ? null
                 : classes.GetValueOrDefault(number) ?? throw new CrushException(
-                    ErrorCode.CrushMapInvalid, $"device {id} is of class {number}, which has no name");
+                    ErrorCode.CrushMapInvalid, $"device {id} refers to device class id {number}, which is not defined");
             devices.Add(id, new CrushDevice(id, name, deviceClass));
         }
 
         return devices.ToImmutable();
     }
 
-    private ImmutableSortedDictionary<ShadowKey, int> ReadShadows()
+    private ImmutableSortedDictionary<ShadowKey, int> ReadShadowBuckets()
     {
         var shadows = ImmutableSortedDictionary.CreateBuilder<ShadowKey, int>();
-        int count = AtEnd ? 0 : Count(2 * sizeof(int), "shadow trees");
+        int count = AtEnd ? 0 : ReadCount(2 * sizeof(int), "shadow trees");
         for (int i = 0; i < count; i++)
         {
-            int bucket = S32();
-            foreach ((int deviceClass, int shadow) in Numbers("shadow"))
+            int bucket = ReadInt32();
+            foreach ((int deviceClass, int shadow) in ReadIdMap("shadow"))
             {
                 shadows[new ShadowKey(bucket, deviceClass)] = shadow;
             }
@@ -234,21 +237,21 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
     private ImmutableSortedDictionary<long, ChooseArgs> ReadChooseArgs()
     {
         var sets = ImmutableSortedDictionary.CreateBuilder<long, ChooseArgs>();
-        int count = AtEnd ? 0 : Count(sizeof(long) + sizeof(int), "weight sets");
+        int count = AtEnd ? 0 : ReadCount(sizeof(long) + sizeof(int), "weight sets");
         for (int i = 0; i < count; i++)
         {
-            long id = BinaryPrimitives.ReadInt64LittleEndian(Take(sizeof(long)));
+            long id = BinaryPrimitives.ReadInt64LittleEndian(ReadBytes(sizeof(long)));
             var buckets = ImmutableSortedDictionary.CreateBuilder<int, ChooseArg>();
-            for (int left = Count(3 * sizeof(int), "buckets of a weight set"); left > 0; left--)
+            for (int left = ReadCount(3 * sizeof(int), "weight set buckets"); left > 0; left--)
             {
-                int bucket = -1 - S32();
+                int bucket = -1 - ReadInt32();
                 var positions = ImmutableArray.CreateBuilder<ImmutableArray<uint>>();
-                for (int position = Count(sizeof(int), "positions"); position > 0; position--)
+                for (int position = ReadCount(sizeof(int), "positions"); position > 0; position--)
                 {
-                    positions.Add([.. U32s(Count(sizeof(uint), "weights"))]);
+                    positions.Add([.. ReadUInt32Array(ReadCount(sizeof(uint), "weights"))]);
                 }
 
-                ImmutableArray<int> ids = [.. U32s(Count(sizeof(int), "ids")).Select(item => (int)item)];
+                ImmutableArray<int> ids = [.. ReadUInt32Array(ReadCount(sizeof(int), "ids")).Select(item => (int)item)];
                 if (positions.Count > 0 || !ids.IsEmpty)
                 {
                     buckets[bucket] = new ChooseArg { WeightSet = positions.ToImmutable(), Ids = ids };
@@ -261,41 +264,41 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
         return sets.ToImmutable();
     }
 
-    private ImmutableSortedDictionary<int, string> Names(string what)
+    private ImmutableSortedDictionary<int, string> ReadNames(string what)
     {
         var names = ImmutableSortedDictionary.CreateBuilder<int, string>();
-        int count = Count(2 * sizeof(int), $"{what} names");
+        int count = ReadCount(2 * sizeof(int), $"{what} names");
         for (int i = 0; i < count; i++)
         {
-            int id = S32();
-            names[id] = Encoding.UTF8.GetString(Take(Count(1, $"bytes of a {what} name")));
+            int id = ReadInt32();
+            names[id] = Encoding.UTF8.GetString(ReadBytes(ReadCount(1, $"bytes of a {what} name")));
         }
 
         return names.ToImmutable();
     }
 
-    private ImmutableSortedDictionary<int, int> Numbers(string what)
+    private ImmutableSortedDictionary<int, int> ReadIdMap(string what)
     {
         var numbers = ImmutableSortedDictionary.CreateBuilder<int, int>();
-        int count = AtEnd ? 0 : Count(2 * sizeof(int), $"{what} classes");
+        int count = AtEnd ? 0 : ReadCount(2 * sizeof(int), $"{what} classes");
         for (int i = 0; i < count; i++)
         {
-            int id = S32();
-            numbers[id] = S32();
+            int id = ReadInt32();
+            numbers[id] = ReadInt32();
         }
 
         return numbers.ToImmutable();
     }
 
-    private (uint[] First, uint[] Second) Pairs(int count)
+    private (uint[] First, uint[] Second) ReadPairs(int count)
     {
-        uint[] both = U32s(2 * (long)count);
+        uint[] both = ReadUInt32Array(2 * (long)count);
         return ([.. both.Where((_, i) => i % 2 == 0)], [.. both.Where((_, i) => i % 2 == 1)]);
     }
 
-    private uint[] U32s(long count)
+    private uint[] ReadUInt32Array(long count)
     {
-        ReadOnlySpan<byte> bytes = Take(count * sizeof(uint));
+        ReadOnlySpan<byte> bytes = ReadBytes(count * sizeof(uint));
         var values = new uint[count];
         for (int i = 0; i < values.Length; i++)
         {
@@ -306,30 +309,31 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
     }
 
     /// <summary>Reads the number of elements that follow, each of which takes at least the given number of bytes.</summary>
-    private int Count(int bytesEach, string what)
+    private int ReadCount(int bytesEach, string what)
     {
-        uint count = U32();
-        return (long)count * bytesEach <= _bytes.Length - _at ? (int)count
-            : throw new CrushException(ErrorCode.CrushMapInvalid, $"the compiled map ends before its {count} {what}");
+        uint count = ReadUInt32();
+        return (long)count * bytesEach <= _bytes.Length - _offset ? (int)count
+            : throw new CrushException(ErrorCode.CrushMapInvalid, $"the compiled map is truncated: expected {count} {what}");
     }
 
-    private readonly bool AtEnd => _at == _bytes.Length;
+    private readonly bool AtEnd => _offset == _bytes.Length;
 
-    private byte U8() => Take(1)[0];
+    private byte ReadByte() => ReadBytes(1)[0];
 
-    private int S32() => BinaryPrimitives.ReadInt32LittleEndian(Take(sizeof(int)));
+    private int ReadInt32() => BinaryPrimitives.ReadInt32LittleEndian(ReadBytes(sizeof(int)));
 
-    private uint U32() => (uint)S32();
+    private uint ReadUInt32() => (uint)ReadInt32();
 
-    private ReadOnlySpan<byte> Take(long count)
+    private ReadOnlySpan<byte> ReadBytes(long count)
     {
-        if (count > _bytes.Length - _at)
+        if (count > _bytes.Length - _offset)
         {
-            throw new CrushException(ErrorCode.CrushMapInvalid, $"the compiled map ends early: {_bytes.Length} bytes are not all of it");
+            throw new CrushException(
+                ErrorCode.CrushMapInvalid, $"the compiled map is truncated: unexpected end of data after {_bytes.Length} bytes");
         }
 
-        ReadOnlySpan<byte> taken = _bytes.Slice(_at, (int)count);
-        _at += (int)count;
+        ReadOnlySpan<byte> taken = _bytes.Slice(_offset, (int)count);
+        _offset += (int)count;
         return taken;
     }
 }

@@ -4,85 +4,80 @@ namespace Cairn.Crush.Editing;
 
 public sealed partial class CrushEditor
 {
-    /// <summary>
-    /// Sees to it that a device is at a location: creates it there, or moves it there with the weight it has. <c>osd crush
-    /// create-or-move</c>.
-    /// </summary>
+    /// <summary>Creates a device at a location, or moves it there and keeps its weight, like <c>osd crush create-or-move</c>.</summary>
     /// <returns>Whether anything changed.</returns>
     /// <exception cref="CrushException">The location is not valid. See <see cref="AddItem"/>.</exception>
     public bool CreateOrMoveDevice(int osd, uint weight, IReadOnlyList<CrushLocation> location, string? name = null)
     {
-        if (IsAt(osd, location))
+        if (IsAtLocation(osd, location))
         {
             return false;
         }
 
-        if (_draft.Tree.WeightOf(osd) is uint had)
+        if (_draft.Tree.GetWeight(osd) is uint currentWeight)
         {
-            weight = had;
+            weight = currentWeight;
             Unlink(osd);
         }
 
-        AddItem(osd, weight, name ?? _draft.Tree.NameOf(osd), location);
+        AddItem(osd, weight, name ?? _draft.Tree.GetName(osd), location);
         return true;
     }
 
-    /// <summary>Puts a device at a location with a weight, adding or moving it. <c>osd crush set</c> and <c>osd crush add</c>.</summary>
+    /// <summary>Adds or moves a device to a location and sets its weight, like <c>osd crush set</c> and <c>osd crush add</c>.</summary>
     public void SetDevice(int osd, uint weight, IReadOnlyList<CrushLocation> location, string? name = null)
     {
-        if (IsAt(osd, location))
+        if (IsAtLocation(osd, location))
         {
             Reweight(osd, weight);
             return;
         }
 
         Unlink(osd);
-        AddItem(osd, weight, name ?? _draft.Tree.NameOf(osd), location);
+        AddItem(osd, weight, name ?? _draft.Tree.GetName(osd), location);
     }
 
-    /// <summary>Moves a bucket, with all below it, to another place. <c>osd crush move</c>.</summary>
+    /// <summary>Moves a bucket and its subtree to another location, like <c>osd crush move</c>.</summary>
     public void Move(string name, IReadOnlyList<CrushLocation> location)
     {
-        int id = _draft.RequireItem(name);
-        uint weight = _draft.Tree.WeightOf(id) ?? 0;
-        if (IsAt(id, location))
+        int id = _draft.GetItemId(name);
+        uint weight = _draft.Tree.GetWeight(id) ?? 0;
+        if (IsAtLocation(id, location))
         {
             return;
         }
 
-        Require(id, location, moving: true); // Before it is taken from where it is.
+        ValidateLocation(id, location, moving: true); // Validate before unlinking it.
         Unlink(id);
         AddItem(id, id < 0 ? _draft.Buckets[id].Weight : weight, name, location);
     }
 
-    /// <summary>Puts a bucket under a further parent, leaving it where it is as well. <c>osd crush link</c>.</summary>
+    /// <summary>Links a bucket under an additional parent, like <c>osd crush link</c>.</summary>
     public void Link(string name, IReadOnlyList<CrushLocation> location)
     {
-        int id = _draft.RequireItem(name);
-        AddItem(id, _draft.Tree.WeightOf(id) ?? 0, name, location);
+        int id = _draft.GetItemId(name);
+        AddItem(id, _draft.Tree.GetWeight(id) ?? 0, name, location);
     }
 
-    /// <summary>
-    /// Adds an item at the lowest level the location names, making the buckets it names that do not exist, up to one that does.
-    /// </summary>
+    /// <summary>Adds an item at the lowest level of the location, creating missing buckets up to the first one that exists.</summary>
     /// <exception cref="CrushException">
-    /// A type is unknown, a bucket has another type, the link would make a loop, or the item is there already.
+    /// A type is unknown, a bucket has a different type, the link would create a cycle, or the item is already there.
     /// </exception>
     private void AddItem(int item, uint weight, string name, IReadOnlyList<CrushLocation> location)
     {
-        Require(item, location);
+        ValidateLocation(item, location);
         if (item >= 0 && !_draft.Devices.ContainsKey(item))
         {
-            RequireFreeName(name);
-            _draft.Put(new CrushDevice(item, name));
+            RequireUnusedName(name);
+            _draft.AddOrUpdate(new CrushDevice(item, name));
         }
 
         int at = item;
-        foreach ((int type, string parentName) in ByLevel(location))
+        foreach ((int type, string parentName) in SortByLevel(location))
         {
             int? parent = _draft.Tree.FindItem(parentName);
             int id = parent ?? CreateBucket(parentName, type, BucketAlgorithm.Straw2);
-            Append(id, at);
+            AppendToBucket(id, at);
             at = id;
             if (parent is not null)
             {
@@ -90,14 +85,14 @@ public sealed partial class CrushEditor
             }
         }
 
-        SetWeightUnder(location, item, weight);
-        _draft.RebuildShadows();
+        SetWeightAtLocation(location, item, weight);
+        _draft.RebuildShadowTrees();
     }
 
-    /// <summary>Says whether the lowest named level of the location holds the item.</summary>
-    private bool IsAt(int item, IReadOnlyList<CrushLocation> location)
+    /// <summary>Whether the lowest level of the location contains the item.</summary>
+    private bool IsAtLocation(int item, IReadOnlyList<CrushLocation> location)
     {
-        foreach ((int type, string name) in ByLevel(location))
+        foreach ((int type, string name) in SortByLevel(location))
         {
             return _draft.Tree.FindItem(name) is int id && id < 0 && _draft.Buckets[id].Type == type
                 && _draft.Buckets[id].IndexOf(item) >= 0;
@@ -106,50 +101,53 @@ public sealed partial class CrushEditor
         return false;
     }
 
-    /// <summary>Takes a device out of the map, or an empty bucket. <c>osd crush rm</c>.</summary>
-    /// <exception cref="CrushException">The bucket is not empty, or a rule takes it.</exception>
+    /// <summary>Removes a device or an empty bucket from the map, like <c>osd crush rm</c>.</summary>
+    /// <exception cref="CrushException">The bucket is not empty, or a rule uses it.</exception>
     public void Remove(string name)
     {
-        int id = _draft.RequireItem(name);
+        int id = _draft.GetItemId(name);
         if (id < 0)
         {
             RequireRemovable(id, name);
         }
 
         Unlink(id);
-        Forget(id);
-        _draft.RebuildShadows();
+        RemoveFromMap(id);
+        _draft.RebuildShadowTrees();
     }
 
     /// <summary>
-    /// Takes an item out of one parent, and out of the map if that was the last. <c>osd crush unlink</c>, or <c>rm NAME ANCESTOR</c>.
+    /// Removes an item from one parent, and from the map if that was its last parent, like <c>osd crush unlink</c> or <c>rm NAME
+    /// ANCESTOR</c>.
     /// </summary>
-    public void RemoveFrom(string name, string ancestor)
+    public void UnlinkFromParent(string name, string ancestor)
     {
-        int id = _draft.RequireItem(name);
-        int parent = _draft.RequireBucket(ancestor);
+        int id = _draft.GetItemId(name);
+        int parent = _draft.GetBucketId(ancestor);
         if (_draft.Buckets[parent].IndexOf(id) < 0)
         {
-            throw new CrushException(ErrorCode.CrushLocationInvalid, $"'{ancestor}' does not hold '{name}'");
+            throw new CrushException(ErrorCode.CrushLocationInvalid, $"bucket '{ancestor}' does not contain '{name}'");
         }
 
-        Detach(parent, id);
-        if (id >= 0 && _draft.Tree.RealParentsOf(id).IsEmpty)
+        RemoveFromBucket(parent, id);
+        if (id >= 0 && _draft.Tree.GetParents(id).IsEmpty)
         {
-            Forget(id);
+            RemoveFromMap(id);
         }
 
-        _draft.RebuildShadows();
+        _draft.RebuildShadowTrees();
     }
 
-    /// <summary>Exchanges what two buckets hold, and their names; ids and places stay. <c>osd crush swap-bucket</c>.</summary>
+    /// <summary>
+    /// Swaps the contents and names of two buckets, like <c>osd crush swap-bucket</c>. Their ids and locations do not change.
+    /// </summary>
     public void SwapBuckets(string source, string target)
     {
-        int a = _draft.RequireBucket(source);
-        int b = _draft.RequireBucket(target);
+        int a = _draft.GetBucketId(source);
+        int b = _draft.GetBucketId(target);
         if (_draft.Tree.IsInSubtree(a, b) || _draft.Tree.IsInSubtree(b, a))
         {
-            throw new CrushException(ErrorCode.InvalidArgument, $"'{source}' and '{target}' cannot be swapped: one is inside the other");
+            throw new CrushException(ErrorCode.InvalidArgument, $"cannot swap '{source}' and '{target}': one contains the other");
         }
 
         ImmutableArray<CrushItem> ofA = _draft.Buckets[a].Items;
@@ -158,15 +156,15 @@ public sealed partial class CrushEditor
         Clear(b);
         Fill(a, ofB);
         Fill(b, ofA);
-        _draft.Put(_draft.Buckets[a] with { Name = target });
-        _draft.Put(_draft.Buckets[b] with { Name = source });
-        _draft.RebuildShadows();
+        _draft.AddOrUpdate(_draft.Buckets[a] with { Name = target });
+        _draft.AddOrUpdate(_draft.Buckets[b] with { Name = source });
+        _draft.RebuildShadowTrees();
 
         void Clear(int id)
         {
             foreach (CrushItem item in _draft.Buckets[id].Items)
             {
-                Detach(id, item.Id);
+                RemoveFromBucket(id, item.Id);
             }
         }
 
@@ -174,8 +172,8 @@ public sealed partial class CrushEditor
         {
             foreach (CrushItem item in items)
             {
-                Append(id, item.Id);
-                SetWeightIn(id, item.Id, item.Weight);
+                AppendToBucket(id, item.Id);
+                SetAndPropagateWeight(id, item.Id, item.Weight);
             }
         }
     }
@@ -184,7 +182,8 @@ public sealed partial class CrushEditor
     {
         if (_draft.Tree.IsShadow(id))
         {
-            throw new CrushException(ErrorCode.InvalidArgument, $"'{name}' is a shadow of a device class: it goes when the class does");
+            throw new CrushException(
+                ErrorCode.InvalidArgument, $"cannot remove '{name}': it is a shadow bucket, which is removed with its device class");
         }
 
         if (!_draft.Buckets[id].Items.IsEmpty)
@@ -202,7 +201,7 @@ public sealed partial class CrushEditor
         }
     }
 
-    private void Forget(int id)
+    private void RemoveFromMap(int id)
     {
         if (id >= 0)
         {
@@ -215,53 +214,53 @@ public sealed partial class CrushEditor
         }
     }
 
-    // This takes the item out of each real parent. The shadows follow when they are rebuilt.
+    // Removes the item from each regular parent. The shadow trees are updated when they are rebuilt.
     private void Unlink(int id)
     {
-        foreach (int parent in _draft.Tree.RealParentsOf(id))
+        foreach (int parent in _draft.Tree.GetParents(id))
         {
-            Detach(parent, id);
+            RemoveFromBucket(parent, id);
         }
     }
 
-    private void Append(int parent, int item)
+    private void AppendToBucket(int parent, int item)
     {
         CrushBucket bucket = _draft.Buckets[parent];
         if (bucket.Algorithm == BucketAlgorithm.Uniform && !bucket.Items.IsEmpty)
         {
             // A uniform bucket has one weight for all items, so the new item gets that weight.
-            _draft.Put(bucket with { Items = bucket.Items.Add(new CrushItem(item, bucket.Items[0].Weight)) });
+            _draft.AddOrUpdate(bucket with { Items = bucket.Items.Add(new CrushItem(item, bucket.Items[0].Weight)) });
         }
         else
         {
-            _draft.Put(bucket with { Items = bucket.Items.Add(new CrushItem(item, 0)) });
+            _draft.AddOrUpdate(bucket with { Items = bucket.Items.Add(new CrushItem(item, 0)) });
         }
 
         WeightSets.AddItem(parent, item);
     }
 
-    private void Detach(int parent, int item)
+    private void RemoveFromBucket(int parent, int item)
     {
         int index = _draft.Buckets[parent].IndexOf(item);
         if (_draft.Buckets[parent].Algorithm != BucketAlgorithm.Uniform)
         {
-            SetWeightIn(parent, item, 0);
+            SetAndPropagateWeight(parent, item, 0);
         }
 
-        _draft.Put(_draft.Buckets[parent] with { Items = _draft.Buckets[parent].Items.RemoveAt(index) });
+        _draft.AddOrUpdate(_draft.Buckets[parent] with { Items = _draft.Buckets[parent].Items.RemoveAt(index) });
         WeightSets.RemoveItem(parent, index);
-        CarryUp(parent);
+        PropagateWeight(parent);
     }
 
-    /// <summary>Returns the levels of a location from the lowest type up, as Ceph walks them.</summary>
-    private IEnumerable<(int Type, string Name)> ByLevel(IReadOnlyList<CrushLocation> location) =>
-        location.Select(l => (Type: _draft.RequireType(l.Type), l.Name)).Where(l => l.Type != 0).OrderBy(l => l.Type).ToList();
+    /// <summary>Returns the levels of a location from the lowest type up, in the order in which Ceph processes them.</summary>
+    private IEnumerable<(int Type, string Name)> SortByLevel(IReadOnlyList<CrushLocation> location) =>
+        location.Select(l => (Type: _draft.GetTypeId(l.Type), l.Name)).Where(l => l.Type != 0).OrderBy(l => l.Type).ToList();
 
-    private void Require(int item, IReadOnlyList<CrushLocation> location, bool moving = false)
+    private void ValidateLocation(int item, IReadOnlyList<CrushLocation> location, bool moving = false)
     {
         bool any = false;
-        HashSet<string> below = [_draft.Tree.NameOf(item)];
-        foreach ((int type, string name) in ByLevel(location))
+        HashSet<string> below = [_draft.Tree.GetName(item)];
+        foreach ((int type, string name) in SortByLevel(location))
         {
             any = true;
             // A bucket created for one level would be found again for the next, and would contain itself.
@@ -269,14 +268,14 @@ public sealed partial class CrushEditor
             {
                 throw new CrushException(
                     ErrorCode.CrushLocationInvalid,
-                    $"'{name}' cannot be put under '{name}': every bucket and device has a name of its own");
+                    $"cannot place '{name}' under '{name}': bucket and device names must be unique");
             }
 
             if (_draft.Tree.FindItem(name) is not int id)
             {
                 if (!IsValidName(name))
                 {
-                    throw new CrushException(ErrorCode.InvalidName, $"'{name}' is not a valid name: use letters, digits, '-', '_' and '.'");
+                    throw new CrushException(ErrorCode.InvalidName, $"invalid name '{name}': use only letters, digits, '-', '_' and '.'");
                 }
 
                 continue;
@@ -285,19 +284,19 @@ public sealed partial class CrushEditor
             if (id >= 0 || _draft.Buckets[id].Type != type)
             {
                 throw new CrushException(
-                    ErrorCode.InvalidArgument, $"'{name}' is of type '{_draft.Tree.TypeNameOf(id)}', not '{_draft.Types[type]}'");
+                    ErrorCode.InvalidArgument, $"'{name}' has type '{_draft.Tree.GetTypeName(id)}', not '{_draft.Types[type]}'");
             }
 
             if (_draft.Tree.IsInSubtree(item, id))
             {
                 throw new CrushException(
-                    ErrorCode.CrushLocationInvalid, $"'{_draft.Tree.NameOf(item)}' cannot be put under '{name}': '{name}' is in it");
+                    ErrorCode.CrushLocationInvalid, $"cannot place '{_draft.Tree.GetName(item)}' under its own descendant '{name}'");
             }
 
-            // A host that moves into a new rack below the root it is in leaves that root first.
+            // A host that moves into a new rack below its current root is unlinked from that root first.
             if (!moving && _draft.Buckets[id].IndexOf(item) >= 0)
             {
-                throw new CrushException(ErrorCode.CrushLocationInvalid, $"'{_draft.Tree.NameOf(item)}' is already in '{name}'");
+                throw new CrushException(ErrorCode.CrushLocationInvalid, $"'{_draft.Tree.GetName(item)}' is already in '{name}'");
             }
 
             break;
@@ -305,7 +304,8 @@ public sealed partial class CrushEditor
 
         if (!any)
         {
-            throw new CrushException(ErrorCode.CrushLocationInvalid, "the location names no bucket: give one, as in root=default host=a");
+            throw new CrushException(ErrorCode.CrushLocationInvalid,
+                "the CRUSH location does not specify a bucket; expected a location such as root=default host=a");
         }
     }
 }

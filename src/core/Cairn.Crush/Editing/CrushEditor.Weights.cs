@@ -4,82 +4,82 @@ namespace Cairn.Crush.Editing;
 
 public sealed partial class CrushEditor
 {
-    /// <summary>Sets the weight (16.16) of an item wherever it is, and the sums above it. <c>osd crush reweight</c>.</summary>
-    /// <exception cref="CrushException">No such item, or the sum would not fit 32 bits.</exception>
-    public void Reweight(string name, uint weight) => Reweight(_draft.RequireItem(name), weight);
+    /// <summary>Sets the 16.16 weight of an item in all its parents and updates its ancestors, like <c>osd crush reweight</c>.</summary>
+    /// <exception cref="CrushException">The item does not exist, or a total would not fit in 32 bits.</exception>
+    public void Reweight(string name, uint weight) => Reweight(_draft.GetItemId(name), weight);
 
     private void Reweight(int item, uint weight)
     {
-        foreach (int parent in _draft.Tree.RealParentsOf(item))
+        foreach (int parent in _draft.Tree.GetParents(item))
         {
-            SetWeightIn(parent, item, weight);
+            SetAndPropagateWeight(parent, item, weight);
         }
 
-        _draft.RebuildShadows();
+        _draft.RebuildShadowTrees();
     }
 
-    /// <summary>Gives every device below a bucket one weight. <c>osd crush reweight-subtree</c>.</summary>
+    /// <summary>Sets every device below a bucket to the same weight, like <c>osd crush reweight-subtree</c>.</summary>
     public void ReweightSubtree(string name, uint weight)
     {
-        int root = _draft.RequireBucket(name);
-        foreach (int device in _draft.Tree.DevicesUnder(root))
+        int root = _draft.GetBucketId(name);
+        foreach (int device in _draft.Tree.GetDevicesUnder(root))
         {
-            foreach (int parent in _draft.Tree.RealParentsOf(device))
+            foreach (int parent in _draft.Tree.GetParents(device))
             {
                 if (_draft.Tree.IsInSubtree(root, parent))
                 {
-                    SetWeightIn(parent, device, weight);
+                    SetAndPropagateWeight(parent, device, weight);
                 }
             }
         }
 
-        _draft.RebuildShadows();
+        _draft.RebuildShadowTrees();
     }
 
-    /// <summary>Makes every bucket's weight in its parent the sum of its items. <c>osd crush reweight-all</c>.</summary>
+    /// <summary>Recomputes every bucket's weight as the sum of its items, like <c>osd crush reweight-all</c>.</summary>
     public void ReweightAll()
     {
         foreach (CrushBucket root in _draft.Tree.Roots.ToList())
         {
-            SumBelow(root.Id);
+            RecomputeWeights(root.Id);
         }
 
-        _draft.RebuildShadows();
+        _draft.RebuildShadowTrees();
     }
 
-    private uint SumBelow(int id)
+    private uint RecomputeWeights(int id)
     {
         foreach (CrushItem item in _draft.Buckets[id].Items)
         {
             if (item.Id < 0)
             {
-                StoreWeight(id, item.Id, SumBelow(item.Id));
+                SetItemWeight(id, item.Id, RecomputeWeights(item.Id));
             }
         }
 
         return _draft.Buckets[id].Weight;
     }
 
-    // This sets the item's weight in the lowest existing level of the location, which is where it was just put.
-    private void SetWeightUnder(IReadOnlyList<CrushLocation> location, int item, uint weight)
+    // Sets the item's weight in the lowest existing level of the location, which is where it was just added.
+    private void SetWeightAtLocation(IReadOnlyList<CrushLocation> location, int item, uint weight)
     {
-        foreach ((_, string name) in ByLevel(location))
+        foreach ((_, string name) in SortByLevel(location))
         {
             if (_draft.Tree.FindItem(name) is int id && _draft.Buckets[id].IndexOf(item) >= 0)
             {
-                SetWeightIn(id, item, weight);
+                SetAndPropagateWeight(id, item, weight);
                 return;
             }
         }
     }
 
-    private void SetWeightIn(int parent, int item, uint weight)
+    private void SetAndPropagateWeight(int parent, int item, uint weight)
     {
-        StoreWeight(parent, item, weight);
-        CarryUp(parent);
+        SetItemWeight(parent, item, weight);
+        PropagateWeight(parent);
     }
 
-    private void StoreWeight(int parent, int item, uint weight)
+    private void SetItemWeight(int parent, int item, uint weight)
     {
         CrushBucket bucket = _draft.Buckets[parent];
         ulong sum = 0;
@@ -94,19 +94,19 @@ public sealed partial class CrushEditor
 
         if (sum > uint.MaxValue)
         {
-            throw new CrushException(ErrorCode.LimitExceeded, $"the weights in '{bucket.Name}' would add up to more than 65535.99998");
+            throw new CrushException(ErrorCode.LimitExceeded, $"the total weight of bucket '{bucket.Name}' would exceed 65535.99998");
         }
 
-        _draft.Put(bucket with { Items = items.DrainToImmutable() });
+        _draft.AddOrUpdate(bucket with { Items = items.DrainToImmutable() });
         WeightSets.SetWeight(parent, item, weight);
     }
 
-    private void CarryUp(int bucket)
+    private void PropagateWeight(int bucket)
     {
-        foreach (int parent in _draft.Tree.RealParentsOf(bucket))
+        foreach (int parent in _draft.Tree.GetParents(bucket))
         {
-            StoreWeight(parent, bucket, _draft.Buckets[bucket].Weight);
-            CarryUp(parent);
+            SetItemWeight(parent, bucket, _draft.Buckets[bucket].Weight);
+            PropagateWeight(parent);
         }
     }
 }

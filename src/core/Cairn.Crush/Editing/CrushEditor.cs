@@ -3,19 +3,20 @@ using System.Text.RegularExpressions;
 namespace Cairn.Crush.Editing;
 
 /// <summary>
-/// Changes a CRUSH map the way Ceph does: the same ids, the same sums, the same refusals. <see cref="ToMap"/> gives the result.
+/// Modifies a CRUSH map the way Ceph does, with the same ids, weights and validation. <see cref="ToMap"/> returns the result.
 /// </summary>
 /// <remarks>
-/// Each change carries weights up to the root, also in the weight sets of <c>choose_args</c>. Shadow trees are rebuilt, and keep their ids.
-/// An operation that throws leaves the map as it was. Source: Ceph documentation, "CRUSH maps", "Add/move an OSD" and "Device classes".
+/// Each change propagates weights up to the root, including in the weight sets of <c>choose_args</c>. Shadow trees are rebuilt and keep
+/// their ids. An operation that throws leaves the map unchanged. Source: Ceph documentation, "CRUSH maps", "Add/move an OSD" and "Device
+/// classes".
 /// </remarks>
 public sealed partial class CrushEditor
 {
-    private readonly CrushDraft _draft;
+    private readonly MutableCrushMap _draft;
 
     public CrushEditor(CrushMap map)
     {
-        _draft = new CrushDraft(map);
+        _draft = new MutableCrushMap(map);
         Rules = new RuleEditor(_draft);
         Classes = new DeviceClassEditor(_draft);
         WeightSets = new WeightSetEditor(_draft);
@@ -28,10 +29,10 @@ public sealed partial class CrushEditor
     public WeightSetEditor WeightSets { get; }
 
     /// <summary>
-    /// Whether a new bucket gets its entry in every weight set, as in Ceph: without one the trees of device classes take its weight for 0.
-    /// Only logs of monitors that were written before that was so need it false.
+    /// Whether a new bucket gets an entry in every weight set, as in Ceph. Without one, the shadow trees treat its weight as 0. False only
+    /// for replaying monitor logs that predate this behavior.
     /// </summary>
-    public bool JoinsWeightSets { get; init; } = true;
+    public bool AddsBucketsToWeightSets { get; init; } = true;
 
     public CrushTunables Tunables
     {
@@ -42,22 +43,25 @@ public sealed partial class CrushEditor
     /// <summary>Returns the map with all changes so far.</summary>
     public CrushMap ToMap() => _draft.ToMap();
 
-    /// <summary>Checks the name of a bucket, device, rule or class. It may have letters, digits, <c>-</c>, <c>_</c> and <c>.</c>.</summary>
+    /// <summary>
+    /// Checks the name of a bucket, device, rule or class. It may contain letters, digits, <c>-</c>, <c>_</c> and <c>.</c>.
+    /// </summary>
     public static bool IsValidName(string name) => NamePattern().IsMatch(name);
 
     [GeneratedRegex("^[A-Za-z0-9_.-]+$")]
     private static partial Regex NamePattern();
 
-    /// <summary>Makes an empty bucket that is in no other yet.</summary>
-    /// <returns>Its id: the free one nearest to -1.</returns>
-    /// <exception cref="CrushException">The name is taken or not valid, or the type unknown.</exception>
+    /// <summary>Creates an empty bucket that has no parent yet.</summary>
+    /// <returns>The bucket's id, which is the free one nearest to -1.</returns>
+    /// <exception cref="CrushException">The name is already in use or invalid, or the type is unknown.</exception>
     public int AddBucket(string name, string type, BucketAlgorithm algorithm = BucketAlgorithm.Straw2)
     {
-        RequireFreeName(name);
-        int typeId = _draft.RequireType(type);
+        RequireUnusedName(name);
+        int typeId = _draft.GetTypeId(type);
         if (typeId == 0)
         {
-            throw new CrushException(ErrorCode.InvalidArgument, $"'{name}' cannot be of type '{type}': that is the type of devices");
+            throw new CrushException(
+                ErrorCode.InvalidArgument, $"cannot create bucket '{name}' with type '{type}': that type is reserved for devices");
         }
 
         return CreateBucket(name, typeId, algorithm);
@@ -65,9 +69,9 @@ public sealed partial class CrushEditor
 
     private int CreateBucket(string name, int type, BucketAlgorithm algorithm)
     {
-        int id = FreeBucketId();
-        _draft.Put(new CrushBucket { Id = id, Name = name, Type = type, Algorithm = algorithm });
-        if (JoinsWeightSets)
+        int id = FindFreeBucketId();
+        _draft.AddOrUpdate(new CrushBucket { Id = id, Name = name, Type = type, Algorithm = algorithm });
+        if (AddsBucketsToWeightSets)
         {
             WeightSets.AddBucket(id);
         }
@@ -75,28 +79,28 @@ public sealed partial class CrushEditor
         return id;
     }
 
-    /// <summary>Gives a bucket or device another name; its place and id stay.</summary>
+    /// <summary>Renames a bucket or device. Its location and id do not change.</summary>
     public void Rename(string from, string to)
     {
-        int id = _draft.RequireItem(from);
-        RequireFreeName(to);
+        int id = _draft.GetItemId(from);
+        RequireUnusedName(to);
         if (id >= 0)
         {
-            _draft.Put(_draft.Devices[id] with { Name = to });
+            _draft.AddOrUpdate(_draft.Devices[id] with { Name = to });
             return;
         }
 
-        _draft.Put(_draft.Buckets[id] with { Name = to });
+        _draft.AddOrUpdate(_draft.Buckets[id] with { Name = to });
         foreach ((ShadowKey key, int shadow) in _draft.Shadows)
         {
             if (key.Bucket == id)
             {
-                _draft.Put(_draft.Buckets[shadow] with { Name = _draft.ShadowName(to, key.Class) });
+                _draft.AddOrUpdate(_draft.Buckets[shadow] with { Name = _draft.GetShadowName(to, key.Class) });
             }
         }
     }
 
-    private int FreeBucketId()
+    private int FindFreeBucketId()
     {
         int id = -1;
         while (_draft.Buckets.ContainsKey(id))
@@ -107,16 +111,16 @@ public sealed partial class CrushEditor
         return id;
     }
 
-    private void RequireFreeName(string name)
+    private void RequireUnusedName(string name)
     {
         if (!IsValidName(name))
         {
-            throw new CrushException(ErrorCode.InvalidName, $"'{name}' is not a valid name: use letters, digits, '-', '_' and '.'");
+            throw new CrushException(ErrorCode.InvalidName, $"invalid name '{name}': use only letters, digits, '-', '_' and '.'");
         }
 
         if (_draft.Tree.FindItem(name) is not null)
         {
-            throw new CrushException(ErrorCode.AlreadyExists, $"the name '{name}' is taken");
+            throw new CrushException(ErrorCode.AlreadyExists, $"a device or bucket named '{name}' already exists");
         }
     }
 }

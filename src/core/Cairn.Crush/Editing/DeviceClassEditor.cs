@@ -1,13 +1,13 @@
 namespace Cairn.Crush.Editing;
 
-/// <summary>Changes the device classes of the map that a <see cref="CrushEditor"/> changes.</summary>
+/// <summary>Edits the device classes of a <see cref="CrushEditor"/>'s map.</summary>
 public sealed class DeviceClassEditor
 {
-    private readonly CrushDraft _draft;
+    private readonly MutableCrushMap _draft;
 
-    internal DeviceClassEditor(CrushDraft draft) => _draft = draft;
+    internal DeviceClassEditor(MutableCrushMap draft) => _draft = draft;
 
-    /// <summary>Sets the class of a device. <c>osd crush set-device-class</c>.</summary>
+    /// <summary>Sets the class of a device, like <c>osd crush set-device-class</c>.</summary>
     /// <exception cref="CrushException">
     /// The device does not exist, the name is not valid, or the device has another class that must be removed first.
     /// </exception>
@@ -17,14 +17,14 @@ public sealed class DeviceClassEditor
         if (!CrushEditor.IsValidName(deviceClass))
         {
             throw new CrushException(
-                ErrorCode.InvalidName, $"'{deviceClass}' is not a valid class name: use letters, digits, '-', '_' and '.'");
+                ErrorCode.InvalidName, $"invalid class name '{deviceClass}': use only letters, digits, '-', '_' and '.'");
         }
 
         if (device.Class is not null && device.Class != deviceClass)
         {
             throw new CrushException(
                 ErrorCode.InvalidArgument,
-                $"{device.Name} is of class '{device.Class}', which 'cairn osd crush rm-device-class {device.Name}' must take away first");
+                $"{device.Name} already has class '{device.Class}'; run 'cairn osd crush rm-device-class {device.Name}' first");
         }
 
         if (_draft.FindClass(deviceClass) is null)
@@ -32,12 +32,12 @@ public sealed class DeviceClassEditor
             _draft.Classes = _draft.Classes.Add(_draft.Classes.IsEmpty ? 0 : _draft.Classes.Keys.Max() + 1, deviceClass);
         }
 
-        _draft.Put(device with { Class = deviceClass });
-        _draft.RebuildShadows();
+        _draft.AddOrUpdate(device with { Class = deviceClass });
+        _draft.RebuildShadowTrees();
     }
 
-    /// <summary>Takes the class of a device away. <c>osd crush rm-device-class</c>.</summary>
-    /// <exception cref="CrushException">No such device, or it is the last of a class that a rule takes.</exception>
+    /// <summary>Removes the class of a device, like <c>osd crush rm-device-class</c>.</summary>
+    /// <exception cref="CrushException">The device does not exist, or it is the last device of a class that a rule uses.</exception>
     public void Remove(int osd)
     {
         CrushDevice device = RequireDevice(osd);
@@ -47,22 +47,23 @@ public sealed class DeviceClassEditor
         }
 
         if (_draft.Devices.Values.Count(d => d.Class == device.Class) == 1 && _draft.FindClass(device.Class) is int id
-            && _draft.RuleTaking(id) is CrushRule rule)
+            && _draft.FindRuleUsingClass(id) is CrushRule rule)
         {
-            throw new CrushException(ErrorCode.InUse, $"class '{device.Class}' still has rule '{rule.Name}'");
+            throw new CrushException(ErrorCode.InUse, $"class '{device.Class}' is still used by rule '{rule.Name}'");
         }
 
-        _draft.Put(device with { Class = null });
-        _draft.RebuildShadows();
+        _draft.AddOrUpdate(device with { Class = null });
+        _draft.RebuildShadowTrees();
     }
 
-    /// <summary>Gives a class another name; devices and rules follow. <c>osd crush class rename</c>.</summary>
+    /// <summary>Renames a class and updates its devices and rules, like <c>osd crush class rename</c>.</summary>
     public void Rename(string from, string to)
     {
         int id = _draft.FindClass(from) ?? throw new CrushException(ErrorCode.CrushItemNotFound, $"device class '{from}' does not exist");
         if (!CrushEditor.IsValidName(to) || _draft.FindClass(to) is not null)
         {
-            throw new CrushException(ErrorCode.InvalidName, $"'{to}' is not a valid class name, or is taken");
+            throw new CrushException(
+                ErrorCode.InvalidName, $"cannot rename the device class: the name '{to}' is invalid or already in use");
         }
 
         _draft.Classes = _draft.Classes.SetItem(id, to);
@@ -73,7 +74,7 @@ public sealed class DeviceClassEditor
 
         foreach ((ShadowKey key, int shadow) in _draft.Shadows.Where(s => s.Key.Class == id))
         {
-            _draft.Put(_draft.Buckets[shadow] with { Name = _draft.ShadowName(_draft.Buckets[key.Bucket].Name, id) });
+            _draft.AddOrUpdate(_draft.Buckets[shadow] with { Name = _draft.GetShadowName(_draft.Buckets[key.Bucket].Name, id) });
         }
     }
 

@@ -2,33 +2,34 @@ using System.Collections.Immutable;
 
 namespace Cairn.Crush.Editing;
 
-/// <summary>Adds, renames and removes the rules of the map that a <see cref="CrushEditor"/> changes.</summary>
+/// <summary>Adds, renames and removes the rules of a <see cref="CrushEditor"/>'s map.</summary>
 public sealed class RuleEditor
 {
-    private readonly CrushDraft _draft;
+    private readonly MutableCrushMap _draft;
 
-    internal RuleEditor(CrushDraft draft) => _draft = draft;
+    internal RuleEditor(MutableCrushMap draft) => _draft = draft;
 
     /// <summary>
-    /// Adds a rule that puts each copy into another failure domain below a root. <c>osd crush rule create-replicated</c>.
+    /// Adds a rule that places each replica in a different failure domain below a root, like <c>osd crush rule create-replicated</c>.
     /// </summary>
-    /// <returns>The rule's id: the lowest free one.</returns>
-    /// <exception cref="CrushException">The name is taken, or root, type or class do not exist.</exception>
+    /// <returns>The rule's id, which is the lowest free one.</returns>
+    /// <exception cref="CrushException">The name is already in use, or the root, type or class does not exist.</exception>
     public int CreateReplicated(string name, string root, string failureDomain, string? deviceClass = null)
     {
-        int take = TakeFor(root, deviceClass);
-        int type = _draft.RequireType(failureDomain);
+        int rootId = ResolveRoot(root, deviceClass);
+        int type = _draft.GetTypeId(failureDomain);
         CrushOp choose = type == 0 ? CrushOp.ChooseFirstN : CrushOp.ChooseLeafFirstN;
-        return Add(name, CrushRuleType.Replicated, [new(CrushOp.Take, take), new(choose, 0, type), new(CrushOp.Emit)]);
+        return Add(name, CrushRuleType.Replicated, [new(CrushOp.Take, rootId), new(choose, 0, type), new(CrushOp.Emit)]);
     }
 
     /// <summary>
-    /// Adds a rule for erasure-coded pools, in which places keep their rank and holes stay holes. <c>osd crush rule create-erasure</c>.
+    /// Adds a rule for erasure-coded pools, in which devices keep their positions and holes are preserved, like <c>osd crush rule
+    /// create-erasure</c>.
     /// </summary>
     public int CreateErasure(string name, string root, string failureDomain, string? deviceClass = null)
     {
-        int take = TakeFor(root, deviceClass);
-        int type = _draft.RequireType(failureDomain);
+        int rootId = ResolveRoot(root, deviceClass);
+        int type = _draft.GetTypeId(failureDomain);
         CrushOp choose = type == 0 ? CrushOp.ChooseIndep : CrushOp.ChooseLeafIndep;
         return Add(
             name,
@@ -36,17 +37,17 @@ public sealed class RuleEditor
             [
                 new(CrushOp.SetChooseLeafTries, 5),
                 new(CrushOp.SetChooseTries, 100),
-                new(CrushOp.Take, take),
+                new(CrushOp.Take, rootId),
                 new(choose, 0, type),
                 new(CrushOp.Emit),
             ]);
     }
 
-    /// <summary>Adds a rule of given steps.</summary>
-    /// <returns>Its id: the lowest free one.</returns>
+    /// <summary>Adds a rule with the given steps.</summary>
+    /// <returns>The rule's id, which is the lowest free one.</returns>
     public int Add(string name, CrushRuleType type, ImmutableArray<CrushStep> steps)
     {
-        RequireFreeRuleName(name);
+        RequireUnusedRuleName(name);
         int id = 0;
         while (_draft.Rules.ContainsKey(id))
         {
@@ -59,7 +60,7 @@ public sealed class RuleEditor
         return id;
     }
 
-    /// <exception cref="CrushException">There is no such rule. The caller has to check whether a pool uses it.</exception>
+    /// <exception cref="CrushException">The rule does not exist. The caller must check whether a pool uses it.</exception>
     public void Remove(string name)
     {
         _draft.Rules = _draft.Rules.Remove(RequireRule(name).Id);
@@ -68,29 +69,29 @@ public sealed class RuleEditor
     public void Rename(string from, string to)
     {
         CrushRule rule = RequireRule(from);
-        RequireFreeRuleName(to);
+        RequireUnusedRuleName(to);
         _draft.Rules = _draft.Rules.SetItem(rule.Id, rule with { Name = to });
     }
 
     private CrushRule RequireRule(string name) => _draft.ToMap().FindRule(name)
-        ?? throw new CrushException(ErrorCode.CrushRuleNotFound, $"there is no rule '{name}'");
+        ?? throw new CrushException(ErrorCode.CrushRuleNotFound, $"rule '{name}' does not exist");
 
-    private void RequireFreeRuleName(string name)
+    private void RequireUnusedRuleName(string name)
     {
         if (!CrushEditor.IsValidName(name))
         {
-            throw new CrushException(ErrorCode.InvalidName, $"'{name}' is not a valid rule name: use letters, digits, '-', '_' and '.'");
+            throw new CrushException(ErrorCode.InvalidName, $"invalid rule name '{name}': use only letters, digits, '-', '_' and '.'");
         }
 
         if (_draft.ToMap().FindRule(name) is not null)
         {
-            throw new CrushException(ErrorCode.AlreadyExists, $"there is a rule '{name}' already");
+            throw new CrushException(ErrorCode.AlreadyExists, $"rule '{name}' already exists");
         }
     }
 
-    private int TakeFor(string root, string? deviceClass)
+    private int ResolveRoot(string root, string? deviceClass)
     {
-        int id = _draft.RequireBucket(root);
+        int id = _draft.GetBucketId(root);
         if (deviceClass is null)
         {
             return id;

@@ -2,16 +2,16 @@ using Cairn.Crush.Mapping.Batch;
 
 namespace Cairn.Crush.Mapping;
 
-/// <summary>
-/// A <see cref="ChooseArgs"/> laid over the mapper's flat arrays: the ids the hash sees, and the weights at each position.
-/// </summary>
-/// <param name="Ids">As long as the flat items.</param>
-/// <param name="Weights">One array as long as the flat items for each position; positions past the last use the last.</param>
+/// <summary>A <see cref="ChooseArgs"/> applied to the mapper's flat arrays: the ids to hash, and the weights at each position.</summary>
+/// <param name="Ids">The id to hash for each item of the flat arrays.</param>
+/// <param name="Weights">
+/// One array per position, with a weight for each item of the flat arrays. Positions beyond the last use the last array.
+/// </param>
 internal sealed record ChooseArgsTable(int[] Ids, uint[][] Weights)
 {
     public BatchTables Batch { get; } = new(Ids, Weights);
 
-    public uint[] WeightsAt(int position) => Weights[Math.Min(position, Weights.Length - 1)];
+    public uint[] GetWeights(int position) => Weights[Math.Min(position, Weights.Length - 1)];
 
     public static ChooseArgsTable Build(ChooseArgs args, CrushNode[] nodes, Func<int, int> findNode, int[] ids, uint[] weights)
     {

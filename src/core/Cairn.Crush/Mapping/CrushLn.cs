@@ -10,9 +10,9 @@ public static class CrushLn
 {
     private const long One = 1L << 48;
 
-    private static readonly long[] Negative = BuildNegative();
+    private static readonly long[] Negative = BuildNegativeTable();
 
-    /// <summary>ln(u) - 2^48 for each 16-bit u: at most -2^32, what a straw2 draw divides by the weight.</summary>
+    /// <summary>ln(u) - 2^48 for each 16-bit u. A straw2 draw divides this value, which is at most -2^32, by the weight.</summary>
     internal static ReadOnlySpan<long> NegativeTable => Negative;
 
     public static long Compute(uint u)
@@ -23,10 +23,10 @@ public static class CrushLn
         uint k = x >> 8; // 128 to 256
         ulong reciprocal = ((1UL << 55) + k - 1) / k;
         int fine = (int)((x * reciprocal) >> 48) & 0xff;
-        return ((15L - shift) << 44) + ((Coarse[(int)k - 128] + Fine[fine]) >> 4);
+        return ((15L - shift) << 44) + ((CoarseTable[(int)k - 128] + FineTable[fine]) >> 4);
     }
 
-    private static long[] BuildNegative()
+    private static long[] BuildNegativeTable()
     {
         var table = new long[0x10000];
         for (uint u = 0; u < table.Length; u++)
@@ -37,8 +37,8 @@ public static class CrushLn
         return table;
     }
 
-    // 2^48 * log2(k / 128), k from 128 to 256; the last is short of 2^48 by 2^32.
-    private static ReadOnlySpan<long> Coarse =>
+    // 2^48 * log2(k / 128) for k from 128 to 256. The last entry is 2^48 - 2^32.
+    private static ReadOnlySpan<long> CoarseTable =>
     [
         0x000000000000, 0x02dfca16dde1, 0x05b9e5a170b4, 0x088e68ea899a, 0x0b5d69bac77e, 0x0e26fd5c8555, 0x10eb389fa29f, 0x13aa2fdd27f1,
         0x1663f6fac913, 0x1918a16e4633, 0x1bc84240adab, 0x1e72ec117fa5, 0x2118b119b4f3, 0x23b9a32eaa56, 0x2655d3c4f15c, 0x28ed53f307ee,
@@ -60,7 +60,7 @@ public static class CrushLn
     ];
 
     // About 2^48 * log2(1 + i / 32768).
-    private static ReadOnlySpan<long> Fine =>
+    private static ReadOnlySpan<long> FineTable =>
     [
         0x00000000000, 0x002e2a60a00, 0x0070cb64ec5, 0x009ef50ce67, 0x00cd1e588fd, 0x00fb4747e9c, 0x01296fdaf5e, 0x01579811b58,
         0x0185bfec2a1, 0x01b3e76a552, 0x01e20e8c380, 0x02103551d43, 0x023e5bbb2b2, 0x026c81c83e4, 0x029aa7790f0, 0x02c8cccd9ed,

@@ -9,13 +9,14 @@ public sealed partial class CrushMapper
     private readonly BatchTables _batchTables;
 
     /// <summary>
-    /// Maps many inputs by one rule: several times faster than one by one, where the CPU has vectors and the rule is of the common shape.
+    /// Maps many inputs with one rule. This is several times faster than mapping them individually if the CPU supports vectors and the rule
+    /// has the common shape.
     /// </summary>
     /// <param name="rule">As for <see cref="Map"/>.</param>
     /// <param name="inputs">The inputs.</param>
-    /// <param name="wanted">The number of devices wanted for each.</param>
-    /// <param name="results">Receives <paramref name="wanted"/> places for each input; those not filled are holes.</param>
-    /// <param name="counts">Receives the number of places filled for each input.</param>
+    /// <param name="wanted">The number of devices requested for each input.</param>
+    /// <param name="results">Receives <paramref name="wanted"/> positions for each input. Unfilled positions are holes.</param>
+    /// <param name="counts">Receives the number of positions filled for each input.</param>
     /// <param name="reweights">As for <see cref="Map"/>.</param>
     /// <param name="chooseArgs">As for <see cref="Map"/>.</param>
     public void MapMany(
@@ -32,9 +33,9 @@ public sealed partial class CrushMapper
         results.Fill(CrushMap.NoItem);
         if (Straw2Kernel.IsSupported && inputs.Length > 1 && wanted > 0 && (uint)rule < (uint)_plans.Length && _plans[rule] is { } plan)
         {
-            int[] hosts = ArrayPool<int>.Shared.Rent(DrawBlock.Width * wanted);
+            int[] hosts = ArrayPool<int>.Shared.Rent(Straw2Batch.Width * wanted);
             BatchTables tables = FindChooseArgs(chooseArgs) is { } args ? args.Batch : _batchTables;
-            new BatchRun(_buckets, plan, tables, inputs, wanted, results, counts, reweights, hosts).Execute();
+            new BatchMapper(_buckets, plan, tables, inputs, wanted, results, counts, reweights, hosts).Execute();
             ArrayPool<int>.Shared.Return(hosts);
             return;
         }

@@ -2,41 +2,43 @@ namespace Cairn.Crush.Mapping;
 
 public sealed partial class CrushMapper
 {
-    private readonly record struct FirstNChoice(int Wanted, int Type, int Room, int Tries, int LeafTries, bool ToLeaf, int ParentR);
+    private readonly record struct ChooseFirstNParameters(
+        int Wanted, int Type, int Capacity, int Tries, int LeafTries, bool ToLeaf, int ParentR);
 
-    /// <summary>Picks up to <c>Wanted</c> different items of a type below a bucket. It leaves no gap where it finds none.</summary>
-    /// <param name="run">The input and the settings.</param>
+    /// <summary>Selects up to <c>Wanted</c> distinct items of a type below a bucket. The result has no gaps where none was found.</summary>
+    /// <param name="context">The input and the settings.</param>
     /// <param name="start">Where each descent begins.</param>
-    /// <param name="choice">What is asked for.</param>
-    /// <param name="chosen">Receives the items; those before <paramref name="place"/> are taken already.</param>
-    /// <param name="place">The first place to fill.</param>
-    /// <param name="leaves">Receives the device below each item, if devices are asked for.</param>
-    /// <returns>The number of places filled, counted from the first.</returns>
+    /// <param name="choice">The parameters of the choice.</param>
+    /// <param name="chosen">Receives the items. Those before <paramref name="position"/> are already chosen.</param>
+    /// <param name="position">The first position to fill.</param>
+    /// <param name="leaves">Receives the device below each item, if devices are requested.</param>
+    /// <returns>The number of positions filled, counted from the first.</returns>
     private int ChooseFirstN(
-        scoped ref RuleRun run, int start, in FirstNChoice choice, scoped Span<int> chosen, int place, scoped Span<int> leaves)
+        scoped ref RuleContext context, int start, in ChooseFirstNParameters choice, scoped Span<int> chosen, int position,
+        scoped Span<int> leaves)
     {
-        int room = choice.Room;
-        for (int replica = run.Stable ? 0 : place; replica < choice.Wanted && room > 0 && run.WorkLeft >= 0; replica++)
+        int capacity = choice.Capacity;
+        for (int replica = context.Stable ? 0 : position; replica < choice.Wanted && capacity > 0 && context.RemainingWork >= 0; replica++)
         {
-            if (TryChooseOne(ref run, start, choice, replica, room, chosen, place, leaves))
+            if (TryChooseOne(ref context, start, choice, replica, capacity, chosen, position, leaves))
             {
-                place++;
-                room--;
+                position++;
+                capacity--;
             }
         }
 
-        return place;
+        return position;
     }
 
     private bool TryChooseOne(
-        scoped ref RuleRun run, int start, in FirstNChoice choice, int replica, int room,
-        scoped Span<int> chosen, int place, scoped Span<int> leaves)
+        scoped ref RuleContext context, int start, in ChooseFirstNParameters choice, int replica, int capacity,
+        scoped Span<int> chosen, int position, scoped Span<int> leaves)
     {
         int failures = 0, localFailures = 0, at = start;
         while (true)
         {
             ref readonly CrushNode node = ref _buckets.Nodes[at];
-            if (!run.TrySpend(node.Size))
+            if (!context.TryConsumeWorkBudget(node.Size))
             {
                 return false;
             }
@@ -46,8 +48,10 @@ public sealed partial class CrushMapper
             if (!rejected)
             {
                 int r = replica + choice.ParentR + failures;
-                bool permute = run.FallbackTries > 0 && localFailures >= node.Size >> 1 && localFailures > run.FallbackTries;
-                int index = permute ? _buckets.Permute(node, run.X, r) : _buckets.Choose(node, run.X, r, run.Args, place);
+                bool permute = context.FallbackTries > 0 && localFailures >= node.Size >> 1 && localFailures > context.FallbackTries;
+                int index = permute
+                    ? _buckets.ChooseByPermutation(node, context.X, r)
+                    : _buckets.Choose(node, context.X, r, context.Args, position);
                 int item = _buckets.Items[index];
                 int child = _buckets.Children[index];
                 if (item >= MaxDevices)
@@ -55,32 +59,32 @@ public sealed partial class CrushMapper
                     return false;
                 }
 
-                if (TypeOf(child) != choice.Type)
+                if (GetNodeType(child) != choice.Type)
                 {
                     if (child < 0)
                     {
-                        return false; // A device above the level asked for.
+                        return false; // A device above the requested level.
                     }
 
                     at = child;
                     continue;
                 }
 
-                collides = chosen[..place].Contains(item);
-                rejected = !collides && ((choice.ToLeaf && !TryDescend(ref run, choice, item, child, r, room, place, leaves))
-                    || (choice.Type == 0 && run.IsOut(item)));
+                collides = chosen[..position].Contains(item);
+                rejected = !collides && ((choice.ToLeaf && !TryChooseLeaf(ref context, choice, item, child, r, capacity, position, leaves))
+                    || (choice.Type == 0 && context.IsOut(item)));
                 if (!collides && !rejected)
                 {
-                    chosen[place] = item;
-                    run.CountTries(failures);
+                    chosen[position] = item;
+                    context.RecordTries(failures);
                     return true;
                 }
             }
 
             failures++;
             localFailures++;
-            bool sameBucket = (collides && localFailures <= run.LocalTries)
-                || (run.FallbackTries > 0 && localFailures <= node.Size + run.FallbackTries);
+            bool sameBucket = (collides && localFailures <= context.LocalTries)
+                || (context.FallbackTries > 0 && localFailures <= node.Size + context.FallbackTries);
             if (sameBucket)
             {
                 continue;
@@ -91,23 +95,24 @@ public sealed partial class CrushMapper
                 return false;
             }
 
-            (at, localFailures) = (start, 0); // Descend anew from the top.
+            (at, localFailures) = (start, 0); // Restart the descent from the top.
         }
     }
 
-    private bool TryDescend(
-        scoped ref RuleRun run, in FirstNChoice choice, int item, int child, int r, int room, int place, scoped Span<int> leaves)
+    private bool TryChooseLeaf(
+        scoped ref RuleContext context, in ChooseFirstNParameters choice, int item, int child, int r, int capacity, int position,
+        scoped Span<int> leaves)
     {
         if (child < 0)
         {
-            leaves[place] = item;
+            leaves[position] = item;
             return true;
         }
 
-        int parentR = run.VaryR > 0 ? r >> (run.VaryR - 1) : 0;
-        var leaf = new FirstNChoice(run.Stable ? 1 : place + 1, 0, room, choice.LeafTries, 0, ToLeaf: false, parentR);
-        return ChooseFirstN(ref run, child, leaf, leaves, place, default) > place;
+        int parentR = context.VaryR > 0 ? r >> (context.VaryR - 1) : 0;
+        var leaf = new ChooseFirstNParameters(context.Stable ? 1 : position + 1, 0, capacity, choice.LeafTries, 0, ToLeaf: false, parentR);
+        return ChooseFirstN(ref context, child, leaf, leaves, position, default) > position;
     }
 
-    private int TypeOf(int node) => node >= 0 ? _buckets.Nodes[node].Type : 0;
+    private int GetNodeType(int node) => node >= 0 ? _buckets.Nodes[node].Type : 0;
 }

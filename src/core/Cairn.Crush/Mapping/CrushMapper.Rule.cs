@@ -2,7 +2,7 @@ namespace Cairn.Crush.Mapping;
 
 public sealed partial class CrushMapper
 {
-    private int Execute(CrushRule rule, scoped ref RuleRun run, scoped Span<int> result, scoped Span<int> scratch)
+    private int ExecuteRule(CrushRule rule, scoped ref RuleContext context, scoped Span<int> result, scoped Span<int> scratch)
     {
         int max = result.Length;
         Span<int> from = scratch[..max];
@@ -28,7 +28,7 @@ public sealed partial class CrushMapper
                 case CrushOp.ChooseLeafIndep:
                     if (fromCount > 0)
                     {
-                        int toCount = ChooseFromEach(step, ref run, from[..fromCount], to, leaves);
+                        int toCount = ExecuteChooseStep(step, ref context, from[..fromCount], to, leaves);
                         Span<int> spent = from;
                         from = to;
                         to = spent;
@@ -45,7 +45,7 @@ public sealed partial class CrushMapper
                     fromCount = 0;
                     break;
                 default:
-                    run.Set(step);
+                    context.ApplySetStep(step);
                     break;
             }
         }
@@ -53,8 +53,8 @@ public sealed partial class CrushMapper
         return count;
     }
 
-    private int ChooseFromEach(
-        CrushStep step, scoped ref RuleRun run, scoped ReadOnlySpan<int> from, scoped Span<int> to, scoped Span<int> leaves)
+    private int ExecuteChooseStep(
+        CrushStep step, scoped ref RuleContext context, scoped ReadOnlySpan<int> from, scoped Span<int> to, scoped Span<int> leaves)
     {
         bool toLeaf = step.Op is CrushOp.ChooseLeafFirstN or CrushOp.ChooseLeafIndep;
         bool firstN = step.Op is CrushOp.ChooseFirstN or CrushOp.ChooseLeafFirstN;
@@ -65,21 +65,22 @@ public sealed partial class CrushMapper
             int node = _buckets.FindNode(source);
             if (wanted <= 0 || node < 0)
             {
-                continue; // A count of -N asks for nothing here, or the place is a hole or a device.
+                continue; // A count of -N selects nothing here, or the source is a hole or a device.
             }
 
             if (firstN)
             {
-                int leafTries = run.LeafTries > 0 ? run.LeafTries : _tunables.ChooseLeafDescendOnce != 0 ? 1 : run.Tries;
-                var choice = new FirstNChoice(wanted, step.Arg2, to.Length - count, run.Tries, leafTries, toLeaf, ParentR: 0);
-                count += ChooseFirstN(ref run, node, choice, to[count..], 0, leaves[count..]);
+                int leafTries = context.LeafTries > 0 ? context.LeafTries : _tunables.ChooseLeafDescendOnce != 0 ? 1 : context.Tries;
+                var choice = new ChooseFirstNParameters(wanted, step.Arg2, to.Length - count, context.Tries, leafTries, toLeaf, ParentR: 0);
+                count += ChooseFirstN(ref context, node, choice, to[count..], 0, leaves[count..]);
             }
             else
             {
-                int places = Math.Min(wanted, to.Length - count);
-                var choice = new IndepChoice(wanted, step.Arg2, run.Tries, run.LeafTries > 0 ? run.LeafTries : 1, toLeaf, ParentR: 0);
-                ChooseIndep(ref run, node, choice, to.Slice(count, places), 0, places, leaves.Slice(count, places));
-                count += places;
+                int positions = Math.Min(wanted, to.Length - count);
+                var choice = new ChooseIndepParameters(
+                    wanted, step.Arg2, context.Tries, context.LeafTries > 0 ? context.LeafTries : 1, toLeaf, ParentR: 0);
+                ChooseIndep(ref context, node, choice, to.Slice(count, positions), 0, positions, leaves.Slice(count, positions));
+                count += positions;
             }
         }
 

@@ -1,6 +1,6 @@
 namespace Cairn.Crush.Mapping;
 
-/// <summary>A bucket as the mapper sees it: a slice of the flat item arrays.</summary>
+/// <summary>The mapper's representation of a bucket: a slice of the flat item arrays.</summary>
 internal readonly struct CrushNode
 {
     public required int Id { get; init; }
@@ -13,10 +13,10 @@ internal readonly struct CrushNode
 
     public required BucketAlgorithm Algorithm { get; init; }
 
-    /// <summary>The hash function; all but 0 hash to 0.</summary>
+    /// <summary>The hash function. With any value other than 0, every hash is 0.</summary>
     public required byte Hash { get; init; }
 
-    /// <summary>For a tree bucket, these say where its nodes begin and how many there are.</summary>
+    /// <summary>For a tree bucket, the offset of its nodes, followed by their count.</summary>
     public int TreeOffset { get; init; }
 
     public int TreeSize { get; init; }

@@ -1,6 +1,6 @@
 namespace Cairn.Crush.Text;
 
-/// <summary>The names of the bucket algorithms in the text form.</summary>
+/// <summary>The names of the bucket algorithms in the text format.</summary>
 public static class BucketAlgorithmNames
 {
     public static BucketAlgorithm? Find(string name) => name switch
@@ -13,7 +13,7 @@ public static class BucketAlgorithmNames
         _ => null,
     };
 
-    public static string NameOf(BucketAlgorithm algorithm) => algorithm switch
+    public static string GetName(BucketAlgorithm algorithm) => algorithm switch
     {
         BucketAlgorithm.Uniform => "uniform",
         BucketAlgorithm.List => "list",

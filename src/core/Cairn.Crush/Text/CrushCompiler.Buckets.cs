@@ -14,13 +14,13 @@ internal sealed partial class CrushCompiler
         {
             if (_items.ContainsKey(bucket.Name.Text) || !_bucketsByName.TryAdd(bucket.Name.Text, bucket))
             {
-                throw bucket.Name.Error($"bucket or device '{bucket.Name.Text}' is already defined");
+                throw bucket.Name.CreateError($"bucket or device '{bucket.Name.Text}' is already defined");
             }
 
             ReserveIds(bucket);
         }
 
-        foreach (BucketSyntax bucket in InOrderOfUse())
+        foreach (BucketSyntax bucket in SortByDependency())
         {
             AddBucket(bucket);
         }
@@ -32,7 +32,7 @@ internal sealed partial class CrushCompiler
         {
             if (id < CrushMap.LowestBucketId)
             {
-                throw bucket.IdToken.Error($"bucket id {id} is too low: not below {CrushMap.LowestBucketId}");
+                throw bucket.IdToken.CreateError($"bucket id {id} is below the minimum of {CrushMap.LowestBucketId}");
             }
 
             _usedIds.Add(id);
@@ -42,7 +42,7 @@ internal sealed partial class CrushCompiler
         {
             if (shadow < CrushMap.LowestBucketId)
             {
-                throw className.Error($"bucket id {shadow} is too low: not below {CrushMap.LowestBucketId}");
+                throw className.CreateError($"bucket id {shadow} is below the minimum of {CrushMap.LowestBucketId}");
             }
 
             _usedIds.Add(shadow);
@@ -50,9 +50,10 @@ internal sealed partial class CrushCompiler
     }
 
     /// <summary>
-    /// As written, except that a bucket used before it is defined comes before its user. Walks without recursion: a text may nest deep.
+    /// Returns the buckets in source order, except that a bucket that is used before its definition comes before its parent. It avoids
+    /// recursion, because the nesting may be deep.
     /// </summary>
-    private List<BucketSyntax> InOrderOfUse()
+    private List<BucketSyntax> SortByDependency()
     {
         var order = new List<BucketSyntax>(_syntax.Buckets.Count);
         var done = new HashSet<BucketSyntax>(ReferenceEqualityComparer.Instance);
@@ -79,7 +80,7 @@ internal sealed partial class CrushCompiler
                 }
                 else if (!_items.ContainsKey(item.Text))
                 {
-                    throw item.Error($"item '{item.Text}' in bucket '{at.Bucket.Name.Text}' is not defined");
+                    throw item.CreateError($"item '{item.Text}' in bucket '{at.Bucket.Name.Text}' is not defined");
                 }
             }
         }
@@ -90,7 +91,8 @@ internal sealed partial class CrushCompiler
         {
             if (open.Contains(bucket))
             {
-                throw token.Error($"bucket '{bucket.Name.Text}' is in itself: {string.Join(" in ", path.Select(p => p.Bucket.Name.Text))}");
+                throw token.CreateError(
+                    $"bucket '{bucket.Name.Text}' contains itself: {string.Join(" in ", path.Select(p => p.Bucket.Name.Text))}");
             }
 
             if (!done.Contains(bucket))
@@ -105,16 +107,17 @@ internal sealed partial class CrushCompiler
     {
         if (!_types.TryGetValue(syntax.Type.Text, out int type))
         {
-            throw syntax.Type.Error($"bucket type '{syntax.Type.Text}' is not defined");
+            throw syntax.Type.CreateError($"bucket type '{syntax.Type.Text}' is not defined");
         }
 
         BucketAlgorithm algorithm = BucketAlgorithmNames.Find(syntax.Algorithm.Text)
-            ?? throw syntax.Algorithm.Error($"unknown bucket alg '{syntax.Algorithm.Text}': expected uniform, list, tree, straw or straw2");
-        ImmutableArray<CrushItem> items = PlaceItems(syntax, algorithm);
-        int id = syntax.Id ?? FreeId();
+            ?? throw syntax.Algorithm.CreateError(
+                $"unknown bucket alg '{syntax.Algorithm.Text}': expected uniform, list, tree, straw or straw2");
+        ImmutableArray<CrushItem> items = AssignItemPositions(syntax, algorithm);
+        int id = syntax.Id ?? AllocateId();
         if (_buckets.ContainsKey(id))
         {
-            throw syntax.IdToken.Error($"duplicate bucket id {id}");
+            throw syntax.IdToken.CreateError($"duplicate bucket id {id}");
         }
 
         foreach ((Token className, int shadow) in syntax.ShadowIds)
@@ -135,7 +138,7 @@ internal sealed partial class CrushCompiler
     }
 
     /// <summary>Places the items that have a position first. The others fill the free positions in order.</summary>
-    private ImmutableArray<CrushItem> PlaceItems(BucketSyntax syntax, BucketAlgorithm algorithm)
+    private ImmutableArray<CrushItem> AssignItemPositions(BucketSyntax syntax, BucketAlgorithm algorithm)
     {
         int size = syntax.Items.Count;
         var placed = new CrushItem?[size];
@@ -144,19 +147,20 @@ internal sealed partial class CrushCompiler
         ulong sum = 0;
         foreach (ItemSyntax item in syntax.Items)
         {
-            var next = new CrushItem(_items[item.Name.Text], WeightOf(item));
+            var next = new CrushItem(_items[item.Name.Text], GetWeight(item));
             sum += next.Weight;
             if (sum > uint.MaxValue)
             {
-                throw item.Name.Error($"the weights in bucket '{syntax.Name.Text}' overflow: they add up to more than 65535.99998");
+                throw item.Name.CreateError($"the weights in bucket '{syntax.Name.Text}' overflow: their total exceeds 65535.99998");
             }
 
             if (algorithm == BucketAlgorithm.Uniform && uniform is uint expected && expected != next.Weight)
             {
-                throw item.Name.Error(
-                    $"item '{item.Name.Text}' in uniform bucket '{syntax.Name.Text}' has weight {CrushNumbers.FormatExact(next.Weight)} "
+                throw item.Name.CreateError(
+                    $"item '{item.Name.Text}' in uniform bucket '{syntax.Name.Text}' has weight "
+                    + $"{CrushWeightFormat.FormatExact(next.Weight)} "
                     + "but previous item(s) have weight "
-                    + $"{CrushNumbers.FormatExact(expected)}; uniform bucket items must all have identical weights");
+                    + $"{CrushWeightFormat.FormatExact(expected)}; uniform bucket items must all have identical weights");
             }
 
             uniform ??= next.Weight;
@@ -166,11 +170,11 @@ internal sealed partial class CrushCompiler
             }
             else if (position >= size)
             {
-                throw item.Name.Error($"item '{item.Name.Text}' in bucket '{syntax.Name.Text}' has pos {position} >= size {size}");
+                throw item.Name.CreateError($"item '{item.Name.Text}' in bucket '{syntax.Name.Text}' has pos {position} >= size {size}");
             }
             else if (placed[position] is not null)
             {
-                throw item.Name.Error(
+                throw item.Name.CreateError(
                     $"item '{item.Name.Text}' in bucket '{syntax.Name.Text}' has explicit pos {position}, which is occupied");
             }
             else
@@ -193,7 +197,7 @@ internal sealed partial class CrushCompiler
         return [.. placed.Select(p => p!.Value)];
     }
 
-    private uint WeightOf(ItemSyntax item)
+    private uint GetWeight(ItemSyntax item)
     {
         int id = _items[item.Name.Text];
         if (item.Weight is not { } text)
@@ -201,13 +205,13 @@ internal sealed partial class CrushCompiler
             return id < 0 ? _buckets[id].Weight : 0x10000;
         }
 
-        uint weight = CrushNumbers.ParseWeight(text);
-        return id < 0 || weight <= _deviceWeightMax << 16
+        uint weight = CrushWeightFormat.ParseWeight(text);
+        return id < 0 || weight <= _maxDeviceWeight << 16
             ? weight
-            : throw text.Error($"device weight limited to {_deviceWeightMax}, '{item.Name.Text}' has {text.Text}");
+            : throw text.CreateError($"device weight limited to {_maxDeviceWeight}, '{item.Name.Text}' has {text.Text}");
     }
 
-    private int FreeId()
+    private int AllocateId()
     {
         while (_usedIds.Contains(_nextFreeId))
         {

@@ -15,12 +15,12 @@ internal sealed partial class CrushCompiler
     private readonly SortedDictionary<ShadowKey, int> _shadowIds = [];
     private CrushTunables _tunables = CrushTunables.Legacy;
 
-    private readonly uint _deviceWeightMax;
+    private readonly uint _maxDeviceWeight;
 
     private CrushCompiler(CrushSyntax syntax, CrushTextDialect dialect)
     {
         _syntax = syntax;
-        _deviceWeightMax = dialect == CrushTextDialect.Pacific ? CrushText.PacificDeviceWeightMax : CrushText.DeviceWeightMax;
+        _maxDeviceWeight = dialect == CrushTextDialect.Pacific ? CrushText.MaxPacificDeviceWeight : CrushText.MaxDeviceWeight;
     }
 
     public static CrushMap Compile(CrushSyntax syntax, CrushTextDialect dialect)
@@ -32,20 +32,20 @@ internal sealed partial class CrushCompiler
         {
             if (!compiler._types.TryAdd(name.Text, id))
             {
-                throw name.Error($"type '{name.Text}' is defined twice");
+                throw name.CreateError($"type '{name.Text}' is defined twice");
             }
         }
 
         compiler.AddBuckets();
-        return compiler.Finish();
+        return compiler.BuildMap();
     }
 
-    private CrushMap Finish()
+    private CrushMap BuildMap()
     {
         var types = ImmutableSortedDictionary.CreateBuilder<int, string>();
         foreach ((int id, Token name) in _syntax.Types)
         {
-            types[id] = name.Text; // The last name of a number counts.
+            types[id] = name.Text; // If an id has several names, the last one wins.
         }
 
         types.TryAdd(0, "osd");
@@ -60,14 +60,14 @@ internal sealed partial class CrushCompiler
         };
         try
         {
-            map.RequireWalkable();
+            map.ValidateHierarchy();
         }
         catch (CrushException e)
         {
-            throw _syntax.Buckets[^1].Name.Error(e.Message, e.Code);
+            throw _syntax.Buckets[^1].Name.CreateError(e.Message, e.Code);
         }
 
-        map = ShadowTrees.Populate(map);
+        map = ShadowTreeBuilder.PopulateClasses(map);
         map = map with { Rules = CompileRules(map) };
         return map with { ChooseArgs = CompileChooseArgs(map) };
     }
@@ -76,7 +76,8 @@ internal sealed partial class CrushCompiler
     {
         foreach ((Token name, int value) in _syntax.Tunables)
         {
-            _tunables = CrushTunableNames.With(_tunables, name.Text, value) ?? throw name.Error($"tunable {name.Text} not recognized");
+            _tunables = CrushTunableNames.WithValue(_tunables, name.Text, value)
+                ?? throw name.CreateError($"tunable {name.Text} not recognized");
         }
     }
 
@@ -86,7 +87,7 @@ internal sealed partial class CrushCompiler
         {
             if (!_items.TryAdd(name.Text, id))
             {
-                throw name.Error($"item {name.Text} defined twice");
+                throw name.CreateError($"item {name.Text} defined twice");
             }
 
             if (deviceClass is { } found && !_classIds.ContainsKey(found.Text))
@@ -94,11 +95,12 @@ internal sealed partial class CrushCompiler
                 _classIds.Add(found.Text, _classIds.Count);
             }
 
-            string? hadClass = _devices.TryGetValue(id, out CrushDevice? had) ? had.Class : null;
-            _devices[id] = new CrushDevice(id, name.Text, deviceClass?.Text ?? hadClass); // Of two with one id the last name counts.
+            string? existingClass = _devices.TryGetValue(id, out CrushDevice? existing) ? existing.Class : null;
+            // If an id is defined twice, the last name wins.
+            _devices[id] = new CrushDevice(id, name.Text, deviceClass?.Text ?? existingClass);
             if (id >= CrushMap.DeviceLimit)
             {
-                throw name.Error($"device number {id} is too large");
+                throw name.CreateError($"device id {id} is too large");
             }
         }
     }
@@ -111,17 +113,17 @@ internal sealed partial class CrushCompiler
         {
             if (rule.Id >= CrushMap.RuleLimit)
             {
-                throw rule.IdToken.Error($"rule number {rule.Id} is not below {CrushMap.RuleLimit}");
+                throw rule.IdToken.CreateError($"rule id {rule.Id} must be less than {CrushMap.RuleLimit}");
             }
 
             if (!names.Add(rule.Name.Text))
             {
-                throw rule.Name.Error($"rule name '{rule.Name.Text}' already defined");
+                throw rule.Name.CreateError($"rule name '{rule.Name.Text}' already defined");
             }
 
             if (rules.ContainsKey(rule.Id))
             {
-                throw rule.IdToken.Error($"rule {rule.Id} already exists");
+                throw rule.IdToken.CreateError($"rule {rule.Id} already exists");
             }
 
             rules.Add(rule.Id, new CrushRule
@@ -142,7 +144,7 @@ internal sealed partial class CrushCompiler
     {
         if (step.Op == CrushOp.Take)
         {
-            return new CrushStep(CrushOp.Take, TakenBy(map, rule, step));
+            return new CrushStep(CrushOp.Take, ResolveTakeItem(map, rule, step));
         }
 
         if (!new CrushStep(step.Op).IsChoose)
@@ -152,14 +154,14 @@ internal sealed partial class CrushCompiler
 
         return _types.TryGetValue(step.Name.Text, out int type)
             ? new CrushStep(step.Op, step.Number, type)
-            : throw step.Name.Error($"in rule '{rule.Name.Text}' type '{step.Name.Text}' not defined");
+            : throw step.Name.CreateError($"in rule '{rule.Name.Text}' type '{step.Name.Text}' not defined");
     }
 
-    private int TakenBy(CrushMap map, RuleSyntax rule, StepSyntax step)
+    private int ResolveTakeItem(CrushMap map, RuleSyntax rule, StepSyntax step)
     {
         if (!_items.TryGetValue(step.Name.Text, out int item))
         {
-            throw step.Name.Error($"in rule '{rule.Name.Text}' item '{step.Name.Text}' not defined");
+            throw step.Name.CreateError($"in rule '{rule.Name.Text}' item '{step.Name.Text}' not defined");
         }
 
         if (step.Class is not { } deviceClass)
@@ -169,12 +171,13 @@ internal sealed partial class CrushCompiler
 
         if (!_classIds.TryGetValue(deviceClass.Text, out int classId))
         {
-            throw deviceClass.Error($"in rule '{rule.Name.Text}' no device has class '{deviceClass.Text}'");
+            throw deviceClass.CreateError($"in rule '{rule.Name.Text}' no device has class '{deviceClass.Text}'");
         }
 
         return map.Shadows.TryGetValue(new ShadowKey(item, classId), out int shadow)
             ? shadow
-            : throw deviceClass.Error($"in rule '{rule.Name.Text}' '{step.Name.Text}' has no tree for class '{deviceClass.Text}'");
+            : throw deviceClass.CreateError(
+                $"in rule '{rule.Name.Text}' item '{step.Name.Text}' has no shadow tree for class '{deviceClass.Text}'");
     }
 
     private ImmutableSortedDictionary<long, ChooseArgs> CompileChooseArgs(CrushMap map)
@@ -184,17 +187,17 @@ internal sealed partial class CrushCompiler
         {
             if (sets.ContainsKey(set.Id))
             {
-                throw set.IdToken.Error($"choose_args {set.IdToken.Text} is defined twice");
+                throw set.IdToken.CreateError($"choose_args {set.IdToken.Text} is defined twice");
             }
 
             var args = ImmutableSortedDictionary.CreateBuilder<int, ChooseArg>();
             foreach (ChooseArgSyntax arg in set.Buckets)
             {
                 // Two entries for one bucket are merged, as in Ceph.
-                args[arg.Bucket] = CompileArg(map, arg, args.GetValueOrDefault(arg.Bucket) ?? new ChooseArg());
+                args[arg.Bucket] = CompileChooseArg(map, arg, args.GetValueOrDefault(arg.Bucket) ?? new ChooseArg());
             }
 
-            // An entry that replaces nothing is dropped. The writer leaves it out too.
+            // An entry that replaces nothing is dropped. The writer omits it too.
             args.RemoveRange([.. args.Where(a => a.Value.WeightSet.IsEmpty && a.Value.Ids.IsEmpty).Select(a => a.Key)]);
 
             sets.Add(set.Id, new ChooseArgs(args.ToImmutable()));
@@ -203,11 +206,11 @@ internal sealed partial class CrushCompiler
         return sets.ToImmutable();
     }
 
-    private static ChooseArg CompileArg(CrushMap map, ChooseArgSyntax arg, ChooseArg had)
+    private static ChooseArg CompileChooseArg(CrushMap map, ChooseArgSyntax arg, ChooseArg existing)
     {
         if (!map.Buckets.TryGetValue(arg.Bucket, out CrushBucket? bucket))
         {
-            throw arg.BucketToken.Error($"there is no bucket {arg.Bucket}");
+            throw arg.BucketToken.CreateError($"bucket {arg.Bucket} does not exist");
         }
 
         int size = bucket.Items.Length;
@@ -215,20 +218,20 @@ internal sealed partial class CrushCompiler
         {
             if (weights.Count != size)
             {
-                throw arg.BucketToken.Error($"bucket {arg.Bucket} needs exactly {size} weights but got {weights.Count}");
+                throw arg.BucketToken.CreateError($"bucket {arg.Bucket} needs exactly {size} weights but got {weights.Count}");
             }
         }
 
         if (arg.Ids is not null && arg.Ids.Count != size)
         {
-            throw arg.BucketToken.Error($"bucket {arg.Bucket} needs exactly {size} ids but got {arg.Ids.Count}");
+            throw arg.BucketToken.CreateError($"bucket {arg.Bucket} needs exactly {size} ids but got {arg.Ids.Count}");
         }
 
         return new ChooseArg
         {
-            WeightSet = arg.WeightSet is { } sets ? [.. sets.Select(w => w.Select(CrushNumbers.ParseWeight).ToImmutableArray())]
-                : had.WeightSet,
-            Ids = arg.Ids is { } ids ? [.. ids] : had.Ids,
+            WeightSet = arg.WeightSet is { } sets ? [.. sets.Select(w => w.Select(CrushWeightFormat.ParseWeight).ToImmutableArray())]
+                : existing.WeightSet,
+            Ids = arg.Ids is { } ids ? [.. ids] : existing.Ids,
         };
     }
 }

@@ -1,9 +1,9 @@
 namespace Cairn.Crush.Text;
 
-/// <summary>Splits a map text into words and brackets; <c>#</c> begins a comment that ends with the line.</summary>
+/// <summary>Splits the text of a map into words and brackets. <c>#</c> starts a comment that extends to the end of the line.</summary>
 internal static class CrushLexer
 {
-    public static List<Token> Split(string text)
+    public static List<Token> Tokenize(string text)
     {
         var tokens = new List<Token>();
         int line = 1;

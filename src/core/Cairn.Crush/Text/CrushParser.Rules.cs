@@ -5,29 +5,29 @@ internal sealed partial class CrushParser
     private RuleSyntax ParseRule()
     {
         Expect("rule");
-        Token name = Next.Text == "{" ? Next with { Text = "" } : TakeName("the rule's name");
+        Token name = Next.Text == "{" ? Next with { Text = "" } : ExpectName("the rule's name");
         Expect("{");
-        if (!TryTake("id"))
+        if (!TryConsume("id"))
         {
             Expect("ruleset", "id");
         }
 
         Token idToken = Next;
-        int id = TakeNatural("a rule number");
+        int id = ParseNonNegativeInteger("a rule id");
         Expect("type");
-        CrushRuleType type = TryTake("replicated") ? CrushRuleType.Replicated
-            : TryTake("erasure") ? CrushRuleType.Erasure
-            : throw Unexpected("replicated or erasure");
+        CrushRuleType type = TryConsume("replicated") ? CrushRuleType.Replicated
+            : TryConsume("erasure") ? CrushRuleType.Erasure
+            : throw CreateUnexpectedTokenError("replicated or erasure");
         (int min, int max) = ParseSizes(type);
         var rule = new RuleSyntax(name, id, idToken, type, min, max);
-        while (TryTake("step"))
+        while (TryConsume("step"))
         {
             rule.Steps.Add(ParseStep());
         }
 
         if (rule.Steps.Count == 0)
         {
-            throw Unexpected("step");
+            throw CreateUnexpectedTokenError("step");
         }
 
         Expect("}", "step or }");
@@ -43,20 +43,20 @@ internal sealed partial class CrushParser
         }
 
         Expect("min_size");
-        int min = TakeNatural("a size");
+        int min = ParseNonNegativeInteger("a size");
         Expect("max_size");
-        return ((byte)min, (byte)TakeNatural("a size")); // A byte in Ceph's map.
+        return ((byte)min, (byte)ParseNonNegativeInteger("a size")); // Ceph stores each size in one byte.
     }
 
     private StepSyntax ParseStep()
     {
-        Token token = Take();
+        Token token = Consume();
         switch (token.Text)
         {
             case "noop":
                 return new StepSyntax(CrushOp.Noop, 0, default, null);
             case "take":
-                return new StepSyntax(CrushOp.Take, 0, TakeName("an item"), TryTake("class") ? TakeName("a device class") : null);
+                return new StepSyntax(CrushOp.Take, 0, ExpectName("an item"), TryConsume("class") ? ExpectName("a device class") : null);
             case "emit":
                 return new StepSyntax(CrushOp.Emit, 0, default, null);
             case "choose":
@@ -64,17 +64,17 @@ internal sealed partial class CrushParser
             case "chooseleaf":
                 return ParseChoose(CrushOp.ChooseLeafFirstN, CrushOp.ChooseLeafIndep);
             default:
-                CrushOp op = CrushStepNames.FindSet(token.Text) ?? throw token.Error(
-                    $"unknown step '{token.Text}': expected take, choose, chooseleaf, emit, noop or one of {CrushStepNames.AllSets}");
-                return new StepSyntax(op, TakeNatural("a number"), default, null);
+                CrushOp op = CrushStepNames.FindSetStep(token.Text) ?? throw token.CreateError(
+                    $"unknown step '{token.Text}': expected take, choose, chooseleaf, emit, noop or one of {CrushStepNames.SetStepNames}");
+                return new StepSyntax(op, ParseNonNegativeInteger("a number"), default, null);
         }
     }
 
     private StepSyntax ParseChoose(CrushOp firstN, CrushOp indep)
     {
-        CrushOp op = TryTake("firstn") ? firstN : TryTake("indep") ? indep : throw Unexpected("firstn or indep");
-        int count = TakeInteger("how many (0: as many as the pool wants)");
+        CrushOp op = TryConsume("firstn") ? firstN : TryConsume("indep") ? indep : throw CreateUnexpectedTokenError("firstn or indep");
+        int count = ParseInteger("a count (0 means the pool's size)");
         Expect("type");
-        return new StepSyntax(op, count, TakeName("a type"), null);
+        return new StepSyntax(op, count, ExpectName("a type"), null);
     }
 }

@@ -3,12 +3,12 @@ using Cairn.Crush.Editing;
 
 namespace Cairn.Crush.Text;
 
-/// <summary>Reads the grammar of <c>crushtool -d</c>: declarations, then buckets, then rules, then choose_args.</summary>
+/// <summary>Parses the grammar of <c>crushtool -d</c>: declarations, then buckets, then rules, then choose_args.</summary>
 internal sealed partial class CrushParser(List<Token> tokens, CrushTextDialect dialect)
 {
-    private int _at;
+    private int _position;
 
-    private Token Next => tokens[_at];
+    private Token Next => tokens[_position];
 
     public CrushSyntax Parse()
     {
@@ -26,7 +26,8 @@ internal sealed partial class CrushParser(List<Token> tokens, CrushTextDialect d
             }
             else if (map.Rules.Count > 0)
             {
-                throw Next.Error($"expected rule, choose_args or the end, found '{Next.Text}': buckets must be defined before rules");
+                throw Next.CreateError(
+                    $"expected rule, choose_args or end of input, found '{Next.Text}': buckets must be defined before rules");
             }
             else
             {
@@ -44,18 +45,18 @@ internal sealed partial class CrushParser(List<Token> tokens, CrushTextDialect d
 
     private void ParseDeclaration(CrushSyntax map)
     {
-        switch (Take().Text)
+        switch (Consume().Text)
         {
             case "tunable":
-                map.Tunables.Add((TakeName("the name of a tunable"), TakeNatural("the tunable's value")));
+                map.Tunables.Add((ExpectName("the name of a tunable"), ParseNonNegativeInteger("the tunable's value")));
                 break;
             case "device":
-                int device = TakeNatural("a device number");
-                Token name = TakeName("the device's name");
-                map.Devices.Add((device, name, TryTake("class") ? TakeName("a device class") : null));
+                int device = ParseNonNegativeInteger("a device id");
+                Token name = ExpectName("the device's name");
+                map.Devices.Add((device, name, TryConsume("class") ? ExpectName("a device class") : null));
                 break;
             default:
-                map.Types.Add((TakeNatural("a type number"), TakeName("the type's name")));
+                map.Types.Add((ParseNonNegativeInteger("a type id"), ExpectName("the type's name")));
                 break;
         }
     }
@@ -64,19 +65,19 @@ internal sealed partial class CrushParser(List<Token> tokens, CrushTextDialect d
     {
         if (!IsName(Next.Text))
         {
-            throw Next.Error($"expected tunable, device, type, a bucket, rule or choose_args, found '{Next.Text}'");
+            throw Next.CreateError($"expected 'tunable', 'device', 'type', 'rule', 'choose_args' or a bucket type, found '{Next.Text}'");
         }
 
-        Token type = Take();
-        var bucket = new BucketSyntax(type, TakeName($"the name of a bucket of type '{type.Text}'"));
+        Token type = Consume();
+        var bucket = new BucketSyntax(type, ExpectName($"the name of a bucket of type '{type.Text}'"));
         Expect("{");
-        while (TryTake("id"))
+        while (TryConsume("id"))
         {
             Token token = Next;
-            int id = TakeNegative("a bucket id below 0");
-            if (TryTake("class"))
+            int id = ParseNegativeInteger("a negative bucket id");
+            if (TryConsume("class"))
             {
-                bucket.ShadowIds.Add((TakeName("a device class"), id));
+                bucket.ShadowIds.Add((ExpectName("a device class"), id));
             }
             else
             {
@@ -86,16 +87,17 @@ internal sealed partial class CrushParser(List<Token> tokens, CrushTextDialect d
         }
 
         Expect("alg");
-        bucket.Algorithm = TakeName("a bucket algorithm");
-        while (TryTake("hash"))
+        bucket.Algorithm = ExpectName("a bucket algorithm");
+        while (TryConsume("hash"))
         {
-            bucket.Hash = TryTake("rjenkins1") ? (byte)0 : (byte)TakeInteger("a hash number or rjenkins1");
+            bucket.Hash = TryConsume("rjenkins1") ? (byte)0 : (byte)ParseInteger("a hash number or rjenkins1");
         }
 
-        while (TryTake("item"))
+        while (TryConsume("item"))
         {
             bucket.Items.Add(new ItemSyntax(
-                TakeName("the name of an item"), TryTake("weight") ? Take() : null, TryTake("pos") ? TakeNatural("a position") : null));
+                ExpectName("the name of an item"), TryConsume("weight") ? Consume() : null,
+                TryConsume("pos") ? ParseNonNegativeInteger("a position") : null));
         }
 
         Expect("}", "item or }");
@@ -104,30 +106,30 @@ internal sealed partial class CrushParser(List<Token> tokens, CrushTextDialect d
 
     private ChooseArgsSyntax ParseChooseArgs()
     {
-        Expect("choose_args", "choose_args or the end");
-        Token id = Take();
+        Expect("choose_args", "choose_args or end of input");
+        Token id = Consume();
         if (id.IsEnd || !id.Text.All(char.IsAsciiDigit))
         {
-            throw id.Error($"expected the number of a choose_args set, found '{id.Text}'");
+            throw id.CreateError($"expected a choose_args id, found '{id.Text}'");
         }
 
-        // Ceph cuts the number to 32 bits with sign: the default set -1 is written 18446744073709551615.
+        // Ceph truncates the id to a signed 32-bit value; the default set -1 is written as 18446744073709551615.
         long number = long.TryParse(id.Text, NumberStyles.None, CultureInfo.InvariantCulture, out long small) ? small : long.MaxValue;
         var set = new ChooseArgsSyntax(unchecked((int)number), id);
         Expect("{");
-        while (TryTake("{"))
+        while (TryConsume("{"))
         {
             Expect("bucket_id");
             Token token = Next;
-            var arg = new ChooseArgSyntax(TakeNegative("a bucket id below 0"), token);
+            var arg = new ChooseArgSyntax(ParseNegativeInteger("a negative bucket id"), token);
             ParseWeightSet(arg);
-            if (TryTake("ids"))
+            if (TryConsume("ids"))
             {
                 Expect("[");
                 arg.Ids = [];
-                while (!TryTake("]"))
+                while (!TryConsume("]"))
                 {
-                    arg.Ids.Add(TakeInteger("an id or ]"));
+                    arg.Ids.Add(ParseInteger("an id or ]"));
                 }
             }
 
@@ -141,19 +143,19 @@ internal sealed partial class CrushParser(List<Token> tokens, CrushTextDialect d
 
     private void ParseWeightSet(ChooseArgSyntax arg)
     {
-        if (!TryTake("weight_set"))
+        if (!TryConsume("weight_set"))
         {
             return;
         }
 
         Expect("[");
         arg.WeightSet = [];
-        while (TryTake("["))
+        while (TryConsume("["))
         {
             var weights = new List<Token>();
-            while (!TryTake("]"))
+            while (!TryConsume("]"))
             {
-                weights.Add(Next.IsEnd ? throw Next.Error("expected a weight or ], found the end") : Take());
+                weights.Add(Next.IsEnd ? throw Next.CreateError("expected a weight or ], found end of input") : Consume());
             }
 
             arg.WeightSet.Add(weights);
@@ -164,61 +166,61 @@ internal sealed partial class CrushParser(List<Token> tokens, CrushTextDialect d
 
     private static bool IsName(string text) => text.Length > 0 && CrushEditor.IsValidName(text);
 
-    private Token Take()
+    private Token Consume()
     {
-        Token token = tokens[_at];
-        _at += token.IsEnd ? 0 : 1;
+        Token token = tokens[_position];
+        _position += token.IsEnd ? 0 : 1;
         return token;
     }
 
-    private bool TryTake(string word)
+    private bool TryConsume(string word)
     {
         bool found = Next.Text == word;
-        _at += found ? 1 : 0;
+        _position += found ? 1 : 0;
         return found;
     }
 
     private void Expect(string word, string? expected = null)
     {
-        if (!TryTake(word))
+        if (!TryConsume(word))
         {
-            throw Unexpected(expected ?? word);
+            throw CreateUnexpectedTokenError(expected ?? word);
         }
     }
 
-    private CrushTextException Unexpected(string expected) =>
-        Next.Error($"expected {expected}, found {(Next.IsEnd ? "the end" : $"'{Next.Text}'")}");
+    private CrushTextException CreateUnexpectedTokenError(string expected) =>
+        Next.CreateError($"expected {expected}, found {(Next.IsEnd ? "end of input" : $"'{Next.Text}'")}");
 
-    private Token TakeName(string what) => IsName(Next.Text) ? Take() : throw Unexpected(what);
+    private Token ExpectName(string what) => IsName(Next.Text) ? Consume() : throw CreateUnexpectedTokenError(what);
 
-    private int TakeNatural(string what)
+    private int ParseNonNegativeInteger(string what)
     {
         Token token = Next;
-        return token.Text.Length > 0 && token.Text.All(char.IsAsciiDigit) ? TakeInteger(what) : throw Unexpected(what);
+        return token.Text.Length > 0 && token.Text.All(char.IsAsciiDigit) ? ParseInteger(what) : throw CreateUnexpectedTokenError(what);
     }
 
-    private int TakeNegative(string what)
+    private int ParseNegativeInteger(string what)
     {
         Token token = Next;
-        int value = TakeInteger(what);
-        return value < 0 ? value : throw token.Error($"expected {what}, found '{token.Text}'");
+        int value = ParseInteger(what);
+        return value < 0 ? value : throw token.CreateError($"expected {what}, found '{token.Text}'");
     }
 
-    private int TakeInteger(string what)
+    private int ParseInteger(string what)
     {
         Token token = Next;
         string digits = token.Text.StartsWith('-') ? token.Text[1..] : token.Text;
         if (digits.Length == 0 || !digits.All(char.IsAsciiDigit))
         {
-            throw Unexpected(what);
+            throw CreateUnexpectedTokenError(what);
         }
 
         if (!int.TryParse(token.Text, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out int value))
         {
-            throw token.Error($"the number {token.Text} does not fit 32 bits");
+            throw token.CreateError($"number {token.Text} does not fit in 32 bits");
         }
 
-        Take();
+        Consume();
         return value;
     }
 }

@@ -3,7 +3,7 @@ namespace Cairn.Crush.Text;
 /// <summary>The names of the steps that change a setting while a rule runs.</summary>
 internal static class CrushStepNames
 {
-    private static readonly (string Name, CrushOp Op)[] Sets =
+    private static readonly (string Name, CrushOp Op)[] SetSteps =
     [
         ("set_choose_tries", CrushOp.SetChooseTries),
         ("set_choose_local_tries", CrushOp.SetChooseLocalTries),
@@ -13,11 +13,11 @@ internal static class CrushStepNames
         ("set_chooseleaf_stable", CrushOp.SetChooseLeafStable),
     ];
 
-    public static string AllSets => string.Join(", ", Sets.Select(s => s.Name));
+    public static string SetStepNames => string.Join(", ", SetSteps.Select(s => s.Name));
 
-    public static CrushOp? FindSet(string name)
+    public static CrushOp? FindSetStep(string name)
     {
-        foreach ((string setName, CrushOp op) in Sets)
+        foreach ((string setName, CrushOp op) in SetSteps)
         {
             if (setName == name)
             {
@@ -28,5 +28,5 @@ internal static class CrushStepNames
         return null;
     }
 
-    public static string NameOf(CrushOp op) => Sets.First(s => s.Op == op).Name;
+    public static string GetName(CrushOp op) => SetSteps.First(s => s.Op == op).Name;
 }

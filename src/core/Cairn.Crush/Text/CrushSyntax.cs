@@ -1,6 +1,6 @@
 namespace Cairn.Crush.Text;
 
-/// <summary>A map text as written, before names are looked up.</summary>
+/// <summary>The syntax tree of a map's text, before names are resolved.</summary>
 internal sealed class CrushSyntax
 {
     public List<(Token Name, int Value)> Tunables { get; } = [];
@@ -18,7 +18,7 @@ internal sealed class CrushSyntax
 
 internal sealed record BucketSyntax(Token Type, Token Name)
 {
-    /// <summary>It is null if the text gives none. If it gives several, the last one counts.</summary>
+    /// <summary>The bucket's id, or null if the text specifies none. If it specifies several, the last one wins.</summary>
     public int? Id { get; set; }
 
     public Token IdToken { get; set; }
@@ -39,9 +39,9 @@ internal sealed record RuleSyntax(Token Name, int Id, Token IdToken, CrushRuleTy
     public List<StepSyntax> Steps { get; } = [];
 }
 
-/// <param name="Op">What it does.</param>
-/// <param name="Number">The count of a choose, the value of a set.</param>
-/// <param name="Name">The item of a take, the type of a choose.</param>
+/// <param name="Op">The operation.</param>
+/// <param name="Number">The count of a choose, or the value of a set.</param>
+/// <param name="Name">The item of a take, or the type of a choose.</param>
 /// <param name="Class">The class of a take.</param>
 internal sealed record StepSyntax(CrushOp Op, int Number, Token Name, Token? Class);
 
@@ -52,7 +52,7 @@ internal sealed record ChooseArgsSyntax(long Id, Token IdToken)
 
 internal sealed record ChooseArgSyntax(int Bucket, Token BucketToken)
 {
-    /// <summary>It is null if the text has none. An empty set cancels that of an earlier entry for the bucket.</summary>
+    /// <summary>The weight set, or null if the text has none. An empty set overrides that of an earlier entry for the bucket.</summary>
     public List<List<Token>>? WeightSet { get; set; }
 
     public List<int>? Ids { get; set; }

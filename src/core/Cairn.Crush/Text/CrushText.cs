@@ -1,32 +1,32 @@
 namespace Cairn.Crush.Text;
 
-/// <summary>Which Ceph's text form.</summary>
+/// <summary>The Ceph release whose text format is used.</summary>
 public enum CrushTextDialect
 {
-    /// <summary>Reads every release's form. Writes weights so that they read back as the same weight.</summary>
+    /// <summary>Reads the format of every release, and writes weights so that they round-trip.</summary>
     Any,
 
     /// <summary>
-    /// Ceph 16: a rule must have min_size and max_size; weights are written with 3 decimals, even where that loses the last bits.
+    /// Ceph 16: a rule must have min_size and max_size, and weights are written with 3 decimals, even if that loses precision.
     /// </summary>
     Pacific,
 
-    /// <summary>Ceph 17 and later: rules without sizes, weights of 5 decimals.</summary>
+    /// <summary>Ceph 17 and later: rules have no sizes, and weights have 5 decimals.</summary>
     Quincy,
 }
 
-/// <summary>The text form of a CRUSH map, as <c>crushtool -c</c> reads and <c>crushtool -d</c> writes it.</summary>
+/// <summary>Reads and writes the text format of a CRUSH map, as used by <c>crushtool -c</c> and <c>crushtool -d</c>.</summary>
 public static class CrushText
 {
-    /// <summary>The largest weight of one device, by convention in TiB.</summary>
-    public const uint DeviceWeightMax = 10_000;
+    /// <summary>The maximum weight of one device, by convention in TiB.</summary>
+    public const uint MaxDeviceWeight = 10_000;
 
-    /// <summary>Ceph 16 accepts no larger weight in a text, although disks have outgrown it.</summary>
-    public const uint PacificDeviceWeightMax = 100;
+    /// <summary>The maximum device weight that Ceph 16 accepts in a text map, although disks have outgrown it.</summary>
+    public const uint MaxPacificDeviceWeight = 100;
 
-    /// <exception cref="CrushTextException">The text is not valid. The message gives the line, the column and what is wrong.</exception>
+    /// <exception cref="CrushTextException">The text is not valid. The message gives the line, the column and the problem.</exception>
     public static CrushMap Read(string text, CrushTextDialect dialect = CrushTextDialect.Any) =>
-        CrushCompiler.Compile(new CrushParser(CrushLexer.Split(text), dialect).Parse(), dialect);
+        CrushCompiler.Compile(new CrushParser(CrushLexer.Tokenize(text), dialect).Parse(), dialect);
 
     public static string Write(CrushMap map, CrushTextDialect dialect = CrushTextDialect.Any) => new CrushTextWriter(map, dialect).Write();
 }

@@ -1,6 +1,6 @@
 namespace Cairn.Crush.Text;
 
-/// <summary>The text of a CRUSH map cannot be read. The exception says where and why.</summary>
+/// <summary>The exception that is thrown when the text of a CRUSH map cannot be parsed. It gives the position and the reason.</summary>
 public sealed class CrushTextException(ErrorCode code, int line, int column, string problem)
     : Exception($"line {line}, column {column}: {problem}"), IHasErrorCode
 {

@@ -12,18 +12,18 @@ internal sealed class CrushTextWriter(CrushMap map, CrushTextDialect dialect)
 
     public string Write()
     {
-        Line($"# begin crush map");
+        WriteLine($"# begin crush map");
         WriteTunables();
         WriteDeclarations();
-        Line($"");
-        Line($"# buckets");
+        WriteLine($"");
+        WriteLine($"# buckets");
         foreach (int id in map.Buckets.Keys.Reverse())
         {
             WriteBucket(id);
         }
 
-        Line($"");
-        Line($"# rules");
+        WriteLine($"");
+        WriteLine($"# rules");
         foreach (CrushRule rule in map.Rules.Values)
         {
             WriteRule(rule);
@@ -31,55 +31,55 @@ internal sealed class CrushTextWriter(CrushMap map, CrushTextDialect dialect)
 
         if (!map.ChooseArgs.IsEmpty)
         {
-            Line($"");
-            Line($"# choose_args");
+            WriteLine($"");
+            WriteLine($"# choose_args");
             foreach ((long id, ChooseArgs args) in map.ChooseArgs)
             {
                 WriteChooseArgs(id, args);
             }
         }
 
-        Line($"");
-        Line($"# end crush map");
+        WriteLine($"");
+        WriteLine($"# end crush map");
         return _text.ToString();
     }
 
-    private void Line(FormattableString line) => _text.Append(line.ToString(CultureInfo.InvariantCulture)).Append('\n');
+    private void WriteLine(FormattableString line) => _text.Append(line.ToString(CultureInfo.InvariantCulture)).Append('\n');
 
-    private string Weight(uint weight) => dialect switch
+    private string FormatWeight(uint weight) => dialect switch
     {
-        CrushTextDialect.Pacific => CrushNumbers.Format(weight, 3),
-        CrushTextDialect.Quincy => CrushNumbers.Format(weight, 5),
-        _ => CrushNumbers.FormatExact(weight),
+        CrushTextDialect.Pacific => CrushWeightFormat.Format(weight, 3),
+        CrushTextDialect.Quincy => CrushWeightFormat.Format(weight, 5),
+        _ => CrushWeightFormat.FormatExact(weight),
     };
 
     private void WriteTunables()
     {
-        foreach (((string name, int value), (_, int legacy)) in CrushTunableNames.All(map.Tunables)
-            .Zip(CrushTunableNames.All(CrushTunables.Legacy)))
+        foreach (((string name, int value), (_, int legacy)) in CrushTunableNames.List(map.Tunables)
+            .Zip(CrushTunableNames.List(CrushTunables.Legacy)))
         {
             if (value != legacy)
             {
-                Line($"tunable {name} {value}");
+                WriteLine($"tunable {name} {value}");
             }
         }
     }
 
     private void WriteDeclarations()
     {
-        Line($"");
-        Line($"# devices");
+        WriteLine($"");
+        WriteLine($"# devices");
         foreach (CrushDevice device in map.Devices.Values)
         {
             string suffix = device.Class is null ? "" : $" class {device.Class}";
-            Line($"device {device.Id} {device.Name}{suffix}");
+            WriteLine($"device {device.Id} {device.Name}{suffix}");
         }
 
-        Line($"");
-        Line($"# types");
+        WriteLine($"");
+        WriteLine($"# types");
         foreach ((int id, string name) in map.Types)
         {
-            Line($"type {id} {name}");
+            WriteLine($"type {id} {name}");
         }
     }
 
@@ -113,17 +113,17 @@ internal sealed class CrushTextWriter(CrushMap map, CrushTextDialect dialect)
 
     private void WriteBucket(CrushBucket bucket)
     {
-        Line($"{map.Tree.TypeNameOf(bucket.Id)} {bucket.Name} {{");
-        Line($"\tid {bucket.Id}\t\t# do not change unnecessarily");
+        WriteLine($"{map.Tree.GetTypeName(bucket.Id)} {bucket.Name} {{");
+        WriteLine($"\tid {bucket.Id}\t\t# do not change unnecessarily");
         foreach (int classId in map.Classes.Keys)
         {
             if (map.Shadows.TryGetValue(new ShadowKey(bucket.Id, classId), out int shadow))
             {
-                Line($"\tid {shadow} class {map.Classes[classId]}\t\t# do not change unnecessarily");
+                WriteLine($"\tid {shadow} class {map.Classes[classId]}\t\t# do not change unnecessarily");
             }
         }
 
-        Line($"\t# weight {Weight(bucket.Weight)}");
+        WriteLine($"\t# weight {FormatWeight(bucket.Weight)}");
         string remark = bucket.Algorithm switch
         {
             BucketAlgorithm.Uniform => $"\t# do not change bucket size ({bucket.Items.Length}) unnecessarily",
@@ -131,40 +131,40 @@ internal sealed class CrushTextWriter(CrushMap map, CrushTextDialect dialect)
             BucketAlgorithm.Tree => "\t# do not change pos for existing items unnecessarily",
             _ => "",
         };
-        Line($"\talg {BucketAlgorithmNames.NameOf(bucket.Algorithm)}{remark}");
-        Line($"\thash {bucket.Hash}\t# {(bucket.Hash == 0 ? "rjenkins1" : "unknown")}");
+        WriteLine($"\talg {BucketAlgorithmNames.GetName(bucket.Algorithm)}{remark}");
+        WriteLine($"\thash {bucket.Hash}\t# {(bucket.Hash == 0 ? "rjenkins1" : "unknown")}");
         bool positions = bucket.Algorithm is BucketAlgorithm.Uniform or BucketAlgorithm.Tree;
         for (int i = 0; i < bucket.Items.Length; i++)
         {
             CrushItem item = bucket.Items[i];
             string position = positions ? $" pos {i}" : "";
-            Line($"\titem {map.Tree.NameOf(item.Id)} weight {Weight(item.Weight)}{position}");
+            WriteLine($"\titem {map.Tree.GetName(item.Id)} weight {FormatWeight(item.Weight)}{position}");
         }
 
-        Line($"}}");
+        WriteLine($"}}");
     }
 
     private void WriteRule(CrushRule rule)
     {
         string name = rule.Name.Length == 0 ? "" : $" {rule.Name}";
-        Line($"rule{name} {{");
-        Line($"\tid {rule.Id}");
-        Line($"\ttype {(rule.Type == CrushRuleType.Erasure ? "erasure" : "replicated")}");
+        WriteLine($"rule{name} {{");
+        WriteLine($"\tid {rule.Id}");
+        WriteLine($"\ttype {(rule.Type == CrushRuleType.Erasure ? "erasure" : "replicated")}");
         if (dialect != CrushTextDialect.Quincy)
         {
-            Line($"\tmin_size {rule.MinSize}");
-            Line($"\tmax_size {rule.MaxSize}");
+            WriteLine($"\tmin_size {rule.MinSize}");
+            WriteLine($"\tmax_size {rule.MaxSize}");
         }
 
         foreach (CrushStep step in rule.Steps)
         {
-            Line($"\tstep {Describe(step)}");
+            WriteLine($"\tstep {FormatStep(step)}");
         }
 
-        Line($"}}");
+        WriteLine($"}}");
     }
 
-    private string Describe(CrushStep step)
+    private string FormatStep(CrushStep step)
     {
         switch (step.Op)
         {
@@ -177,29 +177,29 @@ internal sealed class CrushTextWriter(CrushMap map, CrushTextDialect dialect)
                 {
                     if (shadow == step.Arg1)
                     {
-                        return $"take {map.Tree.NameOf(key.Bucket)} class {map.Classes[key.Class]}";
+                        return $"take {map.Tree.GetName(key.Bucket)} class {map.Classes[key.Class]}";
                     }
                 }
 
-                return $"take {map.Tree.NameOf(step.Arg1)}";
+                return $"take {map.Tree.GetName(step.Arg1)}";
             case CrushOp.ChooseFirstN:
-                return $"choose firstn {step.Arg1} type {TypeName(step.Arg2)}";
+                return $"choose firstn {step.Arg1} type {GetTypeName(step.Arg2)}";
             case CrushOp.ChooseIndep:
-                return $"choose indep {step.Arg1} type {TypeName(step.Arg2)}";
+                return $"choose indep {step.Arg1} type {GetTypeName(step.Arg2)}";
             case CrushOp.ChooseLeafFirstN:
-                return $"chooseleaf firstn {step.Arg1} type {TypeName(step.Arg2)}";
+                return $"chooseleaf firstn {step.Arg1} type {GetTypeName(step.Arg2)}";
             case CrushOp.ChooseLeafIndep:
-                return $"chooseleaf indep {step.Arg1} type {TypeName(step.Arg2)}";
+                return $"chooseleaf indep {step.Arg1} type {GetTypeName(step.Arg2)}";
             default:
-                return $"{CrushStepNames.NameOf(step.Op)} {step.Arg1}";
+                return $"{CrushStepNames.GetName(step.Op)} {step.Arg1}";
         }
     }
 
-    private string TypeName(int type) => map.Types.TryGetValue(type, out string? name) ? name : $"type{type}";
+    private string GetTypeName(int type) => map.Types.TryGetValue(type, out string? name) ? name : $"type{type}";
 
     private void WriteChooseArgs(long id, ChooseArgs args)
     {
-        Line($"choose_args {unchecked((ulong)id)} {{");
+        WriteLine($"choose_args {unchecked((ulong)id)} {{");
         foreach ((int bucket, ChooseArg arg) in args.Buckets.Reverse())
         {
             if (arg.WeightSet.IsEmpty && arg.Ids.IsEmpty)
@@ -207,27 +207,27 @@ internal sealed class CrushTextWriter(CrushMap map, CrushTextDialect dialect)
                 continue;
             }
 
-            Line($"  {{");
-            Line($"    bucket_id {bucket}");
+            WriteLine($"  {{");
+            WriteLine($"    bucket_id {bucket}");
             if (!arg.WeightSet.IsEmpty)
             {
-                Line($"    weight_set [");
+                WriteLine($"    weight_set [");
                 foreach (ImmutableArray<uint> weights in arg.WeightSet)
                 {
-                    Line($"      [ {string.Join(' ', weights.Select(Weight))} ]");
+                    WriteLine($"      [ {string.Join(' ', weights.Select(FormatWeight))} ]");
                 }
 
-                Line($"    ]");
+                WriteLine($"    ]");
             }
 
             if (!arg.Ids.IsEmpty)
             {
-                Line($"    ids [ {string.Join(' ', arg.Ids)} ]");
+                WriteLine($"    ids [ {string.Join(' ', arg.Ids)} ]");
             }
 
-            Line($"  }}");
+            WriteLine($"  }}");
         }
 
-        Line($"}}");
+        WriteLine($"}}");
     }
 }

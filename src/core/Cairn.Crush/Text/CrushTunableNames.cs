@@ -1,10 +1,10 @@
 namespace Cairn.Crush.Text;
 
-/// <summary>The tunables by the names the text form and <c>crushtool --set-*</c> give them.</summary>
+/// <summary>Accesses tunables by the names that the text format and <c>crushtool --set-*</c> use.</summary>
 public static class CrushTunableNames
 {
-    /// <summary>Lists the tunables with their values, in the order of the text form.</summary>
-    public static IEnumerable<(string Name, int Value)> All(CrushTunables t) =>
+    /// <summary>Lists the tunables with their values, in the order of the text format.</summary>
+    public static IEnumerable<(string Name, int Value)> List(CrushTunables t) =>
     [
         ("choose_local_tries", t.ChooseLocalTries),
         ("choose_local_fallback_tries", t.ChooseLocalFallbackTries),
@@ -16,8 +16,8 @@ public static class CrushTunableNames
         ("allowed_bucket_algs", t.AllowedBucketAlgorithms),
     ];
 
-    /// <summary>Returns the tunables with one replaced, or null if there is none of that name.</summary>
-    public static CrushTunables? With(CrushTunables t, string name, int value) => name switch
+    /// <summary>Returns the tunables with one value replaced, or null if the name is unknown.</summary>
+    public static CrushTunables? WithValue(CrushTunables t, string name, int value) => name switch
     {
         "choose_local_tries" => t with { ChooseLocalTries = value },
         "choose_local_fallback_tries" => t with { ChooseLocalFallbackTries = value },

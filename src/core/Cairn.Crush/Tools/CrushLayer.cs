@@ -5,20 +5,23 @@ using Cairn.Crush.Editing;
 namespace Cairn.Crush.Tools;
 
 /// <summary>
-/// One level of <c>crushtool --build</c>: buckets called <paramref name="Type"/>0, 1, ... of up to <paramref name="Size"/> items (0: one
-/// bucket of all).
+/// One layer of <c>crushtool --build</c>: buckets named <paramref name="Type"/>0, 1, ... with up to <paramref name="Size"/> items each. A
+/// size of 0 puts all items in one bucket.
 /// </summary>
 public sealed record CrushLayer(string Type, BucketAlgorithm Algorithm, int Size)
 {
     /// <summary>Builds a map of devices of weight 1 and layers above them, with one replicated rule over the first root.</summary>
-    /// <exception cref="CrushException">There is no device or no layer, a size is negative, or a type is named twice.</exception>
+    /// <exception cref="CrushException">
+    /// The map would have no devices or no layers, a size is negative, or a type appears twice.
+    /// </exception>
     public static CrushMap Build(int devices, IReadOnlyList<CrushLayer> layers)
     {
         if (devices <= 0 || layers.Count == 0 || layers.Any(l => l.Size < 0) || layers.DistinctBy(l => l.Type).Count() != layers.Count)
         {
             throw new CrushException(
                 ErrorCode.InvalidArgument,
-                "building a map takes at least one device and one layer; sizes are not negative, and each layer has a type of its own");
+                "cannot build the map: it needs at least one device and one layer, sizes must not be negative, "
+                + "and each layer must have a unique type");
         }
 
         var types = ImmutableSortedDictionary.CreateBuilder<int, string>();
@@ -32,7 +35,7 @@ public sealed record CrushLayer(string Type, BucketAlgorithm Algorithm, int Size
         var below = Enumerable.Range(0, devices).Select(id => new CrushItem(id, 0x10000)).ToList();
         for (int level = 0; level < layers.Count; level++)
         {
-            below = layers[level].Group(below, level + 1, buckets);
+            below = layers[level].GroupIntoBuckets(below, level + 1, buckets);
         }
 
         var map = new CrushMap
@@ -48,19 +51,19 @@ public sealed record CrushLayer(string Type, BucketAlgorithm Algorithm, int Size
         return editor.ToMap();
     }
 
-    private List<CrushItem> Group(List<CrushItem> items, int type, ImmutableSortedDictionary<int, CrushBucket>.Builder buckets)
+    private List<CrushItem> GroupIntoBuckets(List<CrushItem> items, int type, ImmutableSortedDictionary<int, CrushBucket>.Builder buckets)
     {
-        var made = new List<CrushItem>();
+        var created = new List<CrushItem>();
         int size = Size == 0 ? items.Count : Size;
         foreach (CrushItem[] part in items.Chunk(size))
         {
             int id = -1 - buckets.Count;
-            string name = Size == 0 ? Type : string.Create(CultureInfo.InvariantCulture, $"{Type}{made.Count}");
+            string name = Size == 0 ? Type : string.Create(CultureInfo.InvariantCulture, $"{Type}{created.Count}");
             var bucket = new CrushBucket { Id = id, Name = name, Type = type, Algorithm = Algorithm, Items = [.. part] };
             buckets.Add(id, bucket);
-            made.Add(new CrushItem(id, bucket.Weight));
+            created.Add(new CrushItem(id, bucket.Weight));
         }
 
-        return made;
+        return created;
     }
 }

@@ -1,6 +1,6 @@
 namespace Cairn.Crush.Tools;
 
-/// <summary>What <see cref="CrushTester"/> runs and prints: the options of <c>crushtool --test</c>.</summary>
+/// <summary>The options of <see cref="CrushTester"/>, which correspond to those of <c>crushtool --test</c>.</summary>
 public sealed record CrushTestOptions
 {
     /// <summary>The first and last rule id. If either is missing, every rule of the map is tested.</summary>
@@ -21,7 +21,7 @@ public sealed record CrushTestOptions
     /// <summary>If given, the input is hash2(x, pool id).</summary>
     public int? PoolId { get; init; }
 
-    /// <summary>Override weights 16.16 by device.</summary>
+    /// <summary>The 16.16 override weights, by device.</summary>
     public IReadOnlyDictionary<int, uint> Weights { get; init; } = new Dictionary<int, uint>();
 
     public bool ShowMappings { get; init; }
@@ -33,7 +33,8 @@ public sealed record CrushTestOptions
     public bool ShowUtilization { get; init; }
 
     /// <summary>
-    /// The same, for devices that nothing was or should be stored on too; less than <see cref="ShowUtilization"/> if both are asked for.
+    /// Whether to show utilization including devices with no stored or expected data. <see cref="ShowUtilization"/> takes precedence if
+    /// both are set.
     /// </summary>
     public bool ShowUtilizationAll { get; init; }
 

@@ -7,13 +7,13 @@ namespace Cairn.Crush.Tools;
 
 /// <summary>Maps a range of inputs and prints what <c>crushtool --test</c> prints.</summary>
 /// <param name="map">The map.</param>
-/// <param name="options">What to run and what to show.</param>
-/// <param name="output">What the tool writes to standard output.</param>
-/// <param name="remarks">What it writes to standard error.</param>
-public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWriter output, TextWriter remarks)
+/// <param name="options">The test options.</param>
+/// <param name="output">Receives what the tool writes to standard output.</param>
+/// <param name="error">Receives what the tool writes to standard error.</param>
+public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWriter output, TextWriter error)
 {
     // This many inputs are mapped at a time. That keeps the vectors full, and still fits in the cache.
-    private const int Chunk = 4096;
+    private const int ChunkSize = 4096;
 
     /// <summary>The table of override weights is as long as the highest device id. This limits it to 64 MiB.</summary>
     public const int DeviceLimit = 1 << 24;
@@ -21,9 +21,9 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
     private readonly StringBuilder _line = new();
     private readonly long[] _tries = new long[options.ShowChooseTries ? Math.Clamp(map.Tunables.ChooseTotalTries, 0, 1 << 20) : 0];
 
-    private bool WithUtilization => options.ShowUtilization || options.ShowUtilizationAll;
+    private bool ShowsUtilization => options.ShowUtilization || options.ShowUtilizationAll;
 
-    private bool WithStatistics => options.ShowStatistics || WithUtilization;
+    private bool ShowsStatistics => options.ShowStatistics || ShowsUtilization;
 
     /// <exception cref="CrushException">The map has a device id beyond <see cref="DeviceLimit"/>.</exception>
     public void Run()
@@ -31,7 +31,7 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
         uint[] weights = BuildWeights(map, options.Weights);
         if (options.ShowUtilizationAll)
         {
-            remarks.Write(
+            error.Write(
                 $"devices weights (hex): [{string.Join(',', weights.Select(w => w.ToString("x", CultureInfo.InvariantCulture)))}]\n");
         }
 
@@ -44,7 +44,7 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
             {
                 Run(rule, weights);
             }
-            else if (WithStatistics)
+            else if (ShowsStatistics)
             {
                 Print($"rule {id} dne");
             }
@@ -56,7 +56,9 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
         }
     }
 
-    /// <summary>Returns the override weights a test starts from: 1.0 for each device that some bucket holds, and what is given.</summary>
+    /// <summary>
+    /// Returns the initial override weights of a test: the given ones, and 1.0 for every other device that is in a bucket.
+    /// </summary>
     /// <exception cref="CrushException">A device id is beyond <see cref="DeviceLimit"/>.</exception>
     public static uint[] BuildWeights(CrushMap map, IReadOnlyDictionary<int, uint> given)
     {
@@ -64,7 +66,7 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
         {
             throw new CrushException(
                 ErrorCode.CrushMapTooComplex,
-                $"the map has a device id of {map.Mapper.MaxDevices - 1}; mappings can be tested up to {DeviceLimit - 1}");
+                $"cannot test a map with device id {map.Mapper.MaxDevices - 1}: the maximum is {DeviceLimit - 1}");
         }
 
         var weights = new uint[map.Mapper.MaxDevices];
@@ -96,7 +98,7 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
         (int min, int max) = ruleSizes ? (rule.MinSize, rule.MaxSize) : (options.MinRep!.Value, options.MaxRep!.Value);
         bool usualInputs = options.MinX is null or < 0 || options.MaxX is null or < 0;
         (int first, int last) = usualInputs ? (0, 1023) : (options.MinX!.Value, options.MaxX!.Value);
-        if (WithStatistics)
+        if (ShowsStatistics)
         {
             Print($"rule {rule.Id} ({rule.Name}), x = {first}..{last}, numrep = {min}..{max}");
         }
@@ -113,7 +115,7 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
         long total = (long)last - first + 1;
         var sizes = new SortedDictionary<int, long>();
         var stored = new long[weights.Length];
-        var inputs = new uint[Math.Clamp(total, 0, Chunk)];
+        var inputs = new uint[Math.Clamp(total, 0, ChunkSize)];
         var results = new int[inputs.Length * numRep];
         var counts = new int[inputs.Length];
         for (long start = first; start <= last; start += inputs.Length)
@@ -128,11 +130,11 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
             Map(rule, inputs.AsSpan(0, count), numRep, results, counts, weights);
             for (int i = 0; i < count; i++)
             {
-                Report(rule, numRep, (int)(start + i), results.AsSpan(i * numRep, counts[i]), sizes, stored);
+                RecordMapping(rule, numRep, (int)(start + i), results.AsSpan(i * numRep, counts[i]), sizes, stored);
             }
         }
 
-        if (WithStatistics)
+        if (ShowsStatistics)
         {
             PrintTotals(rule, numRep, total, sizes, stored, weights);
         }
@@ -152,12 +154,13 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
         }
     }
 
-    private void Report(CrushRule rule, int numRep, int x, ReadOnlySpan<int> result, SortedDictionary<int, long> sizes, long[] stored)
+    private void RecordMapping(
+        CrushRule rule, int numRep, int x, ReadOnlySpan<int> result, SortedDictionary<int, long> sizes, long[] stored)
     {
         if (options.ShowMappings)
         {
             _line.Clear().Append(CultureInfo.InvariantCulture, $"CRUSH rule {rule.Id} x {x} ");
-            PrintWithSet(result);
+            PrintResultSet(result);
         }
 
         int placed = 0;
@@ -177,7 +180,7 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
         if (options.ShowBadMappings && placed != numRep)
         {
             _line.Clear().Append(CultureInfo.InvariantCulture, $"bad mapping rule {rule.Id} x {x} num_rep {numRep} result ");
-            PrintWithSet(result);
+            PrintResultSet(result);
         }
     }
 
@@ -188,14 +191,14 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
             Print($"rule {rule.Id} ({rule.Name}) num_rep {numRep} result size == {size}:\t{count}/{total}");
         }
 
-        if (!WithUtilization)
+        if (!ShowsUtilization)
         {
             return;
         }
 
         // This uses single precision like crushtool, so that the printed digits are the same.
         float allWeight = weights.Sum(w => (long)w);
-        float objects = (long)Math.Min(numRep, MostPlaces(rule)) * total;
+        float objects = (long)Math.Min(numRep, GetMaxResultSize(rule)) * total;
         for (int device = 0; device < stored.Length; device++)
         {
             float expected = weights[device] / allWeight * objects;
@@ -214,10 +217,13 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
         return exponent < 0 ? text : text[..exponent] + "e" + text[exponent + 1] + text[(exponent + 2)..].PadLeft(2, '0');
     }
 
-    /// <summary>The most results the rule can give: the fewest buckets of a type it chooses, or fewer if it asks for fewer.</summary>
-    private int MostPlaces(CrushRule rule)
+    /// <summary>
+    /// Returns the maximum result size of the rule: the smallest number of buckets of any type that it chooses, or its count if that is
+    /// lower.
+    /// </summary>
+    private int GetMaxResultSize(CrushRule rule)
     {
-        int most = Math.Max(CrushBinary.BucketSlots(map), map.Mapper.MaxDevices);
+        int most = Math.Max(CrushBinary.GetBucketSlotCount(map), map.Mapper.MaxDevices);
         CrushStep[] choices = [.. rule.Steps.Where(s => s.IsChoose)];
         foreach (IGrouping<int, CrushStep> steps in choices.GroupBy(s => s.Arg2))
         {
@@ -231,7 +237,7 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
         return most;
     }
 
-    private void PrintWithSet(ReadOnlySpan<int> set)
+    private void PrintResultSet(ReadOnlySpan<int> set)
     {
         _line.Append('[');
         for (int i = 0; i < set.Length; i++)

@@ -1,6 +1,6 @@
 namespace Cairn.Maps.Auth;
 
-/// <summary>What a capability allows: <c>r</c>, <c>w</c>, <c>x</c>, all of them with <c>*</c>.</summary>
+/// <summary>The permissions that a capability grants: <c>r</c>, <c>w</c>, <c>x</c>, or <c>*</c> for all of them.</summary>
 [Flags]
 public enum Access
 {

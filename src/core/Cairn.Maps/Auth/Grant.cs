@@ -3,32 +3,32 @@ using Cairn.Maps.Namespaces;
 namespace Cairn.Maps.Auth;
 
 /// <summary>One <c>allow</c> clause of a capability with its restrictions, or a profile that stands for several clauses.</summary>
-/// <param name="Pool">Its name; null: any.</param>
-/// <param name="Namespace">Null matches any namespace. A <c>*</c> at the end matches any suffix.</param>
-/// <param name="ObjectPrefix">What the object's name must begin with.</param>
-/// <param name="IsOfVolumes">Whether the grant covers only the pool's volumes and their directory.</param>
+/// <param name="Pool">The pool name, or null for any pool.</param>
+/// <param name="Namespace">The namespace, or null for any namespace. A trailing <c>*</c> matches any suffix.</param>
+/// <param name="ObjectPrefix">The prefix that the object name must start with.</param>
+/// <param name="IsVolumeProfile">Whether the grant covers only the pool's volumes and their directory.</param>
 internal sealed record Grant(
-    Access Access, string? Pool = null, string? Namespace = null, string ObjectPrefix = "", bool IsOfVolumes = false)
+    Access Access, string? Pool = null, string? Namespace = null, string ObjectPrefix = "", bool IsVolumeProfile = false)
 {
     /// <summary>The object that lists a pool's volumes. Related objects have this name, a dot and a suffix.</summary>
     private const string VolumeDirectory = "volumes";
 
     /// <summary>Whether the grant lets a host add OSDs to the cluster.</summary>
-    public bool IsOfOsdHost { get; init; }
+    public bool IsOsdHostProfile { get; init; }
 
-    public bool IsConfined => Pool is not null || Namespace is not null || ObjectPrefix.Length > 0;
+    public bool IsRestricted => Pool is not null || Namespace is not null || ObjectPrefix.Length > 0;
 
     public bool Covers(string pool, string? ns, string? name) =>
         (Pool is null || Pool == pool)
-        && (!IsOfVolumes || IsOfVolume(ns, name))
-        && (Namespace is null || (ns is not null && IsIn(ns)))
+        && (!IsVolumeProfile || IsVolumeObject(ns, name))
+        && (Namespace is null || (ns is not null && MatchesNamespace(ns)))
         && (ObjectPrefix.Length == 0 || (name is not null && name.StartsWith(ObjectPrefix, StringComparison.Ordinal)));
 
-    private static bool IsOfVolume(string? ns, string? name) =>
-        ns is not null && (VolumeNamespace.IsOne(ns)
+    private static bool IsVolumeObject(string? ns, string? name) =>
+        ns is not null && (VolumeNamespace.IsVolume(ns)
             || (ns.Length == 0 && (name == VolumeDirectory || name?.StartsWith(VolumeDirectory + ".", StringComparison.Ordinal) == true)));
 
-    private bool IsIn(string ns) =>
+    private bool MatchesNamespace(string ns) =>
         Namespace!.EndsWith('*') ? ns.AsSpan().StartsWith(Namespace.AsSpan(0, Namespace.Length - 1), StringComparison.Ordinal)
-            : ns == Namespace || StripesNamespace.IsOf(ns, Namespace);
+            : ns == Namespace || StripesNamespace.BelongsTo(ns, Namespace);
 }

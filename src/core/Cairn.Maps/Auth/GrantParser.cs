@@ -3,22 +3,22 @@ using System.Collections.Immutable;
 namespace Cairn.Maps.Auth;
 
 /// <summary>
-/// Reads Ceph's capability texts: <c>allow rw pool=a namespace=b, allow r</c>. Values may stand in quotes, and a blank may stand for the
-/// equals sign. There are two profiles: <c>profile volumes pool=vms</c> is for hosts that use the volumes of a pool, and the monitors'
-/// <c>profile osd-host</c> for hosts that add OSDs. A text that is not understood gives nothing at all, since
-/// half a capability may be more than was meant.
+/// Parses Ceph's capability syntax: <c>allow rw pool=a namespace=b, allow r</c>. Values may be quoted, and a space may replace the equals
+/// sign. There are two profiles: <c>profile volumes pool=vms</c> for hosts that use the volumes of a pool, and the monitor capability
+/// <c>profile osd-host</c> for hosts that add OSDs. An invalid string grants nothing, because a partially parsed capability could grant
+/// more than was intended.
 /// </summary>
 internal static class GrantParser
 {
-    private const string Confinements = "pool=NAME, namespace=NAME, object_prefix=TEXT";
+    private const string RestrictionSyntax = "pool=NAME, namespace=NAME, object_prefix=TEXT";
 
-    /// <param name="confinable">
-    /// Whether grants may name a pool, namespace or prefix. OSD capabilities may, and monitor capabilities may not.
+    /// <param name="allowRestrictions">
+    /// Whether grants can name a pool, namespace or prefix. True for OSD capabilities, false for monitor capabilities.
     /// </param>
-    /// <param name="error">What is wrong, as the end of a sentence.</param>
-    public static bool TryParse(string text, bool confinable, out ImmutableArray<Grant> grants, out string error)
+    /// <param name="error">The parse error, phrased as the end of a sentence.</param>
+    public static bool TryParse(string text, bool allowRestrictions, out ImmutableArray<Grant> grants, out string error)
     {
-        var read = ImmutableArray.CreateBuilder<Grant>();
+        var parsed = ImmutableArray.CreateBuilder<Grant>();
         grants = [];
         error = "";
         foreach (string part in text.Split(',', ';'))
@@ -29,23 +29,23 @@ internal static class GrantParser
                 continue;
             }
 
-            if (ParseGrant(words, confinable, ref error) is not { } grant)
+            if (ParseGrant(words, allowRestrictions, ref error) is not { } grant)
             {
                 return false;
             }
 
-            read.Add(grant);
+            parsed.Add(grant);
         }
 
-        grants = read.ToImmutable();
+        grants = parsed.ToImmutable();
         return true;
     }
 
-    private static Grant? ParseGrant(ReadOnlySpan<string> words, bool confinable, ref string error)
+    private static Grant? ParseGrant(ReadOnlySpan<string> words, bool allowRestrictions, ref string error)
     {
-        if (!confinable && words is ["profile", "osd-host"])
+        if (!allowRestrictions && words is ["profile", "osd-host"])
         {
-            return new Grant(Access.Read) { IsOfOsdHost = true };
+            return new Grant(Access.Read) { IsOsdHostProfile = true };
         }
 
         if (words.Length > 0 && words[0] == "profile")
@@ -55,7 +55,7 @@ internal static class GrantParser
 
         if (words.Length < 2 || words[0] != "allow")
         {
-            error = $"expected 'allow' and r, w, x or *, found '{string.Join(' ', words!)}'";
+            error = $"expected 'allow' followed by r, w, x or *, found '{string.Join(' ', words!)}'";
             return null;
         }
 
@@ -70,14 +70,15 @@ internal static class GrantParser
         {
             string key = words[at].Split('=')[0];
             string? value = words[at].Length > key.Length ? words[at][(key.Length + 1)..] : at + 1 < words.Length ? words[++at] : null;
-            if (!confinable || string.IsNullOrEmpty(value) || Confine(grant, key, value.Trim('"', '\'')) is not { } confined)
+            if (!allowRestrictions || string.IsNullOrEmpty(value)
+                || ApplyRestriction(grant, key, value.Trim('"', '\'')) is not { } restricted)
             {
-                error = confinable ? $"expected {Confinements}, found '{words[at]}'"
-                    : $"expected nothing after the access, found '{words[at]}'";
+                error = allowRestrictions ? $"expected {RestrictionSyntax}, found '{words[at]}'"
+                    : $"unexpected '{words[at]}' after the permissions";
                 return null;
             }
 
-            grant = confined;
+            grant = restricted;
         }
 
         return grant;
@@ -93,10 +94,10 @@ internal static class GrantParser
             return null;
         }
 
-        return new Grant(Access.Read | Access.Write, pool, IsOfVolumes: true);
+        return new Grant(Access.Read | Access.Write, pool, IsVolumeProfile: true);
     }
 
-    private static Grant? Confine(Grant grant, string key, string value) => key switch
+    private static Grant? ApplyRestriction(Grant grant, string key, string value) => key switch
     {
         "pool" => grant with { Pool = value },
         "namespace" => grant with { Namespace = value },

@@ -7,34 +7,36 @@ namespace Cairn.Maps.Auth;
 /// access.
 /// </summary>
 /// <param name="VolumePools">
-/// The pools whose volumes the client may take, trash and restore. It may read the maps for that, but nothing else.
+/// The pools whose volumes the client can lock, trash and restore. This also allows it to read the maps, but nothing else.
 /// </param>
 public sealed record MonCaps(Access Access, ImmutableArray<string> VolumePools)
 {
-    /// <summary>Whether it may follow the cluster's maps.</summary>
-    public bool MayReadMaps => Allows(Access.Read) || !VolumePools.IsEmpty;
+    /// <summary>Whether the client is allowed to subscribe to the cluster maps.</summary>
+    public bool CanReadMaps => Allows(Access.Read) || !VolumePools.IsEmpty;
 
-    /// <summary>Whether it may create OSDs, and get their certificates or give them back as long as they have never been up.</summary>
-    public bool MayAddOsds { get; init; }
+    /// <summary>
+    /// Whether the client is allowed to create OSDs, and to get their certificates or release them as long as they have never been up.
+    /// </summary>
+    public bool CanAddOsds { get; init; }
 
     public static bool TryParse(string text, out MonCaps caps, out string error)
     {
-        bool understood = GrantParser.TryParse(text, confinable: false, out ImmutableArray<Grant> grants, out error);
+        bool isValid = GrantParser.TryParse(text, allowRestrictions: false, out ImmutableArray<Grant> grants, out error);
         caps = new MonCaps(
-            grants.Where(static g => !g.IsOfVolumes).Aggregate(Access.None, static (all, grant) => all | grant.Access),
-            [.. grants.Where(static g => g.IsOfVolumes).Select(static g => g.Pool!)])
+            grants.Where(static g => !g.IsVolumeProfile).Aggregate(Access.None, static (all, grant) => all | grant.Access),
+            [.. grants.Where(static g => g.IsVolumeProfile).Select(static g => g.Pool!)])
         {
-            MayAddOsds = grants.Any(static g => g.IsOfOsdHost),
+            CanAddOsds = grants.Any(static g => g.IsOsdHostProfile),
         };
-        return understood;
+        return isValid;
     }
 
-    /// <summary>Parses a capability. A text that is not understood grants nothing.</summary>
+    /// <summary>Parses a capability string. An invalid string grants nothing.</summary>
     public static MonCaps Parse(string text)
     {
         TryParse(text, out MonCaps caps, out _);
         return caps;
     }
 
-    public bool Allows(Access needed) => (Access & needed) == needed;
+    public bool Allows(Access required) => (Access & required) == required;
 }

@@ -8,7 +8,7 @@ namespace Cairn.Maps.Codecs;
 /// <summary>Encodes and decodes the CRUSH map. Each map is encoded only once, since later epochs mostly carry the same one.</summary>
 public static class CrushCodec
 {
-    // A position is a place in a PG's set of OSDs, and real PGs have far fewer.
+    // A position is an index into a PG's set of OSDs, and real PGs have far fewer.
     private static readonly ConditionalWeakTable<CrushMap, ByteString> Encoded = [];
 
     public static ByteString Encode(CrushMap map) => Encoded.GetValue(map, static m => ToWire(m).ToByteString());
@@ -16,7 +16,7 @@ public static class CrushCodec
     /// <exception cref="MapFormatException">The bytes are not a CRUSH map, or the map is inconsistent.</exception>
     public static CrushMap Decode(ByteString bytes)
     {
-        CrushMap map = MapFormatException.Guard("CRUSH map", bytes, static b => FromWire(Wire.CrushMap.Parser.ParseFrom(b)));
+        CrushMap map = MapFormatException.DecodeOrThrow("CRUSH map", bytes, static b => FromWire(Wire.CrushMap.Parser.ParseFrom(b)));
         Encoded.TryAdd(map, bytes);
         return map;
     }
@@ -93,7 +93,7 @@ public static class CrushCodec
     {
         if (wire.Tunables.Count != 8)
         {
-            throw new MapFormatException($"a CRUSH map has 8 tunables, this one {wire.Tunables.Count}");
+            throw new MapFormatException($"expected 8 tunables in the CRUSH map, found {wire.Tunables.Count}");
         }
 
         var map = new CrushMap
@@ -128,7 +128,7 @@ public static class CrushCodec
     {
         if (wire.Items.Count != wire.Weights.Count)
         {
-            throw new MapFormatException($"bucket {wire.Id} has {wire.Items.Count} items, but {wire.Weights.Count} weights");
+            throw new MapFormatException($"bucket {wire.Id} has {wire.Items.Count} item(s), but {wire.Weights.Count} weight(s)");
         }
 
         return new CrushBucket
@@ -158,7 +158,7 @@ public static class CrushCodec
         if (positions is < 0 or > CrushMap.PositionLimit || (positions == 0 ? wire.Weights.Count > 0 : wire.Weights.Count % positions != 0))
         {
             throw new MapFormatException(
-                $"the weight set of bucket {wire.Bucket} has {wire.Weights.Count} weights for {positions} positions");
+                $"the weight set of bucket {wire.Bucket} has {wire.Weights.Count} weight(s) for {positions} position(s)");
         }
 
         int size = positions == 0 ? 0 : wire.Weights.Count / positions;

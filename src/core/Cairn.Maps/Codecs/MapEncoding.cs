@@ -7,25 +7,25 @@ using Google.Protobuf;
 namespace Cairn.Maps.Codecs;
 
 /// <summary>
-/// The canonical encoding of one map, in pieces: what it has in common with the map that it was made of is taken over from there. So an
-/// epoch that changes little costs little, however many OSDs there are.
+/// The canonical encoding of one map, split into segments. Segments that are unchanged from the previous map are reused, so an epoch with
+/// few changes is cheap to encode regardless of the number of OSDs.
 /// </summary>
 internal sealed class MapEncoding
 {
-    private const int OsdsPerPiece = 32;
+    private const int OsdsPerSegment = 32;
 
-    private readonly List<byte[]> _pieces = [];
+    private readonly List<byte[]> _segments = [];
     private readonly List<(object Source, byte[] Bytes)> _parts = [];
-    private readonly MapEncoding? _before;
-    private readonly int _firstOfHistory;
+    private readonly MapEncoding? _previous;
+    private readonly int _firstHistorySegment;
 
-    /// <param name="before">The encoding of any other map. Pieces that are unchanged are reused from it.</param>
-    public MapEncoding(OsdMap map, MapEncoding? before)
+    /// <param name="previous">The encoding of any other map. Unchanged segments are reused from it.</param>
+    public MapEncoding(OsdMap map, MapEncoding? previous)
     {
         Map = map;
-        _before = before;
-        // The pieces are in field number order, so the bytes are the same as for one message.
-        Add(wire =>
+        _previous = previous;
+        // The segments are in field number order, so the bytes are the same as for a single message.
+        AddSegment(wire =>
         {
             wire.Fsid = ByteString.CopyFrom(map.Fsid.ToByteArray(bigEndian: true));
             wire.Epoch = map.Epoch.Value;
@@ -33,60 +33,62 @@ internal sealed class MapEncoding
             wire.Flags = (uint)map.Flags;
         });
         AddOsds(map.Osds);
-        AddPart(map.Pools, wire => wire.Pools.AddRange(map.Pools.Values.Select(PoolCodec.ToWire)));
-        Add(wire => wire.MaxPoolId = map.MaxPoolId);
-        AddPart(map.Crush, wire => wire.Crush = CrushCodec.Encode(map.Crush));
-        AddPart(map.PgTemp, () => EncodeTemps(map.PgTemp));
-        AddPart(map.PrimaryTemp, wire => wire.PrimaryTemp.AddRange(map.PrimaryTemp.Select(p => PoolCodec.ToWire(p.Key, p.Value))));
-        AddPart(map.PgUpmap, wire => wire.PgUpmap.AddRange(map.PgUpmap.Select(p => PoolCodec.ToWire(p.Key, p.Value))));
-        AddPart(map.PgUpmapItems, wire => wire.PgUpmapItems.AddRange(map.PgUpmapItems.Select(p => PoolCodec.ToWire(p.Key, p.Value))));
-        AddPart(map.Blocklist, wire => wire.Blocklist.AddRange(
+        AddCachedSegment(map.Pools, wire => wire.Pools.AddRange(map.Pools.Values.Select(PoolCodec.ToWire)));
+        AddSegment(wire => wire.MaxPoolId = map.MaxPoolId);
+        AddCachedSegment(map.Crush, wire => wire.Crush = CrushCodec.Encode(map.Crush));
+        AddCachedSegment(map.PgTemp, () => EncodePgTemp(map.PgTemp));
+        AddCachedSegment(map.PrimaryTemp, wire => wire.PrimaryTemp.AddRange(map.PrimaryTemp.Select(p => PoolCodec.ToWire(p.Key, p.Value))));
+        AddCachedSegment(map.PgUpmap, wire => wire.PgUpmap.AddRange(map.PgUpmap.Select(p => PoolCodec.ToWire(p.Key, p.Value))));
+        AddCachedSegment(
+            map.PgUpmapItems, wire => wire.PgUpmapItems.AddRange(map.PgUpmapItems.Select(p => PoolCodec.ToWire(p.Key, p.Value))));
+        AddCachedSegment(map.Blocklist, wire => wire.Blocklist.AddRange(
             map.Blocklist.Select(b => new Wire.BlocklistEntry { Entity = b.Key, UntilUnixMs = b.Value })));
-        AddPart(map.ErasureProfiles, wire => wire.ErasureProfiles.AddRange(
+        AddCachedSegment(map.ErasureProfiles, wire => wire.ErasureProfiles.AddRange(
             map.ErasureProfiles.Select(p => new Wire.ErasureProfile { Name = p.Key, Options = { PoolCodec.ToWire(p.Value) } })));
-        Add(wire =>
+        AddSegment(wire =>
         {
             wire.FullRatio = map.FullRatio;
             wire.NearfullRatio = map.NearfullRatio;
             wire.BackfillfullRatio = map.BackfillfullRatio;
             wire.MaxOsd = (uint)map.Osds.Length;
         });
-        AddPart(map.Auth, wire => wire.Auth.AddRange(
+        AddCachedSegment(map.Auth, wire => wire.Auth.AddRange(
             map.Auth.Select(a => new Wire.AuthEntry { Entity = a.Key, Mon = a.Value.Mon, Osd = a.Value.Osd })));
-        _firstOfHistory = _pieces.Count;
-        Add(wire =>
+        _firstHistorySegment = _segments.Count;
+        AddSegment(wire =>
         {
             wire.Parent = map.Parent;
             wire.Milestone = map.Milestone;
             wire.RemovedPools.AddRange(map.RemovedPools.ToWire());
             wire.Monitors = map.Monitors.ToWire();
         });
-        AddPart(map.Namespaces, () => Join(map.Namespaces.Values.Select(static n => n.Encoding)));
-        Add(wire => wire.NamespacesForgottenIn = map.NamespacesForgottenIn.Value);
-        AddPart(map.Snapshots, () => Join(map.Snapshots.Select(static s => s.Value.EncodingFor(s.Key))));
-        Add(wire =>
+        AddCachedSegment(map.Namespaces, () => Join(map.Namespaces.Values.Select(static n => n.Encoding)));
+        AddSegment(wire => wire.NamespacesPrunedIn = map.NamespacesPrunedIn.Value);
+        AddCachedSegment(map.Snapshots, () => Join(map.Snapshots.Select(static s => s.Value.GetEncoding(s.Key))));
+        AddSegment(wire =>
         {
             wire.NewestSnapshot = map.NewestSnapshot;
-            wire.SnapshotsMadeIn = map.SnapshotsMadeIn.Value;
+            wire.LastSnapshotEpoch = map.LastSnapshotEpoch.Value;
             wire.SnapshotTrims.AddRange(
                 map.SnapshotTrims.Select(static t => new Wire.SnapshotTrim { Pool = t.Key, Since = t.Value.Value }));
         });
-        AddPart(map.SnapshotSchedules, wire => wire.SnapshotSchedules.AddRange(map.SnapshotSchedules.Values.Select(ScheduleCodec.ToWire)));
-        AddPart(map.Keys, wire => wire.Keys = map.Keys.IsEmpty ? null : map.Keys.ToWire());
-        _before = null;
+        AddCachedSegment(map.SnapshotSchedules,
+            wire => wire.SnapshotSchedules.AddRange(map.SnapshotSchedules.Values.Select(SnapshotScheduleCodec.ToWire)));
+        AddCachedSegment(map.Revocations, wire => wire.Keys = map.Revocations.IsEmpty ? null : map.Revocations.ToWire());
+        _previous = null;
     }
 
     public OsdMap Map { get; }
 
-    public byte[] ToArray() => Join(_pieces);
+    public byte[] ToArray() => Join(_segments);
 
-    /// <summary>The CRC leaves out the fields that older releases don't know, because those releases check it too.</summary>
+    /// <summary>Computes the CRC. It excludes the fields that older releases do not know, because those releases also verify it.</summary>
     public uint ComputeCrc()
     {
         uint crc = 0;
-        for (int i = 0; i < _firstOfHistory; i++)
+        for (int i = 0; i < _firstHistorySegment; i++)
         {
-            crc = Crc32C.Append(crc, _pieces[i]);
+            crc = Crc32C.Append(crc, _segments[i]);
         }
 
         return crc;
@@ -95,24 +97,24 @@ internal sealed class MapEncoding
     public ulong ComputeDigest()
     {
         var hash = new XxHash3();
-        foreach (byte[] piece in _pieces)
+        foreach (byte[] segment in _segments)
         {
-            hash.Append(piece);
+            hash.Append(segment);
         }
 
         return Math.Max(hash.GetCurrentHashAsUInt64(), 1); // 0 means "no digest".
     }
 
-    /// <summary>The digest of a map that was encoded by whoever sent it.</summary>
-    public static ulong DigestOf(ReadOnlySpan<byte> encoded) => Math.Max(XxHash3.HashToUInt64(encoded), 1);
+    /// <summary>Computes the digest of a map that was already encoded by its sender.</summary>
+    public static ulong ComputeDigest(ReadOnlySpan<byte> encoded) => Math.Max(XxHash3.HashToUInt64(encoded), 1);
 
     public bool IsSameAs(MapEncoding other)
     {
-        // Maps with the same number of OSD slots are cut into the same pieces. Other maps differ in at least one piece.
-        bool same = _pieces.Count == other._pieces.Count;
-        for (int i = 0; same && i < _pieces.Count; i++)
+        // Maps with the same number of OSD slots are split into the same segments. Other maps differ in at least one segment.
+        bool same = _segments.Count == other._segments.Count;
+        for (int i = 0; same && i < _segments.Count; i++)
         {
-            same = ReferenceEquals(_pieces[i], other._pieces[i]) || _pieces[i].AsSpan().SequenceEqual(other._pieces[i]);
+            same = ReferenceEquals(_segments[i], other._segments[i]) || _segments[i].AsSpan().SequenceEqual(other._segments[i]);
         }
 
         return same;
@@ -125,8 +127,11 @@ internal sealed class MapEncoding
         return wire.ToByteArray();
     }
 
-    /// <summary>A backfill has tens of thousands of entries, and changes a few in each epoch. So one message serves for all.</summary>
-    private static byte[] EncodeTemps(ImmutableSortedDictionary<PgId, ImmutableArray<OsdId>> temps)
+    /// <summary>
+    /// Encodes pg_temp. A backfill has tens of thousands of entries and changes a few in each epoch, so one message object is reused for
+    /// all of them.
+    /// </summary>
+    private static byte[] EncodePgTemp(ImmutableSortedDictionary<PgId, ImmutableArray<OsdId>> temps)
     {
         var bytes = new MemoryStream();
         using (var output = new CodedOutputStream(bytes))
@@ -149,9 +154,9 @@ internal sealed class MapEncoding
         return bytes.ToArray();
     }
 
-    private static byte[] Join(IEnumerable<byte[]> pieces)
+    private static byte[] Join(IEnumerable<byte[]> segments)
     {
-        byte[][] parts = [.. pieces];
+        byte[][] parts = [.. segments];
         byte[] all = new byte[parts.Sum(static p => p.Length)];
         int at = 0;
         foreach (byte[] part in parts)
@@ -163,33 +168,34 @@ internal sealed class MapEncoding
         return all;
     }
 
-    private void Add(Action<Wire.OsdMapFull> fill) => _pieces.Add(Encode(fill));
+    private void AddSegment(Action<Wire.OsdMapFull> fill) => _segments.Add(Encode(fill));
 
-    private void AddPart(object source, Action<Wire.OsdMapFull> fill) => AddPart(source, () => Encode(fill));
+    private void AddCachedSegment(object source, Action<Wire.OsdMapFull> fill) => AddCachedSegment(source, () => Encode(fill));
 
-    private void AddPart(object source, Func<byte[]> encode)
+    private void AddCachedSegment(object source, Func<byte[]> encode)
     {
-        byte[] bytes = _before is { } before && ReferenceEquals(before._parts[_parts.Count].Source, source)
-            ? before._parts[_parts.Count].Bytes
+        byte[] bytes = _previous is { } previous && ReferenceEquals(previous._parts[_parts.Count].Source, source)
+            ? previous._parts[_parts.Count].Bytes
             : encode();
-        _pieces.Add(bytes);
+        _segments.Add(bytes);
         _parts.Add((source, bytes));
     }
 
     private void AddOsds(ImmutableArray<OsdState?> osds)
     {
-        ImmutableArray<OsdState?> known = _before is { } before ? before.Map.Osds : [];
-        for (int first = 0; first < osds.Length; first += OsdsPerPiece)
+        ImmutableArray<OsdState?> previousOsds = _previous is { } previous ? previous.Map.Osds : [];
+        for (int first = 0; first < osds.Length; first += OsdsPerSegment)
         {
-            int end = Math.Min(first + OsdsPerPiece, osds.Length);
-            if (end == Math.Min(first + OsdsPerPiece, known.Length) && AreSame(osds.AsSpan()[first..end], known.AsSpan()[first..end]))
+            int end = Math.Min(first + OsdsPerSegment, osds.Length);
+            if (end == Math.Min(first + OsdsPerSegment, previousOsds.Length)
+                && AreSame(osds.AsSpan()[first..end], previousOsds.AsSpan()[first..end]))
             {
-                _pieces.Add(_before!._pieces[_pieces.Count]);
+                _segments.Add(_previous!._segments[_segments.Count]);
                 continue;
             }
 
             int begin = first;
-            Add(wire =>
+            AddSegment(wire =>
             {
                 for (int id = begin; id < end; id++)
                 {

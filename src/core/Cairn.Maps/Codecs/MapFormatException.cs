@@ -16,8 +16,8 @@ public sealed class MapFormatException : Exception
     {
     }
 
-    /// <summary>Runs a decoder, and turns any error about the bytes into this exception.</summary>
-    internal static TResult Guard<TInput, TResult>(string what, TInput input, Func<TInput, TResult> decode)
+    /// <summary>Runs a decoder and converts any error caused by malformed input into this exception.</summary>
+    internal static TResult DecodeOrThrow<TInput, TResult>(string what, TInput input, Func<TInput, TResult> decode)
     {
         try
         {
@@ -27,7 +27,7 @@ public sealed class MapFormatException : Exception
             when (
                 e is InvalidProtocolBufferException or CrushException or ArgumentException or IndexOutOfRangeException or OverflowException)
         {
-            throw new MapFormatException($"not a valid {what}: {e.Message}", e);
+            throw new MapFormatException($"invalid {what}: {e.Message}", e);
         }
     }
 }

@@ -7,12 +7,12 @@ using Cairn.Maps.Snapshots;
 
 namespace Cairn.Maps.Codecs;
 
-/// <summary>Builds a map from its wire form. <see cref="MapEncoding"/> goes the other way.</summary>
+/// <summary>Builds a map from its wire form. <see cref="MapEncoding"/> is the inverse.</summary>
 internal static class OsdMapDecoder
 {
     public static OsdMap FromWire(Wire.OsdMapFull wire)
     {
-        var osds = new OsdState?[MapLimits.RequireMaxOsd(wire.MaxOsd)];
+        var osds = new OsdState?[MapLimits.ValidateMaxOsd(wire.MaxOsd)];
         foreach (Wire.OsdState osd in wire.Osds)
         {
             osds[osd.Id] = OsdStateCodec.Decode(osd, from: null);
@@ -28,10 +28,10 @@ internal static class OsdMapDecoder
             Pools = wire.Pools.ToImmutableSortedDictionary(p => p.Id, PoolCodec.FromWire),
             MaxPoolId = wire.MaxPoolId,
             Crush = CrushCodec.Decode(wire.Crush),
-            PgTemp = wire.PgTemp.ToImmutableSortedDictionary(PoolCodec.PgOf, PoolCodec.OsdsOf),
-            PrimaryTemp = wire.PrimaryTemp.ToImmutableSortedDictionary(PoolCodec.PgOf, PoolCodec.OsdOf),
-            PgUpmap = wire.PgUpmap.ToImmutableSortedDictionary(PoolCodec.PgOf, PoolCodec.OsdsOf),
-            PgUpmapItems = wire.PgUpmapItems.ToImmutableSortedDictionary(PoolCodec.PgOf, PoolCodec.ItemsOf),
+            PgTemp = wire.PgTemp.ToImmutableSortedDictionary(PoolCodec.DecodePg, PoolCodec.DecodeOsds),
+            PrimaryTemp = wire.PrimaryTemp.ToImmutableSortedDictionary(PoolCodec.DecodePg, PoolCodec.DecodeOsd),
+            PgUpmap = wire.PgUpmap.ToImmutableSortedDictionary(PoolCodec.DecodePg, PoolCodec.DecodeOsds),
+            PgUpmapItems = wire.PgUpmapItems.ToImmutableSortedDictionary(PoolCodec.DecodePg, PoolCodec.DecodeUpmapItems),
             Blocklist = wire.Blocklist.ToImmutableSortedDictionary(b => b.Entity, b => b.UntilUnixMs, StringComparer.Ordinal),
             Auth = wire.Auth.ToImmutableSortedDictionary(a => a.Entity, a => new ClientCaps(a.Mon, a.Osd), StringComparer.Ordinal),
             ErasureProfiles = wire.ErasureProfiles.ToImmutableSortedDictionary(
@@ -41,16 +41,17 @@ internal static class OsdMapDecoder
             BackfillfullRatio = wire.BackfillfullRatio,
             Parent = wire.Parent,
             Milestone = wire.Milestone,
-            RemovedPools = IdRanges.FromWire(wire.RemovedPools),
+            RemovedPools = IdRangeSet.FromWire(wire.RemovedPools),
             Monitors = MonitorMap.FromWire(wire.Monitors),
             Namespaces = NamespaceCodec.Apply(ImmutableSortedDictionary<NamespaceId, NamespaceState>.Empty, wire.Namespaces),
-            NamespacesForgottenIn = new Epoch(wire.NamespacesForgottenIn),
+            NamespacesPrunedIn = new Epoch(wire.NamespacesPrunedIn),
             Snapshots = SnapshotSetCodec.Apply(ImmutableSortedDictionary<NamespaceId, SnapshotSet>.Empty, wire.Snapshots),
             NewestSnapshot = wire.NewestSnapshot,
-            SnapshotsMadeIn = new Epoch(wire.SnapshotsMadeIn),
-            SnapshotTrims = OsdMap.ApplyTrims(ImmutableSortedDictionary<long, Epoch>.Empty, wire.SnapshotTrims),
-            SnapshotSchedules = ScheduleCodec.Apply(ImmutableSortedDictionary<NamespaceId, SnapshotSchedule>.Empty, wire.SnapshotSchedules),
-            Keys = KeyBook.FromWire(wire.Keys),
+            LastSnapshotEpoch = new Epoch(wire.LastSnapshotEpoch),
+            SnapshotTrims = OsdMap.ApplySnapshotTrims(ImmutableSortedDictionary<long, Epoch>.Empty, wire.SnapshotTrims),
+            SnapshotSchedules = SnapshotScheduleCodec.Apply(
+                ImmutableSortedDictionary<NamespaceId, SnapshotSchedule>.Empty, wire.SnapshotSchedules),
+            Revocations = RevocationList.FromWire(wire.Keys),
         };
     }
 }

@@ -6,123 +6,123 @@ using Google.Protobuf;
 
 namespace Cairn.Maps.Codecs;
 
-/// <summary>Finds what changed between two maps. Parts that are the same object are not looked into.</summary>
+/// <summary>Computes the changes between two maps. Parts that are the same instance are not compared.</summary>
 internal static class OsdMapDiff
 {
-    public static Wire.OsdMapDelta Compute(OsdMap old, OsdMap now)
+    public static Wire.OsdMapDelta Compute(OsdMap old, OsdMap current)
     {
         var delta = new Wire.OsdMapDelta
         {
-            Fsid = ByteString.CopyFrom(now.Fsid.ToByteArray(bigEndian: true)),
-            Epoch = now.Epoch.Value,
-            ModifiedUnixMs = now.ModifiedUnixMs,
-            Parent = now.Parent,
+            Fsid = ByteString.CopyFrom(current.Fsid.ToByteArray(bigEndian: true)),
+            Epoch = current.Epoch.Value,
+            ModifiedUnixMs = current.ModifiedUnixMs,
+            Parent = current.Parent,
         };
-        AddScalars(delta, old, now);
-        AddOsds(delta, old.Osds, now.Osds);
-        AddPools(delta, old.Pools, now.Pools);
-        if (!ReferenceEquals(old.Crush, now.Crush) && !CrushCodec.Encode(old.Crush).Equals(CrushCodec.Encode(now.Crush)))
+        AddScalars(delta, old, current);
+        AddOsds(delta, old.Osds, current.Osds);
+        AddPools(delta, old.Pools, current.Pools);
+        if (!ReferenceEquals(old.Crush, current.Crush) && !CrushCodec.Encode(old.Crush).Equals(CrushCodec.Encode(current.Crush)))
         {
-            delta.Crush = CrushCodec.Encode(now.Crush);
+            delta.Crush = CrushCodec.Encode(current.Crush);
         }
 
-        delta.PgTemp.AddRange(Changes(old.PgTemp, now.PgTemp, (a, b) => a.AsSpan().SequenceEqual(b.AsSpan()), PoolCodec.ToWire));
-        delta.PrimaryTemp.AddRange(Changes(old.PrimaryTemp, now.PrimaryTemp, (a, b) => a == b, PoolCodec.ToWire));
-        delta.PgUpmap.AddRange(Changes(old.PgUpmap, now.PgUpmap, (a, b) => a.AsSpan().SequenceEqual(b.AsSpan()), PoolCodec.ToWire));
+        delta.PgTemp.AddRange(DiffEntries(old.PgTemp, current.PgTemp, (a, b) => a.AsSpan().SequenceEqual(b.AsSpan()), PoolCodec.ToWire));
+        delta.PrimaryTemp.AddRange(DiffEntries(old.PrimaryTemp, current.PrimaryTemp, (a, b) => a == b, PoolCodec.ToWire));
+        delta.PgUpmap.AddRange(DiffEntries(old.PgUpmap, current.PgUpmap, (a, b) => a.AsSpan().SequenceEqual(b.AsSpan()), PoolCodec.ToWire));
         delta.PgUpmapItems.AddRange(
-            Changes(old.PgUpmapItems, now.PgUpmapItems, (a, b) => a.AsSpan().SequenceEqual(b.AsSpan()), PoolCodec.ToWire));
-        AddBlocklist(delta, old.Blocklist, now.Blocklist);
-        AddAuth(delta, old.Auth, now.Auth);
-        AddProfiles(delta, old, now);
-        if (!ReferenceEquals(old.RemovedPools, now.RemovedPools))
+            DiffEntries(old.PgUpmapItems, current.PgUpmapItems, (a, b) => a.AsSpan().SequenceEqual(b.AsSpan()), PoolCodec.ToWire));
+        AddBlocklist(delta, old.Blocklist, current.Blocklist);
+        AddAuth(delta, old.Auth, current.Auth);
+        AddErasureProfiles(delta, old, current);
+        if (!ReferenceEquals(old.RemovedPools, current.RemovedPools))
         {
-            delta.RemovedPoolRanges.AddRange(now.RemovedPools.ToWire());
+            delta.RemovedPoolRanges.AddRange(current.RemovedPools.ToWire());
         }
 
-        if (!ReferenceEquals(old.Monitors, now.Monitors))
+        if (!ReferenceEquals(old.Monitors, current.Monitors))
         {
-            delta.Monitors = now.Monitors.ToWire();
+            delta.Monitors = current.Monitors.ToWire();
         }
 
-        if (!ReferenceEquals(old.Keys, now.Keys))
+        if (!ReferenceEquals(old.Revocations, current.Revocations))
         {
-            delta.Keys = now.Keys.ToWire();
+            delta.Keys = current.Revocations.ToWire();
         }
 
-        AddNamespaces(delta, old.Namespaces, now.Namespaces);
-        AddSnapshots(delta, old, now);
+        AddNamespaces(delta, old.Namespaces, current.Namespaces);
+        AddSnapshots(delta, old, current);
         return delta;
     }
 
-    private static void AddScalars(Wire.OsdMapDelta delta, OsdMap old, OsdMap now)
+    private static void AddScalars(Wire.OsdMapDelta delta, OsdMap old, OsdMap current)
     {
-        if (old.Flags != now.Flags)
+        if (old.Flags != current.Flags)
         {
-            delta.Flags = (uint)now.Flags;
+            delta.Flags = (uint)current.Flags;
         }
 
-        if (old.MaxPoolId != now.MaxPoolId)
+        if (old.MaxPoolId != current.MaxPoolId)
         {
-            delta.MaxPoolId = now.MaxPoolId;
+            delta.MaxPoolId = current.MaxPoolId;
         }
 
-        if (!old.FullRatio.Equals(now.FullRatio))
+        if (!old.FullRatio.Equals(current.FullRatio))
         {
-            delta.FullRatio = now.FullRatio;
+            delta.FullRatio = current.FullRatio;
         }
 
-        if (!old.NearfullRatio.Equals(now.NearfullRatio))
+        if (!old.NearfullRatio.Equals(current.NearfullRatio))
         {
-            delta.NearfullRatio = now.NearfullRatio;
+            delta.NearfullRatio = current.NearfullRatio;
         }
 
-        if (!old.BackfillfullRatio.Equals(now.BackfillfullRatio))
+        if (!old.BackfillfullRatio.Equals(current.BackfillfullRatio))
         {
-            delta.BackfillfullRatio = now.BackfillfullRatio;
+            delta.BackfillfullRatio = current.BackfillfullRatio;
         }
 
-        if (old.NamespacesForgottenIn != now.NamespacesForgottenIn)
+        if (old.NamespacesPrunedIn != current.NamespacesPrunedIn)
         {
-            delta.NamespacesForgottenIn = now.NamespacesForgottenIn.Value;
+            delta.NamespacesPrunedIn = current.NamespacesPrunedIn.Value;
         }
 
-        if (old.NewestSnapshot != now.NewestSnapshot)
+        if (old.NewestSnapshot != current.NewestSnapshot)
         {
-            delta.NewestSnapshot = now.NewestSnapshot;
+            delta.NewestSnapshot = current.NewestSnapshot;
         }
 
-        if (old.SnapshotsMadeIn != now.SnapshotsMadeIn)
+        if (old.LastSnapshotEpoch != current.LastSnapshotEpoch)
         {
-            delta.SnapshotsMadeIn = now.SnapshotsMadeIn.Value;
+            delta.LastSnapshotEpoch = current.LastSnapshotEpoch.Value;
         }
 
-        if (old.Milestone != now.Milestone)
+        if (old.Milestone != current.Milestone)
         {
-            delta.Milestone = now.Milestone;
+            delta.Milestone = current.Milestone;
         }
 
-        if (old.Osds.Length != now.Osds.Length)
+        if (old.Osds.Length != current.Osds.Length)
         {
-            delta.MaxOsd = (uint)now.Osds.Length;
+            delta.MaxOsd = (uint)current.Osds.Length;
         }
     }
 
-    private static void AddOsds(Wire.OsdMapDelta delta, ImmutableArray<OsdState?> old, ImmutableArray<OsdState?> now)
+    private static void AddOsds(Wire.OsdMapDelta delta, ImmutableArray<OsdState?> old, ImmutableArray<OsdState?> current)
     {
-        if (old == now)
+        if (old == current)
         {
             return;
         }
 
-        for (int id = 0; id < now.Length; id++)
+        for (int id = 0; id < current.Length; id++)
         {
             OsdState? before = id < old.Length ? old[id] : null;
-            if (ReferenceEquals(before, now[id]) || before == now[id])
+            if (ReferenceEquals(before, current[id]) || before == current[id])
             {
                 continue;
             }
 
-            if (now[id] is { } state)
+            if (current[id] is { } state)
             {
                 delta.Osds.Add(OsdStateCodec.Encode(id, state, before));
             }
@@ -134,30 +134,30 @@ internal static class OsdMapDiff
     }
 
     private static void AddPools(
-        Wire.OsdMapDelta delta, ImmutableSortedDictionary<long, Pool> old, ImmutableSortedDictionary<long, Pool> now)
+        Wire.OsdMapDelta delta, ImmutableSortedDictionary<long, Pool> old, ImmutableSortedDictionary<long, Pool> current)
     {
-        if (ReferenceEquals(old, now))
+        if (ReferenceEquals(old, current))
         {
             return;
         }
 
         delta.Pools.AddRange(
-            now.Values.Where(p => !old.TryGetValue(p.Id, out Pool? before) || !PoolCodec.Same(before, p)).Select(PoolCodec.ToWire));
-        delta.RemovedPools.AddRange(old.Keys.Where(id => !now.ContainsKey(id)));
+            current.Values.Where(p => !old.TryGetValue(p.Id, out Pool? before) || !PoolCodec.AreEqual(before, p)).Select(PoolCodec.ToWire));
+        delta.RemovedPools.AddRange(old.Keys.Where(id => !current.ContainsKey(id)));
     }
 
-    // New and changed entries, and those gone as an entry without OSDs.
-    private static IEnumerable<Wire.PgOsds> Changes<T>(
-        ImmutableSortedDictionary<PgId, T> old, ImmutableSortedDictionary<PgId, T> now, Func<T, T, bool> same,
+    // Returns new and changed entries. A removed entry is returned as an entry without OSDs.
+    private static IEnumerable<Wire.PgOsds> DiffEntries<T>(
+        ImmutableSortedDictionary<PgId, T> old, ImmutableSortedDictionary<PgId, T> current, Func<T, T, bool> same,
         Func<PgId, T, Wire.PgOsds> encode)
     {
-        if (ReferenceEquals(old, now))
+        if (ReferenceEquals(old, current))
         {
             yield break;
         }
 
-        // Both are sorted, so they are walked side by side. A backfill has tens of thousands of entries, and changes a few in each epoch.
-        using IEnumerator<KeyValuePair<PgId, T>> before = old.GetEnumerator(), after = now.GetEnumerator();
+        // Both are sorted, so they are merged in one pass. A backfill has tens of thousands of entries and changes a few in each epoch.
+        using IEnumerator<KeyValuePair<PgId, T>> before = old.GetEnumerator(), after = current.GetEnumerator();
         (bool hasBefore, bool hasAfter) = (before.MoveNext(), after.MoveNext());
         while (hasBefore || hasAfter)
         {
@@ -177,82 +177,82 @@ internal static class OsdMapDiff
     }
 
     private static void AddBlocklist(
-        Wire.OsdMapDelta delta, ImmutableSortedDictionary<string, long> old, ImmutableSortedDictionary<string, long> now)
+        Wire.OsdMapDelta delta, ImmutableSortedDictionary<string, long> old, ImmutableSortedDictionary<string, long> current)
     {
-        if (ReferenceEquals(old, now))
+        if (ReferenceEquals(old, current))
         {
             return;
         }
 
         delta.Blocklist.AddRange(
-            now.Where(b => !old.TryGetValue(b.Key, out long until) || until != b.Value)
+            current.Where(b => !old.TryGetValue(b.Key, out long until) || until != b.Value)
                 .Select(b => new Wire.BlocklistEntry { Entity = b.Key, UntilUnixMs = b.Value }));
-        delta.RemovedBlocklist.AddRange(old.Keys.Where(b => !now.ContainsKey(b)));
+        delta.RemovedBlocklist.AddRange(old.Keys.Where(b => !current.ContainsKey(b)));
     }
 
     private static void AddAuth(
-        Wire.OsdMapDelta delta, ImmutableSortedDictionary<string, ClientCaps> old, ImmutableSortedDictionary<string, ClientCaps> now)
+        Wire.OsdMapDelta delta, ImmutableSortedDictionary<string, ClientCaps> old, ImmutableSortedDictionary<string, ClientCaps> current)
     {
-        if (ReferenceEquals(old, now))
+        if (ReferenceEquals(old, current))
         {
             return;
         }
 
         delta.Auth.AddRange(
-            now.Where(a => !old.TryGetValue(a.Key, out ClientCaps? before) || before != a.Value)
+            current.Where(a => !old.TryGetValue(a.Key, out ClientCaps? before) || before != a.Value)
                 .Select(a => new Wire.AuthEntry { Entity = a.Key, Mon = a.Value.Mon, Osd = a.Value.Osd }));
-        delta.RemovedAuth.AddRange(old.Keys.Where(a => !now.ContainsKey(a)));
+        delta.RemovedAuth.AddRange(old.Keys.Where(a => !current.ContainsKey(a)));
     }
 
     private static void AddNamespaces(
         Wire.OsdMapDelta delta,
         ImmutableSortedDictionary<NamespaceId, NamespaceState> old,
-        ImmutableSortedDictionary<NamespaceId, NamespaceState> now)
+        ImmutableSortedDictionary<NamespaceId, NamespaceState> current)
     {
-        if (ReferenceEquals(old, now))
+        if (ReferenceEquals(old, current))
         {
             return;
         }
 
         delta.Namespaces.AddRange(
-            now.Where(n => !old.TryGetValue(n.Key, out NamespaceState? before) || !ReferenceEquals(before, n.Value))
+            current.Where(n => !old.TryGetValue(n.Key, out NamespaceState? before) || !ReferenceEquals(before, n.Value))
                 .Select(static n => NamespaceCodec.ToWire(n.Value)));
-        delta.Namespaces.AddRange(old.Keys.Where(id => !now.ContainsKey(id)).Select(NamespaceCodec.Gone));
+        delta.Namespaces.AddRange(old.Keys.Where(id => !current.ContainsKey(id)).Select(NamespaceCodec.CreateRemovalEntry));
     }
 
-    private static void AddSnapshots(Wire.OsdMapDelta delta, OsdMap old, OsdMap now)
+    private static void AddSnapshots(Wire.OsdMapDelta delta, OsdMap old, OsdMap current)
     {
-        if (!ReferenceEquals(old.Snapshots, now.Snapshots))
+        if (!ReferenceEquals(old.Snapshots, current.Snapshots))
         {
-            delta.Snapshots.AddRange(SnapshotSetCodec.Diff(old.Snapshots, now.Snapshots));
+            delta.Snapshots.AddRange(SnapshotSetCodec.Diff(old.Snapshots, current.Snapshots));
         }
 
-        if (!ReferenceEquals(old.SnapshotSchedules, now.SnapshotSchedules))
+        if (!ReferenceEquals(old.SnapshotSchedules, current.SnapshotSchedules))
         {
-            delta.SnapshotSchedules.AddRange(ScheduleCodec.Diff(old.SnapshotSchedules, now.SnapshotSchedules));
+            delta.SnapshotSchedules.AddRange(SnapshotScheduleCodec.Diff(old.SnapshotSchedules, current.SnapshotSchedules));
         }
 
-        if (!ReferenceEquals(old.SnapshotTrims, now.SnapshotTrims))
+        if (!ReferenceEquals(old.SnapshotTrims, current.SnapshotTrims))
         {
             delta.SnapshotTrims.AddRange(
-                now.SnapshotTrims.Where(t => old.SnapshotTrims.GetValueOrDefault(t.Key) != t.Value)
+                current.SnapshotTrims.Where(t => old.SnapshotTrims.GetValueOrDefault(t.Key) != t.Value)
                     .Select(static t => new Wire.SnapshotTrim { Pool = t.Key, Since = t.Value.Value }));
             delta.SnapshotTrims.AddRange(
-                old.SnapshotTrims.Keys.Where(p => !now.SnapshotTrims.ContainsKey(p))
+                old.SnapshotTrims.Keys.Where(p => !current.SnapshotTrims.ContainsKey(p))
                     .Select(static p => new Wire.SnapshotTrim { Pool = p }));
         }
     }
 
-    private static void AddProfiles(Wire.OsdMapDelta delta, OsdMap old, OsdMap now)
+    private static void AddErasureProfiles(Wire.OsdMapDelta delta, OsdMap old, OsdMap current)
     {
-        if (ReferenceEquals(old.ErasureProfiles, now.ErasureProfiles))
+        if (ReferenceEquals(old.ErasureProfiles, current.ErasureProfiles))
         {
             return;
         }
 
         delta.ErasureProfiles.AddRange(
-            now.ErasureProfiles.Where(p => !old.ErasureProfiles.TryGetValue(p.Key, out var before) || !before.SequenceEqual(p.Value))
+            current.ErasureProfiles.Where(p => !old.ErasureProfiles.TryGetValue(p.Key, out var before) || !before.SequenceEqual(p.Value))
                 .Select(p => new Wire.ErasureProfile { Name = p.Key, Options = { PoolCodec.ToWire(p.Value) } }));
-        delta.RemovedErasureProfiles.AddRange(old.ErasureProfiles.Keys.Where(p => !now.ErasureProfiles.ContainsKey(p)));
+        delta.RemovedErasureProfiles.AddRange(old.ErasureProfiles.Keys.Where(p => !current.ErasureProfiles.ContainsKey(p)));
     }
 }

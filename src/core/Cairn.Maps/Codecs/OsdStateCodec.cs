@@ -3,7 +3,8 @@ using Google.Protobuf;
 namespace Cairn.Maps.Codecs;
 
 /// <summary>
-/// An OSD's state as the fields in which it differs from another: from a blank one in a full map, from its last one in an incremental.
+/// Encodes an OSD's state as the fields that differ from a base state: a blank state in a full map, or the previous state in an
+/// incremental.
 /// </summary>
 internal static class OsdStateCodec
 {
@@ -18,9 +19,9 @@ internal static class OsdStateCodec
             wire.Uuid = ByteString.CopyFrom(state.Uuid.ToByteArray(bigEndian: true));
         }
 
-        if (StatusOf(state) != StatusOf(old))
+        if (GetStatus(state) != GetStatus(old))
         {
-            wire.Status = (uint)StatusOf(state);
+            wire.Status = (uint)GetStatus(state);
         }
 
         if (state.Weight != old.Weight)
@@ -97,7 +98,7 @@ internal static class OsdStateCodec
     public static OsdState Decode(Wire.OsdState wire, OsdState? from)
     {
         OsdState old = from ?? Blank;
-        var status = wire.HasStatus ? (Status)wire.Status : StatusOf(old);
+        var status = wire.HasStatus ? (Status)wire.Status : GetStatus(old);
         return new OsdState
         {
             Uuid = wire.HasUuid ? new Guid(wire.Uuid.Span, bigEndian: true) : old.Uuid,
@@ -120,7 +121,7 @@ internal static class OsdStateCodec
         };
     }
 
-    private static Status StatusOf(OsdState state) =>
+    private static Status GetStatus(OsdState state) =>
         (state.Up ? Status.Up : 0) | (state.New ? Status.New : 0) | (state.AutoOut ? Status.AutoOut : 0)
             | (state.Destroyed ? Status.Destroyed : 0);
 

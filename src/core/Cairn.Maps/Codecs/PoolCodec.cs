@@ -3,7 +3,7 @@ using Google.Protobuf.Collections;
 
 namespace Cairn.Maps.Codecs;
 
-/// <summary>Encodes and decodes pools, options and the lists of OSDs by PG.</summary>
+/// <summary>Encodes and decodes pools, options and per-PG lists of OSDs.</summary>
 internal static class PoolCodec
 {
     public static Wire.Pool ToWire(Pool pool) => new()
@@ -48,7 +48,7 @@ internal static class PoolCodec
     public static ImmutableSortedDictionary<string, string> FromWire(RepeatedField<Wire.Option> options) =>
         options.ToImmutableSortedDictionary(o => o.Name, o => o.Value, StringComparer.Ordinal);
 
-    public static bool Same(Pool a, Pool b) => ReferenceEquals(a, b) || ToWire(a).Equals(ToWire(b));
+    public static bool AreEqual(Pool a, Pool b) => ReferenceEquals(a, b) || ToWire(a).Equals(ToWire(b));
 
     public static Wire.PgOsds ToWire(PgId pg, ImmutableArray<OsdId> osds) =>
         new() { Pool = pg.Pool, Seed = pg.Seed, Osds = { osds.Select(o => o.Value) } };
@@ -58,12 +58,12 @@ internal static class PoolCodec
     public static Wire.PgOsds ToWire(PgId pg, ImmutableArray<(OsdId From, OsdId To)> items) =>
         new() { Pool = pg.Pool, Seed = pg.Seed, Osds = { items.SelectMany(i => new[] { i.From.Value, i.To.Value }) } };
 
-    public static PgId PgOf(Wire.PgOsds wire) => new(wire.Pool, wire.Seed);
+    public static PgId DecodePg(Wire.PgOsds wire) => new(wire.Pool, wire.Seed);
 
-    public static ImmutableArray<OsdId> OsdsOf(Wire.PgOsds wire) => [.. wire.Osds.Select(o => new OsdId(o))];
+    public static ImmutableArray<OsdId> DecodeOsds(Wire.PgOsds wire) => [.. wire.Osds.Select(o => new OsdId(o))];
 
-    public static OsdId OsdOf(Wire.PgOsds wire) => new(wire.Osds[0]);
+    public static OsdId DecodeOsd(Wire.PgOsds wire) => new(wire.Osds[0]);
 
-    public static ImmutableArray<(OsdId From, OsdId To)> ItemsOf(Wire.PgOsds wire) =>
+    public static ImmutableArray<(OsdId From, OsdId To)> DecodeUpmapItems(Wire.PgOsds wire) =>
         [.. wire.Osds.Chunk(2).Select(pair => (new OsdId(pair[0]), new OsdId(pair[1])))];
 }

@@ -2,47 +2,48 @@ using System.Collections.Immutable;
 
 namespace Cairn.Maps.Monitors;
 
-/// <summary>Lists the monitors. Commands change it one monitor at a time, and everybody learns it from the OSDMap.</summary>
+/// <summary>The list of monitors. Commands change it one monitor at a time, and daemons and clients receive it with the OSDMap.</summary>
 public sealed record MonitorMap
 {
-    /// <summary>The value for a cluster whose monitors are still those of the configuration files.</summary>
+    /// <summary>The value for a cluster whose monitors are still defined by the configuration files.</summary>
     public static MonitorMap None { get; } = new();
 
-    /// <summary>Grows with each change of <see cref="Members"/>. It is 0 for <see cref="None"/>.</summary>
+    /// <summary>The version, incremented on each change of <see cref="Members"/>. It is 0 for <see cref="None"/>.</summary>
     public uint Version { get; init; }
 
-    /// <summary>The members, sorted by name. A majority of them decides.</summary>
+    /// <summary>The voting members, sorted by name. A majority of them forms a quorum.</summary>
     public ImmutableArray<MonitorEntry> Members { get; init; } = [];
 
     /// <summary>
-    /// The monitors that are joining, sorted by name. They don't vote until they have caught up. One that is already a member then moves to
-    /// this address.
+    /// The monitors that are joining, sorted by name. They do not vote until they have caught up. If one is already a member, it then moves
+    /// to this address.
     /// </summary>
     public ImmutableArray<MonitorEntry> Joining { get; init; } = [];
 
-    public MonitorEntry? Member(string name) => Members.FirstOrDefault(m => m.Name == name);
+    public MonitorEntry? FindMember(string name) => Members.FirstOrDefault(m => m.Name == name);
 
-    public MonitorEntry? Joiner(string name) => Joining.FirstOrDefault(m => m.Name == name);
+    public MonitorEntry? FindJoining(string name) => Joining.FirstOrDefault(m => m.Name == name);
 
     /// <summary>
-    /// As the cluster's first, or as the only one that is left: a monitor that begins with this state needs nobody's consent.
+    /// Creates the map of a new cluster, or of a sole surviving monitor. A monitor that starts with this state needs no approval from other
+    /// monitors.
     /// </summary>
-    public static MonitorMap Of(IEnumerable<MonitorEntry> members, uint version = 1) =>
-        new() { Version = version, Members = Sorted(members) };
+    public static MonitorMap Create(IEnumerable<MonitorEntry> members, uint version = 1) =>
+        new() { Version = version, Members = SortByName(members) };
 
     public MonitorMap WithMember(MonitorEntry member) => this with
     {
         Version = Version + 1,
-        Members = Sorted(Members.Where(m => m.Name != member.Name).Append(member)),
+        Members = SortByName(Members.Where(m => m.Name != member.Name).Append(member)),
         Joining = Joining.RemoveAll(m => m.Name == member.Name),
     };
 
     public MonitorMap WithoutMember(string name) => this with { Version = Version + 1, Members = Members.RemoveAll(m => m.Name == name) };
 
-    public MonitorMap WithJoiner(MonitorEntry joiner) =>
-        this with { Joining = Sorted(Joining.Where(m => m.Name != joiner.Name).Append(joiner)) };
+    public MonitorMap WithJoining(MonitorEntry joiner) =>
+        this with { Joining = SortByName(Joining.Where(m => m.Name != joiner.Name).Append(joiner)) };
 
-    public MonitorMap WithoutJoiner(string name) => this with { Joining = Joining.RemoveAll(m => m.Name == name) };
+    public MonitorMap WithoutJoining(string name) => this with { Joining = Joining.RemoveAll(m => m.Name == name) };
 
     public static MonitorMap FromWire(Wire.MonitorMap? wire) => wire is null ? None : new MonitorMap
     {
@@ -65,7 +66,7 @@ public sealed record MonitorMap
         return wire;
     }
 
-    private static ImmutableArray<MonitorEntry> Sorted(IEnumerable<MonitorEntry> monitors) =>
+    private static ImmutableArray<MonitorEntry> SortByName(IEnumerable<MonitorEntry> monitors) =>
         [.. monitors.OrderBy(static m => m.Name, StringComparer.Ordinal)];
 
     private static MonitorEntry FromWire(Wire.MonitorEntry wire) => new(wire.Name, wire.Address, wire.RaftAddress);

@@ -3,7 +3,7 @@ using Google.Protobuf;
 
 namespace Cairn.Maps.Namespaces;
 
-/// <summary>Encodes and decodes the map's state of namespaces.</summary>
+/// <summary>Encodes and decodes the namespace state in the map.</summary>
 internal static class NamespaceCodec
 {
     public static byte[] Encode(NamespaceState state) => new Wire.OsdMapFull { Namespaces = { ToWire(state) } }.ToByteArray();
@@ -18,28 +18,29 @@ internal static class NamespaceCodec
             Host = w.Host,
             SinceUnixMs = w.SinceUnixMs,
             Since = w.Since.Value,
-            Place = w.Place,
-            Shares = w.Shares,
+            Endpoint = w.Endpoint,
+            Shared = w.IsShared,
         }));
-        wire.Former.AddRange(
-            state.Former.Select(static f => new Wire.FormerPlace { Name = f.Name, Shares = f.Shares, Taken = f.IsTaken }));
+        wire.PreviousServers.AddRange(
+            state.PreviousServers.Select(
+                static f => new Wire.PreviousServerEntry { Name = f.Name, Shared = f.IsShared, TakenOver = f.IsTakenOver }));
         if (state.Removal is { } removal)
         {
             wire.Removal = new Wire.NamespaceRemoval
             {
-                DueMs = removal.DueMs,
-                OrderedUnixMs = removal.OrderedUnixMs,
+                PurgeAtMs = removal.PurgeAtMs,
+                RequestedUnixMs = removal.TrashedUnixMs,
                 Label = removal.Label,
-                Note = ByteString.CopyFrom(removal.Note.AsSpan()),
-                GoingSince = removal.GoingSince.Value,
+                RestoreData = ByteString.CopyFrom(removal.RestoreData.AsSpan()),
+                PurgeStartedIn = removal.PurgeStartedIn.Value,
             };
         }
 
         return wire;
     }
 
-    /// <summary>The entry by which an incremental removes a namespace's state.</summary>
-    public static Wire.NamespaceEntry Gone(NamespaceId id) => new() { Pool = id.Pool, Name = id.Name };
+    /// <summary>Returns the entry with which an incremental removes a namespace's state.</summary>
+    public static Wire.NamespaceEntry CreateRemovalEntry(NamespaceId id) => new() { Pool = id.Pool, Name = id.Name };
 
     public static ImmutableSortedDictionary<NamespaceId, NamespaceState> Apply(
         ImmutableSortedDictionary<NamespaceId, NamespaceState> old, IReadOnlyCollection<Wire.NamespaceEntry> changes)
@@ -49,21 +50,21 @@ internal static class NamespaceCodec
             return old;
         }
 
-        ImmutableSortedDictionary<NamespaceId, NamespaceState>.Builder now = old.ToBuilder();
+        ImmutableSortedDictionary<NamespaceId, NamespaceState>.Builder updated = old.ToBuilder();
         foreach (Wire.NamespaceEntry change in changes)
         {
             var id = new NamespaceId(change.Pool, change.Name);
             if (change.ChangedIn == 0)
             {
-                now.Remove(id);
+                updated.Remove(id);
             }
             else
             {
-                now[id] = FromWire(id, change);
+                updated[id] = FromWire(id, change);
             }
         }
 
-        return now.ToImmutable();
+        return updated.ToImmutable();
     }
 
     private static NamespaceState FromWire(NamespaceId id, Wire.NamespaceEntry wire) => new(id)
@@ -73,15 +74,15 @@ internal static class NamespaceCodec
         [
             .. wire.Writers.Select(static w => new NamespaceWriter(w.Entity, w.Incarnation, w.Host, w.SinceUnixMs, new Epoch(w.Since))
             {
-                Place = w.Place,
-                Shares = w.Shares,
+                Endpoint = w.Endpoint,
+                IsShared = w.Shared,
             }),
         ],
-        Former = [.. wire.Former.Select(static f => new FormerPlace(f.Name, f.Shares, f.Taken))],
+        PreviousServers = [.. wire.PreviousServers.Select(static f => new PreviousServer(f.Name, f.Shared, f.TakenOver))],
         Removal = wire.Removal is { } removal
-            ? new NamespaceRemoval(removal.DueMs, removal.OrderedUnixMs, removal.Label, [.. removal.Note.Span])
+            ? new NamespaceTrashInfo(removal.PurgeAtMs, removal.RequestedUnixMs, removal.Label, [.. removal.RestoreData.Span])
             {
-                GoingSince = new Epoch(removal.GoingSince),
+                PurgeStartedIn = new Epoch(removal.PurgeStartedIn),
             }
             : null,
     };

@@ -3,49 +3,53 @@ using System.Collections.Immutable;
 namespace Cairn.Maps.Namespaces;
 
 /// <summary>
-/// What the map says of a namespace beyond the objects in it: who may write it, and whether it is to go. Most namespaces have nothing to
-/// say, and no such state.
+/// The state that the map holds for a namespace: which processes can write it, and whether it is being removed. Most namespaces have no
+/// such state.
 /// </summary>
 public sealed record NamespaceState(NamespaceId Id)
 {
-    // `with` copies this field, so it is valid only for the state that it names.
-    private EncodingOf? _encoding;
+    // `with` copies this field, so it is valid only for the instance that it refers to.
+    private CachedEncoding? _encoding;
 
     /// <summary>
-    /// The epoch of its newest change. Who decided by an older map is refused, so that of two who take it at most one succeeds.
+    /// The epoch of the most recent change. A request based on an older map is rejected, so at most one of two concurrent takeovers
+    /// succeeds.
     /// </summary>
     public Epoch Generation { get; init; }
 
     /// <summary>
-    /// The processes that may write, in order of arrival. If there are none, any client with the capability may write, unless the namespace
-    /// is a volume's.
+    /// The processes that are allowed to write, in order of arrival. If there are none, any client with the capability can write, unless
+    /// the namespace belongs to a volume.
     /// </summary>
     public ImmutableArray<NamespaceWriter> Writers { get; init; } = [];
 
-    /// <summary>The places where clients of former writers may reconnect, newest first.</summary>
-    public ImmutableArray<FormerPlace> Former { get; init; } = [];
+    /// <summary>The endpoints at which clients of previous writers may reconnect, newest first.</summary>
+    public ImmutableArray<PreviousServer> PreviousServers { get; init; } = [];
 
     /// <summary>Null unless the namespace is in the trash.</summary>
-    public NamespaceRemoval? Removal { get; init; }
+    public NamespaceTrashInfo? Removal { get; init; }
 
-    /// <summary>Whether the state holds no information, and need not be kept.</summary>
-    public bool IsEmpty => Writers.IsEmpty && Former.IsEmpty && Removal is null;
-
-    /// <summary>This state's part of the map's encoding. It is cached, since an epoch changes few of thousands of namespaces.</summary>
-    internal byte[] Encoding => _encoding is { } known && ReferenceEquals(known.State, this)
-        ? known.Bytes
-        : (_encoding = new EncodingOf(this, NamespaceCodec.Encode(this))).Bytes;
+    /// <summary>Whether the state holds no information and can be dropped.</summary>
+    public bool IsEmpty => Writers.IsEmpty && PreviousServers.IsEmpty && Removal is null;
 
     /// <summary>
-    /// Whether another writer has taken the namespace since the one at this place. Clients that reconnect there don't know that.
+    /// This state's part of the map encoding. It is cached, because an epoch changes only a few of thousands of namespaces.
     /// </summary>
-    public bool IsTakenFrom(string place) => Former.Any(f => f.IsTaken && f.Name == place);
+    internal byte[] Encoding => _encoding is { } cached && ReferenceEquals(cached.State, this)
+        ? cached.Bytes
+        : (_encoding = new CachedEncoding(this, NamespaceCodec.Encode(this))).Bytes;
+
+    /// <summary>
+    /// Whether another writer has taken over the namespace from the server at this endpoint. Clients that reconnect there are unaware of
+    /// the takeover.
+    /// </summary>
+    public bool WasTakenOverFrom(string endpoint) => PreviousServers.Any(f => f.IsTakenOver && f.Name == endpoint);
 
     public NamespaceWriter? FindWriter(string entity, ulong incarnation)
     {
         foreach (NamespaceWriter writer in Writers)
         {
-            if (writer.Is(entity, incarnation))
+            if (writer.Matches(entity, incarnation))
             {
                 return writer;
             }
@@ -54,8 +58,8 @@ public sealed record NamespaceState(NamespaceId Id)
         return null;
     }
 
-    /// <inheritdoc cref="OsdMap.FenceAgainst"/>
-    public string? FenceAgainst(string entity, ulong incarnation, Epoch begunIn)
+    /// <inheritdoc cref="OsdMap.GetFenceReason"/>
+    public string? GetFenceReason(string entity, ulong incarnation, Epoch startedIn)
     {
         if (Removal is not null)
         {
@@ -64,15 +68,17 @@ public sealed record NamespaceState(NamespaceId Id)
 
         if (FindWriter(entity, incarnation) is { } writer)
         {
-            return begunIn >= writer.Since ? null : $"{entity} began this before it took namespace '{Id.Name}' in epoch {writer.Since}";
+            return startedIn >= writer.Since
+                ? null
+                : $"stale operation: {entity} issued it before acquiring the lock on namespace '{Id.Name}' in epoch {writer.Since}";
         }
 
-        return !Writers.IsEmpty ? $"namespace '{Id.Name}' is written by {string.Join(", ", Writers)}, who took it over"
-            : VolumeNamespace.IsOne(Id.Name) ? VolumeNamespace.UntakenText(Id.Name)
+        return !Writers.IsEmpty ? $"namespace '{Id.Name}' has been taken over by {string.Join(", ", Writers)}"
+            : VolumeNamespace.IsVolume(Id.Name) ? VolumeNamespace.FormatNotLockedError(Id.Name)
             : null;
     }
 
-    private sealed class EncodingOf(NamespaceState state, byte[] bytes)
+    private sealed class CachedEncoding(NamespaceState state, byte[] bytes)
     {
         public NamespaceState State => state;
 

@@ -1,26 +1,28 @@
 namespace Cairn.Maps.Namespaces;
 
-/// <summary>A client's process that may write a namespace.</summary>
-/// <param name="Entity">"client.host1".</param>
-/// <param name="Incarnation">A random number that the process chose at its start. A restart changes it.</param>
-/// <param name="Host">The host that the process says it runs on. This is only for display.</param>
-/// <param name="SinceUnixMs">The time by the monitors' wall clock. This is only for display.</param>
+/// <summary>A client process that is allowed to write a namespace.</summary>
+/// <param name="Entity">The entity name, such as "client.host1".</param>
+/// <param name="Incarnation">A random number that the process chose at startup. A restart changes it.</param>
+/// <param name="Host">The host that the process reports it runs on. For display only.</param>
+/// <param name="SinceUnixMs">When the process became a writer, by the monitors' wall clock. For display only.</param>
 /// <param name="Since">
-/// Only requests sent with a map of this epoch or later count. So taking a namespace again also fences the process's own earlier requests.
+/// Only requests sent with a map of this epoch or later are accepted. Reacquiring a namespace therefore also fences the process's own
+/// earlier requests.
 /// </param>
 public sealed record NamespaceWriter(string Entity, ulong Incarnation, string Host, long SinceUnixMs, Epoch Since)
 {
     /// <summary>
-    /// Of a server: where its clients look for it when they have lost it. The next process there goes on for them. Empty: it has none.
+    /// For a server, the endpoint at which its clients reconnect after losing it. The next process at that endpoint continues to serve
+    /// them. Empty if the writer is not a server.
     /// </summary>
-    public string Place { get; init; } = "";
+    public string Endpoint { get; init; } = "";
 
-    /// <summary>Whether other processes may write at the same time.</summary>
-    public bool Shares { get; init; }
+    /// <summary>Whether other processes are allowed to write concurrently.</summary>
+    public bool IsShared { get; init; }
 
-    public bool IsAt(string place) => place.Length > 0 && Place == place;
+    public bool HasEndpoint(string endpoint) => endpoint.Length > 0 && Endpoint == endpoint;
 
-    public bool Is(string entity, ulong incarnation) => Incarnation == incarnation && Entity == entity;
+    public bool Matches(string entity, ulong incarnation) => Incarnation == incarnation && Entity == entity;
 
     public override string ToString() => Host.Length > 0 ? $"{Entity}:{Incarnation} on {Host}" : $"{Entity}:{Incarnation}";
 }

@@ -1,16 +1,16 @@
 namespace Cairn.Maps.Namespaces;
 
 /// <summary>
-/// Where a volume's data lies. Such a namespace is written by nobody but those whom the map names: so a write that was on its way
-/// when the volume was removed makes no object that nobody would ever find.
+/// The namespace that stores a volume's data. Only the writers listed in the map can write it, so a write that was in flight when the
+/// volume was removed cannot create an orphaned object.
 /// </summary>
 public static class VolumeNamespace
 {
     public const string Prefix = "volume:";
 
-    public static string Of(string volumeId) => Prefix + volumeId;
+    public static string GetName(string volumeId) => Prefix + volumeId;
 
-    public static bool IsOne(string ns) => ns.StartsWith(Prefix, StringComparison.Ordinal);
+    public static bool IsVolume(string ns) => ns.StartsWith(Prefix, StringComparison.Ordinal);
 
-    internal static string UntakenText(string ns) => $"namespace '{ns}' is a volume's, and nobody has taken it to write";
+    internal static string FormatNotLockedError(string ns) => $"namespace '{ns}' belongs to a volume and is not locked for writing";
 }

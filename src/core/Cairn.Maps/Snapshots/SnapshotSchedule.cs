@@ -3,50 +3,54 @@ using Cairn.Maps.Namespaces;
 
 namespace Cairn.Maps.Snapshots;
 
-/// <summary>Decides which snapshots of a namespace the monitors make and remove by themselves. It is pure: the time is passed in.</summary>
+/// <summary>
+/// Decides which snapshots of a namespace the monitors create and remove automatically. The logic is pure: the time is passed in.
+/// </summary>
 /// <remarks>
-/// No snapshot is removed because of its age. Each rule keeps a number of the newest periods that have a snapshot. So a jump of the wall
-/// clock, or a long outage of the monitors, costs a few snapshots at most.
+/// No snapshot is removed because of its age. Each rule keeps a number of the most recent periods that have a snapshot, so a wall clock
+/// jump or a long monitor outage costs at most a few snapshots.
 /// </remarks>
-public sealed record SnapshotSchedule(NamespaceId Id, ImmutableArray<KeepRule> Rules)
+public sealed record SnapshotSchedule(NamespaceId Id, ImmutableArray<RetentionRule> Rules)
 {
-    /// <summary>The ids of the snapshots that this schedule made and manages, ascending. Some may have been removed by hand.</summary>
-    public ImmutableArray<ulong> Made { get; init; } = [];
+    /// <summary>
+    /// The IDs of the snapshots that this schedule created and manages, in ascending order. Some may have been removed manually.
+    /// </summary>
+    public ImmutableArray<ulong> SnapshotIds { get; init; } = [];
 
-    /// <summary>When the last snapshot was made, on the monitors' wall clock; 0 if none has been.</summary>
+    /// <summary>When the last snapshot was created, by the monitors' wall clock, or 0 if there is none.</summary>
     public long LastUnixMs { get; init; }
 
     /// <summary>Whether a new period of any rule has begun since the last snapshot.</summary>
     public bool IsDue(long unixMs) => LastUnixMs == 0 || Rules.Any(rule =>
     {
-        // Monitors' clocks differ a little, and one that is behind must not make a second snapshot for the previous period. If it is far
-        // behind, assume that the earlier clock was wrong.
-        long passed = rule.PeriodOf(unixMs) - rule.PeriodOf(LastUnixMs);
-        return passed is > 0 or < -1;
+        // The monitors' clocks differ slightly, and one that lags must not create a second snapshot for the previous period. If it lags by
+        // more than a period, assume that the earlier clock was wrong.
+        long elapsed = rule.GetPeriodIndex(unixMs) - rule.GetPeriodIndex(LastUnixMs);
+        return elapsed is > 0 or < -1;
     });
 
-    /// <summary>The snapshots in <see cref="Made"/> that no rule keeps any more.</summary>
+    /// <summary>Returns the snapshots in <see cref="SnapshotIds"/> that no rule retains any longer.</summary>
     /// <param name="live">The namespace's live snapshots.</param>
-    public ImmutableArray<ulong> FindSpare(SnapshotSet live)
+    public ImmutableArray<ulong> FindExpired(SnapshotSet live)
     {
-        Snapshot[] made = [.. live.All.Where(s => Made.BinarySearch(s.Id) >= 0)];
-        HashSet<ulong> wanted = [];
-        foreach (KeepRule rule in Rules)
+        Snapshot[] managed = [.. live.All.Where(s => SnapshotIds.BinarySearch(s.Id) >= 0)];
+        HashSet<ulong> retained = [];
+        foreach (RetentionRule rule in Rules)
         {
-            // Keep the first snapshot of each period, so that the choice for a day does not change as the day goes on.
+            // Keep the first snapshot of each period, so that the choice for a day does not change during that day.
             Dictionary<long, ulong> kept = [];
-            for (int i = made.Length - 1; i >= 0; i--)
+            for (int i = managed.Length - 1; i >= 0; i--)
             {
-                long period = rule.PeriodOf(made[i].CreatedUnixMs);
+                long period = rule.GetPeriodIndex(managed[i].CreatedUnixMs);
                 if (kept.Count < rule.Count || kept.ContainsKey(period))
                 {
-                    kept[period] = made[i].Id;
+                    kept[period] = managed[i].Id;
                 }
             }
 
-            wanted.UnionWith(kept.Values);
+            retained.UnionWith(kept.Values);
         }
 
-        return [.. made.Select(static s => s.Id).Where(id => !wanted.Contains(id))];
+        return [.. managed.Select(static s => s.Id).Where(id => !retained.Contains(id))];
     }
 }

@@ -4,22 +4,22 @@ using Cairn.Maps.Namespaces;
 namespace Cairn.Maps.Snapshots;
 
 /// <summary>
-/// The live snapshots of a namespace, ascending. Immutable. The map says which there are, not which there were: so it stays small however
-/// many come and go, and nobody has to be told what a client once knew.
+/// The immutable set of live snapshots of a namespace, in ascending order. The map lists only existing snapshots, not removed ones, so it
+/// stays small regardless of turnover and does not depend on what a client has seen before.
 /// </summary>
 public sealed class SnapshotSet
 {
-    private const int MsPerS = 1000;
+    private const int MsPerSecond = 1000;
 
     private readonly ulong[] _ids;
     private readonly long[] _createdUnixS;
     private byte[]? _encoding;
 
-    /// <param name="ids">The ids, ascending.</param>
+    /// <param name="ids">The IDs, in ascending order.</param>
     /// <param name="createdUnixS">The creation time of each snapshot.</param>
     internal SnapshotSet(ulong[] ids, long[] createdUnixS)
     {
-        Invariant.Require(ids.Length == createdUnixS.Length, "every snapshot has its time");
+        Invariant.Require(ids.Length == createdUnixS.Length, "every snapshot must have a creation time");
         _ids = ids;
         _createdUnixS = createdUnixS;
     }
@@ -30,10 +30,10 @@ public sealed class SnapshotSet
 
     public bool IsEmpty => _ids.Length == 0;
 
-    /// <summary>The newest snapshot's id, or 0 if there is none.</summary>
+    /// <summary>The ID of the newest snapshot, or 0 if there is none.</summary>
     public ulong Newest => _ids.Length == 0 ? 0 : _ids[^1];
 
-    public IEnumerable<Snapshot> All => _ids.Select((id, i) => new Snapshot(id, _createdUnixS[i] * MsPerS));
+    public IEnumerable<Snapshot> All => _ids.Select((id, i) => new Snapshot(id, _createdUnixS[i] * MsPerSecond));
 
     internal ReadOnlySpan<ulong> Ids => _ids;
 
@@ -42,7 +42,7 @@ public sealed class SnapshotSet
     public bool Contains(ulong snapshot) => Array.BinarySearch(_ids, snapshot) >= 0;
 
     /// <summary>Whether any snapshot is newer than <paramref name="since"/> and not newer than <paramref name="upTo"/>.</summary>
-    public bool HasWithin(ulong since, ulong upTo)
+    public bool HasAnyInRange(ulong since, ulong upTo)
     {
         int at = Array.BinarySearch(_ids, since);
         at = at >= 0 ? at + 1 : ~at;
@@ -52,8 +52,8 @@ public sealed class SnapshotSet
     /// <param name="snapshot">The snapshot to add, which must be newer than all others.</param>
     public SnapshotSet With(Snapshot snapshot)
     {
-        Invariant.Require(snapshot.Id > Newest, "snapshots come in order");
-        return new SnapshotSet([.. _ids, snapshot.Id], [.. _createdUnixS, snapshot.CreatedUnixMs / MsPerS]);
+        Invariant.Require(snapshot.Id > Newest, "snapshots must be added in ascending order");
+        return new SnapshotSet([.. _ids, snapshot.Id], [.. _createdUnixS, snapshot.CreatedUnixMs / MsPerSecond]);
     }
 
     public SnapshotSet Without(IReadOnlySet<ulong> snapshots)
@@ -64,6 +64,8 @@ public sealed class SnapshotSet
             : new SnapshotSet([.. kept.Select(i => _ids[i])], [.. kept.Select(i => _createdUnixS[i])]);
     }
 
-    /// <summary>This set's part of the map's encoding. It is cached, since an epoch changes few of thousands of sets.</summary>
-    internal byte[] EncodingFor(NamespaceId id) => _encoding ??= SnapshotSetCodec.Encode(id, this);
+    /// <summary>
+    /// Returns this set's part of the map encoding. It is cached, because an epoch changes only a few of thousands of sets.
+    /// </summary>
+    internal byte[] GetEncoding(NamespaceId id) => _encoding ??= SnapshotSetCodec.Encode(id, this);
 }

@@ -7,15 +7,15 @@ using Google.Protobuf.Collections;
 namespace Cairn.Maps.Snapshots;
 
 /// <summary>
-/// Live snapshots on the wire: each number as how much it is more than the one before, so that one takes some four bytes. An incremental
-/// has only those that came or went.
+/// Encodes and decodes live snapshots. IDs are delta-encoded, so a snapshot takes about four bytes. An incremental contains only the
+/// snapshots that were added or removed.
 /// </summary>
 internal static class SnapshotSetCodec
 {
     public static byte[] Encode(NamespaceId id, SnapshotSet set)
     {
         var wire = new Wire.NamespaceSnapshots { Pool = id.Pool, Name = id.Name };
-        Add(wire, set.Ids, set.CreatedUnixS);
+        AppendSnapshots(wire, set.Ids, set.CreatedUnixS);
         return new Wire.OsdMapFull { Snapshots = { wire } }.ToByteArray();
     }
 
@@ -41,22 +41,22 @@ internal static class SnapshotSetCodec
             return old;
         }
 
-        ImmutableSortedDictionary<NamespaceId, SnapshotSet>.Builder now = old.ToBuilder();
+        ImmutableSortedDictionary<NamespaceId, SnapshotSet>.Builder updated = old.ToBuilder();
         foreach (Wire.NamespaceSnapshots change in changes)
         {
             var id = new NamespaceId(change.Pool, change.Name);
             SnapshotSet after = Apply(old.GetValueOrDefault(id, SnapshotSet.Empty), change);
             if (after.IsEmpty)
             {
-                now.Remove(id);
+                updated.Remove(id);
             }
             else
             {
-                now[id] = after;
+                updated[id] = after;
             }
         }
 
-        return now.ToImmutable();
+        return updated.ToImmutable();
     }
 
     private static Wire.NamespaceSnapshots Diff(NamespaceId id, SnapshotSet before, SnapshotSet after)
@@ -65,14 +65,14 @@ internal static class SnapshotSetCodec
         ReadOnlySpan<ulong> ids = after.Ids;
         int first = ids.BinarySearch(before.Newest); // New snapshots have higher ids than all earlier ones.
         first = first >= 0 ? first + 1 : ~first;
-        Add(wire, ids[first..], after.CreatedUnixS[first..]);
+        AppendSnapshots(wire, ids[first..], after.CreatedUnixS[first..]);
         ulong last = 0;
-        foreach (ulong gone in before.Ids)
+        foreach (ulong oldId in before.Ids)
         {
-            if (!after.Contains(gone))
+            if (!after.Contains(oldId))
             {
-                wire.Removed.Add(gone - last);
-                last = gone;
+                wire.Removed.Add(oldId - last);
+                last = oldId;
             }
         }
 
@@ -81,20 +81,20 @@ internal static class SnapshotSetCodec
 
     private static SnapshotSet Apply(SnapshotSet before, Wire.NamespaceSnapshots change)
     {
-        HashSet<ulong> removed = [.. Sum(change.Removed)];
+        HashSet<ulong> removed = [.. DecodeDeltas(change.Removed)];
         SnapshotSet kept = removed.Count == 0 ? before : before.Without(removed);
         if (change.Ids.Count == 0)
         {
             return kept;
         }
 
-        ulong[] ids = [.. kept.Ids, .. Sum(change.Ids)];
+        ulong[] ids = [.. kept.Ids, .. DecodeDeltas(change.Ids)];
         long[] created = new long[ids.Length];
         kept.CreatedUnixS.CopyTo(created);
         long unixS = 0;
         for (int i = 0; i < change.Ids.Count; i++)
         {
-            // If the two lists differ in length the message is invalid. A list that is too short throws here.
+            // The message is invalid if the two lists differ in length. A list that is too short throws here.
             created[kept.Count + i] = unixS += change.CreatedUnixS[i];
         }
 
@@ -102,14 +102,14 @@ internal static class SnapshotSetCodec
         {
             if (ids[i] <= ids[i - 1])
             {
-                throw new MapFormatException($"snapshots of {change.Pool}:{change.Name} are not in order");
+                throw new MapFormatException($"the snapshots of {change.Pool}:{change.Name} are not in ascending order");
             }
         }
 
         return new SnapshotSet(ids, created);
     }
 
-    private static void Add(Wire.NamespaceSnapshots wire, ReadOnlySpan<ulong> ids, ReadOnlySpan<long> createdUnixS)
+    private static void AppendSnapshots(Wire.NamespaceSnapshots wire, ReadOnlySpan<ulong> ids, ReadOnlySpan<long> createdUnixS)
     {
         for (int i = 0; i < ids.Length; i++)
         {
@@ -118,12 +118,12 @@ internal static class SnapshotSetCodec
         }
     }
 
-    private static IEnumerable<ulong> Sum(RepeatedField<ulong> differences)
+    private static IEnumerable<ulong> DecodeDeltas(RepeatedField<ulong> differences)
     {
-        ulong sum = 0;
+        ulong total = 0;
         foreach (ulong difference in differences)
         {
-            yield return sum += difference;
+            yield return total += difference;
         }
     }
 }

@@ -1,5 +1,5 @@
 namespace Cairn.Monitor.State.Applying;
 
-/// <summary>What an entry led to.</summary>
-/// <param name="Results">One for each change, in order.</param>
+/// <summary>The outcome of applying a log entry.</summary>
+/// <param name="Results">One result for each change, in order.</param>
 public sealed record AppliedEntry(MonitorState State, IReadOnlyList<ChangeResult> Results, IReadOnlyList<StateEvent> Events);

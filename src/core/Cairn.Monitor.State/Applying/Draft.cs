@@ -10,33 +10,34 @@ using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Applying;
 
-/// <summary>The next state while a log entry is applied. Handlers change it, and the result becomes one epoch.</summary>
+/// <summary>The pending state while a log entry is applied. Handlers modify it, and the result becomes one epoch.</summary>
 internal sealed class Draft
 {
     private readonly SortedDictionary<OsdId, string> _reasons = [];
     private OsdMap _map;
 
-    // All OSDs, if some were set since the map was last read. So a thousand changes in a row copy them once, and not a thousand times.
+    // A mutable copy of all OSDs, if any were set since the map was last read. A thousand consecutive changes therefore copy the array only
+    // once.
     private OsdState?[]? _newOsds;
 
-    public Draft(MonitorState before, OsdMap map, Limits limits, uint rules)
+    public Draft(MonitorState previousState, OsdMap map, Limits limits, uint featureLevel)
     {
-        Before = before;
-        Start = map;
+        PreviousState = previousState;
+        PreviousMap = map;
         _map = map;
         Limits = limits;
-        Rules = rules;
-        Osds = before.Osds;
-        Config = before.Config;
-        Mutes = before.Mutes;
-        Log = before.Log;
-        Crashes = before.Crashes;
+        FeatureLevel = featureLevel;
+        Osds = previousState.Osds;
+        Config = previousState.Config;
+        Mutes = previousState.Mutes;
+        Log = previousState.Log;
+        Crashes = previousState.Crashes;
     }
 
-    public MonitorState Before { get; }
+    public MonitorState PreviousState { get; }
 
     /// <summary>The map before the entry.</summary>
-    public OsdMap Start { get; }
+    public OsdMap PreviousMap { get; }
 
     /// <summary>The map after the entry, except for its epoch.</summary>
     public OsdMap Map
@@ -55,21 +56,22 @@ internal sealed class Draft
     }
 
     /// <summary>The epoch that changes will be part of.</summary>
-    public Epoch Next => Start.Epoch.Next;
+    public Epoch NextEpoch => PreviousMap.Epoch.Next;
 
     /// <inheritdoc cref="MonitorState.StampUnixMs"/>
-    public long StampUnixMs => Before.StampUnixMs;
+    public long StampUnixMs => PreviousState.StampUnixMs;
 
     /// <inheritdoc cref="MonitorState.ClockMs"/>
-    public long ClockMs => Before.ClockMs;
+    public long ClockMs => PreviousState.ClockMs;
 
     public Limits Limits { get; }
 
-    /// <summary>Creates an editor for the CRUSH map that follows the entry's rules.</summary>
-    public CrushEditor EditCrush() => new(Map.Crush) { JoinsWeightSets = Rules >= Applying.Rules.CheckedEdits };
+    /// <summary>Creates a CRUSH map editor that honors the entry's feature level.</summary>
+    public CrushEditor CreateCrushEditor() =>
+        new(Map.Crush) { AddsBucketsToWeightSets = FeatureLevel >= Applying.FeatureGates.ValidatedEdits };
 
-    /// <summary>The version of <see cref="Applying.Rules"/> that applies to the entry.</summary>
-    public uint Rules { get; }
+    /// <summary>The feature level that applies to the entry. See <see cref="Applying.FeatureGates"/>.</summary>
+    public uint FeatureLevel { get; }
 
     public ImmutableSortedDictionary<OsdId, OsdRecord> Osds { get; set; }
 
@@ -79,19 +81,22 @@ internal sealed class Draft
 
     public ClusterLog Log { get; set; }
 
-    public CrashBook Crashes { get; set; }
+    public CrashReportStore Crashes { get; set; }
 
-    /// <summary>The history before this epoch may be trimmed. If it is none, no trim was requested.</summary>
+    /// <summary>The epoch before which the history can be trimmed, or none if no trim was requested.</summary>
     public Epoch TrimBefore { get; set; }
 
     public List<StateEvent> Events { get; } = [];
 
-    public OsdRecord RecordOf(OsdId osd) => Osds.GetValueOrDefault(osd, OsdRecord.None);
+    public OsdRecord GetOsdRecord(OsdId osd) => Osds.GetValueOrDefault(osd, OsdRecord.None);
 
-    public void SetRecord(OsdId osd, OsdRecord record) => Osds = Osds.SetItem(osd, record);
+    public void SetOsdRecord(OsdId osd, OsdRecord record) => Osds = Osds.SetItem(osd, record);
 
-    /// <summary>What <see cref="Map"/> says of an OSD. It is cheaper between calls of <see cref="SetOsd"/>.</summary>
-    public OsdState? OsdOf(OsdId osd) => _newOsds is null ? _map.Osd(osd) : (uint)osd.Value < _newOsds.Length ? _newOsds[osd.Value] : null;
+    /// <summary>
+    /// Returns the state of an OSD in <see cref="Map"/>. Between calls to <see cref="SetOsd"/>, this is cheaper than reading the map.
+    /// </summary>
+    public OsdState? GetOsd(OsdId osd) =>
+        _newOsds is null ? _map.GetOsd(osd) : (uint)osd.Value < _newOsds.Length ? _newOsds[osd.Value] : null;
 
     public void SetOsd(OsdId osd, OsdState? state)
     {
@@ -109,11 +114,13 @@ internal sealed class Draft
     /// <summary>Stores a namespace's state, or removes it from the map if the state is empty.</summary>
     public void SetNamespace(NamespaceState state) => Map = Map with
     {
-        Namespaces = state.IsEmpty ? Map.Namespaces.Remove(state.Id) : Map.Namespaces.SetItem(state.Id, state with { Generation = Next }),
+        Namespaces = state.IsEmpty
+            ? Map.Namespaces.Remove(state.Id)
+            : Map.Namespaces.SetItem(state.Id, state with { Generation = NextEpoch }),
     };
 
     /// <summary>Records why an OSD went up, down, in or out. The reason appears in the change's event.</summary>
-    public void Explain(OsdId osd, string reason) => _reasons[osd] = reason;
+    public void SetChangeReason(OsdId osd, string reason) => _reasons[osd] = reason;
 
-    public string ReasonFor(OsdId osd) => _reasons.TryGetValue(osd, out string? reason) && reason.Length > 0 ? $": {reason}" : "";
+    public string FormatChangeReason(OsdId osd) => _reasons.TryGetValue(osd, out string? reason) && reason.Length > 0 ? $": {reason}" : "";
 }

@@ -22,20 +22,24 @@ internal static class EntryApplier
 {
     public static AppliedEntry Apply(MonitorState state, LogEntry entry)
     {
-        NewerProgramException.ThrowIfNewer(entry.Rules, Rules.Newest);
-        uint rules = Rules.InForce(state.Rules, entry.Rules);
-        bool areApart = rules >= Rules.OneHistory;
-        long clock = Math.Max(state.ClockMs, areApart ? entry.ClockMs : entry.StampUnixMs);
+        UnsupportedFeatureLevelException.ThrowIfNewer(entry.FeatureLevel, FeatureGates.Latest);
+        uint featureLevel = FeatureGates.GetEffectiveLevel(state.ActiveFeatureLevel, entry.FeatureLevel);
+        bool hasSeparateClock = featureLevel >= FeatureGates.LinearHistory;
+        long clock = Math.Max(state.ClockMs, hasSeparateClock ? entry.ClockMs : entry.StampUnixMs);
         state = state with
         {
-            ClockMs = clock, StampUnixMs = areApart ? entry.StampUnixMs : clock, Rules = Math.Max(state.Rules, rules),
+            ClockMs = clock, StampUnixMs = hasSeparateClock ? entry.StampUnixMs : clock,
+            ActiveFeatureLevel = Math.Max(state.ActiveFeatureLevel, featureLevel),
         };
-        return state.Map is null ? ApplyBeforeGenesis(state, entry, rules) : ApplyChanges(state, state.Map, entry, rules);
+        return state.Map is null
+            ? ApplyToUninitializedState(state, entry, featureLevel)
+            : ApplyChanges(state, state.Map, entry, featureLevel);
     }
 
-    private static AppliedEntry ApplyBeforeGenesis(MonitorState state, LogEntry entry, uint rules)
+    private static AppliedEntry ApplyToUninitializedState(MonitorState state, LogEntry entry, uint featureLevel)
     {
-        var results = entry.Changes.Select(_ => ChangeResult.Refused(ErrorCode.Unavailable, "the cluster has no map yet")).ToArray();
+        var results = entry.Changes.Select(_ => ChangeResult.Refused(ErrorCode.Unavailable, "the cluster has not been initialized yet"))
+            .ToArray();
         // Commands may arrive before the first leader has created the cluster.
         int genesis = Enumerable.Range(0, entry.Changes.Count).FirstOrDefault(i => entry.Changes[i].Genesis is not null, -1);
         if (genesis < 0)
@@ -49,37 +53,41 @@ internal static class EntryApplier
             Epoch = new Epoch(1),
             ModifiedUnixMs = state.StampUnixMs,
             Crush = CrushMap.CreateDefault(),
-            Monitors = rules >= Rules.OneHistory ? MonitorMap.FromWire(entry.Changes[genesis].Genesis.Monitors) : MonitorMap.None,
+            Monitors = featureLevel >= FeatureGates.LinearHistory
+                ? MonitorMap.FromWire(entry.Changes[genesis].Genesis.Monitors)
+                : MonitorMap.None,
         };
-        results[genesis] = ChangeResult.Ok("the cluster is made") with { Epoch = 1 };
-        StateEvent made = new(StateEventKind.Map, Maps.Stats.HealthSeverity.HealthOk, $"cluster {map.Fsid} made", map.Epoch, OsdId.Nobody)
+        results[genesis] = ChangeResult.Ok("created the cluster") with { Epoch = 1 };
+        StateEvent created = new(
+            StateEventKind.Map, Maps.Stats.HealthSeverity.HealthOk, $"cluster {map.Fsid} created", map.Epoch, OsdId.NoPrimary)
         {
             UnixMs = state.StampUnixMs,
         };
-        return new AppliedEntry(state with { Map = map, History = MapHistory.StartingAt(map) }, results, [made]);
+        return new AppliedEntry(state with { Map = map, History = MapHistory.Create(map) }, results, [created]);
     }
 
-    private static AppliedEntry ApplyChanges(MonitorState state, OsdMap map, LogEntry entry, uint rules)
+    private static AppliedEntry ApplyChanges(MonitorState state, OsdMap map, LogEntry entry, uint featureLevel)
     {
-        Draft draft = new(state, map, entry.Limits ?? new Limits(), rules);
-        CommandMemory memory = state.Commands;
-        List<(Guid Id, int Index)> fresh = [];
+        Draft draft = new(state, map, entry.Limits ?? new Limits(), featureLevel);
+        CommandResultCache resultCache = state.Commands;
+        List<(Guid Id, int Index)> newCommands = [];
         ChangeResult[] results = new ChangeResult[entry.Changes.Count];
         for (int i = 0; i < results.Length; i++)
         {
-            results[i] = ApplyOne(draft, entry.Changes[i], memory, fresh, results, i);
+            results[i] = ApplyChange(draft, entry.Changes[i], resultCache, newCommands, results, i);
         }
 
-        ExpireWhatEnded(draft);
+        RemoveExpired(draft);
         OsdMap next = draft.Map;
         MapHistory history = state.History;
-        PgTempAudit temps = state.Temps;
+        RedundantPgTempFinder pgTempCache = state.PgTempCache;
         if (!ReferenceEquals(next, map) && !next.Equals(map))
         {
-            next = MapTidier.Tidy(map, next, rules, ref temps) with { Epoch = draft.Next, ModifiedUnixMs = draft.StampUnixMs };
-            next = rules >= Rules.OneHistory ? next.Succeeding(map) : next;
-            history = history.Advance(map, next);
-            EventWriter.Write(draft, map, next);
+            next = MapCleaner.RemoveStaleEntries(map, next, featureLevel, ref pgTempCache) with { Epoch = draft.NextEpoch,
+                ModifiedUnixMs = draft.StampUnixMs };
+            next = featureLevel >= FeatureGates.LinearHistory ? next.AsSuccessorOf(map) : next;
+            history = history.Append(map, next);
+            MapEventWriter.Write(draft, map, next);
         }
         else
         {
@@ -91,73 +99,74 @@ internal static class EntryApplier
             results[i] = results[i].Epoch == 0 ? results[i] with { Epoch = next.Epoch.Value } : results[i];
         }
 
-        foreach ((Guid id, int index) in fresh)
+        foreach ((Guid id, int index) in newCommands)
         {
-            memory = memory.Remember(id, results[index].ToWire());
-            RecordKeeper.NoteCommand(draft, entry.Changes[index], results[index]);
+            resultCache = resultCache.Add(id, results[index].ToWire());
+            ClusterLogRecorder.RecordCommand(draft, entry.Changes[index], results[index]);
         }
 
         MonitorState after = state with
         {
             Map = next,
-            History = draft.TrimBefore > Epoch.None ? history.TrimTo(draft.TrimBefore) : history.Bounded(),
-            Digests = ReferenceEquals(next, map) || next.Parent == 0 ? state.Digests : state.Digests.With(map).With(next),
-            Temps = temps,
+            History = draft.TrimBefore > Epoch.None ? history.TrimTo(draft.TrimBefore) : history.TrimToLimit(),
+            Digests = ReferenceEquals(next, map) || next.Parent == 0 ? state.Digests : state.Digests.WithMap(map).WithMap(next),
+            PgTempCache = pgTempCache,
             Osds = draft.Osds,
-            Commands = memory,
+            Commands = resultCache,
             Config = draft.Config,
             Mutes = draft.Mutes,
-            Log = BoundedLog(draft),
+            Log = TrimLog(draft),
             Crashes = draft.Crashes,
         };
         return new AppliedEntry(after, results, draft.Events);
     }
 
-    private static ChangeResult ApplyOne(
-        Draft draft, Change change, CommandMemory memory, List<(Guid Id, int Index)> fresh, ChangeResult[] results,
+    private static ChangeResult ApplyChange(
+        Draft draft, Change change, CommandResultCache resultCache, List<(Guid Id, int Index)> newCommands, ChangeResult[] results,
         int index) => change.KindCase switch
     {
-        Change.KindOneofCase.Command => ApplyCommand(draft, change.Command, memory, fresh, results, index),
-        Change.KindOneofCase.Refused => AnswerOnce(change.Refused.Id, memory, fresh, results, index)
+        Change.KindOneofCase.Command => ApplyCommand(draft, change.Command, resultCache, newCommands, results, index),
+        Change.KindOneofCase.Refused => CheckDuplicateCommand(change.Refused.Id, resultCache, newCommands, results, index)
             ?? ChangeResult.FromWire(change.Refused.Result),
-        Change.KindOneofCase.OsdBooted => BootHandler.Apply(draft, change.OsdBooted),
-        Change.KindOneofCase.OsdMarkDown => DownHandler.Apply(draft, change.OsdMarkDown),
-        Change.KindOneofCase.OsdMarkOut => OutHandler.Apply(draft, change.OsdMarkOut),
-        Change.KindOneofCase.OsdAlive => AliveHandler.Apply(draft, change.OsdAlive),
+        Change.KindOneofCase.OsdBooted => OsdBootHandler.Apply(draft, change.OsdBooted),
+        Change.KindOneofCase.OsdMarkDown => OsdDownHandler.Apply(draft, change.OsdMarkDown),
+        Change.KindOneofCase.OsdMarkOut => OsdOutHandler.Apply(draft, change.OsdMarkOut),
+        Change.KindOneofCase.OsdAlive => OsdAliveHandler.Apply(draft, change.OsdAlive),
         Change.KindOneofCase.PgTemp => PgTempHandler.Apply(draft, change.PgTemp),
         Change.KindOneofCase.PoolFull => PoolFullHandler.Apply(draft, change.PoolFull),
-        Change.KindOneofCase.OsdProgram => ProgramHandler.Apply(draft, change.OsdProgram),
-        Change.KindOneofCase.MonitorsFound => MemberHandler.Found(draft, change.MonitorsFound),
-        Change.KindOneofCase.MonitorReady => MemberHandler.Ready(draft, change.MonitorReady),
-        Change.KindOneofCase.NamespacesRemoved => TrashCommands.Forget(draft, change.NamespacesRemoved),
-        Change.KindOneofCase.SnapshotsTrimmed => SnapshotCommands.Trimmed(draft, change.SnapshotsTrimmed),
-        Change.KindOneofCase.SnapshotsDue => ScheduleCommands.KeepUp(draft),
-        Change.KindOneofCase.HealthNoted => RecordKeeper.NoteHealth(draft, change.HealthNoted),
-        Change.KindOneofCase.Crash => CrashHandler.Note(draft, change.Crash),
-        Change.KindOneofCase.TrimMaps => Trim(draft, change.TrimMaps),
-        Change.KindOneofCase.Genesis => ChangeResult.Exists("the cluster has been made before"),
+        Change.KindOneofCase.OsdFeatureLevel => OsdFeatureLevelHandler.Apply(draft, change.OsdFeatureLevel),
+        Change.KindOneofCase.MonitorMapInit => MonitorMembershipHandler.Initialize(draft, change.MonitorMapInit),
+        Change.KindOneofCase.MonitorReady => MonitorMembershipHandler.PromoteToMember(draft, change.MonitorReady),
+        Change.KindOneofCase.NamespacesRemoved => TrashHandler.RemovePurgedNamespaces(draft, change.NamespacesRemoved),
+        Change.KindOneofCase.SnapshotsTrimmed => SnapshotHandler.RecordTrimCompletion(draft, change.SnapshotsTrimmed),
+        Change.KindOneofCase.SnapshotsDue => SnapshotScheduleHandler.RunSchedules(draft),
+        Change.KindOneofCase.HealthUpdate => ClusterLogRecorder.RecordHealth(draft, change.HealthUpdate),
+        Change.KindOneofCase.Crash => CrashHandler.Record(draft, change.Crash),
+        Change.KindOneofCase.TrimMaps => RequestMapTrim(draft, change.TrimMaps),
+        Change.KindOneofCase.Genesis => ChangeResult.Exists("the cluster has already been created"),
         Change.KindOneofCase.Expire => ChangeResult.Ok(),
-        _ => ChangeResult.Invalid(ErrorCode.UpgradeRequired, "the change is of a kind that this version does not know"),
+        _ => ChangeResult.Invalid(ErrorCode.UpgradeRequired, "this monitor's release does not support this type of Raft log entry"),
     };
 
     /// <returns>
-    /// The earlier answer if the command is a repeat, or an error if it has no id. Null if it is new; its answer will then be remembered.
+    /// The earlier result if the command is a duplicate, or an error if it has no ID. Null if the command is new, in which case its result
+    /// will be cached.
     /// </returns>
-    private static ChangeResult? AnswerOnce(
-        ByteString commandId, CommandMemory memory, List<(Guid Id, int Index)> fresh, ChangeResult[] results, int index)
+    private static ChangeResult? CheckDuplicateCommand(
+        ByteString commandId, CommandResultCache resultCache, List<(Guid Id, int Index)> newCommands, ChangeResult[] results, int index)
     {
         if (commandId.Length != 16)
         {
-            return ChangeResult.Invalid("the command has no id: 16 bytes are required");
+            return ChangeResult.Invalid("the command ID is missing or is not 16 bytes long");
         }
 
         Guid id = WireGuid.Read(commandId);
-        if (memory.Find(id) is { } before)
+        if (resultCache.Find(id) is { } before)
         {
             return ChangeResult.FromWire(before);
         }
 
-        foreach ((Guid seen, int at) in fresh)
+        foreach ((Guid seen, int at) in newCommands)
         {
             if (seen == id)
             {
@@ -165,16 +174,17 @@ internal static class EntryApplier
             }
         }
 
-        fresh.Add((id, index));
+        newCommands.Add((id, index));
         return null;
     }
 
     private static ChangeResult ApplyCommand(
-        Draft draft, Command command, CommandMemory memory, List<(Guid Id, int Index)> fresh, ChangeResult[] results, int index)
+        Draft draft, Command command, CommandResultCache resultCache, List<(Guid Id, int Index)> newCommands, ChangeResult[] results,
+        int index)
     {
-        if (AnswerOnce(command.Id, memory, fresh, results, index) is { } answer)
+        if (CheckDuplicateCommand(command.Id, resultCache, newCommands, results, index) is { } earlierResult)
         {
-            return answer;
+            return earlierResult;
         }
 
         OsdMap map = draft.Map;
@@ -185,29 +195,29 @@ internal static class EntryApplier
         catch (CrushException refused)
         {
             // The CRUSH map does not allow this edit. Handlers store their result last, so nothing has changed yet.
-            Invariant.Require(ReferenceEquals(map, draft.Map), "a refused command changed the map");
+            Invariant.Require(ReferenceEquals(map, draft.Map), "a refused command must not change the map");
             return ChangeResult.Refused(refused.Code, refused.Message);
         }
     }
 
-    private static ChangeResult Trim(Draft draft, TrimMaps trim)
+    private static ChangeResult RequestMapTrim(Draft draft, TrimMaps trim)
     {
         draft.TrimBefore = new Epoch(trim.OldestEpoch);
         return ChangeResult.Ok();
     }
 
-    private static ClusterLog BoundedLog(Draft draft) =>
-        ReferenceEquals(draft.Log, draft.Before.Log) || draft.Limits.LogBytesMax == 0
+    private static ClusterLog TrimLog(Draft draft) =>
+        ReferenceEquals(draft.Log, draft.PreviousState.Log) || draft.Limits.LogBytesMax == 0
             ? draft.Log
-            : draft.Log.Within((long)draft.Limits.LogBytesMax, (long)draft.Limits.LogAgeMaxMs, draft.ClockMs);
+            : draft.Log.Trim((long)draft.Limits.LogBytesMax, (long)draft.Limits.LogAgeMaxMs, draft.ClockMs);
 
-    private static void ExpireWhatEnded(Draft draft)
+    private static void RemoveExpired(Draft draft)
     {
-        foreach ((string who, long until) in draft.Map.Blocklist)
+        foreach ((string client, long until) in draft.Map.Blocklist)
         {
             if (until <= draft.ClockMs)
             {
-                draft.Map = draft.Map with { Blocklist = draft.Map.Blocklist.Remove(who) };
+                draft.Map = draft.Map with { Blocklist = draft.Map.Blocklist.Remove(client) };
             }
         }
 
@@ -219,7 +229,7 @@ internal static class EntryApplier
             }
         }
 
-        TrashCommands.Expire(draft);
-        Invitations.Expire(draft);
+        TrashHandler.StartPurgingExpired(draft);
+        JoinTokenHandler.RemoveExpired(draft);
     }
 }

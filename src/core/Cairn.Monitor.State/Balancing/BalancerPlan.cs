@@ -4,11 +4,11 @@ using Cairn.Maps.Commands;
 
 namespace Cairn.Monitor.State.Balancing;
 
-/// <summary>What the balancer would change, and what that gains.</summary>
-/// <param name="Items">The PGs whose <c>pg_upmap_items</c> change, each with all its pairs. An empty list removes the entry.</param>
-/// <param name="Moves">Replicas that would move.</param>
-/// <param name="DeviationBefore">The furthest any OSD is from its fair share of a pool, in PGs.</param>
-/// <param name="DeviationAfter">The same with the plan applied.</param>
+/// <summary>The changes that the balancer proposes, and the resulting improvement.</summary>
+/// <param name="Items">The PGs whose <c>pg_upmap_items</c> change, each with all of its pairs. An empty list removes the entry.</param>
+/// <param name="Moves">The number of replicas that would move.</param>
+/// <param name="DeviationBefore">The largest deviation of any OSD from its fair share of a pool, in PGs.</param>
+/// <param name="DeviationAfter">The largest deviation after the plan is applied.</param>
 public sealed record BalancerPlan(
     ImmutableSortedDictionary<PgId, ImmutableArray<(OsdId From, OsdId To)>> Items, int Moves, double DeviationBefore, double DeviationAfter)
 {
@@ -16,14 +16,14 @@ public sealed record BalancerPlan(
 
     public bool IsEmpty => Items.IsEmpty;
 
-    /// <summary>The map with the plan's entries. The caller must advance the epoch.</summary>
+    /// <summary>Returns the map with the plan's entries applied. The caller must advance the epoch.</summary>
     public OsdMap ApplyTo(OsdMap map) => map with
     {
         PgUpmapItems = map.PgUpmapItems.RemoveRange(Items.Where(i => i.Value.IsEmpty).Select(i => i.Key)).SetItems(
             Items.Where(i => !i.Value.IsEmpty)),
     };
 
-    /// <summary>The command that applies the plan. It is only valid for the map that the plan was made for.</summary>
+    /// <summary>Builds the command that applies the plan. It is valid only for the map that the plan was computed from.</summary>
     public UpmapPlan ToCommand(OsdMap map)
     {
         UpmapPlan command = new() { Epoch = map.Epoch.Value };

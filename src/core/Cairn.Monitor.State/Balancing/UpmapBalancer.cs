@@ -5,24 +5,29 @@ using Cairn.Maps;
 namespace Cairn.Monitor.State.Balancing;
 
 /// <summary>
-/// Evens out how many PGs each OSD has, by upmap entries: CRUSH places by chance, and chance leaves some OSDs a third too full.
+/// Evens out the number of PGs per OSD with upmap entries. CRUSH placement is pseudorandom, which leaves some OSDs a third above their
+/// share.
 /// </summary>
 /// <remarks>
-/// A pure function. Each move takes a replica from the OSD furthest above its share to one further down than 1 PG below it, where the
-/// failure domains allow it; so the sum of squared deviations falls with each move, and the search ends. An entry that an earlier run
-/// made is undone where that does as well, which costs the map nothing. Source: Ceph documentation, "Using pg-upmap".
+/// A pure function. Each move takes a replica from the OSD that is furthest above its share to an OSD whose deviation is more than 1 PG
+/// lower, if the failure domains allow it. The sum of squared deviations therefore falls with each move, and the search terminates. Undoing
+/// an entry from an earlier run is preferred when it works equally well, because that does not grow the map. Source: Ceph documentation,
+/// "Using pg-upmap".
 /// </remarks>
 public static class UpmapBalancer
 {
-    /// <summary>The OSDs that hold data of a pool, with the weights by which they share it. Empty if its rule is missing.</summary>
-    public static IReadOnlyDictionary<int, double> WeightsOf(OsdMap map, Pool pool) =>
-        map.Crush.Rules.TryGetValue(pool.CrushRule, out CrushRule? rule) ? new RuleShape(map.Crush, rule, map).Weights() : [];
+    /// <summary>
+    /// Returns the OSDs that store a pool's data, with the weights that determine their shares. The result is empty if the pool's rule is
+    /// missing.
+    /// </summary>
+    public static IReadOnlyDictionary<int, double> GetWeights(OsdMap map, Pool pool) =>
+        map.Crush.Rules.TryGetValue(pool.CrushRule, out CrushRule? rule) ? new RuleTopology(map.Crush, rule, map).GetWeights() : [];
 
     /// <param name="map">The map. PGs are counted where CRUSH and upmaps put them, so an OSD that is down keeps its share.</param>
-    /// <param name="pools">The pools to balance, each by itself.</param>
-    /// <param name="maxMoves">The most replicas to move. This throttles the balancer.</param>
-    /// <param name="maxDeviation">How far an OSD may be from its fair share, in PGs of a pool.</param>
-    public static BalancerPlan Propose(OsdMap map, IEnumerable<long> pools, int maxMoves, double maxDeviation = 1)
+    /// <param name="pools">The pools to balance. Each is balanced independently.</param>
+    /// <param name="maxMoves">The maximum number of replicas to move. This throttles the balancer.</param>
+    /// <param name="maxDeviation">The maximum deviation of an OSD from its fair share of a pool, in PGs.</param>
+    public static BalancerPlan ComputePlan(OsdMap map, IEnumerable<long> pools, int maxMoves, double maxDeviation = 1)
     {
         var items = ImmutableSortedDictionary.CreateBuilder<PgId, ImmutableArray<(OsdId From, OsdId To)>>();
         int moves = 0;
@@ -36,15 +41,15 @@ public static class UpmapBalancer
                 continue;
             }
 
-            var balance = new PoolBalance(map, pool, new RuleShape(map.Crush, rule, map));
-            before = Math.Max(before, balance.MaxDeviation);
-            while (moves < maxMoves && balance.TryImprove(maxDeviation))
+            var balancer = new PoolBalancer(map, pool, new RuleTopology(map.Crush, rule, map));
+            before = Math.Max(before, balancer.MaxDeviation);
+            while (moves < maxMoves && balancer.TryReduceDeviation(maxDeviation))
             {
                 moves++;
             }
 
-            after = Math.Max(after, balance.MaxDeviation);
-            items.AddRange(balance.Changes());
+            after = Math.Max(after, balancer.MaxDeviation);
+            items.AddRange(balancer.GetChanges());
         }
 
         return new BalancerPlan(items.ToImmutable(), moves, before, after);

@@ -7,105 +7,113 @@ using Cairn.Monitor.State.Keys;
 namespace Cairn.Monitor.State.Commands;
 
 /// <summary>
-/// Who may come in, and what they may do. Certificates are issued apart, by the CA: a certificate without an entry here opens nothing.
+/// Handles the commands that add and remove clients and set their capabilities. Certificates are issued separately by the CA; a certificate
+/// without an entry here grants no access.
 /// </summary>
 internal static partial class AuthHandler
 {
-    // There is a limit because every full map carries the list.
-    private const int ClientsMax = 10_000;
-    private const int CapsCharsMax = 1024;
+    // The number of clients is limited because every full map carries the list.
+    private const int MaxClients = 10_000;
+    private const int MaxCapsLength = 1024;
 
     public static ChangeResult Add(Draft draft, AuthAdd command)
     {
-        ClientCaps wanted = Read(command.Caps);
-        if (Objection(draft, command.Entity, wanted) is { } why)
+        ClientCaps requested = ReadCaps(command.Caps);
+        if (Validate(draft, command.Entity, requested) is { } refusal)
         {
-            return why;
+            return refusal;
         }
 
-        if (draft.Map.Auth.TryGetValue(command.Entity, out ClientCaps? had))
+        if (draft.Map.Auth.TryGetValue(command.Entity, out ClientCaps? existing))
         {
-            return had == wanted
-                ? ChangeResult.Ok($"{command.Entity} is there")
-                : ChangeResult.Exists($"{command.Entity} exists with other capabilities: change them with auth caps");
+            return existing == requested
+                ? ChangeResult.Ok($"{command.Entity} already exists")
+                : ChangeResult.Exists($"{command.Entity} already exists with different capabilities; use 'cairn auth caps' to change them");
         }
 
-        return draft.Map.Auth.Count >= ClientsMax ? ChangeResult.Refused(ErrorCode.LimitExceeded, $"there are {ClientsMax} clients already")
-            : Store(draft, command.Entity, wanted, "added");
+        return draft.Map.Auth.Count >= MaxClients ? ChangeResult.Refused(
+            ErrorCode.LimitExceeded, $"cannot add another client: the limit of {MaxClients} clients has been reached")
+            : StoreCaps(draft, command.Entity, requested, "added");
     }
 
     public static ChangeResult SetCaps(Draft draft, AuthCaps command)
     {
-        ClientCaps wanted = Read(command.Caps);
-        return Objection(draft, command.Entity, wanted)
+        ClientCaps requested = ReadCaps(command.Caps);
+        return Validate(draft, command.Entity, requested)
             ?? (draft.Map.Auth.ContainsKey(command.Entity) || command.Entity == ClientCaps.Administrator
-                ? Store(draft, command.Entity, wanted, "has new capabilities")
-                : ChangeResult.NotFound(ErrorCode.ClientNotFound, $"there is no {command.Entity}: add it first"));
+                ? StoreCaps(draft, command.Entity, requested, "updated the capabilities of")
+                : ChangeResult.NotFound(ErrorCode.ClientNotFound, $"{command.Entity} does not exist; create it with 'cairn auth add'"));
     }
 
     public static ChangeResult Remove(Draft draft, AuthRemove command)
     {
         if (command.Entity == ClientCaps.Administrator)
         {
-            return ChangeResult.Refused(ErrorCode.Refused, $"{command.Entity} can't be removed: nobody could give capabilities any more");
+            return ChangeResult.Refused(
+                ErrorCode.Refused, $"cannot remove {command.Entity}: this client is required to manage the capabilities of other clients");
         }
 
         bool found = draft.Map.Auth.ContainsKey(command.Entity);
         draft.Map = draft.Map with { Auth = draft.Map.Auth.Remove(command.Entity) };
         return ChangeResult.Ok(
-            found ? $"{command.Entity} removed{Revocations.OfRemoved(draft, command.Entity)}" : $"there is no {command.Entity}");
+            found ? $"removed {command.Entity}{KeyRevocationHandler.RevokeOnRemoval(draft, command.Entity)}"
+                : $"{command.Entity} does not exist");
     }
 
-    private static ChangeResult? Objection(Draft draft, string entity, ClientCaps caps)
+    private static ChangeResult? Validate(Draft draft, string entity, ClientCaps caps)
     {
-        if (!ClientName().IsMatch(entity))
+        if (!ClientNamePattern().IsMatch(entity))
         {
             return ChangeResult.Invalid(
-                ErrorCode.InvalidName, $"'{entity}' is no client: expected client.NAME, with letters, digits, '-' and '_'");
+                ErrorCode.InvalidName,
+                $"invalid client name '{entity}': expected client.NAME, where NAME consists of letters, digits, '-' and '_'");
         }
 
-        if (caps.Mon.Length > CapsCharsMax || caps.Osd.Length > CapsCharsMax)
+        if (caps.Mon.Length > MaxCapsLength || caps.Osd.Length > MaxCapsLength)
         {
-            return ChangeResult.Invalid(ErrorCode.CapsInvalid, $"capabilities have at most {CapsCharsMax} characters");
+            return ChangeResult.Invalid(ErrorCode.CapsInvalid, $"capabilities must not be longer than {MaxCapsLength} characters");
         }
 
         if (!MonCaps.TryParse(caps.Mon, out MonCaps mon, out string error))
         {
-            return ChangeResult.Invalid(ErrorCode.CapsInvalid, $"mon '{caps.Mon}': {error}");
+            return ChangeResult.Invalid(ErrorCode.CapsInvalid, $"invalid mon capabilities '{caps.Mon}': {error}");
         }
 
         if (!OsdCaps.TryParse(caps.Osd, out _, out error))
         {
-            return ChangeResult.Invalid(ErrorCode.CapsInvalid, $"osd '{caps.Osd}': {error}");
+            return ChangeResult.Invalid(ErrorCode.CapsInvalid, $"invalid osd capabilities '{caps.Osd}': {error}");
         }
 
-        if (draft.Rules < Rules.NamespaceWriters && (caps.Mon + caps.Osd).Contains("profile", StringComparison.Ordinal))
+        if (draft.FeatureLevel < FeatureGates.NamespaceWriters && (caps.Mon + caps.Osd).Contains("profile", StringComparison.Ordinal))
         {
             return ChangeResult.Invalid(
                 ErrorCode.UpgradeRequired,
-                "a monitor runs an older program, which knows no profiles: bring the upgrade to its end ('cairn versions')");
+                "cannot use capability profiles: a monitor runs an older release that does not support them; "
+                + "finish the upgrade first (see 'cairn versions')");
         }
 
-        if (draft.Rules < Rules.Operations && mon.MayAddOsds)
+        if (draft.FeatureLevel < FeatureGates.Operations && mon.CanAddOsds)
         {
             return ChangeResult.Invalid(
                 ErrorCode.UpgradeRequired,
-                "a monitor runs an older program, which does not know this profile: bring the upgrade to its end ('cairn versions')");
+                "cannot use profile osd-host: a monitor runs an older release that does not support it; "
+                + "finish the upgrade first (see 'cairn versions')");
         }
 
         return entity == ClientCaps.Administrator && !mon.Allows(Access.All)
-            ? ChangeResult.Refused(ErrorCode.Refused, $"{entity} needs mon 'allow *': nobody could give capabilities any more")
+            ? ChangeResult.Refused(
+                ErrorCode.Refused, $"{entity} must keep mon 'allow *', which is required to manage the capabilities of other clients")
             : null;
     }
 
-    private static ChangeResult Store(Draft draft, string entity, ClientCaps caps, string done)
+    private static ChangeResult StoreCaps(Draft draft, string entity, ClientCaps caps, string verb)
     {
         draft.Map = draft.Map with { Auth = draft.Map.Auth.SetItem(entity, caps) };
-        return ChangeResult.Ok($"{entity} {done}");
+        return ChangeResult.Ok($"{verb} {entity}");
     }
 
-    private static ClientCaps Read(Capabilities? caps) => new(caps?.Mon.Trim() ?? "", caps?.Osd.Trim() ?? "");
+    private static ClientCaps ReadCaps(Capabilities? caps) => new(caps?.Mon.Trim() ?? "", caps?.Osd.Trim() ?? "");
 
     [GeneratedRegex("^client\\.[A-Za-z0-9_-]{1,64}\\z")]
-    private static partial Regex ClientName();
+    private static partial Regex ClientNamePattern();
 }

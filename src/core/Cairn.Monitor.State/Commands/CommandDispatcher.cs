@@ -7,68 +7,68 @@ using Cairn.Monitor.State.Namespaces;
 
 namespace Cairn.Monitor.State.Commands;
 
-/// <summary>Passes each command to the handler for its kind.</summary>
+/// <summary>Dispatches each command to its handler.</summary>
 internal static class CommandDispatcher
 {
     public static ChangeResult Apply(Draft draft, Command command) => command.ActionCase switch
     {
-        Command.ActionOneofCase.OsdCreate => OsdLifecycle.Create(draft, command.OsdCreate),
-        Command.ActionOneofCase.OsdDestroy => OsdLifecycle.Destroy(draft, command.OsdDestroy),
-        Command.ActionOneofCase.OsdRemove => OsdLifecycle.Remove(draft, command.OsdRemove),
-        Command.ActionOneofCase.OsdLost => OsdLifecycle.Lost(draft, command.OsdLost),
-        Command.ActionOneofCase.OsdIn => OsdMarks.In(draft, command.OsdIn),
-        Command.ActionOneofCase.OsdOut => OsdMarks.Out(draft, command.OsdOut),
-        Command.ActionOneofCase.OsdDown => OsdMarks.Down(draft, command.OsdDown),
-        Command.ActionOneofCase.OsdReweight => OsdMarks.Reweight(draft, command.OsdReweight),
-        Command.ActionOneofCase.OsdPrimaryAffinity => OsdMarks.PrimaryAffinity(draft, command.OsdPrimaryAffinity),
-        Command.ActionOneofCase.OsdHold => OsdHolds.Apply(draft, command.OsdHold),
-        Command.ActionOneofCase.ChangeFlags => ClusterHandler.ChangeFlags(draft, command.ChangeFlags),
-        Command.ActionOneofCase.SetFullRatios => ClusterHandler.SetFullRatios(draft, command.SetFullRatios),
+        Command.ActionOneofCase.OsdCreate => OsdLifecycleHandler.Create(draft, command.OsdCreate),
+        Command.ActionOneofCase.OsdDestroy => OsdLifecycleHandler.Destroy(draft, command.OsdDestroy),
+        Command.ActionOneofCase.OsdRemove => OsdLifecycleHandler.Remove(draft, command.OsdRemove),
+        Command.ActionOneofCase.OsdLost => OsdLifecycleHandler.MarkLost(draft, command.OsdLost),
+        Command.ActionOneofCase.OsdIn => OsdStateHandler.MarkIn(draft, command.OsdIn),
+        Command.ActionOneofCase.OsdOut => OsdStateHandler.MarkOut(draft, command.OsdOut),
+        Command.ActionOneofCase.OsdDown => OsdStateHandler.MarkDown(draft, command.OsdDown),
+        Command.ActionOneofCase.OsdReweight => OsdStateHandler.Reweight(draft, command.OsdReweight),
+        Command.ActionOneofCase.OsdPrimaryAffinity => OsdStateHandler.SetPrimaryAffinity(draft, command.OsdPrimaryAffinity),
+        Command.ActionOneofCase.OsdMaintenance => OsdMaintenanceHandler.Apply(draft, command.OsdMaintenance),
+        Command.ActionOneofCase.ChangeFlags => ClusterSettingsHandler.ChangeFlags(draft, command.ChangeFlags),
+        Command.ActionOneofCase.SetFullRatios => ClusterSettingsHandler.SetFullRatios(draft, command.SetFullRatios),
 
-        Command.ActionOneofCase.PoolCreate => PoolCreation.Create(draft, command.PoolCreate),
+        Command.ActionOneofCase.PoolCreate => PoolCreateHandler.Create(draft, command.PoolCreate),
         Command.ActionOneofCase.PoolRemove => PoolHandler.Remove(draft, command.PoolRemove),
         Command.ActionOneofCase.PoolRename => PoolHandler.Rename(draft, command.PoolRename),
-        Command.ActionOneofCase.PoolSet => PoolVariables.Set(draft, command.PoolSet),
+        Command.ActionOneofCase.PoolSet => PoolSetHandler.Set(draft, command.PoolSet),
 
 
-        Command.ActionOneofCase.PgTempSet => PgOverrides.SetTemp(draft, command.PgTempSet),
-        Command.ActionOneofCase.PrimaryTempSet => PgOverrides.SetPrimaryTemp(draft, command.PrimaryTempSet),
-        Command.ActionOneofCase.UpmapSet => PgOverrides.SetUpmap(draft, command.UpmapSet),
-        Command.ActionOneofCase.UpmapRemove => PgOverrides.RemoveUpmap(draft, command.UpmapRemove),
-        Command.ActionOneofCase.UpmapItemsSet => PgOverrides.SetUpmapItems(draft, command.UpmapItemsSet),
-        Command.ActionOneofCase.UpmapItemsRemove => PgOverrides.RemoveUpmapItems(draft, command.UpmapItemsRemove),
-        Command.ActionOneofCase.UpmapPlan => UpmapPlans.Apply(draft, command.UpmapPlan),
+        Command.ActionOneofCase.PgTempSet => PgOverrideHandler.SetPgTemp(draft, command.PgTempSet),
+        Command.ActionOneofCase.PrimaryTempSet => PgOverrideHandler.SetPrimaryTemp(draft, command.PrimaryTempSet),
+        Command.ActionOneofCase.UpmapSet => PgOverrideHandler.SetUpmap(draft, command.UpmapSet),
+        Command.ActionOneofCase.UpmapRemove => PgOverrideHandler.RemoveUpmap(draft, command.UpmapRemove),
+        Command.ActionOneofCase.UpmapItemsSet => PgOverrideHandler.SetUpmapItems(draft, command.UpmapItemsSet),
+        Command.ActionOneofCase.UpmapItemsRemove => PgOverrideHandler.RemoveUpmapItems(draft, command.UpmapItemsRemove),
+        Command.ActionOneofCase.UpmapPlan => UpmapPlanHandler.Apply(draft, command.UpmapPlan),
 
-        Command.ActionOneofCase.BlocklistAdd => ClusterHandler.AddToBlocklist(draft, command.BlocklistAdd),
-        Command.ActionOneofCase.BlocklistRemove => ClusterHandler.RemoveFromBlocklist(draft, command.BlocklistRemove),
-        Command.ActionOneofCase.HealthMute => ClusterHandler.Mute(draft, command.HealthMute),
-        Command.ActionOneofCase.HealthUnmute => ClusterHandler.Unmute(draft, command.HealthUnmute),
+        Command.ActionOneofCase.BlocklistAdd => ClusterSettingsHandler.AddToBlocklist(draft, command.BlocklistAdd),
+        Command.ActionOneofCase.BlocklistRemove => ClusterSettingsHandler.RemoveFromBlocklist(draft, command.BlocklistRemove),
+        Command.ActionOneofCase.HealthMute => ClusterSettingsHandler.MuteHealthCheck(draft, command.HealthMute),
+        Command.ActionOneofCase.HealthUnmute => ClusterSettingsHandler.UnmuteHealthCheck(draft, command.HealthUnmute),
         Command.ActionOneofCase.CrashArchive => CrashHandler.Archive(draft, command.CrashArchive),
         Command.ActionOneofCase.ConfigSet => ConfigHandler.Set(draft, command.ConfigSet),
         Command.ActionOneofCase.ConfigRemove => ConfigHandler.Remove(draft, command.ConfigRemove),
         Command.ActionOneofCase.AuthAdd => AuthHandler.Add(draft, command.AuthAdd),
         Command.ActionOneofCase.AuthCaps => AuthHandler.SetCaps(draft, command.AuthCaps),
         Command.ActionOneofCase.AuthRemove => AuthHandler.Remove(draft, command.AuthRemove),
-        Command.ActionOneofCase.AuthRevoke => Revocations.Revoke(draft, command.AuthRevoke),
-        Command.ActionOneofCase.AuthInvite => Invitations.Invite(draft, command.AuthInvite),
-        Command.ActionOneofCase.AuthRedeem => Invitations.Redeem(draft, command.AuthRedeem),
-        Command.ActionOneofCase.AuthSetAuthorities => AuthorityChanges.Set(draft, command.AuthSetAuthorities),
+        Command.ActionOneofCase.AuthRevoke => KeyRevocationHandler.Revoke(draft, command.AuthRevoke),
+        Command.ActionOneofCase.AuthCreateToken => JoinTokenHandler.Create(draft, command.AuthCreateToken),
+        Command.ActionOneofCase.AuthRedeemToken => JoinTokenHandler.Redeem(draft, command.AuthRedeemToken),
+        Command.ActionOneofCase.AuthSetTrustedCas => CaRotationHandler.SetTrustedCas(draft, command.AuthSetTrustedCas),
 
-        Command.ActionOneofCase.MonAdd => MemberHandler.Add(draft, command.MonAdd),
-        Command.ActionOneofCase.MonRemove => MemberHandler.Remove(draft, command.MonRemove),
+        Command.ActionOneofCase.MonAdd => MonitorMembershipHandler.Add(draft, command.MonAdd),
+        Command.ActionOneofCase.MonRemove => MonitorMembershipHandler.Remove(draft, command.MonRemove),
 
-        Command.ActionOneofCase.NamespaceTake => WriterCommands.Take(draft, command.NamespaceTake),
-        Command.ActionOneofCase.NamespaceRelease => WriterCommands.Release(draft, command.NamespaceRelease),
-        Command.ActionOneofCase.NamespaceTrash => TrashCommands.Put(draft, command.NamespaceTrash),
-        Command.ActionOneofCase.NamespaceRestore => TrashCommands.Restore(draft, command.NamespaceRestore),
-        Command.ActionOneofCase.SnapshotCreate => SnapshotCommands.Create(draft, command.SnapshotCreate),
-        Command.ActionOneofCase.SnapshotRemove => SnapshotCommands.Remove(draft, command.SnapshotRemove),
-        Command.ActionOneofCase.SnapshotScheduleSet => ScheduleCommands.Set(draft, command.SnapshotScheduleSet),
-        Command.ActionOneofCase.SnapshotAdopt => ScheduleCommands.Adopt(draft, command.SnapshotAdopt),
-        _ => ApplyCrush(draft, command),
+        Command.ActionOneofCase.NamespaceAcquire => NamespaceLockHandler.Acquire(draft, command.NamespaceAcquire),
+        Command.ActionOneofCase.NamespaceRelease => NamespaceLockHandler.Release(draft, command.NamespaceRelease),
+        Command.ActionOneofCase.NamespaceTrash => TrashHandler.MoveToTrash(draft, command.NamespaceTrash),
+        Command.ActionOneofCase.NamespaceRestore => TrashHandler.Restore(draft, command.NamespaceRestore),
+        Command.ActionOneofCase.SnapshotCreate => SnapshotHandler.Create(draft, command.SnapshotCreate),
+        Command.ActionOneofCase.SnapshotRemove => SnapshotHandler.Remove(draft, command.SnapshotRemove),
+        Command.ActionOneofCase.SnapshotScheduleSet => SnapshotScheduleHandler.Set(draft, command.SnapshotScheduleSet),
+        Command.ActionOneofCase.SnapshotDetach => SnapshotScheduleHandler.Detach(draft, command.SnapshotDetach),
+        _ => ApplyCrushCommand(draft, command),
     };
 
-    private static ChangeResult ApplyCrush(Draft draft, Command command) => command.ActionCase switch
+    private static ChangeResult ApplyCrushCommand(Draft draft, Command command) => command.ActionCase switch
     {
         Command.ActionOneofCase.CrushAdd => CrushHandler.Add(draft, command.CrushAdd),
         Command.ActionOneofCase.CrushCreateOrMove => CrushHandler.CreateOrMove(draft, command.CrushCreateOrMove),
@@ -91,7 +91,7 @@ internal static class CommandDispatcher
         Command.ActionOneofCase.CrushWeightSetCreate => CrushWeightSetHandler.Create(draft, command.CrushWeightSetCreate),
         Command.ActionOneofCase.CrushWeightSetRemove => CrushWeightSetHandler.Remove(draft, command.CrushWeightSetRemove),
         Command.ActionOneofCase.CrushWeightSetReweight => CrushWeightSetHandler.Reweight(draft, command.CrushWeightSetReweight),
-        Command.ActionOneofCase.CrushSetMap => CrushMapReplacement.Set(draft, command.CrushSetMap),
-        _ => ChangeResult.Invalid(ErrorCode.UpgradeRequired, "the command is of a kind that this version of the monitor does not know"),
+        Command.ActionOneofCase.CrushSetMap => CrushSetMapHandler.Set(draft, command.CrushSetMap),
+        _ => ChangeResult.Invalid(ErrorCode.UpgradeRequired, "this monitor's release does not support this command"),
     };
 }

@@ -6,7 +6,8 @@ using Cairn.Monitor.State.Applying;
 namespace Cairn.Monitor.State.Commands;
 
 /// <summary>
-/// Central options. That the option exists and its value is one was checked before: the table of options is the daemons'.
+/// Handles the commands for the central configuration. The option name and value are validated earlier, because the option table belongs to
+/// the daemons.
 /// </summary>
 internal static class ConfigHandler
 {
@@ -14,12 +15,12 @@ internal static class ConfigHandler
     {
         if (command.Section.Length == 0 || command.Name.Length == 0)
         {
-            return ChangeResult.Invalid("say whose option ('osd', 'osd.3') and which");
+            return ChangeResult.Invalid("specify a section (such as 'osd' or 'osd.3') and an option name");
         }
 
         draft.Config = draft.Config.SetItem(new ConfigKey(command.Section, command.Name), command.Value);
-        Note(draft, $"{command.Section}: {command.Name} = {command.Value}");
-        return ChangeResult.Ok($"{command.Name} set for {command.Section}");
+        AddEvent(draft, $"{command.Section}: {command.Name} = {command.Value}");
+        return ChangeResult.Ok($"set {command.Name} for {command.Section}");
     }
 
     public static ChangeResult Remove(Draft draft, ConfigRemove command)
@@ -31,11 +32,11 @@ internal static class ConfigHandler
         }
 
         draft.Config = draft.Config.Remove(key);
-        Note(draft, $"{command.Section}: {command.Name} removed");
-        return ChangeResult.Ok($"{command.Name} removed for {command.Section}");
+        AddEvent(draft, $"{command.Section}: {command.Name} removed");
+        return ChangeResult.Ok($"removed {command.Name} for {command.Section}");
     }
 
-    private static void Note(Draft draft, string message) =>
+    private static void AddEvent(Draft draft, string message) =>
         draft.Events.Add(new StateEvent(
-            StateEventKind.Config, HealthSeverity.HealthOk, message, Epoch.None, OsdId.Nobody) { UnixMs = draft.StampUnixMs });
+            StateEventKind.Config, HealthSeverity.HealthOk, message, Epoch.None, OsdId.NoPrimary) { UnixMs = draft.StampUnixMs });
 }

@@ -8,8 +8,9 @@ namespace Cairn.Monitor.State.Commands;
 internal static class CrushClassHandler
 {
     public static ChangeResult Set(Draft draft, CrushSetDeviceClass command) =>
-        Objection(draft, command.Osds)
-            ?? CrushEdit.Apply(draft, command.Force, $"{Name(command.Osds)} of class '{command.DeviceClass}'", editor =>
+        Validate(draft, command.Osds)
+            ?? CrushEditApplier.Apply(
+                draft, command.Force, $"set the device class of {FormatOsds(command.Osds)} to '{command.DeviceClass}'", editor =>
             {
                 foreach (int osd in command.Osds)
                 {
@@ -18,7 +19,8 @@ internal static class CrushClassHandler
             });
 
     public static ChangeResult Remove(Draft draft, CrushRemoveDeviceClass command) =>
-        Objection(draft, command.Osds) ?? CrushEdit.Apply(draft, command.Force, $"{Name(command.Osds)} of no class", editor =>
+        Validate(draft, command.Osds)
+            ?? CrushEditApplier.Apply(draft, command.Force, $"removed the device class of {FormatOsds(command.Osds)}", editor =>
         {
             foreach (int osd in command.Osds)
             {
@@ -27,19 +29,20 @@ internal static class CrushClassHandler
         });
 
     public static ChangeResult Rename(Draft draft, CrushRenameClass command) =>
-        CrushEdit.Apply(draft, force: false, $"class '{command.DeviceClass}' is now '{command.NewName}'", editor => editor.Classes.Rename(
+        CrushEditApplier.Apply(
+            draft, force: false, $"renamed device class '{command.DeviceClass}' to '{command.NewName}'", editor => editor.Classes.Rename(
             command.DeviceClass, command.NewName));
 
-    private static ChangeResult? Objection(Draft draft, IReadOnlyList<int> osds)
+    private static ChangeResult? Validate(Draft draft, IReadOnlyList<int> osds)
     {
         if (osds.Count == 0)
         {
-            return ChangeResult.Invalid("name the OSDs");
+            return ChangeResult.Invalid("specify at least one OSD");
         }
 
-        int missing = osds.FirstOrDefault(osd => draft.Map.Osd(new OsdId(osd)) is null, -1);
+        int missing = osds.FirstOrDefault(osd => draft.Map.GetOsd(new OsdId(osd)) is null, -1);
         return missing < 0 ? null : ChangeResult.NotFound(ErrorCode.OsdNotFound, $"osd.{missing} does not exist");
     }
 
-    private static string Name(IEnumerable<int> osds) => string.Join(", ", osds.Select(osd => $"osd.{osd}"));
+    private static string FormatOsds(IEnumerable<int> osds) => string.Join(", ", osds.Select(osd => $"osd.{osd}"));
 }

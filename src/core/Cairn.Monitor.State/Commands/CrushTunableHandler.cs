@@ -5,11 +5,11 @@ using Cairn.Monitor.State.Applying;
 
 namespace Cairn.Monitor.State.Commands;
 
-/// <summary>Handles the commands that set CRUSH tunables, by profile or one by one.</summary>
+/// <summary>Handles the commands that set CRUSH tunables, by profile or individually.</summary>
 internal static class CrushTunableHandler
 {
-    // Every try may cost a walk down the tree: no rule needs more, and a mapping must end.
-    private const int ValueMax = 1000;
+    // Each try can cost a descent of the tree. No rule needs more, and a mapping must terminate.
+    private const int MaxValue = 1000;
 
     public static ChangeResult Set(Draft draft, CrushSetTunables command)
     {
@@ -20,8 +20,8 @@ internal static class CrushTunableHandler
             {
                 return ChangeResult.NotFound(
                     ErrorCode.NotFound,
-                    $"there is no profile '{command.Profile}': there are legacy, argonaut, bobtail, firefly, hammer, jewel, optimal and "
-                    + "default");
+                    $"unknown tunables profile '{command.Profile}'; valid profiles: legacy, argonaut, bobtail, firefly, hammer, jewel, "
+                    + "optimal, default");
             }
 
             tunables = profile;
@@ -29,22 +29,22 @@ internal static class CrushTunableHandler
 
         foreach (CrushSetTunables.Types.Tunable tunable in command.Tunables)
         {
-            if (tunable.Value is < 0 or > ValueMax)
+            if (tunable.Value is < 0 or > MaxValue)
             {
-                return ChangeResult.Invalid($"{tunable.Name} is between 0 and {ValueMax}, not {tunable.Value}");
+                return ChangeResult.Invalid($"{tunable.Name} must be between 0 and {MaxValue}, not {tunable.Value}");
             }
 
-            if (CrushTunableNames.With(tunables, tunable.Name, tunable.Value) is not { } changed)
+            if (CrushTunableNames.WithValue(tunables, tunable.Name, tunable.Value) is not { } changed)
             {
                 return ChangeResult.NotFound(
                     ErrorCode.OptionUnknown,
-                    $"there is no tunable '{tunable.Name}': there are "
-                    + $"{string.Join(", ", CrushTunableNames.All(tunables).Select(t => t.Name))}");
+                    $"unknown tunable '{tunable.Name}'; valid tunables: "
+                    + $"{string.Join(", ", CrushTunableNames.List(tunables).Select(t => t.Name))}");
             }
 
             tunables = changed;
         }
 
-        return CrushEdit.Apply(draft, command.Force, "CRUSH tunables set", editor => editor.Tunables = tunables);
+        return CrushEditApplier.Apply(draft, command.Force, "adjusted the CRUSH tunables", editor => editor.Tunables = tunables);
     }
 }

@@ -6,60 +6,64 @@ using Cairn.Monitor.State.Applying;
 
 namespace Cairn.Monitor.State.Commands;
 
-/// <summary>Pools removed and renamed.</summary>
+/// <summary>Handles the commands that remove and rename pools.</summary>
 internal static class PoolHandler
 {
     public static ChangeResult Remove(Draft draft, PoolRemove command)
     {
         if (draft.Map.FindPool(command.Name) is not { } pool)
         {
-            return ChangeResult.NotFound(ErrorCode.PoolNotFound, $"there is no pool '{command.Name}'");
+            return ChangeResult.NotFound(ErrorCode.PoolNotFound, $"pool '{command.Name}' does not exist");
         }
 
         if (command.ConfirmName != command.Name)
         {
             return ChangeResult.Refused(
-                ErrorCode.ConfirmationRequired, $"removing pool '{command.Name}' deletes all its data: confirm it with the pool's name");
+                ErrorCode.ConfirmationRequired,
+                $"removing pool '{command.Name}' permanently deletes all of its data; specify the pool name twice to confirm");
         }
 
         if (pool.Flags.HasFlag(PoolFlags.NoDelete))
         {
-            return ChangeResult.Refused(ErrorCode.PoolProtected, $"pool '{command.Name}' has the flag nodelete");
+            return ChangeResult.Refused(
+                ErrorCode.PoolProtected,
+                $"cannot remove pool '{command.Name}': its nodelete flag is set; "
+                + $"unset it with 'cairn pool set {command.Name} nodelete false'");
         }
 
         draft.Map = draft.Map with { Pools = draft.Map.Pools.Remove(pool.Id) };
-        if (draft.Rules >= Rules.OneHistory)
+        if (draft.FeatureLevel >= FeatureGates.LinearHistory)
         {
             draft.Map = draft.Map with { RemovedPools = draft.Map.RemovedPools.Add(pool.Id) };
         }
 
-        CrushEditor editor = draft.EditCrush();
+        CrushEditor editor = draft.CreateCrushEditor();
         if (editor.WeightSets.Remove(pool.Id))
         {
             draft.Map = draft.Map with { Crush = editor.ToMap() };
         }
 
-        return ChangeResult.Ok($"pool '{pool.Name}' removed") with { Pool = pool.Id };
+        return ChangeResult.Ok($"removed pool '{pool.Name}'") with { Pool = pool.Id };
     }
 
     public static ChangeResult Rename(Draft draft, PoolRename command)
     {
         if (draft.Map.FindPool(command.Name) is not { } pool)
         {
-            return ChangeResult.NotFound(ErrorCode.PoolNotFound, $"there is no pool '{command.Name}'");
+            return ChangeResult.NotFound(ErrorCode.PoolNotFound, $"pool '{command.Name}' does not exist");
         }
 
-        if (!PoolCreation.IsValidName(command.NewName))
+        if (!PoolCreateHandler.IsValidName(command.NewName))
         {
-            return ChangeResult.Invalid(ErrorCode.InvalidName, $"'{command.NewName}' is no pool name");
+            return ChangeResult.Invalid(ErrorCode.InvalidName, $"invalid pool name '{command.NewName}'");
         }
 
         if (draft.Map.FindPool(command.NewName) is { } other && other.Id != pool.Id)
         {
-            return ChangeResult.Exists(ErrorCode.PoolExists, $"pool '{command.NewName}' exists");
+            return ChangeResult.Exists(ErrorCode.PoolExists, $"pool '{command.NewName}' already exists");
         }
 
-        draft.SetPool(pool with { Name = command.NewName, LastChange = draft.Next });
-        return ChangeResult.Ok($"pool '{command.Name}' is now '{command.NewName}'") with { Pool = pool.Id };
+        draft.SetPool(pool with { Name = command.NewName, LastChange = draft.NextEpoch });
+        return ChangeResult.Ok($"renamed pool '{command.Name}' to '{command.NewName}'") with { Pool = pool.Id };
     }
 }

@@ -5,50 +5,51 @@ using Cairn.Monitor.State.Applying;
 
 namespace Cairn.Monitor.State.Commands;
 
-/// <summary>What a pool may ask of the cluster.</summary>
+/// <summary>Validates a pool's size and PG count against the limits of the cluster.</summary>
 internal static class PoolLimits
 {
-    public const uint PgNumMax = 65_536;
+    public const uint MaxPgNum = 65_536;
 
-    private const int SizeMax = 16;
+    private const int MaxSize = 16;
 
-    public static string? CheckCopies(int size, int minSize) =>
-        size is < 1 or > SizeMax ? $"a pool keeps 1 to {SizeMax} copies, not {size}"
-        : minSize < 1 || minSize > size ? $"min_size {minSize} is not between 1 and the size, {size}"
+    public static string? ValidateSize(int size, int minSize) =>
+        size is < 1 or > MaxSize ? $"pool size must be between 1 and {MaxSize}, not {size}"
+        : minSize < 1 || minSize > size ? $"min_size must be between 1 and the pool size ({size}), not {minSize}"
         : null;
 
-    public static string? CheckPgs(uint pgNum, uint pgpNum) =>
-        pgNum is < 1 or > PgNumMax ? $"pg_num is between 1 and {PgNumMax}, not {pgNum}"
-        : pgpNum < 1 || pgpNum > pgNum ? $"pgp_num {pgpNum} is not between 1 and pg_num, {pgNum}"
+    public static string? ValidatePgCounts(uint pgNum, uint pgpNum) =>
+        pgNum is < 1 or > MaxPgNum ? $"pg_num must be between 1 and {MaxPgNum}, not {pgNum}"
+        : pgpNum < 1 || pgpNum > pgNum ? $"pgp_num must be between 1 and pg_num ({pgNum}), not {pgpNum}"
         : null;
 
-    /// <summary>Why the existing OSDs can't hold the pool, or null if they can.</summary>
-    public static string? CheckFit(Draft draft, string name, int size, uint pgNum, CrushRule rule, long replaced = -1)
+    /// <summary>Returns the reason why the existing OSDs cannot accommodate the pool, or null if they can.</summary>
+    public static string? ValidatePlacement(Draft draft, string name, int size, uint pgNum, CrushRule rule, long replaced = -1)
     {
         OsdMap map = draft.Map;
-        int placeable = CopiesPlaceable(map, rule, size, draft.Rules, ChooseArgs.DefaultSet, out _);
+        int placeable = CountPlaceableReplicas(map, rule, size, draft.FeatureLevel, ChooseArgs.DefaultSet, out _);
         if (placeable < size)
         {
-            return $"pool '{name}' wants {size} copies, but CRUSH rule '{rule.Name}' can place {placeable} on the OSDs there are";
+            return $"pool '{name}' needs {size} replica(s), but CRUSH rule '{rule.Name}' can place only {placeable} on the existing OSDs";
         }
 
         long osds = map.Osds.Count(o => o is { Destroyed: false });
         long copies = map.Pools.Values.Where(p => p.Id != replaced).Sum(p => (long)p.PgNum * p.Size) + ((long)pgNum * size);
         uint limit = draft.Limits.PgsPerOsdMax;
         return limit > 0 && copies > limit * osds
-            ? $"pool '{name}' would bring the cluster to {copies} PG copies on {osds} OSDs, more than mon_max_pg_per_osd ({limit}) allows"
+            ? $"pool '{name}' would bring the cluster to {copies} PG replicas on {osds} OSD(s), which exceeds mon_max_pg_per_osd ({limit})"
             : null;
     }
 
     /// <summary>
-    /// How many copies the rule finds places for, as if every OSD that exists were in and up: failures pass, the hierarchy stays.
+    /// Returns the number of replicas that the rule can place if every existing OSD were up and in. Failures are temporary, so only the
+    /// hierarchy matters.
     /// </summary>
-    /// <param name="rules">The entry's rules. Newer versions give up on a CRUSH rule that takes too long.</param>
-    /// <param name="weightSet">The pool's id, whose weight set counts if it has one.</param>
-    /// <param name="spent">How many items CRUSH examined to find the answer.</param>
-    public static int CopiesPlaceable(OsdMap map, CrushRule rule, int wanted, uint rules, long weightSet, out long spent)
+    /// <param name="featureLevel">The entry's feature level. Newer levels abandon a CRUSH rule that takes too long.</param>
+    /// <param name="weightSet">The ID of the pool, whose weight set is used if it has one.</param>
+    /// <param name="spent">The number of items that CRUSH examined.</param>
+    public static int CountPlaceableReplicas(OsdMap map, CrushRule rule, int wanted, uint featureLevel, long weightSet, out long spent)
     {
-        // CRUSH may give up on a single input when placement is hard, but this many inputs don't all fail by chance.
+        // CRUSH may fail for a single input when placement is difficult, but this many inputs do not all fail by chance.
         const int Inputs = 64;
         uint[] weights = new uint[map.Osds.Length];
         for (int i = 0; i < weights.Length; i++)
@@ -59,7 +60,7 @@ internal static class PoolLimits
         int best = 0;
         spent = 0;
         int[] found = new int[wanted];
-        for (uint x = 0; x < Inputs && best < wanted && (spent < CrushMapper.WorkMax || rules < Rules.OneHistory); x++)
+        for (uint x = 0; x < Inputs && best < wanted && (spent < CrushMapper.MaxWork || featureLevel < FeatureGates.LinearHistory); x++)
         {
             int count = map.Crush.Mapper.Map(rule.Id, x, found, weights, weightSet, tries: default, out int work);
             spent += work;

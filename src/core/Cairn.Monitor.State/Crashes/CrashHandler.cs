@@ -4,37 +4,38 @@ using Cairn.Monitor.State.Applying;
 
 namespace Cairn.Monitor.State.Crashes;
 
-/// <summary>Records the crashes that daemons report, and that an administrator has dealt with them.</summary>
+/// <summary>Records the crashes that daemons report, and archives them when an administrator acknowledges them.</summary>
 internal static class CrashHandler
 {
-    private static ChangeResult Older => ChangeResult.Refused(
-        ErrorCode.UpgradeRequired, "a monitor runs an older program, which knows no reports of crashes");
+    private static ChangeResult Unsupported => ChangeResult.Refused(
+        ErrorCode.UpgradeRequired, "crash reports are not available: a monitor runs an older release that does not support them");
 
-    public static ChangeResult Note(Draft draft, CrashReport report)
+    public static ChangeResult Record(Draft draft, CrashReport report)
     {
-        if (draft.Rules < Rules.ClusterLog)
+        if (draft.FeatureLevel < FeatureGates.ClusterLog)
         {
-            return Older;
+            return Unsupported;
         }
 
-        draft.Crashes = draft.Crashes.With(report);
+        draft.Crashes = draft.Crashes.WithReport(report);
         return ChangeResult.Ok();
     }
 
     public static ChangeResult Archive(Draft draft, CrashArchive command)
     {
-        if (draft.Rules < Rules.ClusterLog)
+        if (draft.FeatureLevel < FeatureGates.ClusterLog)
         {
-            return Older;
+            return Unsupported;
         }
 
         if (command.Ids.FirstOrDefault(id => !draft.Crashes.Reports.Exists(r => r.Id == id)) is { } unknown)
         {
-            return ChangeResult.NotFound(ErrorCode.NotFound, $"there is no crash '{unknown}': 'cairn crash ls' lists them");
+            return ChangeResult.NotFound(
+                ErrorCode.NotFound, $"crash report '{unknown}' does not exist; run 'cairn crash ls' to list the reports");
         }
 
         int before = draft.Crashes.Reports.Count(static r => !r.Archived);
         draft.Crashes = draft.Crashes.WithArchived(r => command.Ids.Count == 0 || command.Ids.Contains(r.Id));
-        return ChangeResult.Ok($"{before - draft.Crashes.Reports.Count(static r => !r.Archived)} crash(es) archived");
+        return ChangeResult.Ok($"archived {before - draft.Crashes.Reports.Count(static r => !r.Archived)} crash report(s)");
     }
 }

@@ -5,27 +5,27 @@ using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Daemons;
 
-/// <summary>Sets or clears <c>pg_temp</c>. A primary asks for it so that other OSDs serve its PG while the up set is backfilled.</summary>
+/// <summary>Sets or clears <c>pg_temp</c>. A primary requests it so that other OSDs serve its PG while the up set is backfilled.</summary>
 internal static class PgTempHandler
 {
     public static ChangeResult Apply(Draft draft, PgTempRequest request)
     {
         OsdId osd = new(request.Osd);
-        if (draft.Map.Osd(osd) is not { Up: true } state || state.UpFrom.Value != request.UpFrom)
+        if (draft.Map.GetOsd(osd) is not { Up: true } state || state.UpFrom.Value != request.UpFrom)
         {
-            return ChangeResult.Refused(ErrorCode.OsdDown, $"{osd} is not up, or of a later incarnation");
+            return ChangeResult.Refused(ErrorCode.OsdDown, $"{osd} is down or has restarted since it sent this request");
         }
 
         foreach (PgTempRequest.Types.Entry entry in request.Entries)
         {
-            Set(draft, osd, new PgId(entry.Pool, entry.Seed), [.. entry.Acting.Select(o => new OsdId(o))]);
+            SetPgTemp(draft, osd, new PgId(entry.Pool, entry.Seed), [.. entry.Acting.Select(o => new OsdId(o))]);
         }
 
         return ChangeResult.Ok();
     }
 
     // Only the PG's primary in the current map may change its acting set. A late request from an earlier primary is dropped.
-    private static void Set(Draft draft, OsdId osd, PgId pg, ImmutableArray<OsdId> acting)
+    private static void SetPgTemp(Draft draft, OsdId osd, PgId pg, ImmutableArray<OsdId> acting)
     {
         OsdMap map = draft.Map;
         if (!map.Pools.TryGetValue(pg.Pool, out Pool? pool) || pg.Seed >= pool.PgNum)
@@ -43,14 +43,16 @@ internal static class PgTempHandler
         {
             draft.Map = map with { PgTemp = map.PgTemp.Remove(pg) };
         }
-        else if (acting.All(o => !o.IsReal || map.IsUp(o)) && acting.Length <= pool.Size
-            && !(draft.Rules >= Rules.SoundPlaces && IsSet(map, pg, acting)))
+        else if (acting.All(o => !o.IsValid || map.IsUp(o)) && acting.Length <= pool.Size
+            && !(draft.FeatureLevel >= FeatureGates.SafePlacement && HasSamePgTemp(map, pg, acting)))
         {
             draft.Map = map with { PgTemp = map.PgTemp.SetItem(pg, acting) };
         }
     }
 
-    /// <summary>A request that is repeated before its map has arrived should not cause another epoch.</summary>
-    private static bool IsSet(OsdMap map, PgId pg, ImmutableArray<OsdId> acting) =>
+    /// <summary>
+    /// Whether the entry already has this value. A request that is repeated before its map arrives must not cause another epoch.
+    /// </summary>
+    private static bool HasSamePgTemp(OsdMap map, PgId pg, ImmutableArray<OsdId> acting) =>
         map.PgTemp.TryGetValue(pg, out ImmutableArray<OsdId> present) && present.SequenceEqual(acting);
 }

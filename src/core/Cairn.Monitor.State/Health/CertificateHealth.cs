@@ -4,88 +4,98 @@ using Cairn.Maps.Stats;
 namespace Cairn.Monitor.State.Health;
 
 /// <summary>
-/// Reports certificates that expire soon. An expired one shuts its holder out, and an expired CA shuts everybody out at once.
+/// Reports certificates that expire soon. An expired certificate locks out its holder, and an expired CA locks out all daemons and clients
+/// simultaneously.
 /// </summary>
 internal static class CertificateHealth
 {
     private const long DayMs = 86_400_000;
-    private const long SoonMs = 30 * DayMs;
-    private const long UrgentMs = 7 * DayMs;
+    private const long WarningMs = 30 * DayMs;
+    private const long ErrorMs = 7 * DayMs;
 
-    public static void Check(HealthInput input, HealthChecks checks)
+    public static void Check(HealthInput input, HealthCheckCollector checks)
     {
-        List<(string Name, long Ends, long CaEnds)> known =
+        List<(string Name, long Expiry, long CaExpiry)> certificates =
         [
             .. input.MonitorStats
                 .Where(m => input.Monitors.Contains(m.Key))
-                .Select(m => ($"mon.{m.Key}", m.Value.CertificateEndsUnixMs, m.Value.CaEndsUnixMs)),
+                .Select(m => ($"mon.{m.Key}", m.Value.CertificateExpiryUnixMs, m.Value.CaExpiryUnixMs)),
             .. input.Stats.Osds
                 .Where(s => input.Map.IsUp(new OsdId(s.Osd)))
-                .Select(s => ($"osd.{s.Osd}", s.CertificateEndsUnixMs, s.CaEndsUnixMs)),
+                .Select(s => ($"osd.{s.Osd}", s.CertificateExpiryUnixMs, s.CaExpiryUnixMs)),
         ];
-        Add(
+        AddExpiryCheck(
             checks,
             input.NowUnixMs,
             "DAEMON_CERTIFICATE_ENDS",
-            "daemon certificate(s)",
-            [.. known.Select(k => (k.Name, k.Ends))],
-            static name => "no monitor has renewed it: let one read the CA's key, or run "
-                + $"'cairn auth issue {name} --keep-old' where that is, copy {name}.crt and .key to its host's tls, and restart it");
-        Add(
+            "daemon certificate(s) need renewal",
+            [.. certificates.Select(k => (k.Name, k.Expiry))],
+            static name =>
+                $"automatic renewal has not succeeded. Give a monitor access to the CA key, or run 'cairn auth issue {name} --keep-old' on "
+                + $"the host with the CA key, copy {name}.crt and {name}.key to the daemon's TLS directory, and restart the daemon");
+        AddExpiryCheck(
             checks,
             input.NowUnixMs,
             "CA_CERTIFICATE_ENDS",
-            "daemon(s) with a CA certificate",
-            [.. known.Select(k => (k.Name, k.CaEnds))],
-            static _ => "'cairn auth renew-ca' where the CA's key is; copy ca.crt into tls of every host, restart the daemons one by one");
+            "daemon(s) have a CA certificate that needs renewal",
+            [.. certificates.Select(k => (k.Name, k.CaExpiry))],
+            static _ => "run 'cairn auth renew-ca' on the host with the CA key, copy ca.crt to the TLS directory of every host, "
+                + "and restart the daemons one at a time");
     }
 
-    /// <summary>Until the last step the old CA's key opens the cluster, and that is mostly why the CA is changed.</summary>
-    public static void CheckChange(HealthInput input, HealthChecks checks)
+    /// <summary>
+    /// Warns while a CA rotation is unfinished. Until the last step, the old CA's key still grants access, which is usually the reason for
+    /// the rotation.
+    /// </summary>
+    public static void CheckCaRotation(HealthInput input, HealthCheckCollector checks)
     {
-        if (input.Map.Keys.Authorities is { } authorities && !(authorities.Next.IsEmpty && authorities.Former.IsEmpty))
+        if (input.Map.Revocations.TrustedCas is { } trustedCas && !(trustedCas.Next.IsEmpty && trustedCas.Previous.IsEmpty))
         {
             checks.Add(
                 "CA_CHANGE_UNFINISHED",
                 HealthSeverity.HealthWarn,
-                $"the change of the CA has taken {(authorities.Next.IsEmpty ? 2 : 1)} of 3 steps: the old CA is still trusted",
+                $"CA rotation is incomplete ({(trustedCas.Next.IsEmpty ? 2 : 1)} of 3 steps completed); the old CA is still trusted",
                 1,
-                ["'cairn auth renew' for each client that does not run all the time, then 'cairn auth rotate-ca' for the next step"]);
+                ["run 'cairn auth renew' for each client that does not run continuously, "
+                    + "then run 'cairn auth rotate-ca' for the next step"]);
         }
     }
 
-    /// <summary>Checks the certificate of the client that asks for the health report.</summary>
-    public static void CheckCaller(HealthInput input, HealthChecks checks)
+    /// <summary>Checks the certificate of the client that requested the health report.</summary>
+    public static void CheckClientCertificate(HealthInput input, HealthCheckCollector checks)
     {
         if (input.Caller is { } caller)
         {
-            Add(checks, input.NowUnixMs, "CLIENT_CERTIFICATE_ENDS", "client certificate(s)", [caller], static name =>
-                "no monitor has renewed it: let one read the CA's key, or run "
-                + $"'cairn auth issue {name} --keep-old' where that is, and copy {name}.crt and {name}.key to where it is used");
+            AddExpiryCheck(
+                checks, input.NowUnixMs, "CLIENT_CERTIFICATE_ENDS", "client certificate(s) need renewal", [caller], static name =>
+                $"automatic renewal has not succeeded. Give a monitor access to the CA key, or run 'cairn auth issue {name} --keep-old' on "
+                + $"the host with the CA key and copy {name}.crt and {name}.key to the hosts that use them");
         }
     }
 
     // Older releases report no expiry time, which arrives as 0.
-    private static void Add(
-        HealthChecks checks,
+    private static void AddExpiryCheck(
+        HealthCheckCollector checks,
         long nowUnixMs,
         string code,
-        string what,
-        IReadOnlyList<(string Name, long Ends)> all,
+        string description,
+        IReadOnlyList<(string Name, long Expiry)> all,
         Func<string, string> advice)
     {
-        (string Name, long Ends)[] ending = [.. all.Where(c => c.Ends > 0 && c.Ends - nowUnixMs < SoonMs).OrderBy(c => c.Ends)];
-        if (ending.Length > 0)
+        (string Name, long Expiry)[] expiring =
+            [.. all.Where(c => c.Expiry > 0 && c.Expiry - nowUnixMs < WarningMs).OrderBy(c => c.Expiry)];
+        if (expiring.Length > 0)
         {
             checks.Add(
                 code,
-                ending[0].Ends - nowUnixMs < UrgentMs ? HealthSeverity.HealthErr : HealthSeverity.HealthWarn,
-                $"{ending.Length} {what} that {When(ending[0].Ends - nowUnixMs)}: {string.Join(", ", ending.Select(c => c.Name))}",
-                (ulong)ending.Length,
-                [.. ending.Select(c => $"{c.Name}: it {When(c.Ends - nowUnixMs)}: {advice(c.Name)}")],
-                ending[0].Ends - SoonMs);
+                expiring[0].Expiry - nowUnixMs < ErrorMs ? HealthSeverity.HealthErr : HealthSeverity.HealthWarn,
+                $"{expiring.Length} {description} (the earliest {FormatExpiry(expiring[0].Expiry - nowUnixMs)}): "
+                + $"{string.Join(", ", expiring.Select(c => c.Name))}",
+                (ulong)expiring.Length,
+                [.. expiring.Select(c => $"{c.Name}: certificate {FormatExpiry(c.Expiry - nowUnixMs)}; {advice(c.Name)}")],
+                expiring[0].Expiry - WarningMs);
         }
     }
 
-    private static string When(long leftMs) => leftMs <= 0 ? "has ended" : $"ends in {leftMs / DayMs} days";
+    private static string FormatExpiry(long leftMs) => leftMs <= 0 ? "has expired" : $"expires in {leftMs / DayMs} day(s)";
 }

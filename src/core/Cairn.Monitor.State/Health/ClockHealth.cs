@@ -5,54 +5,56 @@ using Cairn.Maps.Stats;
 namespace Cairn.Monitor.State.Health;
 
 /// <summary>
-/// Hosts whose wall clocks differ from the leader's. No decision goes by them, but certificates, and the times that people compare, do.
+/// Reports hosts whose wall clocks differ from the leader's. No cluster decision depends on wall clocks, but certificate validity and log
+/// timestamps do.
 /// </summary>
 internal static class ClockHealth
 {
-    private const string Help =
-        "on that host, 'timedatectl' tells whether the clock is synchronised, 'timedatectl set-ntp true' sees to it, "
-        + "and 'chronyc makestep' sets it at once";
+    private const string Advice =
+        "on the affected host, check time synchronization with 'timedatectl', enable it with 'timedatectl set-ntp true', "
+        + "and correct the clock immediately with 'chronyc makestep'";
 
-    public static void Check(HealthInput input, HealthChecks checks)
+    public static void Check(HealthInput input, HealthCheckCollector checks)
     {
-        List<Clock> all =
+        List<ClockSkew> all =
         [
-            .. input.MonitorsAheadMs.OrderBy(static m => m.Key, StringComparer.Ordinal)
-                .Select(static m => new Clock($"mon.{m.Key}", "", m.Value)),
+            .. input.MonitorClockSkewMs.OrderBy(static m => m.Key, StringComparer.Ordinal)
+                .Select(static m => new ClockSkew($"mon.{m.Key}", "", m.Value)),
         ];
 
-        // The OSDs of one host share a clock. The report that arrived fastest measures its offset best, and that is the one with the
-        // largest certain difference.
+        // The OSDs of one host share a clock. The report with the lowest latency measures the offset best, and it is the one with the
+        // largest guaranteed difference.
         all.AddRange(input.Stats.Osds
             .Where(s => input.Map.IsUp(new OsdId(s.Osd)))
-            .GroupBy(s => HostOf(input.Map, s.Osd))
-            .Select(static host => new Clock(
+            .GroupBy(s => GetHostLabel(input.Map, s.Osd))
+            .Select(static host => new ClockSkew(
                 host.Key,
                 $" ({string.Join(", ", host.Select(static s => $"osd.{s.Osd}"))})",
                 host.MaxBy(static s => Math.Abs(s.ClockAheadMs))!.ClockAheadMs)));
-        Clock[] off = [.. all.Where(c => Math.Abs(c.AheadMs) > input.ClockDriftAllowedMs)];
-        if (off.Length == 0)
+        ClockSkew[] skewed = [.. all.Where(c => Math.Abs(c.AheadMs) > input.ClockDriftAllowedMs)];
+        if (skewed.Length == 0)
         {
             return;
         }
 
-        List<string> detail = [.. off.Select(static c => $"{c.Who}{c.Members}: its clock is {c.Difference} that of the leading monitor")];
-        if (off.Length > 1 && off.Length == all.Count)
+        List<string> detail = [.. skewed.Select(static c => $"{c.Name}{c.Members}: clock is {c.Difference} the leader's")];
+        if (skewed.Length > 1 && skewed.Length == all.Count)
         {
-            detail.Add("all others differ from the leading monitor ('cairn mon stat' names it): its own clock may be the wrong one");
+            detail.Add("all other clocks differ from the leader's, so the leader's clock may be wrong; "
+                + "run 'cairn mon stat' to identify the leader");
         }
 
-        detail.Add(Help);
-        string summary = $"clock skew detected on {string.Join(", ", off.Select(static c => c.Who))}";
-        checks.Add("MON_CLOCK_SKEW", HealthSeverity.HealthWarn, summary, (ulong)off.Length, detail);
+        detail.Add(Advice);
+        string summary = $"clock skew detected on {string.Join(", ", skewed.Select(static c => c.Name))}";
+        checks.Add("MON_CLOCK_SKEW", HealthSeverity.HealthWarn, summary, (ulong)skewed.Length, detail);
     }
 
-    private static string HostOf(OsdMap map, int osd) =>
-        map.Crush.FindType("host") is int host && map.Crush.Tree.AncestorOfType(osd, host) is int bucket
-            ? $"host {map.Crush.Tree.NameOf(bucket)}"
+    private static string GetHostLabel(OsdMap map, int osd) =>
+        map.Crush.FindType("host") is int host && map.Crush.Tree.FindAncestorOfType(osd, host) is int bucket
+            ? $"host {map.Crush.Tree.GetName(bucket)}"
             : $"osd.{osd}";
 
-    private readonly record struct Clock(string Who, string Members, long AheadMs)
+    private readonly record struct ClockSkew(string Name, string Members, long AheadMs)
     {
         public string Difference =>
             string.Create(CultureInfo.InvariantCulture, $"{Math.Abs(AheadMs) / 1000.0:0.###} s {(AheadMs > 0 ? "ahead of" : "behind")}");

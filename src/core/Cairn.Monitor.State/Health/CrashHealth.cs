@@ -4,28 +4,30 @@ using Cairn.Maps.Stats;
 
 namespace Cairn.Monitor.State.Health;
 
-/// <summary>Reports daemons that crashed, even if they are back. A bug, or a host that kills them, does not go away by itself.</summary>
-/// <remarks>Source: Ceph documentation, "Health checks", <c>RECENT_CRASH</c>, with its two weeks.</remarks>
+/// <summary>
+/// Reports daemons that crashed, even if they have restarted. The cause, such as a bug or a host that kills them, is likely to persist.
+/// </summary>
+/// <remarks>Source: Ceph documentation, "Health checks", <c>RECENT_CRASH</c>, including its two-week window.</remarks>
 internal static class CrashHealth
 {
     private const long RecentMs = 14L * 86_400_000;
 
-    public static void Check(HealthInput input, HealthChecks checks)
+    public static void Check(HealthInput input, HealthCheckCollector checks)
     {
         CrashReport[] recent = [.. input.State.Crashes.Reports.Where(r => !r.Archived && input.NowUnixMs - r.UnixMs < RecentMs)];
         string daemons = string.Join(", ", recent.Select(static r => r.Daemon).Distinct().Order(StringComparer.Ordinal));
         checks.AddIfAny(
             "RECENT_CRASH",
             HealthSeverity.HealthWarn,
-            [.. recent.Select(Describe)],
+            [.. recent.Select(FormatCrashDetail)],
             _ => $"{daemons} crashed recently");
     }
 
-    private static string Describe(CrashReport report)
+    private static string FormatCrashDetail(CrashReport report)
     {
-        string at = DateTimeOffset.FromUnixTimeMilliseconds(report.UnixMs).ToString("yyyy-MM-dd HH:mm:ss", CultureInfo.InvariantCulture);
-        string often = report.Times > 1 ? $" ({report.Times} times)" : "";
-        return $"{report.Daemon} at {at} UTC{often}: {report.Reason}. More: cairn crash info {report.Id}; "
-            + $"seen to: cairn crash archive {report.Id}";
+        string at = DateTimeOffset.FromUnixTimeMilliseconds(report.UnixMs).ToString("s", CultureInfo.InvariantCulture);
+        string count = report.CrashCount > 1 ? $" ({report.CrashCount} times)" : "";
+        return $"{report.Daemon} crashed at {at}Z{count}: {report.Reason}. Run 'cairn crash info {report.Id}' for details, "
+            + $"and 'cairn crash archive {report.Id}' to clear this warning";
     }
 }

@@ -5,35 +5,36 @@ using Cairn.Maps.Stats;
 namespace Cairn.Monitor.State.Health;
 
 /// <summary>
-/// Daemons that ended of themselves, said why, and have not come back: systemd gives up after some tries. An OSD stays here when it is out
-/// and its data is elsewhere: its disk is still there to be seen to.
+/// Reports daemons that exited with an error, reported the reason, and have not restarted; systemd gives up after a few attempts. An OSD is
+/// still reported after it is out and its data has been recovered, because its disk needs attention.
 /// </summary>
 /// <remarks>This corresponds to Ceph's <c>CEPHADM_FAILED_DAEMON</c>.</remarks>
 internal static class FailedDaemonHealth
 {
-    public static void Check(HealthInput input, HealthChecks checks)
+    public static void Check(HealthInput input, HealthCheckCollector checks)
     {
-        string[] failed = [.. input.LastWords.Where(w => IsGone(input, w.Key, w.Value)).Select(w => w.Key).Order(StringComparer.Ordinal)];
+        string[] failed =
+            [.. input.ExitReports.Where(w => IsStillDown(input, w.Key, w.Value)).Select(w => w.Key).Order(StringComparer.Ordinal)];
         checks.AddIfAny(
             "FAILED_DAEMON",
             HealthSeverity.HealthWarn,
-            [.. failed.Select(name => Describe(name, input.LastWords[name]))],
+            [.. failed.Select(name => FormatExitDetail(name, input.ExitReports[name]))],
             n => $"{n} failed daemon(s): {string.Join(", ", failed)}");
     }
 
-    /// <summary>The command that shows a daemon's log, such as "journalctl -u cairn-osd@3".</summary>
-    public static string Journal(string daemon) => $"journalctl -u {Unit(daemon)}";
+    /// <summary>Returns the command that shows a daemon's log, such as "journalctl -u cairn-osd@3".</summary>
+    public static string GetJournalCommand(string daemon) => $"journalctl -u {GetUnitName(daemon)}";
 
-    private static string Describe(string name, LastWord word)
+    private static string FormatExitDetail(string name, ExitReport report)
     {
-        string at = DateTimeOffset.FromUnixTimeMilliseconds(word.AtUnixMs).ToString("yyyy-MM-dd HH:mm:ss", CultureInfo.InvariantCulture);
-        string start = $"systemctl reset-failed {Unit(name)}; systemctl start {Unit(name)}";
-        return $"{name} ended at {at} UTC: {word.Reason}. When that is mended, on its host: {start}";
+        string at = DateTimeOffset.FromUnixTimeMilliseconds(report.AtUnixMs).ToString("s", CultureInfo.InvariantCulture);
+        string start = $"systemctl reset-failed {GetUnitName(name)}; systemctl start {GetUnitName(name)}";
+        return $"{name} exited at {at}Z: {report.Reason}. After fixing the cause, run this on its host: {start}";
     }
 
-    private static string Unit(string daemon) => $"cairn-{daemon.Replace('.', '@')}";
+    private static string GetUnitName(string daemon) => $"cairn-{daemon.Replace('.', '@')}";
 
-    private static bool IsGone(HealthInput input, string name, LastWord word)
+    private static bool IsStillDown(HealthInput input, string name, ExitReport report)
     {
         string id = name[(name.IndexOf('.', StringComparison.Ordinal) + 1)..];
         if (name.StartsWith("mon.", StringComparison.Ordinal))
@@ -42,6 +43,6 @@ internal static class FailedDaemonHealth
         }
 
         OsdId osd = new(int.Parse(id, CultureInfo.InvariantCulture));
-        return input.Map.Osd(osd) is { Up: false, Destroyed: false } state && word.Epoch >= state.UpFrom;
+        return input.Map.GetOsd(osd) is { Up: false, Destroyed: false } state && report.Epoch >= state.UpFrom;
     }
 }

@@ -4,8 +4,8 @@ using Cairn.Maps.Stats;
 namespace Cairn.Monitor.State.Health;
 
 /// <summary>
-/// All codes that health can raise, and how bad each is at first: whoever is to be alarmed has to know them before they are raised. That of
-/// a client's certificate is missing, since only this client hears of it.
+/// All health codes with their initial severities. Alerting needs to know them before they are raised. The code for a client's certificate
+/// is omitted, because it is reported only to that client.
 /// </summary>
 public static class HealthCodes
 {

@@ -5,24 +5,27 @@ using Cairn.Monitor.State.Records;
 namespace Cairn.Monitor.State.Health;
 
 /// <summary>
-/// Since when each check is raised, and which begin and end. Every monitor follows the leader's reports, so that the next leader knows the
-/// times; after a restart it has them from the cluster's log.
+/// Tracks when each health check was raised, and detects checks that are raised or cleared. Every monitor follows the leader's reports, so
+/// that the next leader knows the start times. After a restart, they are restored from the cluster log.
 /// </summary>
 public sealed class HealthHistory
 {
-    /// <summary>When each check of the newest report began, noted or not. A check that ends and comes back gets a new time.</summary>
+    /// <summary>
+    /// The start time of each check in the latest report, whether or not it was recorded. A check that clears and is raised again gets a
+    /// new time.
+    /// </summary>
     private ImmutableDictionary<string, long> _since = ImmutableDictionary<string, long>.Empty;
 
     private ImmutableSortedDictionary<string, HealthCheck> _raised =
         ImmutableSortedDictionary.Create<string, HealthCheck>(StringComparer.Ordinal);
 
-    /// <summary>Fills in when each check was raised. A check that was in no earlier report counts from now.</summary>
-    /// <param name="log">The source of the times for a new leader, which has not heard all reports yet.</param>
-    public void Stamp(HealthReport report, long nowUnixMs, ClusterLog log)
+    /// <summary>Fills in the time at which each check was raised. A check that was not in an earlier report starts now.</summary>
+    /// <param name="log">The source of the start times for a new leader, which has not received all reports yet.</param>
+    public void SetStartTimes(HealthReport report, long nowUnixMs, ClusterLog log)
     {
-        if (report.IsHearsay)
+        if (report.IsProvisional)
         {
-            _since = log.Standing.Where(h => !_since.ContainsKey(h.Code))
+            _since = log.RaisedChecks.Where(h => !_since.ContainsKey(h.Code))
                 .Aggregate(_since, static (since, h) => since.SetItem(h.Code, h.SinceUnixMs));
         }
 
@@ -31,34 +34,34 @@ public sealed class HealthHistory
             check.SinceUnixMs = _since.GetValueOrDefault(check.Code, nowUnixMs);
         }
 
-        Follow(report);
+        UpdateStartTimes(report);
     }
 
     /// <summary>
-    /// Records the newest report, which must have its times. A check that a new leader does not see yet is assumed to still hold.
+    /// Records the latest report, whose start times must be set. A check that a new leader cannot see yet is assumed to be still raised.
     /// </summary>
     /// <returns>The changes since the previous report, sorted by code.</returns>
-    public ImmutableArray<HealthChange> Note(HealthReport report)
+    public ImmutableArray<HealthChange> Record(HealthReport report)
     {
-        Follow(report);
+        UpdateStartTimes(report);
         var raised = report.Checks.ToImmutableSortedDictionary(static c => c.Code, static c => c, StringComparer.Ordinal);
         var changes = ImmutableArray.CreateBuilder<HealthChange>();
         foreach (string code in _raised.Keys.Union(raised.Keys, StringComparer.Ordinal).Order(StringComparer.Ordinal))
         {
             HealthCheck? before = _raised.GetValueOrDefault(code);
-            HealthCheck? now = raised.GetValueOrDefault(code);
-            if (now is null && report.IsHearsay)
+            HealthCheck? after = raised.GetValueOrDefault(code);
+            if (after is null && report.IsProvisional)
             {
                 raised = raised.Add(code, before!);
             }
-            else if (before is not null && now is not null && before.SinceUnixMs < now.SinceUnixMs)
+            else if (before is not null && after is not null && before.SinceUnixMs < after.SinceUnixMs)
             {
                 changes.Add(new HealthChange(before, null));
-                changes.Add(new HealthChange(null, now));
+                changes.Add(new HealthChange(null, after));
             }
-            else if (before?.Summary != now?.Summary || before?.Severity != now?.Severity)
+            else if (before?.Summary != after?.Summary || before?.Severity != after?.Severity)
             {
-                changes.Add(new HealthChange(before, now));
+                changes.Add(new HealthChange(before, after));
             }
         }
 
@@ -68,9 +71,9 @@ public sealed class HealthHistory
 
     public bool IsHealthy => _raised.IsEmpty;
 
-    private void Follow(HealthReport report) => _since = (report.IsHearsay ? _since : _since.Clear())
+    private void UpdateStartTimes(HealthReport report) => _since = (report.IsProvisional ? _since : _since.Clear())
         .SetItems(report.Checks.Select(static c => KeyValuePair.Create(c.Code, c.SinceUnixMs)));
 }
 
-/// <summary>A check that begins (Before is null), ends (Now is null), or changes its summary or severity.</summary>
-public sealed record HealthChange(HealthCheck? Before, HealthCheck? Now);
+/// <summary>A check that was raised (Before is null), was cleared (After is null), or changed its summary or severity.</summary>
+public sealed record HealthChange(HealthCheck? Before, HealthCheck? After);

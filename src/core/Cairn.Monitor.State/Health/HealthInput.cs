@@ -6,14 +6,14 @@ using Cairn.Monitor.State.Stats;
 
 namespace Cairn.Monitor.State.Health;
 
-/// <summary>Everything that the health checks look at.</summary>
+/// <summary>The input to the health checks.</summary>
 /// <param name="Map">The newest map.</param>
-/// <param name="Pgs">Every PG of the map.</param>
-/// <param name="Monitors">Names of all monitors.</param>
+/// <param name="Pgs">Returns a view of every PG in the map.</param>
+/// <param name="Monitors">The names of all monitors.</param>
 /// <param name="MonitorsInQuorum">The names of the monitors that the leader can reach, including itself.</param>
-/// <param name="PoolSizeDefault"><c>osd_pool_default_size</c>: with fewer OSDs a default pool can't have all its copies.</param>
+/// <param name="DefaultPoolSize"><c>osd_pool_default_size</c>. With fewer OSDs, a default pool cannot place all of its replicas.</param>
 /// <param name="LeaderForMs">
-/// How long this monitor has been the leader. A new leader has not heard from every PG yet, which is no sign of trouble.
+/// How long this monitor has been the leader. A new leader has not received reports for every PG yet, which does not indicate a problem.
 /// </param>
 public sealed record HealthInput(
     MonitorState State,
@@ -22,36 +22,36 @@ public sealed record HealthInput(
     ClusterStats Stats,
     IReadOnlyList<string> Monitors,
     IReadOnlyList<string> MonitorsInQuorum,
-    int PoolSizeDefault,
+    int DefaultPoolSize,
     long LeaderForMs)
 {
     /// <summary>How far the other monitors' wall clocks are ahead of the leader's, by name.</summary>
-    public IReadOnlyDictionary<string, long> MonitorsAheadMs { get; init; } = ImmutableDictionary<string, long>.Empty;
+    public IReadOnlyDictionary<string, long> MonitorClockSkewMs { get; init; } = ImmutableDictionary<string, long>.Empty;
 
     /// <summary><c>mon_clock_drift_allowed</c>.</summary>
     public long ClockDriftAllowedMs { get; init; } = 50; // Ceph's default.
 
-    /// <summary><c>mon_max_pg_per_osd</c>; 0: there is no limit.</summary>
-    public uint PgsPerOsdMax { get; init; }
+    /// <summary><c>mon_max_pg_per_osd</c>, or 0 for no limit.</summary>
+    public uint MaxPgsPerOsd { get; init; }
 
-    /// <summary>The time on the leader's wall clock, for certificates and for people.</summary>
+    /// <summary>The time on the leader's wall clock, for certificate checks and for display.</summary>
     public long NowUnixMs { get; init; }
 
-    /// <summary>What each monitor reported about itself, by name.</summary>
+    /// <summary>The statistics that each monitor reported, by name.</summary>
     public IReadOnlyDictionary<string, MonitorStat> MonitorStats { get; init; } = ImmutableSortedDictionary<string, MonitorStat>.Empty;
 
-    /// <summary>Why each daemon exited, by daemon name such as "osd.3".</summary>
-    public IReadOnlyDictionary<string, LastWord> LastWords { get; init; } = ImmutableSortedDictionary<string, LastWord>.Empty;
+    /// <summary>The exit reason of each daemon, by daemon name such as "osd.3".</summary>
+    public IReadOnlyDictionary<string, ExitReport> ExitReports { get; init; } = ImmutableSortedDictionary<string, ExitReport>.Empty;
 
-    /// <summary>The client that asks, and when its certificate expires. Null if there is no caller or it is not known.</summary>
+    /// <summary>The requesting client and the expiry of its certificate, or null if they are unknown.</summary>
     public (string Name, long EndsUnixMs)? Caller { get; init; }
 
-    /// <summary>Why each joining monitor is not a member yet, by name.</summary>
-    public IReadOnlyDictionary<string, string> WhyNotJoined { get; init; } = ImmutableSortedDictionary<string, string>.Empty;
+    /// <summary>The reason why each joining monitor is not a member yet, by name.</summary>
+    public IReadOnlyDictionary<string, string> JoinPendingReasons { get; init; } = ImmutableSortedDictionary<string, string>.Empty;
 
-    /// <summary>The different versions that daemons run, with the daemons' names, if they have been mixed for a long time.</summary>
+    /// <summary>The versions that daemons run, with the names of the daemons, if they have been mixed for a long time.</summary>
     public IReadOnlyList<string> Versions { get; init; } = [];
 
-    /// <summary>The maps that OSDs know and the monitors have lost; null if there are none.</summary>
-    public LostPast? LostPast { get; init; }
+    /// <summary>The maps that OSDs have but the monitors have lost, or null if there are none.</summary>
+    public LostHistory? LostHistory { get; init; }
 }

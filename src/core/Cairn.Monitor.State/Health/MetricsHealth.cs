@@ -3,10 +3,10 @@ using Cairn.Maps.Stats;
 
 namespace Cairn.Monitor.State.Health;
 
-/// <summary>Reports daemons that work, but can't serve their metrics. In Prometheus they look dead.</summary>
+/// <summary>Reports daemons that are working but cannot serve their metrics, so that they appear down in Prometheus.</summary>
 internal static class MetricsHealth
 {
-    public static void Check(HealthInput input, HealthChecks checks) => checks.AddIfAny(
+    public static void Check(HealthInput input, HealthCheckCollector checks) => checks.AddIfAny(
         "DAEMON_METRICS_CLOSED",
         HealthSeverity.HealthWarn,
         [
@@ -14,7 +14,7 @@ internal static class MetricsHealth
                 .Concat(input.Stats.Osds.Where(s => input.Map.IsUp(new OsdId(s.Osd)))
                     .Select(static s => (Name: $"osd.{s.Osd}", Why: s.MetricsProblem)))
                 .Where(static d => d.Why.Length > 0)
-                .Select(static d => $"{d.Name}: {d.Why}; another address: 'cairn config set {d.Name} metrics_addr HOST:PORT'"),
+                .Select(static d => $"{d.Name}: {d.Why}; choose another address with 'cairn config set {d.Name} metrics_addr HOST:PORT'"),
         ],
-        static n => $"{n} daemon(s) can't serve metrics");
+        static n => $"{n} daemon(s) cannot serve metrics");
 }

@@ -4,56 +4,57 @@ using Cairn.Maps.Stats;
 
 namespace Cairn.Monitor.State.Health;
 
-/// <summary>Reports OSDs that are down, full, slow or failing, and flags that hold the cluster back.</summary>
+/// <summary>Reports OSDs that are down, full, slow or failing, and flags that restrict normal cluster operation.</summary>
 internal static class OsdHealth
 {
     // Ceph's mon_osd_warn_num_repaired: a disk that often needs repair is about to fail.
-    private const ulong ReadErrorsWarn = 10;
+    private const ulong ReadErrorWarningThreshold = 10;
 
-    private const OsdMapFlags WorthAWarning = OsdMapFlags.NoOut | OsdMapFlags.NoDown
+    private const OsdMapFlags WarningFlags = OsdMapFlags.NoOut | OsdMapFlags.NoDown
         | OsdMapFlags.NoUp | OsdMapFlags.NoIn | OsdMapFlags.NoRecover
         | OsdMapFlags.NoBackfill | OsdMapFlags.NoRebalance | OsdMapFlags.NoScrub
             | OsdMapFlags.NoDeepScrub | OsdMapFlags.Pause | OsdMapFlags.Full;
 
-    public static void Check(HealthInput input, HealthChecks checks)
+    public static void Check(HealthInput input, HealthCheckCollector checks)
     {
-        CheckDown(input.Map, checks);
-        CheckSpace(input, checks);
-        CheckReports(input, checks);
-        OsdMapFlags flags = input.Map.Flags & WorthAWarning;
+        CheckDownOsds(input.Map, checks);
+        CheckFullOsds(input, checks);
+        CheckSlowOpsAndRepairs(input, checks);
+        OsdMapFlags flags = input.Map.Flags & WarningFlags;
         checks.AddIfAny(
             "OSDMAP_FLAGS",
             HealthSeverity.HealthWarn,
-            [.. FlagNames.Of(flags)],
-            _ => $"{FlagNames.Join(flags)} flag(s) set");
+            [.. OsdMapFlagNames.GetNames(flags)],
+            _ => $"{OsdMapFlagNames.Format(flags)} flag(s) set");
         int osds = input.Map.Osds.Count(o => o is { Destroyed: false });
-        if (osds < input.PoolSizeDefault)
+        if (osds < input.DefaultPoolSize)
         {
             checks.Add(
-                "TOO_FEW_OSDS", HealthSeverity.HealthWarn, $"OSD count {osds} < osd_pool_default_size {input.PoolSizeDefault}", 1, []);
+                "TOO_FEW_OSDS", HealthSeverity.HealthWarn, $"OSD count {osds} < osd_pool_default_size {input.DefaultPoolSize}", 1, []);
         }
     }
 
-    /// <summary>The fraction of an OSD's capacity that is no longer available.</summary>
-    public static double UsedShare(OsdStat stat) =>
+    /// <summary>Returns the fraction of an OSD's capacity that is not available.</summary>
+    public static double GetUsedRatio(OsdStat stat) =>
         (double)(stat.CapacityBytes - Math.Min(stat.AvailableBytes, stat.CapacityBytes)) / stat.CapacityBytes;
 
-    // As in Ceph, an OSD that is out is not reported: the cluster has already given up on it.
-    private static void CheckDown(OsdMap map, HealthChecks checks)
+    // As in Ceph, an OSD that is out is not reported, because the cluster no longer depends on it.
+    private static void CheckDownOsds(OsdMap map, HealthCheckCollector checks)
     {
         List<string> down = [];
         for (int i = 0; i < map.Osds.Length; i++)
         {
             if (map.Osds[i] is { Up: false, In: true })
             {
-                down.Add($"osd.{i} ({OsdPlace.Of(map, i)}) is down: '{FailedDaemonHealth.Journal($"osd.{i}")}' on its host says why");
+                down.Add($"osd.{i} ({OsdLocationFormatter.Format(map, i)}) is down; "
+                    + $"check '{FailedDaemonHealth.GetJournalCommand($"osd.{i}")}' on its host");
             }
         }
 
         checks.AddIfAny("OSD_DOWN", HealthSeverity.HealthWarn, down, n => $"{n} osds down");
     }
 
-    private static void CheckSpace(HealthInput input, HealthChecks checks)
+    private static void CheckFullOsds(HealthInput input, HealthCheckCollector checks)
     {
         List<string> nearfull = [], backfillfull = [], full = [];
         foreach (OsdStat stat in input.Stats.Osds)
@@ -63,7 +64,7 @@ internal static class OsdHealth
                 continue;
             }
 
-            double used = UsedShare(stat);
+            double used = GetUsedRatio(stat);
             List<string>? list = stat.Full || used >= input.Map.FullRatio ? full
                 : used >= input.Map.BackfillfullRatio ? backfillfull
                 : used >= input.Map.NearfullRatio ? nearfull
@@ -76,7 +77,7 @@ internal static class OsdHealth
         checks.AddIfAny("OSD_NEARFULL", HealthSeverity.HealthWarn, nearfull, n => $"{n} nearfull osd(s)");
     }
 
-    private static void CheckReports(HealthInput input, HealthChecks checks)
+    private static void CheckSlowOpsAndRepairs(HealthInput input, HealthCheckCollector checks)
     {
         OsdStat[] up = [.. input.Stats.Osds.Where(s => input.Map.IsUp(new OsdId(s.Osd)))];
         OsdStat[] slow = [.. up.Where(s => s.SlowOps > 0)];
@@ -95,7 +96,7 @@ internal static class OsdHealth
         checks.AddIfAny(
             "OSD_TOO_MANY_REPAIRS",
             HealthSeverity.HealthWarn,
-            [.. up.Where(s => s.ReadErrors > ReadErrorsWarn).Select(s => $"osd.{s.Osd} had {s.ReadErrors} reads repaired")],
-            n => $"too many repaired reads on {n} OSDs");
+            [.. up.Where(s => s.ReadErrors > ReadErrorWarningThreshold).Select(s => $"osd.{s.Osd} had {s.ReadErrors} reads repaired")],
+            n => $"too many repaired reads on {n} OSD(s)");
     }
 }

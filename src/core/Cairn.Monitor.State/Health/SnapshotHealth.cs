@@ -7,24 +7,24 @@ namespace Cairn.Monitor.State.Health;
 
 internal static class SnapshotHealth
 {
-    /// <summary>Each snapshot takes about four bytes in every full map, and an unbounded schedule adds them without end.</summary>
-    private const int ManyFrom = 100_000;
+    /// <summary>Each snapshot takes about four bytes in every full map, and an unbounded schedule keeps adding them.</summary>
+    private const int WarningThreshold = 100_000;
 
-    private const int NamedMax = 10;
+    private const int MaxListed = 10;
 
-    public static void Check(HealthInput input, HealthChecks checks)
+    public static void Check(HealthInput input, HealthCheckCollector checks)
     {
         long count = input.Map.Snapshots.Values.Sum(static s => (long)s.Count);
-        if (count > ManyFrom)
+        if (count > WarningThreshold)
         {
             IEnumerable<KeyValuePair<NamespaceId, SnapshotSet>> most =
-                input.Map.Snapshots.OrderByDescending(static s => s.Value.Count).Take(NamedMax);
+                input.Map.Snapshots.OrderByDescending(static s => s.Value.Count).Take(MaxListed);
             checks.Add(
                 "SNAPSHOTS_MANY",
                 HealthSeverity.HealthWarn,
-                $"{count} snapshots: remove those that nobody needs",
+                $"too many snapshots ({count}); remove those that are no longer needed",
                 (ulong)count,
-                [.. most.Select(s => $"{NamespaceChecks.Describe(input.Map, s.Key)} has {s.Value.Count}")]);
+                [.. most.Select(s => $"{NamespaceValidator.FormatName(input.Map, s.Key)} has {s.Value.Count} snapshot(s)")]);
         }
     }
 }

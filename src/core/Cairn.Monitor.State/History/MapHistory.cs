@@ -5,19 +5,19 @@ using Cairn.Maps;
 namespace Cairn.Monitor.State.History;
 
 /// <summary>
-/// The maps of the past that monitors keep: one full map, and the incrementals from there to the newest, as bytes ready to send.
+/// The past maps that the monitors retain: one full map and the incrementals from it to the latest epoch, encoded and ready to send.
 /// </summary>
-/// <remarks>An OSD that was away, and PGs that rebuild past intervals, need every epoch since they were last clean.</remarks>
+/// <remarks>An OSD that was down, and PGs that rebuild their past intervals, need every epoch since they were last clean.</remarks>
 public sealed record MapHistory
 {
-    /// <summary>Kept in any case.</summary>
-    public const int EpochsMin = 500;
+    /// <summary>The number of epochs that are always retained.</summary>
+    public const int MinEpochs = 500;
 
-    /// <summary>The history is capped at this many epochs, however long PGs stay unclean. Each takes about 200 bytes.</summary>
-    public const int EpochsMax = 20_000;
+    /// <summary>The maximum number of epochs retained, no matter how long PGs stay unclean. Each takes about 200 bytes.</summary>
+    public const int MaxEpochs = 20_000;
 
     // Trimming rebuilds the oldest full map by applying each trimmed incremental, so it is done in batches.
-    private const int LumpEpochs = 100;
+    private const int TrimBatchEpochs = 100;
 
     public static MapHistory Empty { get; } = new();
 
@@ -32,7 +32,7 @@ public sealed record MapHistory
 
     public IEnumerable<ReadOnlyMemory<byte>> AllDeltas => Deltas;
 
-    public static MapHistory StartingAt(OsdMap map) => new() { Oldest = map.Epoch, OldestFull = map.Encode() };
+    public static MapHistory Create(OsdMap map) => new() { Oldest = map.Epoch, OldestFull = map.Encode() };
 
     public static (MapHistory History, OsdMap Newest) Restore(ReadOnlyMemory<byte> oldestFull, IEnumerable<ReadOnlyMemory<byte>> deltas)
     {
@@ -41,14 +41,14 @@ public sealed record MapHistory
         return (history, history.Replay(map, history.Newest));
     }
 
-    /// <summary>Adds the step from <paramref name="before"/> to <paramref name="after"/>.</summary>
-    public MapHistory Advance(OsdMap before, OsdMap after)
+    /// <summary>Appends the incremental from <paramref name="before"/> to <paramref name="after"/>.</summary>
+    public MapHistory Append(OsdMap before, OsdMap after)
     {
         Invariant.Require(before.Epoch == Newest && after.Epoch == before.Epoch.Next);
-        return this with { Deltas = Deltas.Add(OsdMapIncremental.Between(before, after).Encode()) };
+        return this with { Deltas = Deltas.Add(OsdMapIncremental.FromDiff(before, after).Encode()) };
     }
 
-    /// <summary>The incremental that makes <paramref name="epoch"/>; false if it is not kept.</summary>
+    /// <summary>Gets the incremental that produces <paramref name="epoch"/>. Returns false if it is not retained.</summary>
     public bool TryGetDelta(Epoch epoch, out ReadOnlyMemory<byte> delta)
     {
         bool kept = epoch > Oldest && epoch <= Newest;
@@ -56,25 +56,25 @@ public sealed record MapHistory
         return kept;
     }
 
-    /// <summary>The map of a kept epoch; null if it is not kept.</summary>
-    public OsdMap? Rebuild(Epoch epoch) =>
+    /// <summary>Rebuilds the map of an epoch, or returns null if that epoch is not retained.</summary>
+    public OsdMap? RebuildMap(Epoch epoch) =>
         Oldest > Epoch.None && epoch >= Oldest && epoch <= Newest ? Replay(OsdMap.Decode(OldestFull.Span), epoch) : null;
 
-    /// <summary>Forgets what lies before <paramref name="oldest"/>, but never the newest <see cref="EpochsMin"/>.</summary>
+    /// <summary>Trims the epochs before <paramref name="oldest"/>, but never the latest <see cref="MinEpochs"/>.</summary>
     public MapHistory TrimTo(Epoch oldest)
     {
-        uint latest = Newest.Value > EpochsMin ? Newest.Value - EpochsMin : 0;
+        uint latest = Newest.Value > MinEpochs ? Newest.Value - MinEpochs : 0;
         Epoch to = new(Math.Min(oldest.Value, latest));
-        return to > Oldest ? Cut(to) : this;
+        return to > Oldest ? Truncate(to) : this;
     }
 
     /// <summary>Trims the oldest epochs if there are too many.</summary>
-    public MapHistory Bounded() => Deltas.Count > EpochsMax + LumpEpochs ? Cut(new Epoch(Newest.Value - EpochsMax)) : this;
+    public MapHistory TrimToLimit() => Deltas.Count > MaxEpochs + TrimBatchEpochs ? Truncate(new Epoch(Newest.Value - MaxEpochs)) : this;
 
-    private MapHistory Cut(Epoch to) => new()
+    private MapHistory Truncate(Epoch to) => new()
     {
         Oldest = to,
-        OldestFull = Rebuild(to)!.Encode(),
+        OldestFull = RebuildMap(to)!.Encode(),
         Deltas = Deltas.RemoveRange(0, (int)(to.Value - Oldest.Value)),
     };
 

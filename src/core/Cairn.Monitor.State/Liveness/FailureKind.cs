@@ -1,17 +1,17 @@
 namespace Cairn.Monitor.State.Liveness;
 
-/// <summary>What a reporter saw of a peer.</summary>
+/// <summary>What a reporter observed about a peer.</summary>
 public enum FailureKind
 {
-    /// <summary>No answer to heartbeats.</summary>
-    NoAnswer,
+    /// <summary>The peer does not reply to heartbeats.</summary>
+    NoResponse,
 
-    /// <summary>Connections are refused: the host answers, and says that the process is gone.</summary>
-    ProcessGone,
+    /// <summary>Connections are refused: the host is reachable, but the process is not running.</summary>
+    ConnectionRefused,
 
-    /// <summary>The reporter says that connections are refused, and the leader's own was refused as well.</summary>
-    ProcessSeenGone,
+    /// <summary>The reporter's connections are refused, and so was the leader's own attempt.</summary>
+    ExitConfirmed,
 
-    /// <summary>The peer answers again.</summary>
+    /// <summary>The peer is replying again.</summary>
     StillAlive,
 }

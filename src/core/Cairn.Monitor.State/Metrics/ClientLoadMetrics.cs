@@ -5,23 +5,25 @@ using Cairn.Monitor.State.Health;
 namespace Cairn.Monitor.State.Metrics;
 
 /// <summary>
-/// Exports the load of the busiest clients. It takes only a few, because every series ever seen costs Prometheus resources.
+/// Exports the load of the busiest clients. Only a few are exported, because every series that Prometheus has ever seen consumes resources.
 /// </summary>
 internal static class ClientLoadMetrics
 {
-    private const int ClientsMax = 20;
+    private const int MaxClients = 20;
 
     public static void AddTo(MetricPage page, HealthInput input, long nowMs)
     {
-        MetricFamily ops = page.Gauge("cairn_client_ops_per_second", "Operations of the busiest clients; without a name, of all others.");
-        MetricFamily bytes = page.Gauge("cairn_client_bytes_per_second", "The bytes that they read and write.");
-        foreach (ClientLoad load in LoadSums.Busiest(input.Stats.Loads(input.Map, nowMs).SelectMany(static o => o.Load), ClientsMax))
+        MetricFamily ops = page.AddGauge("cairn_client_ops_per_second",
+            "Operations per second of the busiest clients. The series without a client name covers all others.");
+        MetricFamily bytes = page.AddGauge("cairn_client_bytes_per_second", "Bytes per second read and written by the busiest clients.");
+        foreach (ClientLoad load in ClientLoadAggregator.GetTopClients(
+            input.Stats.GetClientLoads(input.Map, nowMs).SelectMany(static o => o.Load), MaxClients))
         {
-            (string, string)[] who = [("client", load.Client), ("host", load.Host), ("pool_id", $"{load.Pool}")];
-            ops.Add(load.ReadOps, [.. who, ("type", "read")]);
-            ops.Add(load.WriteOps, [.. who, ("type", "write")]);
-            bytes.Add(load.ReadBytes, [.. who, ("type", "read")]);
-            bytes.Add(load.WriteBytes, [.. who, ("type", "write")]);
+            (string, string)[] labels = [("client", load.Client), ("host", load.Host), ("pool_id", $"{load.Pool}")];
+            ops.Add(load.ReadOps, [.. labels, ("type", "read")]);
+            ops.Add(load.WriteOps, [.. labels, ("type", "write")]);
+            bytes.Add(load.ReadBytes, [.. labels, ("type", "read")]);
+            bytes.Add(load.WriteBytes, [.. labels, ("type", "write")]);
         }
     }
 }

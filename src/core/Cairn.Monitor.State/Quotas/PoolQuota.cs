@@ -3,16 +3,16 @@ using Cairn.Monitor.State.Stats;
 
 namespace Cairn.Monitor.State.Quotas;
 
-/// <summary>Compares what a pool holds with its quota.</summary>
+/// <summary>Compares a pool's usage with its quota.</summary>
 internal static class PoolQuota
 {
     public static bool IsSet(Pool pool) => pool.QuotaMaxBytes > 0 || pool.QuotaMaxObjects > 0;
 
-    /// <summary>Describes the quota that is used up, or returns null if none is.</summary>
-    public static string? WhyFull(Pool pool, PgSummary sum) =>
-        pool.QuotaMaxBytes > 0 && sum.Bytes >= pool.QuotaMaxBytes
-            ? $"pool '{pool.Name}' holds {sum.Bytes} bytes of a quota of {pool.QuotaMaxBytes}"
-        : pool.QuotaMaxObjects > 0 && sum.Objects >= pool.QuotaMaxObjects
-            ? $"pool '{pool.Name}' holds {sum.Objects} objects of a quota of {pool.QuotaMaxObjects}"
+    /// <summary>Describes the quota that has been reached, or returns null if none has.</summary>
+    public static string? GetFullReason(Pool pool, PgSummary summary) =>
+        pool.QuotaMaxBytes > 0 && summary.Bytes >= pool.QuotaMaxBytes
+            ? $"pool '{pool.Name}' has reached its quota: {summary.Bytes} of {pool.QuotaMaxBytes} bytes used"
+        : pool.QuotaMaxObjects > 0 && summary.Objects >= pool.QuotaMaxObjects
+            ? $"pool '{pool.Name}' has reached its quota: {summary.Objects} of {pool.QuotaMaxObjects} objects used"
         : null;
 }

@@ -5,12 +5,12 @@ using Cairn.Maps.Stats;
 namespace Cairn.Monitor.State.Records;
 
 /// <summary>
-/// The cluster's log: who had what done, and since when its health is what it is. It is part of the state, so that every monitor has the
-/// same, and one that joins has all of it.
+/// The cluster log, which records who ran which command and when the health changed. It is part of the replicated state, so all monitors
+/// have the same log, including one that has just joined.
 /// </summary>
 /// <remarks>
-/// The log is bounded. It first drops the oldest records of the most frequent kind. Ten thousand volumes that are attached each night must
-/// not push out the record of who removed an OSD last month.
+/// The log is bounded, and the oldest records of the most frequent kind are dropped first. Ten thousand volumes that are attached each
+/// night must not displace the record of who removed an OSD last month.
 /// </remarks>
 public sealed record ClusterLog
 {
@@ -25,47 +25,47 @@ public sealed record ClusterLog
     private long Bytes { get; init; }
 
     /// <summary>The newest record of each health check that is currently raised.</summary>
-    public IEnumerable<HealthRecord> Standing =>
+    public IEnumerable<HealthRecord> RaisedChecks =>
         Topics.Values.Select(static t => t.Newest.Health).Where(static h => h is { Severity: not HealthSeverity.HealthOk });
 
-    public IEnumerable<ClusterRecord> InOrder() => Topics.Values.SelectMany(static t => t.Records).OrderBy(static r => r.Number);
+    public IEnumerable<ClusterRecord> GetRecords() => Topics.Values.SelectMany(static t => t.Records).OrderBy(static r => r.Number);
 
-    /// <summary>The records that match a filter, oldest first.</summary>
+    /// <summary>Returns the records that match a filter, oldest first.</summary>
     public IReadOnlyList<ClusterRecord> Find(RecordFilter filter)
     {
-        IEnumerable<ClusterRecord> found = InOrder().Where(r => RecordSearch.IsWanted(r, filter));
+        IEnumerable<ClusterRecord> found = GetRecords().Where(r => ClusterRecordMatcher.Matches(r, filter));
         return [.. filter.Last == 0 ? found : found.TakeLast((int)Math.Min(filter.Last, int.MaxValue))];
     }
 
-    /// <summary>Up to the given number of a health check's newest records, oldest first.</summary>
-    internal IReadOnlyList<ClusterRecord> LastOf(string code, int count)
+    /// <summary>Returns up to the given number of a health check's newest records, oldest first.</summary>
+    internal IReadOnlyList<ClusterRecord> GetLatestHealthRecords(string code, int count)
     {
         ImmutableList<ClusterRecord> all = Topics.GetValueOrDefault(code, LogTopic.Empty).Records;
         return all.GetRange(Math.Max(0, all.Count - count), Math.Min(all.Count, count));
     }
 
     /// <param name="record">The record to add. This method assigns its number.</param>
-    internal ClusterLog With(ClusterRecord record)
+    internal ClusterLog Append(ClusterRecord record)
     {
         record.Number = Newest + 1;
         return Add(record);
     }
 
     /// <summary>Trims the records that are too old or exceed the size limit.</summary>
-    internal ClusterLog Within(long bytesMax, long ageMaxMs, long clockMs)
+    internal ClusterLog Trim(long maxBytes, long maxAgeMs, long clockMs)
     {
         ClusterLog log = this;
         foreach (string name in Topics.Keys)
         {
-            while (log.Topics.TryGetValue(name, out LogTopic? topic) && topic.MayForget && clockMs - topic.Oldest.ClockMs > ageMaxMs)
+            while (log.Topics.TryGetValue(name, out LogTopic? topic) && topic.CanTrim && clockMs - topic.Oldest.ClockMs > maxAgeMs)
             {
-                log = log.WithoutOldestOf(name);
+                log = log.WithoutOldest(name);
             }
         }
 
-        while (log.Bytes > bytesMax && log.FindLargest() is { } largest)
+        while (log.Bytes > maxBytes && log.FindLargestTopic() is { } largest)
         {
-            log = log.WithoutOldestOf(largest);
+            log = log.WithoutOldest(largest);
         }
 
         return log;
@@ -74,20 +74,20 @@ public sealed record ClusterLog
     internal static ClusterLog Restore(IEnumerable<ClusterRecord> records, ulong newest) =>
         records.Aggregate(Empty, static (log, record) => log.Add(record)) with { Newest = newest };
 
-    private static string TopicOf(ClusterRecord record) => record.Health?.Code ?? $"command {record.Command?.Action}";
+    private static string GetTopic(ClusterRecord record) => record.Health?.Code ?? $"command {record.Command?.Action}";
 
     private ClusterLog Add(ClusterRecord record)
     {
-        string name = TopicOf(record);
+        string name = GetTopic(record);
         return this with
         {
             Newest = record.Number,
             Bytes = Bytes + record.CalculateSize(),
-            Topics = Topics.SetItem(name, Topics.GetValueOrDefault(name, LogTopic.Empty).With(record)),
+            Topics = Topics.SetItem(name, Topics.GetValueOrDefault(name, LogTopic.Empty).Append(record)),
         };
     }
 
-    private ClusterLog WithoutOldestOf(string name)
+    private ClusterLog WithoutOldest(string name)
     {
         LogTopic topic = Topics[name];
         return this with
@@ -97,6 +97,6 @@ public sealed record ClusterLog
         };
     }
 
-    private string? FindLargest() =>
-        Topics.Where(static t => t.Value.MayForget).OrderByDescending(static t => t.Value.Bytes).Select(static t => t.Key).FirstOrDefault();
+    private string? FindLargestTopic() =>
+        Topics.Where(static t => t.Value.CanTrim).OrderByDescending(static t => t.Value.Bytes).Select(static t => t.Key).FirstOrDefault();
 }

@@ -4,7 +4,7 @@ using Cairn.Maps.Stats;
 
 namespace Cairn.Monitor.State.Records;
 
-/// <summary>The records of one kind of command, or of one health check, oldest first; at least one.</summary>
+/// <summary>The records of one kind of command or of one health check, oldest first. There is at least one.</summary>
 internal sealed record LogTopic(ImmutableList<ClusterRecord> Records, long Bytes)
 {
     public static LogTopic Empty { get; } = new([], 0);
@@ -13,10 +13,13 @@ internal sealed record LogTopic(ImmutableList<ClusterRecord> Records, long Bytes
 
     public ClusterRecord Newest => Records[^1];
 
-    /// <summary>A raised check keeps its newest record, however old. Otherwise it would seem to be raised again.</summary>
-    public bool MayForget => Records.Count > 1 || Newest.Health is null or { Severity: HealthSeverity.HealthOk };
+    /// <summary>
+    /// Whether the oldest record can be trimmed. A raised check keeps its newest record regardless of age; otherwise it would appear to be
+    /// raised again.
+    /// </summary>
+    public bool CanTrim => Records.Count > 1 || Newest.Health is null or { Severity: HealthSeverity.HealthOk };
 
-    public LogTopic With(ClusterRecord record) => new(Records.Add(record), Bytes + record.CalculateSize());
+    public LogTopic Append(ClusterRecord record) => new(Records.Add(record), Bytes + record.CalculateSize());
 
     public LogTopic WithoutOldest() => new(Records.RemoveAt(0), Bytes - Oldest.CalculateSize());
 }

@@ -6,8 +6,8 @@ using Google.Protobuf.Collections;
 namespace Cairn.Monitor.State.Stats;
 
 /// <summary>
-/// What OSDs told the leader of themselves and of their PGs. Volatile and mutable, fed by one thread at a time; lost with the leader, back
-/// in seconds.
+/// The OSD and PG statistics that OSDs have reported to the leader. The state is mutable, in memory only, and updated by one thread at a
+/// time. It is lost on a leader change and rebuilt within seconds.
 /// </summary>
 public sealed class ClusterStats
 {
@@ -17,41 +17,41 @@ public sealed class ClusterStats
     private const string Peering = "peering";
 
     /// <summary>
-    /// A PG that is mapped alone costs several times as much as one of a whole pool. After so many of them more are sure to follow, as
-    /// when a new leader hears of all PGs, or a large pool was made.
+    /// Mapping a single PG costs several times as much per PG as mapping an entire pool. After this many, more are sure to follow, as when
+    /// a new leader receives reports for all PGs or a large pool was created.
     /// </summary>
-    private const int MappedAloneMax = 20_000;
+    private const int MaxIndividualMappings = 20_000;
 
-    private readonly Dictionary<long, PoolReports> _pgs = [];
-    private readonly SortedDictionary<OsdId, Reported> _osds = [];
+    private readonly Dictionary<long, PoolPgStats> _pgs = [];
+    private readonly SortedDictionary<OsdId, CachedReport> _osds = [];
     private readonly Dictionary<long, IoRates> _poolRates = [];
-    private readonly PgStateNames _text = new();
-    private ClusterMapping? _lastPlaces;
-    private int _mappedAlone;
+    private readonly PgStateParser _stateParser = new();
+    private ClusterMapping? _lastMapping;
+    private int _individualMappings;
 
-    private sealed record Reported(OsdStat Stat, long AtMs, IReadOnlyList<ClientLoad> Load);
+    private sealed record CachedReport(OsdStat Stat, long AtMs, IReadOnlyList<ClientLoad> Load);
 
     public IoRates Rates { get; private set; } = new();
 
-    public RecoveryForecast Recovery { get; } = new();
+    public RecoveryEstimator Recovery { get; } = new();
 
     public IEnumerable<OsdStat> Osds => _osds.Values.Select(o => o.Stat);
 
-    public OsdStat? OsdStatOf(OsdId osd) => _osds.GetValueOrDefault(osd)?.Stat;
+    public OsdStat? GetOsdStat(OsdId osd) => _osds.GetValueOrDefault(osd)?.Stat;
 
-    public IoRates? RatesOf(long pool) => _poolRates.GetValueOrDefault(pool);
+    public IoRates? GetPoolRates(long pool) => _poolRates.GetValueOrDefault(pool);
 
-    /// <summary>When the OSD last reported; null if it never has.</summary>
-    public long? ReportedAtMs(OsdId osd) => _osds.GetValueOrDefault(osd)?.AtMs;
+    /// <summary>Returns when the OSD last reported, or null if it never has.</summary>
+    public long? GetLastReportMs(OsdId osd) => _osds.GetValueOrDefault(osd)?.AtMs;
 
-    /// <summary>The client load on each OSD. An OSD that is down or silent is left out, since its last report is out of date.</summary>
-    public IEnumerable<(OsdId Osd, IReadOnlyList<ClientLoad> Load)> Loads(OsdMap map, long nowMs) => _osds
+    /// <summary>Returns the client load on each OSD. Down or silent OSDs are omitted, because their last reports are stale.</summary>
+    public IEnumerable<(OsdId Osd, IReadOnlyList<ClientLoad> Load)> GetClientLoads(OsdMap map, long nowMs) => _osds
         .Where(o => o.Value.Load.Count > 0 && map.IsUp(o.Key) && nowMs - o.Value.AtMs <= LoadLifetimeMs)
         .Select(static o => (o.Key, o.Value.Load));
 
-    /// <summary>The fullest of the OSDs that are in, and the fraction of it in use. The fraction is 0 if no OSD has reported.</summary>
-    public (OsdId Osd, double Used) Fullest(OsdMap map) => Osds
-        .Where(s => s.CapacityBytes > 0 && map.Osd(new OsdId(s.Osd)) is { In: true })
+    /// <summary>Returns the fullest OSD that is in, with its utilization. The utilization is 0 if no OSD has reported.</summary>
+    public (OsdId Osd, double Used) GetFullestOsd(OsdMap map) => Osds
+        .Where(s => s.CapacityBytes > 0 && map.GetOsd(new OsdId(s.Osd)) is { In: true })
         .Select(static s => (Osd: new OsdId(s.Osd), Used: 1 - ((double)s.AvailableBytes / s.CapacityBytes)))
         .DefaultIfEmpty()
         .MaxBy(static o => o.Used);
@@ -66,37 +66,37 @@ public sealed class ClusterStats
     }
 
     /// <summary>Records a report. A report from an earlier incarnation of the OSD is dropped.</summary>
-    public void Report(OsdMap map, OsdStat osd, IReadOnlyList<PgStat> pgs, long nowMs, IReadOnlyList<ClientLoad>? load = null)
+    public void Record(OsdMap map, OsdStat osd, IReadOnlyList<PgStat> pgStats, long nowMs, IReadOnlyList<ClientLoad>? load = null)
     {
         OsdId id = new(osd.Osd);
-        if (map.Osd(id) is not { } state || state.UpFrom.Value > osd.UpFrom)
+        if (map.GetOsd(id) is not { } state || state.UpFrom.Value > osd.UpFrom)
         {
             return;
         }
 
-        _osds[id] = new Reported(osd, nowMs, load ?? []);
-        if (_mappedAlone > MappedAloneMax)
+        _osds[id] = new CachedReport(osd, nowMs, load ?? []);
+        if (_individualMappings > MaxIndividualMappings)
         {
-            (_lastPlaces, _mappedAlone) = (ClusterMapping.Of(map, _lastPlaces), 0);
+            (_lastMapping, _individualMappings) = (ClusterMapping.Compute(map, _lastMapping), 0);
         }
 
-        ClusterMapping? places = _lastPlaces is not null && map.HasCrushAnswersOf(_lastPlaces.Map) ? _lastPlaces : null;
-        foreach (PgStat pg in pgs.Where(pg => pg.ActingPrimary == osd.Osd && pg.ReportedEpoch <= map.Epoch.Value))
+        ClusterMapping? clusterMapping = _lastMapping is not null && map.HasSameCrushInputs(_lastMapping.Map) ? _lastMapping : null;
+        foreach (PgStat pg in pgStats.Where(pg => pg.ActingPrimary == osd.Osd && pg.ReportedEpoch <= map.Epoch.Value))
         {
-            Report(map, places, pg, nowMs);
+            Record(map, clusterMapping, pg, nowMs);
         }
     }
 
-    /// <summary>Forgets PGs and OSDs that the map no longer has.</summary>
+    /// <summary>Removes the PGs and OSDs that are no longer in the map.</summary>
     public void Prune(OsdMap map)
     {
         foreach (long pool in _pgs.Keys.Where(p => !map.Pools.ContainsKey(p)).ToArray())
         {
             _pgs.Remove(pool);
-            Recovery.Forget(pool);
+            Recovery.RemovePool(pool);
         }
 
-        foreach (OsdId osd in _osds.Keys.Where(o => map.Osd(o) is null).ToArray())
+        foreach (OsdId osd in _osds.Keys.Where(o => map.GetOsd(o) is null).ToArray())
         {
             _osds.Remove(osd);
         }
@@ -107,74 +107,78 @@ public sealed class ClusterStats
         }
     }
 
-    /// <summary>Every PG of the map, in order.</summary>
-    /// <param name="places">The mapping of all PGs.</param>
-    /// <param name="nowMs">The time now.</param>
+    /// <summary>Returns a view of every PG in the map, in order.</summary>
+    /// <param name="clusterMapping">The mapping of all PGs.</param>
+    /// <param name="nowMs">The current time.</param>
     /// <param name="staleAfterMs">If a primary is silent for this long, its PGs are shown as stale.</param>
-    public PgView[] Pgs(ClusterMapping places, long nowMs, long staleAfterMs)
+    public PgView[] GetPgViews(ClusterMapping clusterMapping, long nowMs, long staleAfterMs)
     {
-        (_lastPlaces, _mappedAlone) = (places, 0);
-        OsdMap map = places.Map;
-        bool[] vouches = new bool[map.Osds.Length];
-        foreach ((OsdId osd, Reported reported) in _osds.Where(o => o.Key.Value < vouches.Length))
+        (_lastMapping, _individualMappings) = (clusterMapping, 0);
+        OsdMap map = clusterMapping.Map;
+        bool[] isFresh = new bool[map.Osds.Length];
+        foreach ((OsdId osd, CachedReport cachedReport) in _osds.Where(o => o.Key.Value < isFresh.Length))
         {
-            vouches[osd.Value] = nowMs - reported.AtMs <= staleAfterMs;
+            isFresh[osd.Value] = nowMs - cachedReport.AtMs <= staleAfterMs;
         }
 
         var views = new PgView[map.Pools.Values.Sum(static p => p.PgNum)];
         int next = 0;
         foreach (Pool pool in map.Pools.Values)
         {
-            (PoolReports reports, PoolMapping mappings) = (ReportsOf(pool), places[pool.Id]);
+            (PoolPgStats reports, PoolMapping mappings) = (GetReports(pool), clusterMapping[pool.Id]);
             for (uint seed = 0; seed < pool.PgNum; seed++)
             {
                 // Most PGs have not changed since the last call. Reusing their views saves hundreds of thousands of allocations.
                 (PgStat? stat, PgView? view) = (reports.Stats[seed], reports.Views[seed]);
-                PgMapping mapping = view is not null && mappings.IsAt(seed, view.Mapping) ? view.Mapping : mappings[seed];
+                PgMapping mapping = view is not null && mappings.IsUnchanged(seed, view.Mapping) ? view.Mapping : mappings[seed];
                 bool isSame = view is not null && ReferenceEquals(view.Stat, stat) && ReferenceEquals(view.Mapping, mapping);
-                string state = stat is null ? "unknown" : StateOf(map, mapping, stat, vouches, isSame && view!.State != Peering);
+                string state = stat is null
+                    ? "unknown"
+                    : GetEffectivePgState(map, mapping, stat, isFresh, isSame && view!.State != Peering);
                 views[next++] = isSame && view!.State == state ? view
-                    : reports.Views[seed] = new PgView(new PgId(pool.Id, seed), stat, state, _text.Parse(state), mapping);
+                    : reports.Views[seed] = new PgView(new PgId(pool.Id, seed), stat, state, _stateParser.Parse(state), mapping);
             }
         }
 
         return views;
     }
 
-    private PoolReports ReportsOf(Pool pool)
+    private PoolPgStats GetReports(Pool pool)
     {
-        if (!_pgs.TryGetValue(pool.Id, out PoolReports? reports))
+        if (!_pgs.TryGetValue(pool.Id, out PoolPgStats? reports))
         {
-            _pgs[pool.Id] = reports = new PoolReports();
+            _pgs[pool.Id] = reports = new PoolPgStats();
         }
 
-        reports.Reserve(pool.PgNum);
+        reports.EnsureCapacity(pool.PgNum);
         return reports;
     }
 
-    /// <param name="hasAgreed">The sets of this report were found to be those of this mapping before, and need not be read again.</param>
-    private string StateOf(OsdMap map, PgMapping mapping, PgStat stat, bool[] vouches, bool hasAgreed)
+    /// <param name="setsVerified">
+    /// Whether the sets in this report were already verified against this mapping, and need not be compared again.
+    /// </param>
+    private string GetEffectivePgState(OsdMap map, PgMapping mapping, PgStat stat, bool[] isFresh, bool setsVerified)
     {
-        if (!mapping.ActingPrimary.IsReal)
+        if (!mapping.ActingPrimary.IsValid)
         {
-            return _text.Stale(stat.State);
+            return _stateParser.AddStalePrefix(stat.State);
         }
 
         OsdId reporter = new(stat.ActingPrimary);
         bool sameInterval = mapping.ActingPrimary == reporter
-            && (hasAgreed || (Same(mapping.Acting, stat.Acting) && Same(mapping.Up, stat.Up)))
-            && map.Osd(reporter)!.UpFrom.Value <= stat.ReportedEpoch;
+            && (setsVerified || (AreEqual(mapping.Acting, stat.Acting) && AreEqual(mapping.Up, stat.Up)))
+            && map.GetOsd(reporter)!.UpFrom.Value <= stat.ReportedEpoch;
         if (!sameInterval)
         {
             // The interval has changed and the primary has not reported since, so the PG must be peering.
             return Peering;
         }
 
-        return vouches[reporter.Value] ? stat.State : _text.Stale(stat.State);
+        return isFresh[reporter.Value] ? stat.State : _stateParser.AddStalePrefix(stat.State);
     }
 
-    /// <param name="places">They have CRUSH's answers for this map. Null: none such are at hand.</param>
-    private void Report(OsdMap map, ClusterMapping? places, PgStat pg, long nowMs)
+    /// <param name="clusterMapping">A mapping whose CRUSH results are valid for this map, or null if none is available.</param>
+    private void Record(OsdMap map, ClusterMapping? clusterMapping, PgStat pg, long nowMs)
     {
         PgId id = new(pg.Pool, pg.Seed);
         if (!map.Pools.TryGetValue(pg.Pool, out Pool? pool) || pg.Seed >= pool.PgNum)
@@ -182,7 +186,7 @@ public sealed class ClusterStats
             return;
         }
 
-        PoolReports reports = ReportsOf(pool);
+        PoolPgStats reports = GetReports(pool);
         PgStat? before = reports.Stats[pg.Seed];
         bool samePrimary = before?.ActingPrimary == pg.ActingPrimary;
         if (samePrimary)
@@ -195,20 +199,21 @@ public sealed class ClusterStats
         }
         else
         {
-            // Only who leads a PG speaks for it. Mapping takes too long for every report, so just the first one of an OSD is checked. Its
-            // later epochs count for nothing here: a former primary must not keep the next one out by newer and newer ones.
-            PgMapping mapping = places is null ? map.MapPg(id) : places[pg.Pool].In(map, pg.Seed);
-            _mappedAlone += places is null ? 1 : 0;
-            if (mapping.ActingPrimary.Value != pg.ActingPrimary || reports.LedSince[pg.Seed] > pg.ReportedEpoch)
+            // Only a PG's primary can report for it. Mapping the PG for every report is too slow, so only the first report from an OSD is
+            // verified. Its later epochs are ignored here, so that a former primary cannot lock out its successor by reporting ever newer
+            // ones.
+            PgMapping mapping = clusterMapping is null ? map.MapPg(id) : clusterMapping[pg.Pool].RecomputeMapping(map, pg.Seed);
+            _individualMappings += clusterMapping is null ? 1 : 0;
+            if (mapping.ActingPrimary.Value != pg.ActingPrimary || reports.PrimarySince[pg.Seed] > pg.ReportedEpoch)
             {
                 return;
             }
 
-            reports.LedSince[pg.Seed] = pg.ReportedEpoch;
+            reports.PrimarySince[pg.Seed] = pg.ReportedEpoch;
         }
 
-        pg.State = _text.Shared(pg.State);
-        Recovery.Note(id, pg, pool.Size, _text.Parse(pg.State).HasFlag(PgStates.Active), nowMs);
+        pg.State = _stateParser.Intern(pg.State);
+        Recovery.Record(id, pg, pool.Size, _stateParser.Parse(pg.State).HasFlag(PgStates.Active), nowMs);
         if (!_poolRates.TryGetValue(pg.Pool, out IoRates? rates))
         {
             _poolRates[pg.Pool] = rates = new IoRates();
@@ -217,17 +222,17 @@ public sealed class ClusterStats
         PgStat? comparable = samePrimary ? before : null;
         rates.Add(comparable, pg, nowMs);
         Rates.Add(comparable, pg, nowMs);
-        reports.Keep(pg);
+        reports.Store(pg);
     }
 
-    private static bool Same(ImmutableArray<OsdId> a, RepeatedField<int> b)
+    private static bool AreEqual(ImmutableArray<OsdId> a, RepeatedField<int> b)
     {
-        bool same = a.Length == b.Count;
-        for (int i = 0; same && i < b.Count; i++)
+        bool isEqual = a.Length == b.Count;
+        for (int i = 0; isEqual && i < b.Count; i++)
         {
-            same = a[i].Value == b[i];
+            isEqual = a[i].Value == b[i];
         }
 
-        return same;
+        return isEqual;
     }
 }

@@ -2,7 +2,7 @@ using Cairn.Maps.Stats;
 
 namespace Cairn.Monitor.State.Stats;
 
-/// <summary>The rates of client I/O and recovery, for one pool or for all.</summary>
+/// <summary>The rates of client I/O and recovery, for one pool or for the cluster.</summary>
 public sealed class IoRates
 {
     public RateMeter ReadOps { get; } = new();
@@ -18,18 +18,18 @@ public sealed class IoRates
     public RateMeter RecoveredBytes { get; } = new();
 
     /// <summary>
-    /// Adds the growth between two reports of one primary. A counter that fell belongs to a new primary, and adds nothing.
+    /// Adds the increase between two reports from the same primary. A counter that decreased belongs to a new primary and adds nothing.
     /// </summary>
-    public void Add(PgStat? before, PgStat now, long nowMs)
+    public void Add(PgStat? before, PgStat current, long nowMs)
     {
-        ReadOps.Add(Grown(before?.ReadOps, now.ReadOps), nowMs);
-        WriteOps.Add(Grown(before?.WriteOps, now.WriteOps), nowMs);
-        ReadBytes.Add(Grown(before?.ReadBytes, now.ReadBytes), nowMs);
-        WriteBytes.Add(Grown(before?.WriteBytes, now.WriteBytes), nowMs);
-        RecoveredObjects.Add(Grown(before?.RecoveredObjects, now.RecoveredObjects), nowMs);
-        RecoveredBytes.Add(Grown(before?.RecoveredBytes, now.RecoveredBytes), nowMs);
+        ReadOps.Add(GetIncrease(before?.ReadOps, current.ReadOps), nowMs);
+        WriteOps.Add(GetIncrease(before?.WriteOps, current.WriteOps), nowMs);
+        ReadBytes.Add(GetIncrease(before?.ReadBytes, current.ReadBytes), nowMs);
+        WriteBytes.Add(GetIncrease(before?.WriteBytes, current.WriteBytes), nowMs);
+        RecoveredObjects.Add(GetIncrease(before?.RecoveredObjects, current.RecoveredObjects), nowMs);
+        RecoveredBytes.Add(GetIncrease(before?.RecoveredBytes, current.RecoveredBytes), nowMs);
     }
 
-    // The first report to a new leader has the totals of all time, which say nothing about the last seconds.
-    private static ulong Grown(ulong? before, ulong now) => before is { } old && now >= old ? now - old : 0;
+    // The first report to a new leader contains all-time totals, which say nothing about the current rate.
+    private static ulong GetIncrease(ulong? before, ulong current) => before is { } old && current >= old ? current - old : 0;
 }

@@ -1,6 +1,6 @@
 namespace Cairn.Monitor.State.Stats;
 
-/// <summary>The words of a PG's state, as flags.</summary>
+/// <summary>The components of a PG's state, as flags.</summary>
 [Flags]
 public enum PgStates
 {

@@ -2,7 +2,7 @@ using System.Runtime.InteropServices;
 
 namespace Cairn.Monitor.State.Stats;
 
-/// <summary>All PGs in sums.</summary>
+/// <summary>Aggregated statistics of a set of PGs.</summary>
 public sealed class PgSummary
 {
     private readonly Dictionary<string, uint> _states = new(StringComparer.Ordinal);
@@ -21,11 +21,11 @@ public sealed class PgSummary
 
     public ulong Copies { get; private set; }
 
-    /// <summary>PGs by state, most frequent first.</summary>
+    /// <summary>The PG counts by state, most frequent first.</summary>
     public IEnumerable<KeyValuePair<string, uint>> States =>
         _states.OrderByDescending(static s => s.Value).ThenBy(static s => s.Key, StringComparer.Ordinal);
 
-    public static PgSummary Of(IEnumerable<PgView> views)
+    public static PgSummary Compute(IEnumerable<PgView> views)
     {
         PgSummary summary = new();
         foreach (PgView view in views)

@@ -4,18 +4,19 @@ using Cairn.Maps.Stats;
 namespace Cairn.Monitor.State.Stats;
 
 /// <summary>One PG as the leader sees it: its primary's last report, checked against the map.</summary>
-/// <param name="Stat">The last report. It is null if none has come since this monitor became the leader.</param>
-/// <param name="State">The state to show: the report's, unless the map or the clock says that it is out of date.</param>
+/// <param name="Stat">The last report, or null if none has arrived since this monitor became the leader.</param>
+/// <param name="State">The state to show: the reported one, unless the map or the report's age shows that it is out of date.</param>
 public sealed record PgView(PgId Pg, PgStat? Stat, string State, PgStates States, PgMapping Mapping)
 {
     /// <summary>
-    /// The members of the acting set that have every object. Older OSDs don't report them, so then all members of a clean PG count.
+    /// The members of the acting set that have every object. Older OSDs do not report this, in which case all members of a clean PG are
+    /// assumed to be complete.
     /// </summary>
-    public IEnumerable<OsdId> WholeCopies => Stat is not { WholeCopies.Count: > 0 } stat
+    public IEnumerable<OsdId> CompleteReplicas => Stat is not { CompleteReplicas.Count: > 0 } stat
         ? States.HasFlag(PgStates.Clean) ? Mapping.Acting : []
-        : Mapping.Acting.Where(o => stat.WholeCopies.Contains(o.Value));
+        : Mapping.Acting.Where(o => stat.CompleteReplicas.Contains(o.Value));
 
-    /// <summary>The report with the state to show; a placeholder for a PG that nobody reported.</summary>
+    /// <summary>Returns the report with the state to show, or a placeholder if the PG has not been reported.</summary>
     public PgStat ToStat()
     {
         PgStat stat = Stat?.Clone() ?? new PgStat

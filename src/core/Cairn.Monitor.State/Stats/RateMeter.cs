@@ -1,15 +1,15 @@
 namespace Cairn.Monitor.State.Stats;
 
-/// <summary>Counts what happened in the last seconds, by second.</summary>
+/// <summary>Counts events in a sliding window of one-second buckets.</summary>
 public sealed class RateMeter
 {
-    // OSDs report every second or few: a shorter window would flicker between zero and twice the truth.
+    // OSDs report every few seconds, so a shorter window would fluctuate between zero and twice the actual rate.
     private const int WindowSeconds = 6;
 
     private readonly ulong[] _counts = new ulong[WindowSeconds + 1];
     private readonly long[] _seconds = new long[WindowSeconds + 1];
 
-    /// <summary>All that was ever counted.</summary>
+    /// <summary>The all-time total.</summary>
     public ulong Total { get; private set; }
 
     public void Add(ulong count, long nowMs)
@@ -31,8 +31,8 @@ public sealed class RateMeter
         Total += count;
     }
 
-    /// <summary>The rate per second, over the complete seconds of the window.</summary>
-    public double PerSecond(long nowMs)
+    /// <summary>Returns the rate per second over the complete seconds of the window.</summary>
+    public double GetRate(long nowMs)
     {
         long now = nowMs / 1000;
         ulong sum = 0;

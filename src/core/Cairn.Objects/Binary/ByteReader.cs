@@ -3,8 +3,8 @@ using System.Text;
 
 namespace Cairn.Objects.Binary;
 
-/// <summary>Reads what <see cref="ByteWriter"/> wrote, and treats all of it as untrusted.</summary>
-/// <exception cref="MalformedDataException">Any method throws this if the bytes are malformed.</exception>
+/// <summary>Reads the encoding produced by <see cref="ByteWriter"/>, treating all input as untrusted.</summary>
+/// <exception cref="MalformedDataException">Thrown by any method if the input is malformed.</exception>
 public ref struct ByteReader(ReadOnlySpan<byte> data)
 {
     private static readonly UTF8Encoding StrictUtf8 = new(encoderShouldEmitUTF8Identifier: false, throwOnInvalidBytes: true);
@@ -13,87 +13,89 @@ public ref struct ByteReader(ReadOnlySpan<byte> data)
 
     public readonly int Remaining => _rest.Length;
 
-    public byte Byte() => Take(1)[0];
+    public byte ReadByte() => Consume(1)[0];
 
-    public uint UInt32() => BinaryPrimitives.ReadUInt32LittleEndian(Take(4));
+    public uint ReadUInt32() => BinaryPrimitives.ReadUInt32LittleEndian(Consume(4));
 
-    public ulong UInt64() => BinaryPrimitives.ReadUInt64LittleEndian(Take(8));
+    public ulong ReadUInt64() => BinaryPrimitives.ReadUInt64LittleEndian(Consume(8));
 
-    public ulong VarUInt()
+    public ulong ReadVarUInt()
     {
         ulong value = 0;
         for (int shift = 0; shift < 64; shift += 7)
         {
-            byte b = Byte();
+            byte b = ReadByte();
             value |= (ulong)(b & 0x7f) << shift;
             if (b < 0x80)
             {
-                // Each number has only one valid encoding: no bits beyond 64, and no needless last byte.
-                return shift > 0 && b == 0 || shift == 63 && b > 1 ? throw new MalformedDataException("varint is not minimal") : value;
+                // Each number has exactly one valid encoding: no bits beyond 64, and no trailing zero byte.
+                return shift > 0 && b == 0 || shift == 63 && b > 1
+                    ? throw new MalformedDataException("varint is not minimally encoded")
+                    : value;
             }
         }
 
         throw new MalformedDataException("varint is longer than 10 bytes");
     }
 
-    public long VarInt()
+    public long ReadVarInt()
     {
-        ulong value = VarUInt();
+        ulong value = ReadVarUInt();
         return (long)(value >> 1) ^ -(long)(value & 1);
     }
 
-    /// <summary>A varint that must fit 32 bits.</summary>
-    public uint VarUInt32()
+    /// <summary>Reads a varint that must fit in 32 bits.</summary>
+    public uint ReadVarUInt32()
     {
-        ulong value = VarUInt();
-        return value <= uint.MaxValue ? (uint)value : throw new MalformedDataException($"{value} does not fit 32 bits");
+        ulong value = ReadVarUInt();
+        return value <= uint.MaxValue ? (uint)value : throw new MalformedDataException($"{value} does not fit in 32 bits");
     }
 
-    /// <summary>A varint that must be at most <paramref name="max"/>.</summary>
-    public int Count(int max)
+    /// <summary>Reads a varint that must not exceed <paramref name="max"/>.</summary>
+    public int ReadCount(int max)
     {
-        ulong value = VarUInt();
-        return value <= (ulong)max ? (int)value : throw new MalformedDataException($"count {value} is above {max}");
+        ulong value = ReadVarUInt();
+        return value <= (ulong)max ? (int)value : throw new MalformedDataException($"count {value} exceeds the maximum of {max}");
     }
 
-    /// <summary>Reads a slice of the input, which is valid for as long as the input is.</summary>
-    public ReadOnlySpan<byte> Bytes()
+    /// <summary>Reads a length-prefixed slice of the input. The slice is valid as long as the input is.</summary>
+    public ReadOnlySpan<byte> ReadBytes()
     {
-        ulong length = VarUInt();
-        return length <= (ulong)_rest.Length ? Take((int)length) : throw CutShort();
+        ulong length = ReadVarUInt();
+        return length <= (ulong)_rest.Length ? Consume((int)length) : throw CreateTruncatedException();
     }
 
-    public string Text()
+    public string ReadString()
     {
         try
         {
-            return StrictUtf8.GetString(Bytes());
+            return StrictUtf8.GetString(ReadBytes());
         }
         catch (DecoderFallbackException e)
         {
-            throw new MalformedDataException("text is not UTF-8", e);
+            throw new MalformedDataException("string is not valid UTF-8", e);
         }
     }
 
-    public readonly void RequireEnd()
+    public readonly void EnsureFullyConsumed()
     {
         if (_rest.Length != 0)
         {
-            throw new MalformedDataException($"{_rest.Length} bytes left over");
+            throw new MalformedDataException($"{_rest.Length} unexpected trailing byte(s)");
         }
     }
 
-    private ReadOnlySpan<byte> Take(int count)
+    private ReadOnlySpan<byte> Consume(int length)
     {
-        if (count > _rest.Length)
+        if (length > _rest.Length)
         {
-            throw CutShort();
+            throw CreateTruncatedException();
         }
 
-        ReadOnlySpan<byte> taken = _rest[..count];
-        _rest = _rest[count..];
+        ReadOnlySpan<byte> taken = _rest[..length];
+        _rest = _rest[length..];
         return taken;
     }
 
-    private static MalformedDataException CutShort() => new("cut short");
+    private static MalformedDataException CreateTruncatedException() => new("unexpected end of data");
 }

@@ -11,25 +11,25 @@ public readonly ref struct ByteWriter(IBufferWriter<byte> output)
 {
     private static readonly UTF8Encoding StrictUtf8 = new(encoderShouldEmitUTF8Identifier: false, throwOnInvalidBytes: true);
 
-    public void Byte(byte value)
+    public void WriteByte(byte value)
     {
         output.GetSpan(1)[0] = value;
         output.Advance(1);
     }
 
-    public void UInt32(uint value)
+    public void WriteUInt32(uint value)
     {
         BinaryPrimitives.WriteUInt32LittleEndian(output.GetSpan(4), value);
         output.Advance(4);
     }
 
-    public void UInt64(ulong value)
+    public void WriteUInt64(ulong value)
     {
         BinaryPrimitives.WriteUInt64LittleEndian(output.GetSpan(8), value);
         output.Advance(8);
     }
 
-    public void VarUInt(ulong value)
+    public void WriteVarUInt(ulong value)
     {
         Span<byte> span = output.GetSpan(10);
         int length = 0;
@@ -43,20 +43,20 @@ public readonly ref struct ByteWriter(IBufferWriter<byte> output)
         output.Advance(length);
     }
 
-    /// <summary>Zigzag: small negative numbers stay short.</summary>
-    public void VarInt(long value) => VarUInt((ulong)((value << 1) ^ (value >> 63)));
+    /// <summary>Writes a zigzag-encoded varint, so that small negative numbers stay short.</summary>
+    public void WriteVarInt(long value) => WriteVarUInt((ulong)((value << 1) ^ (value >> 63)));
 
-    public void Bytes(ReadOnlySpan<byte> value)
+    public void WriteBytes(ReadOnlySpan<byte> value)
     {
-        VarUInt((ulong)value.Length);
+        WriteVarUInt((ulong)value.Length);
         output.Write(value);
     }
 
-    /// <exception cref="EncoderFallbackException">A lone surrogate: such a string has no UTF-8 form.</exception>
-    public void Text(string value)
+    /// <exception cref="EncoderFallbackException">The string contains a lone surrogate and cannot be encoded as UTF-8.</exception>
+    public void WriteString(string value)
     {
         int length = StrictUtf8.GetByteCount(value);
-        VarUInt((ulong)length);
+        WriteVarUInt((ulong)length);
         StrictUtf8.GetBytes(value, output.GetSpan(length));
         output.Advance(length);
     }

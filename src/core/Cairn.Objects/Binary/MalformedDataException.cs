@@ -1,4 +1,4 @@
 namespace Cairn.Objects.Binary;
 
-/// <summary>Encoded bytes are malformed: they are truncated, have an unknown version or tag, or have bytes left over.</summary>
+/// <summary>The exception that is thrown when encoded data is truncated, has an unknown version or tag, or has trailing bytes.</summary>
 public sealed class MalformedDataException(string message, Exception? inner = null) : FormatException(message, inner);

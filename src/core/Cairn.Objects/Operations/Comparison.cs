@@ -1,6 +1,9 @@
 namespace Cairn.Objects.Operations;
 
-/// <summary>How a stored value must compare with a given one. The stored value is the left operand. The numbers are on the wire.</summary>
+/// <summary>
+/// How a stored value must compare with a given value. The stored value is the left operand. The numeric values are part of the wire
+/// format.
+/// </summary>
 public enum Comparison : byte
 {
     Equal = 1,
@@ -11,9 +14,9 @@ public enum Comparison : byte
     LessOrEqual = 6,
 }
 
-internal static class ComparisonFaults
+internal static class ComparisonExtensions
 {
-    /// <returns>Null if the comparison is valid.</returns>
-    public static string? Fault(this Comparison comparison) =>
-        comparison is >= Comparison.Equal and <= Comparison.LessOrEqual ? null : $"there is no comparison {(int)comparison}";
+    /// <returns>The validation error, or null if the comparison is valid.</returns>
+    public static string? Validate(this Comparison comparison) =>
+        comparison is >= Comparison.Equal and <= Comparison.LessOrEqual ? null : $"unknown comparison operator {(int)comparison}";
 }

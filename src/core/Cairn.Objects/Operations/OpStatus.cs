@@ -1,6 +1,6 @@
 namespace Cairn.Objects.Operations;
 
-/// <summary>How an operation ended: outcomes the protocol foresees. The numbers are on the wire.</summary>
+/// <summary>The result of an operation. The numeric values are part of the wire format.</summary>
 public enum OpStatus
 {
     Ok = 0,
@@ -8,23 +8,24 @@ public enum OpStatus
     /// <summary>The object does not exist.</summary>
     NotFound = 1,
 
-    /// <summary>An exclusive create found the object there.</summary>
+    /// <summary>An exclusive create failed because the object already exists.</summary>
     Exists = 2,
 
-    /// <summary>The request is malformed. The message says how.</summary>
+    /// <summary>The request is malformed. The message has the details.</summary>
     InvalidArgument = 3,
 
     /// <summary>The object has no such xattr or omap key.</summary>
     NoData = 4,
 
-    /// <summary>A compare or assert did not hold; nothing was changed.</summary>
+    /// <summary>A comparison or assertion failed. Nothing was changed.</summary>
     CompareFailed = 5,
 
-    /// <summary>The asserted version is not the object's.</summary>
+    /// <summary>The object's version does not match the asserted version.</summary>
     VersionMismatch = 6,
 
     /// <summary>
-    /// The object would exceed <c>osd_max_object_size</c>, or the operation, or what it returns, another limit; the message says which.
+    /// The object would exceed <c>osd_max_object_size</c>, or the operation or its reply would exceed another limit. The message names the
+    /// limit.
     /// </summary>
     TooLarge = 7,
 
@@ -33,12 +34,12 @@ public enum OpStatus
     /// <summary>The cluster, pool or an acting OSD is full.</summary>
     NoSpace = 9,
 
-    /// <summary>The pool's quota is used up.</summary>
+    /// <summary>The pool has reached its quota.</summary>
     QuotaExceeded = 10,
 
     NoSuchPool = 11,
 
-    /// <summary>A copy could not be read, and no other could take its place.</summary>
+    /// <summary>A replica could not be read, and no other replica was available.</summary>
     IoError = 12,
 
     /// <summary>The client is on the blocklist.</summary>
@@ -48,27 +49,27 @@ public enum OpStatus
 
     NotSupported = 15,
 
-    /// <summary>The client gave up waiting. The operation may still be applied.</summary>
+    /// <summary>The client timed out. The operation may still be applied.</summary>
     TimedOut = 16,
 
     /// <summary>
-    /// The operation was applied, once, but what its steps returned was lost on the way: read again. For one that changes and reads.
+    /// An operation that both writes and reads was applied exactly once, but its results were lost in transit. Read the object again.
     /// </summary>
     ResultsLost = 17,
 
     /// <summary>
-    /// A change was sent again so late that its PG no longer knows whether it was applied. From now on it won't be: look, then decide.
+    /// A write was resent so late that its PG no longer knows whether it was applied. It will not be applied later; check the object before
+    /// retrying.
     /// </summary>
     OutcomeUnknown = 18,
 
     /// <summary>
-    /// The object is the first piece of a striped file, but the operation treats it as the whole. See <see cref="StripedFiles"/>.
+    /// The object is the first underlying object of a striped object, but the operation treats it as the entire striped object. See
+    /// <see cref="StripedObjectFormat"/>.
     /// </summary>
     Striped = 19,
 
-    /// <summary>
-    /// Others write the namespace: the map names them, and not this client's process. Nothing was changed by this attempt.
-    /// </summary>
+    /// <summary>The OSD map restricts writes in the namespace to other clients. This attempt changed nothing.</summary>
     Fenced = 20,
 
     /// <summary>The snapshot does not exist in the namespace, or was removed.</summary>

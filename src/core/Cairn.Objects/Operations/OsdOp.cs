@@ -3,67 +3,67 @@ using Cairn.Maps;
 namespace Cairn.Objects.Operations;
 
 /// <summary>A client's request to the primary of a PG.</summary>
-/// <param name="Object">It is null for operations on the PG as a whole, such as listing.</param>
-/// <param name="MapEpoch">The map by which the client chose the primary.</param>
+/// <param name="Object">The target object, or null for operations on the PG itself, such as listing.</param>
+/// <param name="MapEpoch">The epoch of the map that the client used to choose the primary.</param>
 public sealed record OsdOp(RequestId Id, PgId Pg, ObjectId? Object, Epoch MapEpoch, IReadOnlyList<ObjectOp> Steps)
 {
     /// <summary>
-    /// The newest order to back off from the PG that the client has obeyed; <see cref="NoBackoff"/> before the first. 0: it would
-    /// not understand one.
+    /// The latest backoff for the PG that the client has honored, or <see cref="NoBackoff"/> before the first one. 0 means that the client
+    /// does not support backoff.
     /// </summary>
     public uint Backoff { get; init; }
 
     public const uint NoBackoff = 1;
 
     /// <summary>
-    /// Nobody forgets a request as fast as this. One that was held up for longer may have been sent again meanwhile, carried out elsewhere,
-    /// and forgotten, though it was the first of its kind when it left.
+    /// No PG forgets a request this quickly. A request that was delayed for longer may have been resent, executed elsewhere and forgotten
+    /// in the meantime, even if it was the first attempt when it was sent.
     /// </summary>
-    private const long UnnoticedMs = 100;
+    private const long NegligibleDelayMs = 100;
 
-    /// <summary>How long ago the request was first sent. 0 means just now, so that it can't have been carried out before.</summary>
+    /// <summary>The time since the request was first sent. 0 means that it was just sent and cannot have been executed before.</summary>
     /// <remarks>
-    /// If the age were too low, a PG could mistake a request that it has forgotten for a new one, and carry it out twice. So every delay is
-    /// added to the age: see <see cref="HeldUp"/>. The only delay that is not counted is the transit time of a gRPC request.
+    /// If the age were too low, a PG could mistake a request that it has forgotten for a new one and execute it twice. Every delay is
+    /// therefore added to the age (see <see cref="WithDelay"/>). The only exception is the transit time of a gRPC request.
     /// </remarks>
     public uint AgeMs { get; init; }
 
     /// <summary>
-    /// The newest epoch of those that <see cref="OsdOpReply.SnapshotEpoch"/> told the client, if it has no map of it yet; none: no such.
-    /// The operation waits until the OSD has that map: what follows from a change must not be in a snapshot that the change is not in.
+    /// The newest <see cref="OsdOpReply.SnapshotEpoch"/> that the client has received, if it does not have that map yet; otherwise none.
+    /// The operation waits until the OSD has that map, so that a snapshot never contains a write without the writes that it depends on.
     /// </summary>
     public Epoch SnapshotEpoch { get; init; }
 
     /// <summary>The epoch that the OSD must have reached to serve the request.</summary>
-    public Epoch NeededEpoch => SnapshotEpoch > MapEpoch ? SnapshotEpoch : MapEpoch;
+    public Epoch RequiredEpoch => SnapshotEpoch > MapEpoch ? SnapshotEpoch : MapEpoch;
 
     /// <summary>
-    /// The epoch of the client's map when it decided on this. However often and by whatever map it is sent again, who lost a namespace
-    /// between does not get its old writes through by taking it once more.
+    /// The epoch of the client's map when it first issued the operation. Resends keep this epoch, so a client that has lost a namespace in
+    /// the meantime cannot get its old writes accepted by acquiring the namespace again.
     /// </summary>
-    public Epoch BegunIn
+    public Epoch StartEpoch
     {
         get => field == Epoch.None ? MapEpoch : field;
         init => field = value == MapEpoch ? Epoch.None : value;
     }
 
-    /// <summary>The client's span, if it records a trace of this operation.</summary>
+    /// <summary>The client's span, if the client is tracing this operation.</summary>
     public TraceParent? Trace { get; init; }
 
     public bool IsWrite => Steps.Any(static s => s.IsWrite);
 
     /// <summary>Returns the request with its age increased by a delay in transit, or in a queue outside its PG.</summary>
-    public OsdOp HeldUp(long forMs) => forMs <= 0 || (AgeMs == 0 && forMs < UnnoticedMs)
+    public OsdOp WithDelay(long delayMs) => delayMs <= 0 || (AgeMs == 0 && delayMs < NegligibleDelayMs)
         ? this
-        : this with { AgeMs = AgeMs + (uint)Math.Min(forMs, uint.MaxValue - AgeMs) };
+        : this with { AgeMs = AgeMs + (uint)Math.Min(delayMs, uint.MaxValue - AgeMs) };
 }
 
-/// <summary>What one step returned.</summary>
+/// <summary>The result of one step.</summary>
 public sealed record StepResult(OpStatus Status)
 {
     public static StepResult Done { get; } = new(OpStatus.Ok);
 
-    /// <summary>Bytes of a read or xattr.</summary>
+    /// <summary>The data of a read, or the value of an xattr.</summary>
     public ReadOnlyMemory<byte> Data { get; init; }
 
     public ObjectStat? Stat { get; init; }
@@ -80,11 +80,11 @@ public sealed record StepResult(OpStatus Status)
     public ObjectId? ListedTo { get; init; }
 }
 
-/// <summary>The answer to an <see cref="OsdOp"/>.</summary>
+/// <summary>The reply to an <see cref="OsdOp"/>.</summary>
 /// <param name="Version">The object's version after a write, or the version that was read.</param>
-/// <param name="Message">If the status is not Ok, a text for people that says which step failed and why.</param>
+/// <param name="Message">If the status is not Ok, a human-readable description of which step failed and why.</param>
 public sealed record OsdOpReply(RequestId Id, OpStatus Status, Eversion Version, IReadOnlyList<StepResult> Results, string Message = "")
 {
-    /// <summary>The epoch that created the newest snapshot, if that is newer than the request's map; otherwise none.</summary>
+    /// <summary>The epoch in which the newest snapshot was created, if that is newer than the request's map; otherwise none.</summary>
     public Epoch SnapshotEpoch { get; init; }
 }

@@ -3,8 +3,8 @@ using Cairn.Maps;
 namespace Cairn.Objects.Transactions;
 
 /// <summary>
-/// Everything a store knows but the data, as of the last transaction submitted (durable yet or not). Calls return at once:
-/// from memory, or at worst after one index read.
+/// Provides a store's metadata as of the last submitted transaction, whether or not it is durable yet. Calls are synchronous and are served
+/// from memory, or at worst with one index read.
 /// </summary>
 public interface IObjectCatalog
 {
@@ -14,38 +14,39 @@ public interface IObjectCatalog
 
     bool TryStat(PgId pg, ObjectId id, out ObjectStat stat);
 
-    /// <summary>The ranges where the object has data, in order, within a given range. The rest reads as zeroes.</summary>
-    IReadOnlyList<StoredRange> ListData(PgId pg, ObjectId id, ulong offset, ulong length);
+    /// <summary>Lists the ranges within a given range where the object has data, in order. The rest reads as zeroes.</summary>
+    IReadOnlyList<StoredRange> ListAllocatedRanges(PgId pg, ObjectId id, ulong offset, ulong length);
 
-    /// <summary>The ranges where an older state may differ from the next newer one, in order.</summary>
-    IReadOnlyList<StoredRange> ListChanges(PgId pg, ObjectId kept);
+    /// <summary>Lists the ranges where a clone may differ from the next newer clone or the head, in order.</summary>
+    IReadOnlyList<StoredRange> ListChangedRanges(PgId pg, ObjectId clone);
 
-    /// <returns>The value, or null if the object or the xattr is not there.</returns>
+    /// <returns>The value, or null if the object or the xattr does not exist.</returns>
     byte[]? GetXattr(PgId pg, ObjectId id, string name);
 
-    /// <returns>All xattrs by name in <see cref="Utf8Order"/>; empty if the object is not there.</returns>
+    /// <returns>All xattrs, sorted by name in <see cref="Utf8Order"/>; empty if the object does not exist.</returns>
     IReadOnlyList<KeyValuePair<string, byte[]>> GetXattrs(PgId pg, ObjectId id);
 
     byte[]? GetOmap(PgId pg, ObjectId id, string key);
 
     /// <summary>
-    /// Entries after <paramref name="after"/> (null: from the first), in <see cref="Utf8Order"/>, at most <paramref name="max"/>.
+    /// Returns up to <paramref name="max"/> entries in <see cref="Utf8Order"/>, starting after <paramref name="after"/>, or from the first
+    /// if it is null.
     /// </summary>
     IReadOnlyList<KeyValuePair<string, byte[]>> GetOmapRange(PgId pg, ObjectId id, string? after, int max);
 
     /// <summary>
-    /// Objects after <paramref name="after"/> (null: from the first) in the order of <see cref="ObjectId"/>, at most <paramref
-    /// name="max"/>. What is kept of older states <see cref="ObjectStates.List"/> tells.
+    /// Lists up to <paramref name="max"/> objects in <see cref="ObjectId"/> order, starting after <paramref name="after"/>, or from the
+    /// first if it is null. Use <see cref="ObjectCloneQuery.ListHeadAndClones"/> to list an object's clones.
     /// </summary>
     IReadOnlyList<(ObjectId Id, ObjectStat Stat)> ListObjects(PgId pg, ObjectId? after, int max);
 
     byte[]? GetMeta(PgId pg, string key);
 
     /// <summary>
-    /// Metadata with keys from <paramref name="from"/> (included) to <paramref name="to"/> (not included), in ordinal order.
+    /// Lists the metadata with keys from <paramref name="from"/> (inclusive) to <paramref name="to"/> (exclusive), in ordinal order.
     /// </summary>
     IReadOnlyList<KeyValuePair<string, byte[]>> ListMeta(PgId pg, string from, string to);
 
-    /// <summary>The whole log, oldest first.</summary>
+    /// <summary>Lists the entire log, oldest entry first.</summary>
     IReadOnlyList<KeyValuePair<Eversion, byte[]>> ListLog(PgId pg);
 }

@@ -7,25 +7,26 @@ namespace Cairn.Objects.Transactions;
 /// <param name="data">Supplies the data of the next write, given its length.</param>
 internal struct StoreOpDecoder(Func<int, ReadOnlyMemory<byte>> data)
 {
-    private NamedObjects _named;
+    private ObjectIdTable _objectIds;
 
     public StoreOp Decode(ref ByteReader reader)
     {
-        var tag = (StoreOpTag)reader.Byte();
+        var tag = (StoreOpTag)reader.ReadByte();
         return tag switch
         {
             StoreOpTag.CreateCollection => new CreateCollection(),
             StoreOpTag.RemoveCollection => new RemoveCollection(),
-            StoreOpTag.SplitCollection => new SplitCollection(new PgId(reader.VarInt(), reader.VarUInt32()), reader.VarUInt32()),
-            StoreOpTag.SetMeta => new SetMeta(reader.Text(), reader.Bytes().ToArray()),
-            StoreOpTag.RemoveMeta => new RemoveMeta(reader.Text()),
-            StoreOpTag.RemoveMetaRange => new RemoveMetaRange(reader.Text(), reader.Text()),
-            StoreOpTag.SetLog => new SetLog(Version(ref reader), reader.Bytes().ToArray()),
-            StoreOpTag.RemoveLog => new RemoveLog(Version(ref reader)),
-            StoreOpTag.TrimLog => new TrimLog(Version(ref reader)),
+            StoreOpTag.SplitCollection =>
+                new SplitCollection(new PgId(reader.ReadVarInt(), reader.ReadVarUInt32()), reader.ReadVarUInt32()),
+            StoreOpTag.SetMeta => new SetMeta(reader.ReadString(), reader.ReadBytes().ToArray()),
+            StoreOpTag.RemoveMeta => new RemoveMeta(reader.ReadString()),
+            StoreOpTag.RemoveMetaRange => new RemoveMetaRange(reader.ReadString(), reader.ReadString()),
+            StoreOpTag.SetLog => new SetLog(ReadVersion(ref reader), reader.ReadBytes().ToArray()),
+            StoreOpTag.RemoveLog => new RemoveLog(ReadVersion(ref reader)),
+            StoreOpTag.TrimLog => new TrimLog(ReadVersion(ref reader)),
             StoreOpTag.ClearLog => new ClearLog(),
-            (>= StoreOpTag.TouchObject and <= StoreOpTag.ClearOmap) or StoreOpTag.SetShown =>
-                DecodeObjectOp(tag, Name(ref reader), ref reader),
+            (>= StoreOpTag.TouchObject and <= StoreOpTag.ClearOmap) or StoreOpTag.SetSnapshotInfo =>
+                DecodeObjectOp(tag, ReadObjectId(ref reader), ref reader),
             _ => throw new MalformedDataException($"unknown store operation {(byte)tag}"),
         };
     }
@@ -33,37 +34,37 @@ internal struct StoreOpDecoder(Func<int, ReadOnlyMemory<byte>> data)
     private StoreOp DecodeObjectOp(StoreOpTag tag, ObjectId id, ref ByteReader reader) => tag switch
     {
         StoreOpTag.TouchObject => new TouchObject(id),
-        StoreOpTag.WriteData => new WriteData(id, reader.VarUInt(), data(reader.Count(int.MaxValue))),
-        StoreOpTag.ZeroData => new ZeroData(id, reader.VarUInt(), reader.VarUInt()),
-        StoreOpTag.TruncateData => new TruncateData(id, reader.VarUInt()),
+        StoreOpTag.WriteData => new WriteData(id, reader.ReadVarUInt(), data(reader.ReadCount(int.MaxValue))),
+        StoreOpTag.ZeroData => new ZeroData(id, reader.ReadVarUInt(), reader.ReadVarUInt()),
+        StoreOpTag.TruncateData => new TruncateData(id, reader.ReadVarUInt()),
         StoreOpTag.RemoveObject => new RemoveObject(id),
-        StoreOpTag.CloneObject => new CloneObject(id, Name(ref reader)),
-        StoreOpTag.SetShown => new SetShown(id, reader.VarUInt(), reader.Count(1) == 1),
-        StoreOpTag.SetVersion => new SetVersion(id, Version(ref reader), reader.VarInt()),
-        StoreOpTag.SetXattr => new SetXattr(id, reader.Text(), reader.Bytes().ToArray()),
-        StoreOpTag.RemoveXattr => new RemoveXattr(id, reader.Text()),
+        StoreOpTag.CloneObject => new CloneObject(id, ReadObjectId(ref reader)),
+        StoreOpTag.SetSnapshotInfo => new SetSnapshotInfo(id, reader.ReadVarUInt(), reader.ReadCount(1) == 1),
+        StoreOpTag.SetVersion => new SetVersion(id, ReadVersion(ref reader), reader.ReadVarInt()),
+        StoreOpTag.SetXattr => new SetXattr(id, reader.ReadString(), reader.ReadBytes().ToArray()),
+        StoreOpTag.RemoveXattr => new RemoveXattr(id, reader.ReadString()),
         StoreOpTag.ClearXattrs => new ClearXattrs(id),
-        StoreOpTag.SetOmap => new SetOmap(id, reader.Text(), reader.Bytes().ToArray()),
-        StoreOpTag.RemoveOmap => new RemoveOmap(id, reader.Text()),
+        StoreOpTag.SetOmap => new SetOmap(id, reader.ReadString(), reader.ReadBytes().ToArray()),
+        StoreOpTag.RemoveOmap => new RemoveOmap(id, reader.ReadString()),
         StoreOpTag.ClearOmap => new ClearOmap(id),
         _ => throw new MalformedDataException($"unknown store operation {(byte)tag}"),
     };
 
-    private static Eversion Version(ref ByteReader reader) => new(new Epoch(reader.VarUInt32()), reader.VarUInt());
+    private static Eversion ReadVersion(ref ByteReader reader) => new(new Epoch(reader.ReadVarUInt32()), reader.ReadVarUInt());
 
-    private ObjectId Name(ref ByteReader reader)
+    private ObjectId ReadObjectId(ref ByteReader reader)
     {
-        int index = reader.Count(_named.Count);
+        int index = reader.ReadCount(_objectIds.Count);
         if (index > 0)
         {
-            return _named[index - 1];
+            return _objectIds[index - 1];
         }
 
-        long pool = reader.VarInt();
-        string nspace = reader.Text();
-        string name = reader.Text();
-        var id = new ObjectId(pool, nspace, name, unchecked(reader.VarUInt() - 1));
-        _named.Add(id);
+        long pool = reader.ReadVarInt();
+        string nspace = reader.ReadString();
+        string name = reader.ReadString();
+        var id = new ObjectId(pool, nspace, name, unchecked(reader.ReadVarUInt() - 1));
+        _objectIds.Add(id);
         return id;
     }
 }

@@ -2,42 +2,42 @@ using Cairn.Objects.Binary;
 
 namespace Cairn.Objects.Transactions;
 
-/// <summary>Encodes the operations of one transaction, remembering the objects already named.</summary>
+/// <summary>Encodes the operations of one transaction, writing each object id in full only once.</summary>
 internal struct StoreOpEncoder
 {
-    private NamedObjects _named;
+    private ObjectIdTable _objectIds;
 
     public void Encode(StoreOp op, ByteWriter writer)
     {
         switch (op)
         {
             case CreateCollection:
-                Tag(StoreOpTag.CreateCollection, writer);
+                WriteTag(StoreOpTag.CreateCollection, writer);
                 break;
             case RemoveCollection:
-                Tag(StoreOpTag.RemoveCollection, writer);
+                WriteTag(StoreOpTag.RemoveCollection, writer);
                 break;
             case SplitCollection split:
-                Tag(StoreOpTag.SplitCollection, writer);
-                writer.VarInt(split.Child.Pool);
-                writer.VarUInt(split.Child.Seed);
-                writer.VarUInt(split.PgNum);
+                WriteTag(StoreOpTag.SplitCollection, writer);
+                writer.WriteVarInt(split.Child.Pool);
+                writer.WriteVarUInt(split.Child.Seed);
+                writer.WriteVarUInt(split.PgNum);
                 break;
             case SetMeta set:
-                Tag(StoreOpTag.SetMeta, writer);
-                writer.Text(set.Key);
-                writer.Bytes(set.Value.Span);
+                WriteTag(StoreOpTag.SetMeta, writer);
+                writer.WriteString(set.Key);
+                writer.WriteBytes(set.Value.Span);
                 break;
             case RemoveMeta remove:
-                Tag(StoreOpTag.RemoveMeta, writer);
-                writer.Text(remove.Key);
+                WriteTag(StoreOpTag.RemoveMeta, writer);
+                writer.WriteString(remove.Key);
                 break;
             case RemoveMetaRange range:
-                Tag(StoreOpTag.RemoveMetaRange, writer);
-                writer.Text(range.From);
-                writer.Text(range.To);
+                WriteTag(StoreOpTag.RemoveMetaRange, writer);
+                writer.WriteString(range.From);
+                writer.WriteString(range.To);
                 break;
-            case ObjectStoreOp objectOp:
+            case PerObjectStoreOp objectOp:
                 EncodeObjectOp(objectOp, writer);
                 break;
             default:
@@ -51,63 +51,63 @@ internal struct StoreOpEncoder
         switch (op)
         {
             case SetLog set:
-                Tag(StoreOpTag.SetLog, writer);
-                Version(set.Version, writer);
-                writer.Bytes(set.Value.Span);
+                WriteTag(StoreOpTag.SetLog, writer);
+                WriteVersion(set.Version, writer);
+                writer.WriteBytes(set.Value.Span);
                 break;
             case RemoveLog remove:
-                Tag(StoreOpTag.RemoveLog, writer);
-                Version(remove.Version, writer);
+                WriteTag(StoreOpTag.RemoveLog, writer);
+                WriteVersion(remove.Version, writer);
                 break;
             case TrimLog trim:
-                Tag(StoreOpTag.TrimLog, writer);
-                Version(trim.Through, writer);
+                WriteTag(StoreOpTag.TrimLog, writer);
+                WriteVersion(trim.Through, writer);
                 break;
             case ClearLog:
-                Tag(StoreOpTag.ClearLog, writer);
+                WriteTag(StoreOpTag.ClearLog, writer);
                 break;
             default:
-                throw new ArgumentException($"{op.GetType().Name} has no encoding");
+                throw new ArgumentException($"cannot encode store operation {op.GetType().Name}");
         }
     }
 
-    private void EncodeObjectOp(ObjectStoreOp op, ByteWriter writer)
+    private void EncodeObjectOp(PerObjectStoreOp op, ByteWriter writer)
     {
         switch (op)
         {
             case TouchObject:
-                Head(StoreOpTag.TouchObject, op, writer);
+                WriteHeader(StoreOpTag.TouchObject, op, writer);
                 break;
             case WriteData write:
-                Head(StoreOpTag.WriteData, op, writer);
-                writer.VarUInt(write.Offset);
-                writer.VarUInt((ulong)write.Data.Length);
+                WriteHeader(StoreOpTag.WriteData, op, writer);
+                writer.WriteVarUInt(write.Offset);
+                writer.WriteVarUInt((ulong)write.Data.Length);
                 break;
             case ZeroData zero:
-                Head(StoreOpTag.ZeroData, op, writer);
-                writer.VarUInt(zero.Offset);
-                writer.VarUInt(zero.Length);
+                WriteHeader(StoreOpTag.ZeroData, op, writer);
+                writer.WriteVarUInt(zero.Offset);
+                writer.WriteVarUInt(zero.Length);
                 break;
             case TruncateData truncate:
-                Head(StoreOpTag.TruncateData, op, writer);
-                writer.VarUInt(truncate.Size);
+                WriteHeader(StoreOpTag.TruncateData, op, writer);
+                writer.WriteVarUInt(truncate.Size);
                 break;
             case RemoveObject:
-                Head(StoreOpTag.RemoveObject, op, writer);
+                WriteHeader(StoreOpTag.RemoveObject, op, writer);
                 break;
             case CloneObject clone:
-                Head(StoreOpTag.CloneObject, op, writer);
-                Name(clone.Target, writer);
+                WriteHeader(StoreOpTag.CloneObject, op, writer);
+                WriteObjectId(clone.Target, writer);
                 break;
-            case SetShown set:
-                Head(StoreOpTag.SetShown, op, writer);
-                writer.VarUInt(set.Since);
-                writer.VarUInt(set.IsGone ? 1u : 0);
+            case SetSnapshotInfo set:
+                WriteHeader(StoreOpTag.SetSnapshotInfo, op, writer);
+                writer.WriteVarUInt(set.Since);
+                writer.WriteVarUInt(set.IsWhiteout ? 1u : 0);
                 break;
             case SetVersion set:
-                Head(StoreOpTag.SetVersion, op, writer);
-                Version(set.Version, writer);
-                writer.VarInt(set.ModifiedUnixMs);
+                WriteHeader(StoreOpTag.SetVersion, op, writer);
+                WriteVersion(set.Version, writer);
+                writer.WriteVarInt(set.ModifiedUnixMs);
                 break;
             default:
                 EncodeAttributeOp(op, writer);
@@ -115,72 +115,72 @@ internal struct StoreOpEncoder
         }
     }
 
-    private void EncodeAttributeOp(ObjectStoreOp op, ByteWriter writer)
+    private void EncodeAttributeOp(PerObjectStoreOp op, ByteWriter writer)
     {
         switch (op)
         {
             case SetXattr set:
-                Head(StoreOpTag.SetXattr, op, writer);
-                writer.Text(set.Name);
-                writer.Bytes(set.Value.Span);
+                WriteHeader(StoreOpTag.SetXattr, op, writer);
+                writer.WriteString(set.Name);
+                writer.WriteBytes(set.Value.Span);
                 break;
             case RemoveXattr remove:
-                Head(StoreOpTag.RemoveXattr, op, writer);
-                writer.Text(remove.Name);
+                WriteHeader(StoreOpTag.RemoveXattr, op, writer);
+                writer.WriteString(remove.Name);
                 break;
             case ClearXattrs:
-                Head(StoreOpTag.ClearXattrs, op, writer);
+                WriteHeader(StoreOpTag.ClearXattrs, op, writer);
                 break;
             case SetOmap set:
-                Head(StoreOpTag.SetOmap, op, writer);
-                writer.Text(set.Key);
-                writer.Bytes(set.Value.Span);
+                WriteHeader(StoreOpTag.SetOmap, op, writer);
+                writer.WriteString(set.Key);
+                writer.WriteBytes(set.Value.Span);
                 break;
             case RemoveOmap remove:
-                Head(StoreOpTag.RemoveOmap, op, writer);
-                writer.Text(remove.Key);
+                WriteHeader(StoreOpTag.RemoveOmap, op, writer);
+                writer.WriteString(remove.Key);
                 break;
             case ClearOmap:
-                Head(StoreOpTag.ClearOmap, op, writer);
+                WriteHeader(StoreOpTag.ClearOmap, op, writer);
                 break;
             default:
-                throw new ArgumentException($"{op.GetType().Name} has no encoding");
+                throw new ArgumentException($"cannot encode store operation {op.GetType().Name}");
         }
     }
 
-    private static void Tag(StoreOpTag tag, ByteWriter writer) => writer.Byte((byte)tag);
+    private static void WriteTag(StoreOpTag tag, ByteWriter writer) => writer.WriteByte((byte)tag);
 
-    private static void Version(Eversion version, ByteWriter writer)
+    private static void WriteVersion(Eversion version, ByteWriter writer)
     {
-        writer.VarUInt(version.Epoch.Value);
-        writer.VarUInt(version.Version);
+        writer.WriteVarUInt(version.Epoch.Value);
+        writer.WriteVarUInt(version.Version);
     }
 
-    private void Head(StoreOpTag tag, ObjectStoreOp op, ByteWriter writer)
+    private void WriteHeader(StoreOpTag tag, PerObjectStoreOp op, ByteWriter writer)
     {
-        Tag(tag, writer);
-        Name(op.Object, writer);
+        WriteTag(tag, writer);
+        WriteObjectId(op.Object, writer);
     }
 
-    private void Name(ObjectId id, ByteWriter writer)
+    private void WriteObjectId(ObjectId id, ByteWriter writer)
     {
-        // Search from the back, since most operations are on the object named last. A transaction has few objects, so a list is faster than
-        // a dictionary.
-        for (int i = _named.Count - 1; i >= 0 && i >= _named.Count - 8; i--)
+        // Search backwards, since most operations are on the most recent object. A transaction has few objects, so a list is faster than a
+        // dictionary.
+        for (int i = _objectIds.Count - 1; i >= 0 && i >= _objectIds.Count - 8; i--)
         {
-            if (_named[i].Equals(id))
+            if (_objectIds[i].Equals(id))
             {
-                writer.VarUInt((ulong)i + 1);
+                writer.WriteVarUInt((ulong)i + 1);
                 return;
             }
         }
 
-        _named.Add(id);
-        writer.VarUInt(0);
-        writer.VarInt(id.Pool);
-        writer.Text(id.Namespace);
-        writer.Text(id.Name);
-        // Head is the common case and would be ten bytes.
-        writer.VarUInt(unchecked(id.Snapshot + 1));
+        _objectIds.Add(id);
+        writer.WriteVarUInt(0);
+        writer.WriteVarInt(id.Pool);
+        writer.WriteString(id.Namespace);
+        writer.WriteString(id.Name);
+        // Add 1 so that Head, the common case, wraps to 0 instead of taking ten bytes.
+        writer.WriteVarUInt(unchecked(id.Snapshot + 1));
     }
 }

@@ -1,6 +1,8 @@
 namespace Cairn.Objects.Transactions;
 
-/// <summary>The first byte of an encoded <see cref="StoreOp"/>. On the wire and on disk: numbers are never reused.</summary>
+/// <summary>
+/// The first byte of an encoded <see cref="StoreOp"/>. The values are part of the wire and disk formats and must never be reused.
+/// </summary>
 internal enum StoreOpTag : byte
 {
     CreateCollection = 1,
@@ -26,5 +28,5 @@ internal enum StoreOpTag : byte
     RemoveLog = 21,
     TrimLog = 22,
     ClearLog = 23,
-    SetShown = 24,
+    SetSnapshotInfo = 24,
 }

@@ -1,19 +1,19 @@
 namespace Cairn.Objects.Transactions;
 
-/// <summary>Changes to one PG's collection, applied in order, whole or not at all.</summary>
-/// <remarks>Data buffers are lent to the store until the transaction is durable.</remarks>
+/// <summary>Changes to one PG's collection, applied in order and atomically.</summary>
+/// <remarks>The store borrows the data buffers until the transaction is durable.</remarks>
 public sealed class StoreTransaction
 {
     private readonly List<StoreOp> _ops = [];
 
     public IReadOnlyList<StoreOp> Ops => _ops;
 
-    /// <summary>Lets a loop run over the operations without allocating.</summary>
+    /// <summary>Returns an enumerator over the operations that does not allocate.</summary>
     public List<StoreOp>.Enumerator GetEnumerator() => _ops.GetEnumerator();
 
     public bool IsEmpty => _ops.Count == 0;
 
-    /// <summary>Bytes of object data in it.</summary>
+    /// <summary>The number of bytes of object data in the transaction.</summary>
     public long DataBytes { get; private set; }
 
     public StoreTransaction Add(StoreOp op)

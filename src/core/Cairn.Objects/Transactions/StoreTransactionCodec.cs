@@ -4,28 +4,29 @@ using Cairn.Objects.Binary;
 namespace Cairn.Objects.Transactions;
 
 /// <summary>
-/// A store transaction as bytes: a header with every operation, and behind it the data of the writes, in order, as the caller's own
-/// buffers, so that they reach socket or disk without a copy. Replicas and the store's WAL both read it.
+/// Encodes a store transaction as a header with all operations, followed by the data of the writes in order. The data stays in the caller's
+/// buffers, so that it reaches the socket or disk without being copied. Replication and the store's WAL both use this format.
 /// </summary>
 /// <remarks>
-/// Header: version (1), count of operations, then for each its tag and fields (<see cref="StoreOpTag"/>). An object is named once: index 0
-/// introduces the next object with its identity, n means the n-th introduced. A write carries its length only. Numbers are LEB128 varints.
+/// The header contains the version (1), the number of operations, and the tag and fields of each (<see cref="StoreOpTag"/>). Each object id
+/// is written once: index 0 is followed by a new id, and index n refers to the n-th id. For a write, the header contains only the length of
+/// the data. Numbers are LEB128 varints.
 /// </remarks>
 public static class StoreTransactionCodec
 {
     private const byte Version = 1;
 
-    /// <summary>A bound for decoders. No transaction of an OSD has this many operations.</summary>
-    private const int OpsMax = 1 << 20;
+    /// <summary>A sanity limit for decoding. No OSD transaction has this many operations.</summary>
+    private const int MaxOps = 1 << 20;
 
     /// <summary>
-    /// Writes the header and adds the data buffers of the writes to <paramref name="payload"/>, if it is not null, in order.
+    /// Writes the header and, if <paramref name="payload"/> is not null, adds the data buffers of the writes to it in order.
     /// </summary>
     public static void Encode(StoreTransaction transaction, IBufferWriter<byte> header, ICollection<ReadOnlyMemory<byte>>? payload)
     {
         var writer = new ByteWriter(header);
-        writer.Byte(Version);
-        writer.VarUInt((ulong)transaction.Ops.Count);
+        writer.WriteByte(Version);
+        writer.WriteVarUInt((ulong)transaction.Ops.Count);
         var encoder = new StoreOpEncoder();
         foreach (StoreOp op in transaction)
         {
@@ -37,9 +38,9 @@ public static class StoreTransactionCodec
         }
     }
 
-    /// <summary>Reads what <see cref="Encode"/> wrote.</summary>
+    /// <summary>Decodes the output of <see cref="Encode"/>.</summary>
     /// <param name="payload">The data of all writes, contiguous. The transaction's writes are slices of it.</param>
-    /// <exception cref="MalformedDataException">The header or payload is cut short, too long, or otherwise invalid.</exception>
+    /// <exception cref="MalformedDataException">The header or payload is truncated, too long, or otherwise invalid.</exception>
     public static StoreTransaction Decode(ReadOnlySpan<byte> header, ReadOnlyMemory<byte> payload)
     {
         ReadOnlyMemory<byte> rest = payload;
@@ -47,30 +48,30 @@ public static class StoreTransactionCodec
         {
             if (length > rest.Length)
             {
-                throw new MalformedDataException($"a write of {length} bytes has {rest.Length} bytes of data");
+                throw new MalformedDataException($"truncated payload: a write needs {length} byte(s), but only {rest.Length} remain");
             }
 
             ReadOnlyMemory<byte> data = rest[..length];
             rest = rest[length..];
             return data;
         });
-        return rest.IsEmpty ? transaction : throw new MalformedDataException($"{rest.Length} bytes of data belong to no write");
+        return rest.IsEmpty ? transaction : throw new MalformedDataException($"{rest.Length} unexpected trailing byte(s) in the payload");
     }
 
     /// <summary>
     /// Decodes a transaction whose data is stored elsewhere. <paramref name="data"/> returns the next write's data, given its length.
     /// </summary>
-    /// <exception cref="MalformedDataException">The header is cut short, too long, or otherwise invalid.</exception>
+    /// <exception cref="MalformedDataException">The header is truncated, too long, or otherwise invalid.</exception>
     public static StoreTransaction Decode(ReadOnlySpan<byte> header, Func<int, ReadOnlyMemory<byte>> data)
     {
         var reader = new ByteReader(header);
-        byte version = reader.Byte();
+        byte version = reader.ReadByte();
         if (version != Version)
         {
-            throw new MalformedDataException($"store transaction of version {version}; this program reads version {Version}");
+            throw new MalformedDataException($"unsupported store transaction version {version}; this release supports version {Version}");
         }
 
-        int count = reader.Count(OpsMax);
+        int count = reader.ReadCount(MaxOps);
         var decoder = new StoreOpDecoder(data);
         var transaction = new StoreTransaction();
         for (int i = 0; i < count; i++)
@@ -78,7 +79,7 @@ public static class StoreTransactionCodec
             transaction.Add(decoder.Decode(ref reader));
         }
 
-        reader.RequireEnd();
+        reader.EnsureFullyConsumed();
         return transaction;
     }
 }

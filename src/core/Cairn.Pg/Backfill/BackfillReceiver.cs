@@ -6,7 +6,9 @@ using Cairn.Pg.Peering;
 
 namespace Cairn.Pg.Backfill;
 
-/// <summary>The target's side of backfill. It reports what it holds, removes what it should not have, and records its progress.</summary>
+/// <summary>
+/// The target's side of backfill. Lists its objects for the primary, removes those that it should not have, and records its progress.
+/// </summary>
 internal sealed class BackfillReceiver(PgContext pg)
 {
     public void OnScan(OsdId from, BackfillScan message)

@@ -1,7 +1,7 @@
 using Cairn.Maps;
 using Cairn.Objects;
-using Cairn.Pg.Gates;
 using Cairn.Pg.Info;
+using Cairn.Pg.Locking;
 using Cairn.Pg.Messages;
 using Cairn.Pg.Missing;
 using Cairn.Pg.Peering;
@@ -11,12 +11,12 @@ using Cairn.Pg.Writes;
 namespace Cairn.Pg.Backfill;
 
 /// <summary>
-/// Fills one copy by an ordered scan: compares what it holds with what is here, object by object, sends what differs and removes what
-/// is gone. Up to the object it has looked at, the target gets writes; beyond, only their log entries.
+/// Backfills one target with an ordered scan: compares the target's objects with the local ones, pushes those that differ and removes those
+/// that no longer exist. The target receives writes to objects up to the scan position; for later objects it receives only the log entries.
 /// </summary>
 /// <remarks>
-/// Source: Ceph documentation, "Backfill". The local objects are listed again at each step, so no write can slip in between the scan and
-/// the copy. The target's own list can't change beyond the cursor. The target stores the position up to which everything is done
+/// Source: Ceph documentation, "Backfill". The local objects are listed again at each step, so no write can occur between the scan and the
+/// push. The target's list cannot change beyond the cursor. The target stores the position up to which backfill is complete
 /// (<c>last_backfill</c>).
 /// </remarks>
 internal sealed class BackfillTask
@@ -24,39 +24,41 @@ internal sealed class BackfillTask
     private const int ListBatch = 64;
 
     private readonly PgContext _pg;
-    private readonly ObjectGates _gates;
-    private readonly Replication _replication;
-    private readonly ObjectRecoveries _recoveries;
-    private readonly RecoveryOrder _order;
-    private readonly BackfillTasks _all;
+    private readonly ObjectLockTable _locks;
+    private readonly WriteReplicator _writeReplicator;
+    private readonly RecoveryManager _recoveryManager;
+    private readonly RecoveryScheduler _scheduler;
+    private readonly BackfillManager _manager;
     private readonly Peer _target;
-    private readonly Queue<ObjectId> _looked = [];
+    private readonly Queue<ObjectId> _scanned = [];
     private readonly SortedSet<ObjectId> _outstanding = [];
     private readonly SortedDictionary<ulong, (IReadOnlyList<ObjectId> Objects, long SentAtMs)> _removals = [];
     private IReadOnlyList<ObjectVersion> _digest = [];
     private int _digestIndex;
     private bool _digestAtEnd;
     private ObjectId? _digestUpTo;
-    private bool _scanning;
+    private bool _isScanning;
     private long _scanSentAtMs;
-    private BackfillCursor _done;
-    private BackfillCursor _toldDone;
-    private int _doneSinceTold;
-    private bool _finishing;
+    private BackfillCursor _completedUpTo;
+    private BackfillCursor _reportedUpTo;
+    private int _completedSinceReport;
+    private bool _isFinishing;
     private long _finishSentAtMs;
     private ulong _removalSequence;
-    private ObjectId? _waitsFor;
-    private bool _isSendingPast;
+    private ObjectId? _blockedOn;
+    private bool _isPushingClones;
 
     /// <summary>Resumes at the target's stored position. Objects that were scanned beyond it are scanned again.</summary>
     public BackfillTask(
-        PgContext pg, ObjectGates gates, Replication replication, ObjectRecoveries recoveries, RecoveryOrder order, BackfillTasks all,
+        PgContext pg, ObjectLockTable locks, WriteReplicator writeReplicator, RecoveryManager recoveryManager, RecoveryScheduler scheduler,
+        BackfillManager manager,
         Peer target)
     {
-        (_pg, _gates, _replication, _recoveries, _order, _all, _target) = (pg, gates, replication, recoveries, order, all, target);
-        _done = _toldDone = target.Info.LastBackfill;
-        target.Look(_done);
-        _digestUpTo = _done.Last;
+        (_pg, _locks, _writeReplicator, _recoveryManager, _scheduler, _manager, _target) = (pg, locks, writeReplicator, recoveryManager,
+            scheduler, manager, target);
+        _completedUpTo = _reportedUpTo = target.Info.LastBackfill;
+        target.SetBackfillStarted(_completedUpTo);
+        _digestUpTo = _completedUpTo.Last;
     }
 
     public OsdId Osd => _target.Osd;
@@ -64,150 +66,153 @@ internal sealed class BackfillTask
     public bool IsFinished { get; private set; }
 
     /// <summary>The number of objects that were copied or found to be identical.</summary>
-    public long ObjectsDone { get; private set; }
+    public long BackfilledCount { get; private set; }
 
-    public void Step()
+    public void Advance()
     {
-        if (IsFinished || _finishing || _scanning || _isSendingPast || !_all.MayGoOn)
+        if (IsFinished || _isFinishing || _isScanning || _isPushingClones || !_manager.CanContinue)
         {
             return;
         }
 
         if (_target.BackfillStarted.IsComplete)
         {
-            Settle(); // An object that could not be sent during the scan may have been recovered since.
+            UpdateProgress(); // An object that could not be sent during the scan may have been recovered since.
             return;
         }
 
-        if (_replication.SubmittedIn == _pg.InputSerial)
+        if (_writeReplicator.LastWriteInput == _pg.InputSerial)
         {
-            _pg.WakeAt(_pg.NowMs); // The catalog doesn't show that write yet.
+            _pg.WakeAt(_pg.NowMs); // The write is not visible in the catalog yet.
             return;
         }
 
-        ObjectId? waitedFor = _waitsFor;
-        _waitsFor = null;
-        LookFurther();
-        if (waitedFor is not null && !waitedFor.Equals(_waitsFor))
+        ObjectId? wasBlockedOn = _blockedOn;
+        _blockedOn = null;
+        AdvanceScan();
+        if (wasBlockedOn is not null && !wasBlockedOn.Equals(_blockedOn))
         {
-            _gates.OnFree(waitedFor);
+            _locks.RetryWaiting(wasBlockedOn);
         }
     }
 
-    private void LookFurther()
+    private void AdvanceScan()
     {
-        var here = _pg.Catalog.ListObjects(_pg.Id, _target.BackfillStarted.Last, ListBatch);
+        var localObjects = _pg.Catalog.ListObjects(_pg.Id, _target.BackfillStarted.Last, ListBatch);
         int index = 0;
-        bool hereAtEnd = here.Count < ListBatch;
+        bool localAtEnd = localObjects.Count < ListBatch;
         while (_outstanding.Count < _pg.Options.RecoveryMaxActive)
         {
             if (_digestIndex == _digest.Count && !_digestAtEnd)
             {
-                Scan();
+                RequestScan();
                 return;
             }
 
-            if (index == here.Count && !hereAtEnd)
+            if (index == localObjects.Count && !localAtEnd)
             {
-                here = _pg.Catalog.ListObjects(_pg.Id, _target.BackfillStarted.Last, ListBatch);
+                localObjects = _pg.Catalog.ListObjects(_pg.Id, _target.BackfillStarted.Last, ListBatch);
                 index = 0;
-                hereAtEnd = here.Count < ListBatch;
+                localAtEnd = localObjects.Count < ListBatch;
             }
 
-            ObjectVersion? there = _digestIndex < _digest.Count ? _digest[_digestIndex] : null;
-            ObjectVersion? ours = index < here.Count ? new ObjectVersion(here[index].Id, here[index].Stat.Version) : null;
-            if (FindRemovedBefore(there?.Object, ours?.Object) is { } removed)
+            ObjectVersion? remote = _digestIndex < _digest.Count ? _digest[_digestIndex] : null;
+            ObjectVersion? local = index < localObjects.Count
+                ? new ObjectVersion(localObjects[index].Id, localObjects[index].Stat.Version)
+                : null;
+            if (FindUncommittedRemoval(remote?.Object, local?.Object) is { } removed)
             {
-                _waitsFor = removed;
+                _blockedOn = removed;
                 break;
             }
 
-            if (there is null && ours is null)
+            if (remote is null && local is null)
             {
-                Look(BackfillCursor.Complete);
-                Settle();
+                MarkScanned(BackfillCursor.Complete);
+                UpdateProgress();
                 return;
             }
 
-            int order = ours is null ? 1 : there is null ? -1 : ours.Value.Object.CompareTo(there.Value.Object);
-            if (order <= 0 && !TryTake(ours!.Value, order == 0 ? there : null))
+            int comparison = local is null ? 1 : remote is null ? -1 : local.Value.Object.CompareTo(remote.Value.Object);
+            if (comparison <= 0 && !TryBackfillObject(local!.Value, comparison == 0 ? remote : null))
             {
                 break;
             }
 
-            if (order > 0 && !TryRemoveThere(there!.Value.Object))
+            if (comparison > 0 && !TryRemoveOnTarget(remote!.Value.Object))
             {
                 break;
             }
 
-            index += order <= 0 ? 1 : 0;
-            _digestIndex += order >= 0 ? 1 : 0;
+            index += comparison <= 0 ? 1 : 0;
+            _digestIndex += comparison >= 0 ? 1 : 0;
         }
 
-        Settle();
+        UpdateProgress();
     }
 
     /// <summary>
-    /// Nobody lists an object that is being removed, here or there, and the target may not have heard of that yet. Once it is told that it
-    /// has all up to behind there, it would not know to lack the object if the removal is undone.
+    /// Finds an object before the next one that has a removal in flight. Neither side lists such an object, and the target may not have
+    /// received the removal yet. If the target's last_backfill advanced past it and the removal were rolled back, the target would not know
+    /// that the object is missing.
     /// </summary>
-    private ObjectId? FindRemovedBefore(ObjectId? there, ObjectId? ours)
+    private ObjectId? FindUncommittedRemoval(ObjectId? remote, ObjectId? local)
     {
-        ObjectId? next = there is null || (ours is not null && ours.CompareTo(there) < 0) ? ours : there;
-        return _gates.FirstWritten(id => !_target.BackfillStarted.Covers(id) && (next is null || id.CompareTo(next) < 0));
+        ObjectId? next = remote is null || (local is not null && local.CompareTo(remote) < 0) ? local : remote;
+        return _locks.FindFirstUncommitted(id => !_target.BackfillStarted.Covers(id) && (next is null || id.CompareTo(next) < 0));
     }
 
     /// <summary>
-    /// The object is being copied or removed there: a write would get in between. Or it is next, once the writes under way are done:
-    /// new ones wait, or one that is always being written would never be copied.
+    /// Whether writes to the object must wait for backfill. That is the case while it is being pushed to or removed from the target, and
+    /// when it is next and is waiting for in-flight writes; otherwise an object that is written continuously would never be pushed.
     /// </summary>
-    public bool IsBusyWith(ObjectId id) =>
-        (_outstanding.Count > 0 && _outstanding.Contains(id)) || (_waitsFor is not null && _waitsFor.Equals(id));
+    public bool IsBackfilling(ObjectId id) =>
+        (_outstanding.Count > 0 && _outstanding.Contains(id)) || (_blockedOn is not null && _blockedOn.Equals(id));
 
-    /// <summary>Unblocks the object that is next in line: backfill starts nothing for a while, so writes should not wait for it.</summary>
+    /// <summary>Unblocks writes to the next object, because backfill will not start anything for a while.</summary>
     public void Pause()
     {
-        if (_waitsFor is { } id)
+        if (_blockedOn is { } id)
         {
-            _waitsFor = null;
-            _gates.OnFree(id);
+            _blockedOn = null;
+            _locks.RetryWaiting(id);
         }
     }
 
-    public void OnQuiet(ObjectId id)
+    public void OnQuiesced(ObjectId id)
     {
-        if (_waitsFor is not null && _waitsFor.Equals(id))
+        if (_blockedOn is not null && _blockedOn.Equals(id))
         {
-            Step();
+            Advance();
         }
     }
 
     public void OnDigest(BackfillDigest message)
     {
-        if (!_scanning || !Equals(message.After, _digestUpTo))
+        if (!_isScanning || !Equals(message.After, _digestUpTo))
         {
             return;
         }
 
-        _scanning = false;
+        _isScanning = false;
         _digest = message.Objects;
         _digestIndex = 0;
         _digestAtEnd = message.AtEnd;
         _digestUpTo = message.Objects.Count > 0 ? message.Objects[^1].Object : _digestUpTo;
-        Step();
+        Advance();
     }
 
-    public void OnRemoved(BackfillRemoveReply message)
+    public void OnRemoveReply(BackfillRemoveReply message)
     {
         if (_removals.Remove(message.Sequence, out var removal))
         {
             foreach (ObjectId id in removal.Objects)
             {
-                Finish(id);
-                _gates.OnFree(id);
+                CompleteObject(id);
+                _locks.RetryWaiting(id);
             }
 
-            Step();
+            Advance();
         }
     }
 
@@ -215,26 +220,26 @@ internal sealed class BackfillTask
     {
         if (_target.Info.LastBackfill.CompareTo(message.LastBackfill) < 0)
         {
-            _target.Fill(message.LastBackfill);
+            _target.SetLastBackfill(message.LastBackfill);
         }
 
         if (message.LastBackfill.IsComplete && !IsFinished)
         {
             IsFinished = true;
-            _pg.Reconsider();
+            _pg.ReevaluateRecovery();
         }
     }
 
     public void OnTick()
     {
-        if (_scanning && IsOverdue(_scanSentAtMs))
+        if (_isScanning && IsOverdue(_scanSentAtMs))
         {
-            Scan();
+            RequestScan();
         }
 
-        if (_finishing && IsOverdue(_finishSentAtMs))
+        if (_isFinishing && IsOverdue(_finishSentAtMs))
         {
-            TellDone();
+            SendProgress();
         }
 
         foreach (var (sequence, removal) in _removals.ToArray())
@@ -248,92 +253,92 @@ internal sealed class BackfillTask
 
     private bool IsOverdue(long sentAtMs) => _pg.NowMs - sentAtMs >= _pg.Options.ResendMs;
 
-    /// <returns>False if it must wait until the object is quiet.</returns>
-    private bool TryTake(ObjectVersion ours, ObjectVersion? there)
+    /// <returns>False if backfill must wait until the object has no writes in flight.</returns>
+    private bool TryBackfillObject(ObjectVersion local, ObjectVersion? remote)
     {
-        if (_recoveries.IsSendingPast(ours.Object))
+        if (_recoveryManager.IsPushingClones(local.Object))
         {
-            return false; // They are being sent to another copy. That may take long, and writes must not wait for it.
+            return false; // Its clones are being pushed to another replica. That may take a long time, so do not block writes.
         }
 
-        if (!_gates.IsQuiet(ours.Object) || _recoveries.IsActive(ours.Object) || _pg.Missing.Contains(ours.Object))
+        if (!_locks.IsQuiesced(local.Object) || _recoveryManager.IsActive(local.Object) || _pg.Missing.Contains(local.Object))
         {
-            _waitsFor = ours.Object;
+            _blockedOn = local.Object;
             return false;
         }
 
-        Eversion since = _target.Knows >= PgProtocol.Changes ? there?.Version ?? Eversion.Zero : Eversion.Zero;
-        if (there?.Version != ours.Version && TrySendPast(ours.Object, since))
+        Eversion since = _target.ProtocolVersion >= PgProtocol.DeltaRecovery ? remote?.Version ?? Eversion.Zero : Eversion.Zero;
+        if (remote?.Version != local.Version && TryPushClones(local.Object, since))
         {
             return false;
         }
 
-        Look(BackfillCursor.At(ours.Object));
-        if (there?.Version == ours.Version)
+        MarkScanned(BackfillCursor.FromObject(local.Object));
+        if (remote?.Version == local.Version)
         {
-            ObjectsDone++;
+            BackfilledCount++;
             return true;
         }
 
-        _outstanding.Add(ours.Object);
-        _recoveries.StartPush(ours.Object, since, [_target.Osd], done =>
+        _outstanding.Add(local.Object);
+        _recoveryManager.StartPush(local.Object, since, [_target.Osd], done =>
         {
             if (done)
             {
-                ObjectsDone++;
-                Finish(ours.Object);
-                _gates.OnFree(ours.Object);
-                Step();
-                _all.OnQuiet(ours.Object);
+                BackfilledCount++;
+                CompleteObject(local.Object);
+                _locks.RetryWaiting(local.Object);
+                Advance();
+                _manager.OnObjectQuiesced(local.Object);
             }
             else
             {
-                // The primary first recovers the object from another copy, then pushes it to the target like any missing object.
-                _target.Missing!.Set(new MissingItem(ours.Object, ours.Version, Eversion.Zero));
-                Finish(ours.Object);
-                _order.LoseOwnCopy(ours.Object);
+                // The primary first recovers the object from another replica, then pushes it to the target like any missing object.
+                _target.Missing!.Set(new MissingItem(local.Object, local.Version, Eversion.Zero));
+                CompleteObject(local.Object);
+                _scheduler.MarkLocalCopyMissing(local.Object);
             }
         });
         return true;
     }
 
     /// <summary>
-    /// Sends the object's older states. The cursor has not passed the object yet, so the target only logs writes to it meanwhile.
+    /// Pushes the object's clones. The cursor has not passed the object yet, so in the meantime the target only logs writes to it.
     /// </summary>
-    private bool TrySendPast(ObjectId id, Eversion since)
+    private bool TryPushClones(ObjectId id, Eversion since)
     {
-        _isSendingPast = true;
-        if (_recoveries.TryStartPast(id, since, [_target.Osd], has => OnPastSent(id, has)))
+        _isPushingClones = true;
+        if (_recoveryManager.TryStartClonePush(id, since, [_target.Osd], has => OnClonesPushed(id, has)))
         {
             return true;
         }
 
-        _isSendingPast = false;
+        _isPushingClones = false;
         return false;
     }
 
     /// <summary>
-    /// Records the version as if the target's scan had listed it, because the object may be removed here before its turn comes again.
+    /// Records the version as if the target's scan had listed it, because the object may be removed locally before backfill returns to it.
     /// </summary>
-    private void OnPastSent(ObjectId id, Eversion has)
+    private void OnClonesPushed(ObjectId id, Eversion pushedVersion)
     {
-        _isSendingPast = false;
-        _digest = [new ObjectVersion(id, has), .. _digest.Skip(_digestIndex).Where(o => !o.Object.Equals(id))];
+        _isPushingClones = false;
+        _digest = [new ObjectVersion(id, pushedVersion), .. _digest.Skip(_digestIndex).Where(o => !o.Object.Equals(id))];
         _digestIndex = 0;
-        _order.OnQuiet(id); // The local copy may have turned out bad, with clients waiting for it.
-        _all.Step(); // Another target may be waiting for the same object.
+        _scheduler.OnQuiesced(id); // The local copy may have been found to be corrupt, and clients may be waiting for it.
+        _manager.Advance(); // Another target may be waiting for the same object.
     }
 
-    /// <returns>False if it must wait: the write that removes the object here is not committed, and may still be undone.</returns>
-    private bool TryRemoveThere(ObjectId id)
+    /// <returns>False if backfill must wait, because the local removal is not committed yet and may still be rolled back.</returns>
+    private bool TryRemoveOnTarget(ObjectId id)
     {
-        if (!_gates.IsQuiet(id))
+        if (!_locks.IsQuiesced(id))
         {
-            _waitsFor = id;
+            _blockedOn = id;
             return false;
         }
 
-        Look(BackfillCursor.At(id));
+        MarkScanned(BackfillCursor.FromObject(id));
         _outstanding.Add(id);
         SendRemoval(++_removalSequence, [id]);
         return true;
@@ -345,54 +350,55 @@ internal sealed class BackfillTask
         _pg.Send(_target.Osd, new BackfillRemove(objects, sequence) { Pg = _pg.Id, Epoch = _pg.Map.Epoch });
     }
 
-    private void Scan()
+    private void RequestScan()
     {
-        _scanning = true;
+        _isScanning = true;
         _scanSentAtMs = _pg.NowMs;
-        _pg.Send(_target.Osd, new BackfillScan(_digestUpTo, _pg.Options.BackfillScanMax) { Pg = _pg.Id, Epoch = _pg.Map.Epoch });
+        _pg.Send(_target.Osd, new BackfillScan(_digestUpTo, _pg.Options.MaxBackfillScan) { Pg = _pg.Id, Epoch = _pg.Map.Epoch });
     }
 
-    private void Look(BackfillCursor cursor)
+    private void MarkScanned(BackfillCursor cursor)
     {
-        _target.Look(cursor);
+        _target.SetBackfillStarted(cursor);
         if (cursor.Last is { } id)
         {
-            _looked.Enqueue(id);
+            _scanned.Enqueue(id);
         }
     }
 
-    private void Finish(ObjectId id)
+    private void CompleteObject(ObjectId id)
     {
         _outstanding.Remove(id);
-        Settle();
+        UpdateProgress();
     }
 
-    private void Settle()
+    private void UpdateProgress()
     {
-        // The cursor must not pass an object that the target still lacks: after this interval the target would not know that it is missing.
-        while (_looked.TryPeek(out ObjectId? next) && !_outstanding.Contains(next) && !_target.Missing!.Contains(next))
+        // The cursor must not pass an object that the target is still missing; otherwise the target would not know that it is missing after
+        // this interval.
+        while (_scanned.TryPeek(out ObjectId? next) && !_outstanding.Contains(next) && !_target.Missing!.Contains(next))
         {
-            _done = BackfillCursor.At(_looked.Dequeue());
-            _doneSinceTold++;
+            _completedUpTo = BackfillCursor.FromObject(_scanned.Dequeue());
+            _completedSinceReport++;
         }
 
-        if (_target.BackfillStarted.IsComplete && _looked.Count == 0 && !_finishing)
+        if (_target.BackfillStarted.IsComplete && _scanned.Count == 0 && !_isFinishing)
         {
-            _finishing = true;
-            _done = BackfillCursor.Complete;
-            TellDone();
+            _isFinishing = true;
+            _completedUpTo = BackfillCursor.Complete;
+            SendProgress();
         }
-        else if (_doneSinceTold >= _pg.Options.BackfillNoteEvery && _done.CompareTo(_toldDone) > 0)
+        else if (_completedSinceReport >= _pg.Options.BackfillCheckpointObjects && _completedUpTo.CompareTo(_reportedUpTo) > 0)
         {
-            TellDone();
+            SendProgress();
         }
     }
 
-    private void TellDone()
+    private void SendProgress()
     {
-        _doneSinceTold = 0;
-        _toldDone = _done;
+        _completedSinceReport = 0;
+        _reportedUpTo = _completedUpTo;
         _finishSentAtMs = _pg.NowMs;
-        _pg.Send(_target.Osd, new BackfillProgress(_done, _pg.ObjectCount, _pg.Bytes) { Pg = _pg.Id, Epoch = _pg.Map.Epoch });
+        _pg.Send(_target.Osd, new BackfillProgress(_completedUpTo, _pg.ObjectCount, _pg.Bytes) { Pg = _pg.Id, Epoch = _pg.Map.Epoch });
     }
 }

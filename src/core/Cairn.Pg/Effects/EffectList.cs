@@ -2,7 +2,7 @@ using System.Collections;
 
 namespace Cairn.Pg.Effects;
 
-/// <summary>The effects of one input, in order. The shell keeps one list, and clears it after carrying the effects out.</summary>
+/// <summary>The effects of one input, in order. The shell reuses one list and clears it after executing the effects.</summary>
 public sealed class EffectList : IReadOnlyList<PgEffect>
 {
     private readonly List<PgEffect> _effects = [];

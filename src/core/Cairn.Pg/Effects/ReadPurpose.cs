@@ -1,13 +1,13 @@
 namespace Cairn.Pg.Effects;
 
-/// <summary>Says for whom data is read. The shell shares the disk between these purposes by weight.</summary>
+/// <summary>The purpose of a read. The shell divides disk time between the purposes by weight.</summary>
 public enum ReadPurpose
 {
-    /// <summary>A client waits for it.</summary>
+    /// <summary>A client is waiting for the data.</summary>
     Client,
     Recovery,
 
-    /// <summary>As <see cref="Recovery"/>. The core keeps nothing of what is lent to it.</summary>
+    /// <summary>Like <see cref="Recovery"/>, but the core does not retain the borrowed buffer.</summary>
     RecoveryParts,
     Scrub,
 }

@@ -3,12 +3,13 @@ using Cairn.Objects;
 namespace Cairn.Pg.Info;
 
 /// <summary>
-/// Marks the progress of backfill: the copy has every object up to and including this one. <see cref="Complete"/> marks a whole copy.
+/// The progress of backfill: the replica has every object up to and including this one. <see cref="Complete"/> marks a fully backfilled
+/// replica.
 /// </summary>
 /// <remarks>Source: Ceph, <c>last_backfill</c>.</remarks>
 public readonly record struct BackfillCursor : IComparable<BackfillCursor>
 {
-    private readonly byte _kind; // 0 nothing, 1 up to Last, 2 everything
+    private readonly byte _kind; // 0: start, 1: up to Last, 2: complete
 
     private BackfillCursor(byte kind, ObjectId? last)
     {
@@ -16,18 +17,18 @@ public readonly record struct BackfillCursor : IComparable<BackfillCursor>
         Last = last;
     }
 
-    public static BackfillCursor Nothing => default;
+    public static BackfillCursor Start => default;
 
     public static BackfillCursor Complete => new(2, null);
 
-    public static BackfillCursor At(ObjectId last) => new(1, last);
+    public static BackfillCursor FromObject(ObjectId last) => new(1, last);
 
     /// <summary>The last object covered; null if the cursor is at the start or complete.</summary>
     public ObjectId? Last { get; }
 
     public bool IsComplete => _kind == 2;
 
-    public bool IsNothing => _kind == 0;
+    public bool IsAtStart => _kind == 0;
 
     public bool Covers(ObjectId id) => _kind == 2 || (_kind == 1 && id.CompareTo(Last) <= 0);
 

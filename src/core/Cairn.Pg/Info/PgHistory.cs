@@ -2,19 +2,21 @@ using Cairn.Maps;
 
 namespace Cairn.Pg.Info;
 
-/// <summary>What the copies of a PG tell each other of its past. Merged by taking the newer of each field.</summary>
+/// <summary>
+/// The history of a PG that its replicas share with each other. Two histories are merged by taking the newer value of each field.
+/// </summary>
 /// <remarks>Source: Ceph, <c>pg_history_t</c>.</remarks>
 public sealed record PgHistory
 {
-    /// <summary>OSDs' clocks may differ by this much. A scrub dated further in the future comes from a wrong clock.</summary>
-    private const long SkewMaxMs = 3_600_000;
+    /// <summary>The tolerated clock skew between OSDs. A scrub stamp further in the future comes from an incorrect clock.</summary>
+    private const long MaxSkewMs = 3_600_000;
 
-    /// <summary>0 is a PG that is new.</summary>
-    private const long LongAgoMs = 1;
+    /// <summary>The earliest scrub stamp. 0 is reserved for a new PG.</summary>
+    private const long DistantPastMs = 1;
 
     public Epoch EpochCreated { get; init; }
 
-    /// <summary>The epoch of the newest activation that the whole acting set is known to have completed.</summary>
+    /// <summary>The epoch of the newest activation that the entire acting set is known to have completed.</summary>
     public Epoch LastEpochStarted { get; init; }
 
     /// <summary>The first epoch of that activation's interval.</summary>
@@ -26,12 +28,15 @@ public sealed record PgHistory
 
     public Epoch LastEpochSplit { get; init; }
 
-    /// <summary>The object and byte counts are wrong, for a reason other than a split, until the PG is clean in a later epoch.</summary>
+    /// <summary>
+    /// The last epoch in which the object and byte counts became invalid for a reason other than a split. They stay invalid until the PG is
+    /// clean in a later epoch.
+    /// </summary>
     public Epoch LastEpochMiscounted { get; init; }
 
     /// <summary>
-    /// A split can't tell the sizes of objects that are missing, nor does anyone know those of unfound ones an admin gave up on (maybe in
-    /// the very epoch it was clean in before): they are counted when the PG is clean for the first time after it.
+    /// Whether the stats must be recounted when the PG next becomes clean. A split cannot determine the sizes of missing objects, and the
+    /// sizes of unfound objects that were marked lost are unknown (this may happen in the same epoch in which the PG was last clean).
     /// </summary>
     public bool MustRecount =>
         LastEpochSplit > LastEpochClean || (LastEpochMiscounted > Epoch.None && LastEpochMiscounted >= LastEpochClean);
@@ -47,25 +52,25 @@ public sealed record PgHistory
 
     public long LastDeepScrubUnixMs { get; init; }
 
-    public static bool IsAhead(long unixMs, long nowUnixMs) => unixMs > nowUnixMs + SkewMaxMs;
+    public static bool IsInFuture(long unixMs, long nowUnixMs) => unixMs > nowUnixMs + MaxSkewMs;
 
     public PgHistory MergeWith(PgHistory other, long nowUnixMs) => this with
     {
-        EpochCreated = Newer(EpochCreated, other.EpochCreated),
-        LastEpochStarted = Newer(LastEpochStarted, other.LastEpochStarted),
-        LastIntervalStarted = Newer(LastIntervalStarted, other.LastIntervalStarted),
-        LastEpochClean = Newer(LastEpochClean, other.LastEpochClean),
-        LastIntervalClean = Newer(LastIntervalClean, other.LastIntervalClean),
-        LastEpochSplit = Newer(LastEpochSplit, other.LastEpochSplit),
-        LastEpochMiscounted = Newer(LastEpochMiscounted, other.LastEpochMiscounted),
-        LastScrubUnixMs = Later(LastScrubUnixMs, other.LastScrubUnixMs, nowUnixMs),
-        LastDeepScrubUnixMs = Later(LastDeepScrubUnixMs, other.LastDeepScrubUnixMs, nowUnixMs),
+        EpochCreated = GetLaterEpoch(EpochCreated, other.EpochCreated),
+        LastEpochStarted = GetLaterEpoch(LastEpochStarted, other.LastEpochStarted),
+        LastIntervalStarted = GetLaterEpoch(LastIntervalStarted, other.LastIntervalStarted),
+        LastEpochClean = GetLaterEpoch(LastEpochClean, other.LastEpochClean),
+        LastIntervalClean = GetLaterEpoch(LastIntervalClean, other.LastIntervalClean),
+        LastEpochSplit = GetLaterEpoch(LastEpochSplit, other.LastEpochSplit),
+        LastEpochMiscounted = GetLaterEpoch(LastEpochMiscounted, other.LastEpochMiscounted),
+        LastScrubUnixMs = MergeScrubStamps(LastScrubUnixMs, other.LastScrubUnixMs, nowUnixMs),
+        LastDeepScrubUnixMs = MergeScrubStamps(LastDeepScrubUnixMs, other.LastDeepScrubUnixMs, nowUnixMs),
     };
 
-    // If either time is in the future, the later one can't be determined. The result is then "long ago", which makes a scrub due. One is
-    // needed, because the last scrub's findings are forgotten along with its date.
-    private static long Later(long own, long other, long nowUnixMs) =>
-        IsAhead(own, nowUnixMs) || IsAhead(other, nowUnixMs) ? LongAgoMs : Math.Max(own, other);
+    // If either time is in the future, the later one cannot be determined. The result is then "long ago", which triggers a scrub. One is
+    // needed, because the last scrub's findings are discarded along with its stamp.
+    private static long MergeScrubStamps(long own, long other, long nowUnixMs) =>
+        IsInFuture(own, nowUnixMs) || IsInFuture(other, nowUnixMs) ? DistantPastMs : Math.Max(own, other);
 
-    private static Epoch Newer(Epoch a, Epoch b) => a > b ? a : b;
+    private static Epoch GetLaterEpoch(Epoch a, Epoch b) => a > b ? a : b;
 }

@@ -3,22 +3,22 @@ using Cairn.Objects;
 
 namespace Cairn.Pg.Info;
 
-/// <summary>Summarizes one copy of a PG: how far its log goes, and what it knows of the PG's history.</summary>
+/// <summary>Summarizes one replica of a PG: the bounds of its log, and what it knows of the PG's history.</summary>
 /// <remarks>Source: Ceph, <c>pg_info_t</c>.</remarks>
 public sealed record PgInfo
 {
     public required PgId Pg { get; init; }
 
-    /// <summary>Version of the newest log entry.</summary>
+    /// <summary>The version of the newest log entry.</summary>
     public Eversion LastUpdate { get; init; }
 
-    /// <summary>The copy has applied every change up to this version.</summary>
+    /// <summary>The version up to which the replica has applied every change.</summary>
     public Eversion LastComplete { get; init; }
 
-    /// <summary>The log holds the entries after this version.</summary>
+    /// <summary>The version after which the log contains every entry.</summary>
     public Eversion LogTail { get; init; }
 
-    /// <summary>The epoch of the last activation that this copy has stored.</summary>
+    /// <summary>The epoch of the last activation that this replica has stored.</summary>
     public Epoch LastEpochStarted { get; init; }
 
     public Epoch LastIntervalStarted { get; init; }
@@ -36,11 +36,11 @@ public sealed record PgInfo
 
     public bool IsIncomplete => !LastBackfill.IsComplete;
 
-    /// <summary>Whether the copy has no missing objects.</summary>
-    public bool IsWhole => LastComplete == LastUpdate;
+    /// <summary>Whether the replica has no missing objects.</summary>
+    public bool HasNoMissing => LastComplete == LastUpdate;
 
-    /// <summary>Whether a log with this tail reaches back far enough to bring the copy up to date.</summary>
-    public bool CanGoOnFrom(Eversion logTail) => LastUpdate >= logTail;
+    /// <summary>Whether a log with this tail reaches back far enough to bring the replica up to date.</summary>
+    public bool IsContiguousWith(Eversion logTail) => LastUpdate >= logTail;
 
     public override string ToString() =>
         $"{Pg} lu {LastUpdate} tail {LogTail} les {LastEpochStarted.Value}/{History.LastEpochStarted.Value} "

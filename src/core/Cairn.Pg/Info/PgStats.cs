@@ -23,7 +23,7 @@ public sealed record PgStats
 
     public ImmutableArray<OsdId> Acting { get; init; } = [];
 
-    public OsdId ActingPrimary { get; init; } = OsdId.Nobody;
+    public OsdId ActingPrimary { get; init; } = OsdId.NoPrimary;
 
     public Eversion LastUpdate { get; init; }
 
@@ -38,15 +38,15 @@ public sealed record PgStats
     /// <summary>The number of object copies that are missing or out of date.</summary>
     public long Degraded { get; init; }
 
-    /// <summary>Copies that exist, but on an OSD that should not hold them.</summary>
+    /// <summary>The number of object copies that are stored on an OSD that should not have them.</summary>
     public long Misplaced { get; init; }
 
-    /// <summary>Objects of which no reachable copy has the newest version.</summary>
+    /// <summary>The number of objects whose newest version is not on any reachable OSD.</summary>
     public long Unfound { get; init; }
 
     public Epoch Created { get; init; }
 
-    /// <summary>The oldest epoch whose map the PG would need if all its copies stopped now.</summary>
+    /// <summary>The oldest epoch whose map the PG would need if all its OSDs stopped now.</summary>
     public Epoch LastEpochClean { get; init; }
 
     public long LastActiveUnixMs { get; init; }
@@ -57,24 +57,25 @@ public sealed record PgStats
 
     public long LastDeepScrubUnixMs { get; init; }
 
-    /// <summary>Bad copies that scrubs found and nobody repaired since.</summary>
+    /// <summary>The number of inconsistent copies that scrubs have found and that have not been repaired.</summary>
     public int ScrubErrors { get; init; }
 
-    /// <summary>The bad copies per OSD, as far as known, sorted by OSD.</summary>
+    /// <summary>The number of inconsistent copies per OSD, where known, sorted by OSD.</summary>
     public ImmutableArray<KeyValuePair<OsdId, int>> ScrubErrorsByOsd { get; init; } = [];
 
-    /// <summary>Members of the acting set that have every object. Sorted.</summary>
-    public ImmutableArray<OsdId> WholeCopies { get; init; } = [];
+    /// <summary>The members of the acting set that have every object, sorted.</summary>
+    public ImmutableArray<OsdId> CompleteReplicas { get; init; } = [];
 
     /// <summary>
-    /// Objects of namespaces that began to go up to this epoch are gone, and what only snapshots showed that were removed up to it.
+    /// The epoch up to which trimming is complete: namespaces whose deletion began by this epoch are purged, and the clones of snapshots
+    /// removed by this epoch are trimmed.
     /// </summary>
-    public Epoch ClearedThrough { get; init; }
+    public Epoch TrimmedThrough { get; init; }
 
-    /// <summary>Client operations that wait inside the PG.</summary>
+    /// <summary>The number of client operations that are waiting in the PG.</summary>
     public int WaitingOps { get; init; }
 
-    /// <summary>OSDs that peering waits for, for <c>pg query</c> and health.</summary>
+    /// <summary>The OSDs that block peering, for <c>pg query</c> and health checks.</summary>
     public ImmutableArray<OsdId> BlockedBy { get; init; } = [];
 
     public long ReadOps { get; init; }

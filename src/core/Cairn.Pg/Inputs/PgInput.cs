@@ -7,14 +7,17 @@ using Cairn.Pg.Reservations;
 
 namespace Cairn.Pg.Inputs;
 
-/// <summary>Something that happened to a PG. Inputs of one PG are handled one after another.</summary>
+/// <summary>An event that a PG handles. The inputs of one PG are handled sequentially.</summary>
 public abstract record PgInput;
 
-/// <summary>The next epoch. Every epoch is told, in order; the reaction to the last of a batch comes with <see cref="ActMap"/>.</summary>
+/// <summary>
+/// The next map epoch. Every epoch is delivered, in order; the PG acts on the last one of a batch when it receives <see cref="ActMap"/>.
+/// </summary>
 public sealed record MapAdvanced(OsdMap Map) : PgInput;
 
 /// <summary>
-/// No further epoch is available, so act on the current one (start peering, ask for up_thru, ...). It also follows Create and Load.
+/// No newer epoch is available, so the PG acts on the current one (starts peering, requests up_thru, and so on). Also sent after Create and
+/// Load.
 /// </summary>
 public sealed record ActMap : PgInput;
 
@@ -23,47 +26,52 @@ public sealed record ActMap : PgInput;
 /// </summary>
 public sealed record MessageReceived(OsdId From, PgMessage Message) : PgInput;
 
-/// <param name="ConnectionToken">Names the client's connection for the answer.</param>
-/// <param name="By">The sender's identity and rights. All of its operations share this object.</param>
-public sealed record ClientOp(OsdOp Op, long ConnectionToken, ClientRights By) : PgInput;
+/// <param name="ConnectionToken">Identifies the client connection for the reply.</param>
+/// <param name="Client">The sender's identity and capabilities. All of its operations share this object.</param>
+public sealed record ClientOp(OsdOp Op, long ConnectionToken, ClientPermissions Client) : PgInput;
 
-/// <summary>Every transaction of this PG up to and including that of the token is on stable media.</summary>
+/// <summary>Every transaction of this PG up to and including the one with this token is durable.</summary>
 public sealed record Persisted(ulong Token) : PgInput;
 
-/// <summary>The answer to a <see cref="Effects.ReadData"/>.</summary>
+/// <summary>The result of a <see cref="Effects.ReadData"/>.</summary>
 /// <param name="Data">
 /// Null if the object does not exist or <paramref name="Error"/> is set. The buffer is borrowed until the reply or message built from it
 /// has been sent.
 /// </param>
-/// <param name="Error">The copy could not be read or its checksum was wrong.</param>
+/// <param name="Error">The error, if the data could not be read or failed checksum verification.</param>
 public sealed record DataRead(ulong Token, ReadOnlyMemory<byte>? Data, string? Error = null) : PgInput;
 
 /// <summary>Time has passed. The shell sends this at least once a second, and at every <see cref="Effects.WakeAt"/>.</summary>
 public sealed record Tick : PgInput;
 
-/// <summary>The OSD's reserver has given what <see cref="Effects.RequestReservation"/> asked for.</summary>
-public sealed record ReservationGranted(ReservationSide Side) : PgInput;
+/// <summary>The OSD's reserver has granted a <see cref="Effects.RequestReservation"/>.</summary>
+public sealed record ReservationGranted(ReservationKind Kind) : PgInput;
 
-/// <summary>The OSD's reserver has revoked a grant in favour of a higher priority. The grant counts as released.</summary>
-public sealed record ReservationRevoked(ReservationSide Side) : PgInput;
+/// <summary>The OSD's reserver has revoked a grant in favor of a higher priority. The grant is considered released.</summary>
+public sealed record ReservationRevoked(ReservationKind Kind) : PgInput;
 
-/// <summary>Tells a child that its parent has reported <see cref="Effects.SplitCompleted"/>.</summary>
+/// <summary>Notifies a child that its parent has reported <see cref="Effects.SplitCompleted"/>.</summary>
 public sealed record SplitDurable : PgInput;
 
-/// <summary>The fullness of the OSD's own store has changed. A new copy assumes that there is enough room.</summary>
-public sealed record StoreRoomChanged(StoreRoom Room) : PgInput;
+/// <summary>The fullness of the OSD's store has changed. A newly created PG assumes that the store is not full.</summary>
+public sealed record StoreFullnessChanged(StoreFullness Fullness) : PgInput;
 
-/// <summary>The OSD is short of room for requests. Operations that wait for the PG to serve should wait at their clients instead.</summary>
-public sealed record GiveWay : PgInput;
+/// <summary>
+/// The OSD is short of memory for requests. Operations that are waiting for the PG to become available should be backed off to their
+/// clients.
+/// </summary>
+public sealed record BackoffRequested : PgInput;
 
-/// <summary>An admin's command to the primary. The result is reported through <see cref="Effects.PgEvent"/> and the stats.</summary>
+/// <summary>
+/// An administrative command for the primary. The result is reported through <see cref="Effects.PgEvent"/> and the stats.
+/// </summary>
 public abstract record AdminCommand : PgInput;
 
-/// <param name="Repair">Rewrite bad copies from good ones. Implies deep.</param>
+/// <param name="Repair">Whether to rewrite inconsistent replicas from the authoritative one. Implies a deep scrub.</param>
 public sealed record ScrubCommand(bool Deep, bool Repair) : AdminCommand;
 
 /// <summary>
-/// Gives up on unfound objects. Each is deleted, or reverted to an older version if one exists. Only an admin can order this.
+/// Marks unfound objects as lost. Each is deleted, or reverted to an older version if one exists. Only an administrator can request this.
 /// </summary>
 public sealed record MarkUnfoundLost(bool Delete) : AdminCommand;
 

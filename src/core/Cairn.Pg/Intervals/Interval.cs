@@ -3,10 +3,10 @@ using Cairn.Maps;
 
 namespace Cairn.Pg.Intervals;
 
-/// <summary>A stretch of epochs in which the same OSDs, in the same roles, served the PG.</summary>
+/// <summary>A range of epochs in which the same OSDs served the PG in the same roles.</summary>
 public sealed record Interval(Epoch Since, ImmutableArray<OsdId> Up, OsdId UpPrimary, ImmutableArray<OsdId> Acting, OsdId Primary)
 {
-    /// <summary>The number of acting OSDs. Empty positions in <see cref="Acting"/> don't count.</summary>
+    /// <summary>The number of acting OSDs, not counting empty positions in <see cref="Acting"/>.</summary>
     public int ActingCount
     {
         get
@@ -14,7 +14,7 @@ public sealed record Interval(Epoch Since, ImmutableArray<OsdId> Up, OsdId UpPri
             int count = 0;
             foreach (OsdId osd in Acting)
             {
-                count += osd.IsReal ? 1 : 0;
+                count += osd.IsValid ? 1 : 0;
             }
 
             return count;

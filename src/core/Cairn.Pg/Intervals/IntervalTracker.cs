@@ -4,11 +4,11 @@ using Cairn.Pg.Split;
 
 namespace Cairn.Pg.Intervals;
 
-/// <summary>Follows the map epoch by epoch and tells where an interval ends.</summary>
+/// <summary>Follows the map epoch by epoch and detects where an interval ends.</summary>
 /// <remarks>
-/// Source: Ceph, <c>PastIntervals::is_new_interval</c> and <c>check_new_interval</c>. A new interval begins when up or acting set, a
-/// primary, size, min_size or the PG's place in a split changes, or a member restarted. Before the split that made it, a child's past is
-/// its parent's.
+/// Source: Ceph, <c>PastIntervals::is_new_interval</c> and <c>check_new_interval</c>. A new interval begins when the up set, the acting
+/// set, a primary, size or min_size changes, when the PG splits, or when a member restarts. Before the split that created it, a child's
+/// history is that of its parent.
 /// </remarks>
 internal sealed class IntervalTracker
 {
@@ -21,7 +21,7 @@ internal sealed class IntervalTracker
         _mapper = mapper;
         Map = map;
         Pool = map.Pools[pg.Pool];
-        PgMapping mapping = MappingIn(map, Pool);
+        PgMapping mapping = GetMapping(map, Pool);
         Current = new Interval(map.Epoch, mapping.Up, mapping.UpPrimary, mapping.Acting, mapping.ActingPrimary);
         SameUpSince = map.Epoch;
         SamePrimarySince = map.Epoch;
@@ -45,7 +45,7 @@ internal sealed class IntervalTracker
         SamePrimarySince = history.SamePrimarySince;
     }
 
-    public PgHistory Stamp(PgHistory history) => history with
+    public PgHistory UpdateHistory(PgHistory history) => history with
     {
         SameIntervalSince = Current.Since,
         SameUpSince = SameUpSince,
@@ -53,21 +53,22 @@ internal sealed class IntervalTracker
     };
 
     /// <returns>
-    /// The interval that ended with the epoch before <paramref name="next"/>, or null if it goes on. The pool must be in the map.
+    /// The interval that ended with the epoch before <paramref name="next"/>, or null if the interval continues. The pool must be in the
+    /// map.
     /// </returns>
     public PastInterval? Advance(OsdMap next, Epoch lastEpochClean)
     {
         Pool pool = next.Pools[_pg.Pool];
-        PgMapping mapping = MappingIn(next, pool);
+        PgMapping mapping = GetMapping(next, pool);
         OsdMap last = Map;
         Pool lastPool = Pool;
         Interval interval = Current;
         Map = next;
         Pool = pool;
-        bool wasServed = next.Epoch == last.Epoch.Next; // Otherwise the maps in between did not have the pool.
-        if (wasServed && interval.HasSameMembers(mapping) && !AnyRestarted(interval, last, next)
+        bool isConsecutive = next.Epoch == last.Epoch.Next; // Otherwise the maps in between did not have the pool.
+        if (isConsecutive && interval.HasSameMembers(mapping) && !HasAnyMemberRestarted(interval, last, next)
             && pool.Size == lastPool.Size && pool.MinSize == lastPool.MinSize
-            && !PgSplit.Touches(_pg, lastPool.PgNum, pool.PgNum))
+            && !PgSplit.IsAffected(_pg, lastPool.PgNum, pool.PgNum))
         {
             return null;
         }
@@ -80,11 +81,11 @@ internal sealed class IntervalTracker
     }
 
     /// <summary>A member that restarted has lost whatever it had not stored, even if no map showed it as down.</summary>
-    private static bool AnyRestarted(Interval interval, OsdMap last, OsdMap next)
+    private static bool HasAnyMemberRestarted(Interval interval, OsdMap last, OsdMap next)
     {
         foreach (OsdId osd in interval.Acting)
         {
-            if (last.Osd(osd)?.UpFrom != next.Osd(osd)?.UpFrom)
+            if (last.GetOsd(osd)?.UpFrom != next.GetOsd(osd)?.UpFrom)
             {
                 return true;
             }
@@ -92,7 +93,7 @@ internal sealed class IntervalTracker
 
         foreach (OsdId osd in interval.Up)
         {
-            if (last.Osd(osd)?.UpFrom != next.Osd(osd)?.UpFrom)
+            if (last.GetOsd(osd)?.UpFrom != next.GetOsd(osd)?.UpFrom)
             {
                 return true;
             }
@@ -102,11 +103,11 @@ internal sealed class IntervalTracker
     }
 
     /// <remarks>
-    /// An interval can't have gone active unless its primary got up_thru in it. Peering need not ask about such an interval.
+    /// An interval cannot have gone active unless its primary's up_thru was raised during it. Peering can skip such an interval.
     /// </remarks>
     private static bool MaybeWentRw(Interval interval, OsdMap last, Pool pool, Epoch lastEpochClean)
     {
-        if (last.Osd(interval.Primary) is not { } primary || interval.ActingCount < pool.MinSize)
+        if (last.GetOsd(interval.Primary) is not { } primary || interval.ActingCount < pool.MinSize)
         {
             return false;
         }
@@ -115,5 +116,5 @@ internal sealed class IntervalTracker
             || (lastEpochClean >= interval.Since && lastEpochClean <= last.Epoch);
     }
 
-    private PgMapping MappingIn(OsdMap map, Pool pool) => _mapper(map, PgSplit.AncestorIn(_pg, pool.PgNum));
+    private PgMapping GetMapping(OsdMap map, Pool pool) => _mapper(map, PgSplit.GetAncestor(_pg, pool.PgNum));
 }

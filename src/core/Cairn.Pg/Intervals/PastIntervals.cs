@@ -6,7 +6,8 @@ using Cairn.Pg.Info;
 namespace Cairn.Pg.Intervals;
 
 /// <summary>
-/// The intervals since the PG was last known clean, oldest first: whoever may have taken writes in them must be heard before new ones.
+/// The intervals since the PG was last known to be clean, oldest first. OSDs that may have accepted writes in them must be queried before
+/// the PG accepts new writes.
 /// </summary>
 /// <remarks>Source: Ceph, <c>PastIntervals</c>.</remarks>
 public sealed record PastIntervals(ImmutableArray<PastInterval> Intervals)
@@ -23,8 +24,8 @@ public sealed record PastIntervals(ImmutableArray<PastInterval> Intervals)
     public PastIntervals Add(PastInterval interval) => new(Intervals.Add(interval));
 
     /// <summary>
-    /// Of two tellings of the same past, the one that reaches back further. One with a gap gives way to one without, and is not taken over
-    /// by a copy that needs no past, since its PG is clean.
+    /// Returns whichever of two sets of past intervals reaches back further. A set without a gap is preferred to one with a gap, and a
+    /// clean PG, which needs no past intervals, never adopts a set with a gap.
     /// </summary>
     public PastIntervals MergeWith(PastIntervals other)
     {
@@ -38,9 +39,9 @@ public sealed record PastIntervals(ImmutableArray<PastInterval> Intervals)
             : IsEmpty || other.First < First ? other : this;
     }
 
-    /// <summary>Rebuilds, from maps, the past of a PG that this OSD has no copy of.</summary>
-    /// <param name="maps">Every map in order, from the pool's creation (or the oldest map left) to the present.</param>
-    /// <returns>The past intervals, and the history that goes with them; give both to <see cref="PlacementGroup.Create"/>.</returns>
+    /// <summary>Rebuilds the past intervals of a PG that does not exist on this OSD from the maps.</summary>
+    /// <param name="maps">Every map in order, from the pool's creation (or the oldest retained map) to the present.</param>
+    /// <returns>The past intervals and the corresponding history. Pass both to <see cref="PlacementGroup.Create"/>.</returns>
     public static (PastIntervals Past, PgHistory History) Build(PgId pg, IEnumerable<OsdMap> maps, PgMapper mapper)
     {
         IntervalTracker? tracker = null;
@@ -57,7 +58,9 @@ public sealed record PastIntervals(ImmutableArray<PastInterval> Intervals)
             {
                 tracker = new IntervalTracker(pg, map, mapper);
                 history = history with { EpochCreated = pool.CreatedIn };
-                past = pool.CreatedIn < map.Epoch ? past.Add(PastInterval.Unknown(pool.CreatedIn, new Epoch(map.Epoch.Value - 1))) : past;
+                past = pool.CreatedIn < map.Epoch
+                    ? past.Add(PastInterval.CreateUnknown(pool.CreatedIn, new Epoch(map.Epoch.Value - 1)))
+                    : past;
             }
             else if (tracker.Advance(map, Epoch.None) is { } ended)
             {
@@ -65,7 +68,7 @@ public sealed record PastIntervals(ImmutableArray<PastInterval> Intervals)
             }
         }
 
-        Invariant.Require(tracker is not null, $"no map has the pool of pg {pg}");
-        return (past, tracker.Stamp(history));
+        Invariant.Require(tracker is not null, $"no map contains the pool of pg {pg}");
+        return (past, tracker.UpdateHistory(history));
     }
 }

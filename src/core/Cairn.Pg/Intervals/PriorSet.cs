@@ -4,56 +4,57 @@ using Cairn.Maps;
 namespace Cairn.Pg.Intervals;
 
 /// <summary>
-/// The OSDs that peering must hear from: the current ones, and those of each past interval that may have accepted writes.
+/// The OSDs that peering must query: the current up and acting sets, and the members of each past interval that may have accepted writes.
 /// </summary>
-/// <param name="Probe">The OSDs that are up, and are asked for their info. They are sorted.</param>
-/// <param name="BlockedBy">
-/// The down OSDs that block peering, because no other member of an interval can report its writes. They are sorted.
-/// </param>
+/// <param name="Probe">The OSDs that are up and are queried for their info, sorted.</param>
+/// <param name="BlockedBy">The down OSDs that block peering because no other member of an interval can report its writes, sorted.</param>
 /// <remarks>
 /// Source: Ceph, <c>PeeringState::build_prior</c>. One survivor of an interval is enough, because all its members acknowledged each write.
-/// Unlike in Ceph, a member that lacked an object may have only the log entry of a write. If the PG went on with such members alone, the
-/// others would roll back their later changes to the object, and nobody would have it any more.
+/// Unlike in Ceph, a member that was missing an object may have only the log entry of a write. If the PG continued with only such members,
+/// the others would roll back their later changes to the object, and no OSD would have it any more.
 /// </remarks>
 internal sealed record PriorSet(ImmutableSortedSet<OsdId> Probe, ImmutableSortedSet<OsdId> BlockedBy)
 {
-    /// <summary>At least this many members had the whole object whenever it was written: see <c>ReplicatedCopies.CanChange</c>.</summary>
-    private const int WholeMin = 2;
+    /// <summary>
+    /// The minimum number of members that had a complete copy of an object whenever it was written (see
+    /// <c>ReplicatedBackend.CanWriteDegraded</c>).
+    /// </summary>
+    private const int MinCompleteCopies = 2;
 
     public bool IsBlocked => !BlockedBy.IsEmpty;
 
     public bool IsSameAs(PriorSet other) => Probe.SetEquals(other.Probe) && BlockedBy.SetEquals(other.BlockedBy);
 
-    /// <param name="lacking">The OSDs that have answered and have missing objects.</param>
+    /// <param name="withMissing">The OSDs that have replied and have missing objects.</param>
     public static PriorSet Build(
-        OsdMap map, Interval interval, PastIntervals past, Epoch lastEpochStarted, IReadOnlySet<OsdId>? lacking = null)
+        OsdMap map, Interval interval, PastIntervals past, Epoch lastEpochStarted, IReadOnlySet<OsdId>? withMissing = null)
     {
         var probe = ImmutableSortedSet.CreateBuilder<OsdId>();
         var blockedBy = ImmutableSortedSet.CreateBuilder<OsdId>();
-        probe.UnionWith(interval.Acting.Concat(interval.Up).Where(static o => o.IsReal));
+        probe.UnionWith(interval.Acting.Concat(interval.Up).Where(static o => o.IsValid));
         for (int i = past.Intervals.Length - 1; i >= 0; i--)
         {
             PastInterval old = past.Intervals[i];
             if (old.Last < lastEpochStarted)
             {
-                break; // The copies activated since then have all writes of that interval.
+                break; // The replicas activated since then have all writes of that interval.
             }
 
             if (old.IsUnknown)
             {
-                AddEveryone(map, old, probe, blockedBy);
+                AddAllOsds(map, old, probe, blockedBy);
             }
             else if (old.MaybeWentRw)
             {
-                AddMembers(map, old, lacking, probe, blockedBy);
+                AddIntervalMembers(map, old, withMissing, probe, blockedBy);
             }
         }
 
         return new PriorSet(probe.ToImmutable(), blockedBy.ToImmutable());
     }
 
-    /// <summary>In an unknown interval, any OSD that existed at the time may have taken the last write.</summary>
-    private static void AddEveryone(
+    /// <summary>Adds every OSD that existed during an unknown interval, because any of them may have accepted the last write.</summary>
+    private static void AddAllOsds(
         OsdMap map, PastInterval unknown, ImmutableSortedSet<OsdId>.Builder probe, ImmutableSortedSet<OsdId>.Builder blockedBy)
     {
         for (int i = 0; i < map.Osds.Length; i++)
@@ -69,36 +70,36 @@ internal sealed record PriorSet(ImmutableSortedSet<OsdId> Probe, ImmutableSorted
             }
             else if (osd.LostAt <= osd.UpFrom)
             {
-                blockedBy.Add(new OsdId(i)); // It has not been declared lost since it was last up.
+                blockedBy.Add(new OsdId(i)); // It has not been marked lost since it was last up.
             }
         }
     }
 
-    private static void AddMembers(
-        OsdMap map, PastInterval old, IReadOnlySet<OsdId>? lacking,
+    private static void AddIntervalMembers(
+        OsdMap map, PastInterval old, IReadOnlySet<OsdId>? withMissing,
         ImmutableSortedSet<OsdId>.Builder probe, ImmutableSortedSet<OsdId>.Builder blockedBy)
     {
         bool isEnough = false;
-        int lackingCount = 0;
+        int withMissingCount = 0;
         var down = new List<OsdId>();
         foreach (OsdId osd in old.Acting)
         {
-            OsdState? state = map.Osd(osd);
+            OsdState? state = map.GetOsd(osd);
             if (state is null or { Destroyed: true } || state.CreatedIn > old.First)
             {
-                continue; // The disk it had then is gone: it neither can tell of that interval, nor is it worth waiting for.
+                continue; // Its disk has since been replaced, so it knows nothing about that interval and is not worth waiting for.
             }
 
             if (state.Up)
             {
                 probe.Add(osd);
-                bool isLacking = lacking?.Contains(osd) == true;
-                lackingCount += isLacking ? 1 : 0;
-                isEnough |= !isLacking;
+                bool hasMissing = withMissing?.Contains(osd) == true;
+                withMissingCount += hasMissing ? 1 : 0;
+                isEnough |= !hasMissing;
             }
             else if (state.LostAt > old.First)
             {
-                isEnough = true; // An admin has declared the OSD lost.
+                isEnough = true; // An administrator has marked the OSD lost.
             }
             else
             {
@@ -106,8 +107,8 @@ internal sealed record PriorSet(ImmutableSortedSet<OsdId> Probe, ImmutableSorted
             }
         }
 
-        // Among this many members, at least one has each written object, even though each of them may lack others.
-        isEnough |= lackingCount > 0 && lackingCount > old.Acting.Count(static o => o.IsReal) - WholeMin;
+        // Among this many members, at least one has each written object, even though each of them may be missing others.
+        isEnough |= withMissingCount > 0 && withMissingCount > old.Acting.Count(static o => o.IsValid) - MinCompleteCopies;
         if (!isEnough)
         {
             blockedBy.UnionWith(down);

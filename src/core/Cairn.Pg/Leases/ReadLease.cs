@@ -6,22 +6,23 @@ using Cairn.Pg.Messages;
 namespace Cairn.Pg.Leases;
 
 /// <summary>
-/// When the primary may serve reads, and when the next one may begin. A primary holds a lease while every acting replica acknowledged it
-/// recently; a replica remembers how long the lease may last; a new primary waits it out unless the holder itself has spoken since.
+/// Determines when the primary may serve reads, and when the next primary may start serving. A primary holds a lease while every acting
+/// replica has acknowledged it recently. A replica records how long the lease may last, and a new primary waits for it to expire unless the
+/// holder has reported to it since.
 /// </summary>
 /// <remarks>
-/// Source: Ceph, <c>readable_until</c> and <c>prior_readable_until_ub</c>. Only durations cross the network, and each OSD measures them on
-/// its own monotonic clock. To be safe, the holder counts from sending the request, and the others count from receiving it. Unlike in Ceph,
-/// a lease is renewed only while reads arrive. So an idle PG costs nothing, and the lease can be short.
+/// Source: Ceph, <c>readable_until</c> and <c>prior_readable_until_ub</c>. Only durations are sent over the network, and each OSD measures
+/// them on its own monotonic clock. To be safe, the holder counts from sending the request, and the others count from receiving it. Unlike
+/// in Ceph, a lease is renewed only while reads arrive, so an idle PG costs nothing and the lease can be short.
 /// </remarks>
-/// <param name="areReadsWaiting">Tells whether clients are waiting for the lease.</param>
+/// <param name="areReadsWaiting">Returns whether clients are waiting for the lease.</param>
 /// <param name="onReadable">Called when the lease is held and waiting reads can proceed.</param>
 internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action onReadable)
 {
     // For each replica, when we sent the last request that it acknowledged, on our clock.
     private readonly SortedDictionary<OsdId, long> _acknowledged = [];
-    private readonly SortedDictionary<OsdId, long> _bounds = []; // For each holder, when its lease has surely expired, on our clock.
-    private long _lastBoundMs; // The latest of all bounds, dismissed or not. After it, none needs checking.
+    private readonly SortedDictionary<OsdId, long> _bounds = []; // For each holder, the upper bound on its lease's expiry, on our clock.
+    private long _lastBoundMs; // The latest of all bounds, including those that no longer apply. After that time, none needs checking.
     private long _readableUntilMs;
     private long _requestedAtMs = long.MinValue;
     private bool _isRequested;
@@ -29,24 +30,24 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
     /// <summary>Whether reads are waiting for an overdue acknowledgement.</summary>
     public bool IsLaggy { get; private set; }
 
-    /// <summary>Leases of past primaries have run out: clients may be served.</summary>
-    public bool MayServe => _lastBoundMs <= pg.NowMs || !UndismissedBounds().Any(b => b.Value > pg.NowMs);
+    /// <summary>Whether the leases of past primaries have expired, so that clients may be served.</summary>
+    public bool CanServe => _lastBoundMs <= pg.NowMs || !GetEffectiveBounds().Any(b => b.Value > pg.NowMs);
 
-    public bool IsReadable => IsAlone || pg.NowMs < _readableUntilMs;
+    public bool IsReadable => IsSoleMember || pg.NowMs < _readableUntilMs;
 
     private long DurationMs => pg.Options.ReadLeaseMs;
 
-    private bool IsAlone => pg.Interval.ActingCount == 1;
+    private bool IsSoleMember => pg.Interval.ActingCount == 1;
 
-    /// <summary>A restart loses the record of leases granted to past primaries, so this assumes that each has just got one.</summary>
-    public void AssumeWorst()
+    /// <summary>Assumes that every past primary has just been granted a lease, because the record of leases is lost in a restart.</summary>
+    public void AssumePriorLeases()
     {
-        foreach (PastInterval interval in pg.Past.Intervals)
+        foreach (PastInterval interval in pg.PastIntervals.Intervals)
         {
-            Bound(interval.Primary, DurationMs + (DurationMs / PgTime.DriftDivisor));
+            ExtendBound(interval.Primary, DurationMs + (DurationMs / PgTime.DriftDivisor));
         }
 
-        Bound(pg.Interval.Primary, DurationMs + (DurationMs / PgTime.DriftDivisor));
+        ExtendBound(pg.Interval.Primary, DurationMs + (DurationMs / PgTime.DriftDivisor));
     }
 
     public void CopyFrom(ReadLease parent)
@@ -68,19 +69,19 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
         IsLaggy = false;
     }
 
-    public void Inherit(IReadOnlyList<LeaseBound> bounds)
+    public void MergeBounds(IReadOnlyList<LeaseBound> bounds)
     {
         foreach (LeaseBound bound in bounds)
         {
-            Bound(bound.Holder, bound.RemainingMs);
+            ExtendBound(bound.Holder, bound.RemainingMs);
         }
     }
 
-    /// <summary>The leases that may still be running. A new primary must wait them out.</summary>
-    public IReadOnlyList<LeaseBound> Bounds()
+    /// <summary>Returns the leases that may still be valid. A new primary must wait for them to expire.</summary>
+    public IReadOnlyList<LeaseBound> GetUnexpiredBounds()
     {
         var bounds = new List<LeaseBound>();
-        foreach (var (holder, untilMs) in UndismissedBounds())
+        foreach (var (holder, untilMs) in GetEffectiveBounds())
         {
             if (untilMs > pg.NowMs)
             {
@@ -92,20 +93,20 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
     }
 
     /// <summary>Schedules a tick for when the past primaries' leases have expired, if they have not yet.</summary>
-    public void WaitOut()
+    public void ScheduleExpiryWakeup()
     {
-        if (!MayServe)
+        if (!CanServe)
         {
-            pg.WakeAt(UndismissedBounds().Max(static b => b.Value));
+            pg.WakeAt(GetEffectiveBounds().Max(static b => b.Value));
         }
     }
 
-    /// <summary>Called for each read. Renews the lease once half of it has run out.</summary>
-    public void Want()
+    /// <summary>Called for each read. Renews the lease once half of it has elapsed.</summary>
+    public void RenewIfNeeded()
     {
-        if (!_isRequested && !IsAlone && pg.NowMs >= _readableUntilMs - (DurationMs / 2))
+        if (!_isRequested && !IsSoleMember && pg.NowMs >= _readableUntilMs - (DurationMs / 2))
         {
-            Request();
+            SendLeaseRequests();
         }
     }
 
@@ -115,13 +116,13 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
         if (areReadsWaiting() && !IsReadable && (isOverdue || !_isRequested))
         {
             IsLaggy = true;
-            pg.StatsChanged();
-            Request();
+            pg.MarkStatsDirty();
+            SendLeaseRequests();
         }
         else if (isOverdue)
         {
             IsLaggy = false;
-            pg.StatsChanged();
+            pg.MarkStatsDirty();
             _isRequested = false;
         }
     }
@@ -130,7 +131,7 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
     {
         if (from == pg.Interval.Primary)
         {
-            Bound(from, DurationMs + (DurationMs / PgTime.DriftDivisor));
+            ExtendBound(from, DurationMs + (DurationMs / PgTime.DriftDivisor));
             pg.Send(from, new LeaseAck(message.SentAtMs) { Pg = pg.Id, Epoch = pg.Map.Epoch });
         }
     }
@@ -146,7 +147,7 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
         long oldest = long.MaxValue;
         foreach (OsdId osd in pg.Interval.Acting)
         {
-            if (osd.IsReal && osd != pg.Whoami)
+            if (osd.IsValid && osd != pg.Whoami)
             {
                 oldest = Math.Min(oldest, _acknowledged.GetValueOrDefault(osd, long.MinValue));
             }
@@ -157,7 +158,7 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
             return;
         }
 
-        Invariant.Require(oldest <= pg.NowMs, $"pg {pg.Id} counts its lease from a moment that has been");
+        Invariant.Require(oldest <= pg.NowMs, $"the read lease of pg {pg.Id} must not start in the future");
         _readableUntilMs = Math.Max(_readableUntilMs, oldest + DurationMs);
         if (oldest >= _requestedAtMs)
         {
@@ -169,40 +170,43 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
             if (IsLaggy)
             {
                 IsLaggy = false;
-                pg.StatsChanged();
+                pg.MarkStatsDirty();
             }
 
             onReadable();
         }
         else if (!_isRequested && areReadsWaiting())
         {
-            Request(); // The replicas answered, but too late for the lease to be of use.
+            SendLeaseRequests(); // The replicas replied, but too late for the lease to be useful.
         }
     }
 
-    private void Request()
+    private void SendLeaseRequests()
     {
         _isRequested = true;
         _requestedAtMs = pg.NowMs;
         foreach (OsdId osd in pg.Interval.Acting)
         {
-            if (osd.IsReal && osd != pg.Whoami)
+            if (osd.IsValid && osd != pg.Whoami)
             {
                 pg.Send(osd, new LeaseRequest(pg.NowMs) { Pg = pg.Id, Epoch = pg.Map.Epoch });
             }
         }
     }
 
-    private void Bound(OsdId holder, long remainingMs)
+    private void ExtendBound(OsdId holder, long remainingMs)
     {
-        if (holder.IsReal && holder != pg.Whoami)
+        if (holder.IsValid && holder != pg.Whoami)
         {
             _bounds[holder] = Math.Max(_bounds.GetValueOrDefault(holder), pg.NowMs + remainingMs);
             _lastBoundMs = Math.Max(_lastBoundMs, _bounds[holder]);
         }
     }
 
-    /// <summary>A holder that has reported in this interval has stopped serving the previous one, so its lease no longer counts.</summary>
-    private IEnumerable<KeyValuePair<OsdId, long>> UndismissedBounds() =>
+    /// <summary>
+    /// Returns the bounds that still apply. A holder that has reported in this interval has stopped serving the previous one, so its lease
+    /// is ignored.
+    /// </summary>
+    private IEnumerable<KeyValuePair<OsdId, long>> GetEffectiveBounds() =>
         _bounds.Where(b => !(pg.IsPrimary && pg.Peers.Contains(b.Key)));
 }

@@ -4,64 +4,64 @@ using System.Runtime.InteropServices;
 
 namespace Cairn.Pg.Log;
 
-/// <summary>A block of <see cref="LogSlots"/>. It also holds, as bytes, the parts of log entries that don't fit a slot.</summary>
+/// <summary>A block of <see cref="LogSlotQueue"/>. It also holds the encoded parts of log entries that do not fit in a slot.</summary>
 /// <remarks>
-/// An OSD's PGs take turns, so each finds that its log has left the processor's caches. Adding an entry therefore touches only this object
-/// and the memory that is written. It avoids even the arrays' headers, which hold their lengths.
+/// An OSD interleaves its PGs, so a PG's log is usually no longer in the CPU cache. Adding an entry therefore touches only this object and
+/// the memory that is written. It even avoids the array headers, which hold the lengths.
 /// </remarks>
 internal sealed class LogBlock : IBufferWriter<byte>
 {
     public const int Slots = 128;
 
-    private byte[]? _rest;
-    private int _restCapacity;
+    private byte[]? _overflow;
+    private int _overflowCapacity;
     private SlotArray _slots;
 
     /// <summary>The number of bytes written.</summary>
-    public int RestLength { get; set; }
+    public int OverflowLength { get; set; }
 
     public ref LogSlot this[int index] => ref _slots[index];
 
-    public ReadOnlySpan<byte> RestFrom(int at) => _rest.AsSpan(at, RestLength - at);
+    public ReadOnlySpan<byte> GetOverflowBytes(int offset) => _overflow.AsSpan(offset, OverflowLength - offset);
 
     /// <summary>Releases the byte array, once the block's entries have been trimmed.</summary>
     /// <returns>The array, which another block can reuse.</returns>
-    public byte[] TakeRest()
+    public byte[] DetachOverflowBuffer()
     {
-        byte[] rest = _rest ?? [];
-        (_rest, _restCapacity, RestLength) = (null, 0, 0);
-        return rest;
+        byte[] buffer = _overflow ?? [];
+        (_overflow, _overflowCapacity, OverflowLength) = (null, 0, 0);
+        return buffer;
     }
 
-    public void GiveRest(byte[] rest)
+    public void AttachOverflowBuffer(byte[] buffer)
     {
-        _rest = rest;
-        _restCapacity = rest.Length;
+        _overflow = buffer;
+        _overflowCapacity = buffer.Length;
     }
 
-    public void Advance(int count) => RestLength += count;
+    public void Advance(int count) => OverflowLength += count;
 
     public Span<byte> GetSpan(int sizeHint = 0)
     {
-        int needed = RestLength + Math.Max(1, sizeHint);
-        return _rest is { } rest && needed <= _restCapacity
+        int needed = OverflowLength + Math.Max(1, sizeHint);
+        return _overflow is { } buffer && needed <= _overflowCapacity
             ? MemoryMarshal.CreateSpan(
-                ref Unsafe.Add(ref MemoryMarshal.GetArrayDataReference(rest), RestLength), _restCapacity - RestLength)
+                ref Unsafe.Add(ref MemoryMarshal.GetArrayDataReference(buffer), OverflowLength), _overflowCapacity - OverflowLength)
             : Grow(needed);
     }
 
     public Memory<byte> GetMemory(int sizeHint = 0)
     {
         _ = GetSpan(sizeHint);
-        return _rest.AsMemory(RestLength);
+        return _overflow.AsMemory(OverflowLength);
     }
 
     private Span<byte> Grow(int needed)
     {
-        byte[] larger = new byte[Math.Max(needed, RestLength * 3 / 2 + 512)];
-        RestFrom(0).CopyTo(larger);
-        GiveRest(larger);
-        return larger.AsSpan(RestLength);
+        byte[] larger = new byte[Math.Max(needed, OverflowLength * 3 / 2 + 512)];
+        GetOverflowBytes(0).CopyTo(larger);
+        AttachOverflowBuffer(larger);
+        return larger.AsSpan(OverflowLength);
     }
 
     [InlineArray(Slots)]

@@ -9,32 +9,33 @@ public enum LogEntryKind : byte
     Delete = 2,
 
     /// <summary>
-    /// An admin gave up on the newest version: the object went back to <see cref="LogEntry.PriorVersion"/>'s content under a new version.
+    /// An administrator marked the newest version lost. The object was reverted to the content of <see cref="LogEntry.PriorVersion"/> under
+    /// a new version.
     /// </summary>
     LostRevert = 3,
 
-    /// <summary>An admin gave up on the object.</summary>
+    /// <summary>An administrator marked the object lost, and it was deleted.</summary>
     LostDelete = 4,
 
     /// <summary>
-    /// A write that failed, was refused, or had nothing to change: logged so that a resend gets the same answer. Otherwise a request whose
-    /// failure was reported could still be carried out by its resend.
+    /// A write that failed, was rejected or changed nothing. It is logged so that a resend gets the same reply; otherwise a request that
+    /// was reported as failed could still be applied by a resend.
     /// </summary>
     Noop = 5,
 }
 
-/// <summary>One change to one object. The log puts all changes of a PG in one order.</summary>
-/// <param name="Object">The object together with its snapshots: see <see cref="ObjectId.Family"/>.</param>
-/// <param name="PriorVersion">The object's version before; zero if it did not exist.</param>
+/// <summary>One change to one object. The log defines a total order on all changes in a PG.</summary>
+/// <param name="Object">The object's head, which also stands for its clones (see <see cref="ObjectId.HeadId"/>).</param>
+/// <param name="PriorVersion">The object's previous version, or zero if it did not exist.</param>
 /// <param name="Request">
-/// Identifies the request, so that a resend is recognised. It is default for changes that no client asked for.
+/// Identifies the request, so that a resend is recognized. The default value for changes that no client requested.
 /// </param>
 /// <param name="Status">The request's outcome. It is always Ok unless the kind is <see cref="LogEntryKind.Noop"/>.</param>
 public sealed record LogEntry(
     LogEntryKind Kind, ObjectId Object, Eversion Version, Eversion PriorVersion, RequestId Request, long ModifiedUnixMs,
     OpStatus Status = OpStatus.Ok)
 {
-    /// <summary>The parts of the object that changed. An entry from an older release counts as changing everything.</summary>
+    /// <summary>The parts of the object that changed. An entry from an older release is treated as changing everything.</summary>
     public ObjectChanges Changes { get; init; } = ObjectChanges.All;
 
     public bool IsDelete => Kind is LogEntryKind.Delete or LogEntryKind.LostDelete;

@@ -4,10 +4,13 @@ using Cairn.Objects.Operations;
 
 namespace Cairn.Pg.Log;
 
-/// <summary>A remembered request, in 48 bytes. While its entry is in the log, the slot also says where the rest is in its block.</summary>
-/// <param name="at">Where the rest begins, for an entry.</param>
-/// <param name="older">How many slots back the previous request of the same hash bucket is.</param>
-internal readonly struct LogSlot(DupEntry dup, LogEntryKind kind, int at, uint older)
+/// <summary>
+/// A tracked request, in 48 bytes. While its entry is in the log, the slot also holds the offset of the entry's remaining fields in its
+/// block.
+/// </summary>
+/// <param name="overflowOffset">For a log entry, the offset of its remaining fields.</param>
+/// <param name="chainDistance">The distance in slots to the previous request in the same hash bucket.</param>
+internal readonly struct LogSlot(DupEntry dup, LogEntryKind kind, int overflowOffset, uint chainDistance)
 {
     public const int Bytes = 48;
 
@@ -26,9 +29,9 @@ internal readonly struct LogSlot(DupEntry dup, LogEntryKind kind, int at, uint o
 
     public LogEntryKind Kind { get; } = kind;
 
-    public int At { get; } = at;
+    public int OverflowOffset { get; } = overflowOffset;
 
-    public uint Older { get; } = older;
+    public uint ChainDistance { get; } = chainDistance;
 
     public DupEntry ToDup() => new(Version, Request, Status);
 }

@@ -3,24 +3,24 @@ using Cairn.Objects.Transactions;
 namespace Cairn.Pg.Log;
 
 /// <summary>
-/// What of an object changed, from one version to another. A copy that has the older version needs no more than this, and the object's
-/// size, to have the newer one.
+/// The parts of an object that changed between two versions. A replica that has the older version needs only these parts and the object's
+/// size to reach the newer one.
 /// </summary>
-/// <param name="data">The ranges are sorted, and don't touch each other.</param>
-/// <param name="hasXattrs">Some xattr changed.</param>
-/// <param name="hasOmap">Some omap entry changed.</param>
+/// <param name="data">The changed data ranges, sorted and not adjacent.</param>
+/// <param name="hasXattrs">Whether any xattr changed.</param>
+/// <param name="hasOmap">Whether any omap entry changed.</param>
 public sealed class ObjectChanges(IReadOnlyList<DataRange> data, bool hasXattrs, bool hasOmap) : IEquatable<ObjectChanges>
 {
-    /// <summary>A log entry names at most this many ranges, because an OSD keeps hundreds of thousands of entries.</summary>
-    internal const int LoggedRangesMax = 8;
+    /// <summary>The maximum number of ranges in a log entry. It is small because an OSD keeps hundreds of thousands of entries.</summary>
+    internal const int MaxLoggedRanges = 8;
 
-    /// <summary>Everything changed, or it is not known what did.</summary>
-    public static ObjectChanges All { get; } = new([DataRange.Everything], true, true);
+    /// <summary>Everything changed, or the changes are unknown.</summary>
+    public static ObjectChanges All { get; } = new([DataRange.All], true, true);
 
     public bool IsAll => ReferenceEquals(this, All);
 
-    /// <summary>Whether the object itself is unchanged, and only older states of it were trimmed.</summary>
-    public bool IsNothing => !IsAll && data.Count == 0 && !hasXattrs && !hasOmap;
+    /// <summary>Whether the head is unchanged and only clones were trimmed.</summary>
+    public bool IsEmpty => !IsAll && data.Count == 0 && !hasXattrs && !hasOmap;
 
     public IReadOnlyList<DataRange> Data => data;
 
@@ -28,27 +28,27 @@ public sealed class ObjectChanges(IReadOnlyList<DataRange> data, bool hasXattrs,
 
     public bool HasOmap => hasOmap;
 
-    /// <summary>Works out what a transaction changes. The transaction must be about a single object.</summary>
-    public static ObjectChanges Of(StoreTransaction changes)
+    /// <summary>Determines what a transaction changes. The transaction must affect a single object.</summary>
+    public static ObjectChanges FromTransaction(StoreTransaction changes)
     {
         if (changes.Ops is [WriteData only, SetVersion])
         {
-            return new ObjectChanges([DataRange.Of(only.Offset, (ulong)only.Data.Length)], false, false); // The common case.
+            return new ObjectChanges([DataRange.FromLength(only.Offset, (ulong)only.Data.Length)], false, false); // The common case.
         }
 
-        var union = new ChangeUnion();
+        var union = new ObjectChangesBuilder();
         foreach (StoreOp op in changes)
         {
             switch (op)
             {
                 case WriteData write:
-                    union.Add(DataRange.Of(write.Offset, (ulong)write.Data.Length));
+                    union.Add(DataRange.FromLength(write.Offset, (ulong)write.Data.Length));
                     break;
                 case ZeroData zero:
-                    union.Add(DataRange.Of(zero.Offset, zero.Length));
+                    union.Add(DataRange.FromLength(zero.Offset, zero.Length));
                     break;
                 case TruncateData truncate:
-                    union.Add(new DataRange(truncate.Size, DataRange.NoEnd));
+                    union.Add(new DataRange(truncate.Size, DataRange.Unbounded));
                     break;
                 case SetXattr or RemoveXattr or ClearXattrs:
                     union.HasXattrs = true;
@@ -56,14 +56,14 @@ public sealed class ObjectChanges(IReadOnlyList<DataRange> data, bool hasXattrs,
                 case SetOmap or RemoveOmap or ClearOmap:
                     union.HasOmap = true;
                     break;
-                case TouchObject or SetVersion or SetShown or CloneObject:
-                    break; // Keeping an older state does not change the current one.
+                case TouchObject or SetVersion or SetSnapshotInfo or CloneObject:
+                    break; // Creating a clone does not change the head.
                 default:
-                    return All; // The transaction removes the object and creates it again.
+                    return All; // The transaction removes and recreates the object.
             }
         }
 
-        return union.ToChanges(LoggedRangesMax);
+        return union.Build(MaxLoggedRanges);
     }
 
     public bool Equals(ObjectChanges? other) =>
@@ -76,6 +76,6 @@ public sealed class ObjectChanges(IReadOnlyList<DataRange> data, bool hasXattrs,
     public override int GetHashCode() => HashCode.Combine(data.Count, hasXattrs, hasOmap);
 
     public override string ToString() => IsAll ? "all"
-        : string.Join(' ', data.Select(static r => r.To == DataRange.NoEnd ? $"{r.From}-" : $"{r.From}-{r.To}")
+        : string.Join(' ', data.Select(static r => r.To == DataRange.Unbounded ? $"{r.From}-" : $"{r.From}-{r.To}")
             .Concat(hasXattrs ? ["xattrs"] : []).Concat(hasOmap ? ["omap"] : []));
 }

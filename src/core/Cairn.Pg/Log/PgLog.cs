@@ -8,8 +8,8 @@ using Cairn.Pg.Storage;
 namespace Cairn.Pg.Log;
 
 /// <summary>
-/// The newest changes of a PG, in order, and the requests that made them. Two copies whose logs overlap catch up by the log; a resent
-/// request is recognised by it, for a while even after its entry was trimmed.
+/// The most recent changes of a PG, in order, and the requests that made them. A replica whose log overlaps the authoritative log catches
+/// up by log-based recovery. The log also detects resent requests, for some time even after their entries are trimmed.
 /// </summary>
 /// <remarks>
 /// Versions may have gaps, because after a split each child keeps only its own objects' entries. Entry objects are created on demand, so a
@@ -18,11 +18,11 @@ namespace Cairn.Pg.Log;
 internal sealed class PgLog
 {
     /// <summary>First the dups, then the entries.</summary>
-    private readonly LogSlots _slots = new();
+    private readonly LogSlotQueue _slots = new();
 
-    private RequestTimes _times = new();
+    private RequestAgeTracker _ageTracker = new();
 
-    /// <summary>The log has every entry after this version.</summary>
+    /// <summary>The version after which the log contains every entry.</summary>
     public Eversion Tail { get; private set; }
 
     public Eversion Head { get; private set; }
@@ -32,21 +32,21 @@ internal sealed class PgLog
     /// <summary>The approximate memory use.</summary>
     public long Bytes => _slots.Bytes;
 
-    /// <summary>The number of requests that are still remembered although their entries were trimmed.</summary>
+    /// <summary>The number of requests that are still tracked although their entries were trimmed.</summary>
     public int DupCount { get; private set; }
 
-    /// <summary>The current time, set with each input of the PG. Whatever enters the log was carried out by this time.</summary>
+    /// <summary>The current time, set with each input of the PG. Anything added to the log was executed no later than this.</summary>
     public PgTime Now
     {
-        get => _times.Now;
-        set => _times.Now = value;
+        get => _ageTracker.Now;
+        set => _ageTracker.Now = value;
     }
 
-    /// <inheritdoc cref="LogSegment.ForgottenUnixMs"/>
-    public long ForgottenUnixMs => _times.ForgottenUnixMs;
+    /// <inheritdoc cref="LogSegment.LastTrimmedUnixMs"/>
+    public long LastTrimmedUnixMs => _ageTracker.LastTrimmedUnixMs;
 
-    /// <summary>How long ago the log's requests were carried out, including those that it has forgotten.</summary>
-    public IReadOnlyList<RequestAge> Ages => _times.List();
+    /// <summary>How long ago the log's requests were executed, including those that are no longer tracked.</summary>
+    public IReadOnlyList<RequestAge> Ages => _ageTracker.ListAges();
 
     public LogEntry this[int index] => _slots.ReadEntry(DupCount + index);
 
@@ -59,38 +59,40 @@ internal sealed class PgLog
 
     private void Reset(LogSegment segment)
     {
-        Refill(segment.Dups, segment.Entries);
+        ReplaceContents(segment.Dups, segment.Entries);
         Tail = segment.Tail;
         Head = segment.Head;
-        _times.Note(Head.Version);
-        LearnTimes(segment);
+        _ageTracker.Record(Head.Version);
+        MergeRequestAges(segment);
     }
 
-    /// <summary>Whether a request that was first sent this long ago must still be in the log if it was ever carried out.</summary>
-    public bool RemembersAllSince(long ageMs) => _times.AreAllRememberedSince(ageMs);
+    /// <summary>Whether a request that was first sent this long ago must still be in the log if it was ever executed.</summary>
+    public bool CanDetectDupsWithin(long ageMs) => _ageTracker.CanDetectDupsWithin(ageMs);
 
-    /// <summary>Takes over the request ages from another copy's log, after this log was made equal to it.</summary>
-    public void LearnTimes(LogSegment authority) => _times.Learn(authority);
+    /// <summary>Adopts the request ages of another replica's log, after that log has been merged into this one.</summary>
+    public void MergeRequestAges(LogSegment authoritative) => _ageTracker.Merge(authoritative);
 
 
     public void Append(LogEntry entry)
     {
-        Invariant.Require(entry.Version > Head, "the log grows");
-        Invariant.Require(entry.Object.Snapshot == ObjectId.Head, "an entry is about an object with all its snapshots");
+        Invariant.Require(entry.Version > Head, "a new log entry must be newer than the head");
+        Invariant.Require(entry.Object.Snapshot == ObjectId.Head, "a log entry must refer to an object's head");
         _slots.Add(entry);
-        _times.Note(entry.Version.Version);
+        _ageTracker.Record(entry.Version.Version);
         Head = entry.Version;
     }
 
-    /// <summary>Advances the head without adding an entry. That is needed when a split gave the newest entries to another PG.</summary>
+    /// <summary>
+    /// Advances the head without adding an entry. This is needed when a split has moved the newest entries to another PG.
+    /// </summary>
     public void SetHead(Eversion head)
     {
-        Invariant.Require(Count == 0 || head >= VersionAt(Count - 1), "the head is not before the last entry");
-        _times.Note(head.Version);
+        Invariant.Require(Count == 0 || head >= GetVersionAt(Count - 1), "the log head must not be older than the last log entry");
+        _ageTracker.Record(head.Version);
         Head = head;
     }
 
-    public Eversion VersionAt(int index) => _slots[DupCount + index].Version;
+    public Eversion GetVersionAt(int index) => _slots[DupCount + index].Version;
 
     /// <summary>Lists the dups, oldest first.</summary>
     public List<DupEntry> ListDups()
@@ -104,17 +106,17 @@ internal sealed class PgLog
         return dups;
     }
 
-    /// <summary>Looks up the outcome of a request, if the log still remembers it.</summary>
+    /// <summary>Looks up the result of a request, if the log still tracks it.</summary>
     public bool TryFindRequest(RequestId request, out DupEntry done) => _slots.TryFind(request, out done);
 
-    /// <summary>The last index whose version is at most the given one; -1 if all are newer.</summary>
+    /// <summary>Returns the last index whose version is at most the given one, or -1 if all are newer.</summary>
     public int IndexAtOrBefore(Eversion version)
     {
         int low = 0, high = Count;
         while (low < high)
         {
             int middle = (low + high) / 2;
-            if (VersionAt(middle) <= version)
+            if (GetVersionAt(middle) <= version)
             {
                 low = middle + 1;
             }
@@ -130,7 +132,7 @@ internal sealed class PgLog
     public bool Contains(Eversion version)
     {
         int index = IndexAtOrBefore(version);
-        return index >= 0 && VersionAt(index) == version;
+        return index >= 0 && GetVersionAt(index) == version;
     }
 
     public bool TryFindLatestChange(ObjectId id, [NotNullWhen(true)] out LogEntry? entry)
@@ -139,7 +141,7 @@ internal sealed class PgLog
         PgCodec.Write(new ByteWriter(encoded), id);
         for (int i = _slots.Count - 1; i >= DupCount; i--)
         {
-            if (_slots[i].Kind != LogEntryKind.Noop && _slots.IsOf(i, encoded.WrittenSpan))
+            if (_slots[i].Kind != LogEntryKind.Noop && _slots.IsForObject(i, encoded.WrittenSpan))
             {
                 entry = _slots.ReadEntry(i);
                 return true;
@@ -151,22 +153,22 @@ internal sealed class PgLog
     }
 
     /// <summary>
-    /// The parts of an object that changed between two versions. It is everything if the log does not have each change in between.
+    /// Returns the parts of an object that changed between two versions, or everything if the log does not contain all changes in between.
     /// </summary>
-    public ObjectChanges ChangesBetween(ObjectId id, Eversion older, Eversion newer)
+    public ObjectChanges GetChangesBetween(ObjectId id, Eversion older, Eversion newer)
     {
-        var union = new ChangeUnion();
+        var union = new ObjectChangesBuilder();
         for (Eversion at = newer; at != older;)
         {
             int index = IndexAtOrBefore(at);
-            if (at < older || index < 0 || VersionAt(index) != at)
+            if (at < older || index < 0 || GetVersionAt(index) != at)
             {
                 return ObjectChanges.All;
             }
 
             LogEntry entry = this[index];
-            bool isMadeAnew = entry.PriorVersion == Eversion.Zero || entry.PriorVersion >= at;
-            if (entry.Kind != LogEntryKind.Modify || entry.Changes.IsAll || isMadeAnew || !entry.Object.Equals(id))
+            bool isRecreated = entry.PriorVersion == Eversion.Zero || entry.PriorVersion >= at;
+            if (entry.Kind != LogEntryKind.Modify || entry.Changes.IsAll || isRecreated || !entry.Object.Equals(id))
             {
                 return ObjectChanges.All;
             }
@@ -175,25 +177,23 @@ internal sealed class PgLog
             at = entry.PriorVersion;
         }
 
-        return union.ToChanges();
+        return union.Build();
     }
 
-    /// <summary>
-    /// Whether no client has changed an object from one version to another: it gets a new one, too, when older states of it are trimmed.
-    /// </summary>
-    public bool IsOnlyTrimmedBetween(ObjectId id, Eversion older, Eversion newer)
+    /// <summary>Whether an object's version changed only because of snapshot trimming, and not because of a client write.</summary>
+    public bool HasOnlySnapTrimsBetween(ObjectId id, Eversion older, Eversion newer)
     {
         Eversion at = newer;
         while (at > older)
         {
             int index = IndexAtOrBefore(at);
-            if (index < 0 || VersionAt(index) != at)
+            if (index < 0 || GetVersionAt(index) != at)
             {
                 return false;
             }
 
             LogEntry entry = this[index];
-            bool isTrim = entry.Kind == LogEntryKind.Modify && entry.Request == default && entry.Changes.IsNothing;
+            bool isTrim = entry.Kind == LogEntryKind.Modify && entry.Request == default && entry.Changes.IsEmpty;
             if (!isTrim || !entry.Object.Equals(id) || entry.PriorVersion >= at)
             {
                 return false;
@@ -205,18 +205,19 @@ internal sealed class PgLog
         return at == older;
     }
 
-    /// <summary>The entries after a version, oldest first.</summary>
-    public List<LogEntry> EntriesAfter(Eversion version) => EntriesFrom(IndexAtOrBefore(version) + 1);
+    /// <summary>Returns the entries after a version, oldest first.</summary>
+    public List<LogEntry> GetEntriesAfter(Eversion version) => GetEntriesFrom(IndexAtOrBefore(version) + 1);
 
     /// <summary>
-    /// The segment that a peer at <paramref name="since"/> lacks. Its tail is our newest version that is not after that one.
+    /// Returns the segment that a peer at version <paramref name="since"/> needs. Its tail is the newest local version that is not after
+    /// that one.
     /// </summary>
-    public LogSegment After(Eversion since)
+    public LogSegment GetSegmentAfter(Eversion since)
     {
         int index = IndexAtOrBefore(since);
-        return new LogSegment(index >= 0 ? VersionAt(index) : Tail, Head, EntriesFrom(index + 1), ListDups())
+        return new LogSegment(index >= 0 ? GetVersionAt(index) : Tail, Head, GetEntriesFrom(index + 1), ListDups())
         {
-            ForgottenUnixMs = ForgottenUnixMs,
+            LastTrimmedUnixMs = LastTrimmedUnixMs,
             Ages = Ages,
         };
     }
@@ -225,19 +226,19 @@ internal sealed class PgLog
     /// <returns>The removed entries, oldest first.</returns>
     public List<LogEntry> RewindTo(Eversion version)
     {
-        List<LogEntry> rewound = EntriesAfter(version);
+        List<LogEntry> rewound = GetEntriesAfter(version);
         for (int i = rewound.Count; i > 0; i--)
         {
             _slots.RemoveLast();
         }
 
         Head = version < Head ? version : Head;
-        _times.RewindTo(Head.Version);
+        _ageTracker.RewindTo(Head.Version);
         return rewound;
     }
 
-    /// <summary>Takes over older entries of a log that reaches further back.</summary>
-    /// <returns>The entries taken over.</returns>
+    /// <summary>Adds the older entries of a log that reaches further back.</summary>
+    /// <returns>The added entries.</returns>
     public List<LogEntry> ExtendTail(LogSegment segment)
     {
         if (segment.Tail >= Tail)
@@ -247,11 +248,11 @@ internal sealed class PgLog
 
         List<LogEntry> older = segment.Entries.TakeWhile(e => e.Version <= Tail).ToList();
         Tail = segment.Tail;
-        Refill(ListDups().Where(d => d.Version <= Tail).ToList(), [.. older, .. EntriesFrom(0)]);
+        ReplaceContents(ListDups().Where(d => d.Version <= Tail).ToList(), [.. older, .. GetEntriesFrom(0)]);
         return older;
     }
 
-    /// <returns>The dups this log did not know.</returns>
+    /// <returns>The dups that were new to this log.</returns>
     public List<DupEntry> MergeDups(IReadOnlyList<DupEntry> dups)
     {
         // Skip dups without a request id: no client can resend those.
@@ -259,15 +260,15 @@ internal sealed class PgLog
         _slots.DropIndex();
         if (added.Count > 0)
         {
-            Refill(ListDups().Concat(added).OrderBy(static d => d.Version).ToList(), EntriesFrom(0));
+            ReplaceContents(ListDups().Concat(added).OrderBy(static d => d.Version).ToList(), GetEntriesFrom(0));
         }
 
         return added;
     }
 
     /// <summary>Turns the entries up to and including a version into dups.</summary>
-    /// <param name="dupsTracked">How many requests to remember, counting both entries and dups.</param>
-    /// <returns>The newest version forgotten altogether, or null.</returns>
+    /// <param name="dupsTracked">The number of requests to track, counting both entries and dups.</param>
+    /// <returns>The newest version whose dup was dropped, or null.</returns>
     public Eversion? TrimTo(Eversion version, int dupsTracked)
     {
         if (version <= Tail)
@@ -275,40 +276,40 @@ internal sealed class PgLog
             return null;
         }
 
-        Invariant.Require(version <= Head, "nothing is trimmed that was not written");
+        Invariant.Require(version <= Head, "the log must not be trimmed beyond its head");
         for (int trimmed = IndexAtOrBefore(version) + 1; trimmed > 0; trimmed--)
         {
             _slots.OnTrimmed(DupCount++);
         }
 
         Tail = version;
-        Eversion? forgotten = null;
+        Eversion? newestDropped = null;
         for (; DupCount > 0 && _slots.Count > dupsTracked; DupCount--)
         {
-            forgotten = _slots[0].Version;
+            newestDropped = _slots[0].Version;
             _slots.RemoveFirst();
         }
 
-        if (forgotten is { } newest)
+        if (newestDropped is { } newest)
         {
-            _times.Forget(newest.Version);
+            _ageTracker.Trim(newest.Version);
         }
 
-        return forgotten;
+        return newestDropped;
     }
 
-    /// <summary>Moves a child's entries into a new log. Both logs keep all dups, because a dup does not name its object.</summary>
-    public PgLog SplitOut(Func<ObjectId, bool> isChilds)
+    /// <summary>Moves a child's entries into a new log. Both logs keep all dups, because a dup does not identify its object.</summary>
+    public PgLog SplitOut(Func<ObjectId, bool> belongsToChild)
     {
-        var child = new PgLog { Tail = Tail, Head = Head, _times = _times.Copy() };
+        var child = new PgLog { Tail = Tail, Head = Head, _ageTracker = _ageTracker.Copy() };
         List<DupEntry> dups = ListDups();
-        ILookup<bool, LogEntry> entries = EntriesFrom(0).ToLookup(e => isChilds(e.Object));
-        child.Refill(dups, [.. entries[true]]);
-        Refill(dups, [.. entries[false]]);
+        ILookup<bool, LogEntry> entries = GetEntriesFrom(0).ToLookup(e => belongsToChild(e.Object));
+        child.ReplaceContents(dups, [.. entries[true]]);
+        ReplaceContents(dups, [.. entries[false]]);
         return child;
     }
 
-    private List<LogEntry> EntriesFrom(int index)
+    private List<LogEntry> GetEntriesFrom(int index)
     {
         var entries = new List<LogEntry>(Count - index);
         for (int i = index; i < Count; i++)
@@ -319,7 +320,7 @@ internal sealed class PgLog
         return entries;
     }
 
-    private void Refill(IReadOnlyList<DupEntry> dups, IReadOnlyList<LogEntry> entries)
+    private void ReplaceContents(IReadOnlyList<DupEntry> dups, IReadOnlyList<LogEntry> entries)
     {
         _slots.Clear();
         foreach (DupEntry dup in dups)
@@ -330,7 +331,7 @@ internal sealed class PgLog
         DupCount = dups.Count;
         foreach (LogEntry entry in entries)
         {
-            Invariant.Require(Count == 0 || entry.Version > VersionAt(Count - 1), "a log's entries are in order");
+            Invariant.Require(Count == 0 || entry.Version > GetVersionAt(Count - 1), "log entries must be in order");
             _slots.Add(entry);
         }
     }

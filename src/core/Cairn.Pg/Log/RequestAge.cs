@@ -1,8 +1,8 @@
 namespace Cairn.Pg.Log;
 
-/// <summary>A lower bound on how long ago requests were applied. Copies of a PG exchange these, and the store keeps them.</summary>
+/// <summary>A lower bound on how long ago requests were applied. Replicas exchange these ages and persist them.</summary>
 /// <param name="UpTo">
-/// It covers the log's requests up to this <see cref="Objects.Eversion.Version"/>. 0 means all that the log has forgotten.
+/// The <see cref="Objects.Eversion.Version"/> up to which the age applies. 0 means all requests that the log no longer tracks.
 /// </param>
-/// <param name="AgeMs">The age when this was sent or stored. It excludes the time in transit, and the time that an OSD was off.</param>
+/// <param name="AgeMs">The age when it was sent or stored. It excludes time in transit and time during which an OSD was stopped.</param>
 public readonly record struct RequestAge(ulong UpTo, long AgeMs);

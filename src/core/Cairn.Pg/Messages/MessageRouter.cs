@@ -7,22 +7,24 @@ namespace Cairn.Pg.Messages;
 /// <summary>Accepts a message if it belongs to the current interval, and passes it to the part of the PG that handles it.</summary>
 internal sealed class MessageRouter(PgCore pg)
 {
-    /// <summary>At most this many messages wait for their interval to begin here. Peers resend those that are dropped.</summary>
-    private const int WaitingMax = 4096;
+    /// <summary>
+    /// The maximum number of messages that wait for their interval to begin locally. Peers resend those that are dropped.
+    /// </summary>
+    private const int MaxWaiting = 4096;
 
     private readonly Queue<(OsdId From, PgMessage Message)> _waiting = [];
 
     public void OnMessage(OsdId from, PgMessage message, bool canAct)
     {
-        Invariant.Require(message.Epoch <= pg.Map.Epoch, $"a message for pg {pg.Id} waits outside until its map is here");
+        Invariant.Require(message.Epoch <= pg.Map.Epoch, $"pg {pg.Id} must not receive a message from an epoch newer than its map");
         if (!canAct)
         {
-            if (_waiting.Count < WaitingMax)
+            if (_waiting.Count < MaxWaiting)
             {
                 _waiting.Enqueue((from, message));
             }
         }
-        else if (message.Epoch >= pg.Interval.Since && IsOfThisLife(from, message))
+        else if (message.Epoch >= pg.Interval.Since && IsFromCurrentIncarnation(from, message))
         {
             Route(from, message);
         }
@@ -38,17 +40,18 @@ internal sealed class MessageRouter(PgCore pg)
     }
 
     /// <summary>Whether the sender is still up and has not restarted since it sent the message.</summary>
-    private bool IsOfThisLife(OsdId from, PgMessage message) => pg.Map.Osd(from) is { Up: true } state && state.UpFrom <= message.Epoch;
+    private bool IsFromCurrentIncarnation(OsdId from, PgMessage message) =>
+        pg.Map.GetOsd(from) is { Up: true } state && state.UpFrom <= message.Epoch;
 
     private void Route(OsdId from, PgMessage message)
     {
         switch (message)
         {
             case RepOp repOp:
-                pg.Replica.OnRepOp(from, repOp);
+                pg.ReplicaWrites.OnRepOp(from, repOp);
                 break;
             case RepOpReply reply:
-                pg.Replication.OnReply(from, reply);
+                pg.WriteReplicator.OnReply(from, reply);
                 break;
             case LeaseRequest request:
                 pg.Lease.OnRequest(from, request);
@@ -69,7 +72,7 @@ internal sealed class MessageRouter(PgCore pg)
                 pg.State.OnActivate(from, activate);
                 break;
             case PgActivateAck ack when pg.IsPrimary:
-                NoteProgram(from, ack);
+                RecordProtocolVersion(from, ack);
                 pg.State.OnActivateAck(from, ack);
                 break;
             case PgHistoryUpdate history:
@@ -79,18 +82,18 @@ internal sealed class MessageRouter(PgCore pg)
                 pg.State.OnRemove(from, remove);
                 break;
             case PgNotify or PgLogReply or PgActivateAck:
-                break; // These are for the primary, and this copy no longer is.
+                break; // These are for the primary, and this OSD is no longer the primary.
             default:
                 RouteRecovery(from, message);
                 break;
         }
     }
 
-    private void NoteProgram(OsdId from, PgActivateAck ack)
+    private void RecordProtocolVersion(OsdId from, PgActivateAck ack)
     {
         if (pg.Peers.TryGet(from, out Peer? peer))
         {
-            peer.Knows = ack.Knows;
+            peer.ProtocolVersion = ack.ProtocolVersion;
         }
     }
 
@@ -102,7 +105,7 @@ internal sealed class MessageRouter(PgCore pg)
                 pg.Recovery.OnPush(from, push);
                 break;
             case Push push:
-                pg.Receiver.OnPush(from, push);
+                pg.PushReceiver.OnPush(from, push);
                 break;
             case PushReply reply:
                 pg.Recovery.OnPushReply(from, reply);
@@ -123,25 +126,25 @@ internal sealed class MessageRouter(PgCore pg)
                 pg.BackfillReceiver.OnProgress(from, progress);
                 break;
             case BackfillDigest digest:
-                pg.Backfills.Find(from)?.OnDigest(digest);
+                pg.Backfills.FindTask(from)?.OnDigest(digest);
                 break;
             case BackfillRemoveReply reply:
-                pg.Backfills.Find(from)?.OnRemoved(reply);
+                pg.Backfills.FindTask(from)?.OnRemoveReply(reply);
                 break;
             case BackfillProgressReply reply:
-                pg.Backfills.Find(from)?.OnProgressReply(reply);
+                pg.Backfills.FindTask(from)?.OnProgressReply(reply);
                 break;
             case ReserveRequest request:
                 pg.RemoteReservation.OnRequest(from, request);
                 break;
             case ReserveGrant:
-                pg.Progress.OnRemoteGranted(from);
+                pg.RecoveryCoordinator.OnRemoteGranted(from);
                 break;
             case ReserveReject:
-                pg.Progress.OnRemoteRejected();
+                pg.RecoveryCoordinator.OnRemoteRejected();
                 break;
             case ReserveRelease when pg.IsPrimary:
-                pg.Progress.OnRemoteRevoked();
+                pg.RecoveryCoordinator.OnRemoteRevoked();
                 break;
             case ReserveRelease:
                 pg.RemoteReservation.OnRelease(from);

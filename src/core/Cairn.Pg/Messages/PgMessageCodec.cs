@@ -7,10 +7,10 @@ using Cairn.Pg.Storage;
 namespace Cairn.Pg.Messages;
 
 /// <summary>
-/// Messages between copies of a PG as bytes: a header, and behind it object data as the sender's own buffers, in order, so that they go
-/// from socket to disk without a copy.
+/// Encodes messages between the replicas of a PG as a header followed by object data. The data stays in the sender's buffers, in order, so
+/// that it passes from socket to disk without being copied.
 /// </summary>
-/// <remarks>Header: version, tag, PG, epoch, then the fields in order. Numbers are LEB128 varints.</remarks>
+/// <remarks>The header contains the version, tag, PG and epoch, then the fields in order. Numbers are LEB128 varints.</remarks>
 public static class PgMessageCodec
 {
     private const byte Version = 1;
@@ -18,32 +18,32 @@ public static class PgMessageCodec
     public static void Encode(PgMessage message, IBufferWriter<byte> header, ICollection<ReadOnlyMemory<byte>> payload)
     {
         var writer = new ByteWriter(header);
-        writer.Byte(Version);
-        writer.Byte((byte)PgMessageEncoder.TagOf(message));
-        writer.VarInt(message.Pg.Pool);
-        writer.VarUInt(message.Pg.Seed);
-        writer.VarUInt(message.Epoch.Value);
+        writer.WriteByte(Version);
+        writer.WriteByte((byte)PgMessageEncoder.GetTag(message));
+        writer.WriteVarInt(message.Pg.Pool);
+        writer.WriteVarUInt(message.Pg.Seed);
+        writer.WriteVarUInt(message.Epoch.Value);
         PgMessageEncoder.Encode(message, writer, header, payload);
     }
 
     /// <summary>
-    /// What older programs know nothing of, apart from the header, which they read to its last byte: what the sender's program understands
-    /// (<see cref="PgProtocol"/>), then the details of each log entry in order, the senders of the requests behind them, and what else has
-    /// come to the message. Of most messages there is nothing.
+    /// Encodes the fields that older releases do not know. They are kept outside the header, because those releases reject trailing bytes
+    /// in it. They are the sender's protocol version (<see cref="PgProtocol"/>), the details of each log entry in order, the senders of the
+    /// dups, and any other fields added since. Most messages have none.
     /// </summary>
-    public static void EncodeDetails(PgMessage message, IBufferWriter<byte> details)
+    public static void EncodeExtensions(PgMessage message, IBufferWriter<byte> details)
     {
-        LogSegment? log = LogOf(message);
+        LogSegment? log = GetLog(message);
         if (log is null && message is not (RepOp or PgNotify or PgActivateAck or Pull or Push))
         {
             return;
         }
 
         var writer = new ByteWriter(details);
-        writer.VarUInt(PgProtocol.Newest);
+        writer.WriteVarUInt(PgProtocol.Newest);
         if (message is RepOp op)
         {
-            EntryDetails.Write(writer, op.Entry);
+            LogEntryExtensionCodec.Write(writer, op.Entry);
             if (op.Have is { } have)
             {
                 PgCodec.Write(writer, have);
@@ -55,7 +55,7 @@ public static class PgMessageCodec
         }
         else if (message is Push push)
         {
-            EntryDetails.Write(writer, push.Extents);
+            LogEntryExtensionCodec.Write(writer, push.Extents);
             if (push.Newest != Eversion.Zero)
             {
                 PgCodec.Write(writer, push.Newest);
@@ -65,43 +65,43 @@ public static class PgMessageCodec
         {
             foreach (LogEntry entry in log.Entries)
             {
-                EntryDetails.Write(writer, entry);
+                LogEntryExtensionCodec.Write(writer, entry);
             }
 
             foreach (DupEntry dup in log.Dups)
             {
-                writer.UInt32(dup.Request.Sender);
+                writer.WriteUInt32(dup.Request.Sender);
             }
         }
     }
 
     /// <param name="payload">The contiguous data after the header. The message's data are slices of it.</param>
     /// <param name="details">Empty if an older release sent the message.</param>
-    /// <exception cref="MalformedDataException">The header or payload is cut short, too long, or otherwise invalid.</exception>
+    /// <exception cref="MalformedDataException">The header or payload is truncated, too long, or otherwise invalid.</exception>
     public static PgMessage Decode(ReadOnlySpan<byte> header, ReadOnlyMemory<byte> payload, ReadOnlySpan<byte> details = default)
     {
         var reader = new ByteReader(header);
-        byte version = reader.Byte();
+        byte version = reader.ReadByte();
         if (version != Version)
         {
-            throw new MalformedDataException($"PG message of version {version}; this program reads version {Version}");
+            throw new MalformedDataException($"unsupported PG message version {version}; this release supports version {Version}");
         }
 
-        byte tag = reader.Byte();
+        byte tag = reader.ReadByte();
         Maps.PgId pg = PgCodec.ReadPgId(ref reader);
         Maps.Epoch epoch = PgCodec.ReadEpoch(ref reader);
         var detailsReader = new ByteReader(details);
-        uint knows = details.IsEmpty ? 0 : detailsReader.VarUInt32();
+        uint protocolVersion = details.IsEmpty ? 0 : detailsReader.ReadVarUInt32();
         PgMessage message = PgMessageDecoder.Decode((PgMessageTag)tag, pg, epoch, ref reader, header, payload, detailsReader);
         if (message is not RepOp)
         {
-            reader.RequireEnd(); // For a RepOp, decoding the transaction has checked this.
+            reader.EnsureFullyConsumed(); // For a RepOp, decoding the transaction has checked this.
         }
 
-        return message is PgNotify or PgActivateAck ? message with { Knows = knows } : message;
+        return message is PgNotify or PgActivateAck ? message with { ProtocolVersion = protocolVersion } : message;
     }
 
-    private static LogSegment? LogOf(PgMessage message) => message switch
+    private static LogSegment? GetLog(PgMessage message) => message switch
     {
         PgActivate activate => activate.Log,
         PgLogReply reply => reply.Log,

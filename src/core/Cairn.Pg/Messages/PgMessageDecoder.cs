@@ -12,10 +12,12 @@ namespace Cairn.Pg.Messages;
 
 internal static class PgMessageDecoder
 {
-    /// <summary>Above any list a PG sends: a bound for garbage. Lists grow as they are read, never by what a count claims.</summary>
-    private const int CountMax = 1 << 22;
+    /// <summary>
+    /// A sanity limit that is larger than any list that a PG sends. Lists grow as they are read, and are never sized by an untrusted count.
+    /// </summary>
+    private const int MaxCount = 1 << 22;
 
-    private delegate T Read<out T>(ref ByteReader reader);
+    private delegate T ElementReader<out T>(ref ByteReader reader);
 
     public static PgMessage Decode(
         PgMessageTag tag,
@@ -28,19 +30,19 @@ internal static class PgMessageDecoder
     {
         if (tag is not (PgMessageTag.RepOp or PgMessageTag.Push or PgMessageTag.PushChanges or PgMessageTag.PushState) && !payload.IsEmpty)
         {
-            throw new MalformedDataException($"{tag} carries no data, but {payload.Length} bytes came with it");
+            throw new MalformedDataException($"unexpected payload of {payload.Length} bytes in a {tag} message");
         }
 
         return tag switch
         {
-            PgMessageTag.Query => new PgQuery((QueryKind)reader.Byte(), PgCodec.ReadEversion(ref reader)) { Pg = pg, Epoch = epoch },
+            PgMessageTag.Query => new PgQuery((QueryKind)reader.ReadByte(), PgCodec.ReadEversion(ref reader)) { Pg = pg, Epoch = epoch },
             PgMessageTag.Notify => new PgNotify(
                 PgCodec.ReadInfo(ref reader), PgCodec.ReadPastIntervals(ref reader), ReadLeases(ref reader))
             {
                 Pg = pg, Epoch = epoch,
             },
             PgMessageTag.LogReply => new PgLogReply(
-                PgCodec.ReadInfo(ref reader), ReadSegment(ref reader, ref details), List(ref reader, PgCodec.ReadMissing))
+                PgCodec.ReadInfo(ref reader), ReadLogSegment(ref reader, ref details), ReadList(ref reader, PgCodec.ReadMissing))
             {
                 Pg = pg, Epoch = epoch,
             },
@@ -49,12 +51,12 @@ internal static class PgMessageDecoder
             PgMessageTag.HistoryUpdate => new PgHistoryUpdate(PgCodec.ReadHistory(ref reader)) { Pg = pg, Epoch = epoch },
             PgMessageTag.Remove => new PgRemove { Pg = pg, Epoch = epoch },
             PgMessageTag.RepOp => ReadRepOp(pg, epoch, ref reader, header, payload, ref details),
-            PgMessageTag.RepOpReply => new RepOpReply(PgCodec.ReadEversion(ref reader), reader.Remaining > 0 && ReadFlag(ref reader))
+            PgMessageTag.RepOpReply => new RepOpReply(PgCodec.ReadEversion(ref reader), reader.Remaining > 0 && ReadBool(ref reader))
             {
                 Pg = pg, Epoch = epoch,
             },
-            PgMessageTag.LeaseRequest => new LeaseRequest(reader.VarInt()) { Pg = pg, Epoch = epoch },
-            PgMessageTag.LeaseAck => new LeaseAck(reader.VarInt()) { Pg = pg, Epoch = epoch },
+            PgMessageTag.LeaseRequest => new LeaseRequest(reader.ReadVarInt()) { Pg = pg, Epoch = epoch },
+            PgMessageTag.LeaseAck => new LeaseAck(reader.ReadVarInt()) { Pg = pg, Epoch = epoch },
             _ => DecodeRecovery(tag, pg, epoch, ref reader, payload, ref details),
         };
     }
@@ -63,53 +65,54 @@ internal static class PgMessageDecoder
         PgMessageTag tag, PgId pg, Epoch epoch, ref ByteReader reader, ReadOnlyMemory<byte> payload, ref ByteReader details) => tag switch
     {
         PgMessageTag.Pull => new Pull(
-            PgCodec.ReadObjectId(ref reader), PgCodec.ReadEversion(ref reader), ReadCursor(ref reader), ReadFlag(ref reader))
+            PgCodec.ReadObjectId(ref reader), PgCodec.ReadEversion(ref reader), ReadCursor(ref reader), ReadBool(ref reader))
         {
             Pg = pg,
             Epoch = epoch,
             Since = details.Remaining > 0 ? PgCodec.ReadEversion(ref details) : Eversion.Zero,
         },
-        PgMessageTag.PullRefused => new PullRefused(PgCodec.ReadObjectId(ref reader), PgCodec.ReadEversion(ref reader), reader.Text())
+        PgMessageTag.PullRefused => new PullRefused(PgCodec.ReadObjectId(ref reader), PgCodec.ReadEversion(ref reader), reader.ReadString())
         {
             Pg = pg, Epoch = epoch,
         },
-        PgMessageTag.Push => WithDetails(ReadPush(pg, epoch, ref reader, payload), ref details),
-        PgMessageTag.PushChanges or PgMessageTag.PushState => WithDetails(
-            ReadPushOfChanges(pg, epoch, ref reader, payload, hasState: tag == PgMessageTag.PushState), ref details),
+        PgMessageTag.Push => ReadPushExtensions(ReadPush(pg, epoch, ref reader, payload), ref details),
+        PgMessageTag.PushChanges or PgMessageTag.PushState => ReadPushExtensions(
+            ReadDeltaPush(pg, epoch, ref reader, payload, hasState: tag == PgMessageTag.PushState), ref details),
         PgMessageTag.PushReply => new PushReply(
             PgCodec.ReadObjectId(ref reader), PgCodec.ReadEversion(ref reader), ReadCursor(ref reader))
         {
             Pg = pg, Epoch = epoch,
         },
         PgMessageTag.ScrubRequest => new ScrubRequest(
-            reader.VarUInt(), ReadOptional(ref reader), ReadOptional(ref reader), ReadFlag(ref reader))
+            reader.ReadVarUInt(), ReadOptionalObjectId(ref reader), ReadOptionalObjectId(ref reader), ReadBool(ref reader))
         {
-            Pg = pg, Epoch = epoch, OfKept = reader.Remaining > 0 && ReadFlag(ref reader),
+            Pg = pg, Epoch = epoch, ClonesOnly = reader.Remaining > 0 && ReadBool(ref reader),
         },
-        PgMessageTag.ScrubMap => new ScrubMap(reader.VarUInt(), List(ref reader, ReadScrubEntry)) { Pg = pg, Epoch = epoch },
+        PgMessageTag.ScrubMap => new ScrubMap(reader.ReadVarUInt(), ReadList(ref reader, ReadScrubEntry)) { Pg = pg, Epoch = epoch },
         PgMessageTag.ScrubReport => new ScrubReport(PgCodec.ReadScrubFindings(ref reader)) { Pg = pg, Epoch = epoch },
-        PgMessageTag.BackfillScan => new BackfillScan(ReadOptional(ref reader), reader.Count(CountMax)) { Pg = pg, Epoch = epoch },
-        PgMessageTag.BackfillDigest => ReadDigest(pg, epoch, ref reader),
-        PgMessageTag.BackfillRemove => ReadRemove(pg, epoch, ref reader),
-        PgMessageTag.BackfillRemoveReply => new BackfillRemoveReply(reader.VarUInt()) { Pg = pg, Epoch = epoch },
-        PgMessageTag.BackfillProgress => new BackfillProgress(PgCodec.ReadCursor(ref reader), reader.VarInt(), reader.VarInt())
+        PgMessageTag.BackfillScan =>
+            new BackfillScan(ReadOptionalObjectId(ref reader), reader.ReadCount(MaxCount)) { Pg = pg, Epoch = epoch },
+        PgMessageTag.BackfillDigest => ReadBackfillDigest(pg, epoch, ref reader),
+        PgMessageTag.BackfillRemove => ReadBackfillRemove(pg, epoch, ref reader),
+        PgMessageTag.BackfillRemoveReply => new BackfillRemoveReply(reader.ReadVarUInt()) { Pg = pg, Epoch = epoch },
+        PgMessageTag.BackfillProgress => new BackfillProgress(PgCodec.ReadCursor(ref reader), reader.ReadVarInt(), reader.ReadVarInt())
         {
             Pg = pg, Epoch = epoch,
         },
         PgMessageTag.BackfillProgressReply => new BackfillProgressReply(PgCodec.ReadCursor(ref reader)) { Pg = pg, Epoch = epoch },
-        PgMessageTag.ReserveRequest => new ReserveRequest((int)reader.VarInt(), ReadFlag(ref reader)) { Pg = pg, Epoch = epoch },
+        PgMessageTag.ReserveRequest => new ReserveRequest((int)reader.ReadVarInt(), ReadBool(ref reader)) { Pg = pg, Epoch = epoch },
         PgMessageTag.ReserveGrant => new ReserveGrant { Pg = pg, Epoch = epoch },
         PgMessageTag.ReserveReject => new ReserveReject { Pg = pg, Epoch = epoch },
         PgMessageTag.ReserveRelease => new ReserveRelease { Pg = pg, Epoch = epoch },
-        _ => throw new MalformedDataException($"PG message of unknown kind {(byte)tag}"),
+        _ => throw new MalformedDataException($"unknown PG message type {(byte)tag}"),
     };
 
     private static PgActivate ReadActivate(PgId pg, Epoch epoch, ref ByteReader reader, ref ByteReader details)
     {
         PgInfo info = PgCodec.ReadInfo(ref reader);
         PastIntervals past = PgCodec.ReadPastIntervals(ref reader);
-        LogSegment log = ReadSegment(ref reader, ref details);
-        bool startsBackfill = ReadFlag(ref reader);
+        LogSegment log = ReadLogSegment(ref reader, ref details);
+        bool startsBackfill = ReadBool(ref reader);
         List<LeaseBound> leases = ReadLeases(ref reader);
         return new PgActivate(
             info, past, log, startsBackfill, leases, reader.Remaining > 0 ? PgCodec.ReadEpoch(ref reader) : info.LastEpochStarted)
@@ -122,12 +125,12 @@ internal static class PgMessageDecoder
     private static RepOp ReadRepOp(
         PgId pg, Epoch epoch, ref ByteReader reader, ReadOnlySpan<byte> header, ReadOnlyMemory<byte> payload, ref ByteReader details)
     {
-        LogEntry entry = EntryDetails.ReadInto(PgCodec.ReadLogEntry(ref reader), ref details);
+        LogEntry entry = LogEntryExtensionCodec.ReadExtensions(PgCodec.ReadLogEntry(ref reader), ref details);
         Eversion previous = PgCodec.ReadEversion(ref reader);
-        bool logOnly = ReadFlag(ref reader);
+        bool logOnly = ReadBool(ref reader);
         Eversion trimTo = PgCodec.ReadEversion(ref reader);
-        long objectCount = reader.VarInt();
-        long bytes = reader.VarInt();
+        long objectCount = reader.ReadVarInt();
+        long bytes = reader.ReadVarInt();
         StoreTransaction transaction = StoreTransactionCodec.Decode(header[^reader.Remaining..], payload);
         return new RepOp(entry, previous, transaction, logOnly, trimTo, objectCount, bytes)
         {
@@ -141,36 +144,38 @@ internal static class PgMessageDecoder
     {
         ObjectId id = PgCodec.ReadObjectId(ref reader);
         Eversion version = PgCodec.ReadEversion(ref reader);
-        long modified = reader.VarInt();
-        ulong size = reader.VarUInt();
+        long modified = reader.ReadVarInt();
+        ulong size = reader.ReadVarUInt();
         TransferCursor from = ReadCursor(ref reader);
-        TransferCursor? next = ReadFlag(ref reader) ? ReadCursor(ref reader) : null;
-        ulong length = reader.VarUInt();
+        TransferCursor? next = ReadBool(ref reader) ? ReadCursor(ref reader) : null;
+        ulong length = reader.ReadVarUInt();
         if (length != (ulong)payload.Length)
         {
-            throw new MalformedDataException($"a push of {length} bytes came with {payload.Length}");
+            throw new MalformedDataException($"push message declares {length} bytes of data, but its payload is {payload.Length} bytes");
         }
 
-        var xattrs = List(ref reader, ReadValue);
+        var xattrs = ReadList(ref reader, ReadKeyValuePair);
         DataPart[] data = payload.IsEmpty ? [] : [new DataPart(from.DataOffset, payload)];
-        return new Push(id, version, modified, size, from, next, data, xattrs, List(ref reader, ReadValue)) { Pg = pg, Epoch = epoch };
+        return new Push(
+            id, version, modified, size, from, next, data, xattrs, ReadList(ref reader, ReadKeyValuePair)) { Pg = pg, Epoch = epoch };
     }
 
-    private static Push ReadPushOfChanges(PgId pg, Epoch epoch, ref ByteReader reader, ReadOnlyMemory<byte> payload, bool hasState)
+    private static Push ReadDeltaPush(PgId pg, Epoch epoch, ref ByteReader reader, ReadOnlyMemory<byte> payload, bool hasState)
     {
         ObjectId id = PgCodec.ReadObjectId(ref reader);
         Eversion version = PgCodec.ReadEversion(ref reader);
-        long modified = reader.VarInt();
-        ulong size = reader.VarUInt();
+        long modified = reader.ReadVarInt();
+        ulong size = reader.ReadVarUInt();
         TransferCursor from = hasState ? ReadCursor(ref reader) : TransferCursor.Start;
-        TransferCursor? next = hasState && ReadFlag(ref reader) ? ReadCursor(ref reader) : null;
+        TransferCursor? next = hasState && ReadBool(ref reader) ? ReadCursor(ref reader) : null;
         Eversion since = PgCodec.ReadEversion(ref reader);
         List<(ulong Offset, int Length)> parts =
-            List(ref reader, static (ref ByteReader r) => (r.VarUInt(), r.Count(int.MaxValue)));
+            ReadList(ref reader, static (ref ByteReader r) => (r.ReadVarUInt(), r.ReadCount(int.MaxValue)));
         if ((since == Eversion.Zero && !hasState) || parts.Sum(static p => (long)p.Length) != payload.Length)
         {
             throw new MalformedDataException(
-                $"a push of what changed since {since} came with {payload.Length} bytes, which are not its {parts.Count} parts");
+                $"invalid delta push from version {since}: the payload of {payload.Length} bytes does not match its {parts.Count} "
+                + "extent(s)");
         }
 
         var data = new DataPart[parts.Count];
@@ -181,43 +186,45 @@ internal static class PgMessageDecoder
             at += parts[i].Length;
         }
 
-        var xattrs = ReadFlag(ref reader) ? List(ref reader, ReadValue) : null;
-        var omap = ReadFlag(ref reader) ? List(ref reader, ReadValue) : null;
+        var xattrs = ReadBool(ref reader) ? ReadList(ref reader, ReadKeyValuePair) : null;
+        var omap = ReadBool(ref reader) ? ReadList(ref reader, ReadKeyValuePair) : null;
         return new Push(id, version, modified, size, from, next, data, xattrs, omap)
         {
             Pg = pg,
             Epoch = epoch,
             Since = since,
-            State = hasState ? ReadState(ref reader) : null,
+            CloneInfo = hasState ? ReadCloneInfo(ref reader) : null,
         };
     }
 
-    private static Push WithDetails(Push push, ref ByteReader details) => details.Remaining == 0 ? push : push with
+    private static Push ReadPushExtensions(Push push, ref ByteReader details) => details.Remaining == 0 ? push : push with
     {
-        Extents = EntryDetails.ReadRanges(ref details),
+        Extents = LogEntryExtensionCodec.ReadRanges(ref details),
         Newest = details.Remaining > 0 ? PgCodec.ReadEversion(ref details) : Eversion.Zero,
     };
 
-    private static PushedState ReadState(ref ByteReader reader)
+    private static PushedClone ReadCloneInfo(ref ByteReader reader)
     {
-        ulong snapshot = unchecked(reader.VarUInt() - 1);
+        ulong snapshot = unchecked(reader.ReadVarUInt() - 1);
         Eversion version = PgCodec.ReadEversion(ref reader);
-        return new PushedState(
-            snapshot, version, reader.VarUInt(), ReadFlag(ref reader), List(ref reader, static (ref ByteReader r) => r.VarUInt()));
+        return new PushedClone(
+            snapshot, version, reader.ReadVarUInt(), ReadBool(ref reader),
+            ReadList(ref reader, static (ref ByteReader r) => r.ReadVarUInt()));
     }
 
     private static ScrubEntry ReadScrubEntry(ref ByteReader reader)
     {
         ObjectId id = PgCodec.ReadObjectId(ref reader);
         Eversion version = PgCodec.ReadEversion(ref reader);
-        return new ScrubEntry(id, version, reader.VarUInt(), reader.UInt32(), reader.UInt32(), reader.UInt32(), ReadFlag(ref reader));
+        return new ScrubEntry(
+            id, version, reader.ReadVarUInt(), reader.ReadUInt32(), reader.ReadUInt32(), reader.ReadUInt32(), ReadBool(ref reader));
     }
 
-    private static BackfillDigest ReadDigest(PgId pg, Epoch epoch, ref ByteReader reader)
+    private static BackfillDigest ReadBackfillDigest(PgId pg, Epoch epoch, ref ByteReader reader)
     {
-        ObjectId? after = ReadOptional(ref reader);
-        bool atEnd = ReadFlag(ref reader);
-        var objects = List(ref reader, static (ref ByteReader r) =>
+        ObjectId? after = ReadOptionalObjectId(ref reader);
+        bool atEnd = ReadBool(ref reader);
+        var objects = ReadList(ref reader, static (ref ByteReader r) =>
         {
             ObjectId id = PgCodec.ReadObjectId(ref r);
             return new ObjectVersion(id, PgCodec.ReadEversion(ref r));
@@ -225,58 +232,58 @@ internal static class PgMessageDecoder
         return new BackfillDigest(after, objects, atEnd) { Pg = pg, Epoch = epoch };
     }
 
-    private static BackfillRemove ReadRemove(PgId pg, Epoch epoch, ref ByteReader reader)
+    private static BackfillRemove ReadBackfillRemove(PgId pg, Epoch epoch, ref ByteReader reader)
     {
-        ulong sequence = reader.VarUInt();
-        return new BackfillRemove(List(ref reader, PgCodec.ReadObjectId), sequence) { Pg = pg, Epoch = epoch };
+        ulong sequence = reader.ReadVarUInt();
+        return new BackfillRemove(ReadList(ref reader, PgCodec.ReadObjectId), sequence) { Pg = pg, Epoch = epoch };
     }
 
     private static TransferCursor ReadCursor(ref ByteReader reader)
     {
-        ulong offset = reader.VarUInt();
-        byte flags = reader.Byte();
-        return new TransferCursor(offset, (flags & 1) != 0, (flags & 2) != 0 ? reader.Text() : null)
+        ulong offset = reader.ReadVarUInt();
+        byte flags = reader.ReadByte();
+        return new TransferCursor(offset, (flags & 1) != 0, (flags & 2) != 0 ? reader.ReadString() : null)
         {
-            State = (flags & 4) != 0 ? unchecked(reader.VarUInt() - 1) : 0,
+            Snapshot = (flags & 4) != 0 ? unchecked(reader.ReadVarUInt() - 1) : 0,
         };
     }
 
-    private static ObjectId? ReadOptional(ref ByteReader reader) => ReadFlag(ref reader) ? PgCodec.ReadObjectId(ref reader) : null;
+    private static ObjectId? ReadOptionalObjectId(ref ByteReader reader) => ReadBool(ref reader) ? PgCodec.ReadObjectId(ref reader) : null;
 
-    private static bool ReadFlag(ref ByteReader reader) => reader.Byte() switch
+    private static bool ReadBool(ref ByteReader reader) => reader.ReadByte() switch
     {
         0 => false,
         1 => true,
-        var flag => throw new MalformedDataException($"flag of value {flag}"),
+        var flag => throw new MalformedDataException($"invalid boolean value {flag} in a PG message"),
     };
 
-    private static KeyValuePair<string, byte[]> ReadValue(ref ByteReader reader)
+    private static KeyValuePair<string, byte[]> ReadKeyValuePair(ref ByteReader reader)
     {
-        string key = reader.Text();
-        return new(key, reader.Bytes().ToArray());
+        string key = reader.ReadString();
+        return new(key, reader.ReadBytes().ToArray());
     }
 
-    private static List<LeaseBound> ReadLeases(ref ByteReader reader) => List(ref reader, static (ref ByteReader r) =>
+    private static List<LeaseBound> ReadLeases(ref ByteReader reader) => ReadList(ref reader, static (ref ByteReader r) =>
     {
         OsdId holder = PgCodec.ReadOsd(ref r);
-        return new LeaseBound(holder, r.VarInt());
+        return new LeaseBound(holder, r.ReadVarInt());
     });
 
-    private static LogSegment ReadSegment(ref ByteReader reader, ref ByteReader details)
+    private static LogSegment ReadLogSegment(ref ByteReader reader, ref ByteReader details)
     {
         Eversion tail = PgCodec.ReadEversion(ref reader);
         Eversion head = PgCodec.ReadEversion(ref reader);
-        int count = reader.Count(CountMax);
+        int count = reader.ReadCount(MaxCount);
         var entries = new List<LogEntry>(Math.Min(count, 1024));
         for (int i = 0; i < count; i++)
         {
-            entries.Add(EntryDetails.ReadInto(PgCodec.ReadLogEntry(ref reader), ref details));
+            entries.Add(LogEntryExtensionCodec.ReadExtensions(PgCodec.ReadLogEntry(ref reader), ref details));
         }
 
-        List<DupEntry> dups = List(ref reader, PgCodec.ReadDup);
-        long forgotten = dups is [{ Request: { Client: 0, Sequence: var unixMs } }, ..] ? (long)unixMs : 0;
-        RequestAge[] ages = [.. dups.Where(AgeInDup.Is).Select(AgeInDup.Read)];
-        dups = [.. dups.Skip(forgotten == 0 ? 0 : 1).Where(static d => !AgeInDup.Is(d))];
+        List<DupEntry> dups = ReadList(ref reader, PgCodec.ReadDup);
+        long lastTrimmedUnixMs = dups is [{ Request: { Client: 0, Sequence: var unixMs } }, ..] ? (long)unixMs : 0;
+        RequestAge[] ages = [.. dups.Where(RequestAgeEncoding.IsEncodedAge).Select(RequestAgeEncoding.Decode)];
+        dups = [.. dups.Skip(lastTrimmedUnixMs == 0 ? 0 : 1).Where(static d => !RequestAgeEncoding.IsEncodedAge(d))];
         for (int i = 0; i < dups.Count; i++)
         {
             dups[i] = dups[i] with { Request = dups[i].Request with { Sender = PgCodec.ReadSender(ref details) } };
@@ -284,16 +291,16 @@ internal static class PgMessageDecoder
 
         return new LogSegment(tail, head, entries, dups)
         {
-            ForgottenUnixMs = forgotten,
+            LastTrimmedUnixMs = lastTrimmedUnixMs,
             Ages = ages.Any(a => a.UpTo == head.Version)
                 ? ages
-                : [], // Otherwise an older release passed on stale ages, and has forgotten more requests since.
+                : [], // Otherwise an older release forwarded stale ages, and has trimmed more requests since.
         };
     }
 
-    private static List<T> List<T>(ref ByteReader reader, Read<T> read)
+    private static List<T> ReadList<T>(ref ByteReader reader, ElementReader<T> read)
     {
-        int count = reader.Count(CountMax);
+        int count = reader.ReadCount(MaxCount);
         var items = new List<T>(Math.Min(count, 1024));
         for (int i = 0; i < count; i++)
         {

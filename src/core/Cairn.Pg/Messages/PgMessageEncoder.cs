@@ -11,7 +11,7 @@ namespace Cairn.Pg.Messages;
 
 internal static class PgMessageEncoder
 {
-    public static PgMessageTag TagOf(PgMessage message) => message switch
+    public static PgMessageTag GetTag(PgMessage message) => message switch
     {
         PgQuery => PgMessageTag.Query,
         PgNotify => PgMessageTag.Notify,
@@ -26,7 +26,7 @@ internal static class PgMessageEncoder
         LeaseAck => PgMessageTag.LeaseAck,
         Pull => PgMessageTag.Pull,
         PullRefused => PgMessageTag.PullRefused,
-        Push push => push.State is not null ? PgMessageTag.PushState
+        Push push => push.CloneInfo is not null ? PgMessageTag.PushState
             : push.Since == Eversion.Zero ? PgMessageTag.Push : PgMessageTag.PushChanges,
         PushReply => PgMessageTag.PushReply,
         BackfillScan => PgMessageTag.BackfillScan,
@@ -42,7 +42,7 @@ internal static class PgMessageEncoder
         ScrubRequest => PgMessageTag.ScrubRequest,
         ScrubMap => PgMessageTag.ScrubMap,
         ScrubReport => PgMessageTag.ScrubReport,
-        _ => throw new ArgumentException($"{message.GetType().Name} has no wire form", nameof(message)),
+        _ => throw new ArgumentException($"cannot encode PG message {message.GetType().Name}", nameof(message)),
     };
 
     public static void Encode(PgMessage message, ByteWriter writer, IBufferWriter<byte> header, ICollection<ReadOnlyMemory<byte>> payload)
@@ -52,28 +52,29 @@ internal static class PgMessageEncoder
             case RepOp op:
                 PgCodec.Write(writer, op.Entry);
                 PgCodec.Write(writer, op.Previous);
-                writer.Byte(op.LogOnly ? (byte)1 : (byte)0);
+                writer.WriteByte(op.LogOnly ? (byte)1 : (byte)0);
                 PgCodec.Write(writer, op.TrimTo);
-                writer.VarInt(op.ObjectCount);
-                writer.VarInt(op.Bytes);
-                StoreTransactionCodec.Encode(op.Transaction, header, payload); // It goes last, and fills the rest of the header.
+                writer.WriteVarInt(op.ObjectCount);
+                writer.WriteVarInt(op.Bytes);
+                // The transaction comes last and fills the rest of the header.
+                StoreTransactionCodec.Encode(op.Transaction, header, payload);
                 break;
             case RepOpReply reply:
                 PgCodec.Write(writer, reply.Committed);
                 if (reply.IsStoreFull)
                 {
-                    writer.Byte(1); // Older releases expect nothing here.
+                    writer.WriteByte(1); // Older releases expect nothing here.
                 }
 
                 break;
             case LeaseRequest request:
-                writer.VarInt(request.SentAtMs);
+                writer.WriteVarInt(request.SentAtMs);
                 break;
             case LeaseAck ack:
-                writer.VarInt(ack.SentAtMs);
+                writer.WriteVarInt(ack.SentAtMs);
                 break;
             case PgQuery query:
-                writer.Byte((byte)query.Kind);
+                writer.WriteByte((byte)query.Kind);
                 PgCodec.Write(writer, query.Since);
                 break;
             case PgNotify notify:
@@ -83,28 +84,24 @@ internal static class PgMessageEncoder
                 break;
             case PgLogReply reply:
                 PgCodec.Write(writer, reply.Info);
-                WriteSegment(writer, reply.Log);
-                writer.VarUInt((ulong)reply.Missing.Count);
-                foreach (MissingItem item in reply.Missing)
-                {
-                    PgCodec.Write(writer, item);
-                }
-
+                WriteLogSegment(writer, reply.Log);
+                WriteMissing(writer, reply);
                 break;
             case PgActivate activate:
                 PgCodec.Write(writer, activate.Info);
                 PgCodec.Write(writer, activate.PastIntervals);
-                WriteSegment(writer, activate.Log);
-                writer.Byte(activate.StartsBackfill ? (byte)1 : (byte)0);
+                WriteLogSegment(writer, activate.Log);
+                writer.WriteByte(activate.StartsBackfill ? (byte)1 : (byte)0);
                 WriteLeases(writer, activate.Leases);
                 if (activate.Started != activate.Info.LastEpochStarted)
                 {
-                    writer.VarUInt(activate.Started.Value); // Written only if it differs, so older releases can read all other activations.
+                    // Written only if it differs, so older releases can read all other activations.
+                    writer.WriteVarUInt(activate.Started.Value);
                 }
 
                 break;
             case PgActivateAck ack:
-                writer.VarUInt(ack.Started.Value);
+                writer.WriteVarUInt(ack.Started.Value);
                 break;
             case PgHistoryUpdate update:
                 PgCodec.Write(writer, update.History);
@@ -115,18 +112,27 @@ internal static class PgMessageEncoder
         }
     }
 
+    private static void WriteMissing(ByteWriter writer, PgLogReply reply)
+    {
+        writer.WriteVarUInt((ulong)reply.Missing.Count);
+        foreach (MissingItem item in reply.Missing)
+        {
+            PgCodec.Write(writer, item);
+        }
+    }
+
     private static void EncodeRecovery(PgMessage message, ByteWriter writer, ICollection<ReadOnlyMemory<byte>> payload)
     {
         switch (message)
         {
             case Pull pull:
-                WriteVersioned(writer, pull.Object, pull.Version);
+                WriteObjectIdAndVersion(writer, pull.Object, pull.Version);
                 Write(writer, pull.From);
-                writer.Byte(pull.IsAwaited ? (byte)1 : (byte)0);
+                writer.WriteByte(pull.IsUrgent ? (byte)1 : (byte)0);
                 break;
             case PullRefused refused:
-                WriteVersioned(writer, refused.Object, refused.Version);
-                writer.Text(refused.Reason);
+                WriteObjectIdAndVersion(writer, refused.Object, refused.Version);
+                writer.WriteString(refused.Reason);
                 break;
             case Push push:
                 Write(writer, push);
@@ -137,17 +143,17 @@ internal static class PgMessageEncoder
 
                 break;
             case PushReply reply:
-                WriteVersioned(writer, reply.Object, reply.Version);
+                WriteObjectIdAndVersion(writer, reply.Object, reply.Version);
                 Write(writer, reply.From);
                 break;
             case ScrubRequest request:
-                writer.VarUInt(request.Sequence);
+                writer.WriteVarUInt(request.Sequence);
                 WriteOptional(writer, request.After);
                 WriteOptional(writer, request.UpTo);
-                writer.Byte(request.Deep ? (byte)1 : (byte)0);
-                if (request.OfKept)
+                writer.WriteByte(request.Deep ? (byte)1 : (byte)0);
+                if (request.ClonesOnly)
                 {
-                    writer.Byte(1);
+                    writer.WriteByte(1);
                 }
 
                 break;
@@ -155,16 +161,16 @@ internal static class PgMessageEncoder
                 PgCodec.Write(writer, report.Findings);
                 break;
             case ScrubMap map:
-                writer.VarUInt(map.Sequence);
-                writer.VarUInt((ulong)map.Entries.Count);
+                writer.WriteVarUInt(map.Sequence);
+                writer.WriteVarUInt((ulong)map.Entries.Count);
                 foreach (ScrubEntry entry in map.Entries)
                 {
-                    WriteVersioned(writer, entry.Object, entry.Version);
-                    writer.VarUInt(entry.Size);
-                    writer.UInt32(entry.XattrDigest);
-                    writer.UInt32(entry.OmapDigest);
-                    writer.UInt32(entry.DataDigest);
-                    writer.Byte(entry.ReadFailed ? (byte)1 : (byte)0);
+                    WriteObjectIdAndVersion(writer, entry.Object, entry.Version);
+                    writer.WriteVarUInt(entry.Size);
+                    writer.WriteUInt32(entry.XattrDigest);
+                    writer.WriteUInt32(entry.OmapDigest);
+                    writer.WriteUInt32(entry.DataDigest);
+                    writer.WriteByte(entry.ReadFailed ? (byte)1 : (byte)0);
                 }
 
                 break;
@@ -180,21 +186,21 @@ internal static class PgMessageEncoder
         {
             case BackfillScan scan:
                 WriteOptional(writer, scan.After);
-                writer.VarUInt((ulong)scan.Max);
+                writer.WriteVarUInt((ulong)scan.Max);
                 break;
             case BackfillDigest digest:
                 WriteOptional(writer, digest.After);
-                writer.Byte(digest.AtEnd ? (byte)1 : (byte)0);
-                writer.VarUInt((ulong)digest.Objects.Count);
+                writer.WriteByte(digest.AtEnd ? (byte)1 : (byte)0);
+                writer.WriteVarUInt((ulong)digest.Objects.Count);
                 foreach (ObjectVersion item in digest.Objects)
                 {
-                    WriteVersioned(writer, item.Object, item.Version);
+                    WriteObjectIdAndVersion(writer, item.Object, item.Version);
                 }
 
                 break;
             case BackfillRemove remove:
-                writer.VarUInt(remove.Sequence);
-                writer.VarUInt((ulong)remove.Objects.Count);
+                writer.WriteVarUInt(remove.Sequence);
+                writer.WriteVarUInt((ulong)remove.Objects.Count);
                 foreach (ObjectId id in remove.Objects)
                 {
                     PgCodec.Write(writer, id);
@@ -202,19 +208,19 @@ internal static class PgMessageEncoder
 
                 break;
             case BackfillRemoveReply reply:
-                writer.VarUInt(reply.Sequence);
+                writer.WriteVarUInt(reply.Sequence);
                 break;
             case BackfillProgress progress:
                 PgCodec.Write(writer, progress.LastBackfill);
-                writer.VarInt(progress.ObjectCount);
-                writer.VarInt(progress.Bytes);
+                writer.WriteVarInt(progress.ObjectCount);
+                writer.WriteVarInt(progress.Bytes);
                 break;
             case BackfillProgressReply reply:
                 PgCodec.Write(writer, reply.LastBackfill);
                 break;
             case ReserveRequest request:
-                writer.VarInt(request.Priority);
-                writer.Byte(request.Backfill ? (byte)1 : (byte)0);
+                writer.WriteVarInt(request.Priority);
+                writer.WriteByte(request.Backfill ? (byte)1 : (byte)0);
                 break;
             default:
                 break; // The other messages have no fields.
@@ -223,62 +229,62 @@ internal static class PgMessageEncoder
 
     private static void Write(ByteWriter writer, Push push)
     {
-        WriteVersioned(writer, push.Object, push.Version);
-        writer.VarInt(push.ModifiedUnixMs);
-        writer.VarUInt(push.Size);
-        if (push.State is { } state)
+        WriteObjectIdAndVersion(writer, push.Object, push.Version);
+        writer.WriteVarInt(push.ModifiedUnixMs);
+        writer.WriteVarUInt(push.Size);
+        if (push.CloneInfo is { } state)
         {
-            WriteState(writer, push, state);
+            WriteClonePush(writer, push, state);
             return;
         }
 
         if (push.Since != Eversion.Zero)
         {
-            WriteChanges(writer, push);
+            WriteDeltaPush(writer, push);
             return;
         }
 
         Write(writer, push.From);
-        writer.Byte(push.Next is null ? (byte)0 : (byte)1);
+        writer.WriteByte(push.Next is null ? (byte)0 : (byte)1);
         if (push.Next is { } next)
         {
             Write(writer, next);
         }
 
-        writer.VarUInt((ulong)push.DataBytes);
-        WriteValues(writer, push.Xattrs ?? []);
-        WriteValues(writer, push.Omap ?? []);
+        writer.WriteVarUInt((ulong)push.DataBytes);
+        WriteKeyValuePairs(writer, push.Xattrs ?? []);
+        WriteKeyValuePairs(writer, push.Omap ?? []);
     }
 
-    private static void WriteState(ByteWriter writer, Push push, PushedState state)
+    private static void WriteClonePush(ByteWriter writer, Push push, PushedClone state)
     {
         Write(writer, push.From);
-        writer.Byte(push.Next is null ? (byte)0 : (byte)1);
+        writer.WriteByte(push.Next is null ? (byte)0 : (byte)1);
         if (push.Next is { } next)
         {
             Write(writer, next);
         }
 
-        WriteChanges(writer, push);
-        writer.VarUInt(unchecked(state.Snapshot + 1)); // The head takes one byte this way.
+        WriteDeltaPush(writer, push);
+        writer.WriteVarUInt(unchecked(state.Snapshot + 1)); // Add 1 so that the head is encoded in one byte.
         PgCodec.Write(writer, state.Version);
-        writer.VarUInt(state.Since);
-        writer.Byte(state.IsGone ? (byte)1 : (byte)0);
-        writer.VarUInt((ulong)state.Kept.Count);
-        foreach (ulong kept in state.Kept)
+        writer.WriteVarUInt(state.Since);
+        writer.WriteByte(state.IsWhiteout ? (byte)1 : (byte)0);
+        writer.WriteVarUInt((ulong)state.Clones.Count);
+        foreach (ulong kept in state.Clones)
         {
-            writer.VarUInt(kept);
+            writer.WriteVarUInt(kept);
         }
     }
 
-    private static void WriteChanges(ByteWriter writer, Push push)
+    private static void WriteDeltaPush(ByteWriter writer, Push push)
     {
         PgCodec.Write(writer, push.Since);
-        writer.VarUInt((ulong)push.Data.Count);
+        writer.WriteVarUInt((ulong)push.Data.Count);
         foreach (DataPart part in push.Data)
         {
-            writer.VarUInt(part.Offset);
-            writer.VarUInt((ulong)part.Bytes.Length);
+            writer.WriteVarUInt(part.Offset);
+            writer.WriteVarUInt((ulong)part.Bytes.Length);
         }
 
         WriteOptional(writer, push.Xattrs);
@@ -287,29 +293,29 @@ internal static class PgMessageEncoder
 
     private static void WriteOptional(ByteWriter writer, IReadOnlyList<KeyValuePair<string, byte[]>>? values)
     {
-        writer.Byte(values is null ? (byte)0 : (byte)1);
+        writer.WriteByte(values is null ? (byte)0 : (byte)1);
         if (values is not null)
         {
-            WriteValues(writer, values);
+            WriteKeyValuePairs(writer, values);
         }
     }
 
     private static void Write(ByteWriter writer, TransferCursor cursor)
     {
-        writer.VarUInt(cursor.DataOffset);
-        writer.Byte((byte)((cursor.DataDone ? 1 : 0) | (cursor.OmapAfter is null ? 0 : 2) | (cursor.State == 0 ? 0 : 4)));
+        writer.WriteVarUInt(cursor.DataOffset);
+        writer.WriteByte((byte)((cursor.DataDone ? 1 : 0) | (cursor.OmapAfter is null ? 0 : 2) | (cursor.Snapshot == 0 ? 0 : 4)));
         if (cursor.OmapAfter is { } after)
         {
-            writer.Text(after);
+            writer.WriteString(after);
         }
 
-        if (cursor.State != 0)
+        if (cursor.Snapshot != 0)
         {
-            writer.VarUInt(unchecked(cursor.State + 1));
+            writer.WriteVarUInt(unchecked(cursor.Snapshot + 1));
         }
     }
 
-    private static void WriteVersioned(ByteWriter writer, ObjectId id, Eversion version)
+    private static void WriteObjectIdAndVersion(ByteWriter writer, ObjectId id, Eversion version)
     {
         PgCodec.Write(writer, id);
         PgCodec.Write(writer, version);
@@ -317,52 +323,52 @@ internal static class PgMessageEncoder
 
     private static void WriteOptional(ByteWriter writer, ObjectId? id)
     {
-        writer.Byte(id is null ? (byte)0 : (byte)1);
+        writer.WriteByte(id is null ? (byte)0 : (byte)1);
         if (id is not null)
         {
             PgCodec.Write(writer, id);
         }
     }
 
-    private static void WriteValues(ByteWriter writer, IReadOnlyList<KeyValuePair<string, byte[]>> values)
+    private static void WriteKeyValuePairs(ByteWriter writer, IReadOnlyList<KeyValuePair<string, byte[]>> values)
     {
-        writer.VarUInt((ulong)values.Count);
+        writer.WriteVarUInt((ulong)values.Count);
         foreach (var (key, value) in values)
         {
-            writer.Text(key);
-            writer.Bytes(value);
+            writer.WriteString(key);
+            writer.WriteBytes(value);
         }
     }
 
     private static void WriteLeases(ByteWriter writer, IReadOnlyList<LeaseBound> leases)
     {
-        writer.VarUInt((ulong)leases.Count);
+        writer.WriteVarUInt((ulong)leases.Count);
         foreach (LeaseBound lease in leases)
         {
-            writer.VarInt(lease.Holder.Value);
-            writer.VarInt(lease.RemainingMs);
+            writer.WriteVarInt(lease.Holder.Value);
+            writer.WriteVarInt(lease.RemainingMs);
         }
     }
 
-    private static void WriteSegment(ByteWriter writer, LogSegment log)
+    private static void WriteLogSegment(ByteWriter writer, LogSegment log)
     {
         PgCodec.Write(writer, log.Tail);
         PgCodec.Write(writer, log.Head);
-        writer.VarUInt((ulong)log.Entries.Count);
+        writer.WriteVarUInt((ulong)log.Entries.Count);
         foreach (LogEntry entry in log.Entries)
         {
             PgCodec.Write(writer, entry);
         }
 
-        bool hasForgotten = log.ForgottenUnixMs != 0;
-        writer.VarUInt((ulong)(log.Dups.Count + log.Ages.Count) + (hasForgotten ? 1u : 0));
-        if (hasForgotten)
+        bool hasTrimmedRequests = log.LastTrimmedUnixMs != 0;
+        writer.WriteVarUInt((ulong)(log.Dups.Count + log.Ages.Count) + (hasTrimmedRequests ? 1u : 0));
+        if (hasTrimmedRequests)
         {
             // Older releases see this as a request without a client.
-            PgCodec.Write(writer, new DupEntry(Eversion.Zero, new RequestId(0, (ulong)log.ForgottenUnixMs)));
+            PgCodec.Write(writer, new DupEntry(Eversion.Zero, new RequestId(0, (ulong)log.LastTrimmedUnixMs)));
         }
 
-        foreach (DupEntry dup in log.Ages.Select(AgeInDup.From).Concat(log.Dups))
+        foreach (DupEntry dup in log.Ages.Select(RequestAgeEncoding.Encode).Concat(log.Dups))
         {
             PgCodec.Write(writer, dup);
         }

@@ -1,6 +1,6 @@
 namespace Cairn.Pg.Messages;
 
-/// <summary>The kind of a message on the wire. Numbers are never used twice.</summary>
+/// <summary>The type of a message on the wire. Values must never be reused.</summary>
 internal enum PgMessageTag : byte
 {
     Query = 1,

@@ -1,22 +1,22 @@
 namespace Cairn.Pg.Messages;
 
 /// <summary>
-/// What a program understands of what copies say to each other. It is told with messages that every copy sends while peering, so that
-/// nobody is sent what it would take for something else.
+/// The versions of the protocol between replicas. Each replica reports its version in its peering messages, so that it is never sent a
+/// message that it would misinterpret.
 /// </summary>
 public static class PgProtocol
 {
     /// <summary>
-    /// A copy may be sent only what changed since the version that it has (<see cref="Push.Since"/>), and may be told of a write to an
-    /// object that it lacks (<see cref="RepOp.Have"/>).
+    /// A replica can be sent only the changes since the version that it has (<see cref="Push.Since"/>), and can log a write to an object
+    /// that it is missing (<see cref="RepOp.Have"/>).
     /// </summary>
-    public const uint Changes = 1;
+    public const uint DeltaRecovery = 1;
 
-    /// <summary>Objects can have older states. The monitors make sure that no OSD below this level serves a PG with snapshots.</summary>
-    public const uint States = 2;
+    /// <summary>Objects can have snapshot clones. The monitors ensure that no OSD below this version serves a PG with snapshots.</summary>
+    public const uint Clones = 2;
 
-    /// <summary>A copy can be sent an object's older states ahead of its current one (<see cref="Push.Newest"/>).</summary>
-    public const uint Past = 3;
+    /// <summary>A replica can be sent an object's clones ahead of its head (<see cref="Push.Newest"/>).</summary>
+    public const uint ClonesFirst = 3;
 
-    public const uint Newest = Past;
+    public const uint Newest = ClonesFirst;
 }

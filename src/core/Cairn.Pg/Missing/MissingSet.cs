@@ -3,7 +3,7 @@ using Cairn.Pg.Log;
 
 namespace Cairn.Pg.Missing;
 
-/// <summary>The objects for which a copy's log has a newer version than its store.</summary>
+/// <summary>The objects for which a replica's log has a newer version than its store.</summary>
 internal sealed class MissingSet
 {
     private readonly SortedDictionary<ObjectId, MissingItem> _items = [];
@@ -57,8 +57,8 @@ internal sealed class MissingSet
         return true;
     }
 
-    /// <summary>Records that the object changed elsewhere, so that this copy now needs the entry's version.</summary>
-    public void Follow(LogEntry entry) =>
+    /// <summary>Records that the object changed on another OSD, so that this replica now needs the entry's version.</summary>
+    public void AddNextEvent(LogEntry entry) =>
         Set(new MissingItem(
             entry.Object, entry.Version, _items.TryGetValue(entry.Object, out MissingItem item) ? item.Have : entry.PriorVersion));
 

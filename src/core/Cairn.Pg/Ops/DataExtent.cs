@@ -1,4 +1,4 @@
 namespace Cairn.Pg.Ops;
 
-/// <summary>A range of an object's data as the store has it, bytes. Never reaches past the object's end.</summary>
+/// <summary>A byte range of an object's stored data. It never extends beyond the end of the object.</summary>
 public readonly record struct DataExtent(ulong Offset, ulong Length);

@@ -1,14 +1,14 @@
 namespace Cairn.Pg.Ops;
 
 /// <summary>
-/// Changes an operation has made to the data so far, over the bytes in the store. A later step that reads sees them: it gets the
-/// stored bytes of its range with the changes laid over, in order.
+/// The changes that an operation has made so far on top of the stored data. A later read step gets the stored bytes of its range with these
+/// changes applied in order.
 /// </summary>
 internal sealed class DataOverlay
 {
     private readonly List<Change> _changes = [];
 
-    // The stored bytes from this offset on were truncated. They stay gone even if the object has grown again.
+    // The stored bytes from this offset on were truncated. They stay discarded even if the object has grown again.
     private ulong _storedEnd;
 
     public void Reset(ulong storedSize)
@@ -37,16 +37,16 @@ internal sealed class DataOverlay
         }
     }
 
-    /// <summary>The part of a range that must come from the store; empty if none does.</summary>
-    public DataExtent StoredPart(ulong offset, ulong length) =>
+    /// <summary>Returns the part of a range that must be read from the store, which may be empty.</summary>
+    public DataExtent GetStoredPart(ulong offset, ulong length) =>
         offset >= _storedEnd ? new(offset, 0) : new(offset, Math.Min(length, _storedEnd - offset));
 
-    /// <summary>The bytes of a range, given its stored part.</summary>
-    public ReadOnlyMemory<byte> Compose(ulong offset, int length, ReadOnlyMemory<byte> stored)
+    /// <summary>Returns the bytes of a range, given its stored part.</summary>
+    public ReadOnlyMemory<byte> ApplyChanges(ulong offset, int length, ReadOnlyMemory<byte> stored)
     {
         if (_changes.Count == 0 && stored.Length == length)
         {
-            return stored; // The common read: passed on without a copy.
+            return stored; // The common case: return the data without copying it.
         }
 
         byte[] bytes = new byte[length];

@@ -6,38 +6,42 @@ using Cairn.Objects.Transactions;
 namespace Cairn.Pg.Ops;
 
 /// <summary>
-/// Executes the steps of an operation on one object, in order, each seeing what the ones before it did, all or none.
-/// The first step that fails is the operation's outcome, and nothing is changed.
+/// Executes the steps of an operation on one object atomically and in order, each step seeing the effects of the earlier ones. The first
+/// step that fails determines the operation's result, and nothing is changed.
 /// </summary>
 /// <remarks>
-/// The core reads no data, so an operation that needs bytes is executed twice. The first run changes nothing, and reports which extents it
-/// <see cref="OpOutcome.Needs"/>. The second run gets their bytes, and decides. The caller should keep the object unchanged in between. If
-/// it did change, the executor asks again rather than mix two states. Each PG has one executor, which reuses its working memory.
+/// The core does not read data itself, so an operation that needs data is executed twice. The first run changes nothing and reports which
+/// extents it <see cref="OpOutcome.RequiredExtents"/>. The second run receives their data and determines the result. The caller should keep
+/// the object unchanged in between; if it did change, the executor requests the data again rather than mix two versions. Each PG has one
+/// executor, which reuses its working memory.
 /// </remarks>
 public sealed class OpExecutor
 {
-    private static readonly StepResult[] OneDone = [StepResult.Done];
+    private static readonly StepResult[] SingleOkResult = [StepResult.Done];
 
     private readonly WorkingObject _object;
-    private readonly OpRun _run;
+    private readonly OpContext _context;
 
-    /// <param name="catalog">Must reflect every transaction of the PG made before.</param>
-    /// <param name="isSame">
-    /// Whether no client changed an object between two versions, given older first. If null, every new version counts as a change.
+    /// <param name="catalog">The catalog, which must reflect every earlier transaction of the PG.</param>
+    /// <param name="isUnchanged">
+    /// Returns whether no client changed an object between two versions, the older one first. If null, every new version counts as a
+    /// change.
     /// </param>
-    public OpExecutor(IObjectCatalog catalog, PgId pg, Func<OpLimits> limits, Func<ObjectId, Eversion, Eversion, bool>? isSame = null)
+    public OpExecutor(IObjectCatalog catalog, PgId pg, Func<OpLimits> limits, Func<ObjectId, Eversion, Eversion, bool>? isUnchanged = null)
     {
         _object = new WorkingObject(catalog, pg);
-        _run = new OpRun(_object, limits, isSame);
+        _context = new OpContext(_object, limits, isUnchanged);
     }
 
-    /// <summary>Executes steps that <see cref="OpValidation.Check"/> found well formed.</summary>
+    /// <summary>Executes steps that have passed <see cref="OpValidator.Validate"/>.</summary>
     /// <param name="version">The version the object gets if the operation changes it.</param>
-    /// <param name="nowUnixMs">Becomes its modification time.</param>
-    /// <param name="transaction">Gets the mutations, and the object's new version, if the operation succeeds and changes something.</param>
-    /// <param name="fetched">The data that a previous execution asked for.</param>
+    /// <param name="nowUnixMs">The object's new modification time.</param>
+    /// <param name="transaction">
+    /// Receives the mutations and the object's new version, if the operation succeeds and changes something.
+    /// </param>
+    /// <param name="fetched">The data that a previous execution requested.</param>
     /// <param name="newestSnapshot">
-    /// The newest live snapshot of the object's namespace, or 0 if there is none. The state that it shows is preserved.
+    /// The newest live snapshot of the object's namespace, or 0 if there is none. The object is cloned if necessary to preserve it.
     /// </param>
     public OpOutcome Execute(
         ObjectId id,
@@ -48,16 +52,16 @@ public sealed class OpExecutor
         FetchedData? fetched = null,
         ulong newestSnapshot = 0)
     {
-        _run.Start(id, version, nowUnixMs, fetched, newestSnapshot);
-        StepResult[] results = steps.Count == 1 && steps[0].IsWrite ? OneDone : new StepResult[steps.Count];
+        _context.Start(id, version, nowUnixMs, fetched, newestSnapshot);
+        StepResult[] results = steps.Count == 1 && steps[0].IsWrite ? SingleOkResult : new StepResult[steps.Count];
         for (int i = 0; i < steps.Count; i++)
         {
             StepResult result = StepResult.Done;
-            OpFault? fault = StripedGuard.Check(steps[i], steps, _object)
-                ?? (steps[i].IsWrite ? WriteSteps.Apply(steps[i], _run) : ReadSteps.Run(steps[i], _run, out result));
+            OpError? fault = StripedObjectGuard.Check(steps[i], steps, _object)
+                ?? (steps[i].IsWrite ? WriteStepExecutor.Apply(steps[i], _context) : ReadStepExecutor.Run(steps[i], _context, out result));
             if (fault is null)
             {
-                if (results != OneDone)
+                if (results != SingleOkResult)
                 {
                     results[i] = result;
                 }
@@ -65,26 +69,28 @@ public sealed class OpExecutor
                 continue;
             }
 
-            if (_run.Undecided)
+            if (_context.NeedsData)
             {
                 break; // An earlier compare is still waiting for data, and may fail first.
             }
 
-            return Failed(fault.At(steps, i));
+            return CreateFailure(fault.WithStep(steps, i));
         }
 
-        if (_run.Needs.Count > 0)
+        if (_context.RequiredExtents.Count > 0)
         {
-            return new OpOutcome { Needs = [.. _run.Needs], NeedsOf = _run.NeedsOf, Before = _object.Before, After = _object.Before };
+            return new OpOutcome { RequiredExtents = [.. _context.RequiredExtents], RequiredObject = _context.RequiredObject,
+                Before = _object.Before, After = _object.Before };
         }
 
-        return _object.HasSetXattrs && _object.XattrBytes is var bytes && bytes > _run.Limits.AttributeBytesMax
-            ? Failed(new(
-                OpStatus.TooLarge, $"the object would have {bytes} bytes of xattrs, over the limit of {_run.Limits.AttributeBytesMax}"))
-            : Finish(results, transaction);
+        return _object.HasSetXattrs && _object.XattrBytes is var bytes && bytes > _context.Limits.MaxAttributeBytes
+            ? CreateFailure(new(
+                OpStatus.TooLarge,
+                $"the object's xattrs would total {bytes} bytes, which exceeds the limit of {_context.Limits.MaxAttributeBytes}"))
+            : CreateSuccess(results, transaction);
     }
 
-    private OpOutcome Failed(OpFault fault) =>
+    private OpOutcome CreateFailure(OpError fault) =>
         new()
     {
         Status = fault.Status,
@@ -94,12 +100,12 @@ public sealed class OpExecutor
         After = _object.Before,
     };
 
-    private OpOutcome Finish(StepResult[] results, StoreTransaction transaction)
+    private OpOutcome CreateSuccess(StepResult[] results, StoreTransaction transaction)
     {
         bool mutated = _object.Mutations.Count > 0;
         if (mutated)
         {
-            _object.AddTo(transaction, _run.Version, _run.NowUnixMs);
+            _object.AppendToTransaction(transaction, _context.Version, _context.NowUnixMs);
         }
 
         return new OpOutcome
@@ -108,9 +114,9 @@ public sealed class OpExecutor
             Results = results,
             Mutated = mutated,
             Prior = _object.Stored?.Version ?? Eversion.Zero,
-            LeavesNothing = mutated && !_object.Exists && !_object.HasKept,
+            IsFullyRemoved = mutated && !_object.Exists && !_object.HasClones,
             Before = _object.Before,
-            After = _object.Exists ? _run.Stat : null,
+            After = _object.Exists ? _context.Stat : null,
         };
     }
 }

@@ -2,49 +2,57 @@ using Cairn.Objects;
 
 namespace Cairn.Pg.Ops;
 
-/// <summary>What an operation may ask for. The defaults are Ceph's; options lower or raise them.</summary>
+/// <summary>The limits on client operations. The defaults are Ceph's, and options can lower or raise them.</summary>
 public sealed record OpLimits
 {
     public static OpLimits Default { get; } = new();
 
-    /// <summary><c>osd_max_object_size</c>, bytes.</summary>
-    public ulong ObjectBytesMax { get; init; } = ObjectLimits.ObjectBytesMax;
+    /// <summary><c>osd_max_object_size</c>, in bytes.</summary>
+    public ulong MaxObjectBytes { get; init; } = ObjectLimits.MaxObjectBytes;
 
-    /// <summary><c>osd_max_object_name_len</c>, UTF-8 bytes.</summary>
-    public int NameBytesMax { get; init; } = ObjectLimits.NameBytesMax;
+    /// <summary><c>osd_max_object_name_len</c>, in UTF-8 bytes.</summary>
+    public int MaxNameBytes { get; init; } = ObjectLimits.MaxNameBytes;
 
-    /// <summary><c>osd_max_write_size</c>: payload bytes of one operation.</summary>
-    public int OperationBytesMax { get; init; } = ObjectLimits.OperationBytesMax;
+    /// <summary><c>osd_max_write_size</c>, in payload bytes per operation.</summary>
+    public int MaxOperationBytes { get; init; } = ObjectLimits.MaxOperationBytes;
 
-    /// <summary><c>osd_max_attr_size</c>, bytes.</summary>
-    public int XattrValueBytesMax { get; init; } = ObjectLimits.XattrValueBytesMax;
-
-    /// <summary>
-    /// Bytes of xattrs and omap entries in one operation, and of an object's xattrs. Ceph has no limit; ours is what every store takes.
-    /// </summary>
-    public int AttributeBytesMax { get; init; } = ObjectLimits.AttributeBytesMax;
-
-    /// <summary><c>osd_max_omap_entries_per_request</c>: the client gets further entries with further requests.</summary>
-    public int OmapEntriesMax { get; init; } = 1024;
+    /// <summary><c>osd_max_attr_size</c>, in bytes.</summary>
+    public int MaxXattrValueBytes { get; init; } = ObjectLimits.MaxXattrValueBytes;
 
     /// <summary>
-    /// <c>osd_max_omap_bytes_per_request</c>: keys and values of a range; more are given in further requests. Ceph's 1 GiB would not fit a
-    /// message.
+    /// The maximum size of the xattrs and omap entries in one operation, and of an object's xattrs. Ceph has no such limit; ours is the
+    /// size that every store can accept.
     /// </summary>
-    public int OmapRangeBytesMax { get; init; } = 8 << 20;
+    public int MaxAttributeBytes { get; init; } = ObjectLimits.MaxAttributeBytes;
 
-    /// <summary>Bytes of data and values that one operation returns.</summary>
-    public long AnswerBytesMax { get; init; } = ObjectLimits.AnswerBytesMax;
+    /// <summary><c>osd_max_omap_entries_per_request</c>. The client fetches more entries with additional requests.</summary>
+    public int MaxOmapEntries { get; init; } = 1024;
 
-    /// <summary>Bytes of names and keys that one operation returns; the rest of the header is for its other fields.</summary>
-    public long AnswerNamesBytesMax { get; init; } = ObjectLimits.MessageHeaderBytesMax - (1 << 20);
+    /// <summary>
+    /// <c>osd_max_omap_bytes_per_request</c>: the maximum size of the keys and values of a range. The client fetches more with additional
+    /// requests. Ceph's default of 1 GiB would not fit in a message.
+    /// </summary>
+    public int MaxOmapRangeBytes { get; init; } = 8 << 20;
 
-    /// <summary>UTF-8 bytes of an omap key. Ceph has no limit; ours keeps a key well under a page of the store's index.</summary>
-    public int OmapKeyBytesMax { get; init; } = 4096;
+    /// <summary>The maximum size of the data and values that one operation returns.</summary>
+    public long MaxReplyBytes { get; init; } = ObjectLimits.MaxReplyBytes;
 
-    /// <summary>The most objects that one listing returns. The cursor continues after them.</summary>
-    public int ListEntriesMax { get; init; } = 1024;
+    /// <summary>
+    /// The maximum size of the names and keys that one operation returns. The rest of the header is reserved for other fields.
+    /// </summary>
+    public long MaxReplyNamesBytes { get; init; } = ObjectLimits.MaxMessageHeaderBytes - (1 << 20);
 
-    /// <summary>The most steps in one operation. No client needs nearly this many; it bounds the cost of a request.</summary>
-    public int StepsMax { get; init; } = ObjectLimits.StepsMax;
+    /// <summary>
+    /// The maximum length of an omap key in UTF-8 bytes. Ceph has no such limit; ours keeps a key well below the page size of the store's
+    /// index.
+    /// </summary>
+    public int MaxOmapKeyBytes { get; init; } = 4096;
+
+    /// <summary>The maximum number of objects that one listing returns. The cursor continues after them.</summary>
+    public int MaxListEntries { get; init; } = 1024;
+
+    /// <summary>
+    /// The maximum number of steps in one operation. It is far more than any client needs, and bounds the cost of a request.
+    /// </summary>
+    public int MaxSteps { get; init; } = ObjectLimits.MaxSteps;
 }

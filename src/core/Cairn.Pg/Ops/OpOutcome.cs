@@ -3,11 +3,11 @@ using Cairn.Objects.Operations;
 
 namespace Cairn.Pg.Ops;
 
-/// <summary>The result of executing an operation: either an answer, or a request for the data that it needs first.</summary>
+/// <summary>The result of executing an operation: either a final result, or a request for the data that it needs first.</summary>
 public sealed class OpOutcome
 {
-    /// <summary>Not executed at all.</summary>
-    public static OpOutcome Refused(OpStatus status, string message) => new() { Status = status, Message = message };
+    /// <summary>Creates the outcome of an operation that was rejected without being executed.</summary>
+    public static OpOutcome CreateRejected(OpStatus status, string message) => new() { Status = status, Message = message };
 
     public OpStatus Status { get; init; }
 
@@ -18,32 +18,32 @@ public sealed class OpOutcome
     public IReadOnlyList<StepResult> Results { get; init; } = [];
 
     /// <summary>
-    /// Not empty: nothing was done yet. Read these from the store and execute the operation again with their bytes, in this order.
+    /// The extents to read from the store. If not empty, nothing has been done yet, and the operation must be executed again with their
+    /// data, in this order.
     /// </summary>
-    public IReadOnlyList<DataExtent> Needs { get; init; } = [];
+    public IReadOnlyList<DataExtent> RequiredExtents { get; init; } = [];
 
-    public bool NeedsData => Needs.Count > 0;
+    public bool NeedsData => RequiredExtents.Count > 0;
 
-    /// <summary>The state of the object to read the data from; null for the current one.</summary>
-    public ObjectId? NeedsOf { get; init; }
+    /// <summary>The clone to read the data from, or null for the head.</summary>
+    public ObjectId? RequiredObject { get; init; }
 
     /// <summary>
-    /// Whether mutations were added to the transaction. A write that changes nothing (truncating what is not there) needs no log entry.
+    /// Whether mutations were added to the transaction. A write that changes nothing, such as truncating a nonexistent object, needs no log
+    /// entry.
     /// </summary>
     public bool Mutated { get; init; }
 
-    /// <summary>
-    /// The stored version before the operation. It is zero if the store had nothing of the object, not even for snapshots.
-    /// </summary>
+    /// <summary>The stored version before the operation, or zero if the store had neither a head nor a whiteout.</summary>
     public Eversion Prior { get; init; }
 
-    /// <summary>The object was removed, and no older state of it is kept.</summary>
-    public bool LeavesNothing { get; init; }
+    /// <summary>Whether the object was removed and has no clones left.</summary>
+    public bool IsFullyRemoved { get; init; }
 
-    /// <summary>The object before the operation; null if it was not there.</summary>
+    /// <summary>The object before the operation, or null if it did not exist.</summary>
     public ObjectStat? Before { get; init; }
 
-    /// <summary>The object after the operation; null if it is not there.</summary>
+    /// <summary>The object after the operation, or null if it does not exist.</summary>
     public ObjectStat? After { get; init; }
 
     /// <summary>The version for the reply: the one that was written, or the one that was read.</summary>

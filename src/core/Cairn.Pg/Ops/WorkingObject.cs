@@ -4,29 +4,29 @@ using Cairn.Objects.Transactions;
 
 namespace Cairn.Pg.Ops;
 
-/// <summary>The object as the steps so far have left it. The operation's own changes are layered over the catalog's state.</summary>
+/// <summary>The object after the steps executed so far. The operation's own changes are layered over the catalog's state.</summary>
 internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
 {
     private readonly DataOverlay _data = new();
-    private readonly ValueOverlay _xattrs = new();
-    private readonly ValueOverlay _omap = new();
+    private readonly KeyValueOverlay _xattrs = new();
+    private readonly KeyValueOverlay _omap = new();
     private readonly List<StoreOp> _mutations = [];
 
     private ulong _newestSnapshot;
 
     public ObjectId Id { get; private set; } = null!;
 
-    /// <summary>The stat in the store. For a removed object this may be a whiteout, which marks that older states are kept.</summary>
+    /// <summary>The stat in the store. For a removed object that still has clones, this is a whiteout.</summary>
     public ObjectStat? Stored { get; private set; }
 
     /// <summary>The object before the operation as clients see it; null if it does not exist.</summary>
     public ObjectStat? Before { get; private set; }
 
-    /// <summary>Whether a snapshot was made since the last change, so that the object must be cloned before it changes.</summary>
-    public bool MustKeep => Before is { } before && _newestSnapshot > before.Since;
+    /// <summary>Whether a snapshot was created since the last change, so that the object must be cloned before it is modified.</summary>
+    public bool NeedsClone => Before is { } before && _newestSnapshot > before.Since;
 
-    /// <summary>Older states are kept, so that something of the object stays when it is removed.</summary>
-    public bool HasKept => MustKeep || Stored is { Older: > 0 };
+    /// <summary>Whether the object has or is about to get clones, so that removing it leaves a whiteout.</summary>
+    public bool HasClones => NeedsClone || Stored is { OlderClone: > 0 };
 
     public bool Exists { get; private set; }
 
@@ -39,7 +39,7 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
     /// <summary>Whether an xattr was set, so that the xattrs' total size may have grown.</summary>
     public bool HasSetXattrs { get; private set; }
 
-    public long XattrBytes => Xattrs().Sum(static x => StepValidation.AttributeBytes(x.Key, x.Value.Length));
+    public long XattrBytes => GetXattrs().Sum(static x => StepValidator.GetAttributeBytes(x.Key, x.Value.Length));
 
     /// <param name="newestSnapshot">The newest snapshot of the object's namespace, or 0 if there is none.</param>
     public void Load(ObjectId id, ulong newestSnapshot)
@@ -47,7 +47,7 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
         Id = id;
         _newestSnapshot = newestSnapshot;
         Stored = catalog.TryStat(pg, id, out ObjectStat stat) ? stat : null;
-        Before = Stored is { IsGone: false } ? Stored : null;
+        Before = Stored is { IsWhiteout: false } ? Stored : null;
         Exists = Before is not null;
         Size = Before?.Size ?? 0;
         _data.Reset(Size);
@@ -98,7 +98,7 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
 
         // The earlier mutations no longer matter.
         _mutations.Clear();
-        if (HasKept)
+        if (HasClones)
         {
             _mutations.Add(new TruncateData(Id, 0));
             _mutations.Add(new ClearXattrs(Id));
@@ -150,13 +150,14 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
     }
 
     /// <summary>
-    /// Adds what has been done to a transaction: what snapshots show is kept first, by the same write, or a crash could part them.
+    /// Adds the mutations to a transaction. Any clone is created first in the same transaction, so that a crash cannot apply the write
+    /// without the clone.
     /// </summary>
-    public void AddTo(StoreTransaction transaction, Eversion version, long nowUnixMs)
+    public void AppendToTransaction(StoreTransaction transaction, Eversion version, long nowUnixMs)
     {
-        if (MustKeep)
+        if (NeedsClone)
         {
-            transaction.Add(new CloneObject(Id, Id.At(_newestSnapshot)));
+            transaction.Add(new CloneObject(Id, Id.AtSnapshot(_newestSnapshot)));
         }
 
         foreach (StoreOp mutation in _mutations)
@@ -164,53 +165,54 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
             transaction.Add(mutation);
         }
 
-        if (!Exists && !HasKept)
+        if (!Exists && !HasClones)
         {
             return;
         }
 
         transaction.Add(new SetVersion(Id, version, nowUnixMs));
         ulong before = Stored?.Since ?? 0;
-        ulong since = MustKeep || (Before is null && Exists) ? Math.Max(before, _newestSnapshot) : before;
-        ulong stored = _mutations is [RemoveObject, ..] ? 0 : before; // Who removes an object and makes it anew has the store forget that.
-        if (since != stored || Exists == (Stored?.IsGone ?? false))
+        ulong since = NeedsClone || (Before is null && Exists) ? Math.Max(before, _newestSnapshot) : before;
+        ulong stored = _mutations is [RemoveObject, ..] ? 0 : before; // Removing and recreating an object resets this value in the store.
+        if (since != stored || Exists == (Stored?.IsWhiteout ?? false))
         {
-            transaction.Add(new SetShown(Id, since, !Exists));
+            transaction.Add(new SetSnapshotInfo(Id, since, !Exists));
         }
     }
 
-    /// <summary>The state that a snapshot shows, or null if the object did not exist then.</summary>
-    public (ObjectId Id, ObjectStat Stat)? FindState(ulong snapshot) => ObjectStates.Find(catalog, pg, Id.Family, snapshot);
+    /// <summary>Finds the clone or head that serves a snapshot, or returns null if the object did not exist in it.</summary>
+    public (ObjectId Id, ObjectStat Stat)? FindClone(ulong snapshot) => ObjectCloneQuery.FindAtSnapshot(catalog, pg, Id.HeadId, snapshot);
 
-    /// <summary>Where the object may differ from what it was at a snapshot.</summary>
-    public IReadOnlyList<StoredRange> ListChanges(ulong since) =>
-        Before is { } before ? ObjectStates.ListChanges(catalog, pg, (Id, before), since) : [];
+    /// <summary>Lists the ranges that may have changed since a snapshot.</summary>
+    public IReadOnlyList<StoredRange> ListChangedRanges(ulong since) =>
+        Before is { } before ? ObjectCloneQuery.ListChangesSince(catalog, pg, (Id, before), since) : [];
 
-    public IReadOnlyList<KeyValuePair<string, byte[]>> StoredXattrs(ObjectId state) => catalog.GetXattrs(pg, state);
+    public IReadOnlyList<KeyValuePair<string, byte[]>> GetStoredXattrs(ObjectId clone) => catalog.GetXattrs(pg, clone);
 
-    public IReadOnlyList<KeyValuePair<string, byte[]>> StoredOmap(ObjectId state, int max) => catalog.GetOmapRange(pg, state, null, max);
+    public IReadOnlyList<KeyValuePair<string, byte[]>> GetStoredOmap(ObjectId clone, int max) => catalog.GetOmapRange(pg, clone, null, max);
 
-    /// <summary>Where a state has data, within a range.</summary>
-    public IReadOnlyList<StoredRange> ListStored(ObjectId state, StoredRange within) =>
-        StoredRange.Join(catalog.ListData(pg, state, within.Offset, within.Length));
+    /// <summary>Lists the ranges within a given range where a clone has data.</summary>
+    public IReadOnlyList<StoredRange> ListCloneAllocatedRanges(ObjectId clone, StoredRange within) =>
+        StoredRange.Merge(catalog.ListAllocatedRanges(pg, clone, within.Offset, within.Length));
 
-    /// <summary>The ranges that held data before this operation.</summary>
-    public IReadOnlyList<StoredRange> ListData(ulong offset, ulong length) => catalog.ListData(pg, Id, offset, length);
+    /// <summary>Lists the ranges that held data before this operation.</summary>
+    public IReadOnlyList<StoredRange> ListAllocatedRanges(ulong offset, ulong length) =>
+        catalog.ListAllocatedRanges(pg, Id, offset, length);
 
-    /// <returns>Null if there is no such xattr.</returns>
-    public ReadOnlyMemory<byte>? Xattr(string name) =>
-        _xattrs.TryGet(name, out ReadOnlyMemory<byte>? value) ? value : Memory(catalog.GetXattr(pg, Id, name));
+    /// <returns>Null if the xattr does not exist.</returns>
+    public ReadOnlyMemory<byte>? GetXattr(string name) =>
+        _xattrs.TryGet(name, out ReadOnlyMemory<byte>? value) ? value : ToMemory(catalog.GetXattr(pg, Id, name));
 
-    public IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> Xattrs() =>
-        _xattrs.Range(null, int.MaxValue, (_, _) => catalog.GetXattrs(pg, Id));
+    public IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> GetXattrs() =>
+        _xattrs.GetRange(null, int.MaxValue, (_, _) => catalog.GetXattrs(pg, Id));
 
-    /// <returns>Null if there is no such key.</returns>
-    public ReadOnlyMemory<byte>? Omap(string key) =>
-        _omap.TryGet(key, out ReadOnlyMemory<byte>? value) ? value : Memory(catalog.GetOmap(pg, Id, key));
+    /// <returns>Null if the key does not exist.</returns>
+    public ReadOnlyMemory<byte>? GetOmap(string key) =>
+        _omap.TryGet(key, out ReadOnlyMemory<byte>? value) ? value : ToMemory(catalog.GetOmap(pg, Id, key));
 
-    public IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> OmapRange(string? after, int max) =>
-        _omap.Range(after, max, (from, count) => catalog.GetOmapRange(pg, Id, from, count));
+    public IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> GetOmapRange(string? after, int max) =>
+        _omap.GetRange(after, max, (from, count) => catalog.GetOmapRange(pg, Id, from, count));
 
     // The type is spelled out because a plain null would convert, as an array, to an empty memory.
-    private static ReadOnlyMemory<byte>? Memory(byte[]? bytes) => bytes is null ? default(ReadOnlyMemory<byte>?) : bytes;
+    private static ReadOnlyMemory<byte>? ToMemory(byte[]? bytes) => bytes is null ? default(ReadOnlyMemory<byte>?) : bytes;
 }

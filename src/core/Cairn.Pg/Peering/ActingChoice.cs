@@ -5,29 +5,29 @@ using Cairn.Pg.Intervals;
 
 namespace Cairn.Pg.Peering;
 
-/// <summary>Whose log is authoritative, and who should serve the PG.</summary>
-/// <param name="Authority">The copy whose log all others adopt.</param>
-/// <param name="Acting">The copies that can be recovered from the log, with the primary first.</param>
-/// <param name="Backfill">Members of the up set that must be filled by scan first. Sorted.</param>
+/// <summary>The result of choosing the authoritative log and the acting set.</summary>
+/// <param name="Authority">The OSD with the authoritative log, which all others adopt.</param>
+/// <param name="Acting">The OSDs that can be recovered from the log, with the primary first.</param>
+/// <param name="Backfill">The members of the up set that must be backfilled first, sorted.</param>
 /// <param name="Started">
-/// The newest known activation, and its interval. A copy that adopts the log has every write that was acknowledged up to then.
+/// The newest known activation and its interval. A replica that adopts the log has every write that was acknowledged up to then.
 /// </param>
 internal sealed record ActingChoice(
     OsdId Authority, ImmutableArray<OsdId> Acting, ImmutableSortedSet<OsdId> Backfill, (Epoch Epoch, Epoch Interval) Started)
 {
     /// <remarks>
-    /// Source: Ceph, <c>find_best_info</c>. The copies of the last activation bound what may have been acknowledged. A copy behind that
-    /// bound is not eligible, and neither is one whose backfill is incomplete. Among the rest we prefer the later activation, then the
-    /// newer last_update, then the longer log, then this OSD. Unlike in Ceph, a copy with missing objects ranks below whole copies of the
-    /// same activation. For a write to a missing object it has only the log entry. If that were the only trace of the write, no copy would
-    /// have the data that the log describes, and no client was told that the write was done.
+    /// Source: Ceph, <c>find_best_info</c>. The replicas of the last activation bound what may have been acknowledged. A replica behind
+    /// that bound is not eligible, and neither is one whose backfill is incomplete. Among the rest we prefer the later activation, then the
+    /// newer last_update, then the longer log, then this OSD. Unlike in Ceph, a replica with missing objects ranks below replicas of the
+    /// same activation that have none, because for a write to a missing object it has only the log entry. If that were the only trace of
+    /// the write, no replica would have the data that the log describes; such a write was never acknowledged.
     /// </remarks>
-    /// <param name="isWholeFirst">False to choose as older releases do.</param>
-    /// <returns>Null if no copy is eligible.</returns>
-    public static OsdId? FindAuthority(IReadOnlyList<(OsdId Osd, PgInfo Info)> copies, OsdId whoami, bool isWholeFirst = true)
+    /// <param name="preferNoMissing">False to choose as older releases do.</param>
+    /// <returns>Null if no replica is eligible.</returns>
+    public static OsdId? FindBestInfo(IReadOnlyList<(OsdId Osd, PgInfo Info)> copies, OsdId whoami, bool preferNoMissing = true)
     {
-        Epoch lastStarted = LastStarted(copies).Epoch;
-        var bounds = copies.Where(c => c.Info.LastEpochStarted >= lastStarted).Select(static c => c.Info.LastUpdate).ToList();
+        Epoch lastEpochStarted = GetMaxLastEpochStarted(copies).Epoch;
+        var bounds = copies.Where(c => c.Info.LastEpochStarted >= lastEpochStarted).Select(static c => c.Info.LastUpdate).ToList();
         if (bounds.Count == 0)
         {
             return null;
@@ -38,7 +38,7 @@ internal sealed record ActingChoice(
             ? null
             : eligible
                 .OrderByDescending(static c => c.Info.LastEpochStarted)
-                .ThenByDescending(c => isWholeFirst && c.Info.IsWhole)
+                .ThenByDescending(c => preferNoMissing && c.Info.HasNoMissing)
                 .ThenByDescending(static c => c.Info.LastUpdate)
                 .ThenBy(static c => c.Info.LogTail)
                 .ThenBy(c => c.Osd == whoami ? 0 : 1)
@@ -46,30 +46,32 @@ internal sealed record ActingChoice(
                 .First().Osd;
     }
 
-    /// <param name="behindMax">
-    /// A copy that lacks more changes than this does not become primary yet, because clients would wait for each missing object.
+    /// <param name="maxBehind">
+    /// A replica that is behind by more changes than this does not become the primary yet, because clients would wait for each missing
+    /// object.
     /// </param>
     /// <remarks>
-    /// Source: Ceph, <c>calc_replicated_acting</c>. The primary is the up primary if it can serve, otherwise the authority. The other
-    /// members come from the up set, then the current acting set, then strays.
+    /// Source: Ceph, <c>calc_replicated_acting</c>. The primary is the up primary if it can serve, and otherwise the OSD with the
+    /// authoritative log. The other members come from the up set, then the current acting set, then strays.
     /// </remarks>
-    public static ActingChoice Make(
-        OsdId authority, IReadOnlyList<(OsdId Osd, PgInfo Info)> copies, Interval interval, int size, int behindMax = int.MaxValue)
+    public static ActingChoice Calculate(
+        OsdId authority, IReadOnlyList<(OsdId Osd, PgInfo Info)> copies, Interval interval, int size, int maxBehind = int.MaxValue)
     {
         var infos = copies.ToDictionary(static c => c.Osd, static c => c.Info);
         PgInfo best = infos[authority];
-        OsdId primary = infos.TryGetValue(interval.UpPrimary, out PgInfo? up) && CanContinue(up, best) && (!up.IsEmpty || best.IsEmpty)
-            && ChangesLackedBy(up, best) <= behindMax
+        OsdId primary =
+            infos.TryGetValue(interval.UpPrimary, out PgInfo? up) && CanRecoverFromLog(up, best) && (!up.IsEmpty || best.IsEmpty)
+            && CountChangesBehind(up, best) <= maxBehind
             ? interval.UpPrimary
             : authority;
         var acting = new List<OsdId> { primary };
         var backfill = ImmutableSortedSet.CreateBuilder<OsdId>();
-        // Empty copies come last. If a stray is the primary, the up set has one member too many, and an empty copy loses least by being
-        // backfilled outside the acting set.
-        foreach (OsdId osd in interval.Up.Where(o => o.IsReal && o != primary)
+        // Empty replicas come last. If a stray is the primary, the up set has one member too many, and an empty replica loses least by
+        // being backfilled outside the acting set.
+        foreach (OsdId osd in interval.Up.Where(o => o.IsValid && o != primary)
             .OrderBy(o => infos.TryGetValue(o, out PgInfo? i) && !i.IsEmpty ? 0 : 1))
         {
-            if (acting.Count < size && infos.TryGetValue(osd, out PgInfo? info) && CanContinue(info, best))
+            if (acting.Count < size && infos.TryGetValue(osd, out PgInfo? info) && CanRecoverFromLog(info, best))
             {
                 acting.Add(osd);
             }
@@ -79,35 +81,35 @@ internal sealed record ActingChoice(
             }
         }
 
-        var others = interval.Acting.Where(static o => o.IsReal)
+        var others = interval.Acting.Where(static o => o.IsValid)
             .Concat(copies.OrderByDescending(static c => c.Info.LastUpdate).ThenBy(static c => c.Osd).Select(static c => c.Osd))
             .Where(o => !interval.Up.Contains(o));
         foreach (OsdId osd in others)
         {
             if (acting.Count < size && !acting.Contains(osd)
-                && infos.TryGetValue(osd, out PgInfo? info) && CanContinue(info, best) && !info.IsEmpty)
+                && infos.TryGetValue(osd, out PgInfo? info) && CanRecoverFromLog(info, best) && !info.IsEmpty)
             {
                 acting.Add(osd);
             }
         }
 
-        return new ActingChoice(authority, [.. acting], backfill.ToImmutable(), LastStarted(copies));
+        return new ActingChoice(authority, [.. acting], backfill.ToImmutable(), GetMaxLastEpochStarted(copies));
     }
 
-    public bool IsServedBy(Interval interval) =>
-        interval.Primary == Acting[0] && Acting.Order().SequenceEqual(interval.Acting.Where(static o => o.IsReal).Order());
+    public bool MatchesActingSet(Interval interval) =>
+        interval.Primary == Acting[0] && Acting.Order().SequenceEqual(interval.Acting.Where(static o => o.IsValid).Order());
 
-    /// <summary>The pg_temp to ask the monitor for. It is empty if the up set can serve as it is.</summary>
-    public ImmutableArray<OsdId> PgTempFor(Interval interval) =>
-        interval.UpPrimary == Acting[0] && Acting.Order().SequenceEqual(interval.Up.Where(static o => o.IsReal).Order()) ? [] : Acting;
+    /// <summary>Returns the pg_temp to request from the monitor, which is empty if the up set can serve as it is.</summary>
+    public ImmutableArray<OsdId> GetPgTemp(Interval interval) =>
+        interval.UpPrimary == Acting[0] && Acting.Order().SequenceEqual(interval.Up.Where(static o => o.IsValid).Order()) ? [] : Acting;
 
-    /// <summary>Whether the copy's log overlaps the authority's, so that it can catch up by the log.</summary>
-    private static bool CanContinue(PgInfo info, PgInfo best) => !info.IsIncomplete && info.CanGoOnFrom(best.LogTail);
+    /// <summary>Whether the replica's log overlaps the authoritative log, so that it can catch up by log-based recovery.</summary>
+    private static bool CanRecoverFromLog(PgInfo info, PgInfo best) => !info.IsIncomplete && info.IsContiguousWith(best.LogTail);
 
-    private static long ChangesLackedBy(PgInfo info, PgInfo best) =>
+    private static long CountChangesBehind(PgInfo info, PgInfo best) =>
         (long)best.LastUpdate.Version - (long)Math.Min(info.LastUpdate.Version, info.LastComplete.Version);
 
-    private static (Epoch Epoch, Epoch Interval) LastStarted(IReadOnlyList<(OsdId Osd, PgInfo Info)> copies) =>
+    private static (Epoch Epoch, Epoch Interval) GetMaxLastEpochStarted(IReadOnlyList<(OsdId Osd, PgInfo Info)> copies) =>
         copies.Select(static c => (c.Info.History.LastEpochStarted, c.Info.History.LastIntervalStarted))
             .Concat(copies.Where(static c => !c.Info.IsIncomplete)
                 .Select(static c => (c.Info.LastEpochStarted, c.Info.LastIntervalStarted)))

@@ -9,68 +9,68 @@ using Cairn.Pg.Messages;
 namespace Cairn.Pg.Peering;
 
 /// <summary>
-/// Orders every replica to adopt the log and go active; goes on when all of them, and this copy, have it on stable media.
+/// Instructs every replica to adopt the log and go active, and advances once the log is durable on all of them and on the primary.
 /// </summary>
-internal sealed class Activating(PgCore pg, PriorSet prior, ActingChoice choice) : PrimaryPeering(pg, prior)
+internal sealed class Activating(PgCore pg, PriorSet prior, ActingChoice choice) : PrimaryPeeringState(pg, prior)
 {
     private bool _isDurable;
     private Epoch _started;
 
-    public override IEnumerable<OsdId> BlockedBy => Unactivated();
+    public override IEnumerable<OsdId> BlockedBy => GetPendingPeers();
 
     public override void Enter()
     {
         _started = Pg.Map.Epoch;
 
-        // Below min_size no client is served, so this does not count as an activation. If it did, this copy would win over one that returns
-        // with writes that this copy missed.
+        // Below min_size no clients are served, so this does not count as an activation. If it did, this replica would be preferred over
+        // one that returns with writes that this replica missed.
         var (epoch, interval) = Pg.HasMinSize ? (_started, Pg.Interval.Since) : choice.Started;
-        Pg.MarkStarted(epoch, interval);
+        Pg.SetLastEpochStarted(epoch, interval);
         Pg.Save(new StoreTransaction(), () =>
         {
             _isDurable = true;
             if (Pg.State == this)
             {
-                GoOnWhenAllAreActive();
+                AdvanceIfAllActive();
             }
         });
-        Ask();
+        SendRequests();
     }
 
     public override void OnActivateAck(OsdId from, PgActivateAck message)
     {
         if (message.Started == _started && Pg.Replicas.Contains(from))
         {
-            Pg.Peers[from].Activate(Pg.Log.Head);
-            GoOnWhenAllAreActive();
+            Pg.Peers[from].MarkActive(Pg.Log.Head);
+            AdvanceIfAllActive();
         }
     }
 
     public override void OnNotify(OsdId from, PgNotify message)
     {
-        // It is too late to choose another authority, and there is no need: every OSD that may have newer writes has answered.
+        // It is too late to choose another authoritative log, and unnecessary: every OSD that may have newer writes has replied.
         if (!Pg.Replicas.Contains(from))
         {
-            Pg.Hear(from, message);
+            Pg.ProcessNotify(from, message);
         }
     }
 
-    protected override bool HasForgotten(OsdId osd) => Pg.Replicas.Contains(osd) && !Pg.Peers.Contains(osd);
+    protected override bool IsInfoStale(OsdId osd) => Pg.Replicas.Contains(osd) && !Pg.Peers.Contains(osd);
 
     /// <summary>The activation may already have changed the replicas, so they must be queried and activated again.</summary>
-    protected override void StartOver()
+    protected override void RestartPeering()
     {
         foreach (OsdId osd in Pg.Replicas)
         {
-            Pg.Peers.Forget(osd);
+            Pg.Peers.Remove(osd);
         }
 
-        base.StartOver();
+        base.RestartPeering();
     }
 
-    protected override void AskUnanswered()
+    protected override void SendPendingRequests()
     {
-        foreach (OsdId osd in Unactivated())
+        foreach (OsdId osd in GetPendingPeers())
         {
             Activate(Pg.Peers[osd]);
         }
@@ -78,37 +78,38 @@ internal sealed class Activating(PgCore pg, PriorSet prior, ActingChoice choice)
 
     private void Activate(Peer peer)
     {
-        peer.Order();
-        LogSegment log = peer.IsFilledAnew ? Pg.Log.After(Pg.Log.Tail)
+        peer.BeginActivation();
+        LogSegment log = peer.RestartsBackfill ? Pg.Log.GetSegmentAfter(Pg.Log.Tail)
             : peer.Common == Pg.Log.Head ? new LogSegment(Pg.Log.Head, Pg.Log.Head, [], [])
-            : Pg.Log.After(peer.Common);
-        Pg.Send(peer.Osd, new PgActivate(Pg.BuildInfo(), Pg.Past, log, peer.IsFilledAnew, Pg.Lease.Bounds(), _started)
+            : Pg.Log.GetSegmentAfter(peer.Common);
+        Pg.Send(
+            peer.Osd, new PgActivate(Pg.BuildInfo(), Pg.PastIntervals, log, peer.RestartsBackfill, Pg.Lease.GetUnexpiredBounds(), _started)
         {
             Pg = Pg.Id,
             Epoch = Pg.Map.Epoch,
         });
     }
 
-    private IEnumerable<OsdId> Unactivated() => Pg.Replicas.Where(o => Pg.Peers[o].State != PeerState.Active);
+    private IEnumerable<OsdId> GetPendingPeers() => Pg.Replicas.Where(o => Pg.Peers[o].State != PeerState.Active);
 
-    private void GoOnWhenAllAreActive()
+    private void AdvanceIfAllActive()
     {
-        if (!_isDurable || Unactivated().Any())
+        if (!_isDurable || GetPendingPeers().Any())
         {
             return;
         }
 
         foreach (OsdId osd in Pg.Replicas)
         {
-            Pg.Peers[osd].Start(Pg.Log.Head, Pg.LastEpochStarted, Pg.LastIntervalStarted);
+            Pg.Peers[osd].OnAllActivated(Pg.Log.Head, Pg.LastEpochStarted, Pg.LastIntervalStarted);
         }
 
-        Invariant.Require(Pg.HasUpThru, $"the map tells that pg {Pg.Id} may have taken writes in {Pg.Interval.Since}, before it does");
+        Invariant.Require(Pg.HasUpThru, $"pg {Pg.Id} must not go active before up_thru reaches {Pg.Interval.Since}");
         if (Pg.HasMinSize)
         {
-            Pg.ShareActivation(_started);
+            Pg.OnAllActivated(_started);
         }
 
-        Pg.Become(new Active(Pg));
+        Pg.TransitionTo(new Active(Pg));
     }
 }

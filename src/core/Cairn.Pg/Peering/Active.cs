@@ -3,22 +3,22 @@ using Cairn.Pg.Messages;
 
 namespace Cairn.Pg.Peering;
 
-/// <summary>Serves clients if enough members act, and brings every copy up to date meanwhile.</summary>
+/// <summary>Serves clients if the acting set is large enough, and recovers all replicas in the background.</summary>
 internal sealed class Active(PgCore pg) : PeeringState(pg)
 {
     public override void Enter()
     {
-        Pg.Lease.WaitOut();
-        Pg.Progress.Start();
-        Pg.Clients.OnServing();
+        Pg.Lease.ScheduleExpiryWakeup();
+        Pg.RecoveryCoordinator.Start();
+        Pg.Clients.StartWaitingOps();
     }
 
-    public override void OnActMap() => Pg.Progress.OnActMap();
+    public override void OnActMap() => Pg.RecoveryCoordinator.OnActMap();
 
     public override void OnTick()
     {
-        Pg.Lease.WaitOut();
-        Pg.Progress.OnTick();
+        Pg.Lease.ScheduleExpiryWakeup();
+        Pg.RecoveryCoordinator.OnTick();
     }
 
     public override void OnNotify(OsdId from, PgNotify message)
@@ -28,9 +28,9 @@ internal sealed class Active(PgCore pg) : PeeringState(pg)
             return; // The member sent this before it went active.
         }
 
-        Pg.Hear(from, message);
-        Pg.Progress.OnStray(from);
+        Pg.ProcessNotify(from, message);
+        Pg.RecoveryCoordinator.OnStrayNotify(from);
     }
 
-    public override void OnLogReply(OsdId from, PgLogReply message) => Pg.Progress.OnLogReply(from, message);
+    public override void OnLogReply(OsdId from, PgLogReply message) => Pg.RecoveryCoordinator.OnLogReply(from, message);
 }

@@ -5,24 +5,25 @@ using Cairn.Pg.Messages;
 namespace Cairn.Pg.Peering;
 
 /// <summary>
-/// Of some past interval that may have taken writes no member is up, or none that is sure to have all objects: going on without the others
-/// could lose acknowledged writes.
+/// A past interval may have accepted writes, but none of its members is up, or none that is certain to have all objects. Continuing without
+/// the others could lose acknowledged writes.
 /// </summary>
-internal sealed class Down(PgCore pg, PriorSet prior) : PrimaryPeering(pg, prior)
+internal sealed class Down(PgCore pg, PriorSet prior) : PrimaryPeeringState(pg, prior)
 {
     public override IEnumerable<OsdId> BlockedBy => Prior.BlockedBy;
 
     public override void Enter() =>
-        Pg.Tell(Effects.PgEventLevel.Warning, $"waits for {string.Join(", ", Prior.BlockedBy)}: they may hold writes no one else has");
+        Pg.LogEvent(Effects.PgEventLevel.Warning,
+            $"is down: waiting for {string.Join(", ", Prior.BlockedBy)}, which may have writes that no other OSD has");
 
     public override void OnNotify(OsdId from, PgNotify message)
     {
-        Pg.Hear(from, message);
+        Pg.ProcessNotify(from, message);
         if (!Pg.BuildPriorSet().IsSameAs(Prior))
         {
-            Pg.Become(new GetInfo(Pg));
+            Pg.TransitionTo(new GetInfo(Pg));
         }
     }
 
-    protected override bool HasForgotten(OsdId osd) => false;
+    protected override bool IsInfoStale(OsdId osd) => false;
 }

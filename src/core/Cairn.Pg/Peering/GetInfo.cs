@@ -5,70 +5,70 @@ using Cairn.Pg.Messages;
 namespace Cairn.Pg.Peering;
 
 /// <summary>
-/// Collects an info from every OSD that may have accepted writes in a past interval, and from everyone of the present one.
+/// Collects the info of every OSD that may have accepted writes in a past interval, and of every member of the current one.
 /// </summary>
-internal sealed class GetInfo(PgCore pg) : PrimaryPeering(pg, pg.BuildPriorSet())
+internal sealed class GetInfo(PgCore pg) : PrimaryPeeringState(pg, pg.BuildPriorSet())
 {
-    public override IEnumerable<OsdId> BlockedBy => Unheard();
+    public override IEnumerable<OsdId> BlockedBy => GetPendingPeers();
 
     public override void Enter()
     {
         if (Prior.IsBlocked)
         {
-            Pg.Become(new Down(Pg, Prior));
+            Pg.TransitionTo(new Down(Pg, Prior));
             return;
         }
 
         if (!Pg.HasUpThru)
         {
-            Pg.RequestUpThru(); // Ask early, so that it has usually arrived by the time it is needed.
+            Pg.RequestUpThru(); // Request it early, so that it has usually arrived by the time it is needed.
         }
 
-        Ask();
-        GoOnWhenAllAreHeard();
+        SendRequests();
+        AdvanceIfAllReported();
     }
 
     public override void OnNotify(OsdId from, PgNotify message)
     {
-        Pg.Hear(from, message);
+        Pg.ProcessNotify(from, message);
 
-        // The message may reveal a later activation, which makes older intervals irrelevant, or a longer past, which adds intervals.
+        // The message may reveal a later activation, which makes older intervals irrelevant, or a longer history, which adds intervals.
         PriorSet prior = Pg.BuildPriorSet();
         if (prior.IsBlocked)
         {
-            Pg.Become(new Down(Pg, prior));
+            Pg.TransitionTo(new Down(Pg, prior));
             return;
         }
 
         if (!prior.IsSameAs(Prior))
         {
             Prior = prior;
-            Ask();
+            SendRequests();
         }
 
-        GoOnWhenAllAreHeard();
+        AdvanceIfAllReported();
     }
 
-    protected override void AskUnanswered()
+    protected override void SendPendingRequests()
     {
-        foreach (OsdId osd in Unheard())
+        foreach (OsdId osd in GetPendingPeers())
         {
             Pg.Send(osd, new PgQuery(QueryKind.Info, default) { Pg = Pg.Id, Epoch = Pg.Map.Epoch });
         }
     }
 
-    protected override void OnMapWithoutChange() => Ask();
+    protected override void OnPriorSetUnchanged() => SendRequests();
 
-    // An OSD that was forgotten is simply queried again, like any that has not answered.
-    protected override bool HasForgotten(OsdId osd) => false;
+    // An OSD whose info was discarded is simply queried again, like any that has not replied.
+    protected override bool IsInfoStale(OsdId osd) => false;
 
-    private IEnumerable<OsdId> Unheard() => Prior.Probe.Where(o => o != Pg.Whoami && !Pg.Peers.Contains(o));
+    private IEnumerable<OsdId> GetPendingPeers() => Prior.Probe.Where(o => o != Pg.Whoami && !Pg.Peers.Contains(o));
 
-    private void GoOnWhenAllAreHeard()
+    private void AdvanceIfAllReported()
     {
-        if (!Unheard().Any())
+        if (!GetPendingPeers().Any())
         {
-            Pg.Become(new GetLog(Pg, Prior));
+            Pg.TransitionTo(new GetLog(Pg, Prior));
         }
     }
 }

@@ -10,31 +10,31 @@ using Cairn.Pg.Storage;
 
 namespace Cairn.Pg.Peering;
 
-/// <summary>Chooses the authoritative copy and the acting set, and adopts that copy's log.</summary>
-internal sealed class GetLog(PgCore pg, PriorSet prior) : PrimaryPeering(pg, prior)
+/// <summary>Chooses the authoritative log and the acting set, and adopts that log.</summary>
+internal sealed class GetLog(PgCore pg, PriorSet prior) : PrimaryPeeringState(pg, prior)
 {
     private ActingChoice? _choice;
-    private bool _asksForAll;
+    private bool _needsFullLog;
 
     public override void Enter()
     {
-        Pg.Peers.ForgetComparisons(); // They were made against the log that was authoritative before peering restarted.
+        Pg.Peers.ResetMissingSets(); // They were computed against the log that was authoritative before peering restarted.
         _choice = Pg.ChooseActing();
         if (_choice is null)
         {
-            Pg.Become(new Incomplete(Pg, Prior));
+            Pg.TransitionTo(new Incomplete(Pg, Prior));
         }
-        else if (!_choice.IsServedBy(Pg.Interval))
+        else if (!_choice.MatchesActingSet(Pg.Interval))
         {
-            Pg.Become(new WaitActingChange(Pg, Prior, _choice.PgTempFor(Pg.Interval)));
+            Pg.TransitionTo(new WaitActingChange(Pg, Prior, _choice.GetPgTemp(Pg.Interval)));
         }
         else if (_choice.Authority == Pg.Whoami)
         {
-            Pg.Become(new GetMissing(Pg, Prior, _choice));
+            Pg.TransitionTo(new GetMissing(Pg, Prior, _choice));
         }
         else
         {
-            Ask();
+            SendRequests();
         }
     }
 
@@ -47,46 +47,46 @@ internal sealed class GetLog(PgCore pg, PriorSet prior) : PrimaryPeering(pg, pri
 
         if (message.Log.Head < Pg.Peers[from].Info.LastUpdate)
         {
-            // The authority has lost its copy since it sent its info. Choose again without it.
-            Pg.Peers.Forget(from);
-            Pg.Become(new GetInfo(Pg));
+            // The authoritative OSD has lost its copy since it sent its info. Choose again without it.
+            Pg.Peers.Remove(from);
+            Pg.TransitionTo(new GetInfo(Pg));
             return;
         }
 
-        if (!_asksForAll && !Pg.IsCommonPoint(message.Log.Tail))
+        if (!_needsFullLog && !Pg.IsCommonVersion(message.Log.Tail))
         {
-            _asksForAll = true; // The segment does not reach back to where the two logs diverge.
-            Ask();
+            _needsFullLog = true; // The segment does not reach back to where the two logs diverge.
+            SendRequests();
             return;
         }
 
-        LogMergeOutcome outcome = LogMerge.Merge(Pg.Log, Pg.Missing, Pg.LastBackfill, message.Log);
-        Pg.Note(outcome);
+        LogMergeResult outcome = LogMerger.Merge(Pg.Log, Pg.Missing, Pg.LastBackfill, message.Log);
+        Pg.LogMergeSummary(outcome);
         var transaction = new StoreTransaction();
-        PgStorage.AddMerge(transaction, Pg.Log, outcome, Pg.Missing);
-        Pg.AdoptCounts(message.Info);
+        PgStorage.AddLogMergeResult(transaction, Pg.Log, outcome, Pg.Missing);
+        Pg.CopyAuthoritativeStats(message.Info);
         Pg.Save(transaction);
 
-        Pg.Peers[from].Learn(message.Info, new MissingSet(message.Missing), message.Log.Head);
-        Pg.Become(new GetMissing(Pg, Prior, _choice));
+        Pg.Peers[from].SetMissing(message.Info, new MissingSet(message.Missing), message.Log.Head);
+        Pg.TransitionTo(new GetMissing(Pg, Prior, _choice));
     }
 
-    protected override void OnMapWithoutChange()
+    protected override void OnPriorSetUnchanged()
     {
         if (!Pg.Peers.Contains(_choice!.Authority))
         {
-            StartOver(); // The authority went down. It must be a stray, or the interval would have ended.
+            RestartPeering(); // The authoritative OSD went down. It must be a stray, or the interval would have ended.
         }
     }
 
-    protected override void AskUnanswered()
+    protected override void SendPendingRequests()
     {
-        // Ask for the log back to the copy that is furthest behind but can still catch up, so that our log can bring it up to date.
+        // Request the log back to the replica that is furthest behind but can still catch up, so that our log can bring it up to date.
         PgInfo best = Pg.Peers[_choice!.Authority].Info;
-        Eversion since = _asksForAll ? Pg.Log.Tail : Pg.Log.Head;
+        Eversion since = _needsFullLog ? Pg.Log.Tail : Pg.Log.Head;
         foreach (OsdId osd in _choice.Acting.Concat(_choice.Backfill))
         {
-            if (Pg.Peers.TryGet(osd, out Peer? peer) && peer.Info.CanGoOnFrom(best.LogTail) && peer.Info.LastUpdate < since)
+            if (Pg.Peers.TryGet(osd, out Peer? peer) && peer.Info.IsContiguousWith(best.LogTail) && peer.Info.LastUpdate < since)
             {
                 since = peer.Info.LastUpdate;
             }

@@ -7,68 +7,68 @@ using Cairn.Pg.Missing;
 
 namespace Cairn.Pg.Peering;
 
-/// <summary>Finds out what each acting copy, and each partly backfilled one, lacks of the authoritative log.</summary>
-internal sealed class GetMissing(PgCore pg, PriorSet prior, ActingChoice choice) : PrimaryPeering(pg, prior)
+/// <summary>Determines the missing set of each acting replica and each partly backfilled one, relative to the authoritative log.</summary>
+internal sealed class GetMissing(PgCore pg, PriorSet prior, ActingChoice choice) : PrimaryPeeringState(pg, prior)
 {
     public override void Enter()
     {
         Pg.SetBackfillTargets(choice.Backfill);
         foreach (OsdId osd in Pg.Replicas)
         {
-            Peer peer = Pg.PeerOrEmpty(osd);
-            if (peer.State != PeerState.Heard)
+            Peer peer = Pg.GetOrAddPeer(osd);
+            if (peer.State != PeerState.InfoReceived)
             {
-                continue; // The authority already sent its missing set with its log.
+                continue; // The authoritative OSD already sent its missing set with its log.
             }
 
-            if (!Pg.CanContinueByLog(peer))
+            if (!Pg.CanRecoverFromLog(peer))
             {
-                peer.FillAnew();
+                peer.RestartBackfill();
             }
             else if (peer.Info.LastUpdate == Pg.Log.Head && peer.Info.LastComplete == Pg.Log.Head)
             {
-                peer.Learn(peer.Info, new MissingSet(), Pg.Log.Head);
+                peer.SetMissing(peer.Info, new MissingSet(), Pg.Log.Head);
             }
         }
 
-        Ask();
-        GoOnWhenAllIsKnown();
+        SendRequests();
+        AdvanceIfAllMissingKnown();
     }
 
     public override void OnLogReply(OsdId from, PgLogReply message)
     {
-        if (!Pg.Replicas.Contains(from) || Pg.Peers[from].State != PeerState.Heard)
+        if (!Pg.Replicas.Contains(from) || Pg.Peers[from].State != PeerState.InfoReceived)
         {
             return;
         }
 
-        if (!message.Info.CanGoOnFrom(Pg.Log.Tail))
+        if (!message.Info.IsContiguousWith(Pg.Log.Tail))
         {
             // The peer has lost its copy since it sent its info. Choose again without it.
-            Pg.Peers.Forget(from);
-            Pg.Become(new GetInfo(Pg));
+            Pg.Peers.Remove(from);
+            Pg.TransitionTo(new GetInfo(Pg));
             return;
         }
 
-        Pg.LearnMissing(Pg.Peers[from], message);
-        GoOnWhenAllIsKnown();
+        Pg.ComputePeerMissing(Pg.Peers[from], message);
+        AdvanceIfAllMissingKnown();
     }
 
-    protected override void AskUnanswered()
+    protected override void SendPendingRequests()
     {
-        foreach (OsdId osd in Unknown())
+        foreach (OsdId osd in GetPendingPeers())
         {
             Pg.QueryMissing(Pg.Peers[osd]);
         }
     }
 
-    private IEnumerable<OsdId> Unknown() => Pg.Replicas.Where(o => Pg.Peers[o].State == PeerState.Heard);
+    private IEnumerable<OsdId> GetPendingPeers() => Pg.Replicas.Where(o => Pg.Peers[o].State == PeerState.InfoReceived);
 
-    private void GoOnWhenAllIsKnown()
+    private void AdvanceIfAllMissingKnown()
     {
-        if (!Unknown().Any())
+        if (!GetPendingPeers().Any())
         {
-            Pg.Become(Pg.HasUpThru ? new Activating(Pg, Prior, choice) : new WaitUpThru(Pg, Prior, choice));
+            Pg.TransitionTo(Pg.HasUpThru ? new Activating(Pg, Prior, choice) : new WaitUpThru(Pg, Prior, choice));
         }
     }
 }

@@ -4,14 +4,15 @@ using Cairn.Pg.Messages;
 
 namespace Cairn.Pg.Peering;
 
-/// <summary>No copy that has answered is complete and recent enough. The PG waits for another to turn up.</summary>
-internal sealed class Incomplete(PgCore pg, PriorSet prior) : PrimaryPeering(pg, prior)
+/// <summary>No replica that has replied is complete and recent enough. The PG waits for another one to appear.</summary>
+internal sealed class Incomplete(PgCore pg, PriorSet prior) : PrimaryPeeringState(pg, prior)
 {
-    public override void Enter() => Pg.Tell(Effects.PgEventLevel.Warning, "has no complete copy among those heard");
+    public override void Enter() =>
+        Pg.LogEvent(Effects.PgEventLevel.Warning, "is incomplete: none of the OSDs that replied has a complete, up-to-date replica");
 
     public override void OnNotify(OsdId from, PgNotify message)
     {
-        Pg.Hear(from, message);
-        Pg.Become(new GetInfo(Pg));
+        Pg.ProcessNotify(from, message);
+        Pg.TransitionTo(new GetInfo(Pg));
     }
 }

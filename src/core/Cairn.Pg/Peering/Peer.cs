@@ -6,128 +6,133 @@ using Cairn.Pg.Missing;
 
 namespace Cairn.Pg.Peering;
 
-/// <summary>The primary's progress in peering with another copy. At each stage it knows more about that copy.</summary>
+/// <summary>The primary's progress in peering with a peer. At each stage it knows more about that peer.</summary>
 internal enum PeerState
 {
-    /// <summary>The peer has sent its info. What it lacks of the authoritative log is not known yet.</summary>
-    Heard,
+    /// <summary>The peer has sent its info. Its missing set is not known yet.</summary>
+    InfoReceived,
 
-    /// <summary>What it lacks is known, so that it can be ordered to go on.</summary>
-    Compared,
+    /// <summary>The peer's missing set is known, so it can be activated.</summary>
+    MissingKnown,
 
-    /// <summary>The copy has durably adopted our log, and gets every write.</summary>
+    /// <summary>The peer has durably adopted our log and receives every write.</summary>
     Active,
 }
 
-/// <summary>What the primary knows of another copy.</summary>
-internal sealed class Peer(OsdId osd, PgInfo info, Epoch heardIn)
+/// <summary>The primary's view of another replica of the PG.</summary>
+internal sealed class Peer(OsdId osd, PgInfo info, Epoch infoEpoch)
 {
-    private readonly HashSet<(ObjectId, Eversion)> _denied = [];
+    private readonly HashSet<(ObjectId, Eversion)> _absent = [];
 
     public OsdId Osd { get; } = osd;
 
     public PeerState State { get; private set; }
 
-    /// <summary>The info that the copy sent, updated with what the primary has made it do since.</summary>
+    /// <summary>The info that the peer sent, updated with the changes that the primary has made on it since.</summary>
     public PgInfo Info { get; private set; } = info;
 
-    /// <summary>The epoch in which the copy sent its info. If the OSD restarts after that, the info is discarded.</summary>
-    public Epoch HeardIn { get; } = heardIn;
+    /// <summary>The epoch in which the peer sent its info. If the OSD restarts after that, the info is discarded.</summary>
+    public Epoch InfoEpoch { get; } = infoEpoch;
 
-    /// <summary>The protocol level of the copy's OSD: see <see cref="Messages.PgProtocol"/>.</summary>
-    public uint Knows { get; set; }
+    /// <summary>The protocol version of the peer's OSD (see <see cref="Messages.PgProtocol"/>).</summary>
+    public uint ProtocolVersion { get; set; }
 
-    /// <summary>The copy's missing set against the authoritative log. Null while its state is <see cref="PeerState.Heard"/>.</summary>
+    /// <summary>
+    /// The peer's missing set relative to the authoritative log. Null while its state is <see cref="PeerState.InfoReceived"/>.
+    /// </summary>
     public MissingSet? Missing { get; private set; }
 
-    /// <summary>Where its log last agrees with the authoritative one.</summary>
+    /// <summary>The newest version that the peer's log has in common with the authoritative log.</summary>
     public Eversion Common { get; private set; }
 
     /// <summary>
-    /// The log does not reach back to where it stands: it is filled object by object, from nothing. Decided when it is compared.
+    /// Whether our log does not reach back to the peer's last update, so that it is backfilled from the start. This is decided along with
+    /// its missing set.
     /// </summary>
-    public bool IsFilledAnew { get; private set; }
+    public bool RestartsBackfill { get; private set; }
 
     /// <summary>
-    /// Every write of this interval up to here is durable on the copy. It never decreases, since clients were told of those writes.
+    /// The version up to which every write of this interval is durable on the peer. It never decreases, because those writes were
+    /// acknowledged to clients.
     /// </summary>
     public Eversion Committed { get; private set; }
 
     /// <summary>How far backfill has scanned and sent. It is at or ahead of <see cref="PgInfo.LastBackfill"/>.</summary>
     public BackfillCursor BackfillStarted { get; private set; } = info.LastBackfill;
 
-    /// <summary>Records the copy's missing set, which it has reported or which must be empty.</summary>
-    /// <param name="common">Where its log and ours last agree.</param>
-    public void Learn(PgInfo told, MissingSet missing, Eversion common)
+    /// <summary>Records the peer's missing set, which it has reported or which must be empty.</summary>
+    /// <param name="common">The newest version that its log has in common with ours.</param>
+    public void SetMissing(PgInfo reported, MissingSet missing, Eversion common)
     {
-        Invariant.Require(State == PeerState.Heard, $"{Osd} is compared once");
-        (Info, Missing, Common) = (told, missing, common);
-        State = PeerState.Compared;
+        Invariant.Require(State == PeerState.InfoReceived, $"the missing set of {Osd} must be set only once");
+        (Info, Missing, Common) = (reported, missing, common);
+        State = PeerState.MissingKnown;
     }
 
-    /// <summary>Marks the copy for backfill from the start, because our log can't bring it up to date.</summary>
-    public void FillAnew()
+    /// <summary>Marks the peer for backfill from the start, because our log cannot bring it up to date.</summary>
+    public void RestartBackfill()
     {
-        Learn(Info, new MissingSet(), Eversion.Zero); // Backfill compares its objects one by one.
-        IsFilledAnew = true;
+        SetMissing(Info, new MissingSet(), Eversion.Zero); // Backfill compares its objects one by one.
+        RestartsBackfill = true;
     }
 
-    /// <summary>Forgets the missing set, because a different log may be authoritative now.</summary>
-    public void ForgetComparison()
+    /// <summary>Discards the missing set, because a different log may be authoritative now.</summary>
+    public void ResetMissing()
     {
-        Invariant.Require(State != PeerState.Active, $"{Osd} is asked anew before it is compared anew");
-        (State, Missing, IsFilledAnew) = (PeerState.Heard, null, false);
+        Invariant.Require(State != PeerState.Active, $"{Osd} must be queried again before its missing set is recomputed");
+        (State, Missing, RestartsBackfill) = (PeerState.InfoReceived, null, false);
     }
 
-    /// <summary>Called when the copy is told to adopt our log.</summary>
-    public void Order()
+    /// <summary>Called when the peer is instructed to adopt our log.</summary>
+    public void BeginActivation()
     {
-        Invariant.Require(State == PeerState.Compared, $"what {Osd} lacks is known before it is ordered to go on");
-        BackfillStarted = IsFilledAnew ? BackfillCursor.Nothing : Info.LastBackfill;
+        Invariant.Require(State == PeerState.MissingKnown, $"the missing set of {Osd} must be known before it is activated");
+        BackfillStarted = RestartsBackfill ? BackfillCursor.Start : Info.LastBackfill;
     }
 
-    /// <summary>Called when the copy has durably adopted our log.</summary>
+    /// <summary>Called when the peer has durably adopted our log.</summary>
     /// <param name="head">The head of the log that it adopted.</param>
-    public void Activate(Eversion head)
+    public void MarkActive(Eversion head)
     {
-        Invariant.Require(State != PeerState.Heard, $"{Osd} goes active by the log that it was sent");
+        Invariant.Require(State != PeerState.InfoReceived, $"{Osd} must be sent the authoritative log before it becomes active");
         State = PeerState.Active;
         Committed = head;
     }
 
-    /// <summary>Called when all copies are active. Updates the info to what the copy would report now.</summary>
-    public void Start(Eversion head, Epoch started, Epoch interval)
+    /// <summary>Called when all replicas are active. Updates the info to what the peer would report now.</summary>
+    public void OnAllActivated(Eversion head, Epoch started, Epoch interval)
     {
-        Invariant.Require(State == PeerState.Active, $"the PG serves when {Osd} is active");
+        Invariant.Require(State == PeerState.Active, $"{Osd} must be active before the PG serves I/O");
         Info = Info with { LastUpdate = head, LastEpochStarted = started, LastIntervalStarted = interval, LastBackfill = BackfillStarted };
     }
 
-    /// <summary>Records that the writes up to this version are durable on the copy.</summary>
-    public void Commit(Eversion version)
+    /// <summary>Records that the writes up to this version are durable on the peer.</summary>
+    public void SetLastCommitted(Eversion version)
     {
-        Invariant.Require(State == PeerState.Active && version > Committed, $"{Osd} commits writes in order, once it is active");
+        Invariant.Require(State == PeerState.Active && version > Committed, $"{Osd} must be active and commit writes in order");
         Committed = version;
     }
 
-    /// <summary>Records that the copy has our log and all objects up to the head.</summary>
-    public void KeepUp(Eversion head, Eversion tail) => Info = Info with { LastUpdate = head, LastComplete = head, LogTail = tail };
+    /// <summary>Records that the peer has our log and all objects up to the head.</summary>
+    public void MarkUpToDate(Eversion head, Eversion tail) => Info = Info with { LastUpdate = head, LastComplete = head, LogTail = tail };
 
     /// <summary>Advances the position that backfill has scanned to.</summary>
-    public void Look(BackfillCursor cursor) => BackfillStarted = cursor;
+    public void SetBackfillStarted(BackfillCursor cursor) => BackfillStarted = cursor;
 
-    /// <summary>Advances the position that the copy has durably been backfilled to.</summary>
-    public void Fill(BackfillCursor cursor)
+    /// <summary>Advances the position up to which backfill is durable on the peer.</summary>
+    public void SetLastBackfill(BackfillCursor cursor)
     {
-        Invariant.Require(cursor.CompareTo(BackfillStarted) <= 0, $"{Osd} has no more than it was sent");
+        Invariant.Require(
+            cursor.CompareTo(BackfillStarted) <= 0, $"last_backfill of {Osd} must not be beyond the last object sent to that OSD");
         Info = Info with { LastBackfill = cursor };
     }
 
-    /// <summary>Whether the copy has the whole object in that version, or in a newer one from the log.</summary>
-    public bool Has(ObjectId id, Eversion need) =>
+    /// <summary>Whether the peer has a complete copy of the object at that version, or at a newer one from the log.</summary>
+    public bool HasObject(ObjectId id, Eversion need) =>
         Missing is not null && !Missing.Contains(id) && (Info.LastUpdate >= need || Committed >= need) && Info.LastBackfill.Covers(id);
 
-    /// <summary>Records that the copy was asked for this version and does not have it.</summary>
-    public void Deny(ObjectId id, Eversion version) => _denied.Add((id, version));
+    /// <summary>Records that this version was requested from the peer, which does not have it.</summary>
+    public void RecordAbsent(ObjectId id, Eversion version) => _absent.Add((id, version));
 
-    public bool HasDenied(ObjectId id, Eversion version) => _denied.Contains((id, version));
+    public bool IsKnownAbsent(ObjectId id, Eversion version) => _absent.Contains((id, version));
 }

@@ -5,7 +5,7 @@ using Cairn.Pg.Info;
 
 namespace Cairn.Pg.Peering;
 
-/// <summary>The other copies that the primary has heard of in this interval, ordered by OSD id.</summary>
+/// <summary>The peers that have reported to the primary in this interval, ordered by OSD id.</summary>
 internal sealed class PeerTable
 {
     /// <summary>This is an array, because there are few peers and each write looks them up a dozen times.</summary>
@@ -13,7 +13,7 @@ internal sealed class PeerTable
 
     public IEnumerable<Peer> All => _peers;
 
-    public Peer this[OsdId osd] => TryGet(osd, out Peer? peer) ? peer : throw new InvariantException($"{osd} has told of its copy");
+    public Peer this[OsdId osd] => TryGet(osd, out Peer? peer) ? peer : throw new InvariantException($"{osd} has not sent its PG info");
 
     public bool TryGet(OsdId osd, [NotNullWhen(true)] out Peer? found)
     {
@@ -32,23 +32,23 @@ internal sealed class PeerTable
 
     public bool Contains(OsdId osd) => TryGet(osd, out _);
 
-    /// <summary>Records the info that a copy sent.</summary>
-    public void Hear(OsdId osd, PgInfo info, Epoch epoch) =>
+    /// <summary>Records the info that a peer sent.</summary>
+    public void SetInfo(OsdId osd, PgInfo info, Epoch epoch) =>
         _peers = [.. _peers.Where(p => p.Osd != osd).Append(new Peer(osd, info, epoch)).OrderBy(static p => p.Osd)];
 
-    public void Forget(OsdId osd) => _peers = [.. _peers.Where(p => p.Osd != osd)];
+    public void Remove(OsdId osd) => _peers = [.. _peers.Where(p => p.Osd != osd)];
 
-    public void ForgetComparisons()
+    public void ResetMissingSets()
     {
         foreach (Peer peer in _peers)
         {
-            peer.ForgetComparison();
+            peer.ResetMissing();
         }
     }
 
-    /// <summary>Forgets the peers that went down or restarted since they reported, because they may have lost what they reported.</summary>
-    public void ForgetGone(OsdMap map) =>
-        _peers = [.. _peers.Where(p => map.Osd(p.Osd) is { Up: true } state && state.UpFrom <= p.HeardIn)];
+    /// <summary>Removes the peers that went down or restarted since they reported, because they may have lost what they reported.</summary>
+    public void RemoveStale(OsdMap map) =>
+        _peers = [.. _peers.Where(p => map.GetOsd(p.Osd) is { Up: true } state && state.UpFrom <= p.InfoEpoch)];
 
     public void Clear() => _peers = [];
 }

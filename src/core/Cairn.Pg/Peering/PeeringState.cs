@@ -3,7 +3,9 @@ using Cairn.Pg.Messages;
 
 namespace Cairn.Pg.Peering;
 
-/// <summary>A state of a copy between the start of an interval and serving. Each state overrides only the events that concern it.</summary>
+/// <summary>
+/// A state of a PG between the start of an interval and serving I/O. Each state overrides only the events that it handles.
+/// </summary>
 /// <remarks>Source: Ceph documentation, "Peering". A new interval starts again from <see cref="GetInfo"/> or <see cref="Stray"/>.</remarks>
 internal abstract class PeeringState(PgCore pg)
 {
@@ -15,7 +17,7 @@ internal abstract class PeeringState(PgCore pg)
     {
     }
 
-    /// <summary>The map advanced, but the interval goes on.</summary>
+    /// <summary>Called when the map has advanced but the interval continues.</summary>
     public virtual void OnActMap()
     {
     }

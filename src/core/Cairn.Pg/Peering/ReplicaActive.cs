@@ -4,7 +4,7 @@ using Cairn.Pg.Messages;
 
 namespace Cairn.Pg.Peering;
 
-/// <summary>A replica, or a copy being filled, that takes writes and recovery from the primary.</summary>
+/// <summary>A replica or backfill target that accepts writes and recovery pushes from the primary.</summary>
 internal sealed class ReplicaActive(PgCore pg, Epoch started) : Stray(pg)
 {
     private bool _isDurable;
@@ -20,7 +20,7 @@ internal sealed class ReplicaActive(PgCore pg, Epoch started) : Stray(pg)
     public override void OnTick()
     {
         Pg.RemoteReservation.OnTick();
-        Pg.Replica.OnTick();
+        Pg.ReplicaWrites.OnTick();
     }
 
     /// <summary>Handles a repeated activation. The primary resends it if our acknowledgement was lost.</summary>
@@ -38,29 +38,29 @@ internal sealed class ReplicaActive(PgCore pg, Epoch started) : Stray(pg)
         }
         else if (_isDurable)
         {
-            Acknowledge();
+            SendActivateAck();
         }
     }
 
     public void OnDurable()
     {
         _isDurable = true;
-        Acknowledge();
+        SendActivateAck();
     }
 
     public override void OnHistoryUpdate(OsdId from, PgHistoryUpdate message)
     {
         if (from == Pg.Interval.Primary)
         {
-            Pg.TakeHistory(message.History);
+            Pg.MergePrimaryHistory(message.History);
         }
     }
 
-    private void Acknowledge()
+    private void SendActivateAck()
     {
-        if (Pg.Room == StoreRoom.Full)
+        if (Pg.Fullness == StoreFullness.Full)
         {
-            Pg.Replica.OnRoom(); // The primary must know before it sends any write.
+            Pg.ReplicaWrites.OnFullnessChanged(); // The primary must know before it sends any write.
         }
 
         Pg.Send(Pg.Interval.Primary, new PgActivateAck(started) { Pg = Pg.Id, Epoch = Pg.Map.Epoch });

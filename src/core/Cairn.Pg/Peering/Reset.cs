@@ -1,6 +1,8 @@
 namespace Cairn.Pg.Peering;
 
-/// <summary>An interval ended; the next state waits for the newest map (<see cref="Inputs.ActMap"/>).</summary>
+/// <summary>
+/// An interval has ended, and the PG waits for the newest map (<see cref="Inputs.ActMap"/>) before entering the next state.
+/// </summary>
 internal sealed class Reset(PgCore pg) : PeeringState(pg)
 {
 }

@@ -7,13 +7,11 @@ using Cairn.Pg.Storage;
 
 namespace Cairn.Pg.Peering;
 
-/// <summary>
-/// A copy that is not the primary's, until the primary makes it active: tells the primary of itself, and answers its questions.
-/// </summary>
+/// <summary>The state of a non-primary until the primary activates it. It notifies the primary and replies to its queries.</summary>
 internal class Stray(PgCore pg) : PeeringState(pg)
 {
     // Notifies are repeated rarely. A repeat only matters if a message was lost, or if the PG was not clean yet.
-    private const int NotifyEveryResends = 5;
+    private const int ResendsPerNotify = 5;
 
     private long _notifyAtMs;
 
@@ -43,7 +41,8 @@ internal class Stray(PgCore pg) : PeeringState(pg)
         }
 
         Pg.Send(
-            from, new PgLogReply(Pg.BuildInfo(), Pg.Log.After(message.Since), [.. Pg.Missing.Items]) { Pg = Pg.Id, Epoch = Pg.Map.Epoch });
+            from, new PgLogReply(
+                Pg.BuildInfo(), Pg.Log.GetSegmentAfter(message.Since), [.. Pg.Missing.Items]) { Pg = Pg.Id, Epoch = Pg.Map.Epoch });
     }
 
     public override void OnActivate(OsdId from, PgActivate message)
@@ -56,22 +55,22 @@ internal class Stray(PgCore pg) : PeeringState(pg)
         var transaction = new StoreTransaction();
         if (message.StartsBackfill)
         {
-            Pg.StartBeingFilled(message.Log);
-            PgStorage.AddWholeLog(transaction, Pg.Log, Pg.Missing);
+            Pg.ResetForBackfill(message.Log);
+            PgStorage.AddFullLog(transaction, Pg.Log, Pg.Missing);
         }
         else
         {
-            LogMergeOutcome outcome = LogMerge.Merge(Pg.Log, Pg.Missing, Pg.LastBackfill, message.Log);
-            Pg.Note(outcome);
-            PgStorage.AddMerge(transaction, Pg.Log, outcome, Pg.Missing);
-            Pg.AdoptCounts(message.Info);
+            LogMergeResult outcome = LogMerger.Merge(Pg.Log, Pg.Missing, Pg.LastBackfill, message.Log);
+            Pg.LogMergeSummary(outcome);
+            PgStorage.AddLogMergeResult(transaction, Pg.Log, outcome, Pg.Missing);
+            Pg.CopyAuthoritativeStats(message.Info);
         }
 
-        Pg.AdoptHistory(message.Info.History, message.PastIntervals);
-        Pg.MarkStarted(message.Info.LastEpochStarted, message.Info.LastIntervalStarted);
-        Pg.Lease.Inherit(message.Leases);
+        Pg.MergeHistory(message.Info.History, message.PastIntervals);
+        Pg.SetLastEpochStarted(message.Info.LastEpochStarted, message.Info.LastIntervalStarted);
+        Pg.Lease.MergeBounds(message.Leases);
         var active = new ReplicaActive(Pg, message.Started);
-        Pg.Become(active);
+        Pg.TransitionTo(active);
         Pg.Save(transaction, active.OnDurable);
     }
 
@@ -79,16 +78,17 @@ internal class Stray(PgCore pg) : PeeringState(pg)
     {
         if (from == Pg.Interval.Primary && !Pg.Interval.IsMember(Pg.Whoami))
         {
-            Pg.RemoveSelf("it is clean without this copy");
+            Pg.RemoveSelf("the PG is clean and no longer needs this replica");
         }
     }
 
     protected void Notify()
     {
-        _notifyAtMs = Pg.NowMs + (NotifyEveryResends * Pg.Options.ResendMs);
-        if (Pg.Interval.Primary.IsReal && Pg.Interval.Primary != Pg.Whoami)
+        _notifyAtMs = Pg.NowMs + (ResendsPerNotify * Pg.Options.ResendMs);
+        if (Pg.Interval.Primary.IsValid && Pg.Interval.Primary != Pg.Whoami)
         {
-            Pg.Send(Pg.Interval.Primary, new PgNotify(Pg.BuildInfo(), Pg.Past, Pg.Lease.Bounds()) { Pg = Pg.Id, Epoch = Pg.Map.Epoch });
+            Pg.Send(Pg.Interval.Primary,
+                new PgNotify(Pg.BuildInfo(), Pg.PastIntervals, Pg.Lease.GetUnexpiredBounds()) { Pg = Pg.Id, Epoch = Pg.Map.Epoch });
         }
     }
 }

@@ -5,19 +5,19 @@ using Cairn.Pg.Intervals;
 namespace Cairn.Pg.Peering;
 
 /// <summary>
-/// The primary has asked the monitor to let other OSDs serve (<c>pg_temp</c>). The map that does so starts a new interval.
+/// The primary has requested a different acting set (<c>pg_temp</c>) from the monitor. The map that grants it starts a new interval.
 /// </summary>
-internal sealed class WaitActingChange(PgCore pg, PriorSet prior, ImmutableArray<OsdId> wanted) : PrimaryPeering(pg, prior)
+internal sealed class WaitActingChange(PgCore pg, PriorSet prior, ImmutableArray<OsdId> wanted) : PrimaryPeeringState(pg, prior)
 {
-    public override void Enter() => Ask();
+    public override void Enter() => SendRequests();
 
-    protected override void AskUnanswered() => Pg.RequestPgTemp(wanted);
+    protected override void SendPendingRequests() => Pg.RequestPgTemp(wanted);
 
-    protected override void OnMapWithoutChange()
+    protected override void OnPriorSetUnchanged()
     {
         if (wanted.Any(o => !Pg.Map.IsUp(o)))
         {
-            Pg.Become(new GetInfo(Pg));
+            Pg.TransitionTo(new GetInfo(Pg));
         }
     }
 }

@@ -3,20 +3,20 @@ using Cairn.Pg.Intervals;
 namespace Cairn.Pg.Peering;
 
 /// <summary>
-/// Before it takes writes, the map must say that this OSD was alive in this interval: otherwise, were all to die now, nobody could know
-/// that the interval must be asked about.
+/// Waits until the map records that this OSD was alive in this interval (up_thru) before accepting writes. Otherwise, if all members failed
+/// now, later peering would not know that this interval must be probed.
 /// </summary>
-internal sealed class WaitUpThru(PgCore pg, PriorSet prior, ActingChoice choice) : PrimaryPeering(pg, prior)
+internal sealed class WaitUpThru(PgCore pg, PriorSet prior, ActingChoice choice) : PrimaryPeeringState(pg, prior)
 {
-    public override void Enter() => Ask();
+    public override void Enter() => SendRequests();
 
-    protected override void AskUnanswered() => Pg.RequestUpThru();
+    protected override void SendPendingRequests() => Pg.RequestUpThru();
 
-    protected override void OnMapWithoutChange()
+    protected override void OnPriorSetUnchanged()
     {
         if (Pg.HasUpThru)
         {
-            Pg.Become(new Activating(Pg, Prior, choice));
+            Pg.TransitionTo(new Activating(Pg, Prior, choice));
         }
     }
 }

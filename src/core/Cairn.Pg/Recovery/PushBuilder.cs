@@ -6,33 +6,33 @@ using Cairn.Pg.Storage;
 
 namespace Cairn.Pg.Recovery;
 
-/// <summary>Cuts an object into pieces: its data a chunk at a time, then its omap a batch at a time.</summary>
+/// <summary>Splits an object into pushes: first its data, one chunk at a time, then its omap, one batch at a time.</summary>
 internal static class PushBuilder
 {
-    /// <summary>As many as batches that double have at some time.</summary>
-    private const int OmapEntriesMax = 511;
+    /// <summary>One less than a power of two, so that it is the exact total of the doubling batches in which the omap is read.</summary>
+    private const int MaxOmapEntries = 511;
 
-    /// <summary>Reads the data for one piece and builds the push.</summary>
+    /// <summary>Reads the data for one chunk and builds the push.</summary>
     /// <param name="since">The version that the receiver has, so that later changes are enough; zero if it has none.</param>
     /// <param name="ahead">The part of those changes that was read ahead.</param>
-    /// <param name="then">Gets the piece, or null and why it can't be made.</param>
+    /// <param name="callback">Receives the push, or null and the reason why it cannot be built.</param>
     public static void Build(
-        PgContext pg, ObjectId id, Eversion version, Eversion since, ReadAhead? ahead, TransferCursor from, Action<Push?, string> then)
+        PgContext pg, ObjectId id, Eversion version, Eversion since, ReadAhead? ahead, TransferCursor from, Action<Push?, string> callback)
     {
         if (!pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat) || stat.Version != version || pg.Missing.Contains(id))
         {
-            then(null, $"{id} is not here in version {version}");
+            callback(null, $"version {version} of {id} is not on this OSD");
             return;
         }
 
-        if (from == TransferCursor.Start && ChangesBuilder.TryBuild(pg, id, stat, since, ahead, then))
+        if (from == TransferCursor.Start && DeltaPushBuilder.TryBuild(pg, id, stat, since, ahead, callback))
         {
             return;
         }
 
-        if (stat.HasPast)
+        if (stat.HasSnapshotHistory)
         {
-            StatesBuilder.Build(pg, id, since, from, then);
+            ClonePushBuilder.Build(pg, id, since, from, callback);
             return;
         }
 
@@ -40,7 +40,7 @@ internal static class PushBuilder
             : (int)Math.Min((ulong)pg.Options.RecoveryChunkBytes, stat.Size - Math.Min(stat.Size, from.DataOffset));
         if (length == 0)
         {
-            then(Finish(pg, id, stat, from, default), "");
+            callback(CreatePush(pg, id, stat, from, default), "");
             return;
         }
 
@@ -48,22 +48,22 @@ internal static class PushBuilder
         {
             if (read.Error is not null || read.Data is not { } data || data.Length != length)
             {
-                then(null, read.Error ?? $"{id} is shorter than it should be");
+                callback(null, read.Error ?? $"short read of {id}");
             }
             else
             {
-                then(Finish(pg, id, stat, from, data), "");
+                callback(CreatePush(pg, id, stat, from, data), "");
             }
         });
     }
 
-    private static Push Finish(PgContext pg, ObjectId id, ObjectStat stat, TransferCursor from, ReadOnlyMemory<byte> data)
+    private static Push CreatePush(PgContext pg, ObjectId id, ObjectStat stat, TransferCursor from, ReadOnlyMemory<byte> data)
     {
         ulong end = from.DataOffset + (ulong)data.Length;
         bool dataDone = from.DataDone || end >= stat.Size;
         IReadOnlyList<KeyValuePair<string, byte[]>> xattrs = from == TransferCursor.Start ? pg.Catalog.GetXattrs(pg.Id, id) : [];
         var omap = new List<KeyValuePair<string, byte[]>>();
-        bool omapDone = dataDone && TakeFitting(OmapEntries.Read(pg, id, from.OmapAfter), xattrs, omap);
+        bool omapDone = dataDone && FillOmapBatch(OmapReader.Read(pg, id, from.OmapAfter), xattrs, omap);
         TransferCursor? next = !dataDone ? new TransferCursor(end, false, null)
             : !omapDone ? new TransferCursor(end, true, omap.Count > 0 ? omap[^1].Key : from.OmapAfter)
             : null;
@@ -72,30 +72,31 @@ internal static class PushBuilder
         {
             Pg = pg.Id,
             Epoch = pg.Map.Epoch,
-            Extents = PushedExtents.Find(pg, id, parts),
+            Extents = PushExtentMapper.FindDataExtents(pg, id, parts),
         };
     }
 
     /// <summary>
-    /// As many entries as a store takes in one transaction with the xattrs. Without xattrs at least one, lest it never ends.
+    /// Takes as many omap entries as fit in one store transaction together with the xattrs. Without xattrs it takes at least one, to
+    /// guarantee progress.
     /// </summary>
     /// <returns>Whether all entries were taken.</returns>
-    public static bool TakeFitting(
+    public static bool FillOmapBatch(
         IEnumerable<KeyValuePair<string, byte[]>> omap, IReadOnlyList<KeyValuePair<string, byte[]>> xattrs,
         List<KeyValuePair<string, byte[]>> taken)
     {
-        long bytes = xattrs.Sum(BytesOf);
+        long bytes = xattrs.Sum(GetEntryBytes);
         foreach (KeyValuePair<string, byte[]> entry in omap)
         {
-            bytes += BytesOf(entry);
+            bytes += GetEntryBytes(entry);
             bool isFirst = taken.Count == 0 && xattrs.Count == 0;
-            if (bytes > ObjectLimits.AttributeBytesMax && !isFirst)
+            if (bytes > ObjectLimits.MaxAttributeBytes && !isFirst)
             {
                 return false;
             }
 
             taken.Add(entry);
-            if (taken.Count == OmapEntriesMax)
+            if (taken.Count == MaxOmapEntries)
             {
                 return false;
             }
@@ -104,5 +105,5 @@ internal static class PushBuilder
         return true;
     }
 
-    private static long BytesOf(KeyValuePair<string, byte[]> entry) => StepValidation.AttributeBytes(entry.Key, entry.Value.Length);
+    private static long GetEntryBytes(KeyValuePair<string, byte[]> entry) => StepValidator.GetAttributeBytes(entry.Key, entry.Value.Length);
 }

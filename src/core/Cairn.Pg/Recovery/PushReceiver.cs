@@ -9,8 +9,8 @@ using Cairn.Pg.Storage;
 namespace Cairn.Pg.Recovery;
 
 /// <summary>
-/// Takes the pieces of an object, in place. Until the last one is there the object is not trusted: it is in the missing set, or beyond what
-/// the copy is filled to, and has no version.
+/// Applies the chunks of an object in place. Until the last one arrives, the object is not trusted: it is in the missing set or beyond
+/// last_backfill, and has no version.
 /// </summary>
 internal sealed class PushReceiver(PgContext pg)
 {
@@ -18,7 +18,7 @@ internal sealed class PushReceiver(PgContext pg)
 
     public void EndInterval() => _partial.Clear();
 
-    /// <summary>Handles a piece that the primary has sent to this replica.</summary>
+    /// <summary>Handles a chunk that the primary has pushed to this replica.</summary>
     public void OnPush(OsdId from, Push push)
     {
         if (pg.State is not ReplicaActive || from != pg.Interval.Primary)
@@ -34,13 +34,13 @@ internal sealed class PushReceiver(PgContext pg)
 
         if (IsApplied(push))
         {
-            // The piece was resent. Answer once its data is durable.
+            // The chunk was resent. Reply once its data is durable.
             pg.Durability.Persist(new StoreTransaction(), () => pg.Send(from, reply));
         }
     }
 
-    /// <returns>False if this is not the expected piece.</returns>
-    public bool TryApply(Push push, Action whenDurable)
+    /// <returns>False if this is not the expected chunk.</returns>
+    public bool TryApply(Push push, Action onDurable)
     {
         if (push.Newest > pg.Log.Head)
         {
@@ -57,22 +57,22 @@ internal sealed class PushReceiver(PgContext pg)
         }
         else if (push.Since == Eversion.Zero)
         {
-            Begin(push, transaction);
+            RecreateObject(push, transaction);
         }
-        else if (!HasExactly(push.Object, push.Since, push.Version))
+        else if (!HasBaseVersion(push.Object, push.Since, push.Version))
         {
             return false;
         }
         else if (push.Next is not null)
         {
-            Distrust(push, transaction);
+            InvalidateLocalCopy(push, transaction);
             transaction.Add(new SetVersion(push.Object, Eversion.Zero, 0)); // From now on it is a mix of two versions.
         }
 
         AddData(push, transaction);
-        if (push.State is { } state)
+        if (push.CloneInfo is { } clone)
         {
-            EndState(push, state, transaction);
+            CompleteClone(push, clone, transaction);
         }
 
         if (push.Next is { } next)
@@ -86,37 +86,37 @@ internal sealed class PushReceiver(PgContext pg)
             if (pg.Missing.TryGet(push.Object, out MissingItem item) && item.Need == push.Version)
             {
                 pg.Missing.Remove(push.Object);
-                PgStorage.AddMissing(transaction, pg.Missing, push.Object);
+                PgStorage.AddMissingUpdate(transaction, pg.Missing, push.Object);
             }
             else if (push.Newest != Eversion.Zero)
             {
-                Miss(push, push.Version, transaction); // From here on the rest is little.
+                MarkMissing(push, push.Version, transaction); // Only a small delta remains to be recovered.
             }
         }
 
-        pg.Durability.Persist(transaction, whenDurable);
+        pg.Durability.Persist(transaction, onDurable);
         return true;
     }
 
     private static void AddData(Push push, StoreTransaction transaction)
     {
-        bool isOver = push.Since != Eversion.Zero || push.State is not null; // The push overwrites an older version.
-        if (isOver && push.Xattrs is not null)
+        bool isOverwrite = push.Since != Eversion.Zero || push.CloneInfo is not null; // The push overwrites an older version.
+        if (isOverwrite && push.Xattrs is not null)
         {
             transaction.Add(new ClearXattrs(push.Object));
         }
 
-        if (isOver && push.Omap is not null && push.From.OmapAfter is null)
+        if (isOverwrite && push.Omap is not null && push.From.OmapAfter is null)
         {
             transaction.Add(new ClearOmap(push.Object));
         }
 
         foreach (DataPart part in push.Data)
         {
-            PushedExtents.Add(transaction, push, part, isOver);
+            PushExtentMapper.AddWrites(transaction, push, part, isOverwrite);
         }
 
-        if (isOver)
+        if (isOverwrite)
         {
             transaction.Add(new TruncateData(push.Object, push.Size)); // This goes last: some parts may predate a truncation.
         }
@@ -132,28 +132,30 @@ internal sealed class PushReceiver(PgContext pg)
         }
     }
 
-    /// <summary>Completes a state if this is its last piece. An older state is cloned, and the next state builds on it.</summary>
-    private void EndState(Push push, PushedState state, StoreTransaction transaction)
+    /// <summary>
+    /// Completes a clone or the head if this is its last chunk. A clone is created from the data so far, and the next one builds on it.
+    /// </summary>
+    private void CompleteClone(Push push, PushedClone clone, StoreTransaction transaction)
     {
-        if (push.Next is { } next && next.State == state.Snapshot)
+        if (push.Next is { } next && next.Snapshot == clone.Snapshot)
         {
             return;
         }
 
-        transaction.Add(new SetShown(push.Object, state.Since, state.IsGone));
-        if (state.Snapshot != ObjectId.Head)
+        transaction.Add(new SetSnapshotInfo(push.Object, clone.Since, clone.IsWhiteout));
+        if (clone.Snapshot != ObjectId.Head)
         {
-            transaction.Add(new SetVersion(push.Object, state.Version, push.ModifiedUnixMs));
-            transaction.Add(new CloneObject(push.Object, push.Object.At(state.Snapshot)));
-            transaction.Add(new SetVersion(push.Object, Eversion.Zero, 0)); // The head has no version until the last piece arrives.
+            transaction.Add(new SetVersion(push.Object, clone.Version, push.ModifiedUnixMs));
+            transaction.Add(new CloneObject(push.Object, push.Object.AtSnapshot(clone.Snapshot)));
+            transaction.Add(new SetVersion(push.Object, Eversion.Zero, 0)); // The head has no version until the last chunk arrives.
             return;
         }
 
-        foreach ((ObjectId kept, _) in ObjectStates.List(pg.Catalog, pg.Id, push.Object).Skip(1))
+        foreach ((ObjectId existing, _) in ObjectCloneQuery.ListHeadAndClones(pg.Catalog, pg.Id, push.Object).Skip(1))
         {
-            if (!state.Kept.Contains(kept.Snapshot))
+            if (!clone.Clones.Contains(existing.Snapshot))
             {
-                transaction.Add(new RemoveObject(kept));
+                transaction.Add(new RemoveObject(existing));
             }
         }
     }
@@ -164,11 +166,11 @@ internal sealed class PushReceiver(PgContext pg)
             : pg.Missing.Contains(push.Object) == (push.Newest != Eversion.Zero && pg.LastBackfill.Covers(push.Object))
                 && pg.Catalog.TryStat(pg.Id, push.Object, out ObjectStat stat) && stat.Version == push.Version;
 
-    private void Begin(Push push, StoreTransaction transaction)
+    private void RecreateObject(Push push, StoreTransaction transaction)
     {
         if (push.Next is not null)
         {
-            Distrust(push, transaction); // The local copy may be whole (if the reply to the last piece was lost) or corrupt.
+            InvalidateLocalCopy(push, transaction); // The local copy may be complete (if the reply to the last chunk was lost) or corrupt.
         }
 
         transaction.Add(new RemoveObject(push.Object)).Add(new TouchObject(push.Object));
@@ -179,17 +181,17 @@ internal sealed class PushReceiver(PgContext pg)
     }
 
     /// <summary>
-    /// Whether what is here is the version that a push builds on, and the log knows of nothing newer than the push brings. Beyond what the
-    /// copy is filled to, the log says nothing of objects.
+    /// Whether the local copy is at the version that a push builds on, and the push is not newer than the version that the log requires.
+    /// Beyond last_backfill, the log has no information about objects.
     /// </summary>
-    private bool HasExactly(ObjectId id, Eversion version, Eversion wanted) =>
+    private bool HasBaseVersion(ObjectId id, Eversion version, Eversion wanted) =>
         pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat) && stat.Version == version
         && (pg.Missing.TryGet(id, out MissingItem item) ? item.Have == version && item.Need >= wanted : !pg.LastBackfill.Covers(id));
 
     /// <summary>Records that the local version is being overwritten, so that nothing can fall back on it.</summary>
-    private void Distrust(Push push, StoreTransaction transaction) => Miss(push, Eversion.Zero, transaction);
+    private void InvalidateLocalCopy(Push push, StoreTransaction transaction) => MarkMissing(push, Eversion.Zero, transaction);
 
-    private void Miss(Push push, Eversion have, StoreTransaction transaction)
+    private void MarkMissing(Push push, Eversion have, StoreTransaction transaction)
     {
         if (pg.LastBackfill.Covers(push.Object))
         {
@@ -197,7 +199,7 @@ internal sealed class PushReceiver(PgContext pg)
                 : push.Newest != Eversion.Zero ? push.Newest
                 : push.Version;
             pg.Missing.Set(new MissingItem(push.Object, need, have));
-            PgStorage.AddMissing(transaction, pg.Missing, push.Object);
+            PgStorage.AddMissingUpdate(transaction, pg.Missing, push.Object);
         }
     }
 }

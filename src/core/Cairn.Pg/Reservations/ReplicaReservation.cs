@@ -6,7 +6,7 @@ using Cairn.Pg.Peering;
 
 namespace Cairn.Pg.Reservations;
 
-/// <summary>The recovery slot that a receiving copy holds on its OSD for the primary.</summary>
+/// <summary>The remote reservation that a recovery or backfill target holds on its OSD for the primary.</summary>
 internal sealed class ReplicaReservation(PgContext pg)
 {
     private bool _isRequested;
@@ -35,7 +35,7 @@ internal sealed class ReplicaReservation(PgContext pg)
             }
 
             _isRequested = true;
-            pg.Effects.Add(new RequestReservation(ReservationSide.Remote, message.Priority));
+            pg.Effects.Add(new RequestReservation(ReservationKind.Remote, message.Priority));
         }
     }
 
@@ -65,8 +65,8 @@ internal sealed class ReplicaReservation(PgContext pg)
         }
     }
 
-    /// <summary>Gives up the reservation if the store has become too full.</summary>
-    public void OnRoom()
+    /// <summary>Releases the reservation if the store has become too full.</summary>
+    public void OnFullnessChanged()
     {
         if (_isRequested && IsTooFull)
         {
@@ -89,11 +89,11 @@ internal sealed class ReplicaReservation(PgContext pg)
         if (_isRequested)
         {
             _isRequested = _isHeld = false;
-            pg.Effects.Add(new ReleaseReservation(ReservationSide.Remote));
+            pg.Effects.Add(new ReleaseReservation(ReservationKind.Remote));
         }
     }
 
-    private bool IsTooFull => pg.Room >= (_isBackfill ? StoreRoom.BackfillFull : StoreRoom.Full);
+    private bool IsTooFull => pg.Fullness >= (_isBackfill ? StoreFullness.BackfillFull : StoreFullness.Full);
 
     private void Reject() => pg.Send(pg.Interval.Primary, new ReserveReject { Pg = pg.Id, Epoch = pg.Map.Epoch });
 

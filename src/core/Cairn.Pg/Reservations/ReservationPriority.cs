@@ -1,6 +1,8 @@
 namespace Cairn.Pg.Reservations;
 
-/// <summary>Who recovers first. Source: Ceph, <c>OSD_RECOVERY_PRIORITY_*</c>: losing redundancy counts more than being misplaced.</summary>
+/// <summary>
+/// The priorities of reservations. As in Ceph (<c>OSD_RECOVERY_PRIORITY_*</c>), lost redundancy takes precedence over misplaced data.
+/// </summary>
 internal static class ReservationPriority
 {
     public const int Backfill = 100;
@@ -9,7 +11,7 @@ internal static class ReservationPriority
     public const int Inactive = 220;
     public const int Forced = 255;
 
-    /// <summary>Scrubs have their own reserver. One that an administrator ordered goes before those that are merely due.</summary>
-    public const int OrderedScrub = 20;
-    public const int DueScrub = 10;
+    /// <summary>Scrubs have their own reserver. A scrub that an administrator requested takes precedence over scheduled ones.</summary>
+    public const int RequestedScrub = 20;
+    public const int ScheduledScrub = 10;
 }

@@ -3,56 +3,59 @@ using Cairn.Maps;
 namespace Cairn.Pg.Reservations;
 
 /// <summary>
-/// One book of an OSD: which PGs may recover (local) or receive recovery (remote) now. Higher priority first, then first come; a
-/// waiting request of much higher priority takes the place of the lowest grant.
+/// Grants an OSD's reservations of one kind, such as which PGs may run recovery (local) or receive it (remote). Requests are granted by
+/// priority, then in order of arrival. A waiting request of much higher priority preempts the grant with the lowest.
 /// </summary>
-/// <remarks>Source: Ceph, <c>AsyncReserver</c> and <c>osd_max_backfills</c>. Pure: the owner carries out what the calls return.</remarks>
-public sealed class Reserver(int slotsMax)
+/// <remarks>
+/// Source: Ceph, <c>AsyncReserver</c> and <c>osd_max_backfills</c>. It has no side effects: the owner applies the changes that the methods
+/// return.
+/// </remarks>
+public sealed class Reserver(int maxSlots)
 {
     private readonly List<Entry> _granted = [];
     private readonly List<Entry> _waiting = [];
-    private ulong _arrivals;
+    private ulong _nextSequence;
 
     /// <summary>How many grants may be held at a time.</summary>
-    public int SlotsMax { get; private set; } = slotsMax;
+    public int MaxSlots { get; private set; } = maxSlots;
 
-    /// <returns>The grants and revocations, in order. The caller must tell each PG.</returns>
+    /// <returns>The grants and revocations, in order. The caller must notify each PG.</returns>
     public IReadOnlyList<ReservationChange> Request(PgId pg, int priority)
     {
-        Forget(pg);
-        _waiting.Add(new Entry(pg, priority, _arrivals++));
-        return Settle();
+        Remove(pg);
+        _waiting.Add(new Entry(pg, priority, _nextSequence++));
+        return GrantWaiting();
     }
 
-    /// <summary>Ends a grant or withdraws a request; no effect if there is none.</summary>
+    /// <summary>Releases a grant or cancels a request. Has no effect if there is none.</summary>
     public IReadOnlyList<ReservationChange> Release(PgId pg)
     {
-        Forget(pg);
-        return Settle();
+        Remove(pg);
+        return GrantWaiting();
     }
 
     /// <summary>Changes the number of slots. A lower number takes effect as grants are released.</summary>
-    public IReadOnlyList<ReservationChange> Resize(int slotsMax)
+    public IReadOnlyList<ReservationChange> Resize(int maxSlots)
     {
-        SlotsMax = slotsMax;
-        return Settle();
+        MaxSlots = maxSlots;
+        return GrantWaiting();
     }
 
-    private void Forget(PgId pg)
+    private void Remove(PgId pg)
     {
         _granted.RemoveAll(e => e.Pg == pg);
         _waiting.RemoveAll(e => e.Pg == pg);
     }
 
-    private List<ReservationChange> Settle()
+    private List<ReservationChange> GrantWaiting()
     {
         var changes = new List<ReservationChange>();
         while (_waiting.Count > 0)
         {
-            Entry next = _waiting.MinBy(static e => (-e.Priority, e.Arrival))!;
-            if (_granted.Count >= SlotsMax)
+            Entry next = _waiting.MinBy(static e => (-e.Priority, e.Sequence))!;
+            if (_granted.Count >= MaxSlots)
             {
-                Entry? victim = _granted.MinBy(static e => (e.Priority, ulong.MaxValue - e.Arrival));
+                Entry? victim = _granted.MinBy(static e => (e.Priority, ulong.MaxValue - e.Sequence));
                 if (victim is null || victim.Priority + PreemptionGap > next.Priority)
                 {
                     break;
@@ -71,11 +74,11 @@ public sealed class Reserver(int slotsMax)
     }
 
     /// <summary>
-    /// Preemption needs this much difference in priority, so that two ordinary priorities don't keep evicting each other.
+    /// The difference in priority that preemption requires, so that two ordinary priorities do not keep preempting each other.
     /// </summary>
     private const int PreemptionGap = 50;
 
-    private sealed record Entry(PgId Pg, int Priority, ulong Arrival);
+    private sealed record Entry(PgId Pg, int Priority, ulong Sequence);
 }
 
 /// <param name="Granted">False if the grant was revoked.</param>

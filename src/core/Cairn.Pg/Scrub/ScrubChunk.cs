@@ -5,9 +5,10 @@ using Cairn.Objects;
 namespace Cairn.Pg.Scrub;
 
 /// <summary>
-/// The part of a PG that is compared now. Writes begun before are committed first; one that gets in later has it compared again.
+/// The range of objects that is being scrubbed. Earlier writes are committed first; a later write preempts the chunk, and it is scrubbed
+/// again.
 /// </summary>
-/// <param name="UpTo">The last object of the chunk. With null, the chunk goes to the end.</param>
+/// <param name="UpTo">The last object of the chunk, or null if the chunk extends to the end of the PG.</param>
 /// <param name="Head">The log's head when the chunk was started. No change to the chunk may be logged after it.</param>
 internal sealed class ScrubChunk(ulong sequence, ObjectId? after, ObjectId? upTo, Eversion head)
 {
@@ -19,23 +20,23 @@ internal sealed class ScrubChunk(ulong sequence, ObjectId? after, ObjectId? upTo
 
     public Eversion Head => head;
 
-    /// <inheritdoc cref="ScrubRequest.OfKept"/>
-    public bool IsOfKept { get; init; }
+    /// <inheritdoc cref="ScrubRequest.ClonesOnly"/>
+    public bool IsClonePass { get; init; }
 
-    public bool IsAsked { get; set; }
+    public bool IsRequested { get; set; }
 
     /// <summary>
-    /// Whether a write got into the chunk. The log can't be relied on for this: it may be trimmed before the chunk has been read.
+    /// Whether a write preempted the chunk. The log cannot be relied on for this, because it may be trimmed before the chunk has been read.
     /// </summary>
-    public bool IsWritten { get; set; }
+    public bool IsPreempted { get; set; }
 
-    public long AskedAtMs { get; set; }
+    public long RequestedAtMs { get; set; }
 
     public ImmutableSortedDictionary<OsdId, IReadOnlyList<ScrubEntry>> Maps { get; set; } =
         ImmutableSortedDictionary<OsdId, IReadOnlyList<ScrubEntry>>.Empty;
 
-    /// <summary>Objects whose writers wait for the chunk to end.</summary>
-    public SortedSet<ObjectId> Awaited { get; } = [];
+    /// <summary>The objects whose writes are waiting for the chunk to finish.</summary>
+    public SortedSet<ObjectId> BlockedObjects { get; } = [];
 
     public bool Contains(ObjectId id) => (after is null || id.CompareTo(after) > 0) && (upTo is null || id.CompareTo(upTo) <= 0);
 }

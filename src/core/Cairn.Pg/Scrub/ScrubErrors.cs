@@ -1,7 +1,7 @@
 namespace Cairn.Pg.Scrub;
 
 /// <summary>
-/// The ways in which a copy of an object differs from the good one. The names follow Ceph's <c>list-inconsistent-obj</c>.
+/// The ways in which a replica of an object can differ from the authoritative copy. The names follow Ceph's <c>list-inconsistent-obj</c>.
 /// </summary>
 [Flags]
 public enum ScrubErrors
@@ -9,7 +9,7 @@ public enum ScrubErrors
     None = 0,
     Missing = 1 << 0,
 
-    /// <summary>It should not exist: the log says it was removed.</summary>
+    /// <summary>The object should not exist, because it is removed according to the log.</summary>
     Unexpected = 1 << 1,
     ReadError = 1 << 2,
     SizeMismatch = 1 << 3,

@@ -8,7 +8,7 @@ using Cairn.Pg.Storage;
 namespace Cairn.Pg.Scrub;
 
 /// <summary>
-/// Builds this copy's scrub map of a chunk. It reads the metadata at once. A deep scrub then reads the data piece by piece.
+/// Builds the local scrub map of a chunk. It reads the metadata immediately; a deep scrub then reads the data incrementally.
 /// </summary>
 internal sealed class ScrubMapBuilder
 {
@@ -17,34 +17,34 @@ internal sealed class ScrubMapBuilder
 
     private readonly PgContext _pg;
     private readonly ScrubRequest _request;
-    private readonly Action<IReadOnlyList<ScrubEntry>> _then;
+    private readonly Action<IReadOnlyList<ScrubEntry>> _onComplete;
     private readonly List<ScrubEntry> _entries = [];
     private readonly Queue<(ObjectId State, ulong Offset, ulong End)> _parts = [];
     private int _reading = -1;
 
-    private ScrubMapBuilder(PgContext pg, ScrubRequest request, Action<IReadOnlyList<ScrubEntry>> then)
+    private ScrubMapBuilder(PgContext pg, ScrubRequest request, Action<IReadOnlyList<ScrubEntry>> onComplete)
     {
         _pg = pg;
         _request = request;
-        _then = then;
+        _onComplete = onComplete;
     }
 
-    /// <param name="then">Called once, unless the interval ends before.</param>
-    public static void Build(PgContext pg, ScrubRequest request, Action<IReadOnlyList<ScrubEntry>> then)
+    /// <param name="onComplete">Called once, unless the interval ends first.</param>
+    public static void Build(PgContext pg, ScrubRequest request, Action<IReadOnlyList<ScrubEntry>> onComplete)
     {
-        var builder = new ScrubMapBuilder(pg, request, then);
-        builder.List(request.After, request.UpTo);
+        var builder = new ScrubMapBuilder(pg, request, onComplete);
+        builder.ListChunk(request.After, request.UpTo);
         if (request.Deep)
         {
             builder.ReadNext();
         }
         else
         {
-            then(builder._entries);
+            onComplete(builder._entries);
         }
     }
 
-    private void List(ObjectId? after, ObjectId? upTo)
+    private void ListChunk(ObjectId? after, ObjectId? upTo)
     {
         while (true)
         {
@@ -56,12 +56,13 @@ internal sealed class ScrubMapBuilder
                     return;
                 }
 
-                if (!_request.OfKept)
+                if (!_request.ClonesOnly)
                 {
-                    uint xattrs = stat.HasPast ? StatesDigest(id) : XattrDigest(id);
-                    _entries.Add(new ScrubEntry(id, stat.Version, stat.Size, xattrs, OmapDigest(id), DataDigest: 0, ReadFailed: false));
+                    uint xattrs = stat.HasSnapshotHistory ? ComputeClonesDigest(id) : ComputeXattrDigest(id);
+                    _entries.Add(
+                        new ScrubEntry(id, stat.Version, stat.Size, xattrs, ComputeOmapDigest(id), DataDigest: 0, ReadFailed: false));
                 }
-                else if (stat.Older != 0)
+                else if (stat.OlderClone != 0)
                 {
                     _entries.Add(new ScrubEntry(id, stat.Version, 0, 0, 0, 0, ReadFailed: false));
                 }
@@ -80,27 +81,27 @@ internal sealed class ScrubMapBuilder
     {
         while (_parts.Count == 0 && ++_reading < _entries.Count)
         {
-            AddParts(_entries[_reading]);
+            EnqueueReads(_entries[_reading]);
         }
 
         if (_parts.Count == 0)
         {
-            _then(_entries);
+            _onComplete(_entries);
             return;
         }
 
-        (ObjectId state, ulong offset, ulong end) = _parts.Dequeue();
+        (ObjectId clone, ulong offset, ulong end) = _parts.Dequeue();
         int length = (int)Math.Min(ReadBytes, end - offset);
-        _pg.Reads.Read(state, offset, length, ReadPurpose.Scrub, read =>
+        _pg.Reads.Read(clone, offset, length, ReadPurpose.Scrub, read =>
         {
             ScrubEntry entry = _entries[_reading];
             if (read.Data is { } data && data.Length == length)
             {
-                _entries[_reading] = state.Snapshot != ObjectId.Head
+                _entries[_reading] = clone.Snapshot != ObjectId.Head
                     ? entry
                     : entry with { DataDigest = Crc32C.Append(entry.DataDigest, data.Span) };
             }
-            else if (state.Snapshot == ObjectId.Head || _pg.Catalog.TryStat(_pg.Id, state, out _)) // Otherwise it was trimmed.
+            else if (clone.Snapshot == ObjectId.Head || _pg.Catalog.TryStat(_pg.Id, clone, out _)) // Otherwise it was trimmed.
             {
                 _entries[_reading] = entry with { ReadFailed = true };
                 _parts.Clear();
@@ -111,48 +112,48 @@ internal sealed class ScrubMapBuilder
     }
 
     /// <summary>
-    /// Of older states only what they don't share is read, to see that it can be: what that is may differ from copy to copy, and is not
-    /// compared.
+    /// Queues the ranges to read. For clones, only unshared data is read, to verify that it is readable. Which data is shared may differ
+    /// between replicas, so it is not compared.
     /// </summary>
-    private void AddParts(ScrubEntry entry)
+    private void EnqueueReads(ScrubEntry entry)
     {
-        if (!_request.OfKept)
+        if (!_request.ClonesOnly)
         {
-            AddParts(entry.Object, new StoredRange(0, entry.Size));
+            EnqueueReads(entry.Object, new StoredRange(0, entry.Size));
             return;
         }
 
-        foreach ((ObjectId state, _) in ObjectStates.List(_pg.Catalog, _pg.Id, entry.Object).Skip(1))
+        foreach ((ObjectId clone, _) in ObjectCloneQuery.ListHeadAndClones(_pg.Catalog, _pg.Id, entry.Object).Skip(1))
         {
-            foreach (StoredRange range in _pg.Catalog.ListChanges(_pg.Id, state))
+            foreach (StoredRange range in _pg.Catalog.ListChangedRanges(_pg.Id, clone))
             {
-                AddParts(state, range);
+                EnqueueReads(clone, range);
             }
         }
     }
 
-    private void AddParts(ObjectId state, StoredRange range)
+    private void EnqueueReads(ObjectId clone, StoredRange range)
     {
         for (ulong at = range.Offset; at < range.End; at += ReadBytes)
         {
-            _parts.Enqueue((state, at, Math.Min(range.End, at + ReadBytes)));
+            _parts.Enqueue((clone, at, Math.Min(range.End, at + ReadBytes)));
         }
     }
 
-    /// <summary>A digest of the object's xattrs, and of everything in its older states except their data.</summary>
-    private uint StatesDigest(ObjectId head)
+    /// <summary>Computes a digest of the object's xattrs, and of everything in its clones except their data.</summary>
+    private uint ComputeClonesDigest(ObjectId head)
     {
         uint digest = 0;
         Span<byte> fields = stackalloc byte[48];
-        foreach ((ObjectId id, ObjectStat stat) in ObjectStates.List(_pg.Catalog, _pg.Id, head))
+        foreach ((ObjectId id, ObjectStat stat) in ObjectCloneQuery.ListHeadAndClones(_pg.Catalog, _pg.Id, head))
         {
             BitConverter.TryWriteBytes(fields, id.Snapshot);
             BitConverter.TryWriteBytes(fields[8..], stat.Since);
             BitConverter.TryWriteBytes(fields[16..], stat.Size);
             BitConverter.TryWriteBytes(fields[24..], stat.Version.Version);
-            BitConverter.TryWriteBytes(fields[32..], stat.IsGone ? 1 : 0);
-            BitConverter.TryWriteBytes(fields[36..], XattrDigest(id));
-            BitConverter.TryWriteBytes(fields[40..], id.Snapshot == ObjectId.Head ? 0 : OmapDigest(id));
+            BitConverter.TryWriteBytes(fields[32..], stat.IsWhiteout ? 1 : 0);
+            BitConverter.TryWriteBytes(fields[36..], ComputeXattrDigest(id));
+            BitConverter.TryWriteBytes(fields[40..], id.Snapshot == ObjectId.Head ? 0 : ComputeOmapDigest(id));
             fields[44..].Clear();
             digest = Crc32C.Append(digest, fields);
         }
@@ -160,12 +161,12 @@ internal sealed class ScrubMapBuilder
         return digest;
     }
 
-    private uint XattrDigest(ObjectId id) => Digest(_pg.Catalog.GetXattrs(_pg.Id, id));
+    private uint ComputeXattrDigest(ObjectId id) => ComputeDigest(_pg.Catalog.GetXattrs(_pg.Id, id));
 
-    private uint OmapDigest(ObjectId id) => Digest(OmapEntries.Read(_pg, id, after: null));
+    private uint ComputeOmapDigest(ObjectId id) => ComputeDigest(OmapReader.Read(_pg, id, after: null));
 
-    // Lengths keep "ab"+"c" apart from "a"+"bc".
-    private static uint Digest(IEnumerable<KeyValuePair<string, byte[]>> values)
+    // Include the lengths to distinguish "ab"+"c" from "a"+"bc".
+    private static uint ComputeDigest(IEnumerable<KeyValuePair<string, byte[]>> values)
     {
         uint digest = 0;
         Span<byte> lengths = stackalloc byte[8];

@@ -4,48 +4,50 @@ using Cairn.Pg.Info;
 namespace Cairn.Pg.Scrub;
 
 /// <summary>
-/// When a PG is due: metadata daily, data weekly, unless its pool or the options say otherwise; spread so that not all PGs are due
-/// at once.
+/// Determines when a PG is due for a scrub: daily for a shallow scrub and weekly for a deep one, unless its pool or the options override
+/// that. Jitter keeps PGs from all being due at the same time.
 /// </summary>
 /// <remarks>Source: Ceph's options of these names, and its <c>osd_scrub_interval_randomize_ratio</c> of 0.5.</remarks>
 internal static class ScrubSchedule
 {
     private const ulong YearSeconds = 365 * 86_400;
-    private const long SpreadParts = 1024;
+    private const long JitterSteps = 1024;
 
     /// <returns>True if a deep scrub is due, false if a shallow one is, and null if neither is.</returns>
-    public static bool? IsDeepDue(PgId pg, PgHistory history, OsdMapFlags flags, Pool pool, ScrubTimes times, long nowUnixMs)
+    public static bool? IsDeepDue(PgId pg, PgHistory history, OsdMapFlags flags, Pool pool, ScrubTimeOptions times, long nowUnixMs)
     {
-        if (!times.Allow(nowUnixMs))
+        if (!times.IsAllowed(nowUnixMs))
         {
             return null;
         }
 
-        bool mayDeep = !flags.HasFlag(OsdMapFlags.NoDeepScrub) && !pool.Flags.HasFlag(PoolFlags.NoDeepScrub);
-        if (mayDeep
-            && IsOver(
-                history.LastDeepScrubUnixMs, Spread(pg, IntervalMs(PoolOptions.DeepScrubInterval, pool, times.DeepIntervalMs)), nowUnixMs))
+        bool canDeepScrub = !flags.HasFlag(OsdMapFlags.NoDeepScrub) && !pool.Flags.HasFlag(PoolFlags.NoDeepScrub);
+        if (canDeepScrub
+            && HasElapsed(
+                history.LastDeepScrubUnixMs, AddJitter(pg, GetIntervalMs(PoolOptions.DeepScrubInterval, pool, times.DeepIntervalMs)),
+                nowUnixMs))
         {
             return true;
         }
 
-        bool may = !flags.HasFlag(OsdMapFlags.NoScrub) && !pool.Flags.HasFlag(PoolFlags.NoScrub);
-        return may
-            && IsOver(history.LastScrubUnixMs, Spread(pg, IntervalMs(PoolOptions.ScrubInterval, pool, times.IntervalMs)), nowUnixMs)
+        bool canScrub = !flags.HasFlag(OsdMapFlags.NoScrub) && !pool.Flags.HasFlag(PoolFlags.NoScrub);
+        return canScrub
+            && HasElapsed(
+                history.LastScrubUnixMs, AddJitter(pg, GetIntervalMs(PoolOptions.ScrubInterval, pool, times.IntervalMs)), nowUnixMs)
             ? false
             : null;
     }
 
-    private static long IntervalMs(PoolOption option, Pool pool, long usual) =>
-        option.NumberOf(pool) is > 0 and var seconds ? (long)Math.Min(seconds, YearSeconds) * 1000 : usual;
+    private static long GetIntervalMs(PoolOption option, Pool pool, long defaultMs) =>
+        option.GetNumericValue(pool) is > 0 and var seconds ? (long)Math.Min(seconds, YearSeconds) * 1000 : defaultMs;
 
-    private static bool IsOver(long sinceUnixMs, long intervalMs, long nowUnixMs) =>
-        nowUnixMs - sinceUnixMs > intervalMs || PgHistory.IsAhead(sinceUnixMs, nowUnixMs);
+    private static bool HasElapsed(long sinceUnixMs, long intervalMs, long nowUnixMs) =>
+        nowUnixMs - sinceUnixMs > intervalMs || PgHistory.IsInFuture(sinceUnixMs, nowUnixMs);
 
     // The offset comes from the PG's id, because the core has no source of randomness.
-    private static long Spread(PgId pg, long intervalMs)
+    private static long AddJitter(PgId pg, long intervalMs)
     {
-        long part = ((pg.Seed * 0x9e3779b1L) + (pg.Pool * 31)) & (SpreadParts - 1);
-        return intervalMs + (intervalMs / 2 / SpreadParts * part);
+        long part = ((pg.Seed * 0x9e3779b1L) + (pg.Pool * 31)) & (JitterSteps - 1);
+        return intervalMs + (intervalMs / 2 / JitterSteps * part);
     }
 }

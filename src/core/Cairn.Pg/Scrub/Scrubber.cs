@@ -3,9 +3,9 @@ using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
 using Cairn.Pg.Effects;
-using Cairn.Pg.Gates;
 using Cairn.Pg.Info;
 using Cairn.Pg.Inputs;
+using Cairn.Pg.Locking;
 using Cairn.Pg.Log;
 using Cairn.Pg.Messages;
 using Cairn.Pg.Missing;
@@ -17,59 +17,61 @@ using Cairn.Pg.Writes;
 namespace Cairn.Pg.Scrub;
 
 /// <summary>
-/// Compares the copies of a clean PG, one chunk of objects at a time. It compares metadata, and in a deep scrub every byte. A write to the
-/// current chunk preempts it, and it is compared again in smaller chunks. Writes only wait after several preemptions. A new interval
-/// cancels the scrub, which is then due again. The OSD's scrub reserver limits how many of its PGs scrub at once.
+/// Compares the replicas of a clean PG, one chunk of objects at a time. It compares metadata, and in a deep scrub all data. A write to the
+/// current chunk preempts it, and it is scrubbed again in smaller chunks. Writes are only blocked after several preemptions. A new interval
+/// cancels the scrub, which is then due again. The OSD's scrub reserver limits how many of its PGs scrub concurrently.
 /// </summary>
 /// <param name="findings">The stored findings of earlier scrubs.</param>
 /// <remarks>Source: Ceph documentation, "Scrub"; <c>osd_scrub_chunk_max</c> 25, <c>osd_scrub_max_preemptions</c> 5.</remarks>
 internal sealed class Scrubber(
-    PgContext pg, ObjectGates gates, Replication replication, ObjectSources sources, ScrubFindings findings)
+    PgContext pg, ObjectLockTable locks, WriteReplicator writeReplicator, MissingLocator missingLocator, ScrubFindings findings)
 {
-    private const int ChunkObjectsMax = 25;
+    private const int MaxChunkObjects = 25;
 
-    /// <summary>How often writes may preempt a chunk. Each time the next chunk is half as large.</summary>
-    private const int PreemptionsMax = 5;
+    /// <summary>How many times writes may preempt a chunk. The chunk size is halved each time.</summary>
+    private const int MaxPreemptions = 5;
 
     /// <summary>
-    /// Data of a deep scrub's chunk, unless one object has more: a write has all of it read again, at a rate that leaves most of the
-    /// disk to clients.
+    /// The maximum data in a deep scrub's chunk, unless a single object is larger. A write causes the entire chunk to be read again, at a
+    /// rate that leaves most of the disk to clients.
     /// </summary>
-    private const ulong ChunkBytesMax = 16 << 20;
+    private const ulong MaxChunkBytes = 16 << 20;
 
-    /// <summary>The most objects that are listed individually. Further ones are only counted.</summary>
-    private const int ReportedMax = 1000;
+    /// <summary>The maximum number of objects that are listed individually. Further ones are only counted.</summary>
+    private const int MaxReported = 1000;
 
-    private readonly List<InconsistentObject> _found = [];
+    private readonly List<InconsistentObject> _inconsistencies = [];
 
-    /// <summary>The inconsistent objects that have not been written since. The log may not reach back far enough to tell.</summary>
+    /// <summary>
+    /// The inconsistent objects that have not been written since. The log may not reach back far enough to determine that.
+    /// </summary>
     private readonly HashSet<ObjectId> _unwritten = [];
 
-    /// <summary>The objects being repaired. They count as errors until that is done, because a new interval forgets the repair.</summary>
+    /// <summary>The objects being repaired. They count as errors until the repair completes, because a new interval cancels it.</summary>
     private InconsistentObject[] _repairing = [];
 
-    /// <summary>The admin's command. It is kept until the scrub completes, because a new interval may interrupt it.</summary>
-    private ScrubCommand? _ordered;
+    /// <summary>The administrator's command. It is kept until the scrub completes, because a new interval may interrupt it.</summary>
+    private ScrubCommand? _requested;
 
-    /// <summary>The current scrub has read the older states of all objects up to this one.</summary>
-    private ObjectId? _keptReadTo;
+    /// <summary>The object up to which the current scrub has read all clones.</summary>
+    private ObjectId? _clonesReadTo;
 
-    /// <summary>The copies with an older state that could not be read.</summary>
-    private readonly HashSet<(OsdId Osd, ObjectId Object)> _badKept = [];
+    /// <summary>The replicas with a clone that could not be read.</summary>
+    private readonly HashSet<(OsdId Osd, ObjectId Object)> _unreadableClones = [];
 
     private ScrubCommand? _running;
     private ScrubChunk? _chunk;
     private int _preemptions;
     private ulong _sequence;
-    private ulong _askedIn;
-    private readonly SortedDictionary<OsdId, (int Errors, int Deep)> _bad = [];
+    private ulong _requestedInInput;
+    private readonly SortedDictionary<OsdId, (int Errors, int Deep)> _errorsByOsd = [];
     private bool _isReserving;
     private bool _isReserved;
 
     /// <summary>
-    /// The chunk that this replica reads now. Asked for it again, it must not read it once more beside that: it would never be done.
+    /// The chunk that this replica is reading. A repeated request must not start a second read, or the scrub would never finish.
     /// </summary>
-    private ulong? _answering;
+    private ulong? _buildingSequence;
 
     public bool IsScrubbing => _running is not null;
 
@@ -77,14 +79,14 @@ internal sealed class Scrubber(
 
     public bool IsRepairing => _running is { Repair: true };
 
-    /// <summary>Bad copies that scrubs found and nobody repaired since.</summary>
-    public int ErrorCount => findings.CountIn(pg.History);
+    /// <summary>The number of errors that scrubs found and that have not been repaired.</summary>
+    public int ErrorCount => findings.GetErrorCount(pg.History);
 
-    /// <summary>The bad copies per OSD, as far as known.</summary>
+    /// <summary>The number of errors per OSD, where known.</summary>
     public IEnumerable<KeyValuePair<OsdId, int>> ErrorsByOsd =>
-        findings.ByOsd.Select(c => KeyValuePair.Create(c.Osd, findings.CountOf(c, pg.History))).Where(static c => c.Value > 0);
+        findings.ByOsd.Select(c => KeyValuePair.Create(c.Osd, findings.CountErrors(c, pg.History))).Where(static c => c.Value > 0);
 
-    /// <summary>The bad copies that <see cref="ErrorCount"/> counts, as far as this primary found them and they are not too many.</summary>
+    /// <summary>The objects behind <see cref="ErrorCount"/> that this primary found, up to a limit.</summary>
     public IReadOnlyList<InconsistentObject> Inconsistencies { get; private set; } = [];
 
     /// <summary>Called when the object is written, which makes the findings about it out of date.</summary>
@@ -93,20 +95,20 @@ internal sealed class Scrubber(
     /// <summary>
     /// Whether a write to the object must wait. It must if it is in the current chunk and writes have preempted that too often.
     /// </summary>
-    public bool Blocks(ObjectId id)
+    public bool BlocksWrite(ObjectId id)
     {
-        if (_chunk is null or { IsOfKept: true } || !_chunk.Contains(id))
+        if (_chunk is null or { IsClonePass: true } || !_chunk.Contains(id))
         {
             return false;
         }
 
-        if (_preemptions < PreemptionsMax)
+        if (_preemptions < MaxPreemptions)
         {
-            _chunk.IsWritten = true;
+            _chunk.IsPreempted = true;
             return false;
         }
 
-        _chunk.Awaited.Add(id);
+        _chunk.BlockedObjects.Add(id);
         return true;
     }
 
@@ -114,15 +116,15 @@ internal sealed class Scrubber(
     {
         _chunk = null; // The writes that wait for it start over in the new interval.
         _running = null;
-        _answering = null;
-        _found.Clear();
+        _buildingSequence = null;
+        _inconsistencies.Clear();
         _unwritten.Clear();
         _repairing = [];
-        Inconsistencies = pg.IsPrimary ? Inconsistencies : []; // A replica is not told which objects are repaired.
+        Inconsistencies = pg.IsPrimary ? Inconsistencies : []; // A replica is not notified of which objects are repaired.
         ReleaseReservation();
     }
 
-    /// <summary>Called when this PG gets a scrub slot. It releases the slot if there is nothing left to do.</summary>
+    /// <summary>Called when this PG gets a scrub reservation. Releases it if there is nothing left to do.</summary>
     public void OnReserved()
     {
         if (_isReserving)
@@ -136,16 +138,16 @@ internal sealed class Scrubber(
         }
     }
 
-    /// <summary>Forgets errors on copies that no longer count: strays, and copies that were rebuilt on a new disk.</summary>
+    /// <summary>Discards errors on replicas that no longer matter: strays, and those that were rebuilt on a new disk.</summary>
     public void OnClean()
     {
-        SettleRepairs();
-        ScrubFindings left = findings.Without(c => !pg.Interval.IsMember(c.Osd) || pg.Map.Osd(c.Osd)?.Uuid != c.Store);
-        if (!left.IsAs(findings))
+        CompleteRepairs();
+        ScrubFindings left = findings.WithoutObsoleteErrors(c => !pg.Interval.IsMember(c.Osd) || pg.Map.GetOsd(c.Osd)?.Uuid != c.Store);
+        if (!left.HasSameCounts(findings))
         {
-            Inconsistencies = [.. Inconsistencies.Where(i => i.Bad.Keys.Any(o => left.ByOsd.Any(c => c.Osd == o)))];
-            Keep(left);
-            Report(left);
+            Inconsistencies = [.. Inconsistencies.Where(i => i.ErrorsByOsd.Keys.Any(o => left.ByOsd.Any(c => c.Osd == o)))];
+            SaveFindings(left);
+            SendFindings(left);
         }
     }
 
@@ -153,7 +155,7 @@ internal sealed class Scrubber(
     {
         if (ErrorCount > 0)
         {
-            Report(findings);
+            SendFindings(findings);
         }
     }
 
@@ -161,28 +163,28 @@ internal sealed class Scrubber(
     {
         if (command is ScrubCommand scrub)
         {
-            _ordered = scrub with { Deep = scrub.Deep || scrub.Repair };
+            _requested = scrub with { Deep = scrub.Deep || scrub.Repair };
             StartIfDue();
         }
     }
 
     public void OnTick()
     {
-        if (_chunk is { IsAsked: true } chunk && pg.NowMs - chunk.AskedAtMs >= pg.Options.ResendMs)
+        if (_chunk is { IsRequested: true } chunk && pg.NowMs - chunk.RequestedAtMs >= pg.Options.ResendMs)
         {
-            Ask(chunk); // An answer may have been lost.
+            RequestScrubMaps(chunk); // A reply may have been lost.
         }
 
         StartIfDue();
-        GoOn();
+        RequestScrubMapsIfReady();
     }
 
-    /// <summary>Called when writes have been committed on all copies.</summary>
+    /// <summary>Called when writes have been committed on all replicas.</summary>
     public void OnCommitted()
     {
-        if (_chunk is { IsAsked: false })
+        if (_chunk is { IsRequested: false })
         {
-            GoOn();
+            RequestScrubMapsIfReady();
         }
     }
 
@@ -190,26 +192,28 @@ internal sealed class Scrubber(
     {
         switch (message)
         {
-            case ScrubRequest request when pg.State is ReplicaActive && from == pg.Interval.Primary && request.Sequence != _answering:
-                Answer(from, request);
+            case ScrubRequest request
+                when pg.State is ReplicaActive && from == pg.Interval.Primary && request.Sequence != _buildingSequence:
+                SendScrubMap(from, request);
                 break;
-            case ScrubReport report when pg.State is ReplicaActive && from == pg.Interval.Primary && !report.Findings.IsAs(findings):
-                Keep(report.Findings);
+            case ScrubReport report
+                when pg.State is ReplicaActive && from == pg.Interval.Primary && !report.Findings.HasSameCounts(findings):
+                SaveFindings(report.Findings);
                 break;
-            case ScrubMap map when _chunk is { IsAsked: true } chunk && chunk.Sequence == map.Sequence:
-                Collect(chunk, from, map.Entries);
+            case ScrubMap map when _chunk is { IsRequested: true } chunk && chunk.Sequence == map.Sequence:
+                OnScrubMapReceived(chunk, from, map.Entries);
                 break;
             default:
-                break; // The message is stale or a repeat.
+                break; // The message is stale or a duplicate.
         }
     }
 
-    private void Answer(OsdId primary, ScrubRequest request)
+    private void SendScrubMap(OsdId primary, ScrubRequest request)
     {
-        _answering = request.Sequence;
+        _buildingSequence = request.Sequence;
         ScrubMapBuilder.Build(pg, request, entries =>
         {
-            _answering = null;
+            _buildingSequence = null;
             pg.Send(primary, new ScrubMap(request.Sequence, entries) { Pg = pg.Id, Epoch = pg.Map.Epoch });
         });
     }
@@ -221,15 +225,15 @@ internal sealed class Scrubber(
             return;
         }
 
-        if (_ordered is null && pg.History.LastScrubUnixMs == 0)
+        if (_requested is null && pg.History.LastScrubUnixMs == 0)
         {
             // A new PG has nothing to compare, so its scrub intervals start now.
             pg.History = pg.History with { LastScrubUnixMs = pg.Now.UnixMs, LastDeepScrubUnixMs = pg.Now.UnixMs };
             return;
         }
 
-        bool? due = MustFindWho() ? true : IsDeepDue(pg.History);
-        ScrubCommand? next = _ordered ?? (due is { } deep ? new ScrubCommand(deep, Repair: false) : null);
+        bool? due = NeedsScrubToLocateErrors() ? true : IsDeepDue(pg.History);
+        ScrubCommand? next = _requested ?? (due is { } deep ? new ScrubCommand(deep, Repair: false) : null);
         if (next is null)
         {
             return;
@@ -242,32 +246,32 @@ internal sealed class Scrubber(
         }
 
         _running = next;
-        _bad.Clear();
-        _found.Clear();
+        _errorsByOsd.Clear();
+        _inconsistencies.Clear();
         _unwritten.Clear();
         _preemptions = 0;
-        _keptReadTo = null;
-        _badKept.Clear();
-        pg.StatsChanged();
+        _clonesReadTo = null;
+        _unreadableClones.Clear();
+        pg.MarkStatsDirty();
         StartChunk(after: null);
     }
 
     /// <summary>
-    /// Whether a scrub is needed to find out which OSDs hold the bad copies that another primary found. Their disks may have been replaced
+    /// Whether a scrub is needed to find out which OSDs have the errors that another primary found. Their disks may have been replaced
     /// since.
     /// </summary>
-    private bool MustFindWho() => ErrorCount > ErrorsByOsd.Sum(static c => c.Value) && IsDeepDue(new PgHistory()) == true;
+    private bool NeedsScrubToLocateErrors() => ErrorCount > ErrorsByOsd.Sum(static c => c.Value) && IsDeepDue(new PgHistory()) == true;
 
     private bool? IsDeepDue(PgHistory history) =>
-        ScrubSchedule.IsDeepDue(pg.Id, history, pg.Map.Flags, pg.Pool, pg.Options.ScrubTimes, pg.Now.UnixMs);
+        ScrubSchedule.IsDeepDue(pg.Id, history, pg.Map.Flags, pg.Pool, pg.Options.ScrubTimeOptions, pg.Now.UnixMs);
 
     private void Reserve()
     {
         if (!_isReserving)
         {
             _isReserving = true;
-            int priority = _ordered is null ? ReservationPriority.DueScrub : ReservationPriority.OrderedScrub;
-            pg.Effects.Add(new RequestReservation(ReservationSide.Scrub, priority));
+            int priority = _requested is null ? ReservationPriority.ScheduledScrub : ReservationPriority.RequestedScrub;
+            pg.Effects.Add(new RequestReservation(ReservationKind.Scrub, priority));
         }
     }
 
@@ -276,27 +280,27 @@ internal sealed class Scrubber(
         if (_isReserving)
         {
             _isReserving = _isReserved = false;
-            pg.Effects.Add(new ReleaseReservation(ReservationSide.Scrub));
+            pg.Effects.Add(new ReleaseReservation(ReservationKind.Scrub));
         }
     }
 
     private void StartChunk(ObjectId? after)
     {
-        int max = Math.Max(1, ChunkObjectsMax >> _preemptions);
+        int max = Math.Max(1, MaxChunkObjects >> _preemptions);
         var objects = pg.Catalog.ListObjects(pg.Id, after, max);
-        int count = IsDeep ? CountFitting(objects) : objects.Count;
+        int count = IsDeep ? CountObjectsWithinLimit(objects) : objects.Count;
         ObjectId? upTo = count == objects.Count && count < max ? null : objects[count - 1].Id;
-        bool hasKept = IsDeep
-            && objects.Take(count).Any(o => o.Stat.Older != 0 && (_keptReadTo is null || o.Id.CompareTo(_keptReadTo) > 0));
-        _chunk = new ScrubChunk(++_sequence, after, hasKept ? objects[count - 1].Id : upTo, pg.Log.Head) { IsOfKept = hasKept };
-        GoOn();
+        bool hasClones = IsDeep
+            && objects.Take(count).Any(o => o.Stat.OlderClone != 0 && (_clonesReadTo is null || o.Id.CompareTo(_clonesReadTo) > 0));
+        _chunk = new ScrubChunk(++_sequence, after, hasClones ? objects[count - 1].Id : upTo, pg.Log.Head) { IsClonePass = hasClones };
+        RequestScrubMapsIfReady();
     }
 
-    private int CountFitting(IReadOnlyList<(ObjectId Id, ObjectStat Stat)> objects)
+    private int CountObjectsWithinLimit(IReadOnlyList<(ObjectId Id, ObjectStat Stat)> objects)
     {
         ulong bytes = 0;
         int count = 0;
-        while (count < objects.Count && ((bytes += objects[count].Stat.Size) <= ChunkBytesMax >> _preemptions || count == 0))
+        while (count < objects.Count && ((bytes += objects[count].Stat.Size) <= MaxChunkBytes >> _preemptions || count == 0))
         {
             count++;
         }
@@ -304,79 +308,80 @@ internal sealed class Scrubber(
         return count;
     }
 
-    private void GoOn()
+    private void RequestScrubMapsIfReady()
     {
-        // Writes that began before the chunk was chosen must be on every copy, and in every catalog.
-        bool isSettled = replication.InFlightCount == 0 || (_chunk is not null && replication.Committed >= _chunk.Head);
-        if (_chunk is not { IsAsked: false } chunk || !isSettled)
+        // Writes that began before the chunk was chosen must be on every replica, and in every catalog.
+        bool isSettled = writeReplicator.InFlightCount == 0 || (_chunk is not null && writeReplicator.Committed >= _chunk.Head);
+        if (_chunk is not { IsRequested: false } chunk || !isSettled)
         {
             return;
         }
 
-        // The catalog doesn't show a write of this input yet. Also, with no replica to wait for, a single input would scrub the whole PG.
-        if (replication.SubmittedIn == pg.InputSerial || _askedIn == pg.InputSerial)
+        // A write of this input is not visible in the catalog yet. Also, with no replica to wait for, a single input would scrub the entire
+        // PG.
+        if (writeReplicator.LastWriteInput == pg.InputSerial || _requestedInInput == pg.InputSerial)
         {
             pg.WakeAt(pg.NowMs);
             return;
         }
 
-        _askedIn = pg.InputSerial;
-        chunk.IsAsked = true;
-        Ask(chunk);
-        ScrubMapBuilder.Build(pg, RequestFor(chunk), entries => Collect(chunk, pg.Whoami, entries));
+        _requestedInInput = pg.InputSerial;
+        chunk.IsRequested = true;
+        RequestScrubMaps(chunk);
+        ScrubMapBuilder.Build(pg, CreateRequest(chunk), entries => OnScrubMapReceived(chunk, pg.Whoami, entries));
     }
 
-    private void Ask(ScrubChunk chunk)
+    private void RequestScrubMaps(ScrubChunk chunk)
     {
-        chunk.AskedAtMs = pg.NowMs;
+        chunk.RequestedAtMs = pg.NowMs;
         foreach (OsdId osd in pg.Replicas)
         {
             if (!chunk.Maps.ContainsKey(osd))
             {
-                pg.Send(osd, RequestFor(chunk));
+                pg.Send(osd, CreateRequest(chunk));
             }
         }
     }
 
-    private ScrubRequest RequestFor(ScrubChunk chunk) =>
-        new(chunk.Sequence, chunk.After, chunk.UpTo, IsDeep) { Pg = pg.Id, Epoch = pg.Map.Epoch, OfKept = chunk.IsOfKept };
+    private ScrubRequest CreateRequest(ScrubChunk chunk) =>
+        new(chunk.Sequence, chunk.After, chunk.UpTo, IsDeep) { Pg = pg.Id, Epoch = pg.Map.Epoch, ClonesOnly = chunk.IsClonePass };
 
-    private void Collect(ScrubChunk chunk, OsdId from, IReadOnlyList<ScrubEntry> entries)
+    private void OnScrubMapReceived(ScrubChunk chunk, OsdId from, IReadOnlyList<ScrubEntry> entries)
     {
         if (_chunk != chunk)
         {
             return;
         }
 
-        chunk.Maps = chunk.Maps.SetItem(from, _badKept.Count == 0 ? entries :
-            [.. entries.Select(e => e with { ReadFailed = e.ReadFailed || _badKept.Contains((from, e.Object)) })]);
+        chunk.Maps = chunk.Maps.SetItem(from, _unreadableClones.Count == 0 ? entries :
+            [.. entries.Select(e => e with { ReadFailed = e.ReadFailed || _unreadableClones.Contains((from, e.Object)) })]);
         if (chunk.Maps.Count < pg.Replicas.Length + 1)
         {
             return;
         }
 
-        if (chunk.IsOfKept)
+        if (chunk.IsClonePass)
         {
             foreach ((OsdId osd, IReadOnlyList<ScrubEntry> found) in chunk.Maps)
             {
-                _badKept.UnionWith(found.Where(static e => e.ReadFailed).Select(e => (osd, e.Object)));
+                _unreadableClones.UnionWith(found.Where(static e => e.ReadFailed).Select(e => (osd, e.Object)));
             }
 
-            _keptReadTo = chunk.UpTo;
+            _clonesReadTo = chunk.UpTo;
             StartChunk(chunk.After);
             return;
         }
 
-        // If a write got in, the collected maps may show different states. That includes a write that was still reading when the chunk was
-        // chosen.
-        bool wasWritten = chunk.IsWritten || pg.Log.EntriesAfter(chunk.Head).Exists(e => e.ChangesObject && chunk.Contains(e.Object));
+        // If a write preempted the chunk, the maps may show different versions. That includes a write that was still reading when the chunk
+        // was chosen.
+        bool wasWritten = chunk.IsPreempted || pg.Log.GetEntriesAfter(chunk.Head).Exists(e => e.ChangesObject && chunk.Contains(e.Object));
         if (!wasWritten)
         {
-            Note(ScrubComparison.Compare(pg.Whoami, chunk.Maps, IsRemoved));
+            RecordInconsistencies(ScrubMapComparer.Compare(pg.Whoami, chunk.Maps, IsRemoved));
         }
 
         _chunk = null;
-        _preemptions = !wasWritten ? 0 : Math.Min(_preemptions + 1, PreemptionsMax);
+        _preemptions = !wasWritten ? 0 : Math.Min(_preemptions + 1, MaxPreemptions);
         if (wasWritten)
         {
             StartChunk(chunk.After);
@@ -387,16 +392,16 @@ internal sealed class Scrubber(
         }
         else
         {
-            Finish(); // Finish before the waiting writes resume, so that they can't change what needs repair.
+            Finish(); // Finish before the waiting writes resume, so that they cannot change what needs repair.
         }
 
-        foreach (ObjectId id in chunk.Awaited)
+        foreach (ObjectId id in chunk.BlockedObjects)
         {
-            gates.OnFree(id);
+            locks.RetryWaiting(id);
         }
     }
 
-    private void Note(IReadOnlyList<InconsistentObject> found)
+    private void RecordInconsistencies(IReadOnlyList<InconsistentObject> found)
     {
         foreach (InconsistentObject item in found)
         {
@@ -406,22 +411,22 @@ internal sealed class Scrubber(
                 continue; // The object is known to be missing, and will be recovered.
             }
 
-            Count(item, 1);
-            pg.Tell(PgEventLevel.Error, $"scrub: {item}");
-            if (_found.Count < ReportedMax)
+            AdjustErrorCounts(item, 1);
+            pg.LogEvent(PgEventLevel.Error, $"scrub: {item}");
+            if (_inconsistencies.Count < MaxReported)
             {
-                _found.Add(item);
+                _inconsistencies.Add(item);
                 _unwritten.Add(item.Object);
             }
         }
     }
 
-    private void Count(InconsistentObject item, int sign)
+    private void AdjustErrorCounts(InconsistentObject item, int sign)
     {
-        foreach (OsdId osd in item.Bad.Keys)
+        foreach (OsdId osd in item.ErrorsByOsd.Keys)
         {
-            (int errors, int deep) = _bad.GetValueOrDefault(osd);
-            _bad[osd] = item.IsInDataOnly ? (errors, deep + sign) : (errors + sign, deep);
+            (int errors, int deep) = _errorsByOsd.GetValueOrDefault(osd);
+            _errorsByOsd[osd] = item.IsDeepOnly ? (errors, deep + sign) : (errors + sign, deep);
         }
     }
 
@@ -431,46 +436,47 @@ internal sealed class Scrubber(
     {
         ScrubCommand done = _running!;
         _running = null;
-        _ordered = ReferenceEquals(_ordered, done) ? null : _ordered;
+        _requested = ReferenceEquals(_requested, done) ? null : _requested;
         ReleaseReservation();
-        int count = CountBad();
+        int count = CountErrors();
         _repairing = done.Repair
-            ? [.. _found.Where(f => ScrubRepair.TryStart(pg, gates, sources, f, isWritten: !_unwritten.Contains(f.Object)))]
+            ? [.. _inconsistencies.Where(
+                f => ScrubRepairer.TryStartRepair(pg, locks, missingLocator, f, isWritten: !_unwritten.Contains(f.Object)))]
             : [];
-        int repaired = _repairing.Sum(static r => r.Bad.Count);
+        int repaired = _repairing.Sum(static r => r.ErrorsByOsd.Count);
         long now = pg.Now.UnixMs;
-        Inconsistencies = [.. _found.Concat(done.Deep ? [] : Inconsistencies.Where(static i => i.IsInDataOnly)).Take(ReportedMax)];
+        Inconsistencies = [.. _inconsistencies.Concat(done.Deep ? [] : Inconsistencies.Where(static i => i.IsDeepOnly)).Take(MaxReported)];
         pg.History = pg.History with { LastScrubUnixMs = now, LastDeepScrubUnixMs = done.Deep ? now : pg.History.LastDeepScrubUnixMs };
-        Keep(Findings(done.Deep, now));
+        SaveFindings(BuildFindings(done.Deep, now));
         pg.ShareHistory();
-        pg.StatsChanged();
-        pg.Tell(
+        pg.MarkStatsDirty();
+        pg.LogEvent(
             count > 0 ? PgEventLevel.Error : PgEventLevel.Info,
-            $"{(done.Deep ? "deep scrub" : "scrub")} found {count} errors{(done.Repair ? $", {repaired} of them being repaired" : "")}");
-        pg.Reconsider();
+            $"{(done.Deep ? "deep scrub" : "scrub")} found {count} error(s){(done.Repair ? $", repairing {repaired}" : "")}");
+        pg.ReevaluateRecovery();
         if (pg.IsClean)
         {
-            SettleRepairs(); // No object had to be copied.
+            CompleteRepairs(); // No object had to be copied.
         }
     }
 
-    /// <summary>Removes the repaired objects from the findings, now that every copy is complete.</summary>
-    private void SettleRepairs()
+    /// <summary>Removes the repaired objects from the findings, now that every replica is complete.</summary>
+    private void CompleteRepairs()
     {
         if (_repairing.Length == 0)
         {
             return;
         }
 
-        Array.ForEach(_repairing, item => Count(item, -1));
+        Array.ForEach(_repairing, item => AdjustErrorCounts(item, -1));
         Inconsistencies = [.. Inconsistencies.Except(_repairing)];
         _repairing = [];
-        Keep(Findings(isDeep: true, findings.ScrubUnixMs));
-        Report(findings);
-        pg.StatsChanged();
+        SaveFindings(BuildFindings(isDeep: true, findings.ScrubUnixMs));
+        SendFindings(findings);
+        pg.MarkStatsDirty();
     }
 
-    private void Report(ScrubFindings found)
+    private void SendFindings(ScrubFindings found)
     {
         foreach (OsdId osd in pg.Replicas)
         {
@@ -478,27 +484,27 @@ internal sealed class Scrubber(
         }
     }
 
-    private int CountBad() => _bad.Values.Sum(static b => b.Errors + b.Deep);
+    private int CountErrors() => _errorsByOsd.Values.Sum(static b => b.Errors + b.Deep);
 
-    private ScrubFindings Findings(bool isDeep, long nowUnixMs)
+    private ScrubFindings BuildFindings(bool isDeep, long nowUnixMs)
     {
-        // Errors that only a deep scrub can see are kept until the next deep scrub.
+        // Errors that only a deep scrub can find are kept until the next deep scrub.
         Dictionary<OsdId, int> deepBefore = isDeep ? [] : findings.ByOsd.ToDictionary(static c => c.Osd, static c => c.DeepErrors);
-        BadCopies Of(OsdId osd)
+        OsdScrubErrors GetOsdErrors(OsdId osd)
         {
-            (int errors, int deep) = _bad.GetValueOrDefault(osd);
-            return new BadCopies(osd, pg.Map.Osd(osd)?.Uuid ?? default, errors, isDeep ? deep : deepBefore.GetValueOrDefault(osd));
+            (int errors, int deep) = _errorsByOsd.GetValueOrDefault(osd);
+            return new OsdScrubErrors(osd, pg.Map.GetOsd(osd)?.Uuid ?? default, errors, isDeep ? deep : deepBefore.GetValueOrDefault(osd));
         }
 
-        ImmutableArray<BadCopies> byOsd =
-            [.. _bad.Keys.Union(deepBefore.Keys).Order().Select(Of).Where(static c => c.Errors + c.DeepErrors > 0)];
-        int errors = _bad.Values.Sum(static b => b.Errors);
+        ImmutableArray<OsdScrubErrors> byOsd =
+            [.. _errorsByOsd.Keys.Union(deepBefore.Keys).Order().Select(GetOsdErrors).Where(static c => c.Errors + c.DeepErrors > 0)];
+        int errors = _errorsByOsd.Values.Sum(static b => b.Errors);
         return isDeep
-            ? new ScrubFindings(nowUnixMs, errors, nowUnixMs, _bad.Values.Sum(static b => b.Deep)) { ByOsd = byOsd }
+            ? new ScrubFindings(nowUnixMs, errors, nowUnixMs, _errorsByOsd.Values.Sum(static b => b.Deep)) { ByOsd = byOsd }
             : findings with { ScrubUnixMs = nowUnixMs, Errors = errors, ByOsd = byOsd };
     }
 
-    private void Keep(ScrubFindings found)
+    private void SaveFindings(ScrubFindings found)
     {
         bool hadErrors = ErrorCount > 0;
         findings = found;

@@ -11,14 +11,14 @@ using Cairn.Pg.Storage;
 namespace Cairn.Pg.Split;
 
 /// <summary>
-/// Cuts a PG in two or more where its pool's pg_num grew. Children start with the parent's past, and their share of its log, missing
-/// set and objects.
+/// Splits a PG into two or more when its pool's pg_num increases. Children start with the parent's history and their share of its log,
+/// missing set and objects.
 /// </summary>
 /// <remarks>
-/// One transaction can't change two collections, so a split has two steps. First each child's metadata is stored in its own collection.
+/// One transaction cannot change two collections, so a split has two steps. First each child's metadata is stored in its own collection.
 /// Then one transaction moves the parent's objects and advances its stored epoch past the split. Neither parent nor children submit
 /// anything else until that is durable. After a crash in between, the parent's epoch is still before the split. The stored children are
-/// then ignored, and the split is done again.
+/// then ignored, and the split is repeated.
 /// </remarks>
 internal static class PgSplitter
 {
@@ -27,8 +27,8 @@ internal static class PgSplitter
     public static ImmutableArray<PgCore> Split(PgCore parent, IReadOnlyList<PgId> children)
     {
         uint pgNum = parent.Pool.PgNum;
-        uint mask = ObjectHash.MaskFor(pgNum);
-        var (counts, bytes) = Count(parent, pgNum, mask);
+        uint mask = ObjectHash.GetPgNumMask(pgNum);
+        var (counts, bytes) = CountObjects(parent, pgNum, mask);
         parent.History = parent.History with { LastEpochSplit = parent.Map.Epoch };
 
         var cores = ImmutableArray.CreateBuilder<PgCore>();
@@ -37,10 +37,11 @@ internal static class PgSplitter
         parent.Durability.Hold();
         foreach (PgId child in children)
         {
-            bool IsChilds(ObjectId id) => ObjectHash.StableMod(id.Hash, pgNum, mask) == child.Seed;
-            PgCore core = Make(parent, child, IsChilds, counts.GetValueOrDefault(child.Seed), bytes.GetValueOrDefault(child.Seed));
+            bool BelongsToChild(ObjectId id) => ObjectHash.StableMod(id.Hash, pgNum, mask) == child.Seed;
+            PgCore core = CreateChild(
+                parent, child, BelongsToChild, counts.GetValueOrDefault(child.Seed), bytes.GetValueOrDefault(child.Seed));
             cores.Add(core);
-            parent.Durability.PersistElsewhere(ChildTransaction(parent, core), child, () =>
+            parent.Durability.PersistToChild(BuildChildTransaction(parent, core), child, () =>
             {
                 if (--unstored == 0)
                 {
@@ -50,41 +51,42 @@ internal static class PgSplitter
             move.Add(new SplitCollection(child, pgNum));
         }
 
-        parent.Keep(
+        parent.ApplySplit(
             new MissingSet(parent.Missing.Items.Where(m => ObjectHash.StableMod(m.Object.Hash, pgNum, mask) == parent.Id.Seed)),
             counts.GetValueOrDefault(parent.Id.Seed),
             bytes.GetValueOrDefault(parent.Id.Seed));
-        PgStorage.AddWholeLog(move, parent.Log, parent.Missing);
-        parent.SaveFinally(move, () => parent.Effects.Add(new Effects.SplitCompleted([.. children])));
+        PgStorage.AddFullLog(move, parent.Log, parent.Missing);
+        parent.SaveAcrossIntervals(move, () => parent.Effects.Add(new Effects.SplitCompleted([.. children])));
         return cores.ToImmutable();
     }
 
-    private static PgCore Make(PgCore parent, PgId child, Func<ObjectId, bool> isChilds, long objectCount, long bytes)
+    private static PgCore CreateChild(PgCore parent, PgId child, Func<ObjectId, bool> belongsToChild, long objectCount, long bytes)
     {
         var tracker = new IntervalTracker(child, parent.Map, parent.Environment.Mapper);
-        PgLog log = parent.Log.SplitOut(isChilds);
-        var missing = new MissingSet(parent.Missing.Items.Where(m => isChilds(m.Object)));
+        PgLog log = parent.Log.SplitOut(belongsToChild);
+        var missing = new MissingSet(parent.Missing.Items.Where(m => belongsToChild(m.Object)));
         PgInfo info = parent.BuildInfo() with
         {
-            Pg = child, History = tracker.Stamp(parent.History), ObjectCount = objectCount, Bytes = bytes,
+            Pg = child, History = tracker.UpdateHistory(parent.History), ObjectCount = objectCount, Bytes = bytes,
         };
         var core = new PgCore(
-            child, parent.Environment, tracker, new StoredPg(info, parent.Map.Epoch, parent.Pool.PgNum, parent.Past, log, missing));
+            child, parent.Environment, tracker,
+            new StoredPg(info, parent.Map.Epoch, parent.Pool.PgNum, parent.PastIntervals, log, missing));
         core.Lease.CopyFrom(parent.Lease);
         core.Durability.Hold();
         return core;
     }
 
-    private static StoreTransaction ChildTransaction(PgCore parent, PgCore child)
+    private static StoreTransaction BuildChildTransaction(PgCore parent, PgCore child)
     {
         var transaction = new StoreTransaction().Add(new CreateCollection());
-        PgStorage.AddWholeLog(transaction, child.Log, child.Missing);
-        PgStorage.AddInfo(transaction, child.BuildInfo(), parent.Map.Epoch, parent.Pool.PgNum, child.Past);
+        PgStorage.AddFullLog(transaction, child.Log, child.Missing);
+        PgStorage.AddInfo(transaction, child.BuildInfo(), parent.Map.Epoch, parent.Pool.PgNum, child.PastIntervals);
         PgStorage.AddSplitOrigin(transaction, parent.Id.Seed, parent.Map.Epoch);
         return transaction;
     }
 
-    private static (Dictionary<uint, long> Counts, Dictionary<uint, long> Bytes) Count(PgCore parent, uint pgNum, uint mask)
+    private static (Dictionary<uint, long> Counts, Dictionary<uint, long> Bytes) CountObjects(PgCore parent, uint pgNum, uint mask)
     {
         var counts = new Dictionary<uint, long>();
         var bytes = new Dictionary<uint, long>();
@@ -96,7 +98,7 @@ internal static class PgSplitter
             {
                 uint seed = ObjectHash.StableMod(id.Hash, pgNum, mask);
                 bool isMissing = parent.Missing.Contains(id);
-                counts[seed] = counts.GetValueOrDefault(seed) + (isMissing || stat.IsGone ? 0 : 1);
+                counts[seed] = counts.GetValueOrDefault(seed) + (isMissing || stat.IsWhiteout ? 0 : 1);
                 bytes[seed] = bytes.GetValueOrDefault(seed) + (isMissing ? 0 : (long)stat.Size);
             }
 

@@ -4,7 +4,7 @@ using Cairn.Objects;
 
 namespace Cairn.Pg.Storage;
 
-/// <summary>Keys of a PG's own metadata in its collection. ASCII; their order is that of versions and objects.</summary>
+/// <summary>The keys of a PG's metadata in its collection. They are ASCII, and sort in version and object order.</summary>
 internal static class MetaKeys
 {
     /// <summary>The key of the complete info, which is written at new intervals and activations.</summary>
@@ -17,20 +17,20 @@ internal static class MetaKeys
 
     public const string PastIntervals = "intervals";
 
-    /// <summary>For a PG that split off another: its parent, and the epoch of the split.</summary>
+    /// <summary>The key of a split child's parent and the epoch of the split.</summary>
     public const string SplitOrigin = "split.origin";
 
     /// <summary>The scrub findings. The key is absent if scrubs never found anything.</summary>
     public const string ScrubFindings = "scrub";
 
-    /// <summary>The age of the requests that the log has forgotten. The key is absent if it has forgotten none.</summary>
-    public const string Forgotten = "forgotten";
+    /// <summary>The age of the requests that the log no longer tracks. The key is absent if it still tracks all of them.</summary>
+    public const string TrimmedAges = "forgotten";
 
     private const string MissingPrefix = "missing.";
 
     public static (string From, string To) AllMissing => (MissingPrefix, "missing/");
 
-    public static string Missing(ObjectId id)
+    public static string GetMissingKey(ObjectId id)
     {
         var key = new StringBuilder(MissingPrefix, 64);
         key.Append(CultureInfo.InvariantCulture, $"{id.SortHash:x8}.");

@@ -11,75 +11,75 @@ using Cairn.Pg.Scrub;
 
 namespace Cairn.Pg.Storage;
 
-/// <summary>The PG's nouns in bytes, alike in the store and on the wire.</summary>
+/// <summary>Encodes the PG's data types, in the same format for the store and the wire.</summary>
 internal static class PgCodec
 {
-    /// <summary>No PG has a set with this many OSDs.</summary>
-    private const int OsdsMax = 1024;
+    /// <summary>A sanity limit. No PG has a set with this many OSDs.</summary>
+    private const int MaxOsds = 1024;
 
-    private const int IntervalsMax = 1 << 20;
+    private const int MaxIntervals = 1 << 20;
 
     public static void Write(ByteWriter writer, Eversion version)
     {
-        writer.VarUInt(version.Epoch.Value);
-        writer.VarUInt(version.Version);
+        writer.WriteVarUInt(version.Epoch.Value);
+        writer.WriteVarUInt(version.Version);
     }
 
     public static Eversion ReadEversion(ref ByteReader reader)
     {
-        uint epoch = reader.VarUInt32();
-        return new Eversion(new Epoch(epoch), reader.VarUInt());
+        uint epoch = reader.ReadVarUInt32();
+        return new Eversion(new Epoch(epoch), reader.ReadVarUInt());
     }
 
-    public static Epoch ReadEpoch(ref ByteReader reader) => new(reader.VarUInt32());
+    public static Epoch ReadEpoch(ref ByteReader reader) => new(reader.ReadVarUInt32());
 
     public static void Write(ByteWriter writer, ObjectId id)
     {
-        writer.VarInt(id.Pool);
-        writer.Text(id.Namespace);
-        writer.Text(id.Name);
-        writer.VarUInt(id.Snapshot + 1); // The head, all ones, becomes 0.
-        writer.UInt32(id.Hash);
+        writer.WriteVarInt(id.Pool);
+        writer.WriteString(id.Namespace);
+        writer.WriteString(id.Name);
+        writer.WriteVarUInt(id.Snapshot + 1); // The head, all ones, becomes 0.
+        writer.WriteUInt32(id.Hash);
     }
 
     public static ObjectId ReadObjectId(ref ByteReader reader)
     {
-        long pool = reader.VarInt();
-        string nspace = reader.Text();
-        string name = reader.Text();
-        ulong snapshot = reader.VarUInt() - 1;
-        return new ObjectId(pool, nspace, name, snapshot, reader.UInt32());
+        long pool = reader.ReadVarInt();
+        string nspace = reader.ReadString();
+        string name = reader.ReadString();
+        ulong snapshot = reader.ReadVarUInt() - 1;
+        return new ObjectId(pool, nspace, name, snapshot, reader.ReadUInt32());
     }
 
     public static void Write(ByteWriter writer, BackfillCursor cursor)
     {
-        writer.Byte(cursor.IsNothing ? (byte)0 : cursor.IsComplete ? (byte)2 : (byte)1);
+        writer.WriteByte(cursor.IsAtStart ? (byte)0 : cursor.IsComplete ? (byte)2 : (byte)1);
         if (cursor.Last is { } last)
         {
             Write(writer, last);
         }
     }
 
-    public static BackfillCursor ReadCursor(ref ByteReader reader) => reader.Byte() switch
+    public static BackfillCursor ReadCursor(ref ByteReader reader) => reader.ReadByte() switch
     {
-        0 => BackfillCursor.Nothing,
-        1 => BackfillCursor.At(ReadObjectId(ref reader)),
+        0 => BackfillCursor.Start,
+        1 => BackfillCursor.FromObject(ReadObjectId(ref reader)),
         2 => BackfillCursor.Complete,
-        var kind => throw new MalformedDataException($"backfill cursor of kind {kind}"),
+        var kind => throw new MalformedDataException($"unknown backfill cursor type {kind}"),
     };
 
     public static void Write(ByteWriter writer, ImmutableArray<OsdId> osds)
     {
-        writer.VarUInt((ulong)osds.Length);
+        writer.WriteVarUInt((ulong)osds.Length);
         foreach (OsdId osd in osds)
         {
-            writer.VarInt(osd.Value);
+            writer.WriteVarInt(osd.Value);
         }
     }
 
     public static ImmutableArray<OsdId> ReadOsds(ref ByteReader reader)
     {
-        var osds = ImmutableArray.CreateBuilder<OsdId>(reader.Count(OsdsMax));
+        var osds = ImmutableArray.CreateBuilder<OsdId>(reader.ReadCount(MaxOsds));
         for (int i = osds.Capacity; i > 0; i--)
         {
             osds.Add(ReadOsd(ref reader));
@@ -88,7 +88,7 @@ internal static class PgCodec
         return osds.MoveToImmutable();
     }
 
-    public static OsdId ReadOsd(ref ByteReader reader) => new((int)reader.VarInt());
+    public static OsdId ReadOsd(ref ByteReader reader) => new((int)reader.ReadVarInt());
 
     public static void Write(ByteWriter writer, PgHistory history)
     {
@@ -96,11 +96,11 @@ internal static class PgCodec
             history.LastEpochClean, history.LastIntervalClean, history.LastEpochSplit, history.LastEpochMiscounted,
             history.SameIntervalSince, history.SameUpSince, history.SamePrimarySince])
         {
-            writer.VarUInt(epoch.Value);
+            writer.WriteVarUInt(epoch.Value);
         }
 
-        writer.VarInt(history.LastScrubUnixMs);
-        writer.VarInt(history.LastDeepScrubUnixMs);
+        writer.WriteVarInt(history.LastScrubUnixMs);
+        writer.WriteVarInt(history.LastDeepScrubUnixMs);
     }
 
     public static PgHistory ReadHistory(ref ByteReader reader) => new()
@@ -115,23 +115,23 @@ internal static class PgCodec
         SameIntervalSince = ReadEpoch(ref reader),
         SameUpSince = ReadEpoch(ref reader),
         SamePrimarySince = ReadEpoch(ref reader),
-        LastScrubUnixMs = reader.VarInt(),
-        LastDeepScrubUnixMs = reader.VarInt(),
+        LastScrubUnixMs = reader.ReadVarInt(),
+        LastDeepScrubUnixMs = reader.ReadVarInt(),
     };
 
     public static void Write(ByteWriter writer, PgInfo info)
     {
-        writer.VarInt(info.Pg.Pool);
-        writer.VarUInt(info.Pg.Seed);
+        writer.WriteVarInt(info.Pg.Pool);
+        writer.WriteVarUInt(info.Pg.Seed);
         Write(writer, info.LastUpdate);
         Write(writer, info.LastComplete);
         Write(writer, info.LogTail);
-        writer.VarUInt(info.LastEpochStarted.Value);
-        writer.VarUInt(info.LastIntervalStarted.Value);
+        writer.WriteVarUInt(info.LastEpochStarted.Value);
+        writer.WriteVarUInt(info.LastIntervalStarted.Value);
         Write(writer, info.LastBackfill);
         Write(writer, info.History);
-        writer.VarInt(info.ObjectCount);
-        writer.VarInt(info.Bytes);
+        writer.WriteVarInt(info.ObjectCount);
+        writer.WriteVarInt(info.Bytes);
     }
 
     public static PgInfo ReadInfo(ref ByteReader reader) => new()
@@ -144,33 +144,33 @@ internal static class PgCodec
         LastIntervalStarted = ReadEpoch(ref reader),
         LastBackfill = ReadCursor(ref reader),
         History = ReadHistory(ref reader),
-        ObjectCount = reader.VarInt(),
-        Bytes = reader.VarInt(),
+        ObjectCount = reader.ReadVarInt(),
+        Bytes = reader.ReadVarInt(),
     };
 
     public static PgId ReadPgId(ref ByteReader reader)
     {
-        long pool = reader.VarInt();
-        return new PgId(pool, reader.VarUInt32());
+        long pool = reader.ReadVarInt();
+        return new PgId(pool, reader.ReadVarUInt32());
     }
 
     public static void Write(ByteWriter writer, PastIntervals past)
     {
-        writer.VarUInt((ulong)past.Intervals.Length);
+        writer.WriteVarUInt((ulong)past.Intervals.Length);
         foreach (PastInterval interval in past.Intervals)
         {
-            writer.VarUInt(interval.First.Value);
-            writer.VarUInt(interval.Last.Value);
+            writer.WriteVarUInt(interval.First.Value);
+            writer.WriteVarUInt(interval.Last.Value);
             Write(writer, interval.Up);
             Write(writer, interval.Acting);
-            writer.VarInt(interval.Primary.Value);
-            writer.Byte(interval.MaybeWentRw ? (byte)1 : (byte)0);
+            writer.WriteVarInt(interval.Primary.Value);
+            writer.WriteByte(interval.MaybeWentRw ? (byte)1 : (byte)0);
         }
     }
 
     public static PastIntervals ReadPastIntervals(ref ByteReader reader)
     {
-        int count = reader.Count(IntervalsMax);
+        int count = reader.ReadCount(MaxIntervals);
         var intervals = ImmutableArray.CreateBuilder<PastInterval>();
         for (int i = 0; i < count; i++)
         {
@@ -179,7 +179,7 @@ internal static class PgCodec
             ImmutableArray<OsdId> up = ReadOsds(ref reader);
             ImmutableArray<OsdId> acting = ReadOsds(ref reader);
             OsdId primary = ReadOsd(ref reader);
-            intervals.Add(new PastInterval(first, last, up, acting, primary, reader.Byte() != 0));
+            intervals.Add(new PastInterval(first, last, up, acting, primary, reader.ReadByte() != 0));
         }
 
         return new PastIntervals(intervals.ToImmutable());
@@ -187,41 +187,41 @@ internal static class PgCodec
 
     public static void Write(ByteWriter writer, LogEntry entry)
     {
-        writer.Byte((byte)entry.Kind);
+        writer.WriteByte((byte)entry.Kind);
         Write(writer, entry.Version);
         Write(writer, entry.PriorVersion);
-        writer.UInt64(entry.Request.Client);
-        writer.VarUInt(entry.Request.Sequence);
-        writer.VarInt(entry.ModifiedUnixMs);
-        writer.Byte((byte)entry.Status);
+        writer.WriteUInt64(entry.Request.Client);
+        writer.WriteVarUInt(entry.Request.Sequence);
+        writer.WriteVarInt(entry.ModifiedUnixMs);
+        writer.WriteByte((byte)entry.Status);
         Write(writer, entry.Object);
     }
 
-    /// <summary>Reads a log entry without its <see cref="EntryDetails"/>.</summary>
+    /// <summary>Reads a log entry without its <see cref="LogEntryExtensionCodec"/>.</summary>
     public static LogEntry ReadLogEntry(ref ByteReader reader)
     {
-        var kind = (LogEntryKind)reader.Byte();
+        var kind = (LogEntryKind)reader.ReadByte();
         Eversion version = ReadEversion(ref reader);
         Eversion prior = ReadEversion(ref reader);
-        var request = new RequestId(reader.UInt64(), reader.VarUInt());
-        long modified = reader.VarInt();
-        var status = (OpStatus)reader.Byte();
+        var request = new RequestId(reader.ReadUInt64(), reader.ReadVarUInt());
+        long modified = reader.ReadVarInt();
+        var status = (OpStatus)reader.ReadByte();
         return new LogEntry(kind, ReadObjectId(ref reader), version, prior, request, modified, status);
     }
 
     public static void Write(ByteWriter writer, DupEntry dup)
     {
         Write(writer, dup.Version);
-        writer.UInt64(dup.Request.Client);
-        writer.VarUInt(dup.Request.Sequence);
-        writer.Byte((byte)dup.Status);
+        writer.WriteUInt64(dup.Request.Client);
+        writer.WriteVarUInt(dup.Request.Sequence);
+        writer.WriteByte((byte)dup.Status);
     }
 
     public static DupEntry ReadDup(ref ByteReader reader)
     {
         Eversion version = ReadEversion(ref reader);
-        var request = new RequestId(reader.UInt64(), reader.VarUInt());
-        return new DupEntry(version, request, (OpStatus)reader.Byte());
+        var request = new RequestId(reader.ReadUInt64(), reader.ReadVarUInt());
+        return new DupEntry(version, request, (OpStatus)reader.ReadByte());
     }
 
     public static DupEntry ReadStoredDup(ref ByteReader reader)
@@ -235,42 +235,42 @@ internal static class PgCodec
     {
         if (request.Sender != 0)
         {
-            writer.UInt32(request.Sender);
+            writer.WriteUInt32(request.Sender);
         }
     }
 
-    public static uint ReadSender(ref ByteReader reader) => reader.Remaining > 0 ? reader.UInt32() : 0;
+    public static uint ReadSender(ref ByteReader reader) => reader.Remaining > 0 ? reader.ReadUInt32() : 0;
 
     public static void Write(ByteWriter writer, ScrubFindings findings)
     {
-        writer.VarInt(findings.ScrubUnixMs);
-        writer.VarInt(findings.Errors);
-        writer.VarInt(findings.DeepScrubUnixMs);
-        writer.VarInt(findings.DeepErrors);
+        writer.WriteVarInt(findings.ScrubUnixMs);
+        writer.WriteVarInt(findings.Errors);
+        writer.WriteVarInt(findings.DeepScrubUnixMs);
+        writer.WriteVarInt(findings.DeepErrors);
     }
 
     public static ScrubFindings ReadScrubFindings(ref ByteReader reader) =>
-        new(reader.VarInt(), (int)reader.VarInt(), reader.VarInt(), (int)reader.VarInt());
+        new(reader.ReadVarInt(), (int)reader.ReadVarInt(), reader.ReadVarInt(), (int)reader.ReadVarInt());
 
-    public static void Write(ByteWriter writer, ImmutableArray<BadCopies> copies)
+    public static void Write(ByteWriter writer, ImmutableArray<OsdScrubErrors> copies)
     {
-        writer.VarUInt((ulong)copies.Length);
-        foreach (BadCopies bad in copies)
+        writer.WriteVarUInt((ulong)copies.Length);
+        foreach (OsdScrubErrors bad in copies)
         {
-            writer.VarInt(bad.Osd.Value);
-            writer.Bytes(bad.Store.ToByteArray());
-            writer.VarInt(bad.Errors);
-            writer.VarInt(bad.DeepErrors);
+            writer.WriteVarInt(bad.Osd.Value);
+            writer.WriteBytes(bad.Store.ToByteArray());
+            writer.WriteVarInt(bad.Errors);
+            writer.WriteVarInt(bad.DeepErrors);
         }
     }
 
-    public static ImmutableArray<BadCopies> ReadBadCopies(ref ByteReader reader)
+    public static ImmutableArray<OsdScrubErrors> ReadOsdScrubErrors(ref ByteReader reader)
     {
-        var copies = ImmutableArray.CreateBuilder<BadCopies>();
-        for (int left = reader.Count(OsdsMax); left > 0; left--)
+        var copies = ImmutableArray.CreateBuilder<OsdScrubErrors>();
+        for (int left = reader.ReadCount(MaxOsds); left > 0; left--)
         {
-            OsdId osd = new((int)reader.VarInt());
-            copies.Add(new BadCopies(osd, new Guid(reader.Bytes()), (int)reader.VarInt(), (int)reader.VarInt()));
+            OsdId osd = new((int)reader.ReadVarInt());
+            copies.Add(new OsdScrubErrors(osd, new Guid(reader.ReadBytes()), (int)reader.ReadVarInt(), (int)reader.ReadVarInt()));
         }
 
         return copies.ToImmutable();

@@ -13,12 +13,12 @@ using Cairn.Pg.Scrub;
 
 namespace Cairn.Pg.Storage;
 
-/// <summary>Puts a PG's own state into transactions, beside the objects it speaks of, and reads it back.</summary>
+/// <summary>Adds a PG's metadata to the transactions that modify its objects, and reads it back.</summary>
 /// <remarks>
-/// Head, tail and counts change with every write, so the write's own log entry says them (<see cref="AddWritten"/>), and
-/// <see cref="MetaKeys.FastInfo"/> whatever else changes the log: peering, filling, splits. Of the two the newer counts: an entry that says
-/// them and is newer than that head was written after it, since whoever takes entries away or puts others in says the head that is left in
-/// the same transaction.
+/// The head, tail and counts change with every write, so they are stored in the write's own log entry (<see cref="AddWriteEntry"/>). Any
+/// other change to the log (peering, backfill, splits) stores them in <see cref="MetaKeys.FastInfo"/>. The newer of the two applies: an
+/// entry that has these fields and is newer than that head was written after it, because any code that removes or inserts entries stores
+/// the resulting head in the same transaction.
 /// </remarks>
 internal static class PgStorage
 {
@@ -28,106 +28,106 @@ internal static class PgStorage
     private const byte WrittenTag = 3;
 
     [ThreadStatic]
-    private static ArrayBufferWriter<byte>? _scratch;
+    private static ArrayBufferWriter<byte>? Scratch;
 
     /// <param name="pgNum">
-    /// The pool's pg_num in <paramref name="storedEpoch"/>. If that map is gone when the PG is loaded, this shows which children have split
-    /// off since.
+    /// The pool's pg_num in <paramref name="storedEpoch"/>. If that map has been trimmed when the PG is loaded, this shows which children
+    /// have been split from it since.
     /// </param>
     public static void AddInfo(StoreTransaction transaction, PgInfo info, Epoch storedEpoch, uint pgNum, PastIntervals past)
     {
-        ArrayBufferWriter<byte> buffer = Scratch();
+        ArrayBufferWriter<byte> buffer = GetScratchBuffer();
         var writer = new ByteWriter(buffer);
-        writer.Byte(FormatVersion);
-        writer.VarUInt(storedEpoch.Value);
+        writer.WriteByte(FormatVersion);
+        writer.WriteVarUInt(storedEpoch.Value);
         PgCodec.Write(writer, info);
-        writer.VarUInt(pgNum);
+        writer.WriteVarUInt(pgNum);
         transaction.Add(new SetMeta(MetaKeys.Info, buffer.WrittenSpan.ToArray()));
-        buffer = Scratch();
+        buffer = GetScratchBuffer();
         writer = new ByteWriter(buffer);
         PgCodec.Write(writer, info.LastUpdate);
         Write(writer, new FastInfo(info.LogTail, info.ObjectCount, info.Bytes));
         transaction.Add(new SetMeta(MetaKeys.FastInfo, buffer.WrittenSpan.ToArray()));
-        buffer = Scratch();
+        buffer = GetScratchBuffer();
         PgCodec.Write(new ByteWriter(buffer), past);
         transaction.Add(new SetMeta(MetaKeys.PastIntervals, buffer.WrittenSpan.ToArray()));
     }
 
     /// <summary>Stores a new write's log entry together with the PG's tail and counts after it.</summary>
-    public static void AddWritten(StoreTransaction transaction, LogEntry entry, in FastInfo info)
+    public static void AddWriteEntry(StoreTransaction transaction, LogEntry entry, in FastInfo info)
     {
-        ArrayBufferWriter<byte> buffer = Scratch();
+        ArrayBufferWriter<byte> buffer = GetScratchBuffer();
         var writer = new ByteWriter(buffer);
-        writer.Byte(WrittenTag);
+        writer.WriteByte(WrittenTag);
         Write(writer, info);
         PgCodec.Write(writer, entry);
-        EntryDetails.Write(writer, entry);
+        LogEntryExtensionCodec.Write(writer, entry);
         transaction.Add(new SetLog(entry.Version, buffer.WrittenSpan.ToArray()));
     }
 
     public static void AddLogEntry(StoreTransaction transaction, LogEntry entry)
     {
-        ArrayBufferWriter<byte> buffer = Scratch();
+        ArrayBufferWriter<byte> buffer = GetScratchBuffer();
         var writer = new ByteWriter(buffer);
-        writer.Byte(EntryTag);
+        writer.WriteByte(EntryTag);
         PgCodec.Write(writer, entry);
-        EntryDetails.Write(writer, entry);
+        LogEntryExtensionCodec.Write(writer, entry);
         transaction.Add(new SetLog(entry.Version, buffer.WrittenSpan.ToArray()));
     }
 
     public static void AddDup(StoreTransaction transaction, DupEntry dup)
     {
-        ArrayBufferWriter<byte> buffer = Scratch();
+        ArrayBufferWriter<byte> buffer = GetScratchBuffer();
         var writer = new ByteWriter(buffer);
-        writer.Byte(DupTag);
+        writer.WriteByte(DupTag);
         PgCodec.Write(writer, dup);
         PgCodec.WriteSender(writer, dup.Request);
         transaction.Add(new SetLog(dup.Version, buffer.WrittenSpan.ToArray()));
     }
 
-    /// <summary>Stores the ages of the requests that the log has forgotten, and of those that it will forget.</summary>
-    public static void AddForgotten(StoreTransaction transaction, PgLog log)
+    /// <summary>Stores the ages of the requests that the log no longer tracks, and of those that it will drop later.</summary>
+    public static void AddRequestAges(StoreTransaction transaction, PgLog log)
     {
-        if (log.ForgottenUnixMs == 0)
+        if (log.LastTrimmedUnixMs == 0)
         {
-            transaction.Add(new RemoveMeta(MetaKeys.Forgotten));
+            transaction.Add(new RemoveMeta(MetaKeys.TrimmedAges));
             return;
         }
 
-        ArrayBufferWriter<byte> buffer = Scratch();
+        ArrayBufferWriter<byte> buffer = GetScratchBuffer();
         var writer = new ByteWriter(buffer);
-        writer.VarInt(log.ForgottenUnixMs); // Older releases read only this field.
+        writer.WriteVarInt(log.LastTrimmedUnixMs); // Older releases read only this field.
         foreach (RequestAge age in log.Ages)
         {
-            writer.VarUInt(age.UpTo);
-            writer.VarInt(age.AgeMs);
+            writer.WriteVarUInt(age.UpTo);
+            writer.WriteVarInt(age.AgeMs);
         }
 
-        transaction.Add(new SetMeta(MetaKeys.Forgotten, buffer.WrittenSpan.ToArray()));
+        transaction.Add(new SetMeta(MetaKeys.TrimmedAges, buffer.WrittenSpan.ToArray()));
     }
 
-    /// <summary>Records what the missing set now says of an object.</summary>
-    public static void AddMissing(StoreTransaction transaction, MissingSet missing, ObjectId id)
+    /// <summary>Stores the current state of an object in the missing set.</summary>
+    public static void AddMissingUpdate(StoreTransaction transaction, MissingSet missing, ObjectId id)
     {
         if (missing.TryGet(id, out MissingItem item))
         {
-            ArrayBufferWriter<byte> buffer = Scratch();
+            ArrayBufferWriter<byte> buffer = GetScratchBuffer();
             PgCodec.Write(new ByteWriter(buffer), item);
-            transaction.Add(new SetMeta(MetaKeys.Missing(id), buffer.WrittenSpan.ToArray()));
+            transaction.Add(new SetMeta(MetaKeys.GetMissingKey(id), buffer.WrittenSpan.ToArray()));
         }
         else
         {
-            transaction.Add(new RemoveMeta(MetaKeys.Missing(id)));
+            transaction.Add(new RemoveMeta(MetaKeys.GetMissingKey(id)));
         }
     }
 
-    /// <summary>Replaces the whole stored log and missing set.</summary>
-    public static void AddWholeLog(StoreTransaction transaction, PgLog log, MissingSet missing)
+    /// <summary>Replaces the entire stored log and missing set.</summary>
+    public static void AddFullLog(StoreTransaction transaction, PgLog log, MissingSet missing)
     {
         transaction.Add(new ClearLog());
-        transaction.Add(new RemoveMetaRange(OldLogKeys.All.From, OldLogKeys.All.To)); // Left by an older release's interrupted split.
+        transaction.Add(new RemoveMetaRange(LegacyLogKeys.All.From, LegacyLogKeys.All.To)); // Left by an older release's interrupted split.
         transaction.Add(new RemoveMetaRange(MetaKeys.AllMissing.From, MetaKeys.AllMissing.To));
-        AddForgotten(transaction, log);
+        AddRequestAges(transaction, log);
         foreach (DupEntry dup in log.ListDups())
         {
             AddDup(transaction, dup);
@@ -140,19 +140,19 @@ internal static class PgStorage
 
         foreach (MissingItem item in missing.Items)
         {
-            AddMissing(transaction, missing, item.Object);
+            AddMissingUpdate(transaction, missing, item.Object);
         }
     }
 
     /// <param name="log">The log after the merge.</param>
-    public static void AddMerge(StoreTransaction transaction, PgLog log, LogMergeOutcome outcome, MissingSet missing)
+    public static void AddLogMergeResult(StoreTransaction transaction, PgLog log, LogMergeResult outcome, MissingSet missing)
     {
         foreach (LogEntry entry in outcome.Divergent)
         {
             transaction.Add(new RemoveLog(entry.Version));
         }
 
-        AddForgotten(transaction, log);
+        AddRequestAges(transaction, log);
         foreach (DupEntry dup in outcome.Dups)
         {
             AddDup(transaction, dup);
@@ -168,15 +168,15 @@ internal static class PgStorage
             transaction.Add(new RemoveObject(id));
         }
 
-        foreach (ObjectId id in outcome.Touched)
+        foreach (ObjectId id in outcome.AffectedObjects)
         {
-            AddMissing(transaction, missing, id);
+            AddMissingUpdate(transaction, missing, id);
         }
     }
 
     public static void AddScrubFindings(StoreTransaction transaction, ScrubFindings findings)
     {
-        ArrayBufferWriter<byte> buffer = Scratch();
+        ArrayBufferWriter<byte> buffer = GetScratchBuffer();
         var writer = new ByteWriter(buffer);
         PgCodec.Write(writer, findings);
         PgCodec.Write(writer, findings.ByOsd); // Older releases ignore this part.
@@ -185,10 +185,10 @@ internal static class PgStorage
 
     public static void AddSplitOrigin(StoreTransaction transaction, uint parentSeed, Epoch splitIn)
     {
-        ArrayBufferWriter<byte> buffer = Scratch();
+        ArrayBufferWriter<byte> buffer = GetScratchBuffer();
         var writer = new ByteWriter(buffer);
-        writer.VarUInt(parentSeed);
-        writer.VarUInt(splitIn.Value);
+        writer.WriteVarUInt(parentSeed);
+        writer.WriteVarUInt(splitIn.Value);
         transaction.Add(new SetMeta(MetaKeys.SplitOrigin, buffer.WrittenSpan.ToArray()));
     }
 
@@ -199,11 +199,11 @@ internal static class PgStorage
             return null;
         }
 
-        return IsSplitCutOff(catalog, pg) ? null : ReadEpoch(bytes);
+        return IsSplitInterrupted(catalog, pg) ? null : ReadEpoch(bytes);
     }
 
     /// <summary>Whether this is a child whose metadata was stored, but whose parent never completed the split.</summary>
-    private static bool IsSplitCutOff(IObjectCatalog catalog, PgId pg)
+    private static bool IsSplitInterrupted(IObjectCatalog catalog, PgId pg)
     {
         if (catalog.GetMeta(pg, MetaKeys.SplitOrigin) is not { } origin)
         {
@@ -211,7 +211,7 @@ internal static class PgStorage
         }
 
         var reader = new ByteReader(origin);
-        var parent = pg with { Seed = reader.VarUInt32() };
+        var parent = pg with { Seed = reader.ReadVarUInt32() };
         Epoch splitIn = PgCodec.ReadEpoch(ref reader);
         return catalog.GetMeta(parent, MetaKeys.Info) is { } info && ReadEpoch(info) < splitIn;
     }
@@ -219,27 +219,28 @@ internal static class PgStorage
     private static Epoch ReadEpoch(byte[] info)
     {
         var reader = new ByteReader(info);
-        RequireFormat(reader.Byte());
+        ValidateFormatVersion(reader.ReadByte());
         return PgCodec.ReadEpoch(ref reader);
     }
 
-    /// <param name="now">The current time. It can be left out when the PG is only inspected.</param>
+    /// <param name="now">The current time. It can be omitted when the PG is only inspected.</param>
     public static StoredPg Read(IObjectCatalog catalog, PgId pg, PgTime now = default)
     {
         byte[]? bytes = catalog.GetMeta(pg, MetaKeys.Info);
         byte[]? fast = catalog.GetMeta(pg, MetaKeys.FastInfo);
         byte[]? intervals = catalog.GetMeta(pg, MetaKeys.PastIntervals);
-        Invariant.Require(bytes is not null && fast is not null && intervals is not null, $"pg {pg} is stored whole");
+        Invariant.Require(
+            bytes is not null && fast is not null && intervals is not null, $"the stored metadata of pg {pg} must be complete");
         var reader = new ByteReader(bytes);
-        RequireFormat(reader.Byte());
+        ValidateFormatVersion(reader.ReadByte());
         Epoch epoch = PgCodec.ReadEpoch(ref reader);
         PgInfo info = PgCodec.ReadInfo(ref reader);
-        uint pgNum = reader.Remaining > 0 ? reader.VarUInt32() : 0;
+        uint pgNum = reader.Remaining > 0 ? reader.ReadVarUInt32() : 0;
         var pastReader = new ByteReader(intervals);
         PastIntervals past = PgCodec.ReadPastIntervals(ref pastReader);
         var fastReader = new ByteReader(fast);
         Eversion head = PgCodec.ReadEversion(ref fastReader);
-        var log = new StoredLog(head, ReadFastInfo(ref fastReader));
+        var log = new StoredLogBuilder(head, ReadFastInfo(ref fastReader));
         ReadLog(catalog, pg, log);
         info = info with
         {
@@ -261,28 +262,28 @@ internal static class PgStorage
             epoch,
             pgNum,
             past,
-            PgLog.From(ReadForgotten(catalog, pg, log.ToSegment()), now),
+            PgLog.From(ReadRequestAges(catalog, pg, log.ToSegment()), now),
             missing,
             ReadScrubFindings(catalog, pg));
     }
 
-    private static LogSegment ReadForgotten(IObjectCatalog catalog, PgId pg, LogSegment log)
+    private static LogSegment ReadRequestAges(IObjectCatalog catalog, PgId pg, LogSegment log)
     {
-        if (catalog.GetMeta(pg, MetaKeys.Forgotten) is not { } bytes)
+        if (catalog.GetMeta(pg, MetaKeys.TrimmedAges) is not { } bytes)
         {
             return log;
         }
 
         var reader = new ByteReader(bytes);
-        long unixMs = reader.VarInt();
+        long unixMs = reader.ReadVarInt();
         List<RequestAge> ages = [];
         while (reader.Remaining > 0)
         {
-            ulong upTo = reader.VarUInt();
-            ages.Add(new RequestAge(upTo, reader.VarInt()));
+            ulong upTo = reader.ReadVarUInt();
+            ages.Add(new RequestAge(upTo, reader.ReadVarInt()));
         }
 
-        return log with { ForgottenUnixMs = unixMs, Ages = ages };
+        return log with { LastTrimmedUnixMs = unixMs, Ages = ages };
     }
 
     private static ScrubFindings ReadScrubFindings(IObjectCatalog catalog, PgId pg)
@@ -294,53 +295,53 @@ internal static class PgStorage
 
         var reader = new ByteReader(bytes);
         ScrubFindings findings = PgCodec.ReadScrubFindings(ref reader);
-        return reader.Remaining == 0 ? findings : findings with { ByOsd = PgCodec.ReadBadCopies(ref reader) };
+        return reader.Remaining == 0 ? findings : findings with { ByOsd = PgCodec.ReadOsdScrubErrors(ref reader) };
     }
 
     /// <summary>
-    /// Builds the transaction that converts a log that older releases stored as metadata keys. Returns null if there is no such log.
+    /// Builds the transaction that converts a log that older releases stored as metadata keys. Returns null if the PG has no such log.
     /// </summary>
-    public static StoreTransaction? ConvertOldLog(IObjectCatalog catalog, PgId pg)
+    public static StoreTransaction? ConvertLegacyLog(IObjectCatalog catalog, PgId pg)
     {
-        IReadOnlyList<KeyValuePair<string, byte[]>> old = catalog.ListMeta(pg, OldLogKeys.All.From, OldLogKeys.All.To);
+        IReadOnlyList<KeyValuePair<string, byte[]>> old = catalog.ListMeta(pg, LegacyLogKeys.All.From, LegacyLogKeys.All.To);
         if (old.Count == 0)
         {
             return null;
         }
 
-        StoreTransaction transaction = new StoreTransaction().Add(new RemoveMetaRange(OldLogKeys.All.From, OldLogKeys.All.To));
+        StoreTransaction transaction = new StoreTransaction().Add(new RemoveMetaRange(LegacyLogKeys.All.From, LegacyLogKeys.All.To));
         foreach (var (key, value) in old)
         {
-            transaction.Add(new SetLog(OldLogKeys.VersionOf(key), value));
+            transaction.Add(new SetLog(LegacyLogKeys.ParseVersion(key), value));
         }
 
         return transaction;
     }
 
-    private static void ReadLog(IObjectCatalog catalog, PgId pg, StoredLog log)
+    private static void ReadLog(IObjectCatalog catalog, PgId pg, StoredLogBuilder log)
     {
-        foreach (byte[] value in catalog.ListMeta(pg, OldLogKeys.All.From, OldLogKeys.All.To).Select(static e => e.Value)
+        foreach (byte[] value in catalog.ListMeta(pg, LegacyLogKeys.All.From, LegacyLogKeys.All.To).Select(static e => e.Value)
             .Concat(catalog.ListLog(pg).Select(static e => e.Value)))
         {
             var reader = new ByteReader(value);
-            switch (reader.Byte())
+            switch (reader.ReadByte())
             {
                 case DupTag when PgCodec.ReadStoredDup(ref reader) is var dup:
-                    if (!AgeInDup.Is(dup)) // An older release stored such an age as if it were a request.
+                    if (!RequestAgeEncoding.IsEncodedAge(dup)) // An older release stored such an age as if it were a request.
                     {
                         log.Add(dup);
                     }
 
                     break;
                 case EntryTag:
-                    log.Add(EntryDetails.ReadInto(PgCodec.ReadLogEntry(ref reader), ref reader));
+                    log.Add(LogEntryExtensionCodec.ReadExtensions(PgCodec.ReadLogEntry(ref reader), ref reader));
                     break;
                 case WrittenTag:
                     FastInfo info = ReadFastInfo(ref reader);
-                    log.AddWritten(EntryDetails.ReadInto(PgCodec.ReadLogEntry(ref reader), ref reader), info);
+                    log.AddWriteEntry(LogEntryExtensionCodec.ReadExtensions(PgCodec.ReadLogEntry(ref reader), ref reader), info);
                     break;
                 case var tag:
-                    throw new MalformedDataException($"pg {pg} has a log entry of kind {tag}");
+                    throw new MalformedDataException($"pg {pg} has a log entry of unknown type {tag}");
             }
         }
     }
@@ -348,27 +349,27 @@ internal static class PgStorage
     private static void Write(ByteWriter writer, in FastInfo info)
     {
         PgCodec.Write(writer, info.Tail);
-        writer.VarInt(info.ObjectCount);
-        writer.VarInt(info.Bytes);
+        writer.WriteVarInt(info.ObjectCount);
+        writer.WriteVarInt(info.Bytes);
     }
 
     private static FastInfo ReadFastInfo(ref ByteReader reader)
     {
         Eversion tail = PgCodec.ReadEversion(ref reader);
-        return new FastInfo(tail, reader.VarInt(), reader.VarInt());
+        return new FastInfo(tail, reader.ReadVarInt(), reader.ReadVarInt());
     }
 
-    private static void RequireFormat(byte version)
+    private static void ValidateFormatVersion(byte version)
     {
         if (version != FormatVersion)
         {
-            throw new MalformedDataException($"PG info of version {version}; this program reads version {FormatVersion}");
+            throw new MalformedDataException($"unsupported PG info version {version}; this release supports version {FormatVersion}");
         }
     }
 
-    private static ArrayBufferWriter<byte> Scratch()
+    private static ArrayBufferWriter<byte> GetScratchBuffer()
     {
-        ArrayBufferWriter<byte> scratch = _scratch ??= new ArrayBufferWriter<byte>(512);
+        ArrayBufferWriter<byte> scratch = Scratch ??= new ArrayBufferWriter<byte>(512);
         scratch.ResetWrittenCount();
         return scratch;
     }

@@ -1,14 +1,14 @@
 using Cairn.Maps;
 using Cairn.Objects.Operations;
-using Cairn.Pg.Gates;
+using Cairn.Pg.Locking;
 using Cairn.Pg.Log;
 using Cairn.Pg.Messages;
 
 namespace Cairn.Pg.Writes;
 
 /// <summary>A write that is not yet durable on every replica.</summary>
-/// <param name="message">What most copies got.</param>
-/// <param name="others">Who got another share of it, and which.</param>
+/// <param name="message">The message that most replicas were sent.</param>
+/// <param name="others">The replicas that were sent a different message, and that message.</param>
 internal sealed class InFlightWrite(RepOp message, List<(OsdId Copy, RepOp Share)>? others, long submittedAtMs)
 {
     public LogEntry Entry { get; } = message.Entry;
@@ -17,7 +17,8 @@ internal sealed class InFlightWrite(RepOp message, List<(OsdId Copy, RepOp Share
     public long SubmittedAtMs { get; } = submittedAtMs;
 
     /// <summary>
-    /// Who is answered once it is committed: the client that asked, those that asked again, and those who saw its effect.
+    /// The replies to send once the write is committed: to the original request, to its resends, and to operations that observed its
+    /// effect.
     /// </summary>
     public List<(long ConnectionToken, OsdOpReply Reply)> Replies { get; } = new(1);
 
@@ -25,16 +26,16 @@ internal sealed class InFlightWrite(RepOp message, List<(OsdId Copy, RepOp Share
     public List<WaitingOp> Ops { get; } = new(1);
 
     /// <summary>Runs when the write is committed. Only internal writes use it.</summary>
-    public Action? Then { get; set; }
+    public Action? OnCommitted { get; set; }
 
-    /// <summary>The message that a copy was sent, for resending.</summary>
-    public RepOp ShareOf(OsdId copy)
+    /// <summary>Returns the message that a replica was sent, for resending.</summary>
+    public RepOp GetRepOpForPeer(OsdId peer)
     {
-        foreach ((OsdId other, RepOp share) in others ?? [])
+        foreach ((OsdId other, RepOp repOp) in others ?? [])
         {
-            if (other == copy)
+            if (other == peer)
             {
-                return share;
+                return repOp;
             }
         }
 

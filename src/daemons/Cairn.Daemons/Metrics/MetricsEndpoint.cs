@@ -13,75 +13,76 @@ namespace Cairn.Daemons.Metrics;
 
 /// <summary>
 /// Serves metrics over plain HTTP without authentication, as Prometheus expects. It has its own server, because the daemon must keep
-/// running if this one can't listen. In that case it logs why, and retries.
+/// running if this one cannot listen. In that case it logs the reason and retries.
 /// </summary>
-/// <param name="host">The host by which others reach this daemon.</param>
-/// <param name="wanted">Returns where to listen, or null for nowhere. The answer may change at any time.</param>
+/// <param name="host">The host name or address at which others reach this daemon.</param>
+/// <param name="getAddress">Returns the address to listen on, or null to disable the endpoint. The result may change at any time.</param>
 /// <param name="pages">The pages by path, such as <c>/metrics</c>.</param>
 public sealed class MetricsEndpoint(
     string host,
-    Func<HostPort?> wanted,
+    Func<HostPort?> getAddress,
     IReadOnlyDictionary<string, Func<CancellationToken, Task<MetricsReply>>> pages,
     TimeProvider time,
     ILogger logger)
 {
-    private const int ConnectionsMax = 64;
+    private const int MaxConnections = 64;
 
-    private static readonly TimeSpan Round = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(2);
 
-    /// <summary>A client that is still reading after this time can ask again.</summary>
+    /// <summary>A client that is still reading after this time can retry.</summary>
     private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(1);
 
-    private readonly Dictionary<string, KeptReply> _pages =
-        pages.ToDictionary(static p => p.Key, p => new KeptReply(p.Value, time), StringComparer.Ordinal);
+    private readonly Dictionary<string, MetricsCache> _pages =
+        pages.ToDictionary(static p => p.Key, p => new MetricsCache(p.Value, time), StringComparer.Ordinal);
     private CancellationToken _stopping;
     private WebApplication? _server;
 
-    /// <summary>HOST:PORT where Prometheus finds it; empty: nowhere.</summary>
+    /// <summary>The HOST:PORT for Prometheus to scrape, or an empty string if the endpoint is not listening.</summary>
     public string Address { get; private set; } = "";
 
-    /// <summary>Why it does not listen, though it should; empty: it does.</summary>
+    /// <summary>The reason why the endpoint cannot listen, or an empty string if there is no problem.</summary>
     public string Problem { get; private set; } = "";
 
-    /// <summary>Where a daemon is to serve metrics, by <c>metrics</c> and <c>metrics_addr</c>.</summary>
-    /// <param name="grpc">Where it serves gRPC.</param>
-    /// <param name="port">Its port for metrics, unless the configuration has another.</param>
-    public static HostPort? AddressOf(CairnConfig config, HostPort grpc, int port) =>
-        !config.GetFlag("metrics") ? null
+    /// <summary>Returns the address on which a daemon should serve metrics, according to <c>metrics</c> and <c>metrics_addr</c>.</summary>
+    /// <param name="grpc">The daemon's gRPC address.</param>
+    /// <param name="port">The daemon's default metrics port.</param>
+    public static HostPort? GetConfiguredAddress(CairnConfig config, HostPort grpc, int port) =>
+        !config.GetBool("metrics") ? null
         : config.IsSet("metrics_addr") ? config.GetAddress("metrics_addr")
-        : DefaultOf(grpc, port);
+        : GetDefaultAddress(grpc, port);
 
     /// <summary>
-    /// The default address. On loopback it uses any free port, because all daemons share that address, maybe even with other clusters.
+    /// Returns the default address. On loopback it uses any free port, because all daemons share that address, possibly with other
+    /// clusters.
     /// </summary>
-    public static HostPort DefaultOf(HostPort grpc, int port)
+    public static HostPort GetDefaultAddress(HostPort grpc, int port)
     {
         bool isLoopback = grpc.Host == "localhost" || (IPAddress.TryParse(grpc.Host, out IPAddress? ip) && IPAddress.IsLoopback(ip));
         return grpc with { Port = isLoopback || port > ushort.MaxValue ? 0 : port };
     }
 
-    /// <summary>Replaces a wildcard address, which nobody can connect to, with the host.</summary>
-    public static HostPort SeenFromOutside(HostPort bound, string host) =>
+    /// <summary>Replaces a wildcard address, which cannot be connected to, with the host.</summary>
+    public static HostPort GetAdvertisedAddress(HostPort bound, string host) =>
         IPAddress.TryParse(bound.Host, out IPAddress? ip) && (ip.Equals(IPAddress.Any) || ip.Equals(IPAddress.IPv6Any))
             ? bound with { Host = host }
             : bound;
 
-    /// <summary>Listens at the wanted address until it is told to stop.</summary>
+    /// <summary>Listens on the configured address until canceled.</summary>
     public async Task RunAsync(CancellationToken stop)
     {
         _stopping = stop;
-        HostPort? at = null;
-        using PeriodicTimer timer = new(Round, time);
+        HostPort? current = null;
+        using PeriodicTimer timer = new(PollInterval, time);
         try
         {
             do
             {
-                HostPort? next = wanted();
-                if (next != at || (next is not null && _server is null))
+                HostPort? next = getAddress();
+                if (next != current || (next is not null && _server is null))
                 {
                     await CloseAsync();
-                    Problem = next is { } address ? await TryListenAsync(address, stop) : "";
-                    at = next;
+                    Problem = next is { } address ? await StartListeningAsync(address, stop) : "";
+                    current = next;
                 }
             }
             while (await timer.WaitForNextTickAsync(stop));
@@ -92,24 +93,24 @@ public sealed class MetricsEndpoint(
         }
     }
 
-    /// <returns>Why it can't listen, or an empty string if it does.</returns>
-    private async Task<string> TryListenAsync(HostPort address, CancellationToken stop)
+    /// <returns>The reason why it cannot listen, or an empty string on success.</returns>
+    private async Task<string> StartListeningAsync(HostPort address, CancellationToken stop)
     {
         try
         {
-            _server = Build(await address.ResolveAsync(stop));
+            _server = BuildServer(await address.ResolveAsync(stop));
             await _server.StartAsync(stop);
-            Address = SeenFromOutside(_server.BoundAddress(), host).ToString();
-            logger.Listens(Address);
+            Address = GetAdvertisedAddress(_server.GetBoundAddress(), host).ToString();
+            logger.Listening(Address);
             return "";
         }
         catch (Exception e) when (e is IOException or SocketException)
         {
             await CloseAsync();
-            string problem = $"can't listen at {address}: {(e.InnerException ?? e).Message}";
+            string problem = $"cannot listen on {address}: {(e.InnerException ?? e).Message}";
             if (problem != Problem)
             {
-                logger.CanNotListen(problem);
+                logger.ListenFailed(problem);
             }
 
             return problem;
@@ -122,35 +123,35 @@ public sealed class MetricsEndpoint(
         {
             _server = null;
             Address = "";
-            using CancellationTokenSource limit = new(StopTimeout, time);
-            await server.StopAsync(limit.Token);
+            using CancellationTokenSource timeout = new(StopTimeout, time);
+            await server.StopAsync(timeout.Token);
             await server.DisposeAsync();
         }
     }
 
-    private WebApplication Build(IPEndPoint address)
+    private WebApplication BuildServer(IPEndPoint address)
     {
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions { ApplicationName = "cairn" });
         builder.WebHost.UseKestrelCore();
         builder.WebHost.ConfigureKestrel(kestrel =>
         {
             kestrel.AddServerHeader = false;
-            kestrel.Limits.MaxConcurrentConnections = ConnectionsMax;
+            kestrel.Limits.MaxConcurrentConnections = MaxConnections;
             kestrel.Limits.MaxRequestBodySize = 0;
             kestrel.Listen(address, static listen => listen.Protocols = HttpProtocols.Http1);
         });
-        builder.Services.AddSingleton<IHostLifetime, OthersLifetime>();
+        builder.Services.AddSingleton<IHostLifetime, NoopHostLifetime>();
         WebApplication server = builder.Build();
-        server.Run(AnswerAsync);
+        server.Run(HandleRequestAsync);
         return server;
     }
 
-    private async Task AnswerAsync(HttpContext context)
+    private async Task HandleRequestAsync(HttpContext context)
     {
         MetricsReply reply = !HttpMethods.IsGet(context.Request.Method)
-            ? MetricsReply.Refuse(StatusCodes.Status405MethodNotAllowed, "there is only GET here")
-            : _pages.TryGetValue(context.Request.Path.Value ?? "", out KeptReply? page) ? await page.GetAsync(_stopping)
-            : MetricsReply.Refuse(StatusCodes.Status404NotFound, $"there is only {string.Join(" and ", _pages.Keys)} here");
+            ? MetricsReply.FromError(StatusCodes.Status405MethodNotAllowed, "method not allowed; use GET")
+            : _pages.TryGetValue(context.Request.Path.Value ?? "", out MetricsCache? page) ? await page.GetAsync(_stopping)
+            : MetricsReply.FromError(StatusCodes.Status404NotFound, $"not found; available paths: {string.Join(" and ", _pages.Keys)}");
         context.Response.StatusCode = reply.Status;
         context.Response.ContentType = reply.ContentType;
         context.Response.ContentLength = reply.Body.Length;
@@ -158,7 +159,7 @@ public sealed class MetricsEndpoint(
     }
 
     /// <summary>Ignores signals. The daemon handles them, and stops this server itself.</summary>
-    private sealed class OthersLifetime : IHostLifetime
+    private sealed class NoopHostLifetime : IHostLifetime
     {
         public Task WaitForStartAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 

@@ -2,12 +2,12 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Daemons.Metrics;
 
-/// <summary>Events 1900 to 1909.</summary>
+/// <summary>Log messages for the metrics endpoint (event IDs 1900 to 1909).</summary>
 internal static partial class MetricsLog
 {
-    [LoggerMessage(1900, LogLevel.Information, "metrics at http://{Address}/metrics")]
-    public static partial void Listens(this ILogger logger, string address);
+    [LoggerMessage(1900, LogLevel.Information, "serving metrics at http://{Address}/metrics")]
+    public static partial void Listening(this ILogger logger, string address);
 
-    [LoggerMessage(1901, LogLevel.Warning, "no metrics for Prometheus: {Problem}; trying again")]
-    public static partial void CanNotListen(this ILogger logger, string problem);
+    [LoggerMessage(1901, LogLevel.Warning, "Prometheus metrics are unavailable: {Problem}; retrying")]
+    public static partial void ListenFailed(this ILogger logger, string problem);
 }

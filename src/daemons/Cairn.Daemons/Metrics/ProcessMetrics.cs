@@ -5,19 +5,19 @@ using Cairn.Metrics;
 
 namespace Cairn.Daemons.Metrics;
 
-/// <summary>The process metrics of every daemon, under the names that Prometheus' own libraries use.</summary>
+/// <summary>The process metrics of every daemon, with the names used by the Prometheus client libraries.</summary>
 public static class ProcessMetrics
 {
     /// <param name="daemon">The daemon's name, such as "osd.3".</param>
     public static void AddTo(MetricPage page, string daemon)
     {
         using Process self = Process.GetCurrentProcess();
-        ProcessUsage usage = ProcessUsages.Now();
-        page.Gauge("cairn_daemon_info", "Which daemon this is, and its version.")
-            .Add(1, ("ceph_daemon", daemon), ("version", ProgramVersion.Text));
-        page.Gauge("process_start_time_seconds", "When the process started, in Unix time.")
+        ProcessUsage usage = ProcessUsageSampler.Sample();
+        page.AddGauge("cairn_daemon_info", "Name and version of the daemon.")
+            .Add(1, ("ceph_daemon", daemon), ("version", ReleaseVersion.Text));
+        page.AddGauge("process_start_time_seconds", "Start time of the process since the Unix epoch, in seconds.")
             .Add(new DateTimeOffset(self.StartTime).ToUnixTimeMilliseconds() / 1000.0);
-        page.Counter("process_cpu_seconds_total", "Processor time that the process has used.").Add(usage.CpuUs / 1e6);
-        page.Gauge("process_resident_memory_bytes", "Memory that the process has.").Add(usage.MemoryBytes);
+        page.AddCounter("process_cpu_seconds_total", "Total user and system CPU time spent, in seconds.").Add(usage.CpuUs / 1e6);
+        page.AddGauge("process_resident_memory_bytes", "Resident memory size, in bytes.").Add(usage.MemoryBytes);
     }
 }

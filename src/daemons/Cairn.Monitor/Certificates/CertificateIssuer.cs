@@ -20,169 +20,174 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace Cairn.Monitor.Certificates;
 
 /// <summary>
-/// Issues certificates, if this monitor can read the CA's key. The key is a file of its host, and is no part of what the monitors share:
-/// so it is in no backup of theirs, and never crosses the network. The file is read for each certificate, so it may come and go.
+/// Issues certificates, if this monitor can read the CA's key. The key is a local file and is not part of the replicated state, so it is
+/// never included in monitor backups or sent over the network. The file is read for each certificate, so it can be added or removed at any
+/// time.
 /// </summary>
 internal sealed class CertificateIssuer(
-    CairnConfig config, MonitorSettings settings, EntityIdentity identity, StateFeed feed, MemberDirectory members, TimeProvider time)
+    CairnConfig config, MonitorSettings settings, EntityIdentity identity, StateFeed feed, MonitorMembership members, TimeProvider time)
     : CertificateService.CertificateServiceBase
 {
     private const string CurveOid = "1.2.840.10045.3.1.7";
 
-    /// <summary>If a monitor needs longer than this to catch up, it leaves the token to another one.</summary>
-    private static readonly TimeSpan MapPatience = TimeSpan.FromSeconds(2);
+    /// <summary>If a monitor needs longer than this to catch up, it leaves the token to another monitor.</summary>
+    private static readonly TimeSpan MapTimeout = TimeSpan.FromSeconds(2);
 
     public override Task<CertificateReply> Renew(RenewRequest request, ServerCallContext context)
     {
-        using X509Certificate2 old = Parse("certificate", () => X509CertificateLoader.LoadCertificate(request.Certificate.Span));
-        if (!identity.Authorities.HaveIssued(old, atAnyTime: true, out _) || !Credential.TryRead(old, out Credential holder))
+        using X509Certificate2 old = ParseRequestField(
+            "certificate", () => X509CertificateLoader.LoadCertificate(request.Certificate.Span));
+        if (!identity.TrustedCas.IsIssuerOf(old, ignoreValidityPeriod: true, out _) || !Credential.TryRead(old, out Credential holder))
         {
-            throw Denied(ErrorCode.CertificateUntrusted, "the certificate is not one of this cluster's CA");
+            throw CreateDeniedException(ErrorCode.CertificateUntrusted, "the certificate was not issued by this cluster's CA");
         }
 
-        if (holder.RevocationIn(feed.State.Map) is { } revocation)
+        if (holder.GetRevocationReason(feed.State.Map) is { } revocation)
         {
-            throw Denied(ErrorCode.CertificateRejected, revocation);
+            throw CreateDeniedException(ErrorCode.CertificateRejected, revocation);
         }
 
-        // The new certificate has the same generation, so it does no harm if this monitor has not heard of a revocation yet. But a
-        // generation that was never issued was forged with an old CA's key, and no revocation would cover it.
-        if (holder.Generation > (feed.State.Map?.GenerationFor(holder.Name.ToString()) ?? 0))
+        // The new certificate has the same generation, so it is harmless if this monitor has not seen a revocation yet. However, a
+        // generation that was never issued must have been forged with an old CA's key, and no revocation would cover it.
+        if (holder.Generation > (feed.State.Map?.GetNextCertGeneration(holder.Name.ToString()) ?? 0))
         {
-            throw Failure(StatusCode.Unavailable, $"mon.{settings.Name} knows nothing of generation {holder.Generation} of {holder.Name}");
+            throw CreateRpcException(StatusCode.Unavailable,
+                $"mon.{settings.Name} has no record of certificate generation {holder.Generation} for {holder.Name}");
         }
 
-        (ClusterCa ca, Authorities authorities) = OpenForCall();
+        (ClusterCa ca, TrustedCas trustedCas) = OpenCaForRequest();
         using (ca)
         {
-            return Task.FromResult(Reply(ca.SignAgain(old, time), authorities));
+            return Task.FromResult(CreateReply(ca.Reissue(old, time), trustedCas));
         }
     }
 
     public override async Task<CertificateReply> Redeem(RedeemRequest request, ServerCallContext context)
     {
-        Claim claim = Parse("token", () => Claim.Parser.ParseFrom(request.Claim));
-        PublicKey key = Parse("key", () => ReadKey(request.PublicKey));
-        // Before the token is used up.
-        (ClusterCa ca, Authorities authorities) = OpenForCall();
+        Claim claim = ParseRequestField("token", () => Claim.Parser.ParseFrom(request.Claim));
+        PublicKey key = ParseRequestField("key", () => ParsePublicKey(request.PublicKey));
+        // Open the CA before the token is consumed.
+        (ClusterCa ca, TrustedCas trustedCas) = OpenCaForRequest();
         using (ca)
         {
-            CommandResult result = await UseUpAsync(request, claim, context.CancellationToken);
-            // A client may have used this id for another command. Only the answer to a token names an entity.
-            if (result.Status != CommandStatus.Ok || result.Redeemed != claim.Entity
+            CommandResult result = await RedeemTokenAsync(request, claim, context.CancellationToken);
+            // A client may have used this ID for another command. Only the result of redeeming a token names an entity.
+            if (result.Status != CommandStatus.Ok || result.RedeemedEntity != claim.Entity
                 || !EntityName.TryParse(claim.Entity, out EntityName name))
             {
-                throw Denied(ErrorCode.TokenInvalid, result.Status == CommandStatus.Ok ? "the token is not known" : result.Message);
+                throw CreateDeniedException(ErrorCode.TokenInvalid, result.Status == CommandStatus.Ok ? "unknown token" : result.Message);
             }
 
-            return Reply(ca.Sign(new Credential(name, result.Generation), key, claim.Hosts, time), authorities);
+            return CreateReply(ca.Sign(new Credential(name, result.Generation), key, claim.Hosts, time), trustedCas);
         }
     }
 
-    /// <summary>Renews this monitor's own certificate. It signs it itself if it can, since no other monitor may be up.</summary>
+    /// <summary>
+    /// Renews this monitor's own certificate. It signs the certificate locally if it can, because no other monitor may be up.
+    /// </summary>
     /// <exception cref="MonitorException">Neither this monitor nor another could renew it.</exception>
-    public async Task RenewOwnAsync(CancellationToken cancellationToken)
+    public async Task RenewOwnCertificateAsync(CancellationToken cancellationToken)
     {
         try
         {
-            (ClusterCa ca, Authorities authorities) = Open();
+            (ClusterCa ca, TrustedCas trustedCas) = OpenCa();
             using (ca)
             {
-                identity.Take(ca.SignAgain(identity.Certificate, time), authorities);
+                identity.Update(ca.Reissue(identity.Certificate, time), trustedCas);
             }
         }
         catch (IdentityException)
         {
-            await CertificateDesk.RenewAsync(identity, members.Advisers.Select(static m => m.Address), cancellationToken);
+            await CertificateClient.RenewAsync(identity, members.KnownPeers.Select(static m => m.Address), cancellationToken);
         }
     }
 
-    /// <summary>Returns the reason why the cluster must not use these CAs, or null if it may.</summary>
-    public static string? ObjectionTo(Maps.Wire.AuthorityList wanted, EntityIdentity own)
+    /// <summary>Returns the reason why the cluster must not use these CAs, or null if they are acceptable.</summary>
+    public static string? ValidateTrustedCas(Maps.Wire.TrustedCaList requested, EntityIdentity own)
     {
         try
         {
-            return Authorities.Of(wanted).HaveIssued(own.Certificate, atAnyTime: false, out _)
+            return TrustedCas.From(requested).IsIssuerOf(own.Certificate, ignoreValidityPeriod: false, out _)
                 ? null
-                : $"nobody would trust {own.Name} any more, whose certificate is of '{own.Certificate.Issuer}'";
+                : $"{own.Name} would no longer be trusted, because its certificate was issued by '{own.Certificate.Issuer}'";
         }
         catch (CryptographicException e)
         {
-            return $"that is no CA's certificate: {e.Message}";
+            return $"invalid CA certificate: {e.Message}";
         }
     }
 
-    private async Task<CommandResult> UseUpAsync(RedeemRequest request, Claim claim, CancellationToken cancellationToken)
+    private async Task<CommandResult> RedeemTokenAsync(RedeemRequest request, Claim claim, CancellationToken cancellationToken)
     {
-        using TimeoutSource patience = new(MapPatience, time, cancellationToken);
+        using TimeoutSource timeout = new(MapTimeout, time, cancellationToken);
         try
         {
-            MonitorState state = await feed.WaitForAsync(new Epoch(Math.Max(request.Epoch, 1)), patience.Token);
+            MonitorState state = await feed.WaitForEpochAsync(new Epoch(Math.Max(request.Epoch, 1)), timeout.Token);
             ByteString hash = ByteString.CopyFrom(SHA256.HashData(request.Claim.Span));
-            // The same token with the same key is the same command, so a caller whose answer was lost gets it again.
+            // The same token with the same key is the same command, so a caller whose reply was lost gets the same result again.
             ByteString id = ByteString.CopyFrom(SHA256.HashData([.. hash.Span, .. request.PublicKey.Span]), 0, 16);
-            if (state.Commands.Find(WireGuid.Read(id)) is { } known)
+            if (state.Commands.Find(WireGuid.Read(id)) is { } cachedResult)
             {
-                return known;
+                return cachedResult;
             }
 
-            // Strangers must not be able to fill the log.
-            if (!state.Map!.Keys.Invitations.Any(i => i.TokenHash == hash && i.Entity == claim.Entity && i.Hosts.Equals(claim.Hosts)))
+            // Unauthenticated peers must not be able to fill the log.
+            if (!state.Map!.Revocations.JoinTokens.Any(i => i.TokenHash == hash && i.Entity == claim.Entity && i.Hosts.Equals(claim.Hosts)))
             {
-                throw Denied(
+                throw CreateDeniedException(
                     ErrorCode.TokenInvalid,
-                    "the token was used already, has ended, or was taken back: 'cairn auth token' makes another");
+                    "the token has already been used, has expired, or was revoked; create a new one with 'cairn auth token'");
             }
 
             await using MonitorSession session = new(
                 [.. members.Members.Select(static m => m.Address)], identity, settings.Fsid, settings.ClientTimeout, NullLogger.Instance);
-            AuthRedeem redeem = new() { TokenHash = hash, Entity = claim.Entity, Hosts = { claim.Hosts } };
-            return await session.SubmitAsync(new Command { Id = id, AuthRedeem = redeem }, cancellationToken);
+            AuthRedeemToken redeem = new() { TokenHash = hash, Entity = claim.Entity, Hosts = { claim.Hosts } };
+            return await session.SubmitCommandAsync(new Command { Id = id, AuthRedeemToken = redeem }, cancellationToken);
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {
-            throw Failure(StatusCode.Unavailable, $"mon.{settings.Name} does not have the map yet that knows the token");
+            throw CreateRpcException(StatusCode.Unavailable, $"mon.{settings.Name} has not yet received the map that contains the token");
         }
         catch (MonitorException e)
         {
-            throw Failure(StatusCode.Unavailable, e.Message);
+            throw CreateRpcException(StatusCode.Unavailable, e.Message);
         }
     }
 
-    /// <exception cref="IdentityException">This monitor does not have the key of the CA that issues certificates now.</exception>
-    private (ClusterCa Ca, Authorities Authorities) Open()
+    /// <exception cref="IdentityException">This monitor does not have the key of the current CA.</exception>
+    private (ClusterCa Ca, TrustedCas TrustedCas) OpenCa()
     {
-        // 'cairn auth renew-ca' may have given the file a certificate that lasts longer.
-        Authorities authorities = identity.Authorities.Merge(Authorities.Read(config.TlsDirectory));
-        return (ClusterCa.Open(config.TlsDirectory, authorities.Current), authorities);
+        // 'cairn auth renew-ca' may have updated the file with a certificate that expires later.
+        TrustedCas trustedCas = identity.TrustedCas.Merge(TrustedCas.Read(config.TlsDirectory));
+        return (ClusterCa.Open(config.TlsDirectory, trustedCas.Current), trustedCas);
     }
 
-    private (ClusterCa Ca, Authorities Authorities) OpenForCall()
+    private (ClusterCa Ca, TrustedCas TrustedCas) OpenCaForRequest()
     {
         try
         {
-            return Open();
+            return OpenCa();
         }
         catch (IdentityException)
         {
-            // Strangers are told no paths.
-            throw Failure(
+            // Do not reveal paths to unauthenticated peers.
+            throw CreateRpcException(
                 StatusCode.Unavailable,
-                $"mon.{settings.Name} can't read the key of the CA that issues now: put the newest ca.key into its host's tls, "
-                + $"and run 'cairn-bootstrap-mon --id {settings.Name}' there");
+                $"mon.{settings.Name} cannot read the key of the current CA; copy the latest ca.key to the TLS directory of its host and "
+                + $"run 'cairn-bootstrap-mon --id {settings.Name}' there");
         }
     }
 
-    private static PublicKey ReadKey(ByteString encoded)
+    private static PublicKey ParsePublicKey(ByteString encoded)
     {
         using ECDsa key = ECDsa.Create();
         key.ImportSubjectPublicKeyInfo(encoded.Span, out _);
         return key.ExportParameters(includePrivateParameters: false).Curve is { IsNamed: true, Oid.Value: CurveOid }
             ? new PublicKey(key)
-            : throw new CryptographicException("it is no ECDSA P-256 key");
+            : throw new CryptographicException("not an ECDSA P-256 key");
     }
 
-    private static T Parse<T>(string what, Func<T> parse)
+    private static T ParseRequestField<T>(string what, Func<T> parse)
     {
         try
         {
@@ -190,25 +195,25 @@ internal sealed class CertificateIssuer(
         }
         catch (Exception e) when (e is CryptographicException or InvalidProtocolBufferException or PlatformNotSupportedException)
         {
-            throw Failure(StatusCode.InvalidArgument, $"the {what} can't be read: {e.Message}");
+            throw CreateRpcException(StatusCode.InvalidArgument, $"cannot parse the {what}: {e.Message}");
         }
     }
 
-    private static CertificateReply Reply(X509Certificate2 certificate, Authorities authorities)
+    private static CertificateReply CreateReply(X509Certificate2 certificate, TrustedCas trustedCas)
     {
         using (certificate)
         {
             return new CertificateReply
             {
                 Certificate = ByteString.CopyFrom(certificate.RawData),
-                AuthoritiesVersion = authorities.Version,
-                Authorities = { authorities.Encode() },
+                TrustedCasVersion = trustedCas.Version,
+                TrustedCas = { trustedCas.Encode() },
             };
         }
     }
 
-    private static RpcException Failure(StatusCode code, string message) => new(new Status(code, message));
+    private static RpcException CreateRpcException(StatusCode code, string message) => new(new Status(code, message));
 
-    private static RpcException Denied(ErrorCode code, string message) =>
+    private static RpcException CreateDeniedException(ErrorCode code, string message) =>
         new(new Status(StatusCode.PermissionDenied, message), code.ToTrailers());
 }

@@ -6,13 +6,13 @@ namespace Cairn.Monitor.Feeds;
 /// <summary>Publishes events to all watchers, and keeps the most recent ones for watchers that join later.</summary>
 internal sealed class EventFeed
 {
-    private const int KeptMax = 1000;
+    private const int MaxRetained = 1000;
 
-    // A watcher that falls this far behind misses the oldest events, so that it can't hold the monitor up.
-    private const int QueuedMax = 1000;
+    // A watcher that falls this far behind misses the oldest events, so that it cannot block the monitor.
+    private const int MaxQueued = 1000;
 
     private readonly Lock _gate = new();
-    private readonly Queue<ClusterEvent> _kept = [];
+    private readonly Queue<ClusterEvent> _recent = [];
     private readonly List<Channel<ClusterEvent>> _watchers = [];
 
     public bool IsWatched
@@ -30,10 +30,10 @@ internal sealed class EventFeed
     {
         lock (_gate)
         {
-            _kept.Enqueue(item);
-            if (_kept.Count > KeptMax)
+            _recent.Enqueue(item);
+            if (_recent.Count > MaxRetained)
             {
-                _kept.Dequeue();
+                _recent.Dequeue();
             }
 
             foreach (Channel<ClusterEvent> watcher in _watchers)
@@ -43,14 +43,14 @@ internal sealed class EventFeed
         }
     }
 
-    /// <summary>Returns a channel with past events, and then new ones. Unsubscribe when done.</summary>
-    public Channel<ClusterEvent> Subscribe(int past)
+    /// <summary>Returns a channel that delivers recent events and then new ones. The caller must unsubscribe when done.</summary>
+    public Channel<ClusterEvent> Subscribe(int replayCount)
     {
         Channel<ClusterEvent> watcher = Channel.CreateBounded<ClusterEvent>(
-            new BoundedChannelOptions(QueuedMax + KeptMax) { FullMode = BoundedChannelFullMode.DropOldest, SingleReader = true });
+            new BoundedChannelOptions(MaxQueued + MaxRetained) { FullMode = BoundedChannelFullMode.DropOldest, SingleReader = true });
         lock (_gate)
         {
-            foreach (ClusterEvent item in _kept.Skip(_kept.Count - Math.Min(past, _kept.Count)))
+            foreach (ClusterEvent item in _recent.Skip(_recent.Count - Math.Min(replayCount, _recent.Count)))
             {
                 watcher.Writer.TryWrite(item);
             }

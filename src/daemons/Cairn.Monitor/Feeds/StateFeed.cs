@@ -3,12 +3,12 @@ using Cairn.Monitor.State;
 
 namespace Cairn.Monitor.Feeds;
 
-/// <summary>Holds the newest state that this monitor has applied, and wakes those who wait for the next epoch.</summary>
+/// <summary>Holds the latest state that this monitor has applied, and wakes the tasks that wait for the next epoch.</summary>
 internal sealed class StateFeed
 {
     private readonly Lock _gate = new();
     private MonitorState _state = MonitorState.Empty;
-    private TaskCompletionSource _next = NewBell();
+    private TaskCompletionSource _next = CreateSignal();
 
     // The encoded map is cached for new subscribers, because it changes only once per epoch.
     private (Epoch Epoch, byte[] Bytes) _full;
@@ -17,7 +17,7 @@ internal sealed class StateFeed
 
     public void Publish(MonitorState state)
     {
-        TaskCompletionSource ring;
+        TaskCompletionSource signal;
         lock (_gate)
         {
             bool newEpoch = state.Epoch != _state.Epoch;
@@ -27,15 +27,15 @@ internal sealed class StateFeed
                 return;
             }
 
-            ring = _next;
-            _next = NewBell();
+            signal = _next;
+            _next = CreateSignal();
         }
 
-        ring.TrySetResult();
+        signal.TrySetResult();
     }
 
     /// <summary>Waits until the state has at least this epoch, and returns it.</summary>
-    public async ValueTask<MonitorState> WaitForAsync(Epoch epoch, CancellationToken cancellationToken)
+    public async ValueTask<MonitorState> WaitForEpochAsync(Epoch epoch, CancellationToken cancellationToken)
     {
         while (true)
         {
@@ -54,8 +54,8 @@ internal sealed class StateFeed
         }
     }
 
-    /// <summary>The canonical encoding of a state's map.</summary>
-    public ReadOnlyMemory<byte> FullOf(OsdMap map)
+    /// <summary>Returns the canonical encoding of a map.</summary>
+    public ReadOnlyMemory<byte> GetEncodedMap(OsdMap map)
     {
         lock (_gate)
         {
@@ -68,5 +68,5 @@ internal sealed class StateFeed
         }
     }
 
-    private static TaskCompletionSource NewBell() => new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private static TaskCompletionSource CreateSignal() => new(TaskCreationOptions.RunContinuationsAsynchronously);
 }

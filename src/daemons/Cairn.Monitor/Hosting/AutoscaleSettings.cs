@@ -1,18 +1,18 @@
 using Cairn.Configuration;
-using Cairn.Monitor.State.Splitting;
+using Cairn.Monitor.State.Autoscaling;
 
 namespace Cairn.Monitor.Hosting;
 
-/// <summary>The autoscaler's options, and how often it looks.</summary>
+/// <summary>The autoscaler's options and its evaluation interval.</summary>
 internal sealed record AutoscaleSettings(AutoscaleOptions Options, TimeSpan Interval)
 {
     public static AutoscaleSettings From(CairnConfig config) => new(
         new AutoscaleOptions
         {
-            PgsPerOsdTarget = (uint)config.GetNumber("mon_target_pg_per_osd"),
-            PgsPerOsdMax = (uint)config.GetNumber("mon_max_pg_per_osd"),
-            PgBytesMin = config.GetBytes("mon_pg_autoscale_min_pg_size"),
-            MisplacedRatioMax = config.GetRatio("target_max_misplaced_ratio"),
+            TargetPgsPerOsd = (uint)config.GetInt64("mon_target_pg_per_osd"),
+            MaxPgsPerOsd = (uint)config.GetInt64("mon_max_pg_per_osd"),
+            MinPgBytes = config.GetBytes("mon_pg_autoscale_min_pg_size"),
+            MaxMisplacedRatio = config.GetRatio("target_max_misplaced_ratio"),
         },
         config.GetDuration("mon_pg_autoscale_interval"));
 }

@@ -10,36 +10,38 @@ using Cairn.Security;
 
 namespace Cairn.Monitor.Hosting;
 
-/// <summary><c>cairn-mon --id a --conf FILE</c> runs a monitor; the other commands make its folder.</summary>
+/// <summary>
+/// The command line of cairn-mon. <c>cairn-mon --id a --conf FILE</c> runs a monitor, and the other commands create its data directory.
+/// </summary>
 internal static class MonitorCommandLine
 {
     public static RootCommand Build()
     {
-        Option<string> id = new("--id", "-i") { Description = "The monitor's name: 'a' of [mon.a].", Required = true, Recursive = true };
+        Option<string> id = new("--id", "-i") { Description = "Monitor name, such as 'a' for [mon.a].", Required = true, Recursive = true };
         Option<string> conf = new("--conf", "-c")
         {
-            Description = "The configuration file.",
+            Description = "Configuration file.",
             DefaultValueFactory = _ => "/etc/cairn/cairn.conf",
             Recursive = true,
         };
-        Option<string[]> set = new("--set") { Description = "An option of the configuration: NAME=VALUE.", Recursive = true };
+        Option<string[]> set = new("--set") { Description = "Override a configuration option (NAME=VALUE).", Recursive = true };
 
-        Option<bool> founds = new("--new-cluster")
+        Option<bool> newCluster = new("--new-cluster")
         {
-            Description = "The cluster is new, too: without this the monitor waits for others that know its map.",
+            Description = "Create a new cluster. Without this option, the monitor waits to receive the map from the existing monitors.",
         };
-        Command mkfs = new("mkfs", "Make the folder of a new monitor.") { founds };
-        mkfs.SetAction((parsed, _) => GuardAsync(() =>
+        Command mkfs = new("mkfs", "Create the data directory of a new monitor.") { newCluster };
+        mkfs.SetAction((parsed, _) => RunWithErrorHandlingAsync(() =>
         {
-            MonitorSettings settings = MonitorSettings.From(LoadFor(parsed));
-            MonitorDirectory.Create(settings.DataDirectory, settings.Fsid, settings.Name, parsed.GetValue(founds));
+            MonitorSettings settings = MonitorSettings.From(LoadConfig(parsed));
+            MonitorDirectory.Create(settings.DataDirectory, settings.Fsid, settings.Name, parsed.GetValue(newCluster));
             return Task.CompletedTask;
         }));
-        Command run = new("run", "Run the monitor (the default).");
-        RootCommand root = new("The Cairn monitor: keeps the cluster map.") { id, conf, set, mkfs, run };
-        foreach (Command rescue in RescueCommands.Create(LoadFor, GuardAsync))
+        Command run = new("run", "Run the monitor (default command).");
+        RootCommand root = new("Run a Cairn monitor, which maintains the cluster map.") { id, conf, set, mkfs, run };
+        foreach (Command recoveryCommand in MonitorRecoveryCommands.Create(LoadConfig, RunWithErrorHandlingAsync))
         {
-            root.Subcommands.Add(rescue);
+            root.Subcommands.Add(recoveryCommand);
         }
 
         run.SetAction(Run);
@@ -48,12 +50,13 @@ internal static class MonitorCommandLine
         return root;
 
         Task<int> Run(ParseResult parsed, CancellationToken cancellationToken) =>
-            GuardAsync(() => MonitorHost.RunAsync(LoadFor(parsed), cancellationToken));
+            RunWithErrorHandlingAsync(() => MonitorHost.RunAsync(LoadConfig(parsed), cancellationToken));
 
-        CairnConfig LoadFor(ParseResult parsed) => Load(parsed.GetValue(id)!, parsed.GetValue(conf)!, parsed.GetValue(set) ?? []);
+        CairnConfig LoadConfig(ParseResult parsed) =>
+            LoadConfigWithOverrides(parsed.GetValue(id)!, parsed.GetValue(conf)!, parsed.GetValue(set) ?? []);
     }
 
-    private static CairnConfig Load(string id, string conf, string[] set)
+    private static CairnConfig LoadConfigWithOverrides(string id, string conf, string[] set)
     {
         Dictionary<string, string> overrides = [];
         foreach (string option in set)
@@ -61,7 +64,7 @@ internal static class MonitorCommandLine
             int equals = option.IndexOf('=', StringComparison.Ordinal);
             if (equals <= 0)
             {
-                throw new ConfigException(ErrorCode.ConfigSyntax, $"--set {option}: expected NAME=VALUE");
+                throw new ConfigException(ErrorCode.ConfigSyntax, $"invalid --set value '{option}': expected NAME=VALUE");
             }
 
             overrides[option[..equals]] = option[(equals + 1)..];
@@ -70,27 +73,30 @@ internal static class MonitorCommandLine
         return KnownOptions.LoadConfig(conf, EntityName.Monitor(id).ToString(), overrides);
     }
 
-    // Prints a problem that an operator can fix as one sentence. Anything else is a bug, and shows its stack trace.
-    private static async Task<int> GuardAsync(Func<Task> action)
+    // Prints a problem that an administrator can fix as a one-line message. Anything else is a bug and prints its stack trace.
+    private static async Task<int> RunWithErrorHandlingAsync(Func<Task> action)
     {
         try
         {
             await action();
             return Environment.ExitCode;
         }
-        catch (Exception e) when (IsNoBug(e))
+        catch (Exception e) when (IsOperationalError(e))
         {
-            await Console.Error.WriteLineAsync(ExceptionCodes.Of(e).Format($"cairn-mon: {e.Message}"));
+            await Console.Error.WriteLineAsync(ErrorCodeMapper.FromException(e).Format($"cairn-mon: {e.Message}"));
             return MonitorExitCode.Failed;
         }
-        catch (Exception e) when (e.GetBaseException() is NewerProgramException newer)
+        catch (Exception e) when (e.GetBaseException() is UnsupportedFeatureLevelException newer)
         {
             await Console.Error.WriteLineAsync(newer.Code.Format($"cairn-mon: {newer.Message}"));
-            return MonitorExitCode.Final;
+            return MonitorExitCode.NoRestart;
         }
     }
 
-    /// <summary>Whether the exception tells of the host or the cluster, and its sentence is all that an administrator needs.</summary>
-    public static bool IsNoBug(Exception e) =>
-        e is StartException or ConfigException or IdentityException or IOException or SocketException or UnauthorizedAccessException;
+    /// <summary>
+    /// Whether the exception describes a problem with the host or the cluster, so that its message is all that an administrator needs.
+    /// </summary>
+    public static bool IsOperationalError(Exception e) =>
+        e is MonitorStartupException or ConfigException or IdentityException or IOException or SocketException
+            or UnauthorizedAccessException;
 }

@@ -1,10 +1,10 @@
 namespace Cairn.Monitor.Hosting;
 
-/// <summary>How a monitor ended.</summary>
+/// <summary>The exit codes of a monitor.</summary>
 internal static class MonitorExitCode
 {
     public const int Failed = 1;
 
-    /// <summary>A restart won't help until somebody intervenes. The systemd unit knows this code.</summary>
-    public const int Final = 78;
+    /// <summary>A restart will not help until an administrator intervenes. The systemd unit does not restart on this code.</summary>
+    public const int NoRestart = 78;
 }

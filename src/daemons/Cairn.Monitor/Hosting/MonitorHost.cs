@@ -6,7 +6,7 @@ using Cairn.Hosting;
 using Cairn.Maps.Auth;
 using Cairn.Monitor.Certificates;
 using Cairn.Monitor.Feeds;
-using Cairn.Monitor.Leading;
+using Cairn.Monitor.Leadership;
 using Cairn.Monitor.Membership;
 using Cairn.Monitor.Raft;
 using Cairn.Monitor.Service;
@@ -20,10 +20,10 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Monitor.Hosting;
 
-/// <summary>Puts a monitor together and runs it until it is told to stop.</summary>
+/// <summary>Assembles a monitor and runs it until it is asked to stop.</summary>
 internal static class MonitorHost
 {
-    // systemd, and `cairn dev down`, wait 10 s before they kill.
+    // systemd and `cairn dev down` wait 10 s before they kill the process.
     private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(8);
 
     public static async Task RunAsync(CairnConfig config, CancellationToken cancellationToken)
@@ -34,12 +34,13 @@ internal static class MonitorHost
         {
             await RunAsync(config, settings, identity, cancellationToken);
         }
-        catch (Exception e) when (e is not (OperationCanceledException or FolderInUseException))
+        catch (Exception e) when (e is not (OperationCanceledException or DataDirectoryInUseException))
         {
-            await LastWords.SayAsync(settings.Members.Where(m => m.Name != settings.Name).Select(m => m.Address), identity, e.Message);
-            if (!MonitorCommandLine.IsNoBug(e) && e.GetBaseException() is not NewerProgramException)
+            await ExitReasonReporter.ReportAsync(
+                settings.Members.Where(m => m.Name != settings.Name).Select(m => m.Address), identity, e.Message);
+            if (!MonitorCommandLine.IsOperationalError(e) && e.GetBaseException() is not UnsupportedFeatureLevelException)
             {
-                CrashKeeper.Write(settings.DataDirectory, identity.Name, e, identity.Time);
+                CrashReporter.Write(settings.DataDirectory, identity.Name, e, identity.Time);
             }
 
             throw;
@@ -49,58 +50,60 @@ internal static class MonitorHost
     private static async Task RunAsync(
         CairnConfig config, MonitorSettings settings, EntityIdentity identity, CancellationToken cancellationToken)
     {
-        PrivateProcess.Become();
-        MonitorDirectory.Check(settings.DataDirectory, settings.Fsid, settings.Name);
-        using FolderLock folder = FolderLock.Take(settings.DataDirectory);
-        using CrashKeeper crashes = CrashKeeper.Begin(settings.DataDirectory, identity.Name, identity.Time);
+        ProcessIsolation.SetNonDumpable();
+        MonitorDirectory.ValidateIdentity(settings.DataDirectory, settings.Fsid, settings.Name);
+        using DataDirectoryLock directoryLock = DataDirectoryLock.Acquire(settings.DataDirectory);
+        using CrashReporter crashes = CrashReporter.Start(settings.DataDirectory, identity.Name, identity.Time);
         IPEndPoint address = await settings.Self.Address.ResolveAsync(cancellationToken);
 
-        ClientShares shares = new(config, identity.Time)
+        GrpcClientLimiter clientLimiter = new(config, identity.Time)
         {
-            IsPaced = true,
-            Streams = [nameof(MonitorRpc.SubscribeMaps), nameof(MonitorRpc.Watch)],
-            Costly = [nameof(MonitorRpc.GetMaps), nameof(MonitorRpc.Backup)],
+            IsThrottled = true,
+            Streams = [nameof(MonitorRpcService.SubscribeMaps), nameof(MonitorRpcService.Watch)],
+            ExpensiveMethods = [nameof(MonitorRpcService.GetMaps), nameof(MonitorRpcService.Backup)],
         };
         WebApplicationBuilder builder = DaemonHost.CreateBuilder(
             HostPort.From(address),
             identity,
-            shares,
-            static services => new PeerGuard(
-                services.GetRequiredService<MemberDirectory>().ObjectionTo,
-                nameof(MonitorRpc.Probe),
+            clientLimiter,
+            static services => new PeerAuthInterceptor(
+                services.GetRequiredService<MonitorMembership>().GetRejectionReason,
+                nameof(MonitorRpcService.Probe),
                 nameof(CertificateIssuer.Renew),
                 nameof(CertificateIssuer.Redeem)),
-            admitsStrangers: true);
-        // DotNext logs a warning for every failed heartbeat to a monitor that is down, so it is filtered. Health reports that once.
+            allowAnonymous: true);
+        // DotNext logs a warning for every failed heartbeat to a monitor that is down, so it is filtered. A health check reports that once.
         DaemonHost.SetMinimumLevel(config);
         builder.Logging.AddFilter("DotNext", static level =>
             level >= (DaemonHost.MinimumLevel <= LogLevel.Debug ? DaemonHost.MinimumLevel : LogLevel.Error));
-        builder.Services.AddSystemdNotice();
+        builder.Services.AddSystemdNotifications();
         builder.Services.Configure<HostOptions>(o => o.ShutdownTimeout = StopTimeout);
         builder.Services.AddSingleton(identity.Time);
         builder.Services.AddSingleton(config);
         builder.Services.AddSingleton(settings);
-        builder.Services.AddSingleton<CurrentSettings>();
+        builder.Services.AddSingleton<MonitorSettingsProvider>();
         builder.Services.AddSingleton(identity);
         builder.Services.AddSingleton(crashes);
         builder.Services.AddSingleton<StateFeed>();
-        builder.Services.AddSingleton<MemberDirectory>();
+        builder.Services.AddSingleton<MonitorMembership>();
         builder.Services.AddSingleton<CertificateIssuer>();
         builder.Services.AddSingleton<EventFeed>();
-        builder.Services.AddSingleton<LeaderMemory>();
-        builder.Services.AddSingleton<MonitorParts>();
-        builder.Services.AddSingleton(services => services.GetRequiredService<MonitorParts>().Rpc);
-        builder.Services.AddHostedService(services => services.GetRequiredService<MonitorParts>());
+        builder.Services.AddSingleton<LeaderState>();
+        builder.Services.AddSingleton<MonitorDaemon>();
+        builder.Services.AddSingleton(services => services.GetRequiredService<MonitorDaemon>().Rpc);
+        builder.Services.AddHostedService(services => services.GetRequiredService<MonitorDaemon>());
 
         await using WebApplication app = builder.Build();
-        await app.Services.GetRequiredService<MonitorParts>().OpenAsync(cancellationToken);
+        await app.Services.GetRequiredService<MonitorDaemon>().InitializeAsync(cancellationToken);
         StateFeed feed = app.Services.GetRequiredService<StateFeed>();
-        app.UseStrangers("cairn.certificates.CertificateService");
-        shares.MayAsk = peer => Callers.Objection(peer, feed.State.Map, Access.Read, static (caps, _) => caps.MayReadMaps) is null;
+        app.RestrictAnonymousAccess("cairn.certificates.CertificateService");
+        clientLimiter.HasCapabilities = peer =>
+            RpcAuthorizer.GetDenialReason(peer, feed.State.Map, Access.Read, static (caps, _) => caps.CanReadMaps) is null;
         // CRUSH maps and statistics need large requests.
-        shares.MayBeLarge = peer => Callers.Objection(peer, feed.State.Map, Access.Read | Access.Write) is null;
-        app.Use(shares.ServeAsync);
-        app.MapGrpcService<MonitorRpc>();
+        clientLimiter.AllowsLargeRequests = peer =>
+            RpcAuthorizer.GetDenialReason(peer, feed.State.Map, Access.Read | Access.Write) is null;
+        app.Use(clientLimiter.ServeAsync);
+        app.MapGrpcService<MonitorRpcService>();
         app.MapGrpcService<CertificateIssuer>();
         await app.RunAsync(cancellationToken);
     }

@@ -2,17 +2,18 @@ using Cairn.Monitor.Feeds;
 
 namespace Cairn.Monitor.Raft;
 
-/// <summary>Advances the cluster's own clock from entry to entry, whoever leads: see <see cref="State.MonitorState.ClockMs"/>.</summary>
+/// <summary>Advances the cluster time from entry to entry, across leader changes. See <see cref="State.MonitorState.ClockMs"/>.</summary>
 /// <remarks>
-/// Each monitor measures on its monotonic clock how much time has passed since it learned of an entry. So a new leader continues where the
-/// last one was, at most a little behind. A wrong or corrected wall clock can't make the time jump, which could end an hour's ban at once.
+/// Each monitor uses its monotonic clock to measure the time since it learned of an entry, so a new leader continues where the previous one
+/// left off, at most slightly behind. An incorrect or corrected wall clock cannot make the time jump, which could otherwise expire a
+/// one-hour blocklist entry immediately.
 /// </remarks>
 internal sealed class ClusterClock(StateFeed feed, TimeProvider time)
 {
     private readonly Lock _gate = new();
-    private (long ClockMs, long SeenAt) _known;
+    private (long ClockMs, long SeenAt) _anchor;
 
-    /// <summary>The wall clock, for what people read: events, and when the map was modified.</summary>
+    /// <summary>The wall clock time, used for display in events and map timestamps.</summary>
     public long WallMs => time.GetUtcNow().ToUnixTimeMilliseconds();
 
     public TimeProvider Time => time;
@@ -23,30 +24,30 @@ internal sealed class ClusterClock(StateFeed feed, TimeProvider time)
         {
             lock (_gate)
             {
-                Learn();
-                return _known.ClockMs == 0 ? WallMs : CountedMs; // At 0, this entry creates the cluster.
+                Synchronize();
+                return _anchor.ClockMs == 0 ? WallMs : ExtrapolatedMs; // At 0, this entry creates the cluster.
             }
         }
     }
 
-    private long CountedMs => _known.ClockMs + (long)time.GetElapsedTime(_known.SeenAt).TotalMilliseconds;
+    private long ExtrapolatedMs => _anchor.ClockMs + (long)time.GetElapsedTime(_anchor.SeenAt).TotalMilliseconds;
 
-    /// <summary>Notes the time of an entry that was just applied. If that were done later, the clock would lag.</summary>
-    public void OnApplied()
+    /// <summary>Records the time of an entry that was just applied. Doing this later would make the clock lag.</summary>
+    public void OnEntryApplied()
     {
         lock (_gate)
         {
-            Learn();
+            Synchronize();
         }
     }
 
-    // The clock only moves forward. The leader's own entries come back to it a little late, and change nothing.
-    private void Learn()
+    // The clock only moves forward. The leader's own entries are applied slightly later than their timestamps, and have no effect.
+    private void Synchronize()
     {
         long clockMs = feed.State.ClockMs;
-        if (clockMs > 0 && (_known.ClockMs == 0 || clockMs > CountedMs))
+        if (clockMs > 0 && (_anchor.ClockMs == 0 || clockMs > ExtrapolatedMs))
         {
-            _known = (clockMs, time.GetTimestamp());
+            _anchor = (clockMs, time.GetTimestamp());
         }
     }
 }

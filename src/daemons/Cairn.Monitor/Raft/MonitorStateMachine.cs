@@ -8,36 +8,36 @@ using StateEntry = Cairn.Monitor.State.Wire.LogEntry;
 
 namespace Cairn.Monitor.Raft;
 
-/// <summary>Feeds committed log entries to the <see cref="MonitorState"/>, and keeps it in snapshots.</summary>
+/// <summary>Applies committed log entries to the <see cref="MonitorState"/>, and persists it in snapshots.</summary>
 internal sealed class MonitorStateMachine : SimpleStateMachine
 {
-    // A follower that is further behind than the log reaches back gets the snapshot: without any it might never catch up.
-    private const long SnapshotEveryEntries = 10_000;
+    // A follower that is behind the start of the log receives the snapshot. Without snapshots, it might never catch up.
+    private const long SnapshotIntervalEntries = 10_000;
 
     private readonly Action<AppliedEntry> _applied;
-    private readonly Action<Exception> _broken;
+    private readonly Action<Exception> _onFailure;
 
     private volatile MonitorState _state = MonitorState.Empty;
     private long _sinceSnapshot;
 
-    /// <param name="applied">Called in log order, after <see cref="State"/> shows the entry. Must not block.</param>
-    /// <param name="broken">Called when an entry can't be applied. The daemon must stop, or it would diverge from its peers.</param>
-    public MonitorStateMachine(DirectoryInfo directory, Action<AppliedEntry> applied, Action<Exception> broken)
+    /// <param name="applied">Called in log order, after <see cref="State"/> reflects the entry. Must not block.</param>
+    /// <param name="onFailure">Called when an entry cannot be applied. The daemon must stop, or it would diverge from its peers.</param>
+    public MonitorStateMachine(DirectoryInfo directory, Action<AppliedEntry> applied, Action<Exception> onFailure)
         : base(directory)
     {
         _applied = applied;
-        _broken = broken;
+        _onFailure = onFailure;
     }
 
     public MonitorState State => _state;
 
-    /// <summary>The state with the entry that led to it; null before any was applied since the start.</summary>
-    public AppliedPoint? Point { get; private set; }
+    /// <summary>The state with the position of the entry that produced it, or null if no entry has been applied since startup.</summary>
+    public AppliedState? LastApplied { get; private set; }
 
-    /// <summary>The newest version of the log's rules that can be applied.</summary>
-    public uint RulesKnown { get; init; } = Rules.Newest;
+    /// <summary>The highest feature level that can be applied.</summary>
+    public uint SupportedFeatureLevel { get; init; } = FeatureGates.Latest;
 
-    /// <summary>Index of the newest entry applied.</summary>
+    /// <summary>The index of the last applied entry.</summary>
     public long AppliedIndex { get; private set; }
 
     protected override async ValueTask<bool> ApplyAsync(LogEntry entry, CancellationToken token)
@@ -53,59 +53,60 @@ internal sealed class MonitorStateMachine : SimpleStateMachine
 
         try
         {
-            // The library keeps a batch by its entry's index, also when another leader's entry has taken that place.
+            // The library associates a batch with its entry's index, even if another leader's entry has replaced that entry.
             Apply(StateEntry.Parser.ParseFrom(payload), entry.Context is ProposalBatch own && own.Term == entry.Term ? own : null);
         }
-        catch (Exception bug)
+        catch (Exception exception)
         {
-            _broken(bug);
+            _onFailure(exception);
             throw;
         }
 
-        Point = new AppliedPoint(_state, entry.Index, entry.Term);
-        bool due = ++_sinceSnapshot >= SnapshotEveryEntries;
+        LastApplied = new AppliedState(_state, entry.Index, entry.Term);
+        bool due = ++_sinceSnapshot >= SnapshotIntervalEntries;
         _sinceSnapshot = due ? 0 : _sinceSnapshot;
         return due;
     }
 
     private void Apply(StateEntry entry, ProposalBatch? batch)
     {
-        NewerProgramException.ThrowIfNewer(entry.Rules, RulesKnown);
-        AppliedEntry applied = batch?.TriedOn(_state) ?? _state.Apply(entry);
+        UnsupportedFeatureLevelException.ThrowIfNewer(entry.FeatureLevel, SupportedFeatureLevel);
+        AppliedEntry applied = batch?.GetDryRunResult(_state) ?? _state.Apply(entry);
         _state = applied.State;
         _applied(applied);
         batch?.Complete(applied.Results);
     }
 
     /// <summary>
-    /// Writes the snapshot that a folder's log continues from, unless there is a newer one. It is named as the library expects.
+    /// Writes the snapshot from which the log in a data directory continues, unless there is a newer one. It is named as the library
+    /// expects.
     /// </summary>
     public static async Task WriteSnapshotAsync(string directory, MonitorState state, long index, long term, CancellationToken token)
     {
         string name = string.Create(CultureInfo.InvariantCulture, $"{index}-{term}");
-        Directory.CreateDirectory(SnapshotsOf(directory));
-        await using FileStream file = new(Path.Combine(SnapshotsOf(directory), name), FileMode.CreateNew, FileAccess.Write);
-        await file.WriteAsync(SnapshotCodec.Encode(state), token);
+        Directory.CreateDirectory(GetSnapshotDirectory(directory));
+        await using FileStream file = new(Path.Combine(GetSnapshotDirectory(directory), name), FileMode.CreateNew, FileAccess.Write);
+        await file.WriteAsync(MonitorStateCodec.Encode(state), token);
         file.Flush(flushToDisk: true);
     }
 
     /// <summary>Opens the state machine of a monitor that is not running.</summary>
     public static async Task<MonitorStateMachine> OpenAsync(string directory, CancellationToken token)
     {
-        MonitorStateMachine machine = new(Directory.CreateDirectory(SnapshotsOf(directory)), static _ => { }, static _ => { });
+        MonitorStateMachine machine = new(Directory.CreateDirectory(GetSnapshotDirectory(directory)), static _ => { }, static _ => { });
         await machine.RestoreAsync(token);
         return machine;
     }
 
-    public static string SnapshotsOf(string directory) => Path.Combine(directory, "snapshots");
+    public static string GetSnapshotDirectory(string directory) => Path.Combine(directory, "snapshots");
 
     protected override async ValueTask PersistAsync(IAsyncBinaryWriter writer, CancellationToken token) =>
-        await writer.Invoke(SnapshotCodec.Encode(_state), token);
+        await writer.Invoke(MonitorStateCodec.Encode(_state), token);
 
     protected override async ValueTask RestoreAsync(FileInfo snapshotFile, CancellationToken token)
     {
-        MonitorState restored = SnapshotCodec.Decode(await File.ReadAllBytesAsync(snapshotFile.FullName, token));
-        NewerProgramException.ThrowIfNewer(restored.Rules, RulesKnown);
+        MonitorState restored = MonitorStateCodec.Decode(await File.ReadAllBytesAsync(snapshotFile.FullName, token));
+        UnsupportedFeatureLevelException.ThrowIfNewer(restored.ActiveFeatureLevel, SupportedFeatureLevel);
         _state = restored;
         _sinceSnapshot = 0;
         _applied(new AppliedEntry(restored, [], []));

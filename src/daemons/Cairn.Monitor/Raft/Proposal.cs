@@ -3,7 +3,7 @@ using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.Raft;
 
-/// <summary>A change that waits to be part of a log entry, and whoever waits for its result.</summary>
+/// <summary>A change that is waiting to be included in a log entry, with the task that completes with its result.</summary>
 internal sealed class Proposal(Change change)
 {
     private readonly TaskCompletionSource<ChangeResult> _result = new(TaskCreationOptions.RunContinuationsAsynchronously);

@@ -4,18 +4,18 @@ using Cairn.Monitor.State.Applying;
 namespace Cairn.Monitor.Raft;
 
 /// <summary>The changes of one log entry in flight. This object accompanies the entry until it is applied.</summary>
-/// <param name="before">The state that the entry was tried out on.</param>
-/// <param name="tried">The result of that trial.</param>
+/// <param name="before">The state on which the trial run applied the entry.</param>
+/// <param name="trialResult">The result of the trial run.</param>
 /// <param name="term">The term that it was proposed in.</param>
-internal sealed class ProposalBatch(IReadOnlyList<Proposal> proposals, MonitorState before, AppliedEntry tried, long term)
+internal sealed class ProposalBatch(IReadOnlyList<Proposal> proposals, MonitorState before, AppliedEntry trialResult, long term)
 {
     public long Term => term;
 
     /// <summary>
-    /// Returns the result of the trial if it ran on exactly this state, and otherwise null. That saves applying the entry twice, which is
-    /// slow with thousands of OSDs.
+    /// Returns the result of the trial run if it used exactly this state, and otherwise null. This avoids applying the entry twice, which
+    /// is slow with thousands of OSDs.
     /// </summary>
-    public AppliedEntry? TriedOn(MonitorState state) => ReferenceEquals(state, before) ? tried : null;
+    public AppliedEntry? GetDryRunResult(MonitorState state) => ReferenceEquals(state, before) ? trialResult : null;
 
     public void Complete(IReadOnlyList<ChangeResult> results)
     {

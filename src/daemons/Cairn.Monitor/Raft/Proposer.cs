@@ -14,68 +14,69 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Monitor.Raft;
 
 /// <summary>
-/// Gathers changes while the previous entry is in flight, and proposes them as one entry. So a failed rack costs a few epochs, not
-/// hundreds.
+/// Batches changes while the previous entry is in flight, and proposes them as one entry. A rack failure therefore costs a few epochs
+/// rather than hundreds.
 /// </summary>
 internal sealed class Proposer(
     IRaftCluster cluster,
     Func<long> leadTerm,
     StateFeed feed,
     Func<Limits> limits,
-    Func<uint> rules,
+    Func<uint> featureLevel,
     TimeSpan timeout,
     ClusterClock clock,
     ILogger logger)
 {
-    /// <summary>Awaited before the members change: see <see cref="RaftNode.SettleAsync"/>.</summary>
-    public Func<CancellationToken, Task> SettleAsync { get; init; } = static _ => Task.CompletedTask;
+    /// <summary>The callback that is awaited before a membership change. See <see cref="RaftNode.WaitForStableMembershipAsync"/>.</summary>
+    public Func<CancellationToken, Task> WaitForStableMembershipAsync { get; init; } = static _ => Task.CompletedTask;
 
-    /// <summary>This monitor's name, such as "mon.a". It is the sender of commands that have no other.</summary>
+    /// <summary>This monitor's name, such as "mon.a". It is recorded as the sender of commands that have none.</summary>
     public string Name { get; init; } = "";
 
-    private const int ChangesPerEntryMax = 1024;
-    private const int WaitingMax = 16_384;
+    private const int MaxChangesPerEntry = 1024;
+    private const int MaxPending = 16_384;
 
-    private readonly Channel<Proposal> _waiting = Channel.CreateBounded<Proposal>(
-        new BoundedChannelOptions(WaitingMax) { SingleReader = true });
+    private readonly Channel<Proposal> _pending = Channel.CreateBounded<Proposal>(
+        new BoundedChannelOptions(MaxPending) { SingleReader = true });
 
-    /// <summary>Why nothing may be changed now; null: it may.</summary>
-    public Func<CancellationToken, ValueTask<string?>> ObjectionAsync { get; init; } = static _ => default;
+    /// <summary>Returns the reason why changes are currently refused, or null if they are allowed.</summary>
+    public Func<CancellationToken, ValueTask<string?>> GetRefusalReasonAsync { get; init; } = static _ => default;
 
-    /// <summary>Whether a change is allowed despite the objection, because it resolves it.</summary>
-    public Func<Change, bool> EndsObjection { get; init; } = static _ => false;
+    /// <summary>Whether a change is allowed despite the refusal, because it resolves the cause.</summary>
+    public Func<Change, bool> ResolvesRefusal { get; init; } = static _ => false;
 
-    /// <summary>Has a change committed and applied here.</summary>
-    /// <exception cref="NotLeadingException">This monitor is not the leader, or lost the lead meanwhile.</exception>
-    /// <exception cref="TimeoutException">No quorum confirmed it in time; it may still be committed later.</exception>
+    /// <summary>Proposes a change and waits until it is committed and applied locally.</summary>
+    /// <exception cref="NotRaftLeaderException">This monitor is not the leader, or lost leadership in the meantime.</exception>
+    /// <exception cref="TimeoutException">No quorum confirmed the change in time. It may still be committed later.</exception>
     public async Task<ChangeResult> ProposeAsync(Change change, CancellationToken cancellationToken)
     {
         if (change.Command is { } command)
         {
-            change.Sender ??= new Sender { Who = Name };
-            change.Sender.Words = CommandWords.Of(command, feed.State.Map);
+            change.Sender ??= new Sender { Entity = Name };
+            change.Sender.CommandLine = CommandFormatter.Format(command, feed.State.Map);
         }
 
         Proposal proposal = new(change);
-        await _waiting.Writer.WriteAsync(proposal, cancellationToken);
+        await _pending.Writer.WriteAsync(proposal, cancellationToken);
         return await proposal.Result.WaitAsync(cancellationToken);
     }
 
     public async Task RunAsync(CancellationToken stop)
     {
         List<Proposal> batch = [];
-        while (await _waiting.Reader.WaitToReadAsync(stop))
+        while (await _pending.Reader.WaitToReadAsync(stop))
         {
             batch.Clear();
-            while (batch.Count < ChangesPerEntryMax && _waiting.Reader.TryRead(out Proposal? proposal))
+            while (batch.Count < MaxChangesPerEntry && _pending.Reader.TryRead(out Proposal? proposal))
             {
                 batch.Add(proposal);
             }
 
-            if (leadTerm() != 0 && await ObjectionAsync(stop) is { } why)
+            if (leadTerm() != 0 && await GetRefusalReasonAsync(stop) is { } reason)
             {
-                Proposal[] refused = [.. batch.Where(p => !EndsObjection(p.Change))]; // Ask once: the answer may change.
-                Array.ForEach(refused, p => p.Complete(ChangeResult.Refused(ErrorCode.HistoryDiverged, why)));
+                // Evaluate only once, because the result may change.
+                Proposal[] refused = [.. batch.Where(p => !ResolvesRefusal(p.Change))];
+                Array.ForEach(refused, p => p.Complete(ChangeResult.Refused(ErrorCode.HistoryDiverged, reason)));
                 batch.RemoveAll(refused.Contains);
                 if (batch.Count == 0)
                 {
@@ -88,33 +89,36 @@ internal sealed class Proposer(
     }
 
     /// <summary>
-    /// Tries the changes out first. A change that can't be applied would crash every monitor once it is in the log, and again at each
-    /// start.
+    /// Applies the changes in a trial run before replicating them. Once in the log, a change that cannot be applied would crash every
+    /// monitor, and again on each restart.
     /// </summary>
     private async Task ProposeAsync(List<Proposal> batch, CancellationToken stop)
     {
-        if (batch.Exists(static p => MemberChanges.IsOne(p.Change)) && !await TrySettleAsync(batch, stop))
+        if (batch.Exists(static p => MembershipChangeClassifier.IsMembershipChange(p.Change))
+            && !await TryWaitForStableMembershipAsync(batch, stop))
         {
             return;
         }
 
-        (uint version, long now) = (rules(), clock.NowMs);
+        (uint version, long now) = (featureLevel(), clock.NowMs);
         LogEntry entry = new()
         {
-            StampUnixMs = version >= Rules.OneHistory ? clock.WallMs : now, ClockMs = now, Limits = limits(), Rules = version,
+            StampUnixMs = version >= FeatureGates.LinearHistory ? clock.WallMs : now, ClockMs = now, Limits = limits(),
+            FeatureLevel = version,
         };
         entry.Changes.AddRange(batch.Select(p => p.Change));
         MonitorState before = feed.State;
-        AppliedEntry tried;
+        AppliedEntry trial;
         try
         {
-            tried = before.Apply(entry);
-            tried = CostlyRefusals.TakeOut(entry, tried.Results) ? before.Apply(entry) : tried;
+            trial = before.Apply(entry);
+            trial = ExpensiveCommandFilter.ReplaceRefusedCommands(entry, trial.Results) ? before.Apply(entry) : trial;
         }
-        catch (Exception bug) when (batch.Count == 1)
+        catch (Exception exception) when (batch.Count == 1)
         {
-            MonitorLog.ChangeBroken(logger, entry.Changes[0].KindCase, bug);
-            batch[0].Complete(ChangeResult.Refused(ErrorCode.Internal, $"the monitors can't apply this, which is a bug: {bug.Message}"));
+            MonitorLog.ChangeApplyFailed(logger, entry.Changes[0].KindCase, exception);
+            batch[0].Complete(
+                ChangeResult.Refused(ErrorCode.Internal, $"internal error: the monitors cannot apply this change: {exception.Message}"));
             return;
         }
         catch (Exception)
@@ -127,27 +131,28 @@ internal sealed class Proposer(
             return;
         }
 
-        await ReplicateAsync(entry, new ProposalBatch([.. batch], before, tried, leadTerm()), stop);
+        await ReplicateAsync(entry, new ProposalBatch([.. batch], before, trial, leadTerm()), stop);
     }
 
-    private async Task<bool> TrySettleAsync(List<Proposal> batch, CancellationToken stop)
+    private async Task<bool> TryWaitForStableMembershipAsync(List<Proposal> batch, CancellationToken stop)
     {
         using TimeoutSource limit = new(timeout, clock.Time, stop);
         try
         {
-            await SettleAsync(limit.Token);
+            await WaitForStableMembershipAsync(limit.Token);
             return true;
         }
-        catch (Exception e) when (e is NotLeadingException || (e is OperationCanceledException && !stop.IsCancellationRequested))
+        catch (Exception e) when (e is NotRaftLeaderException || (e is OperationCanceledException && !stop.IsCancellationRequested))
         {
-            batch.ForEach(p => p.Fail(e as NotLeadingException ?? new NotLeadingException("the other monitors do not confirm the lead")));
+            batch.ForEach(p => p.Fail(
+                e as NotRaftLeaderException ?? new NotRaftLeaderException("the other monitors did not confirm this monitor's leadership")));
             return false;
         }
     }
 
-    // Tells the followers at once what is committed. They would otherwise learn it with the next heartbeat, which is too late for the maps
-    // that they serve.
-    private async Task TellFollowersAsync(CancellationToken stop)
+    // Notifies the followers of the commit immediately. They would otherwise learn of it with the next heartbeat, which is too late for the
+    // maps that they serve.
+    private async Task NotifyFollowersAsync(CancellationToken stop)
     {
         try
         {
@@ -155,8 +160,8 @@ internal sealed class Proposer(
         }
         catch (Exception e) when (e is OperationCanceledException or InvalidOperationException or ConsensusProtocolException)
         {
-            // The next heartbeat tells them.
-            MonitorLog.FollowersNotTold(logger, e.Message);
+            // The next heartbeat notifies them.
+            MonitorLog.CommitNotificationFailed(logger, e.Message);
         }
     }
 
@@ -164,33 +169,35 @@ internal sealed class Proposer(
     {
         if (proposals.Term == 0)
         {
-            proposals.Fail(new NotLeadingException("another monitor leads, or none"));
+            proposals.Fail(new NotRaftLeaderException("this monitor is not the leader"));
             return;
         }
 
         using TimeoutSource limit = new(timeout, clock.Time, stop);
         try
         {
-            int? mark = entry.Changes.Any(MemberChanges.IsOne) ? FlushingWal.MembersChange : null;
+            int? commandId = entry.Changes.Any(MembershipChangeClassifier.IsMembershipChange)
+                ? DurableRaftLog.MembershipChangeCommandId
+                : null;
             await cluster.ReplicateAsync(
-                new BinaryLogEntry { Content = entry.ToByteArray(), Term = proposals.Term, CommandId = mark, Context = proposals },
+                new BinaryLogEntry { Content = entry.ToByteArray(), Term = proposals.Term, CommandId = commandId, Context = proposals },
                 limit.Token);
             // The entry is applied by now, so its proposals are complete. If they are not, another leader's entry has replaced it.
-            proposals.Fail(new NotLeadingException("the entry was given up by a new leader"));
-            if (!_waiting.Reader.TryPeek(out _))
+            proposals.Fail(new NotRaftLeaderException("the entry was discarded by a new leader"));
+            if (!_pending.Reader.TryPeek(out _))
             {
-                _ = TellFollowersAsync(stop);
+                _ = NotifyFollowersAsync(stop);
             }
         }
         catch (OperationCanceledException) when (!stop.IsCancellationRequested)
         {
             proposals.Fail(new TimeoutException(
-                $"no quorum of monitors confirmed the change within {timeout.TotalSeconds:0.#} s; it may still take effect"));
+                $"the change was not confirmed by a quorum of monitors within {timeout.TotalSeconds:0.#} s; it may still take effect"));
         }
         catch (Exception e) when (e is InvalidOperationException or ConsensusProtocolException)
         {
             MonitorLog.ProposalFailed(logger, entry.Changes.Count, e.Message);
-            proposals.Fail(new NotLeadingException(e.Message));
+            proposals.Fail(new NotRaftLeaderException(e.Message));
         }
         catch (Exception e)
         {

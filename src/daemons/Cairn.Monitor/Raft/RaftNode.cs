@@ -13,32 +13,32 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Monitor.Raft;
 
-/// <summary>This monitor's part in the quorum: DotNext's Raft over TLS, its log flushed before it answers.</summary>
+/// <summary>This monitor's Raft node: DotNext's Raft over TLS, with a log that is flushed before it replies.</summary>
 internal sealed class RaftNode : IAsyncDisposable
 {
-    // The whole backlog of a lagging follower goes in one request; with the stock limit (the election timeout) it is
-    // cancelled and started anew for ever. Elections don't depend on it.
+    // The entire backlog of a lagging follower is sent in one request. With the default limit (the election timeout), it would be canceled
+    // and restarted forever. Elections do not depend on this timeout.
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(5);
-    private static readonly TimeSpan HangUpInterval = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan DisconnectInterval = TimeSpan.FromSeconds(1);
 
-    private static readonly TimeSpan MembersPause = TimeSpan.FromMilliseconds(2);
-    private static readonly TimeSpan HandOverMax = TimeSpan.FromSeconds(5);
-    private static readonly TimeSpan LookUpMax = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan MembershipPollInterval = TimeSpan.FromMilliseconds(2);
+    private static readonly TimeSpan HandoverTimeout = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan ResolveTimeout = TimeSpan.FromSeconds(1);
 
-    private readonly FlushingWal _log;
+    private readonly DurableRaftLog _log;
     private readonly TimeProvider _time;
-    private readonly RaftMembers _members;
+    private readonly RaftMembershipStorage _members;
     private volatile ImmutableDictionary<EndPoint, MonitorPeer> _peers;
-    private CancellationTokenSource _reign = new();
-    private long _leadTerm;
+    private CancellationTokenSource _leaderChange = new();
+    private long _leaderTerm;
     private volatile uint _membersVersion;
-    private volatile bool _handsOver;
+    private volatile bool _isHandingOver;
 
     private RaftNode(
-        FlushingWal log,
+        DurableRaftLog log,
         RaftCluster cluster,
         MonitorStateMachine machine,
-        RaftMembers members,
+        RaftMembershipStorage members,
         ImmutableDictionary<EndPoint, MonitorPeer> peers,
         TimeProvider time)
     {
@@ -46,44 +46,44 @@ internal sealed class RaftNode : IAsyncDisposable
         _time = time;
         _members = members;
         _peers = peers;
-        _membersVersion = VersionOf(machine.State);
+        _membersVersion = GetMembershipVersion(machine.State);
         Cluster = cluster;
-        Machine = machine;
-        log.MayWin = () => !_handsOver && HasMembersInForce;
-        cluster.LeaderChanged += (_, leader) => OnLeader(leader);
+        StateMachine = machine;
+        log.CanBecomeLeader = () => !_isHandingOver && IsMembershipCurrent;
+        cluster.LeaderChanged += (_, leader) => OnLeaderChanged(leader);
     }
 
     public RaftCluster Cluster { get; }
 
-    public MonitorStateMachine Machine { get; }
+    public MonitorStateMachine StateMachine { get; }
 
     public required RaftTls Tls { get; init; }
 
-    /// <summary>The leader as far as this monitor knows; null while there is none.</summary>
+    /// <summary>The leader as far as this monitor knows, or null if there is none.</summary>
     public MonitorPeer? Leader => Cluster.Leader is { } leader ? _peers.GetValueOrDefault(leader.EndPoint) : null;
 
-    /// <summary>Cancelled when <see cref="Leader"/> changes. Read this token first, and the leader second.</summary>
-    public CancellationToken ReignToken => Volatile.Read(ref _reign).Token;
+    /// <summary>A token that is canceled when <see cref="Leader"/> changes. Read this token before reading the leader.</summary>
+    public CancellationToken LeaderChangeToken => Volatile.Read(ref _leaderChange).Token;
 
-    /// <summary>Whether this monitor leads, as far as it knows: a read barrier or a commit proves it.</summary>
+    /// <summary>Whether this monitor believes that it is the leader. Only a read barrier or a commit proves it.</summary>
     public bool IsLeader => Cluster.Leader is { IsRemote: false } && !Cluster.LeadershipToken.IsCancellationRequested;
 
-    /// <summary>0: no monitor has led yet.</summary>
+    /// <summary>The current Raft term, or 0 if there has never been a leader.</summary>
     public long Term => ((IRaftCluster)Cluster).Term;
 
     /// <summary>
-    /// The term in which this monitor leads, or 0 if it does not. Raft's own term runs ahead while the lead is given up, and an entry with
+    /// The term in which this monitor is the leader, or 0 if it is not. Raft's own term runs ahead during a step-down, and an entry with
     /// that term would be mistaken for the next leader's.
     /// </summary>
-    public long LeadTerm => Volatile.Read(ref _leadTerm);
+    public long LeaderTerm => Volatile.Read(ref _leaderTerm);
 
-    /// <summary>Index of the log's last entry on this monitor's disk; 0: it has never had any.</summary>
-    public long LastEntry => _log.LastDurableIndex;
+    /// <summary>The index of the last log entry on this monitor's disk, or 0 if there has never been one.</summary>
+    public long LastEntryIndex => _log.LastDurableIndex;
 
-    /// <summary>Index of the last entry that is known to be on most monitors.</summary>
-    public long Committed => _log.LastCommittedEntryIndex;
+    /// <summary>The index of the last entry that is known to be on a majority of the monitors.</summary>
+    public long CommitIndex => _log.LastCommittedEntryIndex;
 
-    /// <summary>The monitors that this one, the leader, exchanges entries with, itself among them.</summary>
+    /// <summary>The monitors that the leader replicates to, including itself. Valid only on the leader.</summary>
     public IEnumerable<MonitorPeer> InQuorum => Cluster.Members
         .Where(m => !m.IsRemote || m.Status == ClusterMemberStatus.Available)
         .Select(m => _peers.GetValueOrDefault(m.EndPoint))
@@ -92,43 +92,45 @@ internal sealed class RaftNode : IAsyncDisposable
     /// <summary>Whether Raft counts this monitor among its members.</summary>
     public bool IsMember => Cluster.Members.Any(static m => !m.IsRemote);
 
-    /// <summary>Version of the members that Raft counts.</summary>
+    /// <summary>The version of the membership that Raft uses.</summary>
     public uint MembersVersion => _membersVersion;
 
     /// <summary>
-    /// Members whose host names don't resolve now, for example because the name went away with the host. They count like members that are
-    /// down. Otherwise a quorum could not start without them.
+    /// The members whose host names currently do not resolve, for example because the name was removed with the host. They are treated as
+    /// down; otherwise a quorum could not start without them.
     /// </summary>
-    public IEnumerable<string> Unresolved => _peers.Where(static p => IsNowhere(p.Key)).Select(static p => p.Value.Name);
+    public IEnumerable<string> Unresolved => _peers.Where(static p => IsPlaceholderAddress(p.Key)).Select(static p => p.Value.Name);
 
     /// <summary>
-    /// Whether Raft uses the members that the log has agreed on, as far as this monitor knows. Until it does, this monitor must not win an
-    /// election, because two quorums with no monitor in common may be possible.
+    /// Whether Raft uses the committed membership, as far as this monitor knows. Until it does, this monitor must not win an election,
+    /// because two disjoint quorums may be possible.
     /// </summary>
-    private bool HasMembersInForce => _log.LastAppliedIndex >= _log.LastCommittedEntryIndex && _membersVersion == VersionOf(Machine.State);
+    private bool IsMembershipCurrent =>
+        _log.LastAppliedIndex >= _log.LastCommittedEntryIndex && _membersVersion == GetMembershipVersion(StateMachine.State);
 
     public static async Task<RaftNode> CreateAsync(
         RaftSettings settings, EntityIdentity identity, MonitorStateMachine machine, ILoggerFactory logs,
         CancellationToken cancellationToken)
     {
         await machine.RestoreAsync(cancellationToken);
-        FlushingWal log = await FlushingWal.OpenAsync(settings.Directory, machine, cancellationToken);
+        DurableRaftLog log = await DurableRaftLog.OpenAsync(settings.Directory, machine, cancellationToken);
         log.Candidates = settings.IsNew ? new HashSet<ClusterMemberId>() : null;
-        await log.CommitWhatIsProvenAsync(cancellationToken);
-        IReadOnlyList<MonitorPeer> members = machine.State.Map is { Monitors: { Version: > 0 } known }
-            ? [.. known.Members.Select(MonitorPeer.Of)]
+        await log.CommitUpToLastMembershipChangeAsync(cancellationToken);
+        IReadOnlyList<MonitorPeer> members = machine.State.Map is { Monitors: { Version: > 0 } monitorMap }
+            ? [.. monitorMap.Members.Select(MonitorPeer.From)]
             : settings.Members;
         IPEndPoint self = await settings.Self.RaftAddress.ResolveAsync(cancellationToken);
-        ImmutableDictionary<EndPoint, MonitorPeer> peers = await ResolveAsync(members, identity.Time, cancellationToken);
+        ImmutableDictionary<EndPoint, MonitorPeer> peers = await ResolvePeersAsync(members, identity.Time, cancellationToken);
         if (peers.Count == 1 && peers.ContainsKey(self))
         {
-            // A single monitor leads without an election. It needs a new term, or its entries could be mistaken for an earlier leader's.
+            // A single monitor becomes the leader without an election. It needs a new term, or its entries could be mistaken for an earlier
+            // leader's.
             IPersistentState raft = log;
             await raft.UpdateTermAsync(raft.Term + 1, resetLastVote: true, cancellationToken);
         }
 
-        (int lower, int upper) = settings.OwnElectionTimeoutMs(members);
-        RaftMembers storage = new(peers.Keys);
+        (int lower, int upper) = settings.GetElectionTimeoutRange(members);
+        RaftMembershipStorage storage = new(peers.Keys);
         RaftTls tls = new(identity, settings.IsPeer);
         RaftCluster.TcpConfiguration configuration = new(self)
         {
@@ -139,9 +141,9 @@ internal sealed class RaftNode : IAsyncDisposable
             // All monitors get the same heartbeat interval: a fraction of the common election timeout.
             HeartbeatThreshold = 0.4 * settings.ElectionTimeoutMs / lower,
             RequestTimeout = RequestTimeout,
-            // An election waits this long, twice, for a monitor that hangs.
+            // An election waits up to twice this long for a hung monitor.
             ConnectTimeout = TimeSpan.FromMilliseconds(settings.ElectionTimeoutMs / 2),
-            // Silent strangers are only disconnected after seconds, and the other monitors must not queue behind a few of them.
+            // Silent unauthenticated peers are disconnected only after seconds, and the other monitors must not queue behind a few of them.
             ServerBacklog = 1024,
             GracefulShutdownTimeout = TimeSpan.FromSeconds(1),
             ConfigurationStorage = storage,
@@ -154,10 +156,10 @@ internal sealed class RaftNode : IAsyncDisposable
     public Task StartAsync(CancellationToken cancellationToken) => Cluster.StartAsync(cancellationToken);
 
     /// <summary>
-    /// Throws the failure that stops the log, such as a lack of room for a snapshot. Raft itself would keep running, while this monitor
-    /// applied nothing more.
+    /// Throws the failure that stops the log, such as a lack of space for a snapshot. Raft itself would keep running while this monitor
+    /// applied no more entries.
     /// </summary>
-    public async Task WatchLogAsync(CancellationToken stop)
+    public async Task WatchForLogFailureAsync(CancellationToken stop)
     {
         try
         {
@@ -165,75 +167,78 @@ internal sealed class RaftNode : IAsyncDisposable
         }
         catch (ObjectDisposedException)
         {
-            // The start of another part failed.
+            // Another component failed to start.
         }
     }
 
     /// <summary>
-    /// Closes connections to the leader now and then. One is left over if this monitor asked for votes while the leader was only late. If
-    /// that leader hung later, the next election would wait for it until <see cref="RequestTimeout"/>.
+    /// Periodically closes connections to the leader. One is left open if this monitor requested votes while the leader was merely slow. If
+    /// that leader later hung, the next election would wait for it until <see cref="RequestTimeout"/>.
     /// </summary>
-    public async Task KeepHungUpAsync(CancellationToken stop)
+    public async Task CloseLeaderConnectionsAsync(CancellationToken stop)
     {
         while (true)
         {
-            await Task.Delay(HangUpInterval, _time, stop);
+            await Task.Delay(DisconnectInterval, _time, stop);
             if (Cluster.Leader is { IsRemote: true } leader)
             {
-                await HangUpAsync(leader);
+                await DisconnectAsync(leader);
             }
         }
     }
 
-    /// <summary>Ends the connections with monitors whose certificates the map has revoked. Raft ends those of members that leave.</summary>
-    public async Task HangUpOnVoidAsync(Maps.OsdMap map)
+    /// <summary>
+    /// Closes the connections to monitors whose certificates the map has revoked. Raft itself closes those of removed members.
+    /// </summary>
+    public async Task DisconnectRevokedPeersAsync(Maps.OsdMap map)
     {
-        string[] names = [.. Tls.CloseVoid(map).Select(static n => n.Id).Where(n => map.Monitors.Member(n) is not null)];
+        string[] names = [.. Tls.CloseRevokedConnections(map).Select(static n => n.Id).Where(n => map.Monitors.FindMember(n) is not null)];
         foreach (RaftClusterMember member in Cluster.Members.Where(m => names.Contains(_peers.GetValueOrDefault(m.EndPoint)?.Name)))
         {
-            await HangUpAsync(member);
+            await DisconnectAsync(member);
         }
     }
 
-    /// <summary>Term and index of the log's last entry on this monitor's disk; 0: it has never had any.</summary>
-    public ValueTask<(long Term, long Index)> ReadEndAsync(CancellationToken cancellationToken) => _log.ReadEndAsync(cancellationToken);
+    /// <summary>Reads the term and index of the last log entry on this monitor's disk. Both are 0 if there has never been one.</summary>
+    public ValueTask<(long Term, long Index)> ReadLastTermAndIndexAsync(CancellationToken cancellationToken) =>
+        _log.ReadLastTermAndIndexAsync(cancellationToken);
 
-    /// <summary>Whether this monitor has not had the cluster's state since its folder was made.</summary>
+    /// <summary>Whether this monitor has not yet received the cluster's state since its data directory was created.</summary>
     public bool IsNew => _log.Candidates is not null;
 
-    /// <summary>Sets whom a new monitor may vote for. Until this is called, it votes for nobody.</summary>
-    public void VoteOnlyFor(IEnumerable<MonitorPeer> candidates) => _log.Candidates = Cluster.Members
+    /// <summary>Sets the candidates that a new monitor can vote for. Until this is called, it abstains.</summary>
+    public void RestrictVotesTo(IEnumerable<MonitorPeer> candidates) => _log.Candidates = Cluster.Members
         .Where(m => _peers.GetValueOrDefault(m.EndPoint) is { } peer && candidates.Contains(peer))
         .Select(static m => ((IClusterMember)m).Id)
         .ToHashSet();
 
-    /// <summary>Whether the leader's log has different entries in place of some that this monitor knows to be acknowledged.</summary>
-    public bool IsRefuted => _log.IsRefuted;
+    /// <summary>Whether the leader's log conflicts with entries that this monitor knows to be acknowledged.</summary>
+    public bool HasDiverged => _log.HasDiverged;
 
-    /// <summary>Gives a monitor no vote, until this one leads or follows another.</summary>
-    public void Distrust(MonitorPeer peer) => _log.Distrusted = Cluster.Members
+    /// <summary>Denies a monitor votes until this one becomes the leader or follows another.</summary>
+    public void DenyVotesTo(MonitorPeer peer) => _log.DeniedCandidates = Cluster.Members
         .Where(m => _peers.GetValueOrDefault(m.EndPoint) == peer)
         .Select(static m => ((IClusterMember)m).Id)
         .ToHashSet();
 
-    /// <summary>From now on a new monitor may lead, and vote as others do.</summary>
-    public async Task StandAsync(CancellationToken cancellationToken)
+    /// <summary>Allows a new monitor to stand for election and to vote normally.</summary>
+    public async Task EnableElectionsAsync(CancellationToken cancellationToken)
     {
         _log.Candidates = null;
         await Cluster.RevertToNormalModeAsync(cancellationToken);
     }
 
-    /// <summary>Has Raft count these members, and returns once it does.</summary>
+    /// <summary>Sets the Raft membership, and waits until it takes effect.</summary>
     public async Task SetMembersAsync(IReadOnlyList<MonitorPeer> members, uint version, CancellationToken cancellationToken)
     {
-        ImmutableDictionary<EndPoint, MonitorPeer> peers = await ResolveAsync(members, _time, cancellationToken);
-        if (!AreCounted(peers))
+        ImmutableDictionary<EndPoint, MonitorPeer> peers = await ResolvePeersAsync(members, _time, cancellationToken);
+        if (!MatchesRaftMembership(peers))
         {
-            _peers = _peers.SetItems(peers); // Raft still talks to the old members.
+            _peers = _peers.SetItems(peers); // Raft still communicates with the old members.
             await _members.SetAsync(peers.Keys, cancellationToken);
-            while (!AreCounted(peers))
+            while (!MatchesRaftMembership(peers))
             {
-                await Task.Delay(MembersPause, _time, cancellationToken);
+                await Task.Delay(MembershipPollInterval, _time, cancellationToken);
             }
         }
 
@@ -241,39 +246,39 @@ internal sealed class RaftNode : IAsyncDisposable
         _membersVersion = version;
     }
 
-    /// <summary>Looks for addresses of <see cref="Unresolved"/> again.</summary>
-    public Task ResolveAgainAsync(CancellationToken cancellationToken) =>
+    /// <summary>Tries again to resolve the addresses of the <see cref="Unresolved"/> members.</summary>
+    public Task RetryResolveAsync(CancellationToken cancellationToken) =>
         SetMembersAsync([.. _peers.Values], _membersVersion, cancellationToken);
 
     /// <summary>
-    /// Returns once this leader has applied its whole log, and its quorum is that of the newest members. Only then may the next membership
-    /// change begin. The quorums before and after a single change always overlap, but after several they may not.
+    /// Waits until this leader has applied its entire log and its quorum is based on the latest membership. Only then can the next
+    /// membership change begin. The quorums before and after a single change always overlap, but after several they may not.
     /// </summary>
-    /// <exception cref="NotLeadingException">It does not lead, or has no quorum.</exception>
-    public async Task SettleAsync(CancellationToken cancellationToken)
+    /// <exception cref="NotRaftLeaderException">This monitor is not the leader, or has no quorum.</exception>
+    public async Task WaitForStableMembershipAsync(CancellationToken cancellationToken)
     {
         do
         {
-            await ConfirmLeadAsync(cancellationToken);
-            while (!HasMembersInForce)
+            await ConfirmLeadershipAsync(cancellationToken);
+            while (!IsMembershipCurrent)
             {
-                await Task.Delay(MembersPause, _time, cancellationToken);
+                await Task.Delay(MembershipPollInterval, _time, cancellationToken);
             }
 
             // A round of replication that was in flight may still have gone to the previous members.
-            await ConfirmLeadAsync(cancellationToken);
+            await ConfirmLeadershipAsync(cancellationToken);
         }
-        while (!HasMembersInForce || _log.LastAppliedIndex < _log.LastEntryIndex);
+        while (!IsMembershipCurrent || _log.LastAppliedIndex < _log.LastEntryIndex);
     }
 
     /// <summary>
-    /// Gives up the lead, and returns when another monitor has it. A leader that is leaving could not tell the others that they may
+    /// Steps down, and waits until another monitor is the leader. A leader that is being removed could not notify the others that they can
     /// continue without it.
     /// </summary>
-    public async Task HandOverAsync(CancellationToken cancellationToken)
+    public async Task TransferLeadershipAsync(CancellationToken cancellationToken)
     {
-        using TimeoutSource limit = new(HandOverMax, _time, cancellationToken);
-        _handsOver = true;
+        using TimeoutSource limit = new(HandoverTimeout, _time, cancellationToken);
+        _isHandingOver = true;
         try
         {
             if (IsLeader)
@@ -283,48 +288,49 @@ internal sealed class RaftNode : IAsyncDisposable
 
             while (Cluster.Leader is not { IsRemote: true })
             {
-                await Task.Delay(MembersPause, _time, limit.Token);
+                await Task.Delay(MembershipPollInterval, _time, limit.Token);
             }
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {
-            throw new NotLeadingException("no other monitor took over the lead");
+            throw new NotRaftLeaderException("no other monitor took over as the leader");
         }
         finally
         {
-            _handsOver = false;
+            _isHandingOver = false;
         }
     }
 
-    /// <summary>Installs a snapshot of another monitor's state, instead of replaying the whole log.</summary>
-    public async Task InstallAsync(byte[] snapshot, long index, long term, CancellationToken cancellationToken)
+    /// <summary>Installs a snapshot of another monitor's state, instead of replaying the entire log.</summary>
+    public async Task InstallSnapshotAsync(byte[] snapshot, long index, long term, CancellationToken cancellationToken)
     {
         IPersistentState log = _log;
-        await log.AppendAsync(WholeEntry.Snapshot(snapshot, term), index, cancellationToken);
+        await log.AppendAsync(BufferedLogEntry.FromSnapshot(snapshot, term), index, cancellationToken);
     }
 
-    /// <summary>Proves that this monitor leads, and that what it has applied includes everything acknowledged before the call.</summary>
-    /// <exception cref="NotLeadingException">It does not, or has no quorum.</exception>
-    public async Task ConfirmLeadAsync(CancellationToken cancellationToken)
+    /// <summary>Confirms that this monitor is the leader and has applied everything that was acknowledged before the call.</summary>
+    /// <exception cref="NotRaftLeaderException">This monitor is not the leader, or has no quorum.</exception>
+    public async Task ConfirmLeadershipAsync(CancellationToken cancellationToken)
     {
         if (!IsLeader)
         {
-            throw new NotLeadingException("another monitor leads, or none");
+            throw new NotRaftLeaderException("this monitor is not the leader");
         }
 
-        using CancellationTokenSource lead = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, Cluster.LeadershipToken);
+        using CancellationTokenSource leadership = CancellationTokenSource.CreateLinkedTokenSource(
+            cancellationToken, Cluster.LeadershipToken);
         try
         {
-            await Cluster.ApplyReadBarrierAsync(token: lead.Token);
+            await Cluster.ApplyReadBarrierAsync(token: leadership.Token);
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {
-            throw new NotLeadingException("the lead was lost meanwhile");
+            throw new NotRaftLeaderException("this monitor is no longer the leader");
         }
         catch (Exception e) when (e is InvalidOperationException or ConsensusProtocolException or IOException)
         {
-            // IOException: it lost the lead meanwhile, asked the new leader, and that is gone too.
-            throw new NotLeadingException($"the lead is not confirmed: {e.Message}");
+            // An IOException means that this monitor lost leadership and queried the new leader, which has failed too.
+            throw new NotRaftLeaderException($"cannot confirm leadership: {e.Message}");
         }
     }
 
@@ -335,54 +341,56 @@ internal sealed class RaftNode : IAsyncDisposable
         await _log.DisposeAsync();
     }
 
-    private void OnLeader(RaftClusterMember? leader)
+    private void OnLeaderChanged(RaftClusterMember? leader)
     {
-        _log.IsLed = leader is not null;
-        _log.IsLeaders = leader is { IsRemote: false };
-        Volatile.Write(ref _leadTerm, _log.IsLeaders ? Term : 0);
-        _ = Interlocked.Exchange(ref _reign, new CancellationTokenSource()).CancelAsync();
+        _log.HasLeader = leader is not null;
+        _log.IsLeader = leader is { IsRemote: false };
+        Volatile.Write(ref _leaderTerm, _log.IsLeader ? Term : 0);
+        _ = Interlocked.Exchange(ref _leaderChange, new CancellationTokenSource()).CancelAsync();
         if (leader is { IsRemote: true })
         {
-            _ = HangUpAsync(leader);
+            _ = DisconnectAsync(leader);
         }
     }
 
-    private static uint VersionOf(MonitorState state) => state.Map?.Monitors.Version ?? 0;
+    private static uint GetMembershipVersion(MonitorState state) => state.Map?.Monitors.Version ?? 0;
 
-    private bool AreCounted(ImmutableDictionary<EndPoint, MonitorPeer> peers) =>
+    private bool MatchesRaftMembership(ImmutableDictionary<EndPoint, MonitorPeer> peers) =>
         Cluster.Members.Select(static m => m.EndPoint).ToHashSet().SetEquals(peers.Keys);
 
-    private static async Task<ImmutableDictionary<EndPoint, MonitorPeer>> ResolveAsync(
+    private static async Task<ImmutableDictionary<EndPoint, MonitorPeer>> ResolvePeersAsync(
         IEnumerable<MonitorPeer> members, TimeProvider time, CancellationToken cancellationToken)
     {
         Dictionary<EndPoint, MonitorPeer> peers = [];
         foreach (MonitorPeer peer in members)
         {
-            EndPoint at;
+            EndPoint endPoint;
             try
             {
-                at = await peer.RaftAddress.ResolveAsync(cancellationToken).AsTask().WaitAsync(LookUpMax, time, cancellationToken);
+                endPoint = await peer.RaftAddress.ResolveAsync(cancellationToken).AsTask().WaitAsync(
+                    ResolveTimeout, time, cancellationToken);
             }
             catch (Exception e) when (e is SocketException or TimeoutException)
             {
-                at = Nowhere(peers.Count);
+                endPoint = CreatePlaceholderAddress(peers.Count);
             }
 
-            // The name of a monitor that is gone may resolve to another's host by now.
-            peers.Add(peers.ContainsKey(at) ? Nowhere(peers.Count) : at, peer);
+            // The name of a decommissioned monitor may now resolve to another monitor's host.
+            peers.Add(peers.ContainsKey(endPoint) ? CreatePlaceholderAddress(peers.Count) : endPoint, peer);
         }
 
         return peers.ToImmutableDictionary();
     }
 
-    // A placeholder address that nobody has. Each member needs a different one.
-    private static IPEndPoint Nowhere(int number) => new(IPAddress.Broadcast, number + 1);
+    // An unroutable placeholder address. Each member needs a different one.
+    private static IPEndPoint CreatePlaceholderAddress(int number) => new(IPAddress.Broadcast, number + 1);
 
-    private static bool IsNowhere(EndPoint at) => at is IPEndPoint { Address: var address } && address.Equals(IPAddress.Broadcast);
+    private static bool IsPlaceholderAddress(EndPoint endPoint) =>
+        endPoint is IPEndPoint { Address: var address } && address.Equals(IPAddress.Broadcast);
 
-    // A candidate asks every monitor and waits for each. For one that hangs, it waits until RequestTimeout if a connection is left from the
-    // last election, but only until ConnectTimeout without one.
-    private static async Task HangUpAsync(RaftClusterMember leader)
+    // A candidate requests a vote from every monitor and waits for each. For a hung one, it waits until RequestTimeout if a connection is
+    // left from the last election, but only until ConnectTimeout otherwise.
+    private static async Task DisconnectAsync(RaftClusterMember leader)
     {
         try
         {
@@ -390,7 +398,7 @@ internal sealed class RaftNode : IAsyncDisposable
         }
         catch (Exception e) when (e is IOException or ObjectDisposedException or PendingTaskInterruptedException)
         {
-            // The connection broke, somebody else closed it, or this monitor is stopping. It is closed in any case.
+            // The connection broke, it was closed concurrently, or this monitor is stopping. It is closed in any case.
         }
     }
 }

@@ -3,13 +3,16 @@ using Cairn.Security;
 
 namespace Cairn.Monitor.Raft;
 
-/// <param name="Self">This monitor: where it listens.</param>
-/// <param name="Directory">The folder of the log and snapshots.</param>
-/// <param name="Members">The members in the configuration file. They count only until the monitors' state has members.</param>
+/// <param name="Self">This monitor and the addresses that it listens on.</param>
+/// <param name="Directory">The directory of the log and snapshots.</param>
+/// <param name="Members">The members in the configuration file. They are used only until the monitors' state has members.</param>
 /// <param name="ElectionTimeoutMs">
 /// How long the leader must be silent before another monitor stands for election. Every monitor's own timeout is less than twice this.
 /// </param>
-/// <param name="IsNew">It does not stand for election, and votes only as it is told to, before <see cref="RaftNode.StandAsync"/>.</param>
+/// <param name="IsNew">
+/// Whether the monitor is new. Until <see cref="RaftNode.EnableElectionsAsync"/> is called, a new monitor does not stand for election and
+/// votes only for the allowed candidates.
+/// </param>
 internal sealed record RaftSettings(
     MonitorPeer Self, string Directory, IReadOnlyList<MonitorPeer> Members, int ElectionTimeoutMs, bool IsNew)
 {
@@ -17,14 +20,14 @@ internal sealed record RaftSettings(
     public Func<Credential, bool> IsPeer { get; init; } = static peer => peer.Name.Type == EntityType.Monitor;
 
     /// <summary>
-    /// Gives each monitor its own election timeout, well apart from the others'. If two stand at the same moment neither wins, and an
+    /// Gives each monitor its own election timeout, well apart from the others'. If two stand at the same moment, neither wins, and an
     /// election that waits for a hung monitor takes twice as long.
     /// </summary>
     /// <returns>
-    /// The range that the monitor picks from, anew after each lost election. This separates two monitors whose timeouts have become close
-    /// as members came and went.
+    /// The range from which the monitor picks a new timeout after each lost election. This separates two monitors whose timeouts have
+    /// become close through membership changes.
     /// </returns>
-    public (int Lower, int Upper) OwnElectionTimeoutMs(IReadOnlyList<MonitorPeer> members)
+    public (int Lower, int Upper) GetElectionTimeoutRange(IReadOnlyList<MonitorPeer> members)
     {
         int rank = members.Count(m => string.CompareOrdinal(m.Name, Self.Name) < 0);
         int count = Math.Max(members.Count, rank + 1);

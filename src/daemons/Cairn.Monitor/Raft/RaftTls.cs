@@ -16,7 +16,7 @@ internal sealed class RaftTls
 {
     private readonly Lock _gate = new();
 
-    // The references are weak because Raft does not say when it closes a stream.
+    // The references are weak because Raft does not report when it closes a stream.
     private readonly List<(WeakReference<SslStream> Stream, Credential Peer, bool IsIncoming)> _open = [];
 
     /// <param name="isPeer">Whether a certificate is accepted.</param>
@@ -24,7 +24,7 @@ internal sealed class RaftTls
     {
         bool Validate(object sender, X509Certificate? certificate, bool isIncoming)
         {
-            if (certificate is not X509Certificate2 shown || !identity.TryVerify(shown, out Credential peer, out _))
+            if (certificate is not X509Certificate2 presented || !identity.TryVerify(presented, out Credential peer, out _))
             {
                 return false;
             }
@@ -55,7 +55,7 @@ internal sealed class RaftTls
             },
             ClientOptions = new SslClientAuthenticationOptions
             {
-                // Certificates are issued to entities, not to hosts: the callback checks.
+                // Certificates are issued to entities, not to hosts, so the callback does the validation.
                 TargetHost = "cairn-mon",
                 ClientCertificateContext = identity.TlsContext,
                 EnabledSslProtocols = SslProtocols.Tls13,
@@ -69,17 +69,20 @@ internal sealed class RaftTls
 
     public SslOptions Options { get; }
 
-    /// <summary>Closes the connections that monitors have opened whose certificates the map has revoked.</summary>
-    /// <returns>Such monitors to which Raft itself has connected. The caller has Raft hang up on them.</returns>
-    /// <remarks>Raft must close its own connections. If it finds one closed when its member leaves, it follows no later change.</remarks>
-    public List<EntityName> CloseVoid(OsdMap map)
+    /// <summary>Closes the incoming connections from monitors whose certificates the map has revoked.</summary>
+    /// <returns>The revoked monitors to which Raft has outgoing connections. The caller must have Raft close those.</returns>
+    /// <remarks>
+    /// Raft must close its own connections. If it finds one already closed when the member is removed, it ignores all later membership
+    /// changes.
+    /// </remarks>
+    public List<EntityName> CloseRevokedConnections(OsdMap map)
     {
-        List<EntityName> called = [];
+        List<EntityName> outgoing = [];
         lock (_gate)
         {
             foreach ((WeakReference<SslStream> open, Credential peer, bool isIncoming) in _open)
             {
-                if (peer.RevocationIn(map) is not null && open.TryGetTarget(out SslStream? stream))
+                if (peer.GetRevocationReason(map) is not null && open.TryGetTarget(out SslStream? stream))
                 {
                     if (isIncoming)
                     {
@@ -87,14 +90,14 @@ internal sealed class RaftTls
                     }
                     else
                     {
-                        called.Add(peer.Name);
+                        outgoing.Add(peer.Name);
                     }
                 }
             }
 
-            _open.RemoveAll(o => o.Peer.RevocationIn(map) is not null);
+            _open.RemoveAll(o => o.Peer.GetRevocationReason(map) is not null);
         }
 
-        return called;
+        return outgoing;
     }
 }

@@ -8,16 +8,16 @@ using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.Service;
 
-/// <summary>On the leader, records changes of health in the cluster's log.</summary>
+/// <summary>Records health changes in the cluster log. Runs on the leader.</summary>
 internal sealed class HealthRecorder(Proposer proposer, StateFeed feed, ClusterClock clock)
 {
-    public async Task NoteAsync(HealthReport report, CancellationToken cancellationToken)
+    public async Task RecordAsync(HealthReport report, CancellationToken cancellationToken)
     {
         MonitorState state = feed.State;
-        HealthNoted noted = new() { Changes = { HealthRecordJudge.Judge(state.Log, report, clock.NowMs) } };
-        if (state.Rules >= Rules.ClusterLog && noted.Changes.Count > 0)
+        HealthUpdate update = new() { Changes = { HealthLogPolicy.GetChangesToLog(state.Log, report, clock.NowMs) } };
+        if (state.ActiveFeatureLevel >= FeatureGates.ClusterLog && update.Changes.Count > 0)
         {
-            await proposer.ProposeAsync(new Change { HealthNoted = noted }, cancellationToken);
+            await proposer.ProposeAsync(new Change { HealthUpdate = update }, cancellationToken);
         }
     }
 }

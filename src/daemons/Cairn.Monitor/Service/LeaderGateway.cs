@@ -16,62 +16,65 @@ using Grpc.Net.Client;
 namespace Cairn.Monitor.Service;
 
 /// <summary>
-/// Gets a request to the current leader within a bounded time. It runs here if this monitor leads, and is forwarded over gRPC otherwise.
+/// Routes a request to the current leader within a bounded time. The request runs locally if this monitor is the leader, and is forwarded
+/// over gRPC otherwise.
 /// </summary>
 internal sealed class LeaderGateway(
-    RaftNode node, EntityIdentity identity, MonitorSettings settings, MemberDirectory members, TimeProvider time) : IDisposable
+    RaftNode node, EntityIdentity identity, MonitorSettings settings, MonitorMembership members, TimeProvider time) : IDisposable
 {
     // A monitor that forwards a request sets this header to the original caller.
-    private const string OnBehalfOf = "cairn-on-behalf-of";
+    private const string OnBehalfOfHeader = "cairn-on-behalf-of";
 
-    // This header has the original caller's address.
-    private const string AskedFrom = "cairn-asked-from";
+    // This header contains the original caller's address.
+    private const string CallerAddressHeader = "cairn-asked-from";
 
-    // This header has the generation of the caller's certificate. The leader may know of a revocation that the other monitor does not.
-    private const string OfGeneration = "cairn-of-generation";
+    // This header contains the generation of the caller's certificate. The leader may know of a revocation that the forwarding monitor does
+    // not.
+    private const string CallerGenerationHeader = "cairn-of-generation";
 
-    private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(50);
+    private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(50);
 
-    private static readonly TimeSpan AskTimeout = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan QueryTimeout = TimeSpan.FromSeconds(1);
 
     private readonly ConcurrentDictionary<HostPort, GrpcChannel> _channels = new();
 
-    /// <summary>What a person has to do before there can be a leader; null: nothing that this monitor knows of.</summary>
+    /// <summary>Returns what an administrator must do before there can be a leader, or null if nothing is known.</summary>
     public Func<string?> Advice { get; set; } = static () => null;
 
-    /// <summary>The original caller: the peer itself, or the entity whose request a monitor has forwarded.</summary>
-    public static EntityName CallerOf(ServerCallContext context) => CredentialOf(context).Name;
+    /// <summary>Returns the original caller: the peer itself, or the entity whose request a monitor has forwarded.</summary>
+    public static EntityName GetCaller(ServerCallContext context) => GetCredential(context).Name;
 
-    /// <summary>What the certificate of <see cref="CallerOf"/> says.</summary>
-    public static Credential CredentialOf(ServerCallContext context)
+    /// <summary>Returns the credential of the caller that <see cref="GetCaller"/> returns.</summary>
+    public static Credential GetCredential(ServerCallContext context)
     {
         Credential peer = context.GetPeerCredential();
-        if (peer.Name.Type != EntityType.Monitor || !EntityName.TryParse(context.RequestHeaders.GetValue(OnBehalfOf), out EntityName first))
+        if (peer.Name.Type != EntityType.Monitor
+            || !EntityName.TryParse(context.RequestHeaders.GetValue(OnBehalfOfHeader), out EntityName originalCaller))
         {
             return peer;
         }
 
-        // An older monitor sends no generation. As long as one is in the cluster, no key is revoked.
-        _ = uint.TryParse(context.RequestHeaders.GetValue(OfGeneration), CultureInfo.InvariantCulture, out uint generation);
-        return new Credential(first, generation);
+        // An older monitor sends no generation. No key can be revoked while such a monitor is in the cluster.
+        _ = uint.TryParse(context.RequestHeaders.GetValue(CallerGenerationHeader), CultureInfo.InvariantCulture, out uint generation);
+        return new Credential(originalCaller, generation);
     }
 
-    /// <summary>The original caller's address. It is empty if an older monitor forwarded the request.</summary>
-    public static string AddressOf(ServerCallContext context) =>
-        context.GetPeerEntity().Type == EntityType.Monitor && context.RequestHeaders.GetValue(OnBehalfOf) is not null
-            ? context.RequestHeaders.GetValue(AskedFrom) ?? ""
+    /// <summary>Returns the original caller's address, or an empty string if an older monitor forwarded the request.</summary>
+    public static string GetCallerAddress(ServerCallContext context) =>
+        context.GetPeerEntity().Type == EntityType.Monitor && context.RequestHeaders.GetValue(OnBehalfOfHeader) is not null
+            ? context.RequestHeaders.GetValue(CallerAddressHeader) ?? ""
             : context.GetPeerAddress();
 
-    /// <param name="local">How the leader answers.</param>
-    /// <param name="remote">How to ask it.</param>
-    /// <exception cref="RpcException">The leader's answer, or Unavailable: no leader in time.</exception>
-    public async Task<TReply> CallAsync<TReply>(
+    /// <param name="local">Handles the request if this monitor is the leader.</param>
+    /// <param name="remote">Forwards the request to the leader.</param>
+    /// <exception cref="RpcException">The leader returned an error, or no leader responded in time (Unavailable).</exception>
+    public async Task<TReply> RouteToLeaderAsync<TReply>(
         ServerCallContext context,
         Func<CancellationToken, Task<TReply>> local,
         Func<MonitorService.MonitorServiceClient, CallOptions, AsyncUnaryCall<TReply>> remote)
     {
-        bool passedOn = context.RequestHeaders.GetValue(OnBehalfOf) is not null;
-        DateTime deadline = Earlier(context.Deadline, time.GetUtcNow().UtcDateTime + settings.ClientTimeout);
+        bool isForwarded = context.RequestHeaders.GetValue(OnBehalfOfHeader) is not null;
+        DateTime deadline = Min(context.Deadline, time.GetUtcNow().UtcDateTime + settings.ClientTimeout);
         TimeSpan remaining = deadline - time.GetUtcNow().UtcDateTime;
         using TimeoutSource limit = new(remaining > TimeSpan.Zero ? remaining : TimeSpan.Zero, time, context.CancellationToken);
         string problem = "no leader";
@@ -86,34 +89,34 @@ internal sealed class LeaderGateway(
                         return await local(limit.Token);
                     }
 
-                    if (!passedOn && await TryPassOnAsync(context, deadline, limit.Token, remote) is (true, var reply))
+                    if (!isForwarded && await TryForwardAsync(context, deadline, limit.Token, remote) is (true, var reply))
                     {
                         return reply;
                     }
                 }
-                catch (NotLeadingException e)
+                catch (NotRaftLeaderException e)
                 {
                     problem = e.Message;
                 }
-                catch (RpcException e) when (PeerGuard.IsRefusal(e))
+                catch (RpcException e) when (PeerAuthInterceptor.IsPeerRejection(e))
                 {
-                    // This monitor was just removed, and does not know it yet. Its callers should try another one, and not think that they
-                    // are forbidden.
+                    // This monitor was just removed and does not know it yet. Its callers should try another monitor rather than see a
+                    // permission error.
                     throw new RpcException(new Status(
-                        StatusCode.Unavailable, $"the leader does not listen to mon.{settings.Name} any more"));
+                        StatusCode.Unavailable, $"the leader no longer accepts requests from mon.{settings.Name}"));
                 }
                 catch (RpcException e) when (e.StatusCode is StatusCode.Unavailable)
                 {
                     problem = e.Status.Detail;
                 }
 
-                if (passedOn)
+                if (isForwarded)
                 {
-                    // The monitor that passed it on looks for the leader anew.
-                    throw new RpcException(new Status(StatusCode.Unavailable, $"mon.{settings.Name} does not lead"));
+                    // The forwarding monitor will look for the leader again.
+                    throw new RpcException(new Status(StatusCode.Unavailable, $"mon.{settings.Name} is not the leader"));
                 }
 
-                await Task.Delay(RetryPause, time, limit.Token);
+                await Task.Delay(RetryDelay, time, limit.Token);
             }
         }
         catch (TimeoutException e)
@@ -125,26 +128,27 @@ internal sealed class LeaderGateway(
         {
             throw new RpcException(new Status(
                 StatusCode.Unavailable,
-                Advice() ?? $"no quorum: no leader of the {members.Members.Count} monitors answered "
-                    + $"within {settings.ClientTimeout.TotalSeconds:0.#} s ({problem})"));
+                Advice() ?? $"no quorum: no leader among the {members.Members.Count} monitors responded within "
+                    + $"{settings.ClientTimeout.TotalSeconds:0.#} s ({problem})"));
         }
     }
 
     /// <summary>
-    /// Asks the leader a question that this monitor could only answer less well. Null if this monitor leads, or no answer comes at once.
+    /// Forwards a query that the leader can answer more accurately. Returns null if this monitor is the leader or no reply arrives
+    /// promptly.
     /// </summary>
-    public async Task<TReply?> TryAskLeaderAsync<TReply>(
+    public async Task<TReply?> TryQueryLeaderAsync<TReply>(
         ServerCallContext context, Func<MonitorService.MonitorServiceClient, CallOptions, AsyncUnaryCall<TReply>> remote)
         where TReply : class
     {
-        if (node.IsLeader || context.RequestHeaders.GetValue(OnBehalfOf) is not null)
+        if (node.IsLeader || context.RequestHeaders.GetValue(OnBehalfOfHeader) is not null)
         {
             return null;
         }
 
         try
         {
-            return (await TryPassOnAsync(context, time.GetUtcNow().UtcDateTime + AskTimeout, context.CancellationToken, remote)).Reply;
+            return (await TryForwardAsync(context, time.GetUtcNow().UtcDateTime + QueryTimeout, context.CancellationToken, remote)).Reply;
         }
         catch (RpcException)
         {
@@ -152,22 +156,22 @@ internal sealed class LeaderGateway(
         }
     }
 
-    /// <summary>A client of another monitor.</summary>
-    public MonitorService.MonitorServiceClient ClientOf(MonitorPeer peer) => new(_channels.GetOrAdd(
+    /// <summary>Returns a gRPC client for another monitor.</summary>
+    public MonitorService.MonitorServiceClient GetClient(MonitorPeer peer) => new(_channels.GetOrAdd(
         peer.Address,
-        static (address, identity) => GrpcChannels.Create(address, identity, EntityType.Monitor, TimeSpan.FromSeconds(1)),
+        static (address, identity) => GrpcChannelFactory.Create(address, identity, EntityType.Monitor, TimeSpan.FromSeconds(1)),
         identity));
 
-    /// <summary>What another monitor says of itself.</summary>
-    /// <param name="confirm">Whether the answer must come from a confirmed leader.</param>
-    /// <returns>Null: no answer within a second.</returns>
+    /// <summary>Queries the status of another monitor.</summary>
+    /// <param name="confirm">Whether the reply must come from a confirmed leader.</param>
+    /// <returns>The reply, or null if there is none within one second.</returns>
     public async Task<ProbeReply?> TryProbeAsync(MonitorPeer peer, bool confirm, CancellationToken cancellationToken)
     {
         try
         {
-            return await ClientOf(peer).ProbeAsync(
+            return await GetClient(peer).ProbeAsync(
                 new ProbeRequest { Confirm = confirm },
-                deadline: (time.GetUtcNow() + AskTimeout).UtcDateTime,
+                deadline: (time.GetUtcNow() + QueryTimeout).UtcDateTime,
                 cancellationToken: cancellationToken);
         }
         catch (RpcException)
@@ -186,38 +190,39 @@ internal sealed class LeaderGateway(
     }
 
     /// <returns>
-    /// False if no other monitor leads, or if it lost the lead before it answered. A leader that hangs would not say so itself.
+    /// False if no other monitor is the leader, or if it lost leadership before replying. A hung leader would not report that itself.
     /// </returns>
-    private async Task<(bool IsAnswered, TReply Reply)> TryPassOnAsync<TReply>(
+    private async Task<(bool IsAnswered, TReply Reply)> TryForwardAsync<TReply>(
         ServerCallContext context,
         DateTime deadline,
         CancellationToken cancellationToken,
         Func<MonitorService.MonitorServiceClient, CallOptions, AsyncUnaryCall<TReply>> remote)
     {
-        CancellationToken reign = node.ReignToken;
+        CancellationToken leaderChange = node.LeaderChangeToken;
         if (node.Leader is not { } leader || leader.Name == settings.Name)
         {
             return default;
         }
 
-        using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, reign);
+        using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, leaderChange);
         try
         {
-            Credential caller = CredentialOf(context);
+            Credential caller = GetCredential(context);
             Metadata origin = new()
             {
-                { OnBehalfOf, caller.Name.ToString() },
-                { OfGeneration, caller.Generation.ToString(CultureInfo.InvariantCulture) },
-                { AskedFrom, AddressOf(context) },
+                { OnBehalfOfHeader, caller.Name.ToString() },
+                { CallerGenerationHeader, caller.Generation.ToString(CultureInfo.InvariantCulture) },
+                { CallerAddressHeader, GetCallerAddress(context) },
             };
-            return (true, await remote(ClientOf(leader), new CallOptions(origin, deadline, end.Token)));
+            return (true, await remote(GetClient(leader), new CallOptions(origin, deadline, end.Token)));
         }
         catch (RpcException e)
-            when (e.StatusCode == StatusCode.Cancelled && reign.IsCancellationRequested && !cancellationToken.IsCancellationRequested)
+            when (e.StatusCode == StatusCode.Cancelled && leaderChange.IsCancellationRequested
+                && !cancellationToken.IsCancellationRequested)
         {
             return default;
         }
     }
 
-    private static DateTime Earlier(DateTime a, DateTime b) => a < b ? a : b;
+    private static DateTime Min(DateTime a, DateTime b) => a < b ? a : b;
 }

@@ -11,64 +11,62 @@ namespace Cairn.Nbd.Commands;
 /// <summary>The command line of <c>cairn-nbd</c>.</summary>
 internal static class NbdCommandLine
 {
-    /// <summary>The server normally stops sooner. If it does not, whoever stops it should not wait for ever.</summary>
-    private static readonly TimeSpan s_stopMax = TimeSpan.FromSeconds(18);
+    /// <summary>The server normally stops sooner. If it does not, the caller should not have to wait forever.</summary>
+    public static readonly TimeSpan ShutdownTimeout = TimeSpan.FromSeconds(18);
 
-    private static readonly Argument<string[]> s_volumes = new("volumes")
+    private static readonly Argument<string[]> Volumes = new("volumes")
     {
-        Description = "Serve only these: POOL/VOLUME, or POOL/VOLUME:shared. Else all of all pools.",
+        Description = "Volumes to export, as POOL/NAME or POOL/NAME:shared. Default: all volumes in all pools.",
         Arity = ArgumentArity.ZeroOrMore,
     };
 
-    private static readonly Option<string> s_conf = new("--conf", "-c")
+    private static readonly Option<string> Conf = new("--conf", "-c")
     {
         Description = "Configuration file.",
         DefaultValueFactory = static _ => "/etc/cairn/cairn.conf",
     };
 
-    private static readonly Option<string> s_id = new("--id")
+    private static readonly Option<string> Id = new("--id")
     {
-        Description = "As whom: the certificate of client.ID is used.",
+        Description = "Authenticate with the certificate of client.ID.",
         DefaultValueFactory = static _ => "admin",
     };
 
-    private static readonly Option<string[]> s_sockets = new("--socket")
+    private static readonly Option<string[]> Sockets = new("--socket")
     {
-        Description = "Listen on a Unix socket. Can be given again.",
+        Description = "Listen on a Unix socket. Can be repeated.",
         HelpName = "PATH",
     };
 
-    private static readonly Option<string[]> s_addresses = new("--listen")
+    private static readonly Option<string[]> Addresses = new("--listen")
     {
-        Description = "Listen on an address, such as 127.0.0.1:10809. Others than loopback need TLS. Can be given again.",
+        Description = "Listen on a TCP address, such as 127.0.0.1:10809. Addresses other than loopback require TLS. Can be repeated.",
         HelpName = "ADDRESS:PORT",
     };
 
-    private static readonly Option<bool> s_readOnly = new("--read-only") { Description = "Nobody may write." };
-    private static readonly Option<bool> s_shared = new("--shared")
+    private static readonly Option<bool> ReadOnly = new("--read-only") { Description = "Export all volumes read-only." };
+    private static readonly Option<bool> Shared = new("--shared")
     {
-        Description = "Other hosts may write the volumes at the same time, as file systems of a cluster do: each has to share them.",
+        Description =
+            "Allow other hosts to write to the volumes concurrently, as required by cluster file systems. All hosts must use this option.",
     };
 
-    private static readonly Option<bool> s_attach = new("--attach")
+    private static readonly Option<bool> Attach = new("--attach")
     {
-        Description = "Volumes may become disks of this host, by 'cairn volume attach'. Needs root.",
+        Description = "Allow volumes to be attached to this host as block devices with 'cairn volume attach'. Requires root privileges.",
     };
 
-    private static readonly Option<bool> s_tls = new("--tls") { Description = "TLS also for clients on this machine." };
-    private static readonly Option<string[]> s_set = new("--set")
+    private static readonly Option<bool> Tls = new("--tls") { Description = "Require TLS for local clients as well." };
+    private static readonly Option<string[]> Set = new("--set")
     {
-        Description = "An option that overrides the configuration: NAME=VALUE.",
+        Description = "Override a configuration option (NAME=VALUE).",
     };
-
-    public static Task<int> RunAsync(string[] args) =>
-        Build().Parse(args).InvokeAsync(new InvocationConfiguration { ProcessTerminationTimeout = s_stopMax });
 
     public static RootCommand Build()
     {
-        RootCommand root = new("Serves Cairn's volumes as block devices, over the NBD protocol.")
+        RootCommand root = new("Export Cairn volumes as block devices over the NBD protocol.")
         {
-            s_volumes, s_conf, s_id, s_sockets, s_addresses, s_attach, s_readOnly, s_shared, s_tls, s_set,
+            Volumes, Conf, Id, Sockets, Addresses, Attach, ReadOnly, Shared, Tls, Set,
         };
         root.SetAction(static async (parsed, stopping) =>
         {
@@ -77,14 +75,14 @@ internal static class NbdCommandLine
                 NbdOptions options = new()
                 {
                     Config = KnownOptions.LoadConfig(
-                        parsed.GetValue(s_conf), $"client.{parsed.GetValue(s_id)}", NbdOptions.Overrides(parsed.GetValue(s_set) ?? [])),
-                    Volumes = [.. (parsed.GetValue(s_volumes) ?? []).Select(ParseVolume)],
-                    Sockets = parsed.GetValue(s_sockets) ?? [],
-                    Addresses = [.. (parsed.GetValue(s_addresses) ?? []).Select(HostPort.Parse)],
-                    AttachesToHost = parsed.GetValue(s_attach),
-                    IsReadOnly = parsed.GetValue(s_readOnly),
-                    IsShared = parsed.GetValue(s_shared),
-                    NeedsTlsEverywhere = parsed.GetValue(s_tls),
+                        parsed.GetValue(Conf), $"client.{parsed.GetValue(Id)}", NbdOptions.ParseOverrides(parsed.GetValue(Set) ?? [])),
+                    Volumes = [.. (parsed.GetValue(Volumes) ?? []).Select(ParseVolume)],
+                    Sockets = parsed.GetValue(Sockets) ?? [],
+                    Addresses = [.. (parsed.GetValue(Addresses) ?? []).Select(HostPort.Parse)],
+                    AllowsAttach = parsed.GetValue(Attach),
+                    IsReadOnly = parsed.GetValue(ReadOnly),
+                    IsShared = parsed.GetValue(Shared),
+                    RequiresTlsLocally = parsed.GetValue(Tls),
                 };
                 await ServeCommand.RunAsync(options, stopping);
                 return 0;
@@ -96,7 +94,7 @@ internal static class NbdCommandLine
             catch (Exception e) when (e is ConfigException or IdentityException or MonitorException
                 or IOException or FormatException or UnauthorizedAccessException)
             {
-                await Console.Error.WriteLineAsync(CairnException.CodeOf(e).Format($"cairn-nbd: {e.Message}"));
+                await Console.Error.WriteLineAsync(CairnException.GetErrorCode(e).Format($"cairn-nbd: {e.Message}"));
                 return 1;
             }
         });
@@ -105,5 +103,5 @@ internal static class NbdCommandLine
     }
 
     private static ExportName ParseVolume(string text) =>
-        ExportName.Parse(text) ?? throw new FormatException($"'{text}' is no volume: expected POOL/VOLUME, or POOL/VOLUME:shared");
+        ExportName.Parse(text) ?? throw new FormatException($"invalid volume name '{text}': expected POOL/NAME or POOL/NAME:shared");
 }

@@ -3,14 +3,14 @@ using Cairn.Nbd.Serving;
 
 namespace Cairn.Nbd.Commands;
 
-/// <summary>What the server was asked to do.</summary>
+/// <summary>The options of the NBD server.</summary>
 internal sealed record NbdOptions
 {
     /// <summary>
-    /// The server limits the requests in flight itself, for each volume. The client library's own limits are lifted, or one stalled volume
-    /// could block all others. There is no timeout, because a disk has none.
+    /// The server itself limits the requests in flight for each volume. The client library's limits are lifted, because one stalled volume
+    /// could otherwise block all others. There is no timeout, because a block device has none.
     /// </summary>
-    private static readonly KeyValuePair<string, string>[] s_always =
+    private static readonly KeyValuePair<string, string>[] ForcedOptions =
     [
         new("objecter_inflight_ops", "1000000"), new("objecter_inflight_op_bytes", "64GiB"), new("rados_osd_op_timeout", "0"),
     ];
@@ -26,17 +26,18 @@ internal sealed record NbdOptions
 
     public bool IsReadOnly { get; init; }
 
-    /// <summary>Other hosts may write the volumes at the same time.</summary>
+    /// <summary>Whether other hosts may write to the volumes concurrently.</summary>
     public bool IsShared { get; init; }
 
-    /// <summary>Volumes may become disks of this host.</summary>
-    public bool AttachesToHost { get; init; }
+    /// <summary>Whether volumes may be attached as block devices of this host.</summary>
+    public bool AllowsAttach { get; init; }
 
-    public bool NeedsTlsEverywhere { get; init; }
+    public bool RequiresTlsLocally { get; init; }
 
-    /// <exception cref="ConfigException">One is no NAME=VALUE.</exception>
-    public static IEnumerable<KeyValuePair<string, string>> Overrides(IEnumerable<string> pairs) =>
+    /// <exception cref="ConfigException">An override is not of the form NAME=VALUE.</exception>
+    public static IEnumerable<KeyValuePair<string, string>> ParseOverrides(IEnumerable<string> pairs) =>
         pairs.Select(static pair => pair.Split('=', 2) is [var name, var value]
             ? new KeyValuePair<string, string>(name, value)
-            : throw new ConfigException(ErrorCode.ConfigSyntax, $"--set {pair}: expected NAME=VALUE")).Concat(s_always);
+            : throw new ConfigException(ErrorCode.ConfigSyntax, $"invalid --set value '{pair}': expected NAME=VALUE")).Concat(
+                ForcedOptions);
 }

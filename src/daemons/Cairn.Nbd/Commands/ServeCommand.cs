@@ -11,65 +11,67 @@ using Microsoft.Extensions.Logging.Console;
 
 namespace Cairn.Nbd.Commands;
 
-/// <summary>Serves until told to stop.</summary>
+/// <summary>Runs the NBD server until it is stopped.</summary>
 internal static class ServeCommand
 {
-    /// <summary>The memory budget for requests and their answers, over all volumes.</summary>
+    /// <summary>The memory budget for requests and their replies, across all volumes.</summary>
     private const long BufferBytes = 256 << 20;
 
-    private static readonly HostPort s_usualAddress = new("127.0.0.1", 10809);
+    private static readonly HostPort DefaultAddress = new("127.0.0.1", 10809);
 
     public static async Task RunAsync(NbdOptions options, CancellationToken stopping)
     {
-        string? danger = options.AttachesToHost ? ReclaimSafety.Ensure() : null;
+        string? reclaimWarning = options.AllowsAttach ? ReclaimDeadlockGuard.Enable() : null;
         TimeProvider time = TimeProvider.System;
         using ILoggerFactory logging = LoggerFactory.Create(AddLogging);
         ILogger logger = logging.CreateLogger("Cairn.Nbd");
-        if (danger is not null)
+        if (reclaimWarning is not null)
         {
-            logger.MayWaitForItself(danger);
+            logger.ReclaimProtectionUnavailable(reclaimWarning);
         }
 
-        // Listen before contacting the cluster, so that clients can connect at once and wait.
-        List<Socket> listening = [.. Listening.Inherited()];
-        listening.AddRange(options.Sockets.Select(Listening.AtPath));
-        bool isToldWhere = options.AttachesToHost || options.Addresses.Count + listening.Count > 0;
-        foreach (HostPort address in isToldWhere ? options.Addresses : [s_usualAddress])
+        // Listen before contacting the cluster, so that clients can connect immediately and wait.
+        List<Socket> listening = [.. ListenerSocketFactory.GetSystemdSockets()];
+        listening.AddRange(options.Sockets.Select(ListenerSocketFactory.ListenUnix));
+        bool hasExplicitEndpoint = options.AllowsAttach || options.Addresses.Count + listening.Count > 0;
+        foreach (HostPort address in hasExplicitEndpoint ? options.Addresses : [DefaultAddress])
         {
-            listening.Add(await Listening.AtAddressAsync(address, stopping));
+            listening.Add(await ListenerSocketFactory.ListenTcpAsync(address, stopping));
         }
 
-        string place = Listening.PlaceOf(listening);
+        string endpointId = ListenerSocketFactory.GetEndpointId(listening);
         try
         {
             // Report a missing key before anything waits for the cluster.
             EntityIdentity.Load(options.Config.TlsDirectory, options.Config.Entity).Dispose();
             SystemdNotifier systemd = new();
             RequestBudget budget = new(BufferBytes);
-            LocalWriters writers = new();
-            TaskCompletionSource<IHostCluster> connected = new(TaskCreationOptions.RunContinuationsAsynchronously);
-            // This starts before connecting, so that disks can be detached while the cluster is down. Their users may be waiting for that.
-            await using DiskHost? disks = options.AttachesToHost
-                ? await DiskHost.StartAsync(connected.Task, budget, writers, time, logger, stopping)
+            LocalWriterRegistry writers = new();
+            TaskCompletionSource<IDeviceVolumeProvider> connected = new(TaskCreationOptions.RunContinuationsAsynchronously);
+            // Start this before connecting, so that devices can be detached while the cluster is down. Their users may be waiting for that.
+            await using AttachServer? attachServer = options.AllowsAttach
+                ? await AttachServer.StartAsync(connected.Task, budget, writers, time, logger, stopping)
                 : null;
-            if (disks is not null)
+            if (attachServer is not null)
             {
                 systemd.Notify(ServiceState.Ready);
             }
 
             CairnClientOptions cluster = new(options.Config) { LoggerFactory = logging, Time = time };
-            await using CairnClient client = await ConnectAsync(cluster, isPatient: disks is not null, logger, stopping);
+            await using CairnClient client = await ConnectAsync(cluster, retryForever: attachServer is not null, logger, stopping);
             systemd.Notify(ServiceState.Ready);
-            Exports exports = new(client, options.Volumes, options.IsReadOnly, options.IsShared, place, writers, logger);
-            if (disks is not null)
+            ExportManager exportManager = new(
+                client, options.Volumes, options.IsReadOnly, options.IsShared, endpointId, writers, logger);
+            if (attachServer is not null)
             {
-                connected.SetResult(new HostCluster(exports, OwnProcesses.Enter(DiskHost.ProcessesPath, client.Id)));
+                connected.SetResult(
+                    new DeviceVolumeProvider(exportManager, LocalClientIdSet.Register(AttachServer.ProcessesPath, client.Id)));
             }
 
-            NbdServer server = new(exports, budget, client.Identity, options.NeedsTlsEverywhere, logger);
+            NbdServer server = new(exportManager, budget, client.Identity, options.RequiresTlsLocally, logger);
             await server.RunAsync(listening, stopping);
             systemd.Notify(ServiceState.Stopping);
-            await (disks?.WhenStoppedAsync() ?? Task.CompletedTask);
+            await (attachServer?.WhenStoppedAsync() ?? Task.CompletedTask);
         }
         finally
         {
@@ -80,9 +82,9 @@ internal static class ServeCommand
         }
     }
 
-    /// <param name="isPatient">Keep retrying through an outage, however long it lasts.</param>
+    /// <param name="retryForever">Whether to keep retrying through an outage, however long it lasts.</param>
     private static async Task<CairnClient> ConnectAsync(
-        CairnClientOptions options, bool isPatient, ILogger logger, CancellationToken stopping)
+        CairnClientOptions options, bool retryForever, ILogger logger, CancellationToken stopping)
     {
         while (true)
         {
@@ -90,9 +92,9 @@ internal static class ServeCommand
             {
                 return await CairnClient.ConnectAsync(options, stopping);
             }
-            catch (CairnException e) when (isPatient && e.Status == CairnStatus.Unreachable)
+            catch (CairnException e) when (retryForever && e.Status == CairnStatus.Unreachable)
             {
-                logger.WaitsForCluster(e.Message);
+                logger.WaitingForCluster(e.Message);
             }
         }
     }

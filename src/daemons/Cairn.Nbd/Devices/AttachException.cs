@@ -1,6 +1,6 @@
 namespace Cairn.Nbd.Devices;
 
-/// <summary>A volume can't be attached to this host or detached from it now. The message says why.</summary>
+/// <summary>A volume cannot currently be attached to or detached from this host. The message gives the reason.</summary>
 internal sealed class AttachException(ErrorCode code, string message) : Exception(message), IHasErrorCode
 {
     public ErrorCode Code { get; } = code;

@@ -8,21 +8,21 @@ using Grpc.Core;
 namespace Cairn.Nbd.Devices;
 
 /// <summary>Serves <c>cairn volume attach</c> and related commands.</summary>
-internal sealed partial class HostVolumesService(AttachedDevices devices, TimeProvider time) : HostVolumes.HostVolumesBase
+internal sealed partial class HostVolumesService(DeviceManager devices, TimeProvider time) : HostVolumes.HostVolumesBase
 {
-    public override Task<AttachedVolume> Attach(AttachRequest request, ServerCallContext context) => TellingWhyAsync(
-        async () => ToWire(await devices.AttachAsync(request.Volume, request.ReadOnly, request.Take, context.CancellationToken)));
+    public override Task<AttachedVolume> Attach(AttachRequest request, ServerCallContext context) => TranslateErrorsAsync(
+        async () => ToWire(await devices.AttachAsync(request.Volume, request.ReadOnly, request.TakeOver, context.CancellationToken)));
 
-    public override Task<DetachReply> Detach(DetachRequest request, ServerCallContext context) => TellingWhyAsync(async () =>
+    public override Task<DetachReply> Detach(DetachRequest request, ServerCallContext context) => TranslateErrorsAsync(async () =>
     {
         await devices.DetachAsync(request.Volume, request.Force);
         return new DetachReply();
     });
 
     public override Task<ListAttachedReply> ListAttached(ListAttachedRequest request, ServerCallContext context) =>
-        TellingWhyAsync(() => Task.FromResult(new ListAttachedReply { Volumes = { devices.List().Select(ToWire) } }));
+        TranslateErrorsAsync(() => Task.FromResult(new ListAttachedReply { Volumes = { devices.List().Select(ToWire) } }));
 
-    private static async Task<T> TellingWhyAsync<T>(Func<Task<T>> call)
+    private static async Task<T> TranslateErrorsAsync<T>(Func<Task<T>> call)
     {
         try
         {
@@ -30,19 +30,19 @@ internal sealed partial class HostVolumesService(AttachedDevices devices, TimePr
         }
         catch (Exception e) when (e is AttachException or ExportException or VolumeException or CairnException or IOException)
         {
-            throw new RpcException(new Status(StatusCode.FailedPrecondition, e.Message), CairnException.CodeOf(e).ToTrailers());
+            throw new RpcException(new Status(StatusCode.FailedPrecondition, e.Message), CairnException.GetErrorCode(e).ToTrailers());
         }
     }
 
-    private static AttachedVolume ToWire(AttachedState state) => new()
+    private static AttachedVolume ToWire(DeviceStatus state) => new()
     {
         Volume = state.Backend.Volume,
-        Device = DeviceLinks.TargetOf(state.Number),
+        Device = DeviceSymlinkManager.GetDevicePath(state.Number),
         Path = state.Path,
         Size = (ulong)state.Size,
         ReadOnly = state.Backend.IsReadOnly,
         Shared = state.Backend.IsShared,
-        Trouble = state.Trouble,
+        Problem = state.Problem,
         ErrorNumber = (uint)(state.Code ?? 0),
     };
 }

@@ -3,21 +3,23 @@ using System.Net.Sockets;
 namespace Cairn.Nbd.Devices;
 
 /// <summary>
-/// The kernel's nbd driver and its devices, each known by its number N in <c>/dev/nbdN</c>. Calls may take long. Tests implement this
-/// without a kernel.
+/// The kernel's nbd driver and its devices, each identified by its number N in <c>/dev/nbdN</c>. Calls may block for a long time. Tests
+/// implement this without a kernel.
 /// </summary>
 internal interface INbdDriver
 {
-    /// <summary>Returns the backend text of each device in use, whoever created it.</summary>
-    /// <exception cref="IOException">This process has too many files open.</exception>
-    IReadOnlyDictionary<int, string> FindAll();
+    /// <summary>Returns the backend string of each device in use, regardless of which process created it.</summary>
+    /// <exception cref="IOException">This process has too many open files.</exception>
+    IReadOnlyDictionary<int, string> ListDevices();
 
     /// <summary>Creates a device that is served through the socket. Requests may arrive before this returns.</summary>
-    /// <param name="socket">The caller still owns the socket. The kernel starts with requests, without a handshake.</param>
-    /// <exception cref="IOException">The kernel refuses.</exception>
-    int Connect(DeviceSetup setup, Socket socket);
+    /// <param name="socket">
+    /// The socket, which the caller still owns. The kernel starts in the transmission phase, without a handshake.
+    /// </param>
+    /// <exception cref="IOException">The kernel rejected the request.</exception>
+    int Connect(NbdDeviceConfig setup, Socket socket);
 
-    /// <summary>Gives a device a new socket. If its last one is still alive, the kernel closes the new one at once.</summary>
+    /// <summary>Gives a device a new socket. If its previous socket is still alive, the kernel closes the new one immediately.</summary>
     /// <inheritdoc cref="Connect" path="/exception"/>
     void Reconnect(int device, string backend, Socket socket);
 
@@ -28,11 +30,11 @@ internal interface INbdDriver
     /// <inheritdoc cref="Connect" path="/exception"/>
     void Disconnect(int device);
 
-    /// <summary>Keeps others from mounting a device.</summary>
-    /// <param name="writesRest">Whether to flush the kernel's unwritten data first.</param>
+    /// <summary>Opens a device exclusively, so that it cannot be mounted.</summary>
+    /// <param name="flush">Whether to flush the kernel's dirty data first.</param>
     /// <returns>The claim, which the caller disposes, or null if the device is in use.</returns>
-    IDisposable? Claim(int device, bool writesRest);
+    IDisposable? OpenExclusive(int device, bool flush);
 
-    /// <summary>Has udev look at a device again.</summary>
-    void Announce(int device);
+    /// <summary>Makes udev reprocess a device.</summary>
+    void TriggerUevent(int device);
 }

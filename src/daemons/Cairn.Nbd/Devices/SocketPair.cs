@@ -4,19 +4,19 @@ using Cairn.Linux;
 
 namespace Cairn.Nbd.Devices;
 
-/// <summary>Two sockets that are connected to each other: one for the kernel, one for us.</summary>
+/// <summary>Creates a pair of connected sockets, one for the kernel and one for this process.</summary>
 internal static class SocketPair
 {
     private const int Unix = 1;
     private const int StreamCloseOnExec = 1 | 0x80000;
 
-    /// <exception cref="IOException">This process has too many files open.</exception>
+    /// <exception cref="IOException">This process has too many open files.</exception>
     public static unsafe (Socket Ours, Socket Theirs) Create()
     {
         int* descriptors = stackalloc int[2];
         return Libc.socketpair(Unix, StreamCloseOnExec, 0, descriptors) == 0
             ? (Wrap(descriptors[0]), Wrap(descriptors[1]))
-            : throw new IOException($"can't make a socket for the kernel: {Marshal.GetPInvokeErrorMessage(Marshal.GetLastPInvokeError())}");
+            : throw new IOException($"cannot create a socket pair: {Marshal.GetPInvokeErrorMessage(Marshal.GetLastPInvokeError())}");
     }
 
     private static Socket Wrap(int descriptor) => new(new SafeSocketHandle(descriptor, ownsHandle: true));

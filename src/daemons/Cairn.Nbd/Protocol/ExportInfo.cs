@@ -1,24 +1,25 @@
 namespace Cairn.Nbd.Protocol;
 
-/// <summary>What clients are told of an export.</summary>
+/// <summary>The information about an export that is sent to clients.</summary>
 internal sealed record ExportInfo(string Name, long Size, bool IsReadOnly)
 {
-    /// <summary>Earlier snapshots, by name: clients may ask what changed since.</summary>
+    /// <summary>The earlier snapshots, by name. Clients may query what has changed since each of them.</summary>
     public IReadOnlyList<KeyValuePair<string, long>> Snapshots { get; init; } = [];
 
-    public const uint BlockBytesMin = 1;
+    public const uint MinBlockBytes = 1;
     public const uint BlockBytesPreferred = 4096;
 
-    /// <summary>The most data of one read or write.</summary>
-    public const uint PayloadBytesMax = 32 << 20;
+    /// <summary>The maximum payload of one read or write.</summary>
+    public const uint MaxPayloadBytes = 32 << 20;
 
     /// <summary>
-    /// The export's flags. They hold with any number of connections, because an answered write is durable for all of them at once.
+    /// Returns the transmission flags. They apply with any number of connections, because an acknowledged write is durable and visible on
+    /// all of them.
     /// </summary>
     /// <param name="structured">
-    /// Whether the client understands structured replies. Without them it can't ask for an unfragmented one.
+    /// Whether the client negotiated structured replies. Without them, it cannot request an unfragmented read.
     /// </param>
-    public ExportFlags Flags(bool structured) =>
+    public ExportFlags GetFlags(bool structured) =>
         ExportFlags.HasFlags | ExportFlags.SendFlush | ExportFlags.SendFua | ExportFlags.SendTrim | ExportFlags.SendWriteZeroes
         | ExportFlags.CanMultiConnect | ExportFlags.SendCache | ExportFlags.SendFastZero
         | (structured ? ExportFlags.SendDontFragment : 0) | (IsReadOnly ? ExportFlags.ReadOnly : 0);

@@ -2,42 +2,44 @@ using System.Collections.Immutable;
 
 namespace Cairn.Nbd.Protocol;
 
-/// <summary>What the server is to do next in a handshake, after it has sent <paramref name="Reply"/>.</summary>
+/// <summary>The server's next action in a handshake, after it has sent <paramref name="Reply"/>.</summary>
 internal abstract record HandshakeStep(ReadOnlyMemory<byte> Reply);
 
-/// <summary>Reads on.</summary>
-internal sealed record ReadOn(ReadOnlyMemory<byte> Reply) : HandshakeStep(Reply);
+/// <summary>Continues reading.</summary>
+internal sealed record ContinueStep(ReadOnlyMemory<byte> Reply) : HandshakeStep(Reply);
 
-/// <summary>Looks for an export, and tells <see cref="Handshake.Found"/> or <see cref="Handshake.Refuse"/>.</summary>
-/// <param name="IsToUse">The client wants to use it, not only to know of it.</param>
-/// <param name="HasToTellSnapshots">The client asks for <see cref="ExportInfo.Snapshots"/>, which take extra work to list.</param>
-internal sealed record FindExport(string Name, bool IsToUse, bool HasToTellSnapshots = false)
+/// <summary>Looks up an export, and then calls <see cref="NbdHandshake.OnExportFound"/> or <see cref="NbdHandshake.Reject"/>.</summary>
+/// <param name="IsForTransmission">Whether the client wants to use the export rather than only query it.</param>
+/// <param name="IncludeSnapshots">Whether the client needs <see cref="ExportInfo.Snapshots"/>, which takes extra work to list.</param>
+internal sealed record FindExportStep(string Name, bool IsForTransmission, bool IncludeSnapshots = false)
     : HandshakeStep(default(ReadOnlyMemory<byte>));
 
-/// <summary>Lists the exports for <see cref="Handshake.Listed"/>.</summary>
-internal sealed record ListExports() : HandshakeStep(default(ReadOnlyMemory<byte>));
+/// <summary>Lists the exports for <see cref="NbdHandshake.OnExportsListed"/>.</summary>
+internal sealed record ListExportsStep() : HandshakeStep(default(ReadOnlyMemory<byte>));
 
-/// <summary>Starts TLS, and says so with <see cref="Handshake.TlsStarted"/>.</summary>
-internal sealed record UpgradeToTls(ReadOnlyMemory<byte> Reply) : HandshakeStep(Reply);
+/// <summary>Starts TLS, and then calls <see cref="NbdHandshake.OnTlsStarted"/>.</summary>
+internal sealed record StartTlsStep(ReadOnlyMemory<byte> Reply) : HandshakeStep(Reply);
 
-/// <summary>Serves the export that was found last.</summary>
-internal sealed record Transmit(ReadOnlyMemory<byte> Reply, Terms Terms) : HandshakeStep(Reply);
+/// <summary>Enters the transmission phase with the export that was found last.</summary>
+internal sealed record StartTransmissionStep(ReadOnlyMemory<byte> Reply, NegotiatedOptions NegotiatedOptions) : HandshakeStep(Reply);
 
 /// <summary>Closes the connection.</summary>
-internal sealed record HangUp(ReadOnlyMemory<byte> Reply) : HandshakeStep(Reply);
+internal sealed record DisconnectStep(ReadOnlyMemory<byte> Reply) : HandshakeStep(Reply);
 
-/// <summary>What client and server agreed on.</summary>
-/// <param name="Structured">Structured replies: reads are answered in chunks, and errors carry a message.</param>
-/// <param name="HasAllocation">The client may ask where the export holds data (<c>base:allocation</c>).</param>
-internal readonly record struct Terms(bool Structured, bool HasAllocation)
+/// <summary>The options that the client and server negotiated.</summary>
+/// <param name="Structured">
+/// Whether structured replies are enabled, so that reads are answered in chunks and errors carry a message.
+/// </param>
+/// <param name="HasAllocation">Whether the client may query block allocation (<c>base:allocation</c>).</param>
+internal readonly record struct NegotiatedOptions(bool Structured, bool HasAllocation)
 {
-    /// <summary>The client may ask what changed since these snapshots (<c>qemu:dirty-bitmap:NAME</c>).</summary>
-    public ImmutableArray<ChangeContext> Changes { get; init; }
+    /// <summary>The snapshots for which the client may query changed blocks (<c>qemu:dirty-bitmap:NAME</c>).</summary>
+    public ImmutableArray<DirtyBitmapContext> DirtyBitmaps { get; init; }
 
-    /// <summary>Whether the client may ask for block status.</summary>
-    public bool HasContexts => HasAllocation || !Changes.IsDefaultOrEmpty;
+    /// <summary>Whether the client may request block status.</summary>
+    public bool HasContexts => HasAllocation || !DirtyBitmaps.IsDefaultOrEmpty;
 }
 
-/// <param name="Id">Names the context in answers.</param>
-/// <param name="Since">The snapshot's number.</param>
-internal readonly record struct ChangeContext(uint Id, long Since);
+/// <param name="Id">The context ID used in replies.</param>
+/// <param name="Since">The snapshot ID.</param>
+internal readonly record struct DirtyBitmapContext(uint Id, long Since);

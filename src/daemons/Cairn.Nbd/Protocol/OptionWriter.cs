@@ -3,7 +3,7 @@ using System.Text;
 
 namespace Cairn.Nbd.Protocol;
 
-/// <summary>Writes what a server says in a handshake: all numbers in network order.</summary>
+/// <summary>Writes the server's handshake messages, with integers in network byte order.</summary>
 internal sealed class OptionWriter
 {
     public const ulong OptionMagic = 0x49484156454F5054; // "IHAVEOPT"
@@ -15,20 +15,22 @@ internal sealed class OptionWriter
 
     public ReadOnlyMemory<byte> Written => _bytes.GetBuffer().AsMemory(0, (int)_bytes.Length);
 
-    /// <summary>The first message that a server sends.</summary>
-    /// <param name="flags">What it understands of the handshake.</param>
-    public static ReadOnlyMemory<byte> Greeting(ushort flags) => new OptionWriter().Add(ServerMagic).Add(OptionMagic).Add(flags).Written;
+    /// <summary>Builds the first message that the server sends.</summary>
+    /// <param name="flags">The handshake flags that the server supports.</param>
+    public static ReadOnlyMemory<byte> BuildGreeting(ushort flags) =>
+        new OptionWriter().Add(ServerMagic).Add(OptionMagic).Add(flags).Written;
 
-    public OptionWriter Reply(OptionCode option, OptionReply reply, ReadOnlySpan<byte> data = default)
+    public OptionWriter AddReply(OptionCode option, OptionReplyType reply, ReadOnlySpan<byte> data = default)
     {
         Add(ReplyMagic).Add((uint)option).Add((uint)reply).Add((uint)data.Length);
         _bytes.Write(data);
         return this;
     }
 
-    public OptionWriter Reply(OptionCode option, OptionReply reply, OptionWriter data) => Reply(option, reply, data.Written.Span);
+    public OptionWriter AddReply(OptionCode option, OptionReplyType reply, OptionWriter data) => AddReply(option, reply, data.Written.Span);
 
-    public OptionWriter Reply(OptionCode option, OptionReply reply, string text) => Reply(option, reply, Encoding.UTF8.GetBytes(text));
+    public OptionWriter AddReply(OptionCode option, OptionReplyType reply, string text) =>
+        AddReply(option, reply, Encoding.UTF8.GetBytes(text));
 
     public OptionWriter Add(ulong value)
     {
@@ -60,7 +62,7 @@ internal sealed class OptionWriter
         return this;
     }
 
-    public OptionWriter AddWithLength(string text) => Add((uint)Encoding.UTF8.GetByteCount(text)).Add(text);
+    public OptionWriter AddLengthPrefixed(string text) => Add((uint)Encoding.UTF8.GetByteCount(text)).Add(text);
 
     public OptionWriter AddZeroes(int count)
     {

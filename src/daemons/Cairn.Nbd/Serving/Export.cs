@@ -3,29 +3,31 @@ using Cairn.Volumes;
 
 namespace Cairn.Nbd.Serving;
 
-/// <summary>A volume as this server's clients share it. Once a write is answered on one connection, all others see it.</summary>
+/// <summary>
+/// A volume that is shared by this server's clients. Once a write is acknowledged on one connection, it is visible on all others.
+/// </summary>
 internal sealed class Export(VolumePool pool, Volume volume)
 {
     private readonly TaskCompletionSource _closed = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     public Volume Volume => volume;
 
-    /// <summary>The pool's id.</summary>
+    /// <summary>The pool ID.</summary>
     public long Pool => pool.Id;
 
-    /// <summary>Connections that use it. Under the lock of <see cref="Exports"/>.</summary>
-    public int Users { get; set; }
+    /// <summary>The number of connections that use the export. Guarded by the lock of <see cref="ExportManager"/>.</summary>
+    public int ReferenceCount { get; set; }
 
-    /// <summary>The reason for waiting that was last logged.</summary>
-    public string? Reported { get; set; }
+    /// <summary>The wait reason that was last logged.</summary>
+    public string? LoggedWaitReason { get; set; }
 
-    /// <summary>Completes when the last of its users has left, and the volume is closed.</summary>
+    /// <summary>Completes when the last user has disconnected and the volume is closed.</summary>
     public Task Closed => _closed.Task;
 
     public ExportInfo Info => new(volume.Info.ToString(), volume.Size, volume.IsReadOnly);
 
     /// <summary>Rereads the volume's size after a request beyond its end, because it may have just grown.</summary>
-    public Task UpdateAsync() => pool.UpdateAsync();
+    public Task RefreshSizeAsync() => pool.RefreshOpenVolumesAsync();
 
     public void SetClosed() => _closed.SetResult();
 }

@@ -2,10 +2,10 @@ using Cairn.Nbd.Protocol;
 
 namespace Cairn.Nbd.Serving;
 
-/// <summary>An export is not available. The reply code and the message go to the client.</summary>
-internal sealed class ExportException(OptionReply reply, string message) : Exception(message), IHasErrorCode
+/// <summary>An export is not available. The reply type and the message are sent to the client.</summary>
+internal sealed class ExportException(OptionReplyType reply, string message) : Exception(message), IHasErrorCode
 {
-    public ErrorCode Code => Reply == OptionReply.Unknown ? ErrorCode.VolumeNotFound : ErrorCode.Refused;
+    public ErrorCode Code => Reply == OptionReplyType.Unknown ? ErrorCode.VolumeNotFound : ErrorCode.Refused;
 
-    public OptionReply Reply => reply;
+    public OptionReplyType Reply => reply;
 }

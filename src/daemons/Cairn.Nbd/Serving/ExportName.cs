@@ -1,12 +1,12 @@
 namespace Cairn.Nbd.Serving;
 
-/// <summary>The name of an export: POOL/VOLUME, followed by ":shared" if other hosts may write the volume too.</summary>
+/// <summary>The name of an export: POOL/VOLUME, followed by ":shared" if other hosts may also write to the volume.</summary>
 internal readonly record struct ExportName(string Pool, string Volume, bool IsShared)
 {
-    /// <summary>Names of volumes have no colon.</summary>
+    /// <summary>Unambiguous, because volume names cannot contain a colon.</summary>
     private const string Shared = ":shared";
 
-    /// <returns>Null if the text is not an export name.</returns>
+    /// <returns>The parsed name, or null if the text is not an export name.</returns>
     public static ExportName? Parse(string name)
     {
         bool isShared = name.EndsWith(Shared, StringComparison.Ordinal);

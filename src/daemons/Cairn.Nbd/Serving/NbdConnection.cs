@@ -15,72 +15,73 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Nbd.Serving;
 
-/// <summary>One client's connection, from its first byte to its last.</summary>
+/// <summary>Serves one client connection, from the handshake to the disconnect.</summary>
 /// <param name="socket">The socket, which this connection owns.</param>
-/// <param name="loop">The event loop that waits for the socket, and for the cluster's answers too.</param>
-/// <param name="identity">Our TLS identity, or null for a connection without TLS.</param>
+/// <param name="loop">The event loop that serves both the socket and the cluster's replies.</param>
+/// <param name="identity">The server's TLS identity, or null for a connection without TLS.</param>
 internal sealed class NbdConnection(
-    Socket socket, EventLoop loop, EntityIdentity? identity, Exports exports, RequestBudget budget, TimeProvider time, ILogger logger)
+    Socket socket, EventLoop loop, EntityIdentity? identity, ExportManager exportManager, RequestBudget budget, TimeProvider time,
+    ILogger logger)
 {
     /// <summary>This is long because the client may be an interactive shell.</summary>
-    private static readonly TimeSpan s_handshakeMax = TimeSpan.FromMinutes(5);
+    private static readonly TimeSpan HandshakeTimeout = TimeSpan.FromMinutes(5);
 
     private readonly string _client = socket.AddressFamily == AddressFamily.Unix ? "a local client" : $"{socket.RemoteEndPoint}";
     private readonly bool _isLocal = socket.RemoteEndPoint is not IPEndPoint { Address: var address } || IPAddress.IsLoopback(address);
     private IByteChannel _channel = identity is null ? new LoopChannel(socket, loop) : new SocketChannel(socket);
-    private ClientRights? _by;
+    private ClientPermissions? _caller;
     private Export? _export;
 
-    /// <summary>Whether the connection ended without the client's doing, so that it may come back and continue.</summary>
-    private bool _mayReturn;
+    /// <summary>Whether the connection ended without the client requesting it, so that the client may reconnect and resume.</summary>
+    private bool _mayReconnect;
 
-    /// <summary>Returns when the client has left, or the server is to stop.</summary>
+    /// <summary>Returns when the client has disconnected or the server is shutting down.</summary>
     public async Task RunAsync(CancellationToken stopping)
     {
         try
         {
-            ClientInput input = new(_channel);
-            if (await ShakeHandsAsync(stopping).ConfigureAwait(false) is (var terms, { } rest))
+            BufferedChannelReader input = new(_channel);
+            if (await NegotiateAsync(stopping).ConfigureAwait(false) is (var negotiatedOptions, { } rest))
             {
                 input = rest;
-                await ServeAsync(input, terms, stopping).ConfigureAwait(false);
+                await ServeAsync(input, negotiatedOptions, stopping).ConfigureAwait(false);
             }
         }
         catch (Exception e) when (e is IOException or SocketException or ObjectDisposedException
             or AuthenticationException or OperationCanceledException)
         {
-            logger.ClientBroke(_client, e.Message);
+            logger.ConnectionLost(_client, e.Message);
         }
         finally
         {
             _channel.Dispose();
             if (_export is { } export)
             {
-                logger.ClientLeft(_client, export.Volume.Info.ToString());
-                await exports.CloseAsync(export, _mayReturn).ConfigureAwait(false);
+                logger.ClientDisconnected(_client, export.Volume.Info.ToString());
+                await exportManager.CloseAsync(export, _mayReconnect).ConfigureAwait(false);
             }
         }
     }
 
-    private async Task ServeAsync(ClientInput input, Terms terms, CancellationToken stopping)
+    private async Task ServeAsync(BufferedChannelReader input, NegotiatedOptions negotiatedOptions, CancellationToken stopping)
     {
         Export export = _export!;
-        logger.ClientCame(_client, export.Volume.Info.ToString());
-        (_channel as LoopChannel)?.Establish();
-        RequestBudget.Share share = budget.NewShare();
-        ReplySender sender = new(_channel, identity is null ? loop : null, share.Return);
-        VolumeClient client = exports.Comebacks.Enter(export.Volume, () => ClientProcess.FindStart(socket));
+        logger.ClientConnected(_client, export.Volume.Info.ToString());
+        (_channel as LoopChannel)?.MarkEstablished();
+        RequestBudget.Share share = budget.CreateShare();
+        ReplySender sender = new(_channel, identity is null ? loop : null, share.Release);
+        VolumeClient client = exportManager.WriterAdmissionPolicy.Register(export.Volume, () => ClientProcess.FindStartTime(socket));
         TransmissionLoop transmission = new(
             input,
             sender,
             export,
-            terms,
+            negotiatedOptions,
             share,
-            () => exports.MayUse(export.Volume.Info, _by),
-            () => exports.Comebacks.AdmitAsync(client),
-            OnTaken);
-        // On stopping, reading ends, but the requests received by then are answered.
-        using (stopping.UnsafeRegister(static s => EndReading((Socket)s!), socket))
+            () => exportManager.IsAuthorized(export.Volume.Info, _caller),
+            () => exportManager.WriterAdmissionPolicy.AdmitAsync(client),
+            OnLockLost);
+        // On shutdown, reading stops, but requests that were already received are completed.
+        using (stopping.UnsafeRegister(static s => ShutdownReceive((Socket)s!), socket))
         {
             try
             {
@@ -88,56 +89,56 @@ internal sealed class NbdConnection(
             }
             finally
             {
-                exports.Comebacks.Leave(client, transmission.HasTakenLeave);
-                // On this machine a connection breaks only if one of the two ends it, or is gone.
-                _mayReturn |= !transmission.HasTakenLeave && (stopping.IsCancellationRequested || !_isLocal);
+                exportManager.WriterAdmissionPolicy.Unregister(client, transmission.DisconnectedCleanly);
+                // A local connection breaks only if one end closes it or exits.
+                _mayReconnect |= !transmission.DisconnectedCleanly && (stopping.IsCancellationRequested || !_isLocal);
             }
         }
     }
 
     /// <summary>
-    /// Disconnects a client that wrote to a volume which another process has taken. An idle client is left alone, because a virtual machine
-    /// that has moved to another host may come back.
+    /// Disconnects a client that wrote to a volume that another process has taken over. An idle client is left connected, because a virtual
+    /// machine that has migrated to another host may migrate back.
     /// </summary>
-    private void OnTaken(string reason)
+    private void OnLockLost(string reason)
     {
-        _mayReturn = true;
-        logger.VolumeLost(_export!.Volume.Info.ToString(), reason);
-        EndReading(socket);
+        _mayReconnect = true;
+        logger.WriteRejected(_export!.Volume.Info.ToString(), reason);
+        ShutdownReceive(socket);
     }
 
-    /// <returns>Null: the client has left.</returns>
-    private async Task<(Terms Terms, ClientInput Input)?> ShakeHandsAsync(CancellationToken stopping)
+    /// <returns>The negotiated options and the reader, or null if the client disconnected.</returns>
+    private async Task<(NegotiatedOptions Terms, BufferedChannelReader Input)?> NegotiateAsync(CancellationToken stopping)
     {
-        using TimeoutSource limit = new(s_handshakeMax, time, stopping);
-        ClientInput input = new(_channel);
-        Handshake handshake = new(needsTls: identity is not null);
-        await _channel.SendAsync(Handshake.Greeting, limit.Token).ConfigureAwait(false);
-        while (await input.ReadAsync(handshake.Wanted, limit.Token).ConfigureAwait(false) is { } bytes)
+        using TimeoutSource timeout = new(HandshakeTimeout, time, stopping);
+        BufferedChannelReader input = new(_channel);
+        NbdHandshake nbdHandshake = new(requiresTls: identity is not null);
+        await _channel.SendAsync(NbdHandshake.Greeting, timeout.Token).ConfigureAwait(false);
+        while (await input.ReadAsync(nbdHandshake.BytesNeeded, timeout.Token).ConfigureAwait(false) is { } bytes)
         {
-            HandshakeStep step = handshake.Take(bytes.Span);
-            while (step is FindExport or ListExports)
+            HandshakeStep step = nbdHandshake.Process(bytes.Span);
+            while (step is FindExportStep or ListExportsStep)
             {
-                step = await AnswerAsync(handshake, step, limit.Token).ConfigureAwait(false);
+                step = await HandleLookupAsync(nbdHandshake, step, timeout.Token).ConfigureAwait(false);
             }
 
             if (!step.Reply.IsEmpty)
             {
-                await _channel.SendAsync(step.Reply, limit.Token).ConfigureAwait(false);
+                await _channel.SendAsync(step.Reply, timeout.Token).ConfigureAwait(false);
             }
 
             switch (step)
             {
-                case Transmit transmit:
-                    return (transmit.Terms, input);
-                case HangUp:
+                case StartTransmissionStep startTransmissionStep:
+                    return (startTransmissionStep.NegotiatedOptions, input);
+                case DisconnectStep:
                     return null;
-                case UpgradeToTls when input.IsEmpty: // Plaintext sent ahead must not count as sent over TLS.
-                    await StartTlsAsync(limit.Token).ConfigureAwait(false);
-                    input = new ClientInput(_channel);
-                    handshake.TlsStarted();
+                case StartTlsStep when input.IsEmpty: // Plaintext that was sent early must not be treated as having been sent over TLS.
+                    await StartTlsAsync(timeout.Token).ConfigureAwait(false);
+                    input = new BufferedChannelReader(_channel);
+                    nbdHandshake.OnTlsStarted();
                     break;
-                case UpgradeToTls:
+                case StartTlsStep:
                     return null;
             }
         }
@@ -145,34 +146,36 @@ internal sealed class NbdConnection(
         return null;
     }
 
-    private async Task<HandshakeStep> AnswerAsync(Handshake handshake, HandshakeStep question, CancellationToken cancellationToken)
+    private async Task<HandshakeStep> HandleLookupAsync(
+        NbdHandshake nbdHandshake, HandshakeStep lookup, CancellationToken cancellationToken)
     {
         try
         {
-            switch (question)
+            switch (lookup)
             {
-                case FindExport { IsToUse: true } use:
-                    if (_export is { } before)
+                case FindExportStep { IsForTransmission: true } use:
+                    if (_export is { } previous)
                     {
                         _export = null;
-                        await exports.CloseAsync(before).ConfigureAwait(false);
+                        await exportManager.CloseAsync(previous).ConfigureAwait(false);
                     }
 
-                    _export = await exports.OpenAsync(use.Name, _by, cancellationToken).ConfigureAwait(false);
-                    return handshake.Found(_export.Info);
-                case FindExport find:
-                    return handshake.Found(
-                        await exports.DescribeAsync(find.Name, _by, find.HasToTellSnapshots, cancellationToken).ConfigureAwait(false));
+                    _export = await exportManager.OpenAsync(use.Name, _caller, cancellationToken).ConfigureAwait(false);
+                    return nbdHandshake.OnExportFound(_export.Info);
+                case FindExportStep find:
+                    return nbdHandshake.OnExportFound(
+                        await exportManager.GetExportInfoAsync(find.Name, _caller, find.IncludeSnapshots, cancellationToken).ConfigureAwait(
+                            false));
                 default:
-                    return handshake.Listed(await exports.ListAsync(_by, cancellationToken).ConfigureAwait(false));
+                    return nbdHandshake.OnExportsListed(await exportManager.ListAsync(_caller, cancellationToken).ConfigureAwait(false));
             }
         }
         catch (Exception e) when (e is ExportException or VolumeException or CairnException)
         {
-            logger.ClientRefused(_client, e.Message);
-            return handshake.Refuse(
+            logger.ClientRejected(_client, e.Message);
+            return nbdHandshake.Reject(
                 (e as ExportException)?.Reply
-                    ?? (e is VolumeNotFoundException or PoolNotFoundException ? OptionReply.Unknown : OptionReply.Policy),
+                    ?? (e is VolumeNotFoundException or PoolNotFoundException ? OptionReplyType.Unknown : OptionReplyType.Policy),
                 e.Message);
         }
     }
@@ -187,20 +190,20 @@ internal sealed class NbdConnection(
                 ServerCertificateContext = identity!.TlsContext,
                 ClientCertificateRequired = true,
                 EnabledSslProtocols = SslProtocols.Tls13,
-                RemoteCertificateValidationCallback = identity.ValidatePeer(holder =>
+                RemoteCertificateValidationCallback = identity.CreatePeerValidator(holder =>
                 {
-                    // A daemon's certificate would open all volumes, and no daemon needs one.
+                    // A daemon's certificate would grant access to all volumes, and no daemon needs that.
                     peer = holder;
                     return holder.Name.Type == EntityType.Client;
                 }),
             },
             cancellationToken).ConfigureAwait(false);
         _channel = new TlsChannel(socket, stream);
-        _by = new ClientRights(peer.Name.ToString(), peer.Generation);
+        _caller = new ClientPermissions(peer.Name.ToString(), peer.Generation);
     }
 
-    /// <summary>Shuts down receiving. Answers can still be sent.</summary>
-    public static void EndReading(Socket socket)
+    /// <summary>Shuts down receiving. Replies can still be sent.</summary>
+    public static void ShutdownReceive(Socket socket)
     {
         try
         {
@@ -208,7 +211,7 @@ internal sealed class NbdConnection(
         }
         catch (Exception e) when (e is SocketException or ObjectDisposedException)
         {
-            // It has left already.
+            // The client has already disconnected.
         }
     }
 }

@@ -7,17 +7,18 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Nbd.Serving;
 
-/// <summary>Accepts clients on all sockets that it is given, until it is stopped.</summary>
-/// <param name="identity">
-/// The identity for clients that come over a network. They need TLS, and a certificate from the cluster's CA.
-/// </param>
-/// <param name="needsTlsEverywhere">Local clients need TLS too.</param>
-internal sealed class NbdServer(Exports exports, RequestBudget budget, EntityIdentity identity, bool needsTlsEverywhere, ILogger logger)
+/// <summary>Accepts clients on the given sockets until it is stopped.</summary>
+/// <param name="identity">The TLS identity for remote clients, which must use TLS with a certificate from the cluster CA.</param>
+/// <param name="requiresTlsLocally">Whether local clients must also use TLS.</param>
+internal sealed class NbdServer(
+    ExportManager exportManager, RequestBudget budget, EntityIdentity identity, bool requiresTlsLocally, ILogger logger)
 {
-    private static readonly TimeSpan s_reportInterval = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan ReportInterval = TimeSpan.FromSeconds(1);
 
-    /// <summary>Systemd and people wait about this long. Clients resend unanswered requests when they reconnect.</summary>
-    private static readonly TimeSpan s_stopMax = TimeSpan.FromSeconds(8);
+    /// <summary>
+    /// About as long as systemd and administrators are willing to wait. Clients resend unanswered requests when they reconnect.
+    /// </summary>
+    private static readonly TimeSpan ShutdownTimeout = TimeSpan.FromSeconds(8);
 
     private readonly Lock _lock = new();
     private readonly HashSet<Task> _connections = [];
@@ -25,8 +26,8 @@ internal sealed class NbdServer(Exports exports, RequestBudget budget, EntityIde
     /// <param name="listening">The listening sockets, which this method closes.</param>
     public async Task RunAsync(IReadOnlyList<Socket> listening, CancellationToken stopping)
     {
-        Task report = ReportAsync(stopping);
-        Task[] accepting = [.. listening.Select(socket => AcceptAsync(socket, stopping))];
+        Task report = LogBlockedVolumesAsync(stopping);
+        Task[] accepting = [.. listening.Select(socket => AcceptLoopAsync(socket, stopping))];
         await Task.WhenAll(accepting).ConfigureAwait(false);
         // There may be no listening sockets at all, so wait for the stop explicitly.
         await Task.Delay(Timeout.InfiniteTimeSpan, identity.Time, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -37,12 +38,12 @@ internal sealed class NbdServer(Exports exports, RequestBudget budget, EntityIde
             connections = [.. _connections];
         }
 
-        await Task.WhenAll(connections).WaitAsync(s_stopMax, identity.Time, CancellationToken.None)
+        await Task.WhenAll(connections).WaitAsync(ShutdownTimeout, identity.Time, CancellationToken.None)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         await report.ConfigureAwait(false);
     }
 
-    private async Task AcceptAsync(Socket listening, CancellationToken stopping)
+    private async Task AcceptLoopAsync(Socket listening, CancellationToken stopping)
     {
         logger.Listening(listening.LocalEndPoint!.ToString()!);
         using (listening)
@@ -51,7 +52,7 @@ internal sealed class NbdServer(Exports exports, RequestBudget budget, EntityIde
             {
                 try
                 {
-                    Serve(await listening.AcceptAsync(stopping).ConfigureAwait(false), stopping);
+                    StartConnection(await listening.AcceptAsync(stopping).ConfigureAwait(false), stopping);
                 }
                 catch (OperationCanceledException)
                 {
@@ -59,15 +60,15 @@ internal sealed class NbdServer(Exports exports, RequestBudget budget, EntityIde
                 }
                 catch (SocketException e)
                 {
-                    // File descriptors ran out, or a client left at once. Keep accepting others.
-                    logger.ClientRefused("a client", e.Message);
-                    await Task.Delay(s_reportInterval, identity.Time, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                    // The process is out of file descriptors, or a client disconnected immediately. Keep accepting others.
+                    logger.ClientRejected("a client", e.Message);
+                    await Task.Delay(ReportInterval, identity.Time, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 }
             }
         }
     }
 
-    private void Serve(Socket socket, CancellationToken stopping)
+    private void StartConnection(Socket socket, CancellationToken stopping)
     {
         bool isLocal = socket.LocalEndPoint is UnixDomainSocketEndPoint
             || (socket.LocalEndPoint is IPEndPoint ip && IPAddress.IsLoopback(ip.Address));
@@ -78,21 +79,22 @@ internal sealed class NbdServer(Exports exports, RequestBudget budget, EntityIde
         }
         else
         {
-            LocalSocket.SetUp(socket); // With the default buffer, the answer to a large read leaves in many pieces.
+            LocalSocket.Configure(socket); // With the default buffer size, the reply to a large read is sent in many fragments.
         }
 
         NbdConnection connection = new(
-            socket, EventLoop.NextConnecting(), isLocal && !needsTlsEverywhere ? null : identity, exports, budget, identity.Time, logger);
+            socket, EventLoop.GetNextClientLoop(), isLocal && !requiresTlsLocally ? null : identity, exportManager, budget, identity.Time,
+            logger);
         Task running = Task.Run(() => connection.RunAsync(stopping), CancellationToken.None);
         lock (_lock)
         {
             _connections.Add(running);
         }
 
-        _ = ForgetAsync(running);
+        _ = RemoveWhenDoneAsync(running);
     }
 
-    private async Task ForgetAsync(Task connection)
+    private async Task RemoveWhenDoneAsync(Task connection)
     {
         await connection.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         lock (_lock)
@@ -101,19 +103,19 @@ internal sealed class NbdServer(Exports exports, RequestBudget budget, EntityIde
         }
     }
 
-    private async Task ReportAsync(CancellationToken stopping)
+    private async Task LogBlockedVolumesAsync(CancellationToken stopping)
     {
-        using PeriodicTimer timer = new(s_reportInterval, identity.Time);
+        using PeriodicTimer timer = new(ReportInterval, identity.Time);
         try
         {
             while (await timer.WaitForNextTickAsync(stopping).ConfigureAwait(false))
             {
-                exports.Report();
+                exportManager.LogBlockedVolumes();
             }
         }
         catch (OperationCanceledException)
         {
-            // The server stops.
+            // The server is shutting down.
         }
     }
 }

@@ -5,15 +5,15 @@ using Cairn.Messaging.DataPlane.Transport;
 namespace Cairn.Nbd.Serving;
 
 /// <summary>
-/// Sends a connection's replies. Those made in one iteration of the connection's loop are sent together at its end, by the loop's thread.
-/// Other threads send by themselves, one at a time. Thread-safe.
+/// Sends a connection's replies. Replies created during one iteration of the connection's loop are sent together at its end, on the loop's
+/// thread. Other threads send directly, one at a time. Thread-safe.
 /// </summary>
 /// <param name="channel">The channel to send on.</param>
 /// <param name="loop">The event loop that receives from the channel, or null if it has none.</param>
-/// <param name="answered">
-/// Called when replies were sent or dropped, with the number of their requests and their share of the budget.
+/// <param name="onCompleted">
+/// Called when replies have been sent or dropped, with the number of requests and their share of the budget.
 /// </param>
-internal sealed class ReplySender(IByteChannel channel, EventLoop? loop, Action<int, long> answered) : IHeldSends, ITurnWork
+internal sealed class ReplySender(IByteChannel channel, EventLoop? loop, Action<int, long> onCompleted) : IDeferredSender, ILoopWorkItem
 {
     private readonly Lock _lock = new();
     private ReplyBatch _filling = new();
@@ -22,35 +22,35 @@ internal sealed class ReplySender(IByteChannel channel, EventLoop? loop, Action<
     private bool _isSending;
     private volatile bool _isBroken;
 
-    /// <summary>Adds an answer.</summary>
-    /// <param name="add">Writes it, under a lock.</param>
-    public void Send<T>(T answer, Action<ReplyBatch, T> add)
+    /// <summary>Queues a reply.</summary>
+    /// <param name="add">Writes the reply to the batch. It is called under a lock.</param>
+    public void Send<T>(T reply, Action<ReplyBatch, T> add)
     {
         bool start;
         lock (_lock)
         {
-            add(_filling, answer);
+            add(_filling, reply);
             start = !_isSending;
             _isSending = true;
         }
 
-        if (start && loop?.TryHold(this) != true && !LoopTurn.TryDeferSend(this))
+        if (start && loop?.TryDeferSends(this) != true && !LoopIteration.TryDeferSend(this))
         {
             _ = SendAllAsync();
         }
     }
 
-    /// <summary>The client has ended the connection; some of what it sent may still come.</summary>
-    public bool HasClientEnded => channel.HasHungUp;
+    /// <summary>Whether the client has closed the connection. Some of its data may still be unread.</summary>
+    public bool HasClientDisconnected => channel.HasHungUp;
 
-    /// <summary>Hangs up. What is answered from now on does not leave, and the client will ask again.</summary>
-    public void HangUp()
+    /// <summary>Aborts the connection. Further replies are dropped, and the client will resend its requests.</summary>
+    public void Abort()
     {
         _isBroken = true;
         channel.Abort();
     }
 
-    /// <summary>Completes when all answers have left, or never will.</summary>
+    /// <summary>Completes when all replies have been sent or dropped.</summary>
     public Task WhenIdleAsync()
     {
         lock (_lock)
@@ -61,47 +61,47 @@ internal sealed class ReplySender(IByteChannel channel, EventLoop? loop, Action<
         }
     }
 
-    bool IHeldSends.TrySend(bool isDue)
+    bool IDeferredSender.TrySend(bool isDue)
     {
         _ = SendAllAsync();
         return true;
     }
 
-    void ITurnWork.RunInTurn() => _ = SendAllAsync();
+    void ILoopWorkItem.RunOnLoop() => _ = SendAllAsync();
 
     void IThreadPoolWorkItem.Execute() => _ = SendAllAsync();
 
     private async Task SendAllAsync()
     {
-        while (TakeBatch())
+        while (TryTakeBatch())
         {
             try
             {
                 if (!_isBroken)
                 {
-                    await channel.SendAsync(_sending.Parts, CancellationToken.None).ConfigureAwait(false);
+                    await channel.SendAsync(_sending.Segments, CancellationToken.None).ConfigureAwait(false);
                 }
             }
             catch (Exception e) when (e is IOException or ObjectDisposedException or System.Net.Sockets.SocketException)
             {
-                HangUp(); // The client is gone. The receiving side will notice that too.
+                Abort(); // The client has disconnected. The receiving side will also notice.
             }
 
             (int requests, long bytes) = (_sending.Requests, _sending.RequestBytes);
             _sending.Clear();
-            answered(requests, bytes);
+            onCompleted(requests, bytes);
         }
     }
 
-    /// <returns>False: nothing is left to send.</returns>
-    private bool TakeBatch()
+    /// <returns>False if nothing is left to send.</returns>
+    private bool TryTakeBatch()
     {
         TaskCompletionSource? idle;
         lock (_lock)
         {
             if (!_filling.IsEmpty)
             {
-                _filling.Close();
+                _filling.SealSegment();
                 (_filling, _sending) = (_sending, _filling);
                 return true;
             }

@@ -1,32 +1,32 @@
 namespace Cairn.Nbd.Serving;
 
 /// <summary>
-/// Limits the memory of requests and their answers, over all connections and disks. A connection that finds no room is not read from until
-/// there is. Each gets at most as much as it leaves free, so a stalled one leaves room for the others. Each may always have one request,
-/// however large. Thread-safe.
+/// Limits the memory used by requests and their replies, across all connections and devices. A connection that exceeds its share is not
+/// read until budget is available. Each gets at most as much as it leaves free, so a stalled connection leaves budget for the others. Each
+/// may always have one request, however large. Thread-safe.
 /// </summary>
-/// <param name="bytesMax">The limit for all of them together.</param>
-internal sealed class RequestBudget(long bytesMax)
+/// <param name="maxBytes">The total limit.</param>
+internal sealed class RequestBudget(long maxBytes)
 {
-    /// <summary>More requests at once make no client faster, but all others slower.</summary>
-    private const int RequestsMax = 128;
+    /// <summary>More concurrent requests make no client faster, but make all others slower.</summary>
+    private const int MaxRequests = 128;
 
-    /// <summary>What a request takes beside its data.</summary>
-    private const int RequestBytes = 1024;
+    /// <summary>The memory that a request uses in addition to its data.</summary>
+    private const int RequestOverheadBytes = 1024;
 
     private readonly Lock _lock = new();
     private readonly LinkedList<(Share Share, long Bytes, TaskCompletionSource Granted)> _waiting = [];
     private long _bytes;
 
-    /// <summary>Creates the share of one connection or disk.</summary>
-    public Share NewShare() => new(this);
+    /// <summary>Creates the share of one connection or device.</summary>
+    public Share CreateShare() => new(this);
 
-    private ValueTask TakeAsync(Share share, long bytes)
+    private ValueTask AcquireAsync(Share share, long bytes)
     {
         TaskCompletionSource granted;
         lock (_lock)
         {
-            if (TryTake(share, bytes))
+            if (TryAcquire(share, bytes))
             {
                 return ValueTask.CompletedTask;
             }
@@ -38,10 +38,10 @@ internal sealed class RequestBudget(long bytesMax)
         return new ValueTask(granted.Task);
     }
 
-    private void Return(Share share, int requests, long bytes)
+    private void Release(Share share, int requests, long bytes)
     {
         List<TaskCompletionSource>? granted = null;
-        bytes += (long)requests * RequestBytes;
+        bytes += (long)requests * RequestOverheadBytes;
         lock (_lock)
         {
             share.Requests -= requests;
@@ -51,7 +51,7 @@ internal sealed class RequestBudget(long bytesMax)
             {
                 var waiting = next;
                 next = next.Next;
-                if (TryTake(waiting.Value.Share, waiting.Value.Bytes))
+                if (TryAcquire(waiting.Value.Share, waiting.Value.Bytes))
                 {
                     _waiting.Remove(waiting);
                     (granted ??= []).Add(waiting.Value.Granted);
@@ -62,10 +62,10 @@ internal sealed class RequestBudget(long bytesMax)
         granted?.ForEach(static g => g.SetResult());
     }
 
-    private bool TryTake(Share share, long bytes)
+    private bool TryAcquire(Share share, long bytes)
     {
-        bytes += RequestBytes;
-        if (share.Requests > 0 && (share.Requests >= RequestsMax || share.Bytes + bytes > bytesMax - _bytes - bytes))
+        bytes += RequestOverheadBytes;
+        if (share.Requests > 0 && (share.Requests >= MaxRequests || share.Bytes + bytes > maxBytes - _bytes - bytes))
         {
             return false;
         }
@@ -76,18 +76,18 @@ internal sealed class RequestBudget(long bytesMax)
         return true;
     }
 
-    /// <summary>What one connection or disk has of the budget.</summary>
+    /// <summary>One connection's or device's share of the budget.</summary>
     internal sealed class Share(RequestBudget budget)
     {
-        /// <summary>The budget's lock guards this and the bytes.</summary>
+        /// <summary>Guarded by the budget's lock, as is the byte count.</summary>
         public int Requests { get; set; }
 
         public long Bytes { get; set; }
 
-        /// <returns>Completes when there is room for a request, which is taken then.</returns>
-        public ValueTask TakeAsync(long bytes) => budget.TakeAsync(this, bytes);
+        /// <returns>A task that completes when budget has been reserved for the request.</returns>
+        public ValueTask AcquireAsync(long bytes) => budget.AcquireAsync(this, bytes);
 
-        /// <summary>Returns the share of requests that were answered.</summary>
-        public void Return(int requests, long bytes) => budget.Return(this, requests, bytes);
+        /// <summary>Releases the budget of completed requests.</summary>
+        public void Release(int requests, long bytes) => budget.Release(this, requests, bytes);
     }
 }

@@ -5,144 +5,148 @@ using Cairn.Nbd.Protocol;
 
 namespace Cairn.Nbd.Serving;
 
-/// <summary>Takes a client's requests and has them carried out, many at a time, until it leaves.</summary>
+/// <summary>Reads a client's requests and executes them concurrently until the client disconnects.</summary>
 /// <param name="budget">This connection's share of the budget.</param>
-/// <param name="admit">Awaited before the first change: throws if the client may not write. Null: it may.</param>
-/// <param name="onTaken">Called when a write was refused because another process has taken the volume.</param>
+/// <param name="admit">
+/// Awaited before the first write; it throws if the client is not allowed to write. If null, the client may write.
+/// </param>
+/// <param name="onLockLost">Called when a write was rejected because another process has taken over the volume.</param>
 internal sealed class TransmissionLoop(
-    ClientInput input,
+    BufferedChannelReader input,
     ReplySender sender,
     Export export,
-    Terms terms,
+    NegotiatedOptions negotiatedOptions,
     RequestBudget.Share budget,
-    Func<bool> mayUse,
+    Func<bool> isAuthorized,
     Func<Task>? admit = null,
-    Action<string>? onTaken = null)
+    Action<string>? onLockLost = null)
 {
-    private readonly RequestWork _work = new(sender, export, terms, admit, onTaken);
+    private readonly RequestExecutor _executor = new(sender, export, negotiatedOptions, admit, onLockLost);
 
     /// <summary>Whether the client has disconnected cleanly.</summary>
-    public bool HasTakenLeave { get; private set; }
+    public bool DisconnectedCleanly { get; private set; }
 
-    /// <summary>Returns when nothing more comes, and all that was asked for is answered.</summary>
+    /// <summary>Returns when the input has ended and all requests have been answered.</summary>
     public async Task RunAsync()
     {
         try
         {
-            while (await TakeRequestAsync().ConfigureAwait(false))
+            while (await ReadRequestAsync().ConfigureAwait(false))
             {
             }
         }
         finally
         {
-            await _work.WhenDoneAsync().ConfigureAwait(false);
+            await _executor.DrainAsync().ConfigureAwait(false);
             await sender.WhenIdleAsync().ConfigureAwait(false);
         }
     }
 
-    /// <returns>False: there won't be another.</returns>
-    private async ValueTask<bool> TakeRequestAsync()
+    /// <returns>False if there are no more requests.</returns>
+    private async ValueTask<bool> ReadRequestAsync()
     {
-        if (await input.ReadAsync(Request.Bytes, CancellationToken.None).ConfigureAwait(false) is not { } bytes
-            || !Request.TryParse(bytes.Span, out Request request))
+        if (await input.ReadAsync(NbdRequest.Bytes, CancellationToken.None).ConfigureAwait(false) is not { } bytes
+            || !NbdRequest.TryParse(bytes.Span, out NbdRequest request))
         {
             return false;
         }
 
         if (request.Command == CommandCode.Disconnect)
         {
-            HasTakenLeave = true;
+            DisconnectedCleanly = true;
             return false;
         }
 
-        // A write's data arrives before the request is checked, so it is charged in any case.
-        long taken = request.Command is CommandCode.Read or CommandCode.Write ? Math.Min(request.Length, ExportInfo.PayloadBytesMax) : 0;
-        await budget.TakeAsync(taken).ConfigureAwait(false);
-        NbdError fault;
-        Payload payload = default;
-        bool isWhole;
+        // A write's data arrives before the request is validated, so it is always charged to the budget.
+        long reserved = request.Command is CommandCode.Read or CommandCode.Write
+            ? Math.Min(request.Length, ExportInfo.MaxPayloadBytes)
+            : 0;
+        await budget.AcquireAsync(reserved).ConfigureAwait(false);
+        NbdError error;
+        WritePayload writePayload = default;
+        bool isComplete;
         try
         {
-            fault = await FindFaultAsync(request).ConfigureAwait(false);
-            payload = fault == NbdError.None && request.PayloadLength > 0 ? Payload.Rent((int)request.PayloadLength) : default;
-            isWhole = fault == NbdError.None
-                ? await input.ReadAsync(payload.Memory, CancellationToken.None).ConfigureAwait(false)
+            error = await ValidateAsync(request).ConfigureAwait(false);
+            writePayload = error == NbdError.None && request.PayloadLength > 0 ? WritePayload.Rent((int)request.PayloadLength) : default;
+            isComplete = error == NbdError.None
+                ? await input.ReadAsync(writePayload.Memory, CancellationToken.None).ConfigureAwait(false)
                 : await input.SkipAsync(request.PayloadLength, CancellationToken.None).ConfigureAwait(false);
         }
         catch
         {
-            budget.Return(1, taken);
+            budget.Release(1, reserved);
             throw;
         }
 
-        if (!isWhole)
+        if (!isComplete)
         {
-            payload.Return();
-            budget.Return(1, taken);
+            writePayload.Return();
+            budget.Release(1, reserved);
             return false;
         }
 
-        if (fault == NbdError.None)
+        if (error == NbdError.None)
         {
-            _work.Begin(request, taken, payload);
+            _executor.Start(request, reserved, writePayload);
         }
         else
         {
-            _work.AnswerOnly(request, taken, fault, "");
+            _executor.SendStatusReply(request, reserved, error, "");
         }
 
         return true;
     }
 
-    private async ValueTask<NbdError> FindFaultAsync(Request request)
+    private async ValueTask<NbdError> ValidateAsync(NbdRequest request)
     {
-        if (!mayUse())
+        if (!isAuthorized())
         {
             return NbdError.NotPermitted;
         }
 
-        NbdError fault = request.FindFault(export.Volume.Size, export.Volume.IsReadOnly, terms);
-        if (fault != NbdError.None && request.FindFault(long.MaxValue, export.Volume.IsReadOnly, terms) == NbdError.None)
+        NbdError error = request.Validate(export.Volume.Size, export.Volume.IsReadOnly, negotiatedOptions);
+        if (error != NbdError.None && request.Validate(long.MaxValue, export.Volume.IsReadOnly, negotiatedOptions) == NbdError.None)
         {
             try
             {
-                await export.UpdateAsync().ConfigureAwait(false);
+                await export.RefreshSizeAsync().ConfigureAwait(false);
             }
             catch (CairnException)
             {
-                return fault; // Go by the size that was known before.
+                return error; // Use the previously known size.
             }
 
-            fault = request.FindFault(export.Volume.Size, export.Volume.IsReadOnly, terms);
+            error = request.Validate(export.Volume.Size, export.Volume.IsReadOnly, negotiatedOptions);
         }
 
-        return fault;
+        return error;
     }
 }
 
 /// <summary>
 /// The data of a write, in a pooled array. Large writes use the arrays that the client library can send without a copy.
 /// </summary>
-internal readonly record struct Payload(byte[] Array, int Start, int Length)
+internal readonly record struct WritePayload(byte[] Array, int Start, int Length)
 {
     public Memory<byte> Memory => Array.AsMemory(Start, Length);
 
-    public static Payload Rent(int length)
+    public static WritePayload Rent(int length)
     {
-        if (length < PayloadArrays.BytesMin)
+        if (length < PayloadArrayPool.MinBytes)
         {
-            return new Payload(ArrayPool<byte>.Shared.Rent(length), 0, length);
+            return new WritePayload(ArrayPool<byte>.Shared.Rent(length), 0, length);
         }
 
-        (byte[] array, int start) = PayloadArrays.Rent(length);
-        return new Payload(array, start, length);
+        (byte[] array, int start) = PayloadArrayPool.Rent(length);
+        return new WritePayload(array, start, length);
     }
 
     public void Return()
     {
-        if (Length >= PayloadArrays.BytesMin)
+        if (Length >= PayloadArrayPool.MinBytes)
         {
-            PayloadArrays.Return(Array);
+            PayloadArrayPool.Return(Array);
         }
         else if (Array is not null)
         {

@@ -3,13 +3,13 @@ using Cairn.Volumes;
 namespace Cairn.Nbd.Serving;
 
 /// <summary>A client that uses a volume through one connection.</summary>
-/// <param name="findStart">See <see cref="Start"/>. This is costly, so it is called at most once, and only if needed.</param>
-internal sealed class VolumeClient(Volume volume, Func<TimeSpan?> findStart)
+/// <param name="findStartTime">See <see cref="StartTime"/>. It is expensive, so it is called at most once, and only if needed.</param>
+internal sealed class VolumeClient(Volume volume, Func<TimeSpan?> findStartTime)
 {
-    private readonly Lazy<TimeSpan?> _start = new(findStart);
+    private readonly Lazy<TimeSpan?> _startTime = new(findStartTime);
 
     public Volume Volume => volume;
 
-    /// <summary>When its process began; null: nobody knows.</summary>
-    public TimeSpan? Start => _start.Value;
+    /// <summary>The start time of the client's process, or null if it is unknown.</summary>
+    public TimeSpan? StartTime => _startTime.Value;
 }

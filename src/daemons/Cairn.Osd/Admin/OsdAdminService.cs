@@ -27,59 +27,60 @@ namespace Cairn.Osd.Admin;
 internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime lifetime, ILoggerFactory loggers)
     : OsdAdmin.OsdAdminBase
 {
-    // People read this output, so it is not escaped: states contain '+', and names may contain any character.
+    // This output is for humans, so it is not escaped: states contain '+', and names may contain any character.
     private static readonly PgQueryJson Json = new(
         new JsonSerializerOptions(PgQueryJson.Default.Options) { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping });
 
     // Object names can be long, and a message holds only 4 MiB.
-    private const int UnfoundShownMax = 100;
+    private const int MaxUnfoundListed = 100;
 
     public override Task<GetNewestMapReply> GetNewestMap(GetNewestMapRequest request, ServerCallContext context)
     {
-        OsdMap map = RequireMap(context);
+        OsdMap map = AuthorizeAndGetMap(context);
         return Task.FromResult(new GetNewestMapReply
         {
             Epoch = map.Epoch.Value,
             Digest = map.Digest,
-            Map = request.NameOnly ? ByteString.Empty : UnsafeByteOperations.UnsafeWrap(map.Encode()),
+            Map = request.IdOnly ? ByteString.Empty : UnsafeByteOperations.UnsafeWrap(map.Encode()),
         });
     }
 
     public override Task<MapUpdate> GetKnownMaps(GetKnownMapsRequest request, ServerCallContext context)
     {
-        RequireMap(context);
-        return Task.FromResult(daemon.KnownMaps());
+        AuthorizeAndGetMap(context);
+        return Task.FromResult(daemon.GetKnownMaps());
     }
 
     public override async Task<ScrubPgReply> ScrubPg(ScrubPgRequest request, ServerCallContext context)
     {
-        AdminCallers.Require(context, daemon.Maps.Newest, Access.All);
-        long ordered = daemon.Clock.Now.UnixMs;
-        await CommandAsync(new PgId(request.Pool, request.Seed), new ScrubCommand(request.Deep || request.Repair, request.Repair));
-        return new ScrubPgReply { OrderedUnixMs = ordered };
+        AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.All);
+        long requestedAt = daemon.Clock.Now.UnixMs;
+        await PostCommandAsync(new PgId(request.Pool, request.Seed), new ScrubCommand(request.Deep || request.Repair, request.Repair));
+        return new ScrubPgReply { RequestedUnixMs = requestedAt };
     }
 
     public override async Task<MarkUnfoundLostReply> MarkUnfoundLost(MarkUnfoundLostRequest request, ServerCallContext context)
     {
-        AdminCallers.Require(context, daemon.Maps.Newest, Access.All);
+        AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.All);
         var pg = new PgId(request.Pool, request.Seed);
-        int unfound = await AskAsync(daemon.Shards.Of(pg), s => s.Groups.FirstOrDefault(g => g.Id == pg)?.Unfound.Count() ?? 0);
-        await CommandAsync(pg, new MarkUnfoundLost(request.Delete));
+        int unfound = await QueryShardAsync(
+            daemon.Shards.GetShard(pg), s => s.PlacementGroups.FirstOrDefault(g => g.Id == pg)?.Unfound.Count() ?? 0);
+        await PostCommandAsync(pg, new MarkUnfoundLost(request.Delete));
         return new MarkUnfoundLostReply { Objects = (uint)unfound };
     }
 
     public override async Task<ListOpsReply> ListOps(ListOpsRequest request, ServerCallContext context)
     {
-        AdminCallers.Require(context, daemon.Maps.Newest, Access.Read);
+        AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.Read);
         long now = daemon.Clock.MonotonicMs;
-        List<ListOpsReply.Types.Op> ops = request.Past ? daemon.SlowOps.List() : [];
-        foreach (Shard shard in request.Past ? [] : daemon.Shards.All)
+        List<ListOpsReply.Types.Op> ops = request.History ? daemon.SlowOps.List() : [];
+        foreach (Shard shard in request.History ? [] : daemon.Shards.All)
         {
-            ops.AddRange(await AskAsync(shard, s => s.OpsInFlight.Select(o => o.Request.Describe(o.Where, now)).ToList()));
+            ops.AddRange(await QueryShardAsync(shard, s => s.OpsInFlight.Select(o => o.Request.Describe(o.Where, now)).ToList()));
         }
 
         // A read-only caller has no need to see other clients' request ids.
-        if (!AdminCallers.May(context, daemon.Maps.Newest, Access.All))
+        if (!AdminAuthorizer.IsAllowed(context, daemon.Maps.Newest, Access.All))
         {
             ops.ForEach(static op => op.Request = "");
         }
@@ -94,30 +95,32 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
 
     public override async Task<ListInconsistentReply> ListInconsistent(ListInconsistentRequest request, ServerCallContext context)
     {
-        AdminCallers.Require(context, daemon.Maps.Newest, Access.Read);
+        AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.Read);
         var pg = new PgId(request.Pool, request.Seed);
-        IReadOnlyList<InconsistentObject>? found = await AskAsync(
-            daemon.Shards.Of(pg), s => s.Groups.FirstOrDefault(g => g.Id == pg && g.IsPrimary)?.Inconsistencies);
+        IReadOnlyList<InconsistentObject>? found = await QueryShardAsync(
+            daemon.Shards.GetShard(pg), s => s.PlacementGroups.FirstOrDefault(g => g.Id == pg && g.IsPrimary)?.Inconsistencies);
         return found is null
             ? throw new RpcException(
-                new Status(StatusCode.FailedPrecondition, $"osd.{daemon.Id.Value} is not the primary of {pg}"),
+                new Status(StatusCode.FailedPrecondition, $"osd.{daemon.Id.Value} is not the primary of pg {pg}"),
                 ErrorCode.PgUnavailable.ToTrailers())
-            : new ListInconsistentReply { Objects = { found.Select(Describe) }, Errors = (uint)(daemon.Stats.Find(pg)?.ScrubErrors ?? 0) };
+            : new ListInconsistentReply { Objects = { found.Select(ToWire) }, Errors = (uint)(daemon.Stats.Find(pg)?.ScrubErrors ?? 0) };
     }
 
     public override async Task<QueryPgReply> QueryPg(QueryPgRequest request, ServerCallContext context)
     {
-        AdminCallers.Require(context, daemon.Maps.Newest, Access.Read);
+        AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.Read);
         var pg = new PgId(request.Pool, request.Seed);
         PgStats? stats = daemon.Stats.Find(pg);
-        List<string>? unfound = await AskAsync(
-            daemon.Shards.Of(pg),
-            s => s.Groups.FirstOrDefault(g => g.Id == pg)?.Unfound.Take(UnfoundShownMax).Select(static o => o.ToString()).ToList());
-        PeeringView? peering = await AskAsync(
-            daemon.Shards.Of(pg), s => s.Groups.Where(g => g.Id == pg).Select(PeeringView.Of).FirstOrDefault());
+        List<string>? unfound = await QueryShardAsync(
+            daemon.Shards.GetShard(pg),
+            s => s.PlacementGroups.FirstOrDefault(
+                g => g.Id == pg)?.Unfound.Take(MaxUnfoundListed).Select(static o => o.ToString()).ToList());
+        PeeringStatus? peering = await QueryShardAsync(
+            daemon.Shards.GetShard(pg), s => s.PlacementGroups.Where(g => g.Id == pg).Select(PeeringStatus.From).FirstOrDefault());
         if (unfound is null || peering is null)
         {
-            throw new RpcException(new Status(StatusCode.NotFound, $"this OSD has no copy of {pg}"), ErrorCode.PgNotFound.ToTrailers());
+            throw new RpcException(
+                new Status(StatusCode.NotFound, $"this OSD has no replica of pg {pg}"), ErrorCode.PgNotFound.ToTrailers());
         }
 
         return new QueryPgReply
@@ -134,46 +137,48 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
                     Objects = stats?.Objects,
                     BlockedBy = stats?.BlockedBy.Select(static o => o.Value),
                     Unfound = unfound,
-                }.With(peering),
+                }.WithPeering(peering),
                 Json.PgQuery),
         };
     }
 
     public override Task<ShowConfigReply> ShowConfig(ShowConfigRequest request, ServerCallContext context)
     {
-        AdminCallers.Require(context, daemon.Maps.Newest, Access.Read);
+        AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.Read);
         return Task.FromResult(daemon.Config.Describe(request.All));
     }
 
     public override Task<StopOsdReply> StopOsd(StopOsdRequest request, ServerCallContext context)
     {
-        AdminCallers.Require(context, daemon.Maps.Newest, Access.All);
+        AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.All);
         EntityName caller = context.GetPeerEntity();
         if (caller.Type != EntityType.Client)
         {
-            throw new RpcException(new Status(StatusCode.PermissionDenied, $"{caller} can't stop other OSDs"));
+            throw new RpcException(new Status(StatusCode.PermissionDenied, $"{caller} is not allowed to stop other OSDs"));
         }
 
         if (request.Osd != daemon.Id.Value)
         {
-            throw new RpcException(new Status(StatusCode.FailedPrecondition, $"this is {daemon.Id}, not osd.{request.Osd}"));
+            throw new RpcException(new Status(StatusCode.FailedPrecondition, $"this daemon is {daemon.Id}, not osd.{request.Osd}"));
         }
 
-        loggers.CreateLogger("Cairn.Osd").ToldToStop(caller.ToString());
+        loggers.CreateLogger("Cairn.Osd").StopRequested(caller.ToString());
         lifetime.StopApplication();
         return Task.FromResult(new StopOsdReply());
     }
 
     public override async Task<ListDisksReply> ListDisks(ListDisksRequest request, ServerCallContext context)
     {
-        AdminCallers.Require(context, daemon.Maps.Newest, Access.All); // Listing wakes sleeping disks, and reveals all disks of the host.
+        // Listing wakes sleeping disks, and reveals all disks of the host.
+        AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.All);
         try
         {
-            return await Task.Run(() => DiskSurvey.AskOrLook(DiskSurvey.SocketPath, daemon.Fsid));
+            return await Task.Run(() => DiskInventory.ListViaHelper(DiskInventory.SocketPath, daemon.Fsid));
         }
         catch (IOException e)
         {
-            throw new RpcException(new Status(StatusCode.Internal, $"see \"journalctl -u 'cairn-disks@*'\" there: {e.Message}"));
+            throw new RpcException(
+                new Status(StatusCode.Internal, $"cannot list disks: {e.Message}; see \"journalctl -u 'cairn-disks@*'\" on that host"));
         }
     }
 
@@ -184,23 +189,23 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
             Fsid = ByteString.CopyFrom(daemon.Fsid.ToByteArray(bigEndian: true)),
             Epoch = daemon.Maps.Newest.Epoch.Value,
             State = daemon.State,
-            Pgs = (uint)daemon.Shards.All.Sum(static s => s.Counts.Pgs),
+            Pgs = (uint)daemon.Shards.All.Sum(static s => s.Stats.Pgs),
             UptimeMs = (ulong)daemon.Clock.MonotonicMs,
-            Usage = ProcessUsages.Now(),
+            Usage = ProcessUsageSampler.Sample(),
         });
 
-    private static ListInconsistentReply.Types.Object Describe(InconsistentObject found)
+    private static ListInconsistentReply.Types.Object ToWire(InconsistentObject found)
     {
         var wire = new ListInconsistentReply.Types.Object
         {
             Namespace = found.Object.Namespace, Name = found.Object.Name, Version = found.Version.ToString(),
         };
-        if (found.Good is { } good)
+        if (found.AuthoritativeOsd is { } good)
         {
-            wire.GoodOsd = good.Value;
+            wire.AuthoritativeOsd = good.Value;
         }
 
-        wire.Copies.AddRange(found.Bad.Select(static copy => new ListInconsistentReply.Types.Copy
+        wire.Copies.AddRange(found.ErrorsByOsd.Select(static copy => new ListInconsistentReply.Types.Copy
         {
             Osd = copy.Key.Value,
             Errors =
@@ -212,57 +217,59 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
         return wire;
     }
 
-    private async Task CommandAsync(PgId pg, AdminCommand command)
+    private async Task PostCommandAsync(PgId pg, AdminCommand command)
     {
         OsdMap map = daemon.Maps.Newest;
         if (!map.Pools.TryGetValue(pg.Pool, out Pool? pool) || pg.Seed >= pool.PgNum)
         {
-            throw new RpcException(new Status(StatusCode.NotFound, $"there is no pg {pg}"), ErrorCode.PgNotFound.ToTrailers());
+            throw new RpcException(new Status(StatusCode.NotFound, $"pg {pg} does not exist"), ErrorCode.PgNotFound.ToTrailers());
         }
 
         if (map.MapPg(pg).ActingPrimary != daemon.Id)
         {
             throw new RpcException(
-                new Status(StatusCode.FailedPrecondition, $"osd.{daemon.Id.Value} is not the primary of {pg} in {map.Epoch}"),
+                new Status(StatusCode.FailedPrecondition, $"osd.{daemon.Id.Value} is not the primary of pg {pg} in map epoch {map.Epoch}"),
                 ErrorCode.PgUnavailable.ToTrailers());
         }
 
-        Shard shard = daemon.Shards.Of(pg);
-        // A scrub waits until the PG is clean, so it can be ordered at any time. But a PG that is not active yet may still find a copy, so
-        // it can't tell which objects it would give up.
-        bool isReady = await AskAsync(shard, s => s.Groups.Any(g => g.Id == pg && (g.IsActive || command is ScrubCommand)));
+        Shard shard = daemon.Shards.GetShard(pg);
+        // A scrub waits until the PG is clean, so it can be requested at any time. But an inactive PG may still find a replica, so it
+        // cannot determine which objects to mark lost.
+        bool isReady = await QueryShardAsync(shard, s => s.PlacementGroups.Any(g => g.Id == pg && (g.IsActive || command is ScrubCommand)));
         if (!isReady)
         {
             throw new RpcException(
-                new Status(StatusCode.FailedPrecondition, $"{pg} is only being made here, or is not active yet: try again"),
+                new Status(StatusCode.FailedPrecondition, $"pg {pg} is still being created or is not active yet; try again later"),
                 ErrorCode.PgUnavailable.ToTrailers());
         }
 
-        shard.Post(new InputWork(pg, command));
+        shard.Post(new PgInputWorkItem(pg, command));
     }
 
-    private static Task<T> AskAsync<T>(Shard shard, Func<Shard, T> ask)
+    private static Task<T> QueryShardAsync<T>(Shard shard, Func<Shard, T> query)
     {
-        var answer = new TaskCompletionSource<T>(TaskCreationOptions.RunContinuationsAsynchronously);
-        shard.Post(new QueryWork(s => answer.TrySetResult(ask(s))));
-        return answer.Task;
+        var result = new TaskCompletionSource<T>(TaskCreationOptions.RunContinuationsAsynchronously);
+        shard.Post(new CallbackWorkItem(s => result.TrySetResult(query(s))));
+        return result.Task;
     }
 
-    /// <summary>Returns the newest map if the caller may see it. Monitors may, because they may have lost their own.</summary>
-    private OsdMap RequireMap(ServerCallContext context)
+    /// <summary>
+    /// Returns the newest map if the caller is allowed to see it. Monitors are always allowed, because they may have lost their own.
+    /// </summary>
+    private OsdMap AuthorizeAndGetMap(ServerCallContext context)
     {
         OsdMap map = daemon.NewestMap
             ?? throw new RpcException(new Status(StatusCode.Unavailable, $"osd.{daemon.Id.Value} has no map yet"));
         Credential caller = context.GetPeerCredential();
         bool isMonitor = caller.Name.Type == EntityType.Monitor;
-        if ((isMonitor ? caller.RevocationIn(map) : daemon.ObjectionToCall(caller)) is { } why)
+        if ((isMonitor ? caller.GetRevocationReason(map) : daemon.GetRpcRefusalReason(caller)) is { } reason)
         {
-            throw new RpcException(new Status(StatusCode.PermissionDenied, why), ErrorCode.CertificateRejected.ToTrailers());
+            throw new RpcException(new Status(StatusCode.PermissionDenied, reason), ErrorCode.CertificateRejected.ToTrailers());
         }
 
         if (!isMonitor)
         {
-            AdminCallers.Require(context, map, Access.Read);
+            AdminAuthorizer.RequireAccess(context, map, Access.Read);
         }
 
         return map;

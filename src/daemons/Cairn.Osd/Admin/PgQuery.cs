@@ -5,7 +5,7 @@ using Cairn.Pg.Peering;
 
 namespace Cairn.Osd.Admin;
 
-/// <summary>What <c>cairn pg query</c> shows of a PG. What only a primary knows is null on the others.</summary>
+/// <summary>The output of <c>cairn pg query</c>. Fields that only the primary knows are null on replicas.</summary>
 internal sealed record PgQuery
 {
     public required string Pg { get; init; }
@@ -24,7 +24,7 @@ internal sealed record PgQuery
 
     public IEnumerable<int>? BlockedBy { get; init; }
 
-    /// <summary>Some of the objects of which no copy with the newest version is known.</summary>
+    /// <summary>A sample of the objects whose latest version is not known to exist on any OSD.</summary>
     public IEnumerable<string>? Unfound { get; init; }
 
     public string? PeeringState { get; init; }
@@ -36,31 +36,32 @@ internal sealed record PgQuery
     public uint? LastEpochClean { get; init; }
 
     /// <summary>
-    /// The intervals since the PG was last clean. The PG must hear from one OSD of each interval that may have accepted writes.
+    /// The intervals since the PG was last clean. Peering must query one OSD from each interval that may have accepted writes.
     /// </summary>
-    public IEnumerable<Past>? PastIntervals { get; init; }
+    public IEnumerable<PastIntervalInfo>? PastIntervals { get; init; }
 
-    public IEnumerable<Copy>? Peers { get; init; }
+    public IEnumerable<PeerSummary>? Peers { get; init; }
 
-    public PgQuery With(PeeringView view) => this with
+    public PgQuery WithPeering(PeeringStatus view) => this with
     {
         PeeringState = view.State,
         SameIntervalSince = view.Info.History.SameIntervalSince.Value,
         LastEpochStarted = view.Info.History.LastEpochStarted.Value,
         LastEpochClean = view.Info.History.LastEpochClean.Value,
-        PastIntervals = view.Past.Intervals.Select(Past.Of),
-        Peers = view.Peers.Select(static p => new Copy(
+        PastIntervals = view.Past.Intervals.Select(PastIntervalInfo.From),
+        Peers = view.Peers.Select(static p => new PeerSummary(
             p.Osd.Value, $"{p.Info.LastUpdate}", $"{p.Info.LogTail}", p.Info.LastEpochStarted.Value, $"{p.Info.LastBackfill}", p.Missing)),
     };
 
-    internal sealed record Past(uint First, uint Last, IEnumerable<int> Acting, bool MaybeWentRw)
+    internal sealed record PastIntervalInfo(uint First, uint Last, IEnumerable<int> Acting, bool MaybeWentRw)
     {
-        public static Past Of(PastInterval interval) =>
+        public static PastIntervalInfo From(PastInterval interval) =>
             new(interval.First.Value, interval.Last.Value, interval.Acting.Select(static o => o.Value), interval.MaybeWentRw);
     }
 
-    /// <param name="Missing">How many objects it lacks; null while that is not known.</param>
-    internal sealed record Copy(int Osd, string LastUpdate, string LogTail, uint LastEpochStarted, string LastBackfill, int? Missing);
+    /// <param name="Missing">The number of objects that the peer is missing, or null if it is not known yet.</param>
+    internal sealed record PeerSummary(
+        int Osd, string LastUpdate, string LogTail, uint LastEpochStarted, string LastBackfill, int? Missing);
 }
 
 [JsonSerializable(typeof(PgQuery))]

@@ -14,22 +14,23 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Cairn.Osd.Commands;
 
-/// <summary><c>cairn-osd disks</c> and <c>cairn-osd zap</c>: the disks of this host, before and after their time as OSDs.</summary>
+/// <summary>The <c>cairn-osd disks</c> and <c>cairn-osd zap</c> commands, which list and wipe the disks of this host.</summary>
 internal static class DiskCommands
 {
-    /// <summary>A host that has joined by a token has a client of its own, and not the administrator's key.</summary>
-    private static string Client => $"client.{(Environment.GetEnvironmentVariable("CAIRN_ID") is { Length: > 0 } id ? id : "admin")}";
+    /// <summary>The client name to use. A host that joined with a token has its own client key instead of the administrator's.</summary>
+    private static string ClientName => $"client.{(Environment.GetEnvironmentVariable("CAIRN_ID") is { Length: > 0 } id ? id : "admin")}";
 
-    /// <param name="guard">Runs a command, and turns what it throws into a sentence and an exit code.</param>
-    public static Command List(Option<string> conf, Func<Func<Task<int>>, Task<int>> guard)
+    /// <param name="guard">Runs a command, and converts its exceptions into an error message and an exit code.</param>
+    public static Command CreateListCommand(Option<string> conf, Func<Func<Task<int>>, Task<int>> guard)
     {
-        Option<bool> free = new("--free") { Description = "Only the paths of those that a new OSD could have." };
-        Option<bool> encoded = new("--encoded") { Description = "In the form that an OSD reads from cairn-disks.socket.", Hidden = true };
-        Command list = new("disks", "Lists the disks of this host, and what is on them.") { conf, free, encoded };
+        Option<bool> free = new("--free") { Description = "Print only the paths of disks that are available for a new OSD." };
+        Option<bool> encoded = new("--encoded")
+            { Description = "Write the list in the binary format that OSDs read from cairn-disks.socket.", Hidden = true };
+        Command list = new("disks", "List the disks of this host and their contents.") { conf, free, encoded };
         list.SetAction((parsed, _) => guard(() =>
         {
-            Guid fsid = KnownOptions.LoadConfig(parsed.GetValue(conf), Client).Fsid;
-            List<ListDisksReply.Types.Disk> disks = DiskSurvey.OfThisHost(fsid).List();
+            Guid fsid = KnownOptions.LoadConfig(parsed.GetValue(conf), ClientName).Fsid;
+            List<ListDisksReply.Types.Disk> disks = DiskInventory.CreateForLocalHost(fsid).List();
             if (parsed.GetValue(encoded))
             {
                 using Stream output = Console.OpenStandardOutput();
@@ -41,11 +42,11 @@ internal static class DiskCommands
             {
                 if (!parsed.GetValue(free))
                 {
-                    string use = disk.Use.Length > 0 ? disk.Use : "free";
+                    string use = disk.UnavailableReason.Length > 0 ? disk.UnavailableReason : "free";
                     Console.WriteLine(string.Create(
                         CultureInfo.InvariantCulture, $"{disk.Path,-16} {disk.Bytes >> 30,7} GiB  {disk.DeviceClass,-3}  {use}"));
                 }
-                else if (disk.Use.Length == 0)
+                else if (disk.UnavailableReason.Length == 0)
                 {
                     Console.WriteLine(disk.Path);
                 }
@@ -56,37 +57,38 @@ internal static class DiskCommands
         return list;
     }
 
-    /// <inheritdoc cref="List"/>
-    public static Command Zap(Option<string> conf, Func<Func<Task<int>>, Task<int>> guard)
+    /// <inheritdoc cref="CreateListCommand"/>
+    public static Command CreateZapCommand(Option<string> conf, Func<Func<Task<int>>, Task<int>> guard)
     {
-        Argument<string> place = new("disk") { Description = "A device, or the folder of a store." };
-        Option<bool> confirm = new("--yes-i-really-mean-it") { Description = "Whatever is on it, and without asking the cluster." };
-        Command zap = new("zap", "Wipes a disk that the cluster needs no more. cairn-zap-disk does this, and tidies the host as well.")
+        Argument<string> diskArgument = new("disk") { Description = "Block device, or the data directory of an OSD." };
+        Option<bool> confirm = new("--yes-i-really-mean-it")
+            { Description = "Wipe the disk regardless of its contents, without checking with the cluster." };
+        Command zap = new("zap", "Wipe a disk that the cluster no longer needs. To also clean up the host, use 'cairn-zap-disk' instead.")
         {
-            place, conf, confirm,
+            diskArgument, conf, confirm,
         };
         zap.SetAction((parsed, stopping) => guard(
-            () => ZapAsync(parsed.GetRequiredValue(place), parsed.GetValue(conf), parsed.GetValue(confirm), stopping)));
+            () => ZapAsync(parsed.GetRequiredValue(diskArgument), parsed.GetValue(conf), parsed.GetValue(confirm), stopping)));
         return zap;
     }
 
     private static async Task<int> ZapAsync(string path, string? conf, bool isConfirmed, CancellationToken stopping)
     {
-        // From here on nobody else can open the disk, so it can't change between the check and the wipe.
-        using ClaimedDisk disk = DiskTool.Claim(path);
+        // From here on, no other process can open the disk, so it cannot change between the check and the wipe.
+        using LockedDisk disk = DiskTool.OpenExclusive(path);
         if (!isConfirmed)
         {
-            CairnConfig config = KnownOptions.LoadConfig(conf, Client);
+            CairnConfig config = KnownOptions.LoadConfig(conf, ClientName);
             OsdMap? map = disk.Content.Owner?.Fsid == config.Fsid ? await FetchMapAsync(config, stopping) : null;
-            if (ZapJudge.Objection(disk.Content, config.Fsid, map) is { } why)
+            if (ZapPolicy.GetRefusalReason(disk.Content, config.Fsid, map) is { } reason)
             {
                 throw new OsdStartException(
-                    ErrorCode.UnsafeToDestroy, $"{path} {why}. Nothing was changed; --yes-i-really-mean-it wipes it all the same");
+                    ErrorCode.UnsafeToDestroy, $"{path} {reason}. Nothing was changed; pass --yes-i-really-mean-it to wipe it anyway");
             }
         }
 
         disk.Wipe();
-        Console.WriteLine(disk.Content.Owner is null ? $"wiped {path}" : $"wiped {path}, which held {disk.Content}");
+        Console.WriteLine(disk.Content.Owner is null ? $"wiped {path}" : $"wiped {path}, which contained {disk.Content}");
         if (disk.Content.Owner is { } owner)
         {
             Console.WriteLine($"osd_id={owner.OsdId}"); // cairn-zap-disk parses this line.

@@ -3,7 +3,7 @@ using Cairn.Store;
 
 namespace Cairn.Osd.Commands;
 
-/// <summary><c>cairn-osd mkfs</c></summary>
+/// <summary>The <c>cairn-osd mkfs</c> command.</summary>
 internal static class MkfsCommand
 {
     public static Task<int> RunAsync(CairnConfig config, int id, Guid? uuid)
@@ -12,8 +12,8 @@ internal static class MkfsCommand
         var identity = new StoreIdentity(options.Fsid, uuid ?? Guid.NewGuid(), id);
         ObjectStore.Create(options.DataDirectory, identity, options.ToStoreOptions());
         Console.WriteLine(
-            $"osd.{id}: new store in {options.DataDirectory}{(options.StoreBlock is { } device ? $" on {device}" : "")}"
-            + $"{(options.StoreFastDevice is { } fast ? $" with log and index on {fast}" : "")}, uuid {identity.OsdUuid}");
+            $"created store for osd.{id} in {options.DataDirectory}{(options.StoreBlock is { } device ? $" on {device}" : "")}"
+                + $"{(options.StoreFastDevice is { } fast ? $" with WAL and index on {fast}" : "")}, uuid {identity.OsdUuid}");
         return Task.FromResult(0);
     }
 }

@@ -10,7 +10,7 @@ namespace Cairn.Osd.Commands;
 /// <summary>The command line of <c>cairn-osd</c>.</summary>
 internal static class OsdCommandLine
 {
-    private static readonly Option<int> IdOption = new("--id") { Description = "Number of the OSD.", Required = true };
+    private static readonly Option<int> IdOption = new("--id") { Description = "OSD ID.", Required = true };
     private static readonly Option<string> ConfOption = new("--conf", "-c")
     {
         Description = "Configuration file.",
@@ -19,60 +19,58 @@ internal static class OsdCommandLine
 
     private static readonly Option<string[]> SetOption = new("--set")
     {
-        Description = "An option that overrides the configuration: NAME=VALUE.",
+        Description = "Override a configuration option (NAME=VALUE).",
         AllowMultipleArgumentsPerToken = false,
     };
 
-    public static Task<int> RunAsync(string[] args) =>
-        Build().Parse(args).InvokeAsync(new InvocationConfiguration { ProcessTerminationTimeout = null });
-
     public static RootCommand Build()
     {
-        var root = new RootCommand("The Cairn object storage daemon: keeps objects on one disk.") { IdOption, ConfOption, SetOption };
-        root.SetAction((parsed, stopping) => GuardAsync(
+        var root = new RootCommand("Run the Cairn object storage daemon, which stores objects on one disk.")
+            { IdOption, ConfOption, SetOption };
+        root.SetAction((parsed, stopping) => RunWithErrorHandlingAsync(
             () => RunCommand.RunAsync(LoadConfig(parsed), parsed.GetRequiredValue(IdOption), stopping)));
-        root.Subcommands.Add(Mkfs());
-        root.Subcommands.Add(DiskCommands.List(ConfOption, GuardAsync));
-        root.Subcommands.Add(DiskCommands.Zap(ConfOption, GuardAsync));
+        root.Subcommands.Add(CreateMkfsCommand());
+        root.Subcommands.Add(DiskCommands.CreateListCommand(ConfOption, RunWithErrorHandlingAsync));
+        root.Subcommands.Add(DiskCommands.CreateZapCommand(ConfOption, RunWithErrorHandlingAsync));
         root.Subcommands.Add(StoreCommands.Create(
-            [IdOption, ConfOption, SetOption], parsed => LoadConfig(parsed).GetText("osd_data"), GuardAsync));
+            [IdOption, ConfOption, SetOption], parsed => LoadConfig(parsed).GetText("osd_data"), RunWithErrorHandlingAsync));
         root.HelpName = "cairn-osd";
         return root;
     }
 
-    private static Command Mkfs()
+    private static Command CreateMkfsCommand()
     {
-        var uuid = new Option<Guid?>("--uuid") { Description = "UUID that the cluster gave the OSD; a new one by default." };
-        var mkfs = new Command("mkfs", "Makes an empty store in the OSD's data directory.") { IdOption, ConfOption, SetOption, uuid };
-        mkfs.SetAction((parsed, _) => GuardAsync(
+        var uuid = new Option<Guid?>("--uuid") { Description = "UUID that the cluster assigned to the OSD. Default: a new random UUID." };
+        var mkfs = new Command("mkfs", "Create an empty store in the OSD's data directory.") { IdOption, ConfOption, SetOption, uuid };
+        mkfs.SetAction((parsed, _) => RunWithErrorHandlingAsync(
             () => MkfsCommand.RunAsync(LoadConfig(parsed), parsed.GetRequiredValue(IdOption), parsed.GetValue(uuid))));
         return mkfs;
     }
 
     private static CairnConfig LoadConfig(ParseResult parsed) =>
         KnownOptions.LoadConfig(
-            parsed.GetValue(ConfOption), $"osd.{parsed.GetRequiredValue(IdOption)}", Overrides(parsed.GetValue(SetOption) ?? []));
+            parsed.GetValue(ConfOption), $"osd.{parsed.GetRequiredValue(IdOption)}", ParseOverrides(parsed.GetValue(SetOption) ?? []));
 
-    private static IEnumerable<KeyValuePair<string, string>> Overrides(string[] pairs)
+    private static IEnumerable<KeyValuePair<string, string>> ParseOverrides(string[] pairs)
     {
         foreach (string pair in pairs)
         {
             int equals = pair.IndexOf('=', StringComparison.Ordinal);
             yield return equals > 0
                 ? new KeyValuePair<string, string>(pair[..equals], pair[(equals + 1)..])
-                : throw new ConfigException(ErrorCode.ConfigSyntax, $"--set {pair}: expected NAME=VALUE");
+                : throw new ConfigException(ErrorCode.ConfigSyntax, $"invalid --set value '{pair}': expected NAME=VALUE");
         }
     }
 
-    private static async Task<int> GuardAsync(Func<Task<int>> run)
+    private static async Task<int> RunWithErrorHandlingAsync(Func<Task<int>> run)
     {
         try
         {
             return await run();
         }
-        catch (Exception e) when (IsNoBug(e))
+        catch (Exception e) when (IsOperationalError(e))
         {
-            await Console.Error.WriteLineAsync(ExceptionCodes.Of(e).Format($"cairn-osd: {e.Message}"));
+            await Console.Error.WriteLineAsync(ErrorCodeMapper.FromException(e).Format($"cairn-osd: {e.Message}"));
             return 1;
         }
         catch (OperationCanceledException)
@@ -81,7 +79,10 @@ internal static class OsdCommandLine
         }
     }
 
-    /// <summary>Whether the exception tells of the host or the cluster, and its sentence is all that an administrator needs.</summary>
-    public static bool IsNoBug(Exception e) =>
+    /// <summary>
+    /// Whether the exception indicates a problem with the host or cluster rather than a bug, so that its message is all that an
+    /// administrator needs.
+    /// </summary>
+    public static bool IsOperationalError(Exception e) =>
         e is ConfigException or IdentityException or OsdStartException or MonitorException or IOException or UnauthorizedAccessException;
 }

@@ -17,27 +17,27 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Osd.Commands;
 
-/// <summary><c>cairn-osd --id N</c>: serves until told to stop.</summary>
+/// <summary><c>cairn-osd --id N</c>: runs the OSD until it is stopped.</summary>
 internal static class RunCommand
 {
-    // Calls that wait for a primary may wait for ever, but systemd and `cairn dev down` do not.
+    // Calls that wait for a primary may wait forever, but systemd and `cairn dev down` do not.
     private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(4);
 
     public static async Task<int> RunAsync(CairnConfig config, int id, CancellationToken stopping)
     {
         using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, EntityName.Osd(id), config.GetText("osd_data"));
-        Task SayWhyAsync(string reason) => LastWords.SayAsync(MonitorsOf(config), identity, reason);
+        Task ReportExitReasonAsync(string reason) => ExitReasonReporter.ReportAsync(GetMonitorAddresses(config), identity, reason);
         try
         {
-            return await RunAsync(config, id, identity, SayWhyAsync, stopping);
+            return await RunAsync(config, id, identity, ReportExitReasonAsync, stopping);
         }
         catch (Exception e) when (e is not (OperationCanceledException or MonitorException or StoreInUseException))
         {
-            // The filter skips the cases where no monitor would hear the reason, and where this OSD is already running.
-            await SayWhyAsync(e.Message);
-            if (!OsdCommandLine.IsNoBug(e))
+            // The filter skips the cases where no monitor would receive the reason, and where this OSD is already running.
+            await ReportExitReasonAsync(e.Message);
+            if (!OsdCommandLine.IsOperationalError(e))
             {
-                CrashKeeper.Write(config.GetText("osd_data"), identity.Name, e, identity.Time);
+                CrashReporter.Write(config.GetText("osd_data"), identity.Name, e, identity.Time);
             }
 
             throw;
@@ -45,63 +45,59 @@ internal static class RunCommand
     }
 
     private static async Task<int> RunAsync(
-        CairnConfig config, int id, EntityIdentity identity, Func<string, Task> lastWords, CancellationToken stopping)
+        CairnConfig config, int id, EntityIdentity identity, Func<string, Task> reportExitReason, CancellationToken stopping)
     {
-        using ILoggerFactory early = LoggerFactory.Create(logging => DaemonHost.AddLogging(logging, identity.Time));
+        using ILoggerFactory startupLoggers = LoggerFactory.Create(logging => DaemonHost.AddLogging(logging, identity.Time));
         var monitors = new MonitorSession(
-            MonitorsOf(config), identity, config.Fsid, config.GetDuration("rados_mon_op_timeout"), early.CreateLogger<MonitorSession>());
-        var central = new OptionsInForce(config, monitors, early.CreateLogger("Cairn.Osd"));
-        await central.StartAsync(stopping);
-        config = central.Options.Config;
+            GetMonitorAddresses(config), identity, config.Fsid, config.GetDuration("rados_mon_op_timeout"),
+            startupLoggers.CreateLogger<MonitorSession>());
+        var configTracker = new OsdConfigTracker(config, monitors, startupLoggers.CreateLogger("Cairn.Osd"));
+        await configTracker.StartAsync(stopping);
+        config = configTracker.Options.Config;
         OsdOptions options = OsdOptions.From(config, id);
-        PooledBuffer.PooledBytesMax = options.NetworkBytesMax;
+        PooledBuffer.MaxPooledBytes = options.MaxNetworkBytes;
         ObjectStore store = await ObjectStore.OpenAsync(options.DataDirectory, options.ToStoreOptions(), stopping);
-        RequireOurs(store.Identity, options);
-        using CrashKeeper crashes = CrashKeeper.Begin(options.DataDirectory, identity.Name, identity.Time);
+        ValidateStoreIdentity(store.Identity, options);
+        using CrashReporter crashes = CrashReporter.Start(options.DataDirectory, identity.Name, identity.Time);
 
-        ClientShares shares = new(config, identity.Time);
-        WebApplicationBuilder builder = CreateBuilder(config, options, identity, shares);
+        GrpcClientLimiter clientLimiter = new(config, identity.Time);
+        WebApplicationBuilder builder = CreateBuilder(config, options, identity, clientLimiter);
         builder.Services.AddSingleton(services => new OsdDaemon(
-            options,
-            central,
-            store,
-            new OsdMemory(store, options.MemoryTarget, identity.Time),
-            identity,
-            monitors,
-            DataPlaneOptions.From(config, identity) with { KeptOut = shares.KeptOut },
-            lastWords,
+            options, configTracker, store, new OsdMemoryManager(store, options.MemoryTarget, identity.Time), identity, monitors,
+            DataPlaneOptions.From(config, identity) with { RejectionLog = clientLimiter.RejectionLog },
+            reportExitReason,
             services.GetRequiredService<ILoggerFactory>()));
         WebApplication host = builder.Build();
         OsdDaemon daemon = host.Services.GetRequiredService<OsdDaemon>();
-        shares.MayAsk = daemon.MayAsk;
-        shares.MayBeLarge = daemon.MayWrite;
-        host.Use(shares.ServeAsync);
+        clientLimiter.HasCapabilities = daemon.HasAnyAccess;
+        clientLimiter.AllowsLargeRequests = daemon.CanWrite;
+        host.Use(clientLimiter.ServeAsync);
         host.MapGrpcService<OsdAdminService>();
         host.MapGrpcService<ObjectGateway>();
         IHostApplicationLifetime lifetime = host.Services.GetRequiredService<IHostApplicationLifetime>();
-        using CancellationTokenSource ending = CancellationTokenSource.CreateLinkedTokenSource(stopping, lifetime.ApplicationStopping);
+        using CancellationTokenSource shutdown = CancellationTokenSource.CreateLinkedTokenSource(stopping, lifetime.ApplicationStopping);
         await host.StartAsync(stopping);
-        AdminAddressFile.Write(options.DataDirectory, host.BoundAddress());
-        Task serving = ServeAsync(daemon, host.BoundAddress(), ending.Token);
-        Task telling = crashes.SendAsync(
-            (report, token) => monitors.CallAsync((m, call) => m.ReportCrashAsync(report, call), token), ending.Token);
-        Task ended = await Task.WhenAny(serving, daemon.Fatal, daemon.Outdated);
-        if (ended == daemon.Outdated)
+        AdminAddressFile.Write(options.DataDirectory, host.GetBoundAddress());
+        Task serving = ServeAsync(daemon, host.GetBoundAddress(), shutdown.Token);
+        Task sendingCrashReports = crashes.SendAsync(
+            (report, token) => monitors.CallAsync((m, call) => m.ReportCrashAsync(report, call), token), shutdown.Token);
+        Task completed = await Task.WhenAny(serving, daemon.FatalError, daemon.RestartRequired);
+        if (completed == daemon.RestartRequired)
         {
-            early.CreateLogger("Cairn.Osd").StartsOver(await daemon.Outdated);
+            startupLoggers.CreateLogger("Cairn.Osd").Restarting(await daemon.RestartRequired);
             crashes.Dispose();
             CurrentProcess.Reexecute();
         }
 
-        if (ended != serving)
+        if (completed != serving)
         {
-            // Nothing in this process can be trusted now, its orderly shutdown included: stop as a crash would.
-            string reason = await (Task<string>)ended;
+            // Nothing in this process can be trusted now, including its orderly shutdown, so exit as if it had crashed.
+            string reason = await (Task<string>)completed;
             await Console.Error.WriteLineAsync($"cairn-osd: {reason}");
-            await lastWords(reason);
-            if (daemon.Bug is { } bug)
+            await reportExitReason(reason);
+            if (daemon.FatalException is { } bug)
             {
-                Task.Run(() => crashes.Write(bug)).Wait(CrashKeeper.PatienceAtEnd);
+                Task.Run(() => crashes.Write(bug)).Wait(CrashReporter.ExitTimeout);
             }
 
             crashes.Dispose();
@@ -109,62 +105,62 @@ internal static class RunCommand
         }
 
         await serving;
-        await Task.WhenAny(telling); // Unsent crash reports are sent after the next start.
+        await Task.WhenAny(sendingCrashReports); // Unsent crash reports are sent after the next start.
         await daemon.DisposeAsync();
         await host.StopAsync(CancellationToken.None);
         return 0;
     }
 
-    private static WebApplicationBuilder CreateBuilder(CairnConfig config, OsdOptions options, EntityIdentity identity, ClientShares shares)
+    private static WebApplicationBuilder CreateBuilder(
+        CairnConfig config, OsdOptions options, EntityIdentity identity, GrpcClientLimiter clientLimiter)
     {
         WebApplicationBuilder builder = DaemonHost.CreateBuilder(
             options.AdminAddress,
             identity,
-            shares,
-            static services => new PeerGuard(
-                services.GetRequiredService<OsdDaemon>().ObjectionToCall,
+            clientLimiter,
+            static services => new PeerAuthInterceptor(
+                services.GetRequiredService<OsdDaemon>().GetRpcRefusalReason,
                 nameof(OsdAdminService.GetNewestMap),
                 nameof(OsdAdminService.GetKnownMaps)));
         DaemonHost.SetMinimumLevel(config);
-        builder.Services.AddSystemdNotice();
+        builder.Services.AddSystemdNotifications();
         builder.Services.Configure<HostOptions>(static o => o.ShutdownTimeout = StopTimeout);
         return builder;
     }
 
-    /// <summary>
-    /// Serves until the OSD is told to stop. That may happen during startup, which would go on for ever without a quorum.
-    /// </summary>
-    private static async Task ServeAsync(OsdDaemon daemon, HostPort adminAddress, CancellationToken ending)
+    /// <summary>Runs the OSD until it is stopped. That may happen during startup, which would never finish without a quorum.</summary>
+    private static async Task ServeAsync(OsdDaemon daemon, HostPort adminAddress, CancellationToken shutdown)
     {
         try
         {
-            await daemon.StartAsync(adminAddress, ending);
-            await Task.Delay(Timeout.InfiniteTimeSpan, daemon.Time, ending);
+            await daemon.StartAsync(adminAddress, shutdown);
+            await Task.Delay(Timeout.InfiniteTimeSpan, daemon.Time, shutdown);
         }
-        catch (OperationCanceledException) when (ending.IsCancellationRequested)
+        catch (OperationCanceledException) when (shutdown.IsCancellationRequested)
         {
             // This is a normal shutdown.
         }
     }
 
     /// <summary>Returns the monitors from the configuration file together with those from the last map.</summary>
-    private static HostPort[] MonitorsOf(CairnConfig config) =>
+    private static HostPort[] GetMonitorAddresses(CairnConfig config) =>
         [.. config.MonitorHosts.Union(MonitorAddressFile.Read(config.GetText("osd_data")))];
 
-    private static void RequireOurs(StoreIdentity identity, OsdOptions options)
+    private static void ValidateStoreIdentity(StoreIdentity identity, OsdOptions options)
     {
         if (identity.Fsid != options.Fsid)
         {
             throw new OsdStartException(
                 ErrorCode.WrongCluster,
-                $"the store in {options.DataDirectory} belongs to cluster {identity.Fsid}, the configuration is of {options.Fsid}");
+                $"the store in {options.DataDirectory} belongs to cluster {identity.Fsid}, "
+                + $"but the configuration specifies cluster {options.Fsid}");
         }
 
         if (identity.OsdId != options.Id.Value)
         {
             throw new OsdStartException(
                 ErrorCode.StoreMismatch,
-                $"the store in {options.DataDirectory} is that of osd.{identity.OsdId}, not of osd.{options.Id.Value}");
+                $"the store in {options.DataDirectory} belongs to osd.{identity.OsdId}, not osd.{options.Id.Value}");
         }
     }
 }

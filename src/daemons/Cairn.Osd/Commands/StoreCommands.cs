@@ -10,58 +10,62 @@ using Google.Protobuf;
 
 namespace Cairn.Osd.Commands;
 
-/// <summary><c>cairn-osd store ...</c>: looks into, and mends, the store of an OSD that does not run.</summary>
+/// <summary><c>cairn-osd store ...</c>: inspects and repairs the store of a stopped OSD.</summary>
 internal static class StoreCommands
 {
-    private static readonly Option<string?> PgOption = new("--pg") { Description = "The PG: 1.2f." };
-    private static readonly Argument<string> PgArgument = new("pg") { Description = "The PG: 1.2f." };
-    private static readonly Argument<string> FileArgument = new("file") { Description = "The archive; - is standard input or output." };
+    private static readonly Option<string?> PgOption = new("--pg") { Description = "PG ID, for example 1.2f." };
+    private static readonly Argument<string> PgArgument = new("pg") { Description = "PG ID, for example 1.2f." };
+    private static readonly Argument<string> FileArgument = new("file") { Description = "File path, or - for standard input or output." };
 
-    /// <param name="directory">The data directory that a command line means.</param>
-    /// <param name="guard">Runs a command, and turns what it throws into a sentence and an exit code.</param>
+    /// <param name="directory">Returns the data directory for a parsed command line.</param>
+    /// <param name="guard">Runs a command, and converts its exceptions into an error message and an exit code.</param>
     public static Command Create(IEnumerable<Option> common, Func<ParseResult, string> directory, Func<Func<Task<int>>, Task<int>> guard)
     {
-        var store = new Command("store", "Offline tools for the OSD's store. The OSD must not run.");
-        Option<string?> objectName = new("--object") { Description = "An object of the PG: NAME or NAMESPACE/NAME." };
-        Option<bool> wal = new("--wal") { Description = "The transactions in the write-ahead log." };
-        Option<int> bytes = new("--bytes") { Description = "Bytes of each write.", DefaultValueFactory = static _ => 4096 };
-        Option<int> writers = new("--writers") { Description = "Writes under way at a time.", DefaultValueFactory = static _ => 16 };
-        Option<int> seconds = new("--seconds") { Description = "For how long.", DefaultValueFactory = static _ => 10 };
-        Option<bool> truncate = new("--truncate-wal") { Description = "Cut a damaged write-ahead log off where it is damaged." };
-        Option<bool> confirm = new("--yes-i-really-mean-it") { Description = "Accept the loss that is spelled out without it." };
+        var store = new Command("store", "Inspect and repair the store of a stopped OSD.");
+        Option<string?> objectName = new("--object") { Description = "Object in the PG, as NAME or NAMESPACE/NAME." };
+        Option<bool> wal = new("--wal") { Description = "Dump the transactions in the write-ahead log." };
+        Option<int> bytes = new("--bytes") { Description = "Size of each write in bytes.", DefaultValueFactory = static _ => 4096 };
+        Option<int> writers = new("--writers") { Description = "Number of concurrent writes.", DefaultValueFactory = static _ => 16 };
+        Option<int> seconds = new("--seconds") { Description = "Duration in seconds.", DefaultValueFactory = static _ => 10 };
+        Option<bool> truncate = new("--truncate-wal") { Description = "Truncate a corrupt write-ahead log at the point of corruption." };
+        Option<bool> confirm = new("--yes-i-really-mean-it")
+            { Description = "Confirm that data may be lost. Without this option, the command only reports what would be lost." };
         Add(
-            new Command("fsck", "Checks everything, and changes nothing but for leftovers that every start deletes."),
-            (parsed, _) => Task.FromResult(Fsck(directory(parsed))));
-        Add(new Command("list-pgs", "Lists the PGs in the store."), (parsed, stopping) => ListPgsAsync(directory(parsed), stopping));
+            new Command(
+                "fsck",
+                "Check the store for errors. The only change made is to delete orphaned files, which also happens at every startup."),
+            (parsed, _) => Task.FromResult(RunFsck(directory(parsed))));
+        Add(new Command("list-pgs", "List the PGs in the store."), (parsed, stopping) => ListPgsAsync(directory(parsed), stopping));
         Add(
-            new Command("dump", "Prints a PG with its log, an object, or the write-ahead log, as JSON.") { PgOption, objectName, wal },
+            new Command("dump", "Dump a PG and its log, an object, or the write-ahead log as JSON.") { PgOption, objectName, wal },
             (parsed, stopping) => DumpAsync(
                 directory(parsed), parsed.GetValue(PgOption), parsed.GetValue(objectName), parsed.GetValue(wal), stopping));
         Add(
             new Command(
                 "get-osdmap",
-                "Writes the newest map that the OSD knew to a file: 'cairn-mon rebuild --map FILE' makes lost monitors anew of it.")
+                "Write the OSD's latest map to a file, for use with 'cairn-mon rebuild --map FILE'.")
             {
                 FileArgument,
             },
-            (parsed, stopping) => GetMapAsync(directory(parsed), parsed.GetRequiredValue(FileArgument), stopping));
+            (parsed, stopping) => ExportMapsAsync(directory(parsed), parsed.GetRequiredValue(FileArgument), stopping));
         Add(
-            new Command("export", "Writes a PG to a file.") { PgArgument, FileArgument },
+            new Command("export", "Export a PG to a file.") { PgArgument, FileArgument },
             (parsed, stopping) => ExportAsync(
                 directory(parsed), ParsePg(parsed.GetRequiredValue(PgArgument)), parsed.GetRequiredValue(FileArgument), stopping));
         Add(
-            new Command("import", "Adds a PG from a file that export wrote; the store must not have it.") { FileArgument },
+            new Command("import", "Import a PG from an export file. The PG must not exist in the store.") { FileArgument },
             (parsed, stopping) => ImportAsync(directory(parsed), parsed.GetRequiredValue(FileArgument), stopping));
         Add(
-            new Command("remove-pg", "Removes this OSD's copy of a PG. The cluster makes it anew from the others.") { PgArgument, confirm },
+            new Command(
+                "remove-pg", "Remove this OSD's replica of a PG. The cluster rebuilds it from the other replicas.") { PgArgument, confirm },
             (parsed, stopping) => RemovePgAsync(
                 directory(parsed), ParsePg(parsed.GetRequiredValue(PgArgument)), parsed.GetValue(confirm), stopping));
         Add(
-            new Command("bench", "Measures durable writes, beside what the store holds.") { bytes, writers, seconds },
+            new Command("bench", "Benchmark durable writes. Existing data is not modified.") { bytes, writers, seconds },
             (parsed, stopping) => BenchAsync(
                 directory(parsed), parsed.GetValue(bytes), parsed.GetValue(writers), parsed.GetValue(seconds), stopping));
         Add(
-            new Command("repair", "Mends a damaged store.") { truncate, confirm },
+            new Command("repair", "Repair a store whose write-ahead log is corrupt.") { truncate, confirm },
             (parsed, _) => Task.FromResult(Repair(directory(parsed), parsed.GetValue(truncate), parsed.GetValue(confirm))));
         return store;
 
@@ -77,7 +81,7 @@ internal static class StoreCommands
         }
     }
 
-    private static int Fsck(string directory)
+    private static int RunFsck(string directory)
     {
         FsckReport report = StoreTool.Fsck(directory);
         foreach (string error in report.Errors)
@@ -91,14 +95,14 @@ internal static class StoreCommands
         }
 
         Console.WriteLine(
-            $"{report.Collections} PGs, {report.Objects} objects, {report.DataBytes} bytes of data; {report.BytesVerified} bytes "
-            + $"verified; {report.Errors.Count} errors");
+            $"{report.Collections} PG(s), {report.Objects} object(s), {report.DataBytes} bytes of data; "
+            + $"{report.BytesVerified} bytes verified; {report.Errors.Count} error(s)");
         return report.IsClean ? 0 : 1;
     }
 
     private static async Task<int> ListPgsAsync(string directory, CancellationToken stopping)
     {
-        foreach (PgId pg in (await StoreTool.ListPgsAsync(directory, stopping)).Where(static pg => pg != StoredMap.Place))
+        foreach (PgId pg in (await StoreTool.ListPgsAsync(directory, stopping)).Where(static pg => pg != PersistentMapStore.MetaCollection))
         {
             Console.WriteLine(pg);
         }
@@ -116,11 +120,11 @@ internal static class StoreCommands
         }
 
         PgId pg = ParsePg(pgText
-            ?? throw new ConfigException(ErrorCode.InvalidArgument, "dump what? --pg PG, --pg PG --object NAME, or --wal"));
+            ?? throw new ConfigException(ErrorCode.InvalidArgument, "nothing to dump; specify --pg PG, --pg PG --object NAME, or --wal"));
         if (objectName is null)
         {
-            return await StoreTool.DumpPgAsync(directory, pg, output, PgDump.Write, stopping) ? 0
-                : throw new OsdStartException(ErrorCode.PgNotFound, $"the store in {directory} has no pg {pg}");
+            return await StoreTool.DumpPgAsync(directory, pg, output, PgJsonWriter.Write, stopping) ? 0
+                : throw new OsdStartException(ErrorCode.PgNotFound, $"pg {pg} does not exist in the store in {directory}");
         }
 
         int slash = objectName.IndexOf('/', StringComparison.Ordinal);
@@ -128,32 +132,32 @@ internal static class StoreCommands
             ? new ObjectId(pg.Pool, "", objectName)
             : new ObjectId(pg.Pool, objectName[..slash], objectName[(slash + 1)..]);
         return StoreTool.DumpObject(directory, pg, id, output) ? 0
-            : throw new OsdStartException(ErrorCode.ObjectNotFound, $"pg {pg} in {directory} has no object {id}");
+            : throw new OsdStartException(ErrorCode.ObjectNotFound, $"object {id} does not exist in pg {pg} in {directory}");
     }
 
-    private static async Task<int> GetMapAsync(string directory, string file, CancellationToken stopping)
+    private static async Task<int> ExportMapsAsync(string directory, string file, CancellationToken stopping)
     {
-        MapUpdate maps = await StoreTool.ReadAsync(directory, StoredMap.ReadAll, stopping)
-            ?? throw new OsdStartException(ErrorCode.NotFound, $"the store in {directory} has no map");
+        MapUpdate maps = await StoreTool.ReadDaemonMetadataAsync(directory, PersistentMapStore.ReadAll, stopping)
+            ?? throw new OsdStartException(ErrorCode.NotFound, $"the store in {directory} contains no OSD map");
         await using Stream output = file == "-" ? Console.OpenStandardOutput() : new FileStream(file, FileMode.CreateNew);
         await output.WriteAsync(maps.ToByteArray(), stopping);
-        await Console.Error.WriteLineAsync($"the newest map is e{maps.LastEpoch}");
+        await Console.Error.WriteLineAsync($"exported OSD maps up to e{maps.LastEpoch}");
         return 0;
     }
 
     private static async Task<int> ExportAsync(string directory, PgId pg, string file, CancellationToken stopping)
     {
         await using Stream output = file == "-" ? Console.OpenStandardOutput() : new FileStream(file, FileMode.CreateNew);
-        long objects = await StoreTool.ExportAsync(directory, pg, output, stopping);
-        await Console.Error.WriteLineAsync($"pg {pg}: {objects} objects exported");
+        long objects = await TranslatePgErrorAsync(StoreTool.ExportPgAsync(directory, pg, output, stopping), ErrorCode.PgNotFound);
+        await Console.Error.WriteLineAsync($"exported pg {pg} ({objects} object(s))");
         return 0;
     }
 
     private static async Task<int> ImportAsync(string directory, string file, CancellationToken stopping)
     {
         await using Stream input = file == "-" ? Console.OpenStandardInput() : File.OpenRead(file);
-        PgId pg = await StoreTool.ImportAsync(directory, input, stopping);
-        Console.WriteLine($"pg {pg} imported");
+        PgId pg = await TranslatePgErrorAsync(StoreTool.ImportPgAsync(directory, input, stopping), ErrorCode.AlreadyExists);
+        Console.WriteLine($"imported pg {pg}");
         return 0;
     }
 
@@ -163,16 +167,16 @@ internal static class StoreCommands
         {
             throw new OsdStartException(
                 ErrorCode.ConfirmationRequired,
-                $"writes to pg {pg} that only this OSD has would be lost, and nobody would be told. See that the PG is active without this "
-                + "OSD, or export it first; to go on, add --yes-i-really-mean-it");
+                $"removing pg {pg} permanently discards any writes that only this OSD has. Check that the PG is active without this OSD, "
+                + "or export it first; pass --yes-i-really-mean-it to proceed");
         }
 
-        if (pg == StoredMap.Place || !await StoreTool.RemovePgAsync(directory, pg, stopping))
+        if (pg == PersistentMapStore.MetaCollection || !await StoreTool.RemovePgAsync(directory, pg, stopping))
         {
-            throw new OsdStartException(ErrorCode.PgNotFound, $"the store in {directory} has no pg {pg}");
+            throw new OsdStartException(ErrorCode.PgNotFound, $"pg {pg} does not exist in the store in {directory}");
         }
 
-        Console.WriteLine($"pg {pg} removed");
+        Console.WriteLine($"removed pg {pg}");
         return 0;
     }
 
@@ -181,15 +185,17 @@ internal static class StoreCommands
         if (bytes is < 1 or > 4 << 20 || writers is < 1 or > 1024 || seconds is < 1 or > 3600)
         {
             throw new ConfigException(
-                ErrorCode.InvalidArgument, "--bytes is within 1 and 4194304, --writers within 1 and 1024, --seconds within 1 and 3600");
+                ErrorCode.InvalidArgument,
+                "--bytes must be between 1 and 4194304, --writers between 1 and 1024, and --seconds between 1 and 3600");
         }
 
-        StoreBenchResult result = await StoreTool.BenchAsync(directory, bytes, writers, TimeSpan.FromSeconds(seconds), stopping);
+        StoreBenchResult result = await TranslatePgErrorAsync(
+            StoreTool.BenchAsync(directory, bytes, writers, TimeSpan.FromSeconds(seconds), stopping), ErrorCode.AlreadyExists);
         Console.WriteLine(string.Create(
             CultureInfo.InvariantCulture,
             $"{result.Writes} durable writes of {bytes} bytes in {result.Elapsed.TotalSeconds:F1} s, {result.Writers} at a time: "
             + $"{result.Writes / result.Elapsed.TotalSeconds:F0}/s, {result.Bytes / result.Elapsed.TotalSeconds / 1e6:F1} MB/s, "
-            + $"median {result.Median.TotalMicroseconds:F0} us, 99 % within {result.Slowest99.TotalMicroseconds:F0} us"));
+            + $"median {result.Median.TotalMicroseconds:F0} us, p99 {result.Percentile99.TotalMicroseconds:F0} us"));
         return 0;
     }
 
@@ -197,33 +203,48 @@ internal static class StoreCommands
     {
         if (!truncate)
         {
-            throw new ConfigException(ErrorCode.InvalidArgument, "repair what? --truncate-wal");
+            throw new ConfigException(ErrorCode.InvalidArgument, "no repair action specified; use --truncate-wal");
         }
 
-        WalDamage damage = StoreTool.FindWalDamage(directory);
-        if (damage.Damage is null)
+        WalCorruption corruption = StoreTool.FindWalCorruption(directory);
+        if (corruption.Description is null)
         {
-            Console.WriteLine("the write-ahead log is not damaged: nothing to do");
+            Console.WriteLine("the write-ahead log is intact; nothing to do");
             return 0;
         }
 
         string loss =
-            $"{damage.Damage}; transactions {damage.FirstLost} to {damage.LastLost}, some of them acknowledged to clients, would be lost "
-            + "on this OSD";
+            $"{corruption.Description}; transactions {corruption.FirstLost} to {corruption.LastLost}, "
+            + "including some acknowledged to clients, would be lost on this OSD";
         if (!confirmed)
         {
             throw new OsdStartException(
                 ErrorCode.ConfirmationRequired,
-                $"{loss}. Better remove this OSD and let the cluster copy its data anew; to go on, add --yes-i-really-mean-it");
+                $"{loss}. It is safer to remove this OSD and let the cluster recover its data; "
+                + "pass --yes-i-really-mean-it to proceed anyway");
         }
 
         StoreTool.TruncateWal(directory);
-        Console.WriteLine($"truncated the WAL ({damage.Damage}): discarded transactions {damage.FirstLost} to {damage.LastLost}");
+        Console.WriteLine(
+            $"truncated the WAL ({corruption.Description}): discarded transactions {corruption.FirstLost} to {corruption.LastLost}");
         return 0;
+    }
+
+    /// <summary>The store tool rejects a missing or existing PG with an <see cref="ArgumentException"/> that names no parameter.</summary>
+    private static async Task<T> TranslatePgErrorAsync<T>(Task<T> operation, ErrorCode code)
+    {
+        try
+        {
+            return await operation;
+        }
+        catch (ArgumentException e) when (e.ParamName is null)
+        {
+            throw new OsdStartException(code, e.Message);
+        }
     }
 
     private static PgId ParsePg(string text) =>
         PgId.TryParse(text, out PgId pg)
             ? pg
-            : throw new ConfigException(ErrorCode.InvalidArgument, $"'{text}' is no PG: expected POOL.SEED, as 1.2f");
+            : throw new ConfigException(ErrorCode.InvalidArgument, $"invalid PG ID '{text}': expected POOL-ID.SEED, such as 1.2f");
 }

@@ -8,26 +8,26 @@ using Cairn.Messaging.Wire;
 using Cairn.Objects;
 using Cairn.Osd.Shards;
 using Grpc.Core;
-using AnswerSize = Cairn.Objects.Operations.AnswerSize;
+using ReplySizeEstimator = Cairn.Objects.Operations.ReplySizeEstimator;
 using OsdOp = Cairn.Objects.Operations.OsdOp;
 
 namespace Cairn.Osd.Gateway;
 
 /// <summary>
-/// The gRPC object service, for clients that have no map. An operation on a PG that this OSD leads goes to its shard, as if it had come
-/// over the data plane. For other PGs the client is redirected to the primary.
+/// The gRPC object service, for clients that have no map. If this OSD is the PG's primary, the operation goes to its shard as if it had
+/// arrived on the data plane. Otherwise the client is redirected to the primary.
 /// </summary>
 internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServiceBase
 {
-    /// <summary>How long to wait before checking the map again, while the PG has no primary or a new map is on its way.</summary>
-    private static readonly TimeSpan MapPause = TimeSpan.FromMilliseconds(50);
+    /// <summary>How long to wait before checking the map again while the PG has no primary or a new map is pending.</summary>
+    private static readonly TimeSpan MapPollInterval = TimeSpan.FromMilliseconds(50);
 
     public override Task<DescribePoolReply> DescribePool(DescribePoolRequest request, ServerCallContext context)
     {
         OsdMap map = daemon.Maps.Newest;
         Pool pool = map.FindPool(request.Name)
             ?? throw new RpcException(
-                new Status(StatusCode.NotFound, $"there is no pool '{request.Name}'"), ErrorCode.PoolNotFound.ToTrailers());
+                new Status(StatusCode.NotFound, $"pool '{request.Name}' does not exist"), ErrorCode.PoolNotFound.ToTrailers());
         return Task.FromResult(new DescribePoolReply { Pool = pool.Id, PgNum = pool.PgNum, Epoch = map.Epoch.Value });
     }
 
@@ -39,21 +39,21 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
         }
 
         long arrivedMs = daemon.Clock.MonotonicMs;
-        uint toldMs = request.Op.AgeMs;
-        request.Op.BegunIn = daemon.Maps.Newest.Epoch.Value; // This stays the same if the loop below retries with a later map.
+        uint reportedAgeMs = request.Op.AgeMs;
+        request.Op.StartEpoch = daemon.Maps.Newest.Epoch.Value; // This stays the same if the loop below retries with a later map.
         while (true)
         {
             OsdMap map = daemon.Maps.Newest;
-            PgId pg = PgOf(map, request.Op);
+            PgId pg = ResolvePg(map, request.Op);
             OsdId primary = map.MapPg(pg).ActingPrimary;
             if (primary == daemon.Id)
             {
-                if (await OperateHereAsync(map, pg, request, context) is { } reply)
+                if (await ExecuteLocallyAsync(map, pg, request, context) is { } reply)
                 {
                     return reply;
                 }
             }
-            else if (map.Osd(primary) is { Up: true } state)
+            else if (map.GetOsd(primary) is { Up: true } state)
             {
                 return new OperateReply
                 {
@@ -61,25 +61,25 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
                 };
             }
 
-            await Task.Delay(MapPause, daemon.Time, context.CancellationToken);
+            await Task.Delay(MapPollInterval, daemon.Time, context.CancellationToken);
 
-            // Meanwhile the client may have resent the operation to another OSD.
-            request.Op.AgeMs = (uint)Math.Min(toldMs + (daemon.Clock.MonotonicMs - arrivedMs) + 1, uint.MaxValue);
+            // The client may have resent the operation to another OSD in the meantime.
+            request.Op.AgeMs = (uint)Math.Min(reportedAgeMs + (daemon.Clock.MonotonicMs - arrivedMs) + 1, uint.MaxValue);
         }
     }
 
-    /// <returns>Null: the PG has gone to another OSD meanwhile.</returns>
-    private async Task<OperateReply?> OperateHereAsync(OsdMap map, PgId pg, OperateRequest request, ServerCallContext context)
+    /// <returns>Null if the PG has moved to another OSD in the meantime.</returns>
+    private async Task<OperateReply?> ExecuteLocallyAsync(OsdMap map, PgId pg, OperateRequest request, ServerCallContext context)
     {
         request.Op.PgSeed = pg.Seed;
         request.Op.MapEpoch = map.Epoch.Value;
-        request.Op.Backoff = OsdOp.NoBackoff; // If it is refused for lack of room, this gateway retries it.
-        ReceiveShare share = daemon.RequestBudget.ShareOf(context.GetPeerCredential());
+        request.Op.Backoff = OsdOp.NoBackoff; // If the operation is rejected for lack of memory, this gateway retries it.
+        ClientReceiveBudget share = daemon.RequestBudget.GetClientBudget(context.GetPeerCredential());
         PooledBuffer payload = await PooledBuffer.CopyAsync(request.Payload.Memory, share, context.CancellationToken);
         OsdOp op;
         try
         {
-            op = OperationMessages.Read(request.Op, payload.Memory);
+            op = OperationMessageCodec.DecodeRequest(request.Op, payload.Memory);
         }
         catch (FrameFormatException e)
         {
@@ -87,26 +87,26 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
             throw new RpcException(new Status(StatusCode.InvalidArgument, e.Message));
         }
 
-        payload.ReckonWithAnswer(AnswerSize.Guess(op.Steps));
+        payload.ReserveForReply(ReplySizeEstimator.Estimate(op.Steps));
         string host = context.GetHttpContext().Connection.RemoteIpAddress?.ToString() ?? "";
-        var reply = new CallReply(context.GetPeerCredential(), host, context.CancellationToken);
+        var reply = new GrpcReplySink(context.GetPeerCredential(), host, context.CancellationToken);
         context.GetHttpContext().Response.RegisterForDispose(reply);
-        daemon.Shards.Of(pg).Post(new ClientWork(new ClientRequest(op, reply, payload, daemon.Clock.MonotonicUs)));
-        OperateReply? answer = await reply.Answer.WaitAsync(context.CancellationToken);
-        if (answer?.Reply is { } told)
+        daemon.Shards.GetShard(pg).Post(new ClientRequestWorkItem(new ClientRequest(op, reply, payload, daemon.Clock.MonotonicUs)));
+        OperateReply? result = await reply.Result.WaitAsync(context.CancellationToken);
+        if (result?.Reply is { } opReply)
         {
-            // The client has no map, so it has to be told each time. This OSD may know a newer one by now, which does no harm.
-            told.SnapshotEpoch = daemon.Maps.Newest.SnapshotsMadeIn.Value;
+            // The client has no map, so every reply carries the snapshot epoch. This OSD may know a newer one by now, which is harmless.
+            opReply.SnapshotEpoch = daemon.Maps.Newest.LastSnapshotEpoch.Value;
         }
 
-        return answer;
+        return result;
     }
 
-    private static PgId PgOf(OsdMap map, OsdOpRequest op)
+    private static PgId ResolvePg(OsdMap map, OsdOpRequest op)
     {
         if (!map.Pools.TryGetValue(op.Pool, out Pool? pool))
         {
-            throw new RpcException(new Status(StatusCode.NotFound, $"there is no pool {op.Pool}"), ErrorCode.PoolNotFound.ToTrailers());
+            throw new RpcException(new Status(StatusCode.NotFound, $"pool {op.Pool} does not exist"), ErrorCode.PoolNotFound.ToTrailers());
         }
 
         if (op.Object is { } name)
@@ -117,7 +117,7 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
         return op.PgSeed < pool.PgNum
             ? new PgId(op.Pool, op.PgSeed)
             : throw new RpcException(
-                new Status(StatusCode.InvalidArgument, $"pool {op.Pool} has {pool.PgNum} PGs: there is no {op.PgSeed}"),
+                new Status(StatusCode.InvalidArgument, $"invalid PG seed {op.PgSeed}: pool {op.Pool} has only {pool.PgNum} PG(s)"),
                 ErrorCode.PgNotFound.ToTrailers());
     }
 }

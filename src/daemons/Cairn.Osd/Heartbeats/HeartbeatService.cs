@@ -16,29 +16,29 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Osd.Heartbeats;
 
 /// <summary>
-/// Sends heartbeats to the chosen peers, over connections of their own, and reports to the monitors those that fail.
-/// <see cref="HeartbeatTable"/> decides who has failed.
+/// Sends heartbeats to the selected peers over dedicated connections, and reports failed peers to the monitors.
+/// <see cref="HeartbeatTable"/> decides which peers have failed.
 /// </summary>
 internal sealed class HeartbeatService(
-    OsdId whoami, DataConnector connector, MonitorSession monitors, RecentMaps maps,
-    OsdClock clock, TimeSpan interval, TimeSpan grace, PeerRoutes routes, ILogger logger)
+    OsdId whoami, DataConnector connector, MonitorSession monitors, SharedMapCache maps,
+    OsdClock clock, TimeSpan interval, TimeSpan grace, PeerAddressSelector addressSelector, ILogger logger)
 {
     /// <summary>
-    /// A report that takes longer than this is given up. While the monitors have no leader, for example, it becomes outdated. The next one
-    /// has the present state.
+    /// The timeout of a failure report. A report becomes stale if it is delayed, for example while the monitors have no leader; the next
+    /// one carries the current state.
     /// </summary>
     private static readonly TimeSpan ReportTimeout = TimeSpan.FromSeconds(2);
 
     private readonly Lock _lock = new();
     private readonly HeartbeatTable _table = new((long)grace.TotalMilliseconds, (long)interval.TotalMilliseconds);
-    private readonly ConcurrentDictionary<(OsdId Osd, PeerNetwork Network), HeartbeatLink> _links = new();
+    private readonly ConcurrentDictionary<(OsdId Osd, PeerNetwork Network), HeartbeatConnection> _links = new();
     private readonly Channel<bool> _wake = Channel.CreateBounded<bool>(
         new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite });
-    private ReachInquiry? _inquiry;
-    private long _slowestMs;
+    private ReachabilityCheck? _reachabilityCheck;
+    private long _maxResponseMs;
 
-    /// <summary>The longest time that a peer took to answer since the last call, in milliseconds.</summary>
-    public long TakeSlowestMs() => Interlocked.Exchange(ref _slowestMs, 0);
+    /// <summary>Returns and resets the highest peer response time since the last call, in milliseconds.</summary>
+    public long GetAndResetMaxResponseMs() => Interlocked.Exchange(ref _maxResponseMs, 0);
 
     public IReadOnlyList<OsdId> Peers
     {
@@ -53,14 +53,14 @@ internal sealed class HeartbeatService(
 
     public void SetPeers(OsdMap map, IEnumerable<OsdId> pgPeers)
     {
-        IReadOnlyList<(OsdId Osd, Epoch UpFrom)> peers = HeartbeatPeers.Choose(map, whoami, pgPeers);
+        IReadOnlyList<(OsdId Osd, Epoch UpFrom)> peers = HeartbeatPeerSelector.Select(map, whoami, pgPeers);
         lock (_lock)
         {
-            _table.SetPeers(peers, clock.MonotonicMs, osd => routes.SharesClusterNetwork(map.Osd(osd)!));
+            _table.SetPeers(peers, clock.MonotonicMs, osd => addressSelector.SharesClusterNetwork(map.GetOsd(osd)!));
         }
 
         var wanted = peers.ToDictionary(static p => p.Osd, static p => p.UpFrom);
-        foreach (((OsdId osd, PeerNetwork network), HeartbeatLink link) in _links)
+        foreach (((OsdId osd, PeerNetwork network), HeartbeatConnection link) in _links)
         {
             if (!wanted.TryGetValue(osd, out Epoch upFrom) || upFrom != link.UpFrom)
             {
@@ -71,11 +71,11 @@ internal sealed class HeartbeatService(
 
         foreach ((OsdId osd, Epoch upFrom) in peers)
         {
-            foreach ((PeerNetwork network, HostPort address) in routes.ForHeartbeats(map.Osd(osd)!))
+            foreach ((PeerNetwork network, HostPort address) in addressSelector.GetHeartbeatAddresses(map.GetOsd(osd)!))
             {
                 if (!_links.ContainsKey((osd, network)))
                 {
-                    var link = new HeartbeatLink(osd, upFrom, network, address, connector, this);
+                    var link = new HeartbeatConnection(osd, upFrom, network, address, connector, this);
                     _links[(osd, network)] = link;
                     link.Start();
                 }
@@ -83,15 +83,16 @@ internal sealed class HeartbeatService(
         }
     }
 
-    /// <inheritdoc cref="HeartbeatTable.Slow"/>
+    /// <inheritdoc cref="HeartbeatTable.ListSlowPeers"/>
     public IReadOnlyList<SlowPeer> ListSlowPeers()
     {
         lock (_lock)
         {
             return
             [
-                .. _table.Slow().Select(static s =>
-                    new SlowPeer { Osd = s.Osd.Value, OnClusterNetwork = s.Network == PeerNetwork.Cluster, AnswerMs = (ulong)s.AnswerMs }),
+                .. _table.ListSlowPeers().Select(static s =>
+                    new SlowPeer { Osd = s.Osd.Value, OnClusterNetwork = s.Network == PeerNetwork.Cluster,
+                        RoundTripMs = (ulong)s.RoundTripMs }),
             ];
         }
     }
@@ -106,30 +107,31 @@ internal sealed class HeartbeatService(
     private async Task PingLoopAsync(CancellationToken stopping)
     {
         using var timer = new PeriodicTimer(interval, clock.Time);
-        using ITimer failure = clock.Time.CreateTimer(_ => ReportSoon(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+        using ITimer failure = clock.Time.CreateTimer(
+            _ => ScheduleFailureReport(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
         while (await timer.WaitForNextTickAsync(stopping))
         {
             long untilFailure;
             lock (_lock)
             {
-                _table.Pinged(clock.MonotonicMs);
-                untilFailure = _table.UntilNextFailure(clock.MonotonicMs);
+                _table.RecordPing(clock.MonotonicMs);
+                untilFailure = _table.GetMsUntilNextFailure(clock.MonotonicMs);
             }
 
             if (untilFailure < interval.TotalMilliseconds)
             {
-                // Clients wait for this report, so that it does not wait for the next ping.
+                // Clients are blocked until the failure is reported, so do not wait for the next ping.
                 failure.Change(TimeSpan.FromMilliseconds(untilFailure), Timeout.InfiniteTimeSpan);
             }
 
             var ping = new PingFrame(whoami, maps.Newest.Epoch, (ulong)clock.MonotonicMs * 1_000_000);
-            foreach (HeartbeatLink link in _links.Values)
+            foreach (HeartbeatConnection link in _links.Values)
             {
                 link.Send(ping);
             }
 
-            // This also repeats the reports on OSDs that the monitors have not marked down yet.
-            ReportSoon();
+            // This also repeats the reports for OSDs that the monitors have not marked down yet.
+            ScheduleFailureReport();
         }
     }
 
@@ -141,31 +143,33 @@ internal sealed class HeartbeatService(
             IReadOnlyList<PeerFailure> failures;
             lock (_lock)
             {
-                failures = _table.Failures(clock.MonotonicMs);
+                failures = _table.GetFailures(clock.MonotonicMs);
             }
 
             foreach (PeerFailure failure in failures.Where(static f => f.IsNew))
             {
-                string where = failure.OnlyOn is null ? "" : $" on the {NameOf(failure.OnlyOn)} network";
-                logger.PeerFailed(failure.Osd, where, failure.SilentMs, failure.ProcessGone);
+                string where = failure.FailedNetwork is null ? "" : $" on the {GetNetworkName(failure.FailedNetwork)} network";
+                logger.PeerFailed(failure.Osd, where, failure.FailedForMs, failure.ConnectionRefused ? " (connection refused)" : "");
             }
 
-            await ReportAsync(failures.Select(static f => new OsdFailureRequest.Types.Failure
+            await ReportFailuresAsync(failures.Select(static f => new OsdFailureRequest.Types.Failure
             {
                 Osd = f.Osd.Value,
                 UpFrom = f.UpFrom.Value,
-                Kind = f.ProcessGone ? FailureKind.ProcessGone : FailureKind.NoAnswer,
-                FailedForMs = (ulong)Math.Max(0, f.SilentMs),
-                Network = NameOf(f.OnlyOn),
+                Kind = f.ConnectionRefused ? FailureKind.ProcessGone : FailureKind.NoAnswer,
+                FailedForMs = (ulong)Math.Max(0, f.FailedForMs),
+                Network = GetNetworkName(f.FailedNetwork),
             }), ReportTimeout, stopping);
         }
     }
 
-    private async Task ReportAsync(IEnumerable<OsdFailureRequest.Types.Failure> failures, TimeSpan timeout, CancellationToken stopping)
+    private async Task ReportFailuresAsync(
+        IEnumerable<OsdFailureRequest.Types.Failure> failures, TimeSpan timeout, CancellationToken stopping)
     {
         OsdMap map = maps.Newest;
         var request =
-            new OsdFailureRequest { Reporter = whoami.Value, ReporterUpFrom = map.Osd(whoami)?.UpFrom.Value ?? 0, Epoch = map.Epoch.Value };
+            new OsdFailureRequest { Reporter = whoami.Value, ReporterUpFrom = map.GetOsd(whoami)?.UpFrom.Value ?? 0,
+                Epoch = map.Epoch.Value };
         request.Failures.AddRange(failures);
         if (request.Failures.Count == 0)
         {
@@ -183,78 +187,78 @@ internal sealed class HeartbeatService(
         }
         catch (OperationCanceledException) when (!stopping.IsCancellationRequested)
         {
-            logger.ReportFailed($"no answer within {timeout.TotalSeconds:0} s");
+            logger.ReportFailed($"no response within {timeout.TotalSeconds:0} s");
         }
     }
 
-    /// <summary>Whether peers can connect to this OSD. It is also true if no peer can tell.</summary>
-    public Task<bool> IsReachedAsync(CancellationToken cancellationToken)
+    /// <summary>Checks whether peers can connect to this OSD. Also returns true if no peer can determine this.</summary>
+    public Task<bool> IsReachableAsync(CancellationToken cancellationToken)
     {
         var ping = new PingFrame(whoami, maps.Newest.Epoch, (ulong)clock.MonotonicMs * 1_000_000, dialBack: true);
-        HeartbeatLink[] links = [.. _links.Values.Where(static l => l.IsConnected)];
-        var inquiry = new ReachInquiry(links.Length);
-        Volatile.Write(ref _inquiry, inquiry);
-        foreach (HeartbeatLink link in links)
+        HeartbeatConnection[] links = [.. _links.Values.Where(static l => l.IsConnected)];
+        var reachabilityCheck = new ReachabilityCheck(links.Length);
+        Volatile.Write(ref _reachabilityCheck, reachabilityCheck);
+        foreach (HeartbeatConnection link in links)
         {
             link.Send(ping);
         }
 
-        return inquiry.IsReachedAsync(DialBack.Patience + interval, clock.Time, cancellationToken);
+        return reachabilityCheck.IsReachableAsync(DialBackProber.ConnectTimeout + interval, clock.Time, cancellationToken);
     }
 
-    internal void Told(Reach reach) => Volatile.Read(ref _inquiry)?.Add(reach);
+    internal void OnDialBackResult(DialBackResult reach) => Volatile.Read(ref _reachabilityCheck)?.RecordResult(reach);
 
-    internal void Answered(OsdId osd, Epoch upFrom, PeerNetwork network, ulong stamp)
+    internal void OnPingReply(OsdId osd, Epoch upFrom, PeerNetwork network, ulong stamp)
     {
         long sentMs = (long)(stamp / 1_000_000);
-        long tookMs = clock.MonotonicMs - sentMs;
-        if (tookMs > Volatile.Read(ref _slowestMs))
+        long latencyMs = clock.MonotonicMs - sentMs;
+        if (latencyMs > Volatile.Read(ref _maxResponseMs))
         {
-            Volatile.Write(ref _slowestMs, tookMs);
+            Volatile.Write(ref _maxResponseMs, latencyMs);
         }
 
-        bool takeBack;
+        bool shouldRetract;
         lock (_lock)
         {
-            takeBack = _table.Answered(osd, sentMs, network, tookMs);
+            shouldRetract = _table.RecordReply(osd, sentMs, network, latencyMs);
         }
 
-        if (takeBack)
+        if (shouldRetract)
         {
-            // This is reported only once, so that it has no time limit.
-            _ = ReportAsync(
+            // The retraction is sent only once, so it has no timeout.
+            _ = ReportFailuresAsync(
                 [new OsdFailureRequest.Types.Failure { Osd = osd.Value, UpFrom = upFrom.Value, Kind = FailureKind.StillAlive }],
                 Timeout.InfiniteTimeSpan,
                 CancellationToken.None);
         }
     }
 
-    internal void Refused(OsdId osd, Epoch upFrom, PeerNetwork network)
+    internal void OnConnectionRefused(OsdId osd, Epoch upFrom, PeerNetwork network)
     {
-        bool isNews;
+        bool isNewFailure;
         lock (_lock)
         {
-            isNews = _table.Refused(osd, upFrom, network);
+            isNewFailure = _table.RecordConnectionRefused(osd, upFrom, network);
         }
 
-        if (isNews)
+        if (isNewFailure)
         {
-            ReportSoon();
+            ScheduleFailureReport();
         }
     }
 
-    private static string NameOf(PeerNetwork? network) => network switch
+    private static string GetNetworkName(PeerNetwork? network) => network switch
     {
         PeerNetwork.Public => "public",
         PeerNetwork.Cluster => "cluster",
         _ => "",
     };
 
-    private void ReportSoon() => _wake.Writer.TryWrite(true);
+    private void ScheduleFailureReport() => _wake.Writer.TryWrite(true);
 
     public void CloseAll()
     {
-        foreach (HeartbeatLink link in _links.Values)
+        foreach (HeartbeatConnection link in _links.Values)
         {
             link.Close();
         }

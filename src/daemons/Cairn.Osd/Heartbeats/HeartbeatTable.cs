@@ -4,25 +4,30 @@ using Cairn.Osd.Peers;
 namespace Cairn.Osd.Heartbeats;
 
 /// <summary>
-/// Decides which peers have failed. A peer has failed when its host refuses connections, or when it has answered no ping for the grace
-/// time. If a peer is reached over two networks, a failure on either is enough. This type is pure: it is told the time, in milliseconds of
-/// one monotonic clock.
+/// Decides which peers have failed. A peer has failed if its host refuses connections, or if it has not answered a ping within the grace
+/// period. If a peer is reached over two networks, a failure on either is sufficient. This class does no I/O; callers pass in the time, in
+/// milliseconds of one monotonic clock.
 /// </summary>
 internal sealed class HeartbeatTable(long graceMs, long intervalMs)
 {
-    /// <summary>Hosts of one site answer each other within a millisecond. A write waits at least as long as such an answer takes.</summary>
-    private const long SlowMs = 200;
+    /// <summary>
+    /// The response time at which a peer is slow. Hosts at one site respond within a millisecond, and a write takes at least as long as
+    /// such a response.
+    /// </summary>
+    private const long SlowThresholdMs = 200;
 
-    /// <summary>A busy host answers late now and then, but not every time for so long.</summary>
-    private const long SlowForMs = 60_000;
+    /// <summary>
+    /// How long a peer must be consistently slow. A busy host responds late occasionally, but not every time for this long.
+    /// </summary>
+    private const long SlowDurationMs = 60_000;
 
     private readonly SortedDictionary<OsdId, Peer> _peers = [];
     private long? _pingedMs;
 
     public IEnumerable<OsdId> Peers => _peers.Keys;
 
-    /// <summary>Sets the peers to watch. One that was restarted, and has a new <c>up_from</c>, counts as a new peer.</summary>
-    /// <param name="hasTwoNetworks">Whether a peer is watched over the cluster network, too.</param>
+    /// <summary>Sets the peers to monitor. A restarted peer, which has a new <c>up_from</c>, is treated as a new peer.</summary>
+    /// <param name="hasTwoNetworks">Whether a peer is also monitored over the cluster network.</param>
     public void SetPeers(IEnumerable<(OsdId Osd, Epoch UpFrom)> peers, long nowMs, Func<OsdId, bool>? hasTwoNetworks = null)
     {
         var wanted = new Dictionary<OsdId, Epoch>();
@@ -31,9 +36,9 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
             wanted[osd] = upFrom;
         }
 
-        foreach (OsdId gone in _peers.Keys.Where(o => !wanted.TryGetValue(o, out Epoch e) || e != _peers[o].UpFrom).ToList())
+        foreach (OsdId removed in _peers.Keys.Where(o => !wanted.TryGetValue(o, out Epoch e) || e != _peers[o].UpFrom).ToList())
         {
-            _peers.Remove(gone);
+            _peers.Remove(removed);
         }
 
         foreach ((OsdId osd, Epoch upFrom) in wanted)
@@ -42,86 +47,90 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
         }
     }
 
-    /// <summary>Notes that all peers were sent a ping.</summary>
-    public void Pinged(long nowMs)
+    /// <summary>Records that a ping was sent to all peers.</summary>
+    public void RecordPing(long nowMs)
     {
-        ForgetPause(nowMs);
+        CompensateForPause(nowMs);
         _pingedMs = nowMs;
     }
 
-    /// <summary>Notes that a peer has answered the ping of <paramref name="pingSentMs"/>. So it was alive at least until then.</summary>
-    /// <returns>True if it had been reported as failed, and the monitors have to be told that it lives.</returns>
-    public bool Answered(OsdId osd, long pingSentMs, PeerNetwork network = PeerNetwork.Public, long tookMs = 0)
+    /// <summary>
+    /// Records a peer's reply to the ping sent at <paramref name="pingSentMs"/>, which proves that it was alive at that time.
+    /// </summary>
+    /// <returns>True if the peer had been reported as failed, and the report must be retracted.</returns>
+    public bool RecordReply(OsdId osd, long pingSentMs, PeerNetwork network = PeerNetwork.Public, long latencyMs = 0)
     {
-        if (!_peers.TryGetValue(osd, out Peer? peer) || peer.Over(network) is not { } way)
+        if (!_peers.TryGetValue(osd, out Peer? peer) || peer.GetPath(network) is not { } peerNetworkState)
         {
             return false;
         }
 
-        way.LastAliveMs = Math.Max(way.LastAliveMs, pingSentMs);
-        way.Reported = way.ProcessGone = false;
-        way.Slow = tookMs < SlowMs ? null : (way.Slow?.SinceMs ?? pingSentMs, Math.Min(way.Slow?.QuickestMs ?? tookMs, tookMs));
-        bool takeBack = peer.Reported && !peer.Ways.Any(static w => w.Reported);
-        peer.Reported &= !takeBack;
-        return takeBack;
+        peerNetworkState.LastAliveMs = Math.Max(peerNetworkState.LastAliveMs, pingSentMs);
+        peerNetworkState.Reported = peerNetworkState.ConnectionRefused = false;
+        peerNetworkState.Slow = latencyMs < SlowThresholdMs
+            ? null
+            : (peerNetworkState.Slow?.SinceMs ?? pingSentMs, Math.Min(peerNetworkState.Slow?.MinLatencyMs ?? latencyMs, latencyMs));
+        bool shouldRetract = peer.Reported && !peer.Paths.Any(static w => w.Reported);
+        peer.Reported &= !shouldRetract;
+        return shouldRetract;
     }
 
-    /// <summary>Lists the peers whose every answer over a network has taken long, for a minute or more.</summary>
-    public IEnumerable<(OsdId Osd, PeerNetwork Network, long AnswerMs)> Slow()
+    /// <summary>Lists the peers whose responses on a network have all been slow for at least a minute.</summary>
+    public IEnumerable<(OsdId Osd, PeerNetwork Network, long RoundTripMs)> ListSlowPeers()
     {
         foreach ((OsdId osd, Peer peer) in _peers)
         {
-            foreach ((int network, Way way) in peer.Ways.Index())
+            foreach ((int network, PeerNetworkState peerNetworkState) in peer.Paths.Index())
             {
-                if (way.Slow is { } slow && way.LastAliveMs - slow.SinceMs >= SlowForMs)
+                if (peerNetworkState.Slow is { } slow && peerNetworkState.LastAliveMs - slow.SinceMs >= SlowDurationMs)
                 {
-                    yield return (osd, (PeerNetwork)network, slow.QuickestMs);
+                    yield return (osd, (PeerNetwork)network, slow.MinLatencyMs);
                 }
             }
         }
     }
 
-    /// <summary>Notes that the peer's host has refused a connection: the process is gone.</summary>
+    /// <summary>Records that the peer's host refused a connection, which means that the process has exited.</summary>
     /// <param name="osd">The peer.</param>
     /// <param name="upFrom">The incarnation whose address was tried. A newer one may listen elsewhere by now.</param>
-    /// <returns>True if that was not known, and has to be reported at once.</returns>
-    public bool Refused(OsdId osd, Epoch upFrom, PeerNetwork network = PeerNetwork.Public)
+    /// <returns>True if this is a new failure that must be reported immediately.</returns>
+    public bool RecordConnectionRefused(OsdId osd, Epoch upFrom, PeerNetwork network = PeerNetwork.Public)
     {
-        if (!_peers.TryGetValue(osd, out Peer? peer) || peer.UpFrom != upFrom || peer.Over(network) is not { ProcessGone: false } way)
+        if (!_peers.TryGetValue(osd, out Peer? peer) || peer.UpFrom != upFrom
+            || peer.GetPath(network) is not { ConnectionRefused: false } peerNetworkState)
         {
             return false;
         }
 
-        way.ProcessGone = true;
+        peerNetworkState.ConnectionRefused = true;
         return true;
     }
 
-    /// <summary>The time until the next peer counts as failed, if none answers any more.</summary>
-    public long UntilNextFailure(long nowMs) =>
+    /// <summary>Returns the time until the next peer would fail if no more replies arrived.</summary>
+    public long GetMsUntilNextFailure(long nowMs) =>
         Math.Max(
             0, _peers.Values.Where(static p => !p.Reported).Min(static p => (long?)p.LastAliveMs) + graceMs + 1 - nowMs ?? long.MaxValue);
 
-    /// <summary>
-    /// Lists the peers that have failed, to be reported now. A peer is listed each time until it answers, or until the map shows it down.
-    /// </summary>
-    public IReadOnlyList<PeerFailure> Failures(long nowMs)
+    /// <summary>Lists the failed peers to report now. A peer is listed on every call until it responds or the map marks it down.</summary>
+    public IReadOnlyList<PeerFailure> GetFailures(long nowMs)
     {
-        ForgetPause(nowMs);
+        CompensateForPause(nowMs);
         var failures = new List<PeerFailure>();
         foreach ((OsdId osd, Peer peer) in _peers)
         {
-            foreach (Way way in peer.Ways)
+            foreach (PeerNetworkState peerNetworkState in peer.Paths)
             {
-                way.Reported = way.ProcessGone || nowMs - way.LastAliveMs > graceMs;
+                peerNetworkState.Reported = peerNetworkState.ConnectionRefused || nowMs - peerNetworkState.LastAliveMs > graceMs;
             }
 
-            if (peer.Ways.Any(static w => w.Reported))
+            if (peer.Paths.Any(static w => w.Reported))
             {
-                // The other network counts as well only if it has answered since: both may have failed at nearly the same moment.
-                int other = Array.FindIndex(peer.Ways, w => !w.Reported && w.LastAliveMs > peer.LastAliveMs + intervalMs);
-                PeerNetwork? onlyOn = other < 0 ? null : (PeerNetwork)(1 - other);
-                bool isGone = peer.Ways.Any(static w => w.ProcessGone);
-                failures.Add(new PeerFailure(osd, peer.UpFrom, isGone, nowMs - peer.LastAliveMs, IsNew: !peer.Reported, onlyOn));
+                // The other network is considered healthy only if it has responded since then, because both may have failed at nearly the
+                // same time.
+                int other = Array.FindIndex(peer.Paths, w => !w.Reported && w.LastAliveMs > peer.LastAliveMs + intervalMs);
+                PeerNetwork? failedNetwork = other < 0 ? null : (PeerNetwork)(1 - other);
+                bool hasExited = peer.Paths.Any(static w => w.ConnectionRefused);
+                failures.Add(new PeerFailure(osd, peer.UpFrom, hasExited, nowMs - peer.LastAliveMs, IsNew: !peer.Reported, failedNetwork));
                 peer.Reported = true;
             }
         }
@@ -130,11 +139,11 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
     }
 
     /// <summary>
-    /// Forgives all peers the time in which this OSD itself stood still, because it was stopped or got no processor. That shows by pings
-    /// that are long overdue. Nobody was asked in that time, so nobody was silent. Without this, an OSD would report all others when it
-    /// wakes up, and hosts that were paused together would have each other marked down.
+    /// Discounts the time during which this OSD itself was stopped or starved of CPU, as indicated by long-overdue pings. No pings were
+    /// sent in that time, so no replies were missed. Without this, an OSD would report all its peers when it resumes, and hosts that were
+    /// paused together would get each other marked down.
     /// </summary>
-    private void ForgetPause(long nowMs)
+    private void CompensateForPause(long nowMs)
     {
         long lateMs = nowMs - (_pingedMs ?? nowMs) - intervalMs;
         if (lateMs <= intervalMs)
@@ -143,48 +152,48 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
         }
 
         _pingedMs += lateMs;
-        foreach (Way way in _peers.Values.SelectMany(static p => p.Ways))
+        foreach (PeerNetworkState peerNetworkState in _peers.Values.SelectMany(static p => p.Paths))
         {
-            way.LastAliveMs = Math.Min(nowMs, way.LastAliveMs + lateMs);
-            way.Slow = null;
+            peerNetworkState.LastAliveMs = Math.Min(nowMs, peerNetworkState.LastAliveMs + lateMs);
+            peerNetworkState.Slow = null;
         }
     }
 
-    /// <param name="ways">One for each of its networks, in the order of <see cref="PeerNetwork"/>.</param>
-    private sealed class Peer(Epoch upFrom, Way[] ways)
+    /// <param name="paths">One path per network, in the order of <see cref="PeerNetwork"/>.</param>
+    private sealed class Peer(Epoch upFrom, PeerNetworkState[] paths)
     {
         public Epoch UpFrom { get; } = upFrom;
 
-        public Way[] Ways { get; } = ways;
+        public PeerNetworkState[] Paths { get; } = paths;
 
-        /// <summary>Until when it is known to have been reached over all of its networks.</summary>
-        public long LastAliveMs => Ways.Min(static w => w.LastAliveMs);
+        /// <summary>The last time at which the peer is known to have been reachable on all of its networks.</summary>
+        public long LastAliveMs => Paths.Min(static w => w.LastAliveMs);
 
         public bool Reported { get; set; }
 
-        public Way? Over(PeerNetwork network) => Ways.ElementAtOrDefault((int)network);
+        public PeerNetworkState? GetPath(PeerNetwork network) => Paths.ElementAtOrDefault((int)network);
     }
 
-    /// <summary>What is known of a peer over one network.</summary>
-    private sealed class Way(long nowMs)
+    /// <summary>The state of a peer on one network.</summary>
+    private sealed class PeerNetworkState(long nowMs)
     {
         public long LastAliveMs { get; set; } = nowMs;
 
-        public bool ProcessGone { get; set; }
+        public bool ConnectionRefused { get; set; }
 
         public bool Reported { get; set; }
 
-        /// <summary>Since when all answers have been slow, and the quickest of them. Null: the last one was not slow.</summary>
-        public (long SinceMs, long QuickestMs)? Slow { get; set; }
+        /// <summary>The start of the current run of slow replies and the fastest of them, or null if the last reply was not slow.</summary>
+        public (long SinceMs, long MinLatencyMs)? Slow { get; set; }
     }
 }
 
 /// <summary>A peer that has failed.</summary>
 /// <param name="Osd">The peer.</param>
-/// <param name="UpFrom">Its incarnation.</param>
-/// <param name="ProcessGone">Its host refused a connection. Else it has been silent.</param>
-/// <param name="SilentMs">The time since its last sign of life.</param>
-/// <param name="IsNew">It was not reported before.</param>
-/// <param name="OnlyOn">The network that has failed, if it still answers over the other one.</param>
+/// <param name="UpFrom">The peer's incarnation.</param>
+/// <param name="ConnectionRefused">Whether the peer's host refused a connection, as opposed to the peer not responding.</param>
+/// <param name="FailedForMs">The time since the peer was last known to be alive.</param>
+/// <param name="IsNew">Whether the failure has not been reported before.</param>
+/// <param name="FailedNetwork">The failed network, if the peer still responds on the other one.</param>
 internal readonly record struct PeerFailure(
-    OsdId Osd, Epoch UpFrom, bool ProcessGone, long SilentMs, bool IsNew, PeerNetwork? OnlyOn = null);
+    OsdId Osd, Epoch UpFrom, bool ConnectionRefused, long FailedForMs, bool IsNew, PeerNetwork? FailedNetwork = null);

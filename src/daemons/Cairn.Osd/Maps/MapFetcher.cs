@@ -8,28 +8,28 @@ namespace Cairn.Osd.Maps;
 /// <summary>Fetches past maps from the monitors, and checks that they belong to the history that this OSD has seen.</summary>
 internal sealed class MapFetcher(MonitorSession monitors)
 {
-    /// <summary>Sends the next request to another monitor.</summary>
-    public void AskAnother() => monitors.AskAnother();
+    /// <summary>Sends subsequent requests to a different monitor.</summary>
+    public void SwitchMonitor() => monitors.SwitchMonitor();
 
-    /// <param name="mine">The newest map that this OSD has seen.</param>
-    /// <returns>The monitors' newest map, and the oldest epoch that they keep.</returns>
-    /// <exception cref="ForeignMapException">The map is newer than ours, and of another history.</exception>
-    public async Task<(OsdMap Newest, Epoch Oldest)> FetchNewestAsync(OsdMap? mine, CancellationToken stopping)
+    /// <param name="local">The newest map that this OSD has seen.</param>
+    /// <returns>The monitors' newest map, and the oldest epoch that they retain.</returns>
+    /// <exception cref="DivergentMapException">The map is newer than the local one and belongs to a divergent history.</exception>
+    public async Task<(OsdMap Newest, Epoch Oldest)> FetchNewestAsync(OsdMap? local, CancellationToken stopping)
     {
-        (List<OsdMap> maps, MapUpdate update) = await FetchAsync(new GetMapsRequest(), null, mine, stopping);
+        (List<OsdMap> maps, MapUpdate update) = await FetchAsync(new GetMapsRequest(), null, local, stopping);
         return (maps[^1], new Epoch(update.OldestEpoch));
     }
 
-    /// <summary>Fetches the maps from one epoch to another, both included, as far as they exist yet.</summary>
-    /// <exception cref="MonitorException">The first is no longer kept, or nobody answered.</exception>
-    /// <exception cref="ForeignMapException">The maps belong to a different history than ours.</exception>
-    public async Task<IReadOnlyList<OsdMap>> FetchRangeAsync(Epoch first, Epoch last, OsdMap? mine, CancellationToken stopping)
+    /// <summary>Fetches the existing maps in an inclusive range of epochs.</summary>
+    /// <exception cref="MonitorException">The first map has been trimmed, or no monitor responded.</exception>
+    /// <exception cref="DivergentMapException">The maps belong to a divergent history.</exception>
+    public async Task<IReadOnlyList<OsdMap>> FetchRangeAsync(Epoch first, Epoch last, OsdMap? local, CancellationToken stopping)
     {
         var all = new List<OsdMap>();
         var request = new GetMapsRequest { FirstEpoch = first.Value, LastEpoch = last.Value };
         while (true)
         {
-            (List<OsdMap> maps, MapUpdate update) = await FetchAsync(request, all.LastOrDefault(), mine, stopping);
+            (List<OsdMap> maps, MapUpdate update) = await FetchAsync(request, all.LastOrDefault(), local, stopping);
             all.AddRange(maps);
             if (maps.Count == 0 || all[^1].Epoch >= last || all[^1].Epoch.Value >= update.NewestEpoch)
             {
@@ -41,31 +41,32 @@ internal sealed class MapFetcher(MonitorSession monitors)
     }
 
     private async Task<(List<OsdMap> Maps, MapUpdate Update)> FetchAsync(
-        GetMapsRequest request, OsdMap? have, OsdMap? mine, CancellationToken stopping)
+        GetMapsRequest request, OsdMap? baseMap, OsdMap? local, CancellationToken stopping)
     {
-        request.Newest = mine.ToWire();
+        request.Newest = local.ToWire();
         MapUpdate update = await monitors.CallAsync((client, options) => client.GetMapsAsync(request, options), stopping);
-        var collected = new Collector();
-        MapUpdates.Apply(have, update, collected);
-        if (mine is not null && collected.Maps.Find(m => m.Epoch >= mine.Epoch) is { } later && (have is null || have.Epoch < mine.Epoch))
+        var collected = new FetchedMapCollector();
+        MapUpdateApplier.Apply(baseMap, update, collected);
+        if (local is not null && collected.Maps.Find(m => m.Epoch >= local.Epoch) is { } later
+            && (baseMap is null || baseMap.Epoch < local.Epoch))
         {
-            RequireOurs(mine, later, update.Past.ToPoint()); // Each later map names its parent, so one check is enough.
+            ValidateAncestry(local, later, update.Ancestor.ToMapVersion()); // Each later map identifies its parent, so one check is enough.
         }
 
         return (collected.Maps, update);
     }
 
-    private void RequireOurs(OsdMap mine, OsdMap later, MapPoint? past)
+    private void ValidateAncestry(OsdMap local, OsdMap later, MapVersion? ancestor)
     {
-        if (!Lineage.Descends(mine, later, past))
+        if (!MapLineage.IsDescendant(local, later, ancestor))
         {
-            monitors.AskAnother();
+            monitors.SwitchMonitor();
         }
 
-        Lineage.Require(mine, later, past);
+        MapLineage.RequireDescendant(local, later, ancestor);
     }
 
-    private sealed class Collector : IMapSink
+    private sealed class FetchedMapCollector : IMapSink
     {
         public List<OsdMap> Maps { get; } = [];
 

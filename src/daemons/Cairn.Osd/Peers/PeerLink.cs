@@ -8,13 +8,13 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Osd.Peers;
 
 /// <summary>
-/// Sends messages to one incarnation of another OSD. It connects when there is something to send, and again when the connection breaks.
-/// Messages that were on their way then are lost. PGs send again what gets no answer.
+/// Sends messages to one incarnation of another OSD. It connects on demand and reconnects when the connection breaks. Messages in flight at
+/// that time are lost; PGs resend whatever is not acknowledged.
 /// </summary>
 internal sealed class PeerLink(OsdId peer, HostPort address, DataConnector connector, ILogger logger) : IFrameHandler
 {
-    private const int QueuedFramesMax = 10_000;
-    private const long QueuedBytesMax = 64 << 20;
+    private const int MaxQueuedFrames = 10_000;
+    private const long MaxQueuedBytes = 64 << 20;
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(100);
 
     private readonly Lock _lock = new();
@@ -35,8 +35,8 @@ internal sealed class PeerLink(OsdId peer, HostPort address, DataConnector conne
                 return;
             }
 
-            if (_closed || _waiting.Count >= QueuedFramesMax
-                || (_waiting.Count > 0 && _waitingBytes + frame.PayloadLength > QueuedBytesMax))
+            if (_closed || _waiting.Count >= MaxQueuedFrames
+                || (_waiting.Count > 0 && _waitingBytes + frame.PayloadLength > MaxQueuedBytes))
             {
                 release?.Dispose();
                 return;
@@ -57,14 +57,14 @@ internal sealed class PeerLink(OsdId peer, HostPort address, DataConnector conne
         lock (_lock)
         {
             _closed = true;
-            DropWaiting();
+            DropQueuedFrames();
         }
 
         _stopping.Cancel();
         _connection?.Close();
     }
 
-    // The peer answers over its own link. Nothing arrives here but the end of the connection.
+    // The peer replies over its own link, so nothing is expected here except the connection closing.
     void IFrameHandler.OnFrame(DataConnection connection, Frame frame, PooledBuffer payload) => payload.Dispose();
 
     void IFrameHandler.OnClosed(DataConnection connection, Exception? reason) => logger.PeerLinkClosed(peer, reason?.Message ?? "closed");
@@ -108,7 +108,7 @@ internal sealed class PeerLink(OsdId peer, HostPort address, DataConnector conne
         }
     }
 
-    private void DropWaiting()
+    private void DropQueuedFrames()
     {
         while (_waiting.TryDequeue(out (Frame Frame, IDisposable? Release) dropped))
         {

@@ -13,26 +13,24 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Osd.Reports;
 
-/// <summary>
-/// Reports the statistics of the OSD and of its PGs to the monitors, at regular intervals and soon after the state of a PG has changed.
-/// </summary>
+/// <summary>Reports OSD and PG statistics to the monitors, periodically and shortly after a PG changes state.</summary>
 internal sealed class OsdStatsReporter(
     OsdId whoami,
-    StatsBoard board,
+    PgStatsTable pgStats,
     ShardSet shards,
     MonitorSession monitors,
-    RecentMaps maps,
+    SharedMapCache maps,
     OsdClock clock,
     Func<OsdStat> describeOsd,
     Func<TimeSpan> interval,
     Func<ulong, CancellationToken, Task> onOptions,
     ILogger logger)
 {
-    /// <summary>A report names at most this many clients, because the leading monitor keeps them for each of thousands of OSDs.</summary>
-    private const int ClientsNamedMax = 32;
+    /// <summary>The maximum number of clients in a report. The leader keeps this list for each of thousands of OSDs.</summary>
+    private const int MaxReportedClients = 32;
 
-    /// <summary>The states of many PGs change together. So a report waits this long for the others.</summary>
-    private static readonly TimeSpan GatherFor = TimeSpan.FromMilliseconds(50);
+    /// <summary>How long a report is delayed for batching, since many PGs change state together.</summary>
+    private static readonly TimeSpan BatchDelay = TimeSpan.FromMilliseconds(50);
 
     private readonly Channel<bool> _wake = Channel.CreateBounded<bool>(
         new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite });
@@ -42,15 +40,17 @@ internal sealed class OsdStatsReporter(
     /// <summary>How far this OSD's clock was ahead of the monitor's at the last report.</summary>
     private long _clockAheadMs;
 
-    public void ReportSoon() => _wake.Writer.TryWrite(true);
+    public void ScheduleReport() => _wake.Writer.TryWrite(true);
 
-    /// <summary>Tells the monitors which map this OSD has, before it follows theirs.</summary>
-    /// <returns>Why it must not follow them: these monitors have lost maps that OSDs know of. Empty: it may.</returns>
+    /// <summary>Reports this OSD's map to the monitors before it starts following theirs.</summary>
+    /// <returns>
+    /// The reason not to follow the monitors (they have lost maps that OSDs have seen), or an empty string if it is safe.
+    /// </returns>
     /// <exception cref="MonitorException">The monitors have no leader.</exception>
-    public async Task<string> ReportMapAsync(OsdMap? newest, CancellationToken stopping)
+    public async Task<string> VerifyMapHistoryAsync(OsdMap? newest, CancellationToken stopping)
     {
-        var request = new ReportStatsRequest { Osd = new OsdStat { Osd = whoami.Value }, Newest = newest.ToWire(), Starts = true };
-        return (await monitors.CallAsync((client, options) => client.ReportStatsAsync(request, options), stopping)).PastLost;
+        var request = new ReportStatsRequest { Osd = new OsdStat { Osd = whoami.Value }, Newest = newest.ToWire(), IsStarting = true };
+        return (await monitors.CallAsync((client, options) => client.ReportStatsAsync(request, options), stopping)).HistoryLoss;
     }
 
     public async Task RunAsync(CancellationToken stopping)
@@ -62,11 +62,11 @@ internal sealed class OsdStatsReporter(
                 try
                 {
                     await _wake.Reader.ReadAsync(timeout.Token);
-                    await Task.Delay(GatherFor, clock.Time, stopping);
+                    await Task.Delay(BatchDelay, clock.Time, stopping);
                 }
                 catch (OperationCanceledException) when (!stopping.IsCancellationRequested)
                 {
-                    // The interval is over.
+                    // The report interval has elapsed.
                 }
             }
 
@@ -77,29 +77,30 @@ internal sealed class OsdStatsReporter(
     private async Task ReportAsync(CancellationToken stopping)
     {
         OsdMap map = maps.Newest;
-        IReadOnlyList<PgStats> stats = board.Take(_resendAll);
+        IReadOnlyList<PgStats> stats = pgStats.CollectForReport(_resendAll);
         var request = new ReportStatsRequest { Osd = describeOsd(), LeaderTerm = _leaderTerm, Newest = map.ToWire() };
         request.Osd.ClockAheadMs = _clockAheadMs;
-        request.Load.AddRange(LoadSums.Busiest(shards.All.SelectMany(static s => s.Answers.Clients.Rates), ClientsNamedMax));
+        request.Load.AddRange(
+            ClientLoadAggregator.GetTopClients(shards.All.SelectMany(static s => s.OpCounters.Clients.Rates), MaxReportedClients));
         request.Pgs.AddRange(stats
             .Where(s => map.Pools.ContainsKey(s.Pg.Pool))
             .Select(s => s.ToWire(map.Pools[s.Pg.Pool].Size)));
         try
         {
-            long askedMs = clock.Now.UnixMs;
+            long sentMs = clock.Now.UnixMs;
             ReportStatsReply reply = await monitors.CallAsync((client, options) => client.ReportStatsAsync(request, options), stopping);
-            _clockAheadMs = reply.UnixMs == 0 ? 0 : -ClockOffset.AheadMs(askedMs, reply.UnixMs, clock.Now.UnixMs);
+            _clockAheadMs = reply.UnixMs == 0 ? 0 : -ClockOffsetEstimator.EstimateMs(sentMs, reply.UnixMs, clock.Now.UnixMs);
             _leaderTerm = reply.LeaderTerm;
-            await onOptions(reply.Config, stopping);
+            await onOptions(reply.ConfigDigest, stopping);
             _resendAll = reply.ResendAll;
             if (reply.ResendAll)
             {
-                ReportSoon();
+                ScheduleReport();
             }
         }
         catch (MonitorException e)
         {
-            board.PutBack(stats);
+            pgStats.MarkUnreported(stats);
             logger.ReportFailed(e.Message);
         }
     }

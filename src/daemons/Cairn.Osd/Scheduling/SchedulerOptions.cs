@@ -2,53 +2,55 @@ using Cairn.Configuration;
 
 namespace Cairn.Osd.Scheduling;
 
-/// <summary>How an OSD's disk is shared. Costs are counted in small operations: one that moves more bytes counts as several.</summary>
+/// <summary>Options for sharing an OSD's disk. Costs are measured in small operations; a larger operation counts as several.</summary>
 internal sealed record SchedulerOptions
 {
-    /// <summary>Bytes that cost as much as one small operation.</summary>
+    /// <summary>The number of bytes that cost as much as one small operation.</summary>
     public required double BytesPerIo { get; init; }
 
-    /// <summary>The most store operations that one shard has in flight. Further ones wait for their turn.</summary>
-    public required int DepthMax { get; init; }
+    /// <summary>The maximum number of store operations in flight per shard. Further operations are queued.</summary>
+    public required int MaxDepth { get; init; }
 
-    /// <summary>Per OSD, in cost units a second.</summary>
-    public required IReadOnlyDictionary<WorkClass, WorkShare> Shares { get; init; }
+    /// <summary>The shares of the entire OSD, in cost units per second.</summary>
+    public required IReadOnlyDictionary<WorkClass, QosParameters> Shares { get; init; }
 
-    /// <summary>See <see cref="RecoveryPace.TargetUs"/>.</summary>
+    /// <summary>See <see cref="RecoveryThrottle.TargetUs"/>.</summary>
     public long LatencyTargetUs { get; init; }
 
-    /// <summary>Long enough to bridge the pauses of a client that waits for each answer.</summary>
-    public long ClientsBusyForUs { get; init; } = 250_000;
+    /// <summary>
+    /// How long clients are considered busy after an operation. This must bridge the pauses of a client that waits for each reply.
+    /// </summary>
+    public long ClientIdleTimeoutUs { get; init; } = 250_000;
 
-    public double CostOf(long bytes) => 1 + (bytes / BytesPerIo);
+    public double GetCost(long bytes) => 1 + (bytes / BytesPerIo);
 
-    /// <summary>Creates the scheduler of one shard, with its part of the shares.</summary>
-    public WorkScheduler<T> NewScheduler<T>(int shards) => new(SharesOfOne(shards), ClientsBusyForUs);
+    /// <summary>Creates the scheduler of one shard, with its portion of the shares.</summary>
+    public WorkScheduler<T> CreateScheduler<T>(int shards) => new(GetPerShardShares(shards), ClientIdleTimeoutUs);
 
-    /// <summary>One shard's part of <see cref="Shares"/>.</summary>
-    public IReadOnlyDictionary<WorkClass, WorkShare> SharesOfOne(int shards) => Shares.ToDictionary(
+    /// <summary>Returns one shard's portion of <see cref="Shares"/>.</summary>
+    public IReadOnlyDictionary<WorkClass, QosParameters> GetPerShardShares(int shards) => Shares.ToDictionary(
         static s => s.Key,
-        s => new WorkShare(s.Value.Reservation / shards, s.Value.Weight, s.Value.Limit / shards));
+        s => new QosParameters(s.Value.Reservation / shards, s.Value.Weight, s.Value.Limit / shards));
 
     public static SchedulerOptions From(CairnConfig config)
     {
-        double iops = config.GetNumber("osd_mclock_max_capacity_iops");
+        double iops = config.GetInt64("osd_mclock_max_capacity_iops");
         return new SchedulerOptions
         {
             BytesPerIo = config.GetBytes("osd_mclock_max_sequential_bandwidth") / iops,
-            DepthMax = config.GetInt("osd_op_queue_depth"),
+            MaxDepth = config.GetInt("osd_op_queue_depth"),
             LatencyTargetUs = (long)config.GetDuration("osd_recovery_latency_target").TotalMicroseconds,
-            Shares = new Dictionary<WorkClass, WorkShare>
+            Shares = new Dictionary<WorkClass, QosParameters>
             {
-                [WorkClass.Client] = Share("client"),
-                [WorkClass.Recovery] = Share("background_recovery"),
-                [WorkClass.Scrub] = Share("background_best_effort"),
+                [WorkClass.Client] = ReadShare("client"),
+                [WorkClass.Recovery] = ReadShare("background_recovery"),
+                [WorkClass.Scrub] = ReadShare("background_best_effort"),
             },
         };
 
-        WorkShare Share(string name) => new(
+        QosParameters ReadShare(string name) => new(
             iops * config.GetRatio($"osd_mclock_scheduler_{name}_res"),
-            config.GetNumber($"osd_mclock_scheduler_{name}_wgt"),
+            config.GetInt64($"osd_mclock_scheduler_{name}_wgt"),
             iops * config.GetRatio($"osd_mclock_scheduler_{name}_lim"));
     }
 }

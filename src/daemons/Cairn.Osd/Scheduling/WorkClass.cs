@@ -1,6 +1,9 @@
 namespace Cairn.Osd.Scheduling;
 
-/// <summary>Who wants the disk. Ceph's classes <c>client</c>, <c>background_recovery</c> and <c>background_best_effort</c>.</summary>
+/// <summary>
+/// The scheduling class of disk work. These correspond to Ceph's <c>client</c>, <c>background_recovery</c> and
+/// <c>background_best_effort</c>.
+/// </summary>
 internal enum WorkClass
 {
     Client,

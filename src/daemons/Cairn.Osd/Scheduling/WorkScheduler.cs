@@ -1,91 +1,91 @@
 namespace Cairn.Osd.Scheduling;
 
 /// <summary>
-/// Decides whose work is next, by the mClock algorithm. Each class of work has a reservation, a weight and a limit. A class that has got
-/// less than its reservation comes first. The remaining capacity is divided by weight among the classes below their limit. Limits hold only
-/// while clients are busy, so that recovery may use the whole disk when nobody else does. Work of one class stays in order.
+/// Schedules work with the mClock algorithm. Each class of work has a reservation, a weight and a limit. A class that is below its
+/// reservation goes first, and the remaining capacity is divided by weight among the classes below their limit. Limits apply only while
+/// clients are busy, so recovery may use the entire disk when it is otherwise idle. Work within a class stays in order.
 /// </summary>
 /// <remarks>
-/// This type is pure: it is told the time, in microseconds of one monotonic clock. Source: Gulati et al., "mClock: Handling Throughput
-/// Variability for Hypervisor IO Scheduling", OSDI 2010; Ceph, "mClock config reference".
+/// This class does no I/O; callers pass in the time, in microseconds of one monotonic clock. Source: Gulati et al., "mClock: Handling
+/// Throughput Variability for Hypervisor IO Scheduling", OSDI 2010; Ceph, "mClock config reference".
 /// </remarks>
-/// <typeparam name="T">What stands for a piece of work.</typeparam>
+/// <typeparam name="T">The type of a work item.</typeparam>
 internal sealed class WorkScheduler<T>
 {
     private readonly ClassQueue[] _classes;
-    private readonly long _clientsBusyForUs;
+    private readonly long _clientIdleTimeoutUs;
     private long _lastClientUs = long.MinValue / 2;
     private double _virtualTime;
     private int _count;
 
     /// <param name="shares">The share of each class.</param>
-    /// <param name="clientsBusyForUs">For how long after a client's operation clients count as busy.</param>
-    public WorkScheduler(IReadOnlyDictionary<WorkClass, WorkShare> shares, long clientsBusyForUs)
+    /// <param name="clientIdleTimeoutUs">How long clients are considered busy after a client operation.</param>
+    public WorkScheduler(IReadOnlyDictionary<WorkClass, QosParameters> shares, long clientIdleTimeoutUs)
     {
         _classes = [.. Enum.GetValues<WorkClass>().Select(c => new ClassQueue(shares[c]))];
-        _clientsBusyForUs = clientsBusyForUs;
+        _clientIdleTimeoutUs = clientIdleTimeoutUs;
     }
 
-    /// <summary>How much work waits, of all classes.</summary>
+    /// <summary>The number of queued items in all classes.</summary>
     public int Count => _count;
 
-    public int CountOf(WorkClass of) => _classes[(int)of].Waiting.Count;
+    public int GetCount(WorkClass workClass) => _classes[(int)workClass].Waiting.Count;
 
-    public IEnumerable<T> WaitingOf(WorkClass of) => _classes[(int)of].Waiting.Select(static w => w.Work);
+    public IEnumerable<T> GetQueuedItems(WorkClass workClass) => _classes[(int)workClass].Waiting.Select(static w => w.Work);
 
-    /// <summary>Changes the shares. Waiting work keeps its place.</summary>
-    public void Share(IReadOnlyDictionary<WorkClass, WorkShare> shares)
+    /// <summary>Changes the shares. Queued work keeps its position.</summary>
+    public void SetShares(IReadOnlyDictionary<WorkClass, QosParameters> shares)
     {
-        foreach ((WorkClass of, WorkShare share) in shares)
+        foreach ((WorkClass workClass, QosParameters share) in shares)
         {
-            _classes[(int)of].Share = share;
+            _classes[(int)workClass].Share = share;
         }
     }
 
-    /// <summary>From now on the class may use this share of its limit.</summary>
-    public void Pace(WorkClass of, double share) => _classes[(int)of].LimitShare = share;
+    /// <summary>Sets the fraction of its limit that a class may use.</summary>
+    public void SetLimitFactor(WorkClass workClass, double share) => _classes[(int)workClass].LimitShare = share;
 
     /// <summary>
-    /// Charges work that did not have to wait, since nothing of its class was waiting and the store had room. It uses up its class's share
-    /// all the same.
+    /// Charges a class for work that bypassed the queue, because the class had nothing queued and the store had capacity. Such work still
+    /// consumes the class's share.
     /// </summary>
-    public void Charge(WorkClass of, double cost, long nowUs)
+    public void Charge(WorkClass workClass, double cost, long nowUs)
     {
-        ClassQueue queue = _classes[(int)of];
+        ClassQueue queue = _classes[(int)workClass];
         double reservation = queue.ReservationTag;
-        queue.SetTags(cost, nowUs, _virtualTime);
+        queue.UpdateTags(cost, nowUs, _virtualTime);
         if (reservation > nowUs)
         {
-            // The class has got more than its reservation already. So it gets this work by weight, which costs no reservation.
+            // The class has already exceeded its reservation, so this work is served by weight and does not count against the reservation.
             queue.ReservationTag = reservation;
         }
 
         _virtualTime = Math.Max(_virtualTime, queue.WeightTag);
-        NoteClient(of, nowUs);
+        RecordClientActivity(workClass, nowUs);
     }
 
-    public void Enqueue(WorkClass of, double cost, T work, long nowUs)
+    public void Enqueue(WorkClass workClass, double cost, T work, long nowUs)
     {
-        ClassQueue queue = _classes[(int)of];
-        queue.Waiting.Enqueue(new Waiting(work, cost, nowUs));
+        ClassQueue queue = _classes[(int)workClass];
+        queue.Waiting.Enqueue(new QueuedItem(work, cost, nowUs));
         _count++;
         if (queue.Waiting.Count == 1)
         {
-            queue.SetTags(cost, nowUs, _virtualTime);
+            queue.UpdateTags(cost, nowUs, _virtualTime);
         }
 
-        NoteClient(of, nowUs);
+        RecordClientActivity(workClass, nowUs);
     }
 
-    /// <summary>Takes the next work out, if any may be done now.</summary>
+    /// <summary>Dequeues the next work item, if one may run now.</summary>
     public bool TryDequeue(long nowUs, out T work)
     {
         bool byReservation = true;
-        ClassQueue? next = BehindReservation(nowUs);
+        ClassQueue? next = SelectByReservation(nowUs);
         if (next is null)
         {
             byReservation = false;
-            next = ByWeight(nowUs);
+            next = SelectByWeight(nowUs);
         }
 
         if (next is null)
@@ -94,38 +94,37 @@ internal sealed class WorkScheduler<T>
             return false;
         }
 
-        work = Take(next, byReservation, nowUs);
+        work = DequeueFrom(next, byReservation, nowUs);
         return true;
     }
 
     /// <summary>
-    /// Takes out the first work of a class that fits, ahead of everything else, because a client waits for it. It costs the class nothing
-    /// of its share.
+    /// Removes the first matching item of a class ahead of all other work, because a client is waiting for it. The class is not charged.
     /// </summary>
-    public bool TryTake(WorkClass of, Predicate<T> fits, out T work)
+    public bool TryRemove(WorkClass workClass, Predicate<T> predicate, out T work)
     {
-        Queue<Waiting> waiting = _classes[(int)of].Waiting;
+        Queue<QueuedItem> queue = _classes[(int)workClass].Waiting;
         bool isFound = false;
         work = default!;
-        for (int left = waiting.Count; left > 0; left--)
+        for (int left = queue.Count; left > 0; left--)
         {
-            Waiting next = waiting.Dequeue();
-            if (!isFound && fits(next.Work))
+            QueuedItem next = queue.Dequeue();
+            if (!isFound && predicate(next.Work))
             {
                 (isFound, work) = (true, next.Work);
                 _count--;
             }
             else
             {
-                waiting.Enqueue(next); // Everything goes round once, so that the order stays.
+                queue.Enqueue(next); // Rotate the entire queue once, to preserve the order.
             }
         }
 
         return isFound;
     }
 
-    /// <summary>When to ask again, if nothing may be done now. Null if nothing waits.</summary>
-    public long? NextAtUs(long nowUs)
+    /// <summary>Returns the time at which to retry if nothing may run now, or null if nothing is queued.</summary>
+    public long? GetNextEligibleTimeUs(long nowUs)
     {
         double earliest = double.PositiveInfinity;
         foreach (ClassQueue queue in _classes)
@@ -141,10 +140,10 @@ internal sealed class WorkScheduler<T>
             return null;
         }
 
-        return Math.Max(nowUs, Math.Min((long)Math.Ceiling(earliest), _lastClientUs + _clientsBusyForUs));
+        return Math.Max(nowUs, Math.Min((long)Math.Ceiling(earliest), _lastClientUs + _clientIdleTimeoutUs));
     }
 
-    private ClassQueue? BehindReservation(long nowUs)
+    private ClassQueue? SelectByReservation(long nowUs)
     {
         ClassQueue? best = null;
         foreach (ClassQueue queue in _classes)
@@ -158,9 +157,9 @@ internal sealed class WorkScheduler<T>
         return best;
     }
 
-    private ClassQueue? ByWeight(long nowUs)
+    private ClassQueue? SelectByWeight(long nowUs)
     {
-        bool limited = nowUs - _lastClientUs < _clientsBusyForUs;
+        bool limited = nowUs - _lastClientUs < _clientIdleTimeoutUs;
         ClassQueue? best = null;
         foreach (ClassQueue queue in _classes)
         {
@@ -173,42 +172,42 @@ internal sealed class WorkScheduler<T>
         return best;
     }
 
-    private T Take(ClassQueue queue, bool byReservation, long nowUs)
+    private T DequeueFrom(ClassQueue queue, bool byReservation, long nowUs)
     {
-        Waiting taken = queue.Waiting.Dequeue();
+        QueuedItem taken = queue.Waiting.Dequeue();
         _count--;
         _virtualTime = Math.Max(_virtualTime, queue.WeightTag);
         if (!byReservation)
         {
-            // What a class gets by weight does not count towards its reservation.
-            queue.ReservationTag -= queue.ReservationSpacing(taken.Cost);
+            // Work served by weight does not count toward the reservation.
+            queue.ReservationTag -= queue.GetReservationTagIncrement(taken.Cost);
         }
 
-        // A class may exceed its limit, by its reservation or while no client is busy. It need not pay for that later.
+        // A class may exceed its limit through its reservation or while clients are idle. It is not penalized for that later.
         queue.LimitTag = Math.Min(queue.LimitTag, nowUs);
-        if (queue.Waiting.TryPeek(out Waiting head))
+        if (queue.Waiting.TryPeek(out QueuedItem head))
         {
-            queue.SetTags(head.Cost, head.ArrivedUs, _virtualTime);
+            queue.UpdateTags(head.Cost, head.ArrivedUs, _virtualTime);
         }
 
         return taken.Work;
     }
 
-    private void NoteClient(WorkClass of, long nowUs)
+    private void RecordClientActivity(WorkClass workClass, long nowUs)
     {
-        if (of == WorkClass.Client)
+        if (workClass == WorkClass.Client)
         {
             _lastClientUs = nowUs;
         }
     }
 
-    private readonly record struct Waiting(T Work, double Cost, long ArrivedUs);
+    private readonly record struct QueuedItem(T Work, double Cost, long ArrivedUs);
 
-    private sealed class ClassQueue(WorkShare share)
+    private sealed class ClassQueue(QosParameters share)
     {
-        private WorkShare _share = share;
+        private QosParameters _share = share;
 
-        public WorkShare Share
+        public QosParameters Share
         {
             set
             {
@@ -216,32 +215,32 @@ internal sealed class WorkScheduler<T>
                 ReservationTag = value.Reservation > 0 && double.IsPositiveInfinity(ReservationTag) ? double.NegativeInfinity
                     : value.Reservation > 0 ? ReservationTag
                     : double.PositiveInfinity;
-                // Otherwise a previous, lower limit would go on delaying the work that it had postponed.
+                // Otherwise a previous, lower limit would continue to delay the work that it had postponed.
                 LimitTag = double.NegativeInfinity;
             }
         }
 
-        public Queue<Waiting> Waiting { get; } = new();
+        public Queue<QueuedItem> Waiting { get; } = new();
 
         public double LimitShare { get; set; } = 1;
 
-        /// <summary>The time at which the first work in the queue is due by the class's reservation.</summary>
+        /// <summary>The time at which the class's reservation entitles the first queued item to run.</summary>
         public double ReservationTag { get; set; } = share.Reservation > 0 ? double.NegativeInfinity : double.PositiveInfinity;
 
-        /// <summary>The earliest time at which the limit allows it, while clients are busy.</summary>
+        /// <summary>The earliest time at which the limit allows the first queued item to run while clients are busy.</summary>
         public double LimitTag { get; set; } = double.NegativeInfinity;
 
         /// <summary>The class's position in virtual time: the lowest comes next when capacity is divided by weight.</summary>
         public double WeightTag { get; private set; }
 
-        // A class that was idle starts from now. It can't save up its share, and owes nothing.
-        public void SetTags(double cost, long arrivedUs, double virtualTime)
+        // An idle class starts from the current time, with neither credit nor debt.
+        public void UpdateTags(double cost, long arrivedUs, double virtualTime)
         {
-            ReservationTag = Math.Max(arrivedUs, ReservationTag + ReservationSpacing(cost));
+            ReservationTag = Math.Max(arrivedUs, ReservationTag + GetReservationTagIncrement(cost));
             LimitTag = _share.Limit > 0 ? Math.Max(arrivedUs, LimitTag + (cost * 1e6 / (_share.Limit * LimitShare))) : arrivedUs;
             WeightTag = Math.Max(virtualTime, WeightTag + (cost / _share.Weight));
         }
 
-        public double ReservationSpacing(double cost) => _share.Reservation > 0 ? cost * 1e6 / _share.Reservation : 0;
+        public double GetReservationTagIncrement(double cost) => _share.Reservation > 0 ? cost * 1e6 / _share.Reservation : 0;
     }
 }

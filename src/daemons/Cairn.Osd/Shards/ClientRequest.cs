@@ -6,29 +6,31 @@ using ListOpsReply = Cairn.Hosting.Wire.ListOpsReply;
 
 namespace Cairn.Osd.Shards;
 
-/// <summary>A client's operation from its arrival to its answer.</summary>
-internal sealed class ClientRequest(OsdOp op, IFrameSink connection, PooledBuffer payload, long arrivedUs) : IArrival
+/// <summary>A client operation, from its arrival to its reply.</summary>
+internal sealed class ClientRequest(OsdOp op, IFrameSink connection, PooledBuffer payload, long arrivedUs) : IPendingItem
 {
     public OsdOp Op { get; } = op;
 
     public IFrameSink Connection { get; } = connection;
 
-    /// <summary>The shard owns this buffer, and disposes it when the answer is on its way.</summary>
+    /// <summary>The request's payload. The shard owns it, and disposes it when the reply is sent.</summary>
     public PooledBuffer Payload { get; } = payload;
 
     public long ArrivedUs { get; } = arrivedUs;
 
     public long ArrivedMs => ArrivedUs / 1000;
 
-    /// <summary>When the PG took the request. Until then it waited for its shard, for its turn at the disk, or for a map.</summary>
-    public long TakenUs { get; set; }
+    /// <summary>
+    /// The time at which the PG started the request. Until then, it was waiting for its shard, the disk scheduler or a map.
+    /// </summary>
+    public long StartedUs { get; set; }
 
     /// <summary>The request's span at this OSD, if it is traced.</summary>
     public Activity? Span { get; set; }
 
-    public LentBuffer? Buffer { get; set; }
+    public RefCountedBuffer? Buffer { get; set; }
 
-    /// <summary>The request as <c>cairn osd ops</c> lists it.</summary>
+    /// <summary>Describes the request for <c>cairn osd ops</c>.</summary>
     public ListOpsReply.Types.Op Describe(string state, long nowMs) => new()
     {
         Request = Op.Id.ToString(),
@@ -40,10 +42,10 @@ internal sealed class ClientRequest(OsdOp op, IFrameSink connection, PooledBuffe
         AgeMs = (ulong)Math.Max(0, nowMs - ArrivedMs),
     };
 
-    int IArrival.Bytes => Payload.Length;
+    int IPendingItem.Bytes => Payload.Length;
 
     /// <summary>
-    /// A client waits for this one answer, and does not send the request again. The budget for requests bounds how many there are.
+    /// False: the client waits for this reply and does not resend the request. The request budget bounds the number of such requests.
     /// </summary>
-    bool IArrival.IsSentAgain => false;
+    bool IPendingItem.IsRetransmitted => false;
 }

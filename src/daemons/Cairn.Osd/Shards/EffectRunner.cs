@@ -10,72 +10,72 @@ using Cairn.Store;
 
 namespace Cairn.Osd.Shards;
 
-/// <summary>Carries out the effects of PGs, in their order.</summary>
+/// <summary>Executes the effects of PGs in order.</summary>
 internal sealed class EffectRunner(
     ShardServices services,
     Shard shard,
-    PgRoster<PgHost> pgs,
-    OpenRequests open,
-    LentBuffers buffers,
-    DiskTurns disk,
-    CommitGathering gathering,
-    AnswerCounts counts)
+    PgRegistry<PgHost> pgs,
+    InFlightRequestTable requestTable,
+    BufferRegistry buffers,
+    DiskScheduler disk,
+    CommitDelayPolicy commitDelay,
+    OpCounters opCounters)
 {
-    private readonly MessageSender _messages = new(services, buffers, shard.Spans);
-    private readonly ClientAnswers _answers = new(services, open, buffers, disk, counts, shard.Spans);
+    private readonly MessageSender _messages = new(services, buffers, shard.Tracer);
+    private readonly ClientReplySender _replies = new(services, requestTable, buffers, disk, opCounters, shard.Tracer);
     private readonly List<ReadOnlyMemory<byte>> _data = [];
 
-    public void CarryOut(PgHost host, EffectList effects)
+    public void Execute(PgHost host, EffectList effects)
     {
         for (int i = 0; i < effects.Count; i++)
         {
-            CarryOut(host, effects[i]);
+            Execute(host, effects[i]);
         }
 
         effects.Clear();
-        _messages.Forget();
+        _messages.ClearLastMessage();
     }
 
     public void Send(OsdId to, PgMessage message) => _messages.Send(to, message);
 
-    private void CarryOut(PgHost host, PgEffect effect)
+    private void Execute(PgHost host, PgEffect effect)
     {
         PgId pg = host.Group.Id;
         switch (effect)
         {
-            case Persist persist:
-                Submit(host, persist);
+            case PersistTransaction persistTransaction:
+                SubmitTransaction(host, persistTransaction);
                 break;
-            case Send send:
-                _messages.Send(send.To, send.Message);
+            case SendMessage sendMessage:
+                _messages.Send(sendMessage.To, sendMessage.Message);
                 break;
             case ReplyToClient reply:
-                _answers.Answer(reply.ConnectionToken, reply.Reply);
+                _replies.SendReply(reply.ConnectionToken, reply.Reply);
                 break;
             case DropClientOp drop:
-                _answers.GiveBack(host, drop);
+                _replies.Reject(host, drop);
                 break;
             case ReadData read:
-                disk.Read(pg, read);
+                disk.ScheduleRead(pg, read);
                 break;
             case WakeAt wake:
                 host.WakeAtMs = Math.Min(host.WakeAtMs, wake.MonotonicMs);
-                shard.WakeAt(wake.MonotonicMs);
+                shard.ScheduleWakeup(wake.MonotonicMs);
                 break;
             case PublishStats publish:
                 services.Stats.Publish(publish.Stats);
                 break;
             case RequestReservation request:
-                services.Reservations.Request(pg, request.Side, request.Priority);
+                services.ReservationManager.Request(pg, request.Kind, request.Priority);
                 break;
             case ReleaseReservation release:
-                services.Reservations.Release(pg, release.Side);
+                services.ReservationManager.Release(pg, release.Kind);
                 break;
             case RequestUpThru upThru:
-                services.Monitors.WantUpThru(upThru.Epoch);
+                services.Monitors.RequestUpThru(upThru.Epoch);
                 break;
             case RequestPgTemp temp:
-                services.Monitors.WantPgTemp(pg, temp.Acting, host.Group.Map.Epoch);
+                services.Monitors.RequestPgTemp(pg, temp.Acting, host.Group.Map.Epoch);
                 break;
             case PgsSplit split:
                 pgs.OnSplit(split);
@@ -83,44 +83,46 @@ internal sealed class EffectRunner(
             case SplitCompleted split:
                 foreach (PgId child in split.Children)
                 {
-                    services.Shards.Of(child).Post(new InputWork(child, new SplitDurable()));
+                    services.Shards.GetShard(child).Post(new PgInputWorkItem(child, new SplitDurable()));
                 }
 
                 break;
             case PgRemoved:
                 pgs.OnRemoved(host);
-                services.Stats.Forget(pg);
+                services.Stats.Remove(pg);
                 break;
-            case PgEvent note:
-                services.Logger.PgEvent(pg, note);
+            case PgEvent pgEvent:
+                services.Logger.PgEvent(pgEvent);
                 break;
             default:
-                throw new InvariantException($"an effect nobody carries out: {effect.GetType().Name}");
+                throw new InvariantException($"unhandled effect {effect.GetType().Name}");
         }
     }
 
-    private void Submit(PgHost host, Persist persist)
+    private void SubmitTransaction(PgHost host, PersistTransaction persistTransaction)
     {
         PgId pg = host.Group.Id;
-        gathering.OnSubmitted();
-        if (persist.Collection is { } child)
+        commitDelay.OnSubmitted();
+        if (persistTransaction.Collection is { } child)
         {
-            services.Store.Submit(child, persist.Transaction, new ChildCommitSink(shard, pg), persist.Token, more: true);
+            services.Store.Submit(
+                child, persistTransaction.Transaction, new ChildCommitSink(shard, pg), persistTransaction.Token, more: true);
             return;
         }
 
-        disk.OnBegun();
-        host.LastToken = persist.Token;
+        disk.OnIoStarted();
+        host.LastToken = persistTransaction.Token;
         services.Store.Submit(
-            pg, persist.Transaction, SinkOf(persist.Transaction), persist.Token, isRead: host.Group.IsPrimary, more: true);
+            pg, persistTransaction.Transaction, CreateCommitSink(persistTransaction.Transaction), persistTransaction.Token,
+            shouldCache: host.Group.IsPrimary, more: true);
     }
 
     /// <summary>
-    /// Chooses who is told when a transaction is durable: the shard, and before it the owners of the buffers that the store writes from.
+    /// Returns the sink to notify when a transaction is durable: the shard, preceded by the owners of any buffers that the store borrows.
     /// </summary>
-    private ICommitSink SinkOf(StoreTransaction transaction)
+    private ICommitSink CreateCommitSink(StoreTransaction transaction)
     {
-        if (transaction.DataBytes < IObjectStore.LentBytesMin)
+        if (transaction.DataBytes < IObjectStore.MinBorrowedBytes)
         {
             return shard;
         }
@@ -134,22 +136,22 @@ internal sealed class EffectRunner(
             }
         }
 
-        return buffers.Retain(_data, toSend: false) is { } owners ? new LendingCommitSink(shard, owners) : shard;
+        return buffers.Retain(_data, forSend: false) is { } owners ? new BufferReleasingCommitSink(shard, owners) : shard;
     }
 
-    /// <summary>Tells a PG that splits when the first transaction of its child is durable.</summary>
+    /// <summary>Notifies a splitting PG when the first transaction of its child is durable.</summary>
     private sealed class ChildCommitSink(Shard shard, PgId parent) : ICommitSink
     {
-        public void Committed(PgId pg, ulong token) => shard.Post(new InputWork(parent, new Persisted(token)));
+        public void OnCommitted(PgId pg, ulong token) => shard.Post(new PgInputWorkItem(parent, new Persisted(token)));
     }
 
-    /// <summary>Releases the buffers that hold a transaction's data, and then tells the shard.</summary>
-    private sealed class LendingCommitSink(Shard shard, IDisposable owners) : ICommitSink
+    /// <summary>Releases the buffers that hold a transaction's data, and then notifies the shard.</summary>
+    private sealed class BufferReleasingCommitSink(Shard shard, IDisposable owners) : ICommitSink
     {
-        public void Committed(PgId pg, ulong token)
+        public void OnCommitted(PgId pg, ulong token)
         {
             owners.Dispose();
-            shard.Post(new CommittedWork(pg, token));
+            shard.Post(new CommitCompletedWorkItem(pg, token));
         }
     }
 }

@@ -6,10 +6,8 @@ using Cairn.Pg.Messages;
 
 namespace Cairn.Osd.Shards;
 
-/// <summary>
-/// Sends the messages of PGs to other OSDs. A write goes to several replicas, one after the other, and is encoded only once.
-/// </summary>
-internal sealed class MessageSender(ShardServices services, LentBuffers buffers, OsdSpans spans)
+/// <summary>Sends PG messages to other OSDs. A write that goes to several replicas is encoded only once.</summary>
+internal sealed class MessageSender(ShardServices services, BufferRegistry buffers, ShardTracer tracer)
 {
     private readonly ArrayBufferWriter<byte> _body = new(1024);
     private readonly List<ReadOnlyMemory<byte>> _data = [];
@@ -23,7 +21,7 @@ internal sealed class MessageSender(ShardServices services, LentBuffers buffers,
             _data.Clear();
             PgMessageCodec.Encode(message, _body, _data);
             int length = _body.WrittenCount;
-            PgMessageCodec.EncodeDetails(message, _body);
+            PgMessageCodec.EncodeExtensions(message, _body);
             ReadOnlyMemory<byte> encoded = _body.WrittenSpan.ToArray();
             _last = new EncodedMessage(message, encoded[..length], encoded[length..], [.. _data]);
         }
@@ -31,15 +29,15 @@ internal sealed class MessageSender(ShardServices services, LentBuffers buffers,
         var frame = new PgMessageFrame(message.Pg, services.Whoami, message.Epoch, _last.Body, _last.Data)
         {
             Details = _last.Details,
-            Trace = spans.ParentOf(message),
+            Trace = tracer.GetTraceParent(message),
         };
-        services.Peers.Send(to, frame, buffers.Retain(_last.Data, toSend: true));
+        services.Peers.Send(to, frame, buffers.Retain(_last.Data, forSend: true));
     }
 
     /// <summary>
-    /// Forgets the last message, because its data may be released now. Called when all effects of an input are carried out.
+    /// Clears the cached message, because its data may now be released. Called after all effects of an input have been executed.
     /// </summary>
-    public void Forget() => _last = default;
+    public void ClearLastMessage() => _last = default;
 
     private readonly record struct EncodedMessage(
         PgMessage? Message, ReadOnlyMemory<byte> Body, ReadOnlyMemory<byte> Details, ReadOnlyMemory<byte>[] Data);

@@ -6,31 +6,32 @@ using Cairn.Pg.Hosting;
 
 namespace Cairn.Osd.Shards;
 
-/// <summary>A PG in its shard, with the buffers that its unfinished work needs.</summary>
+/// <summary>A PG in its shard, with the buffers that its in-flight work needs.</summary>
 internal sealed class PgHost(PlacementGroup group) : HostedPg(group)
 {
-    private readonly Queue<(ulong Token, LentBuffer Buffer)> _untilDurable = new();
-    private ConditionalWeakTable<IFrameSink, Backoffs>? _backoffs;
+    private readonly Queue<(ulong Token, RefCountedBuffer Buffer)> _retainedBuffers = new();
+    private ConditionalWeakTable<IFrameSink, BackoffTracker>? _backoffs;
 
     /// <summary>The token of the last transaction that was submitted to the store.</summary>
     public ulong LastToken { get; set; }
 
     public long WakeAtMs { get; set; } = long.MaxValue;
 
-    /// <summary>Whether the PG was making clients wait at the last check, a second ago.</summary>
-    public bool LetClientsWait { get; set; }
+    /// <summary>Whether the PG was blocking clients at the last check, a second ago.</summary>
+    public bool WasBlockingClients { get; set; }
 
     /// <summary>
-    /// Orders a client to back off from the PG, or from one object that no copy has, if waiting requests take much of the OSD's memory. If
-    /// they took all of it, requests for other PGs could not be read either.
+    /// Issues a backoff for the PG, or for an unfound object, if blocked requests use much of the OSD's memory. If they used all of it,
+    /// requests for other PGs could not be received either.
     /// </summary>
-    /// <returns>The order. Null: the request may come in.</returns>
-    public BackoffOrder? BackOff(ClientRequest request, ReceiveBudget budget)
+    /// <returns>The backoff, or null if the request is admitted.</returns>
+    public BackoffNotice? MaybeIssueBackoff(ClientRequest request, ReceiveBudget budget)
     {
         OsdOp op = request.Op;
-        if (_backoffs is not null && _backoffs.TryGetValue(request.Connection, out Backoffs? given) && given.Refuse(op) is { } order)
+        if (_backoffs is not null && _backoffs.TryGetValue(request.Connection, out BackoffTracker? tracker)
+            && tracker.CheckRequest(op) is { } backoff)
         {
-            return order;
+            return backoff;
         }
 
         if (op.Backoff == 0 || !budget.IsHalfUsed)
@@ -38,25 +39,26 @@ internal sealed class PgHost(PlacementGroup group) : HostedPg(group)
             return null;
         }
 
-        bool isOfObject = !Group.LetsClientsWait;
-        return isOfObject && !Group.IsUnfound(op.Object) ? null : BackoffsOf(request).Give(op, isOfObject);
+        bool isPerObject = !Group.IsBlockingClients;
+        return isPerObject && !Group.IsUnfound(op.Object) ? null : GetBackoffTracker(request).Issue(op, isPerObject);
     }
 
-    /// <summary>Makes an order for a request that had come in, and that the PG now returns.</summary>
-    public uint OrderBackoff(ClientRequest request) => BackoffsOf(request).Give(request.Op, isOfObject: false).Number;
+    /// <summary>Issues a backoff for a request that was admitted and that the PG now rejects.</summary>
+    public uint IssueBackoff(ClientRequest request) => GetBackoffTracker(request).Issue(request.Op, isPerObject: false).Number;
 
-    private Backoffs BackoffsOf(ClientRequest request) => (_backoffs ??= []).GetValue(request.Connection, static _ => new Backoffs());
+    private BackoffTracker GetBackoffTracker(ClientRequest request) =>
+        (_backoffs ??= []).GetValue(request.Connection, static _ => new BackoffTracker());
 
-    /// <summary>Keeps a buffer until the transaction with this token is durable.</summary>
-    public void KeepUntilDurable(ulong token, LentBuffer buffer) => _untilDurable.Enqueue((token, buffer));
+    /// <summary>Retains a buffer until the transaction with this token is durable.</summary>
+    public void RetainUntilDurable(ulong token, RefCountedBuffer buffer) => _retainedBuffers.Enqueue((token, buffer));
 
-    /// <summary>Releases the buffers that were kept for transactions up to this one.</summary>
-    public void Durable(ulong token, LentBuffers buffers)
+    /// <summary>Releases the buffers retained for transactions up to this token.</summary>
+    public void OnDurable(ulong token, BufferRegistry buffers)
     {
-        while (_untilDurable.TryPeek(out (ulong Token, LentBuffer Buffer) kept) && kept.Token <= token)
+        while (_retainedBuffers.TryPeek(out (ulong Token, RefCountedBuffer Buffer) retained) && retained.Token <= token)
         {
-            _untilDurable.Dequeue();
-            buffers.Unregister(kept.Buffer);
+            _retainedBuffers.Dequeue();
+            buffers.Unregister(retained.Buffer);
         }
     }
 }

@@ -10,90 +10,91 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Osd.Shards;
 
-/// <summary>Finds out at startup which PGs the store holds, and fetches the maps that they have missed.</summary>
-/// <param name="askLeader">
-/// Tells the leading monitor which map this OSD has, and returns the reason, if any, not to trust the monitors' maps. Without this check,
-/// an OSD that was away could follow monitors restored from an older copy. Its history would then diverge from that of the other OSDs for
-/// good.
+/// <summary>Discovers the PGs in the store at startup, and fetches the maps that they have missed.</summary>
+/// <param name="checkWithLeader">
+/// Reports this OSD's map to the leader, and returns the reason, if any, not to trust the monitors' maps. Without this check, an OSD that
+/// was down could follow monitors restored from an old backup, and its history would permanently diverge from that of the other OSDs.
 /// </param>
 internal sealed class PgLoader(
-    IObjectStore store, MapFetcher fetcher, Func<CancellationToken, Task<string>> askLeader, TimeProvider time, ILogger logger)
+    IObjectStore store, MapFetcher fetcher, Func<CancellationToken, Task<string>> checkWithLeader, TimeProvider time, ILogger logger)
 {
-    private static readonly TimeSpan BehindDelay = TimeSpan.FromMilliseconds(200);
+    private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(200);
 
-    private readonly Reminder _waiting = new();
+    private readonly LogThrottle _logThrottle = new();
 
-    /// <summary>Waits until the monitors have the maps that this OSD has seen, and continue that history. There is no time limit.</summary>
+    /// <summary>Waits, without a timeout, until the monitors have the maps that this OSD has seen and continue that history.</summary>
     /// <param name="known">The newest map that this OSD had.</param>
-    /// <returns>All maps needed, in order, and each PG with the map it was stored at, or the oldest kept since.</returns>
-    public async Task<(IReadOnlyList<OsdMap> Maps, IReadOnlyList<(PgId Pg, OsdMap Map)> Stored)> FindAsync(
+    /// <returns>
+    /// All required maps in order, and each PG with the map at which it was stored, or the oldest available one after it.
+    /// </returns>
+    public async Task<(IReadOnlyList<OsdMap> Maps, IReadOnlyList<(PgId Pg, OsdMap Map)> Stored)> LoadPgsAndMapsAsync(
         OsdMap? known, CancellationToken stopping)
     {
-        StoredPgs pgs = StoredPgs.Find(store);
+        StoredPgIndex pgs = StoredPgIndex.Load(store);
         Epoch needed = known is null || pgs.Newest > known.Epoch ? pgs.Newest : known.Epoch;
         while (true)
         {
             try
             {
-                if (await askLeader(stopping) is { Length: > 0 } lost)
+                if (await checkWithLeader(stopping) is { Length: > 0 } lost)
                 {
-                    fetcher.AskAnother(); // Two monitors may be leading if one was promoted.
-                    throw new ForeignMapException(lost);
+                    fetcher.SwitchMonitor(); // There may be two leaders if a monitor was promoted.
+                    throw new DivergentMapException(lost);
                 }
 
-                (OsdMap newest, Epoch oldestKept) = await fetcher.FetchNewestAsync(known, stopping);
+                (OsdMap newest, Epoch oldestAvailable) = await fetcher.FetchNewestAsync(known, stopping);
                 if (newest.Epoch >= needed)
                 {
-                    return await LoadAsync(pgs, known, newest, oldestKept, stopping);
+                    return await FetchRequiredMapsAsync(pgs, known, newest, oldestAvailable, stopping);
                 }
 
                 // A monitor that has just started does not know yet how much of its log is committed. If it stays behind, it has lost data.
-                if (_waiting.IsDue(time))
+                if (_logThrottle.ShouldLog(time))
                 {
-                    logger.MonitorsBehind(newest.Epoch, needed);
+                    logger.MonitorMapsOutdated(newest.Epoch, needed);
                 }
             }
-            catch (ForeignMapException e)
+            catch (DivergentMapException e)
             {
-                if (_waiting.IsDue(time))
+                if (_logThrottle.ShouldLog(time))
                 {
-                    logger.MonitorsForeign(e.Message);
+                    logger.MapHistoryDiverged(e.Message);
                 }
             }
             catch (MonitorException e) when (e.Status is StatusCode.Unavailable or StatusCode.NotFound or StatusCode.PermissionDenied)
             {
-                // There is no leader, maps were trimmed just now, or the monitors have not heard of this OSD yet, or not any more.
-                if (_waiting.IsDue(time))
+                // There is no leader, the maps were just trimmed, or the monitors do not know this OSD yet or any longer.
+                if (_logThrottle.ShouldLog(time))
                 {
                     logger.WaitingForMonitors(e.Message);
                 }
             }
 
-            await Task.Delay(BehindDelay, time, stopping);
+            await Task.Delay(RetryDelay, time, stopping);
         }
     }
 
-    private async Task<(IReadOnlyList<OsdMap> Maps, IReadOnlyList<(PgId Pg, OsdMap Map)> Stored)> LoadAsync(
-        StoredPgs pgs, OsdMap? known, OsdMap newest, Epoch oldestKept, CancellationToken stopping)
+    private async Task<(IReadOnlyList<OsdMap> Maps, IReadOnlyList<(PgId Pg, OsdMap Map)> Stored)> FetchRequiredMapsAsync(
+        StoredPgIndex pgs, OsdMap? known, OsdMap newest, Epoch oldestAvailable, CancellationToken stopping)
     {
-        Epoch first = pgs.FirstNeeded(newest.Epoch);
-        if (first < oldestKept)
+        Epoch first = pgs.GetFirstNeededEpoch(newest.Epoch);
+        if (first < oldestAvailable)
         {
-            logger.MapGap(first, oldestKept);
-            first = oldestKept;
+            logger.TrimmedMapsSkipped(first, oldestAvailable);
+            first = oldestAvailable;
         }
 
         IReadOnlyList<OsdMap> maps = first >= newest.Epoch ? [newest] : await fetcher.FetchRangeAsync(first, newest.Epoch, known, stopping);
         var byEpoch = maps.ToDictionary(static m => m.Epoch);
-        foreach ((PgId pg, Epoch at) in pgs.From(first))
+        foreach ((PgId pg, Epoch at) in pgs.GetLoadEpochs(first))
         {
-            // This only happens with a store from an older version, which has no stored map to reveal the mismatch earlier.
+            // This happens only with a store from an older release, which has no stored map to reveal the mismatch earlier.
             if (pgs[pg] >= first && !byEpoch[at].Pools.ContainsKey(pg.Pool))
             {
-                throw new ForeignMapException($"pg {pg} was stored in {at}, and map {at} of the monitors has no such pool");
+                throw new DivergentMapException($"pg {pg} was stored at map {at}, but its pool does not exist in the monitors' map {at}");
             }
         }
 
-        return (maps, [.. pgs.From(first).Select(p => (p.Pg, byEpoch[p.At]))]);
+        return (maps, [.. pgs.GetLoadEpochs(first).Select(p => (p.Pg, byEpoch[p.At]))]);
     }
 }

@@ -14,120 +14,122 @@ using Cairn.Store;
 namespace Cairn.Osd.Shards;
 
 /// <summary>
-/// Runs some of the OSD's PGs. Any thread may post work to a shard. One thread at a time does it, in order, so that PGs need no locks.
-/// Mostly that is the event loop whose connection brought the work, and otherwise the shard's home loop.
+/// Runs a subset of the OSD's PGs. Any thread may post work to a shard, and one thread at a time executes it in order, so PGs need no
+/// locks. That is usually the event loop whose connection delivered the work, and otherwise the shard's home loop.
 /// </summary>
 /// <remarks>
-/// A shard decides nothing. <see cref="PgRoster{T}"/> knows which PGs are here, and what to do with messages for others.
-/// <see cref="RequestIntake"/> takes clients' requests, <see cref="MessageIntake"/> the messages of other OSDs. <see cref="EffectRunner"/>
-/// carries out what the PGs decide.
+/// A shard makes no decisions itself. <see cref="PgRegistry{T}"/> tracks the local PGs and handles messages for others.
+/// <see cref="RequestDispatcher"/> dispatches client requests, and <see cref="MessageDispatcher"/> dispatches messages from other OSDs.
+/// <see cref="EffectRunner"/> executes the effects of the PGs.
 /// </remarks>
-internal sealed class Shard : ITurnWork, ICommitSink
+internal sealed class Shard : ILoopWorkItem, ICommitSink
 {
-    /// <summary>After this much work the thread does other things of the process before it goes on.</summary>
+    /// <summary>The number of work items after which the thread yields to other work in the process.</summary>
     private const int WorkPerRun = 256;
 
     /// <summary>
-    /// If more work than this has queued, the home loop does it. A busy connection's loop would otherwise also do the work of others.
+    /// The queue length above which the home loop runs the work. A busy connection's loop would otherwise also run the work of other
+    /// connections.
     /// </summary>
-    private const int WorkInTurnMax = 16;
+    private const int MaxInlineWork = 16;
 
-    private static readonly Tick Ticked = new();
+    private static readonly Tick TickInput = new();
 
     /// <summary>This work item only makes the shard run again.</summary>
-    private static readonly QueryWork NextRound = new(static _ => { });
+    private static readonly CallbackWorkItem NextRound = new(static _ => { });
 
-    private readonly ConcurrentQueue<ShardWork> _queue = new();
+    private readonly ConcurrentQueue<ShardWorkItem> _queue = new();
     private readonly ShardServices _services;
     private readonly EventLoop _loop;
-    private readonly Action<Exception> _onBug;
+    private readonly Action<Exception> _onFatalError;
     private readonly ITimer _wake;
     private readonly EffectList _effects = new();
-    private readonly CommitGathering _gathering = new();
-    private readonly LentBuffers _buffers = new();
+    private readonly CommitDelayPolicy _commitDelay = new();
+    private readonly BufferRegistry _buffers = new();
     private readonly PgEnvironment _environment;
-    private readonly PgRoster<PgHost> _pgs;
-    private readonly DiskTurns _disk;
-    private readonly RequestIntake _requests;
-    private readonly MessageIntake _messages;
+    private readonly PgRegistry<PgHost> _pgs;
+    private readonly DiskScheduler _disk;
+    private readonly RequestDispatcher _requests;
+    private readonly MessageDispatcher _messages;
     private readonly EffectRunner _runner;
     private long _wakeAtMs = long.MaxValue;
-    private bool _looksAgain;
+    private bool _recheckPending;
     private int _scheduled;
     private bool _stopped;
 
-    /// <param name="services">What all shards of the OSD share.</param>
-    /// <param name="number">The number of this shard.</param>
-    /// <param name="loop">The shard's own event loop. It does the work that the posting loop does not run inline.</param>
-    /// <param name="onBug">Gets exceptions that must not happen. The daemon has to stop then.</param>
-    public Shard(ShardServices services, int number, EventLoop loop, Action<Exception> onBug)
+    /// <param name="services">The services shared by all shards of the OSD.</param>
+    /// <param name="number">The index of this shard.</param>
+    /// <param name="loop">The shard's home loop. It runs the work that the posting loop does not run inline.</param>
+    /// <param name="onFatalError">Called with unexpected exceptions, after which the daemon must stop.</param>
+    public Shard(ShardServices services, int number, EventLoop loop, Action<Exception> onFatalError)
     {
         _services = services;
         _loop = loop;
-        _onBug = onBug;
-        _wake = services.Clock.Time.CreateTimer(_ => Post(TickWork.Due), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
-        _environment = services.NewEnvironment();
-        _pgs = new PgRoster<PgHost>(
+        _onFatalError = onFatalError;
+        _wake = services.Clock.Time.CreateTimer(
+            _ => Post(TickWorkItem.ExpiredTimers), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+        _environment = services.CreatePgEnvironment();
+        _pgs = new PgRegistry<PgHost>(
             _environment, services.Shards.Progress, number, services.Maps.Find, static group => new PgHost(group));
-        Answers = new AnswerCounts(services.Clock.MonotonicMs);
-        Spans = new OsdSpans(services);
-        var open = new OpenRequests(_buffers);
-        var space = new SpaceWatch(services, _pgs);
-        _disk = new DiskTurns(services, this, open, onBug);
-        _requests = new RequestIntake(services, this, _pgs, open, space, _disk, _gathering);
-        _messages = new MessageIntake(services, this, _pgs, _buffers, space, _disk);
-        _runner = new EffectRunner(services, this, _pgs, open, _buffers, _disk, _gathering, Answers);
+        OpCounters = new OpCounters(services.Clock.MonotonicMs);
+        Tracer = new ShardTracer(services);
+        var requestTable = new InFlightRequestTable(_buffers);
+        var space = new ShardSpaceTracker(services, _pgs);
+        _disk = new DiskScheduler(services, this, requestTable, onFatalError);
+        _requests = new RequestDispatcher(services, this, _pgs, requestTable, space, _disk, _commitDelay);
+        _messages = new MessageDispatcher(services, this, _pgs, _buffers, space, _disk);
+        _runner = new EffectRunner(services, this, _pgs, requestTable, _buffers, _disk, _commitDelay, OpCounters);
     }
 
-    public IEnumerable<PlacementGroup> Groups => _pgs.All.Select(static h => h.Group);
+    public IEnumerable<PlacementGroup> PlacementGroups => _pgs.All.Select(static h => h.Group);
 
-    /// <summary>What the shard reports of itself, renewed every second. Other threads may read it.</summary>
-    public ShardCounts Counts { get; private set; } = new();
+    /// <summary>The shard's statistics, updated every second. Other threads may read them.</summary>
+    public ShardStats Stats { get; private set; } = new();
 
-    /// <summary>The clients' operations that it has answered. Other threads may read it.</summary>
-    public AnswerCounts Answers { get; }
+    /// <summary>The counters of completed client operations. Other threads may read them.</summary>
+    public OpCounters OpCounters { get; }
 
-    /// <summary>The spans of its operations that are traced.</summary>
-    public OsdSpans Spans { get; }
+    /// <summary>The spans of the traced operations.</summary>
+    public ShardTracer Tracer { get; }
 
-    /// <summary>The clients' requests that have no answer yet, each with where it waits.</summary>
+    /// <summary>The client requests in flight, each with its current state.</summary>
     public IEnumerable<(ClientRequest Request, string Where)> OpsInFlight => _requests.InFlight;
 
-    public void Post(ShardWork work)
+    public void Post(ShardWorkItem work)
     {
         _queue.Enqueue(work);
-        // An event loop that posts work does it itself, at the end of its iteration: waking another thread costs more than most operations.
-        // The loop that answers heartbeats is an exception, since it must never wait for a disk.
-        if (Interlocked.Exchange(ref _scheduled, 1) == 0 && (EventLoop.Accepting.IsCurrent || !LoopTurn.TryDefer(this)))
+        // An event loop that posts work runs it inline at the end of its iteration, because waking another thread costs more than most
+        // operations. The loop that answers heartbeats is an exception, since it must never block on a disk.
+        if (Interlocked.Exchange(ref _scheduled, 1) == 0 && (EventLoop.AcceptLoop.IsCurrent || !LoopIteration.TryDefer(this)))
         {
             _loop.Queue(this);
         }
     }
 
     /// <summary>Applies the current options of <see cref="ShardServices"/>. It must be called from a query.</summary>
-    public void TakeOptions()
+    public void ApplyOptions()
     {
         _environment.Options = _services.PgOptions;
-        _disk.TakeOptions();
+        _disk.ApplyOptions();
     }
 
     /// <summary>Makes the shard ignore everything but queries from now on. It must be called from a query.</summary>
     public void Stop() => _stopped = true;
 
-    /// <summary>Gives a PG an input, and carries out the effects.</summary>
-    public void Feed(PgHost host, PgInput input)
+    /// <summary>Passes an input to a PG and executes the resulting effects.</summary>
+    public void HandleInput(PgHost host, PgInput input)
     {
-        while (host.IsBehind && _pgs.StepFor(host, _services.Clock.Now, _effects))
+        while (host.IsBehind && _pgs.TryAdvancePg(host, _services.Clock.Now, _effects))
         {
-            _runner.CarryOut(host, _effects);
+            _runner.Execute(host, _effects);
         }
 
         host.Group.Handle(input, _services.Clock.Now, _effects);
-        _runner.CarryOut(host, _effects);
+        _runner.Execute(host, _effects);
     }
 
-    /// <summary>Schedules a tick for the PGs that are due, at this time or a little later.</summary>
-    public void WakeAt(long atMs)
+    /// <summary>Schedules a tick, at or shortly after the given time, for the PGs whose timers have expired.</summary>
+    public void ScheduleWakeup(long atMs)
     {
         if (atMs < _wakeAtMs)
         {
@@ -136,9 +138,9 @@ internal sealed class Shard : ITurnWork, ICommitSink
         }
     }
 
-    void ITurnWork.RunInTurn()
+    void ILoopWorkItem.RunOnLoop()
     {
-        if (_queue.Count > WorkInTurnMax && !_loop.IsCurrent)
+        if (_queue.Count > MaxInlineWork && !_loop.IsCurrent)
         {
             _loop.Queue(this);
         }
@@ -148,54 +150,54 @@ internal sealed class Shard : ITurnWork, ICommitSink
         }
     }
 
-    void ICommitSink.Committed(PgId pg, ulong token) => Post(new CommittedWork(pg, token));
+    void ICommitSink.OnCommitted(PgId pg, ulong token) => Post(new CommitCompletedWorkItem(pg, token));
 
     void IThreadPoolWorkItem.Execute() => Run();
 
     private void Run()
     {
         // Everything that this run sends to one peer is batched, and sent at the end of the run.
-        LoopTurn.Begin();
+        LoopIteration.Begin();
         try
         {
-            _requests.Turns.BeginRound();
-            for (int done = 0; done < WorkPerRun && _queue.TryDequeue(out ShardWork? work); done++)
+            _requests.FairQueue.BeginRound();
+            for (int done = 0; done < WorkPerRun && _queue.TryDequeue(out ShardWorkItem? work); done++)
             {
-                if (!_stopped || work is QueryWork)
+                if (!_stopped || work is CallbackWorkItem)
                 {
-                    Do(work);
-                    Settle();
+                    HandleWork(work);
+                    AdvancePgs();
                 }
             }
 
-            if (!_stopped && _requests.Turns.HasWaiting)
+            if (!_stopped && _requests.FairQueue.HasWaiting)
             {
-                GiveTurns();
+                RunFairQueue();
             }
 
-            while (!_stopped && _disk.TryTakeNext(out ClientRequest? request))
+            while (!_stopped && _disk.TryDequeue(out ClientRequest? request))
             {
-                _requests.Begin(request);
-                Settle();
+                _requests.StartRequest(request);
+                AdvancePgs();
             }
 
-            if (!_gathering.IsToWait() || _stopped)
+            if (!_commitDelay.ShouldDelay() || _stopped)
             {
                 _services.Store.Kick();
             }
         }
         catch (Exception e)
         {
-            // The PG may have changed only half of its state. Neither it nor anything that depends on it may go on.
+            // The PG's state may be only partially updated. Neither it nor anything that depends on it may continue.
             _stopped = true;
-            _onBug(e);
+            _onFatalError(e);
         }
         finally
         {
-            LoopTurn.End();
+            LoopIteration.End();
         }
 
-        // This is a full memory barrier. Whoever posts work meanwhile either sees that no thread runs, or the check below sees the work.
+        // This is a full memory barrier: either a concurrent poster sees that no thread is running, or the check below sees its work.
         Interlocked.Exchange(ref _scheduled, 0);
         if (!_queue.IsEmpty && Interlocked.Exchange(ref _scheduled, 1) == 0)
         {
@@ -203,153 +205,153 @@ internal sealed class Shard : ITurnWork, ICommitSink
         }
     }
 
-    /// <summary>Starts the requests whose turn has come, and schedules another run for the rest.</summary>
-    private void GiveTurns()
+    /// <summary>Starts the requests that the fair queue releases, and schedules another run for the rest.</summary>
+    private void RunFairQueue()
     {
-        ClientTurns<ClientRequest> turns = _requests.Turns;
-        while (turns.TryTakeNext(_services.Clock.MonotonicUs, out ClientRequest? request))
+        FairClientQueue<ClientRequest> fairQueue = _requests.FairQueue;
+        while (fairQueue.TryDequeue(_services.Clock.MonotonicUs, out ClientRequest? request))
         {
-            if (_disk.TryBegin(request))
+            if (_disk.TryAdmit(request))
             {
-                _requests.Begin(request);
-                Settle();
+                _requests.StartRequest(request);
+                AdvancePgs();
             }
         }
 
-        if (!turns.HasWaiting)
+        if (!fairQueue.HasWaiting)
         {
             return;
         }
 
-        if (turns.NextAtUs <= _services.Clock.MonotonicUs)
+        if (fairQueue.NextAtUs <= _services.Clock.MonotonicUs)
         {
             _queue.Enqueue(NextRound);
         }
         else
         {
-            WakeAt((turns.NextAtUs / 1000) + 1);
+            ScheduleWakeup((fairQueue.NextAtUs / 1000) + 1);
         }
     }
 
-    private void Do(ShardWork work)
+    private void HandleWork(ShardWorkItem work)
     {
         switch (work)
         {
-            case ClientWork { Request: var request }:
-                if (_requests.Turns.TryBegin(request.Connection.Peer, request, request.ArrivedUs) && _disk.TryBegin(request))
+            case ClientRequestWorkItem { Request: var request }:
+                if (_requests.FairQueue.TryAdmit(request.Connection.Peer, request, request.ArrivedUs) && _disk.TryAdmit(request))
                 {
-                    _requests.Begin(request);
+                    _requests.StartRequest(request);
                 }
 
                 break;
-            case MessageWork message:
+            case PeerMessageWorkItem message:
                 _messages.Receive(message);
                 break;
-            case CommittedWork committed:
-                _disk.OnDone();
-                Spans.OnDurable(committed.Pg, committed.Token);
+            case CommitCompletedWorkItem committed:
+                _disk.OnIoCompleted();
+                Tracer.OnDurable(committed.Pg, committed.Token);
                 if (_pgs.Find(committed.Pg) is { } persisted)
                 {
-                    Feed(persisted, new Persisted(committed.Token));
-                    persisted.Durable(committed.Token, _buffers);
+                    HandleInput(persisted, new Persisted(committed.Token));
+                    persisted.OnDurable(committed.Token, _buffers);
                 }
 
                 break;
-            case DataReadWork read:
-                _disk.OnDone();
-                _messages.Deliver(read);
+            case ReadCompletedWorkItem read:
+                _disk.OnIoCompleted();
+                _messages.DeliverReadResult(read);
                 break;
-            case InputWork { Pg: var pg, Input: var input }:
+            case PgInputWorkItem { Pg: var pg, Input: var input }:
                 if (_pgs.Find(pg) is { } host)
                 {
-                    Feed(host, input);
+                    HandleInput(host, input);
                 }
 
                 break;
-            case TickWork { All: var all }:
+            case TickWorkItem { All: var all }:
                 Tick(all);
                 break;
-            case QueryWork { Run: var run }:
+            case CallbackWorkItem { Run: var run }:
                 run(this);
                 break;
             default:
-                DoHosting(work);
+                HandlePgLifecycleWork(work);
                 break;
         }
     }
 
-    private void DoHosting(ShardWork work)
+    private void HandlePgLifecycleWork(ShardWorkItem work)
     {
         switch (work)
         {
-            case StartWork { Newest: var newest }:
+            case InitialMapWorkItem { Newest: var newest }:
                 _pgs.Start(newest);
                 break;
-            case MapWork { Newest: var newest }:
-                _pgs.Advance(newest);
+            case NewMapWorkItem { Newest: var newest }:
+                _pgs.AdvanceMap(newest);
                 break;
-            case MapsAskedWork:
-                _requests.RefuseHopeless();
-                _pgs.LookAgain();
+            case MapFetchCompletedWorkItem:
+                _requests.RejectRequestsWithFutureEpoch();
+                _pgs.RetryWaiting();
                 break;
-            case LoadWork { Pg: var stored, Map: var at }:
+            case LoadPgWorkItem { Pg: var stored, Map: var at }:
                 _pgs.Load(stored, at);
                 break;
-            case AdoptWork { Group: var child }:
-                _pgs.Adopt(child);
+            case SplitChildWorkItem { Group: var child }:
+                _pgs.AdoptSplitChild(child);
                 break;
-            case HistoryWork { Pg: var pg, Maps: var maps }:
-                _pgs.OnHistory(pg, maps, _services.Clock.MonotonicMs);
+            case MapHistoryWorkItem { Pg: var pg, Maps: var maps }:
+                _pgs.OnMapHistoryFetched(pg, maps, _services.Clock.MonotonicMs);
                 break;
             default:
-                throw new InvariantException($"work nobody does: {work.GetType().Name}");
+                throw new InvariantException($"unhandled work item {work.GetType().Name}");
         }
     }
 
-    /// <summary>Brings all PGs to the newest map. Mostly they have it already.</summary>
-    private void Settle()
+    /// <summary>Advances all PGs to the newest map. Usually they already have it.</summary>
+    private void AdvancePgs()
     {
-        while (!_pgs.IsAtRest)
+        while (!_pgs.IsIdle)
         {
-            if (_pgs.Step(_services.Clock.Now, _effects) is { } host)
+            if (_pgs.ProcessNextPg(_services.Clock.Now, _effects) is { } host)
             {
-                _runner.CarryOut(host, _effects);
+                _runner.Execute(host, _effects);
             }
-            else if (_pgs.TryTake(out HostingEffect? effect))
+            else if (_pgs.TryDequeueEffect(out HostingEffect? effect))
             {
-                CarryOut(effect);
+                ExecuteEffect(effect);
             }
         }
     }
 
-    private void CarryOut(HostingEffect effect)
+    private void ExecuteEffect(HostingEffect effect)
     {
         switch (effect)
         {
-            case ArriveAgain { Arrival: ClientRequest request }:
-                _requests.Accept(request);
+            case RedeliverItem { Item: ClientRequest request }:
+                _requests.RouteRequest(request);
                 break;
-            case ArriveAgain { Arrival: MessageWork message }:
+            case RedeliverItem { Item: PeerMessageWorkItem message }:
                 _messages.Receive(message);
                 break;
-            case WantMap want:
-                _services.WantMap(want.Epoch);
+            case FetchMap fetch:
+                _services.RequestMap(fetch.Epoch);
                 break;
-            case FetchHistory fetch:
+            case FetchMapHistory fetch:
                 _services.FetchHistory(fetch.Pg, fetch.From);
                 break;
-            case AnswerForAbsent answer:
+            case ReplyForAbsentPg answer:
                 _runner.Send(answer.To, answer.Message);
                 break;
-            case HandOver { Child: var child }:
-                _services.Shards.Of(child.Id).Post(new AdoptWork(child));
+            case TransferSplitChild { Child: var child }:
+                _services.Shards.GetShard(child.Id).Post(new SplitChildWorkItem(child));
                 break;
-            case LookAgainSoon:
-                _looksAgain = true;
-                WakeAt(_services.Clock.MonotonicMs + 1);
+            case ScheduleRecheck:
+                _recheckPending = true;
+                ScheduleWakeup(_services.Clock.MonotonicMs + 1);
                 break;
             default:
-                throw new InvariantException($"an effect nobody carries out: {effect.GetType().Name}");
+                throw new InvariantException($"unhandled effect {effect.GetType().Name}");
         }
     }
 
@@ -358,15 +360,15 @@ internal sealed class Shard : ITurnWork, ICommitSink
     {
         long now = _services.Clock.MonotonicMs;
         _wakeAtMs = long.MaxValue;
-        if (_looksAgain)
+        if (_recheckPending)
         {
-            _looksAgain = false;
-            _pgs.LookAgain();
+            _recheckPending = false;
+            _pgs.RetryWaiting();
         }
 
         if (all)
         {
-            _messages.CheckSpace();
+            _messages.RefreshFullness();
             _pgs.OnTick(now);
         }
 
@@ -375,25 +377,25 @@ internal sealed class Shard : ITurnWork, ICommitSink
             if (all || host.WakeAtMs <= now)
             {
                 host.WakeAtMs = long.MaxValue;
-                Feed(host, Ticked);
+                HandleInput(host, TickInput);
             }
 
             if (all)
             {
-                _requests.MakeRoom(host);
+                _requests.ShedBlockedRequests(host);
             }
         }
 
         foreach (PgHost host in _pgs.All)
         {
-            WakeAt(host.WakeAtMs);
+            ScheduleWakeup(host.WakeAtMs);
         }
 
         if (all)
         {
-            Answers.Clients.Tick(now);
-            _requests.ForgetGone();
-            Counts = _requests.Count(now) with
+            OpCounters.Clients.Tick(now);
+            _requests.DropDisconnectedClientRequests();
+            Stats = _requests.CollectStats(now) with
             {
                 Pgs = _pgs.All.Count,
                 Orphans = _pgs.All.Count(static h => h.Group.IsOrphan),

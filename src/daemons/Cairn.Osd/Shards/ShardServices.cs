@@ -17,35 +17,35 @@ internal sealed class ShardServices
 
     public required IObjectStore Store { get; init; }
 
-    public required StoreSpace Space { get; init; }
+    public required StoreSpacePolicy Space { get; init; }
 
-    /// <summary>Options that can change at run time have setters. Shards apply them in <see cref="Shard.TakeOptions"/>.</summary>
+    /// <summary>Options that can change at run time have setters. Shards apply them in <see cref="Shard.ApplyOptions"/>.</summary>
     public required PgOptions PgOptions { get; set; }
 
-    public required RecentMaps Maps { get; init; }
+    public required SharedMapCache Maps { get; init; }
 
-    public required PeerLinks Peers { get; init; }
+    public required PeerLinkManager Peers { get; init; }
 
-    public required MonitorReports Monitors { get; init; }
+    public required MonitorRequestBatcher Monitors { get; init; }
 
-    public required StatsBoard Stats { get; init; }
+    public required PgStatsTable Stats { get; init; }
 
     public required SchedulerOptions Scheduling { get; set; }
 
-    /// <summary>Client operations older than this are slow.</summary>
+    /// <summary>The age at which a client operation is considered slow.</summary>
     public required long OpComplaintMs { get; set; }
 
-    /// <summary>Bounds the memory of clients' requests, from their arrival to their answer.</summary>
+    /// <summary>Limits the memory held by client requests from arrival to reply.</summary>
     public required ReceiveBudget RequestBudget { get; init; }
 
-    public ClientDirectory Clients { get; init; } = new();
+    public ClientCapsCache Clients { get; init; } = new();
 
     public SlowOpHistory SlowOps { get; init; } = new();
 
     /// <summary><c>osd_trace_ratio</c>.</summary>
     public double TraceRatio { get; set; }
 
-    public required Reservations Reservations { get; init; }
+    public required ReservationManager ReservationManager { get; init; }
 
     public required ShardSet Shards { get; init; }
 
@@ -54,16 +54,16 @@ internal sealed class ShardServices
     public required ILogger Logger { get; init; }
 
     /// <summary>
-    /// Fetches the maps from an epoch on, or all that the monitors keep, for a PG that is new here. The shard gets them as
-    /// <see cref="HistoryWork"/>.
+    /// Fetches the maps since an epoch, or all that the monitors retain, for a PG that is new to this OSD. The shard receives them as
+    /// <see cref="MapHistoryWorkItem"/>.
     /// </summary>
     public required Action<PgId, Epoch> FetchHistory { get; init; }
 
-    /// <summary>Asks the monitors for a map, because somebody has one that is newer than ours.</summary>
-    public required Action<Epoch> WantMap { get; init; }
+    /// <summary>Requests a map from the monitors, because a peer or client has a newer one than this OSD.</summary>
+    public required Action<Epoch> RequestMap { get; init; }
 
-    public PgEnvironment NewEnvironment() => new(Whoami, Store, static (map, pg) => map.MapPg(pg), PgOptions)
+    public PgEnvironment CreatePgEnvironment() => new(Whoami, Store, static (map, pg) => map.MapPg(pg), PgOptions)
     {
-        PgCount = () => Shards.All.Sum(static s => s.Counts.Pgs),
+        PgCount = () => Shards.All.Sum(static s => s.Stats.Pgs),
     };
 }

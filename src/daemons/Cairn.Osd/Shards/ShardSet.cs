@@ -15,34 +15,34 @@ internal sealed class ShardSet
 
     public IReadOnlyList<Shard> All => _shards;
 
-    /// <summary>Which map each shard has reached.</summary>
-    public PgShards Progress { get; private set; } = new(1);
+    /// <summary>The map epoch that each shard has reached.</summary>
+    public PgShardTracker Progress { get; private set; } = new(1);
 
-    /// <summary>Says how small reads and commits reach the disk. If io_uring is not used, it also says why.</summary>
+    /// <summary>A description of how small reads and commits are issued, including the reason if io_uring is not used.</summary>
     public string DiskIo { get; private set; } = "";
 
     /// <summary>Creates the shards, each with its own event loop.</summary>
-    /// <param name="usesRings">Whether each loop should get an io_uring, if the kernel allows it.</param>
-    public void Start(int count, bool usesRings, Func<EventLoop, int, Shard> create)
+    /// <param name="useIoUring">Whether each loop should get an io_uring, if the kernel allows it.</param>
+    public void Start(int count, bool useIoUring, Func<EventLoop, int, Shard> create)
     {
-        DiskIo = usesRings ? "io_uring" : "threads (osd_io_uring is false)";
+        DiskIo = useIoUring ? "io_uring" : "threads (osd_io_uring is false)";
         _loops =
         [
             .. Enumerable.Range(0, count).Select(i => new EventLoop(
-                string.Create(CultureInfo.InvariantCulture, $"shard-{i}"), usesRings ? TryMakeRing() : null)),
+                string.Create(CultureInfo.InvariantCulture, $"shard-{i}"), useIoUring ? TryCreateIoUring() : null)),
         ];
-        Progress = new PgShards(count);
+        Progress = new PgShardTracker(count);
         _shards = [.. _loops.Select(create)];
     }
 
     /// <summary>
-    /// The loop for a new connection. Connections are spread over all loops, since each carries operations for all shards.
+    /// Returns the loop for a new connection. Connections are spread over all loops, since each carries operations for all shards.
     /// </summary>
-    public EventLoop NextLoop() => _loops[Interlocked.Increment(ref _connections) % (uint)_loops.Length];
+    public EventLoop GetNextLoop() => _loops[Interlocked.Increment(ref _connections) % (uint)_loops.Length];
 
-    public Shard Of(PgId pg) => _shards[Progress.Of(pg)];
+    public Shard GetShard(PgId pg) => _shards[Progress.GetShard(pg)];
 
-    public void PostAll(ShardWork work)
+    public void PostToAllShards(ShardWorkItem work)
     {
         foreach (Shard shard in _shards)
         {
@@ -50,17 +50,17 @@ internal sealed class ShardSet
         }
     }
 
-    /// <summary>Completes when the shards have done everything that was posted to them before.</summary>
-    public Task RestAsync() => VisitAsync(static _ => { });
+    /// <summary>Completes when the shards have processed all previously posted work.</summary>
+    public Task DrainAsync() => RunOnAllShardsAsync(static _ => { });
 
-    /// <summary>Has the shards finish what was posted to them, and then do nothing more. After that their store can be closed.</summary>
-    public Task StopAsync() => VisitAsync(static shard => shard.Stop());
+    /// <summary>Drains the shards and then stops them. The store can be closed afterwards.</summary>
+    public Task StopAsync() => RunOnAllShardsAsync(static shard => shard.Stop());
 
-    private LoopRing? TryMakeRing()
+    private IoUringEventSource? TryCreateIoUring()
     {
         try
         {
-            return new LoopRing(new KernelRing());
+            return new IoUringEventSource(new IoUringDiskRing());
         }
         catch (IOException e)
         {
@@ -69,10 +69,10 @@ internal sealed class ShardSet
         }
     }
 
-    private Task VisitAsync(Action<Shard> visit) => Task.WhenAll(_shards.Select(shard =>
+    private Task RunOnAllShardsAsync(Action<Shard> visit) => Task.WhenAll(_shards.Select(shard =>
     {
         var visited = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        shard.Post(new QueryWork(s =>
+        shard.Post(new CallbackWorkItem(s =>
         {
             visit(s);
             visited.SetResult();

@@ -4,13 +4,13 @@ using Op = Cairn.Hosting.Wire.ListOpsReply.Types.Op;
 namespace Cairn.Osd.Shards;
 
 /// <summary>
-/// Remembers slow operations, so that an administrator can inspect them afterwards. It keeps the newest ones and the slowest since the
-/// start, so that a flood of mildly slow ones does not hide the worst. Any thread may call it.
+/// Records slow operations for later inspection. It keeps the most recent ones and the slowest since startup, so that a flood of mildly
+/// slow operations does not hide the worst. Thread-safe.
 /// </summary>
 internal sealed class SlowOpHistory
 {
-    public const int NewestMax = 100;
-    public const int SlowestMax = 20;
+    public const int MaxNewest = 100;
+    public const int MaxSlowest = 20;
 
     private readonly Lock _lock = new();
     private readonly Queue<Op> _newest = new();
@@ -19,8 +19,8 @@ internal sealed class SlowOpHistory
     /// <summary><c>osd_op_history_slow_op_threshold</c>.</summary>
     public long ThresholdUs { get; set; } = 1_000_000;
 
-    /// <summary>Records a request that has just been answered, if it was slow. A fast request costs only one comparison.</summary>
-    public void Note(ClientRequest request, OpStatus status, long nowUs, OsdClock clock)
+    /// <summary>Records a completed request if it was slow. A fast request costs only one comparison.</summary>
+    public void Record(ClientRequest request, OpStatus status, long nowUs, OsdClock clock)
     {
         if (nowUs - request.ArrivedUs < ThresholdUs)
         {
@@ -29,17 +29,17 @@ internal sealed class SlowOpHistory
 
         Op op = request.Describe(status.ToString(), nowUs / 1000);
         op.ArrivedUnixMs = clock.Now.UnixMs - (long)op.AgeMs;
-        op.QueuedMs = (ulong)Math.Max(0, request.TakenUs - request.ArrivedUs) / 1000;
+        op.QueuedMs = (ulong)Math.Max(0, request.StartedUs - request.ArrivedUs) / 1000;
         lock (_lock)
         {
             _newest.Enqueue(op);
-            if (_newest.Count > NewestMax)
+            if (_newest.Count > MaxNewest)
             {
                 Op older = _newest.Dequeue();
                 _slowest.Enqueue(older, older.AgeMs);
             }
 
-            if (_slowest.Count > SlowestMax)
+            if (_slowest.Count > MaxSlowest)
             {
                 _slowest.Dequeue();
             }

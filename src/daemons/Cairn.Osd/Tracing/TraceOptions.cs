@@ -2,17 +2,17 @@ using Cairn.Configuration;
 
 namespace Cairn.Osd.Tracing;
 
-/// <summary>Where an OSD sends its spans, and how many traces it begins by itself.</summary>
-/// <param name="Endpoint">Null: nowhere, and no span is made.</param>
-/// <param name="Ratio">The share of the operations without a client's trace that get one here.</param>
+/// <summary>Where an OSD exports its spans, and how many traces it starts itself.</summary>
+/// <param name="Endpoint">The collector's endpoint, or null to disable tracing.</param>
+/// <param name="Ratio">The fraction of operations without a client trace for which the OSD starts one.</param>
 internal sealed record TraceOptions(Uri? Endpoint, double Ratio)
 {
     public static TraceOptions From(CairnConfig config) => new(
-        config.GetText("osd_trace_endpoint") is { Length: > 0 } url ? TracesOf(new UriBuilder(new Uri(url))) : null,
+        config.GetText("osd_trace_endpoint") is { Length: > 0 } url ? GetTracesUri(new UriBuilder(new Uri(url))) : null,
         config.GetRatio("osd_trace_ratio"));
 
-    /// <summary>OTLP has a path for each kind of signal below the collector's URL.</summary>
-    private static Uri TracesOf(UriBuilder collector)
+    /// <summary>Returns the traces URL. OTLP uses a separate path under the collector's URL for each kind of signal.</summary>
+    private static Uri GetTracesUri(UriBuilder collector)
     {
         collector.Path = $"{collector.Path.TrimEnd('/')}/v1/traces";
         return collector.Uri;

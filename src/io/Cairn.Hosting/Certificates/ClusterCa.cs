@@ -7,11 +7,12 @@ using Cairn.Security;
 namespace Cairn.Hosting.Certificates;
 
 /// <summary>
-/// The cluster's certificate authority, with its key: needed only where identities are issued. Keys are ECDSA P-256, files PEM.
+/// The cluster's certificate authority, including its private key. It is needed only where certificates are issued. Keys are ECDSA P-256,
+/// and files are in PEM format.
 /// </summary>
 public sealed class ClusterCa : IDisposable
 {
-    /// <summary>This file holds the key of each CA that was created here.</summary>
+    /// <summary>The file that contains the key of each CA created on this host.</summary>
     private const string KeyFile = "ca.key";
     private const string AlternativeNamesOid = "2.5.29.17";
     private static readonly TimeSpan ClockSkew = TimeSpan.FromDays(1);
@@ -20,32 +21,32 @@ public sealed class ClusterCa : IDisposable
 
     private ClusterCa(X509Certificate2 certificate) => Certificate = certificate;
 
-    /// <summary>Its own certificate, with the private key.</summary>
+    /// <summary>The CA certificate, with its private key.</summary>
     public X509Certificate2 Certificate { get; }
 
-    /// <summary>Makes a new authority in <paramref name="tlsDirectory"/>: ca.crt and ca.key.</summary>
-    /// <exception cref="IOException">There is one already.</exception>
+    /// <summary>Creates a CA in <paramref name="tlsDirectory"/> by writing ca.crt and ca.key.</summary>
+    /// <exception cref="IOException">A CA already exists in the directory.</exception>
     public static ClusterCa Create(string tlsDirectory, Guid fsid, TimeProvider time)
     {
         Directory.CreateDirectory(tlsDirectory);
-        ClusterCa ca = Make(tlsDirectory, FileMode.CreateNew, $"cairn cluster {fsid}", time);
-        string pem = new Authorities(0, [ca.Certificate]).ToPem();
-        PemFiles.Write(Path.Combine(tlsDirectory, Authorities.FileName), FileMode.CreateNew, pem, isSecret: false);
+        ClusterCa ca = Generate(tlsDirectory, FileMode.CreateNew, $"cairn cluster {fsid}", time);
+        string pem = new TrustedCas(0, [ca.Certificate]).ToPem();
+        PemFile.Write(Path.Combine(tlsDirectory, TrustedCas.FileName), FileMode.CreateNew, pem, isSecret: false);
         return ca;
     }
 
-    /// <summary>Makes an authority that is to take over from the current one. Nobody trusts it yet.</summary>
-    /// <remarks>Its key is added to ca.key, so that the file keeps its owner and its mode.</remarks>
-    /// <param name="number">Distinguishes its name from those of the cluster's earlier CAs.</param>
-    public static ClusterCa CreateNext(string tlsDirectory, Guid fsid, uint number, TimeProvider time) =>
-        Make(tlsDirectory, FileMode.Append, $"cairn cluster {fsid} {number}", time);
+    /// <summary>Creates the CA that will replace the current one. It is not trusted yet.</summary>
+    /// <remarks>Its key is appended to ca.key, so that the file keeps its owner and mode.</remarks>
+    /// <param name="number">A number that distinguishes its name from those of the cluster's earlier CAs.</param>
+    public static ClusterCa CreateSuccessor(string tlsDirectory, Guid fsid, uint number, TimeProvider time) =>
+        Generate(tlsDirectory, FileMode.Append, $"cairn cluster {fsid} {number}", time);
 
-    /// <summary>Opens the CA that issues certificates, as ca.crt has it.</summary>
-    /// <exception cref="IdentityException">The folder has no ca.crt and ca.key that belong together.</exception>
-    public static ClusterCa Open(string tlsDirectory) => Open(tlsDirectory, Authorities.Read(tlsDirectory).Current);
+    /// <summary>Opens the issuing CA listed in ca.crt.</summary>
+    /// <exception cref="IdentityException">The directory does not contain a matching ca.crt and ca.key.</exception>
+    public static ClusterCa Open(string tlsDirectory) => Open(tlsDirectory, TrustedCas.Read(tlsDirectory).Current);
 
-    /// <summary>Opens the CA of this certificate.</summary>
-    /// <exception cref="IdentityException">The folder's ca.key can't be read, or does not have its key.</exception>
+    /// <summary>Opens the CA that has the given certificate.</summary>
+    /// <exception cref="IdentityException">ca.key cannot be read or does not contain the CA's key.</exception>
     public static ClusterCa Open(string tlsDirectory, X509Certificate2 authority)
     {
         try
@@ -63,60 +64,58 @@ public sealed class ClusterCa : IDisposable
                 }
             }
 
-            throw new CryptographicException($"{KeyFile} does not have the key of '{authority.Subject}'");
+            throw new CryptographicException($"{KeyFile} does not contain the private key for '{authority.Subject}'");
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or CryptographicException or ArgumentException)
         {
-            throw new IdentityException(ErrorCode.CertificateInvalid, $"can't open the cluster's CA in {tlsDirectory}: {e.Message}", e);
+            throw new IdentityException(ErrorCode.CertificateInvalid, $"cannot open the cluster CA in {tlsDirectory}: {e.Message}", e);
         }
     }
 
-    /// <summary>Makes a key of the kind that all entities have.</summary>
-    public static ECDsa NewKey() => ECDsa.Create(ECCurve.NamedCurves.nistP256);
+    /// <summary>Generates a key of the type that all entities use.</summary>
+    public static ECDsa GenerateKey() => ECDsa.Create(ECCurve.NamedCurves.nistP256);
 
     /// <summary>
-    /// Replaces ca.crt with one that lasts longer. Name and key stay the same, so the old and the new file accept the same certificates.
+    /// Replaces ca.crt with one that expires later. The name and key are unchanged, so the old and new files accept the same certificates.
     /// </summary>
     public void Renew(string tlsDirectory, TimeProvider time)
     {
         using ECDsa key = Certificate.GetECDsaPrivateKey()!;
-        using X509Certificate2 renewed = SelfSigned(Certificate.SubjectName, key, time);
-        Authorities known = Authorities.Read(tlsDirectory);
-        known = known with { All = [.. known.All.Select(c => PemFiles.HaveSameKey(c, renewed) ? renewed : c)] };
-        PemFiles.Replace(Path.Combine(tlsDirectory, Authorities.FileName), known.ToPem(), isSecret: false);
+        using X509Certificate2 renewed = CreateSelfSigned(Certificate.SubjectName, key, time);
+        TrustedCas known = TrustedCas.Read(tlsDirectory);
+        known = known with { All = [.. known.All.Select(c => PemFile.HaveSameKey(c, renewed) ? renewed : c)] };
+        PemFile.Replace(Path.Combine(tlsDirectory, TrustedCas.FileName), known.ToPem(), isSecret: false);
     }
 
-    /// <summary>Issues a certificate of generation 0, which counts unless the entity's keys were ever taken back.</summary>
+    /// <summary>Issues a certificate of generation 0, which is valid unless the entity's keys have ever been revoked.</summary>
     /// <inheritdoc cref="Issue(string, Credential, TimeProvider, IEnumerable{string})"/>
     public void Issue(string tlsDirectory, EntityName entity, TimeProvider time, params IEnumerable<string> hosts) =>
         Issue(tlsDirectory, new Credential(entity), time, hosts);
 
-    /// <summary>Issues NAME.crt and NAME.key into <paramref name="tlsDirectory"/>, replacing those of an earlier issue.</summary>
-    /// <param name="hosts">
-    /// Host names and addresses for programs that verify hosts and not entities, such as those that use volumes.
-    /// </param>
+    /// <summary>Writes a new NAME.crt and NAME.key to <paramref name="tlsDirectory"/>, replacing any existing ones.</summary>
+    /// <param name="hosts">Host names and addresses for applications that verify hosts rather than entities, such as NBD clients.</param>
     public void Issue(string tlsDirectory, Credential holder, TimeProvider time, params IEnumerable<string> hosts)
     {
-        using ECDsa key = NewKey();
+        using ECDsa key = GenerateKey();
         using X509Certificate2 certificate = Sign(holder, new PublicKey(key), hosts, time);
-        PemFiles.WriteIdentity(tlsDirectory, holder.Name, key, certificate);
+        PemFile.WriteIdentity(tlsDirectory, holder.Name, key, certificate);
     }
 
     /// <summary>
-    /// An identity that lives in memory only, and that no map has voided. Whoever has the CA's key acts by it, so that a thief who has
-    /// taken back the administrator's keys locks nobody out.
+    /// Creates an in-memory identity that no map can have revoked. It lets the holder of the CA key act even if an attacker has revoked the
+    /// administrator's keys.
     /// </summary>
-    public EntityIdentity Impersonate(EntityName entity, Authorities trusted, TimeProvider time)
+    public EntityIdentity CreateEphemeralIdentity(EntityName entity, TrustedCas trusted, TimeProvider time)
     {
-        using ECDsa key = NewKey();
+        using ECDsa key = GenerateKey();
         using X509Certificate2 certificate = Sign(new Credential(entity, uint.MaxValue), new PublicKey(key), [], time);
-        return EntityIdentity.ForOneCommand(entity, certificate.CopyWithPrivateKey(key), trusted, time);
+        return EntityIdentity.CreateEphemeral(entity, certificate.CopyWithPrivateKey(key), trusted, time);
     }
 
-    /// <summary>Makes a certificate for a key that somebody else has.</summary>
+    /// <summary>Issues a certificate for a public key whose private key is held elsewhere.</summary>
     public X509Certificate2 Sign(Credential holder, PublicKey key, IEnumerable<string> hosts, TimeProvider time)
     {
-        // gRPC in other languages checks a DNS name and lets one override it: the entity is that name.
+        // gRPC libraries for other languages verify a DNS name and allow it to be overridden. The entity name serves as that name.
         SubjectAlternativeNameBuilder names = new();
         names.AddDnsName(holder.Name.ToString());
         foreach (string host in hosts)
@@ -135,7 +134,7 @@ public sealed class ClusterCa : IDisposable
     }
 
     /// <summary>Issues a certificate with the same content as this one, valid from now on.</summary>
-    public X509Certificate2 SignAgain(X509Certificate2 old, TimeProvider time) =>
+    public X509Certificate2 Reissue(X509Certificate2 old, TimeProvider time) =>
         Sign(old.SubjectName, old.PublicKey, old.Extensions[AlternativeNamesOid], time);
 
     public void Dispose() => Certificate.Dispose();
@@ -157,7 +156,7 @@ public sealed class ClusterCa : IDisposable
         if (now >= Certificate.NotAfter)
         {
             throw new IdentityException(
-                ErrorCode.CertificateExpired, "the CA's certificate has ended: 'cairn auth renew-ca' makes it last longer");
+                ErrorCode.CertificateExpired, "the CA certificate has expired; run 'cairn auth renew-ca' to renew it");
         }
 
         DateTimeOffset end = now + EntityLifetime;
@@ -170,14 +169,14 @@ public sealed class ClusterCa : IDisposable
             RandomNumberGenerator.GetBytes(16));
     }
 
-    private static ClusterCa Make(string tlsDirectory, FileMode keyMode, string name, TimeProvider time)
+    private static ClusterCa Generate(string tlsDirectory, FileMode keyMode, string name, TimeProvider time)
     {
-        using ECDsa key = NewKey();
-        PemFiles.Write(Path.Combine(tlsDirectory, KeyFile), keyMode, key.ExportPkcs8PrivateKeyPem() + "\n", isSecret: true);
-        return new ClusterCa(SelfSigned(new X500DistinguishedName($"CN={name}"), key, time));
+        using ECDsa key = GenerateKey();
+        PemFile.Write(Path.Combine(tlsDirectory, KeyFile), keyMode, key.ExportPkcs8PrivateKeyPem() + "\n", isSecret: true);
+        return new ClusterCa(CreateSelfSigned(new X500DistinguishedName($"CN={name}"), key, time));
     }
 
-    private static X509Certificate2 SelfSigned(X500DistinguishedName name, ECDsa key, TimeProvider time)
+    private static X509Certificate2 CreateSelfSigned(X500DistinguishedName name, ECDsa key, TimeProvider time)
     {
         CertificateRequest request = new(name, key, HashAlgorithmName.SHA256);
         request.CertificateExtensions.Add(new X509BasicConstraintsExtension(true, true, 0, true));

@@ -17,51 +17,52 @@ public sealed class DataListener : IAsyncDisposable
     private const int Backlog = 1024;
 
     /// <summary>
-    /// While others wait for room, a client must send a piece of its payload within this time. A piece has up to 512 KiB.
+    /// While other clients are waiting for budget, a client must send a chunk of its payload (up to 512 KiB) within this time.
     /// </summary>
-    private static readonly TimeSpan StallCheck = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan StallCheckInterval = TimeSpan.FromSeconds(5);
 
     private readonly DataPlaneOptions _options;
     private readonly Func<DataConnection, IFrameHandler> _accept;
-    private readonly Func<EntityName, ReceiveBudget?> _budgetOf;
+    private readonly Func<EntityName, ReceiveBudget?> _getBudget;
     private readonly ILogger _logger;
     private readonly Socket _socket;
     private readonly Socket _local;
     private readonly CancellationTokenSource _stopping = new();
     private readonly Lock _lock = new();
     private readonly HashSet<DataConnection> _connections = [];
-    private readonly Places<DataConnection> _clients;
-    private readonly Handshakes _handshakes;
-    private readonly LogAllowance _lines = new();
+    private readonly ClientSlotPool<DataConnection> _clients;
+    private readonly HandshakeTracker _handshakeTracker;
+    private readonly LogRateLimiter _logLimiter = new();
     private readonly Task _accepting;
     private readonly ITimer _stallCheck;
     private int _open;
 
-    /// <param name="endPoint">Where to listen; port 0: any free one, see <see cref="Address"/>.</param>
-    /// <param name="accept">Returns the handler for a new connection. Its peer is authenticated by then.</param>
-    /// <param name="budgetOf">Returns the budget for a peer's requests. Null for OSDs, which limit themselves.</param>
-    /// <exception cref="IOException">The address can't be listened on.</exception>
+    /// <param name="endPoint">The address to listen on. Port 0 selects any free port; see <see cref="Address"/>.</param>
+    /// <param name="accept">Returns the handler for a new connection. The peer has already been authenticated.</param>
+    /// <param name="getBudget">Returns the budget for a peer's requests, or null for OSDs, which throttle themselves.</param>
+    /// <exception cref="IOException">The address cannot be bound.</exception>
     public DataListener(
         DataPlaneOptions options,
         IPEndPoint endPoint,
         Func<DataConnection, IFrameHandler> accept,
-        Func<EntityName, ReceiveBudget?> budgetOf,
+        Func<EntityName, ReceiveBudget?> getBudget,
         ILogger logger)
     {
         _options = options;
         _accept = accept;
-        _budgetOf = budgetOf;
+        _getBudget = getBudget;
         _logger = logger;
-        // A quarter of all places is reserved for OSDs.
-        _clients = new(options.ConnectionsMax - (options.ConnectionsMax / 4), "data connections", options.MayAsk, options.KeptOut);
+        // A quarter of the connection slots is reserved for OSDs.
+        _clients = new(
+            options.MaxConnections - (options.MaxConnections / 4), "data connections", options.HasCapabilities, options.RejectionLog);
         _socket = Bind(new Socket(endPoint.AddressFamily, SocketType.Stream, ProtocolType.Tcp), endPoint, listens: true);
         var address = (IPEndPoint)_socket.LocalEndPoint!;
         Address = HostPort.From(address);
         try
         {
-            // The name of the Unix socket is taken even where it is not used. Otherwise another process could take it, and clients would
-            // talk to that.
-            _local = Bind(LocalSocket.Create(), LocalSocket.Beside(address), listens: options.HasLocalSockets);
+            // Bind the Unix socket name even if it is unused. Otherwise another process could bind it, and clients would connect to that
+            // process.
+            _local = Bind(LocalSocket.Create(), LocalSocket.GetEndPoint(address), listens: options.HasLocalSockets);
         }
         catch
         {
@@ -69,17 +70,17 @@ public sealed class DataListener : IAsyncDisposable
             throw;
         }
 
-        _handshakes = new(options.Time);
+        _handshakeTracker = new(options.Time);
         _stallCheck = options.Time.CreateTimer(
-            static listener => ((DataListener)listener!).CloseStalled(), this, StallCheck, StallCheck);
+            static listener => ((DataListener)listener!).CloseStalledConnections(), this, StallCheckInterval, StallCheckInterval);
         Socket[] listening = options.HasLocalSockets ? [_socket, _local] : [_socket];
         _accepting = Task.WhenAll(listening.Select(socket => Task.Run(() => AcceptLoopAsync(socket))));
     }
 
-    /// <summary>The address that it listens on.</summary>
+    /// <summary>The bound address.</summary>
     public HostPort Address { get; }
 
-    /// <summary>All open connections, including those in their handshake.</summary>
+    /// <summary>The number of open connections, including those still in their handshake.</summary>
     public int ConnectionCount => Volatile.Read(ref _open);
 
     /// <summary>Stops listening and closes all connections.</summary>
@@ -105,9 +106,10 @@ public sealed class DataListener : IAsyncDisposable
     }
 
     /// <summary>
-    /// Closes the connections of clients that have stopped in the middle of a payload since the last call, if others wait for room.
+    /// Closes the connections of clients that have been stalled in the middle of a payload since the previous call, if other clients are
+    /// waiting for budget.
     /// </summary>
-    internal void CloseStalled()
+    internal void CloseStalledConnections()
     {
         lock (_lock)
         {
@@ -118,16 +120,16 @@ public sealed class DataListener : IAsyncDisposable
         }
     }
 
-    /// <summary>Closes the connections of peers that are not allowed any more.</summary>
-    public void CloseRefused()
+    /// <summary>Closes the connections of peers that are no longer authorized.</summary>
+    public void CloseUnauthorizedConnections()
     {
         lock (_lock)
         {
             foreach (DataConnection connection in _connections)
             {
-                if (_options.Objection(connection.Credential) is { } why)
+                if (_options.RefusalReason(connection.Credential) is { } reason)
                 {
-                    connection.Close(new IOException(why));
+                    connection.Close(new IOException(reason));
                 }
             }
         }
@@ -139,7 +141,7 @@ public sealed class DataListener : IAsyncDisposable
         {
             if (endPoint is IPEndPoint)
             {
-                // After a restart the same port must be free, though the kernel still remembers old connections.
+                // Allow the same port to be bound after a restart, while the kernel still tracks old connections.
                 socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.ReuseAddress, true);
             }
 
@@ -154,7 +156,7 @@ public sealed class DataListener : IAsyncDisposable
         catch (SocketException e)
         {
             socket.Dispose();
-            throw new IOException($"can't listen on {endPoint}: {e.Message}", e);
+            throw new IOException($"cannot listen on {endPoint}: {e.Message}", e);
         }
     }
 
@@ -165,10 +167,10 @@ public sealed class DataListener : IAsyncDisposable
             try
             {
                 Socket socket = await listening.AcceptAsync(_stopping.Token).ConfigureAwait(false);
-                if (Interlocked.Increment(ref _open) > _options.ConnectionsMax && !_handshakes.TryEndOldest())
+                if (Interlocked.Increment(ref _open) > _options.MaxConnections && !_handshakeTracker.TryCloseOldest())
                 {
-                    _options.KeptOut.Note($"all {_options.ConnectionsMax} places for data connections are taken");
-                    NoteTooMany(RemoteOf(socket));
+                    _options.RejectionLog.Record($"the limit of {_options.MaxConnections} data connections has been reached");
+                    LogTooManyConnections(GetRemoteAddress(socket));
                     Interlocked.Decrement(ref _open);
                     socket.Dispose();
                     continue;
@@ -182,16 +184,15 @@ public sealed class DataListener : IAsyncDisposable
             }
             catch (SocketException e)
             {
-                // The process is out of file descriptors, or the peer has given up. Others may still be served, but this must not become a
-                // busy loop.
+                // The process is out of file descriptors, or the peer aborted the connection. Keep accepting, but avoid a busy loop.
                 MessagingLog.AcceptFailed(_logger, Address, e);
                 await Task.Delay(TimeSpan.FromMilliseconds(50), _options.Time).ConfigureAwait(false);
             }
         }
     }
 
-    // A Unix socket that connects has no name. But it is certainly of this machine.
-    private HostPort RemoteOf(Socket socket) =>
+    // A connecting Unix socket has no address, but it is always on this host.
+    private HostPort GetRemoteAddress(Socket socket) =>
         socket.RemoteEndPoint is IPEndPoint remote ? HostPort.From(remote) : new HostPort(Address.Host, 0);
 
     private async Task ServeAsync(Socket socket)
@@ -199,7 +200,7 @@ public sealed class DataListener : IAsyncDisposable
         HostPort remote = default;
         try
         {
-            remote = RemoteOf(socket);
+            remote = GetRemoteAddress(socket);
             DataConnection connection = await AuthenticateAsync(socket, remote).ConfigureAwait(false);
             lock (_lock)
             {
@@ -207,18 +208,18 @@ public sealed class DataListener : IAsyncDisposable
             }
 
             connection.Start(_accept(connection));
-            MakeRoomFor(connection);
+            AcquireSlot(connection);
             if (_stopping.IsCancellationRequested)
             {
                 connection.Close();
             }
 
             await connection.Closed.ConfigureAwait(false);
-            _clients.Leave(connection.Credential, connection);
-            if (connection.Reason is FrameFormatException fault && _lines.TryTake(_options.Time))
+            _clients.Release(connection.Credential, connection);
+            if (connection.CloseReason is FrameFormatException fault && _logLimiter.TryAcquire(_options.Time))
             {
-                // People who write a client learn nowhere else what was wrong.
-                MessagingLog.HungUp(_logger, connection.Peer, remote, fault.Message);
+                // This is the only place where client developers can see what was wrong.
+                MessagingLog.ConnectionClosed(_logger, connection.Peer, remote, fault.Message);
             }
 
             lock (_lock)
@@ -229,7 +230,7 @@ public sealed class DataListener : IAsyncDisposable
         catch (Exception e)
             when (e is IOException or SocketException or OperationCanceledException or ObjectDisposedException or TimeoutException)
         {
-            if (!_stopping.IsCancellationRequested && _lines.TryTake(_options.Time))
+            if (!_stopping.IsCancellationRequested && _logLimiter.TryAcquire(_options.Time))
             {
                 MessagingLog.HandshakeFailed(_logger, remote, e.Message);
             }
@@ -242,57 +243,58 @@ public sealed class DataListener : IAsyncDisposable
         }
     }
 
-    /// <summary>Finds a place for a client's connection, if need be at the cost of a client that has more.</summary>
-    private void MakeRoomFor(DataConnection newcomer)
+    /// <summary>Acquires a slot for a client's connection, if necessary by evicting a connection of a client that has more.</summary>
+    private void AcquireSlot(DataConnection accepted)
     {
-        void HangUp(DataConnection loser)
+        void Evict(DataConnection victim)
         {
-            NoteTooMany(loser.Remote);
-            loser.Close(new IOException("there are too many connections"));
+            LogTooManyConnections(victim.Remote);
+            victim.Close(new IOException("too many connections"));
         }
 
-        if (!newcomer.Peer.IsOsd && !_clients.Take(newcomer.Credential, newcomer, HangUp))
+        if (!accepted.Peer.IsOsd && !_clients.TryAcquire(accepted.Credential, accepted, Evict))
         {
-            HangUp(newcomer);
+            Evict(accepted);
         }
     }
 
-    private void NoteTooMany(HostPort remote)
+    private void LogTooManyConnections(HostPort remote)
     {
-        if (_lines.TryTake(_options.Time))
+        if (_logLimiter.TryAcquire(_options.Time))
         {
-            MessagingLog.TooManyConnections(_logger, remote, _options.ConnectionsMax);
+            MessagingLog.TooManyConnections(_logger, remote, _options.MaxConnections);
         }
     }
 
     private async Task<DataConnection> AuthenticateAsync(Socket socket, HostPort remote)
     {
-        using TimeoutSource limit = new(_options.ConnectTimeout, _options.Time, _stopping.Token);
-        using IDisposable begun = _handshakes.Begin(() => limit.Restart(TimeSpan.Zero)); // By the timer: the caller holds a lock.
+        using TimeoutSource timeout = new(_options.ConnectTimeout, _options.Time, _stopping.Token);
+        // Cancel on the timer thread, because the caller holds a lock.
+        using IDisposable registration = _handshakeTracker.Begin(() => timeout.Restart(TimeSpan.Zero));
         if (socket.AddressFamily == AddressFamily.Unix)
         {
-            LocalSocket.SetUp(socket);
+            LocalSocket.Configure(socket);
         }
         else
         {
-            SocketSetup.Apply(socket, _options);
-            LocalTraffic.DoNotPace(socket);
+            SocketConfigurator.Apply(socket, _options);
+            LocalCongestionControl.DisablePacingIfLocal(socket);
         }
 
         IByteChannel channel =
-            _options.Mode == DataPlaneMode.Crc ? new LoopChannel(socket, EventLoop.Accepting) { StallTimeout = _options.UserTimeout }
+            _options.Mode == DataPlaneMode.Crc ? new LoopChannel(socket, EventLoop.AcceptLoop) { StallTimeout = _options.UserTimeout }
             : new SocketChannel(socket);
         Handshaker handshaker = new(socket, channel, remote, _options);
         try
         {
-            HandshakeResult handshake = await handshaker.AcceptAsync(limit.Token).ConfigureAwait(false);
-            handshake.Reader.Budget = _budgetOf(handshake.Peer.Name)?.ShareOf(handshake.Peer);
-            handshake.Reader.MayAsk = () => _options.MayAsk(handshake.Peer);
+            HandshakeResult handshake = await handshaker.AcceptAsync(timeout.Token).ConfigureAwait(false);
+            handshake.Reader.Budget = _getBudget(handshake.Peer.Name)?.GetClientBudget(handshake.Peer);
+            handshake.Reader.HasCapabilities = () => _options.HasCapabilities(handshake.Peer);
             return new DataConnection(handshake, _options, remote, isAccepted: true);
         }
         catch
         {
-            handshaker.Abandon();
+            handshaker.Abort();
             throw;
         }
     }

@@ -4,18 +4,19 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Hosting.Listening;
 
-/// <summary>Log lines of the transport: ids 2000 to 2099.</summary>
+/// <summary>Log messages for the transport (event IDs 2000 to 2099).</summary>
 internal static partial class MessagingLog
 {
-    [LoggerMessage(2001, LogLevel.Information, "refused a connection from {Remote}: {Reason}")]
+    [LoggerMessage(2001, LogLevel.Information, "rejected connection from {Remote}: {Reason}")]
     public static partial void HandshakeFailed(ILogger logger, HostPort remote, string reason);
 
-    [LoggerMessage(2002, LogLevel.Warning, "refused a connection from {Remote}: {Max} are open, the most allowed (ms_max_connections)")]
+    [LoggerMessage(
+        2002, LogLevel.Warning, "rejected connection from {Remote}: the limit of {Max} connections has been reached (ms_max_connections)")]
     public static partial void TooManyConnections(ILogger logger, HostPort remote, int max);
 
-    [LoggerMessage(2003, LogLevel.Warning, "can't accept a connection on {Address}")]
+    [LoggerMessage(2003, LogLevel.Warning, "cannot accept a connection on {Address}")]
     public static partial void AcceptFailed(ILogger logger, HostPort address, Exception error);
 
-    [LoggerMessage(2004, LogLevel.Information, "hung up on {Peer} at {Remote}: {Reason}")]
-    public static partial void HungUp(ILogger logger, EntityName peer, HostPort remote, string reason);
+    [LoggerMessage(2004, LogLevel.Information, "closed connection to {Peer} at {Remote}: {Reason}")]
+    public static partial void ConnectionClosed(ILogger logger, EntityName peer, HostPort remote, string reason);
 }

@@ -4,16 +4,18 @@ namespace Cairn.Hosting.Options;
 
 public static partial class KnownOptions
 {
-    private static IEnumerable<ConfigOption> Monitor() =>
-        [.. MonitorBasicsAndOsdFailures(), .. MonitorLimitsAndTimeouts(), .. BalancerAndPools()];
+    private static IEnumerable<ConfigOption> DefineMonitorOptions() =>
+        [.. DefineMonitorCoreOptions(), .. DefineMonitorLimitOptions(), .. DefineBalancerAndPoolOptions()];
 
-    private static IEnumerable<ConfigOption> MonitorBasicsAndOsdFailures() =>
+    private static IEnumerable<ConfigOption> DefineMonitorCoreOptions() =>
     [
-        new("mon_data", OptionKind.Text, "$cluster_dir/$name", "The monitor's folder: Raft log and snapshots."),
-        new("mon_addr", OptionKind.Address, null, "Where this monitor serves gRPC.") { PerDaemon = true },
-        new("mon_raft_addr", OptionKind.Address, null, "Where this monitor speaks Raft with the others.") { PerDaemon = true },
+        new("mon_data", OptionKind.Text, "$cluster_dir/$name", "Data directory of the monitor, which contains its Raft log and snapshots."),
+        new("mon_addr", OptionKind.Address, null, "Address on which the monitor serves gRPC requests.") { PerDaemon = true },
+        new("mon_raft_addr", OptionKind.Address, null,
+            "Address on which the monitor exchanges Raft messages with the other monitors.") { PerDaemon = true },
         new("mon_osd_down_out_interval", OptionKind.Duration, "300s",
-            "A down OSD is marked out after this time, and its data re-replicated. 0: never.")
+            "Time an OSD may stay down before it is marked out and its data is re-replicated to other OSDs. "
+            + "0 disables marking OSDs out automatically.")
         {
             Min = 0, Max = 7 * 86400,
         },
@@ -21,141 +23,160 @@ public static partial class KnownOptions
             "mon_osd_min_down_reporters",
             OptionKind.Number,
             "2",
-            "Reporters, each in another failure domain, that it takes to mark an OSD down: one OSD with a bad link must not be believed.")
+            "Minimum number of OSDs in different failure domains that must report an OSD as failed before it is marked down. "
+            + "This prevents a single OSD with a faulty network link from causing its peers to be marked down.")
         {
             Min = 1, Max = 64,
         },
         new("mon_osd_down_out_subtree_limit", OptionKind.Text, "rack",
-            "A whole subtree of this CRUSH type (or larger) that is down is not marked out: it is likely the network."),
+            "Smallest CRUSH bucket type that is not marked out automatically. If an entire bucket of this type or larger is down, "
+            + "a network failure is assumed and its OSDs are not marked out."),
         new("mon_osd_min_in_ratio", OptionKind.Ratio, "0.75",
-            "No OSD is marked out automatically if fewer than this share would stay in.")
+            "Minimum fraction of OSDs that must remain marked in. An OSD is not marked out automatically if the fraction would fall below "
+            + "this value.")
         {
             Min = 0, Max = 1,
         },
         new("mon_osd_min_up_ratio", OptionKind.Ratio, "0.3",
-            "No OSD is marked down on reports while fewer than this share are up: then the reporters are likelier wrong.")
+            "Minimum fraction of OSDs that must be up for failure reports to mark an OSD down. Below this ratio, "
+            + "the reporters are more likely to be at fault.")
         {
             Min = 0, Max = 1,
         },
-        new("mon_osd_reporter_subtree_level", OptionKind.Text, "host", "Reporters within one bucket of this CRUSH type count as one."),
+        new("mon_osd_reporter_subtree_level", OptionKind.Text, "host",
+            "CRUSH bucket type by which failure reporters are grouped. All reporters in the same bucket count as one toward "
+            + "mon_osd_min_down_reporters."),
         new("mon_osd_report_timeout", OptionKind.Duration, "900s",
-            "An OSD whose statistics stay away for this long is marked down, whatever its peers say.")
+            "Time after which an OSD that has sent no statistics is marked down, regardless of what its peers report.")
         {
             Min = 1, Max = 86400,
         },
         new("mon_osd_max_markdown_count", OptionKind.Number, "5",
-            "How often in mon_osd_max_markdown_period an OSD may stop answering before its next boot is held back.")
+            "Number of times an OSD may be marked down as unresponsive within mon_osd_max_markdown_period before it is considered to be "
+            + "flapping and its next boot is delayed.")
         {
             Min = 1, Max = 1000,
         },
-        new("mon_osd_max_markdown_period", OptionKind.Duration, "600s", "See mon_osd_max_markdown_count.") { Min = 1, Max = 86400 },
+        new("mon_osd_max_markdown_period", OptionKind.Duration, "600s",
+            "Time window in which an OSD's mark-down events count toward mon_osd_max_markdown_count.") { Min = 1, Max = 86400 },
         new("mon_osd_markdown_hold", OptionKind.Duration, "10s",
-            "First delay of the boot of a flapping OSD; doubled each time, up to 32-fold.")
+            "Initial delay before a flapping OSD is allowed to boot. The delay doubles each time the OSD is marked down again, "
+            + "up to 32 times this value.")
         {
             Min = 0.1, Max = 3600,
         },
     ];
 
-    private static IEnumerable<ConfigOption> MonitorLimitsAndTimeouts() =>
+    private static IEnumerable<ConfigOption> DefineMonitorLimitOptions() =>
     [
         new("mon_max_pg_per_osd", OptionKind.Number, "250",
-            "PG copies an OSD may have on average before new pools are refused. 0: no limit.")
+            "Maximum average number of PG replicas per OSD. Creating a pool fails if it would exceed this limit. 0 disables the limit.")
         {
             Min = 0, Max = 65536,
         },
         new("mon_cluster_log_size", OptionKind.Bytes, "4MiB",
-            "How much of the cluster's log (cairn log) is kept: some 20,000 records. What there is most of gives way first.")
+            "Maximum size of the cluster log ('cairn log'). The default holds about 20,000 entries. When the log is full, "
+            + "entries of the most frequent type are trimmed first.")
         {
             Min = 1 << 20, Max = 64 << 20,
         },
         new("mon_cluster_log_age", OptionKind.Duration, "90d",
-            "How long a record of the cluster's log is kept. Health checks that still stand are never forgotten.")
+            "Retention period of cluster log entries. Entries for health checks that are still active are never trimmed.")
         {
             Min = 3600, Max = 3650L * 86400,
         },
         new("mon_clock_drift_allowed", OptionKind.Duration, "50ms",
-            "How far the wall clocks of hosts may differ from the leading monitor's before health warns (MON_CLOCK_SKEW).")
+            "Maximum difference between a host's clock and the monitor leader's clock before the MON_CLOCK_SKEW health warning is raised.")
         {
             Min = 0.001, Max = 3600,
         },
         new("mon_pg_stale_after", OptionKind.Duration, "20s",
-            "A primary silent for this long no longer vouches for its PGs: they are shown as stale.")
+            "Time without a report from a PG's primary OSD after which the PG is shown as stale.")
         {
             Min = 1, Max = 3600,
         },
         new("mon_client_timeout", OptionKind.Duration, "10s",
-            "A request that finds no quorum for this long fails.")
+            "Time a monitor waits for a quorum before failing a request.")
         {
             Min = 0.5, Max = 300,
         },
         new("mon_data_avail_min", OptionKind.Bytes, "64MiB",
-            "A monitor whose disk has less room than this stops: a log that finds none breaks off in the middle of an entry.")
+            "Minimum free space on a monitor's disk. Below this, the monitor shuts down so that a full disk cannot leave a partially "
+            + "written log entry.")
         {
             Min = 0, Max = 1L << 50,
         },
         new("mon_disk_timeout", OptionKind.Duration, "30s",
-            "A monitor whose disk does not answer for this long ends, so that another one can lead.")
+            "Time a monitor waits for an unresponsive disk before it exits, so that another monitor can become the leader.")
         {
             Min = 0.5, Max = 3600,
         },
         new("mon_election_timeout", OptionKind.Duration, "300ms",
-            "Silence of the leader after which others stand for election, at the earliest; up to twice that.")
+            "Minimum time without contact from the leader before a monitor calls an election. "
+            + "The actual timeout is between this value and twice this value.")
         {
             Min = 0.05, Max = 30,
         },
         new("mon_warn_older_version_delay", OptionKind.Duration, "1w",
-            "Daemons of different versions are a warning once they have run side by side for so long.")
+            "Time that daemons may run different versions before a health warning is raised.")
         {
             Min = 0, Max = 365 * 86400,
         },
         new("mon_debug_rules_max", OptionKind.Number, "0",
-            "For tests of upgrades: the monitor is as one whose program understands the log's rules up to this version only. "
-            + "0: it is what it is.")
+            "For upgrade testing only. Makes the monitor behave like an older release that supports feature levels only up to this value. "
+            + "0 uses the actual feature level.")
         {
             Min = 0, Max = 1000,
         },
     ];
 
-    private static IEnumerable<ConfigOption> BalancerAndPools() =>
+    private static IEnumerable<ConfigOption> DefineBalancerAndPoolOptions() =>
     [
         new("balancer_mode", OptionKind.Choice, "upmap",
-            "Whether the leading monitor evens out how many PGs OSDs have: upmap, or off.")
+            "Mode of the balancer, which runs on the monitor leader. 'upmap' moves PGs to distribute them evenly across OSDs; "
+            + "'off' disables the balancer.")
         {
             Choices = ["off", "upmap"],
         },
-        new("balancer_interval", OptionKind.Duration, "60s", "How often the balancer looks.") { Min = 0.1, Max = 86400 },
+        new("balancer_interval", OptionKind.Duration, "60s", "Interval between balancer runs.") { Min = 0.1, Max = 86400 },
         new("target_max_misplaced_ratio", OptionKind.Ratio, "0.05",
-            "The balancer sets no more than this share of the data moving at once, and the autoscaler no more of a pool's.")
+            "Maximum fraction of data that may be misplaced at one time by the balancer (across the cluster) or by the PG autoscaler "
+            + "(per pool).")
         {
             Min = 0, Max = 1,
         },
         new("upmap_max_deviation", OptionKind.Ratio, "1",
-            "How far an OSD may be from its fair share of a pool's PGs before the balancer moves some.")
+            "Number of PGs by which an OSD may deviate from its target PG count for a pool before the balancer moves PGs.")
         {
             Min = 1, Max = 1000,
         },
-        new("osd_pool_default_size", OptionKind.Number, "3", "Copies of each object in a new pool.") { Min = 1, Max = 16 },
+        new("osd_pool_default_size", OptionKind.Number, "3", "Default number of replicas of each object in a new pool.") { Min = 1,
+            Max = 16 },
         new("osd_pool_default_min_size", OptionKind.Number, "0",
-            "Fewer acting copies, and the PG takes no I/O. 0: size - size / 2.")
+            "Default minimum number of replicas that a PG in a new pool needs in order to serve I/O. If 0, "
+            + "the minimum is half the pool's size, rounded up.")
         {
             Min = 0, Max = 16,
         },
-        new("osd_pool_default_pg_num", OptionKind.Number, "32", "Placement groups of a new pool.") { Min = 1, Max = 65536 },
+        new("osd_pool_default_pg_num", OptionKind.Number, "32", "Default number of placement groups (PGs) in a new pool.") { Min = 1,
+            Max = 65536 },
         new("osd_pool_default_pg_autoscale_mode", OptionKind.Choice, "on",
-            "Whether a pool that is made without --pg-num gets more PGs as it grows.")
+            "Default PG autoscale mode of pools created without --pg-num. If 'on', the number of PGs increases as the pool grows.")
         {
             Choices = ["off", "on"],
         },
         new("mon_target_pg_per_osd", OptionKind.Number, "100",
-            "PG copies on an OSD that the autoscaler shares out among the pools, by their data.")
+            "Target number of PG replicas per OSD. The autoscaler divides this budget among the pools according to the amount of data "
+            + "they store.")
         {
             Min = 1, Max = 65536,
         },
-        new("mon_pg_autoscale_min_pg_size", OptionKind.Bytes, "1GiB", "The autoscaler makes no PGs that hold less data than this.")
+        new("mon_pg_autoscale_min_pg_size", OptionKind.Bytes, "1GiB",
+            "Minimum amount of data per PG. The autoscaler does not split PGs if the resulting PGs would be smaller than this.")
         {
             Min = 1024, Max = 1L << 50,
         },
-        new("mon_pg_autoscale_interval", OptionKind.Duration, "60s", "Least time between two steps of the autoscaler.")
+        new("mon_pg_autoscale_interval", OptionKind.Duration, "60s", "Minimum interval between two adjustments by the PG autoscaler.")
         {
             Min = 0.1, Max = 86400,
         },

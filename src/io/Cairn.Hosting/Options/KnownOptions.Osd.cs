@@ -4,61 +4,71 @@ namespace Cairn.Hosting.Options;
 
 public static partial class KnownOptions
 {
-    private static IEnumerable<ConfigOption> Osd() =>
-        [.. OsdStoreAndNetwork(), .. OsdRecoveryAndScrub(), .. OsdOperations(), .. OsdScheduler()];
+    private static IEnumerable<ConfigOption> DefineOsdOptions() =>
+        [.. DefineOsdStoreAndNetworkOptions(), .. DefineOsdRecoveryAndScrubOptions(), .. DefineOsdRequestOptions(),
+            .. DefineOsdSchedulerOptions()];
 
-    private static IEnumerable<ConfigOption> OsdStoreAndNetwork() =>
+    private static IEnumerable<ConfigOption> DefineOsdStoreAndNetworkOptions() =>
     [
-        new("osd_data", OptionKind.Text, "$cluster_dir/$name", "The OSD's folder: its store."),
-        new("osd_store_size", OptionKind.Bytes, "10GiB", "Bytes the store may use.") { Min = 64L << 20, Max = 1L << 50 },
+        new("osd_data", OptionKind.Text, "$cluster_dir/$name", "Data directory of the OSD, which contains its object store."),
+        new("osd_store_size", OptionKind.Bytes, "10GiB", "Maximum size of the OSD's object store.") { Min = 64L << 20, Max = 1L << 50 },
         new("osd_memory_target", OptionKind.Bytes, "512MiB",
-            "Memory the OSD stays within: index and buffers take fixed parts of seven tenths, the data cache what all else leaves of "
-            + "them. Below 256MiB there is hardly room for a cache.")
+            "Target memory usage of the OSD. 70% of it is budgeted for the index, buffers and data cache: the index and buffers have "
+            + "fixed shares, and the cache uses the remainder. Below 256MiB, almost no memory is left for the cache.")
         {
             Min = 128L << 20, Max = 1L << 40,
         },
         new("osd_store_block", OptionKind.Text, "",
-            "Block device that mkfs makes the store on, the whole of it; empty: a sparse file in osd_data, up to osd_store_size."),
+            "Block device on which mkfs creates the object store. The entire device is used. If empty, "
+            + "the store is a sparse file of up to osd_store_size in osd_data."),
         new("osd_store_db", OptionKind.Text, "",
-            "Fast block device that mkfs puts the store's log and index on, the whole of it; empty: they are with the data."),
+            "Fast block device on which mkfs places the store's write-ahead log and index. The entire device is used. If empty, "
+            + "they are stored with the data."),
         new("osd_store_separate_files", OptionKind.Flag, "false",
-            "Without a block device, mkfs makes WAL, segments and index files of their own: large writes then take two syncs instead of "
-            + "one."),
-        new("osd_addr", OptionKind.Address, "127.0.0.1:0", "Where the OSD serves the data plane; port 0 is any free one."),
-        new("osd_admin_addr", OptionKind.Address, "127.0.0.1:0", "Where the OSD serves gRPC; port 0 is any free one."),
+            "Create separate files for the write-ahead log, data segments and index when mkfs is run without a block device. "
+            + "Large writes then require two disk syncs instead of one."),
+        new("osd_addr", OptionKind.Address, "127.0.0.1:0",
+            "Address on which the OSD accepts data-plane connections. Port 0 selects any free port."),
+        new("osd_admin_addr", OptionKind.Address, "127.0.0.1:0",
+            "Address on which the OSD serves gRPC requests. Port 0 selects any free port."),
         new("cluster_network", OptionKind.NetworkList, "",
-            "Networks, such as 10.1.0.0/16, over which OSDs replicate and recover. Each OSD listens at its host's address there as well, "
-            + "on the port of osd_addr. Empty: they use the network of the clients."),
+            "Networks used for replication and recovery between OSDs, such as 10.1.0.0/16. Each OSD also listens on its host's address in "
+            + "these networks, on the port of osd_addr. If empty, OSDs use the public network."),
         new("crush_location", OptionKind.Location, "root=default host=$host",
-            "Where in the CRUSH tree the OSD puts itself at each start: pairs TYPE=NAME. Empty: it stays where it was put."),
-        new("osd_heartbeat_interval", OptionKind.Duration, "1s", "Time between heartbeats to a peer.") { Min = 0.05, Max = 60 },
+            "CRUSH location of the OSD, as TYPE=NAME pairs. The location is applied each time the OSD starts. If empty, "
+            + "the OSD's location in the CRUSH map is left unchanged."),
+        new("osd_heartbeat_interval", OptionKind.Duration, "1s",
+            "Interval between heartbeats that an OSD sends to each peer.") { Min = 0.05, Max = 60 },
         new("osd_heartbeat_grace", OptionKind.Duration, "5s",
-            "A peer silent for this long is reported to the monitors; at least three heartbeat intervals.")
+            "Time without a heartbeat reply after which an OSD reports its peer to the monitors as failed. "
+            + "The effective value is at least three times osd_heartbeat_interval.")
         {
             Min = 0.2, Max = 3600,
         },
         new("osd_mon_report_interval", OptionKind.Duration, "5s",
-            "Longest time between two reports of statistics to the monitors. "
-            + "Who sends none for 20s, and gives no answer to another OSD, or has none left that would miss it, is taken for dead.")
+            "Maximum interval between an OSD's statistics reports to the monitors. An OSD that sends no report for 20s is marked down if "
+            + "it also fails to respond to a peer's heartbeats, or if no peer is available to confirm the failure.")
         {
             Min = 0.1, Max = 10,
         },
-        new("osd_max_object_size", OptionKind.Bytes, "128MiB", "Largest object.") { Min = 4096, Max = 1L << 32 },
-        new("osd_max_object_name_len", OptionKind.Number, "2048", "Longest name that a new object may have, UTF-8 bytes.")
+        new("osd_max_object_size", OptionKind.Bytes, "128MiB", "Maximum size of an object.") { Min = 4096, Max = 1L << 32 },
+        new("osd_max_object_name_len", OptionKind.Number, "2048", "Maximum length of the name of a new object, in UTF-8 bytes.")
         {
             Min = 64, Max = 2048,
         },
-        new("osd_max_write_size", OptionKind.Bytes, "90MiB", "Most data of one operation.") { Min = 4096, Max = 90L << 20 },
+        new("osd_max_write_size", OptionKind.Bytes, "90MiB",
+            "Maximum amount of data that a client may write in a single operation.") { Min = 4096,
+            Max = 90L << 20 },
     ];
 
-    private static IEnumerable<ConfigOption> OsdRecoveryAndScrub() =>
+    private static IEnumerable<ConfigOption> DefineOsdRecoveryAndScrubOptions() =>
     [
         new(
             "osd_recovery_max_active",
             OptionKind.Number,
             "3",
-            "Objects that an OSD recovers at a time, or backfills to each copy, as the primary of their PGs. "
-            + "Those that clients wait for come on top.")
+            "Maximum number of objects that a primary OSD recovers concurrently, or backfills concurrently to each replica. "
+            + "Objects that clients are waiting for do not count toward this limit.")
         {
             Min = 1, Max = 1024,
         },
@@ -66,141 +76,161 @@ public static partial class KnownOptions
             "osd_max_backfills",
             OptionKind.Number,
             "1",
-            "PGs that recover or backfill to or from an OSD at a time; osd_recovery_max_active is shared out among them.")
+            "Maximum number of PGs that recover or backfill to or from one OSD concurrently. "
+            + "The osd_recovery_max_active limit is divided among them.")
         {
             Min = 1, Max = 64,
         },
         new("osd_io_uring", OptionKind.Flag, "true",
-            "Small reads and commits go through io_uring where the kernel offers it; false: through threads. 'cairn osd perf' tells."),
+            "Use io_uring for small reads and commits if the kernel supports it. If false, I/O threads are used. "
+            + "'cairn osd perf' shows which is in use."),
         new("osd_scrub_min_interval", OptionKind.Duration, "1d",
-            "Time between two scrubs of a PG whose pool has no scrub_min_interval. Each PG adds up to half of it, to spread them.")
+            "Interval between scrubs of a PG, unless its pool sets scrub_min_interval. "
+            + "The interval is extended by up to 50% per PG to spread scrubs over time.")
         {
             Min = 1, Max = 365 * 86400,
         },
         new("osd_deep_scrub_interval", OptionKind.Duration, "7d",
-            "The same for deep scrubs, which read all data, where the pool has no deep_scrub_interval.")
+            "Interval between deep scrubs of a PG, unless its pool sets deep_scrub_interval. A deep scrub reads all data. "
+            + "The interval is extended by up to 50% per PG to spread scrubs over time.")
         {
             Min = 1, Max = 365 * 86400,
         },
         new("osd_scrub_begin_hour", OptionKind.Number, "0",
-            "Scrubs begin by themselves only from this hour of UTC on, and before osd_scrub_end_hour. If the two are equal: at any hour.")
+            "Hour of the day (UTC) at which the window for scheduled scrubs begins. If equal to osd_scrub_end_hour, "
+            + "scrubs may start at any hour.")
         {
             Min = 0, Max = 23,
         },
-        new("osd_scrub_end_hour", OptionKind.Number, "0", "See osd_scrub_begin_hour. A scrub that runs then is finished.")
+        new("osd_scrub_end_hour", OptionKind.Number, "0",
+            "Hour of the day (UTC) at which the window for scheduled scrubs ends (exclusive). Scrubs in progress run to completion. "
+            + "See osd_scrub_begin_hour.")
         {
             Min = 0, Max = 23,
         },
         new("osd_scrub_begin_week_day", OptionKind.Number, "0",
-            "Scrubs begin by themselves only from this day on (0 is Sunday), and before osd_scrub_end_week_day. If equal: on any day.")
+            "Day of the week (0 is Sunday) on which the window for scheduled scrubs begins. If equal to osd_scrub_end_week_day, "
+            + "scrubs may start on any day.")
         {
             Min = 0, Max = 6,
         },
-        new("osd_scrub_end_week_day", OptionKind.Number, "0", "See osd_scrub_begin_week_day.") { Min = 0, Max = 6 },
+        new("osd_scrub_end_week_day", OptionKind.Number, "0",
+            "Day of the week (0 is Sunday) on which the window for scheduled scrubs ends (exclusive). See osd_scrub_begin_week_day.")
+                { Min = 0, Max = 6 },
         new("osd_recovery_latency_target", OptionKind.Duration, "0s",
-            "Recovery goes as fast as it can while 99 of 100 client operations up to 64KiB take no longer than this at the OSD. "
-            + "0: it keeps writes about as quick as they are without it.")
+            "Target for the 99th percentile latency, measured at the OSD, of client operations of up to 64KiB during recovery. Recovery "
+            + "runs as fast as this target allows. If 0, recovery is throttled to keep client write latency close to its normal level.")
         {
             Min = 0, Max = 60,
         },
     ];
 
-    private static IEnumerable<ConfigOption> OsdOperations() =>
+    private static IEnumerable<ConfigOption> DefineOsdRequestOptions() =>
     [
         new("osd_op_num_shards", OptionKind.Number, "0",
-            "Loops that an OSD's PGs and connections are spread over, each a thread; 0: half the processors, at most 8.")
+            "Number of shards across which an OSD distributes its PGs and connections. Each shard is an event loop with its own thread. "
+            + "0 uses half the number of CPUs, up to 8.")
         {
             Min = 0, Max = 64,
         },
         new("osd_client_message_size_cap", OptionKind.Bytes, "128MiB",
-            "Payload bytes of client requests in an OSD's memory; above it, or a quarter of osd_memory_target, no more are read.")
+            "Maximum amount of client request data that an OSD holds in memory. At this limit, "
+            + "or at a quarter of osd_memory_target if that is lower, the OSD stops reading requests.")
         {
             Min = 1 << 20, Max = 1L << 36,
         },
         new("osd_client_message_cap", OptionKind.Number, "4096",
-            "Client requests in an OSD's memory; above it no more are read.")
+            "Maximum number of client requests that an OSD holds in memory. At this limit, the OSD stops reading requests.")
         {
             Min = 1, Max = 1_000_000,
         },
         new("osd_op_complaint_time", OptionKind.Duration, "30s",
-            "A client operation unanswered for this long is slow: SLOW_OPS in the cluster's health.")
+            "Time after which an unfinished client operation is considered slow and raises the SLOW_OPS health warning.")
         {
             Min = 0.01, Max = 86400,
         },
         new("osd_op_history_slow_op_threshold", OptionKind.Duration, "1s",
-            "A client operation that takes this long is remembered for 'cairn osd ops --past'.")
+            "Minimum duration for a client operation to be recorded in the history shown by 'cairn osd ops --past'.")
         {
             Min = 0.001, Max = 86400,
         },
         new("osd_trace_endpoint", OptionKind.Url, "",
-            "The OpenTelemetry collector that gets the OSD's spans, by OTLP over HTTP, such as http://10.0.0.9:4318. Empty: no traces."),
+            "URL of the OpenTelemetry collector to which the OSD exports spans using OTLP over HTTP, such as http://10.0.0.9:4318. "
+            + "If empty, tracing is disabled."),
         new("osd_trace_ratio", OptionKind.Ratio, "0",
-            "Share of the operations that the OSD traces although their client does not. Those that it does are always traced.")
+            "Fraction of client operations that the OSD samples for tracing. Operations that already carry a trace context from the client "
+            + "are always traced.")
         {
             Min = 0, Max = 1,
         },
         new("osd_disk_timeout", OptionKind.Duration, "30s",
-            "An OSD whose disk takes nothing for this long ends, so that others take over its PGs.")
+            "Time an OSD waits for an unresponsive disk before it exits, so that other OSDs can take over its PGs.")
         {
             Min = 1, Max = 3600,
         },
         new("osd_op_queue_depth", OptionKind.Number, "128",
-            "Store operations of one shard under way, above which clients, recovery and scrub wait for their turn.")
+            "Maximum number of store operations in flight per shard. Above this limit, client, "
+            + "recovery and scrub work is queued in the scheduler.")
         {
             Min = 1, Max = 65536,
         },
     ];
 
-    private static IEnumerable<ConfigOption> OsdScheduler() =>
+    private static IEnumerable<ConfigOption> DefineOsdSchedulerOptions() =>
     [
         new("osd_mclock_max_capacity_iops", OptionKind.Number, "20000",
-            "Small operations a second that the OSD is taken to manage: what the shares below are shares of.")
+            "Assumed IOPS capacity of the OSD for small operations. The mClock reservations and limits are fractions of this value.")
         {
             Min = 10, Max = 10_000_000,
         },
         new("osd_mclock_max_sequential_bandwidth", OptionKind.Bytes, "1200MiB",
-            "Bytes a second that the disk is taken to manage: what large operations cost.")
+            "Assumed sequential bandwidth of the disk in bytes per second. The scheduler uses it to calculate the cost of large "
+            + "operations.")
         {
             Min = 1 << 20, Max = 1L << 40,
         },
         new("osd_mclock_scheduler_client_res", OptionKind.Ratio, "0.5",
-            "Share of the capacity that clients get in any case.")
+            "Fraction of the OSD's IOPS capacity (osd_mclock_max_capacity_iops) reserved for client I/O.")
         {
             Min = 0, Max = 1,
         },
         new("osd_mclock_scheduler_client_wgt", OptionKind.Number, "2",
-            "Weight of clients in what the reservations leave.")
+            "Relative weight of client I/O when the mClock scheduler distributes the IOPS that remain after reservations.")
         {
             Min = 1, Max = 1000,
         },
-        new("osd_mclock_scheduler_client_lim", OptionKind.Ratio, "0", "Most that clients get. 0: no limit.") { Min = 0, Max = 1 },
+        new("osd_mclock_scheduler_client_lim", OptionKind.Ratio, "0",
+            "Maximum fraction of the OSD's IOPS capacity (osd_mclock_max_capacity_iops) that client I/O may use. 0 disables the limit.")
+                { Min = 0, Max = 1 },
         new("osd_mclock_scheduler_background_recovery_res", OptionKind.Ratio, "0.02",
-            "Share of the capacity that recovery gets in any case.")
+            "Fraction of the OSD's IOPS capacity (osd_mclock_max_capacity_iops) reserved for recovery.")
         {
             Min = 0, Max = 1,
         },
         new("osd_mclock_scheduler_background_recovery_wgt", OptionKind.Number, "1",
-            "Weight of recovery in what the reservations leave.")
+            "Relative weight of recovery when the mClock scheduler distributes the IOPS that remain after reservations.")
         {
             Min = 1, Max = 1000,
         },
         new("osd_mclock_scheduler_background_recovery_lim", OptionKind.Ratio, "0.25",
-            "Most that recovery gets while clients are busy, and less while many of their writes take long. 0: no limit.")
+            "Maximum fraction of the OSD's IOPS capacity (osd_mclock_max_capacity_iops) that recovery may use while clients are active. "
+            + "Recovery is throttled further if client write latency rises. 0 disables the limit.")
         {
             Min = 0, Max = 1,
         },
         new("osd_mclock_scheduler_background_best_effort_res", OptionKind.Ratio, "0",
-            "Share of the capacity that scrub gets in any case.")
+            "Fraction of the OSD's IOPS capacity (osd_mclock_max_capacity_iops) reserved for scrubbing.")
         {
             Min = 0, Max = 1,
         },
         new("osd_mclock_scheduler_background_best_effort_wgt", OptionKind.Number, "1",
-            "Weight of scrub in what the reservations leave.")
+            "Relative weight of scrubbing when the mClock scheduler distributes the IOPS that remain after reservations.")
         {
             Min = 1, Max = 1000,
         },
         new("osd_mclock_scheduler_background_best_effort_lim", OptionKind.Ratio, "0.15",
-            "Most that scrub gets while clients are busy. 0: no limit.")
+            "Maximum fraction of the OSD's IOPS capacity (osd_mclock_max_capacity_iops) that scrubbing may use while clients are active. "
+            + "0 disables the limit.")
         {
             Min = 0, Max = 1,
         },

@@ -4,12 +4,13 @@ using Cairn.Configuration;
 namespace Cairn.Hosting.Options;
 
 /// <summary>
-/// Every option there is. Add yours to the file of its daemon: nothing else is needed to make it known, checked and documented.
+/// The definitions of all options. To add an option, define it in the file for its daemon; it is then recognized, validated and documented
+/// automatically.
 /// </summary>
 public static partial class KnownOptions
 {
-    /// <summary>The options that need a restart, such as a daemon's addresses and disks. All others take effect while it runs.</summary>
-    private static readonly FrozenSet<string> TakeRestart =
+    /// <summary>The options that require a restart, such as a daemon's addresses and disks. All others can be changed at runtime.</summary>
+    private static readonly FrozenSet<string> RestartOptions =
     [
         "fsid", "mon_host", "tls_dir", "ms_mode", "ms_local_sockets", "ms_connect_timeout", "ms_tcp_user_timeout", "ms_tcp_keepalive_idle",
         "ms_max_connections", "ms_max_control_connections", "ms_send_queue_bytes",
@@ -20,15 +21,19 @@ public static partial class KnownOptions
         "osd_store_db", "osd_io_uring",
     ];
 
-    /// <summary>Which cluster a daemon belongs to, how it is reached, and where its keys and its data are.</summary>
-    private static readonly FrozenSet<string> Local =
+    /// <summary>
+    /// The options that cannot be set centrally. They determine a daemon's cluster, how it is reached, and where its keys and data are
+    /// stored.
+    /// </summary>
+    private static readonly FrozenSet<string> LocalOptions =
     [
         "fsid", "tls_dir", "ms_mode", "osd_data", "osd_store_block", "osd_store_db", "osd_store_separate_files",
         "osd_addr", "osd_admin_addr", "ms_max_connections", "ms_max_control_connections", "ms_connect_timeout",
     ];
 
-    public static OptionCatalog Catalog { get; } = new(OptionCatalog.Common().Concat(Monitor()).Concat(Osd()).Concat(OptionCatalog.Client())
-        .Select(static o => o with { TakesRestart = TakeRestart.Contains(o.Name), IsLocal = Local.Contains(o.Name) }));
+    public static OptionCatalog Catalog { get; } = new(OptionCatalog.DefineCommonOptions().Concat(DefineMonitorOptions()).Concat(
+        DefineOsdOptions()).Concat(OptionCatalog.DefineClientOptions())
+        .Select(static o => o with { RequiresRestart = RestartOptions.Contains(o.Name), IsLocal = LocalOptions.Contains(o.Name) }));
 
     public static IEnumerable<ConfigOption> All => Catalog.All;
 

@@ -3,28 +3,29 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Messaging.ControlPlane;
 
-/// <summary>Log lines of the sessions with monitors: ids 2100 to 2199.</summary>
+/// <summary>Log messages for monitor sessions (event IDs 2100 to 2199).</summary>
 internal static partial class ControlPlaneLog
 {
     [LoggerMessage(2101, LogLevel.Debug, "lost the map subscription: {Reason}")]
     public static partial void SubscriptionLost(ILogger logger, string reason);
 
-    [LoggerMessage(2102, LogLevel.Error, "the monitors refuse the map subscription: {Reason}")]
-    public static partial void SubscriptionRefused(ILogger logger, string reason);
+    [LoggerMessage(2102, LogLevel.Error, "the monitors rejected the map subscription: {Reason}")]
+    public static partial void SubscriptionRejected(ILogger logger, string reason);
 
-    [LoggerMessage(2103, LogLevel.Warning, "the map from monitor {Address} does not fit ours, fetching it whole: {Reason}")]
-    public static partial void MapDiverged(ILogger logger, HostPort address, string reason);
+    [LoggerMessage(2103, LogLevel.Warning, "cannot apply the map update from monitor {Address}: {Reason}; fetching a full map")]
+    public static partial void MapUpdateFailed(ILogger logger, HostPort address, string reason);
 
-    [LoggerMessage(2105, LogLevel.Information, "has a renewed certificate, which holds until {End:yyyy-MM-dd}, from {Issuer}")]
+    [LoggerMessage(2105, LogLevel.Information, "certificate renewed: valid until {End:yyyy-MM-dd}, issued by {Issuer}")]
     public static partial void CertificateRenewed(ILogger logger, DateTime end, string issuer);
 
-    [LoggerMessage(2106, LogLevel.Warning, "the certificate is due to be renewed: {Reason}")]
-    public static partial void CertificateNotRenewed(ILogger logger, string reason);
+    [LoggerMessage(2106, LogLevel.Warning, "cannot renew the certificate: {Reason}")]
+    public static partial void CertificateRenewalFailed(ILogger logger, string reason);
 
-    [LoggerMessage(2107, LogLevel.Warning, "new certificates can't be written, and last only as long as this process: {Reason}")]
-    public static partial void CertificateNotKept(ILogger logger, string reason);
+    [LoggerMessage(2107, LogLevel.Warning, "cannot save the new certificates; they will be lost when this process exits: {Reason}")]
+    public static partial void CertificateNotSaved(ILogger logger, string reason);
 
     [LoggerMessage(2104, LogLevel.Error,
-        "monitor {Address} has lost its past, or is of another cluster: {Reason}. Going on with our map until the right monitors are back")]
-    public static partial void ForeignMonitors(ILogger logger, HostPort address, string reason);
+        "monitor {Address} has lost map history or belongs to another cluster: {Reason}. "
+        + "Keeping the current map until a monitor with the correct history is available")]
+    public static partial void MapHistoryDiverged(ILogger logger, HostPort address, string reason);
 }

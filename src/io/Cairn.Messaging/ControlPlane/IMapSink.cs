@@ -2,17 +2,17 @@ using Cairn.Maps;
 
 namespace Cairn.Messaging.ControlPlane;
 
-/// <summary>Gets the cluster maps as they come, one call at a time.</summary>
+/// <summary>Receives cluster maps as they arrive. Calls are never concurrent.</summary>
 public interface IMapSink
 {
-    /// <param name="map">The map of the epoch after the last one; a later one where the monitors no longer keep what lies between.</param>
+    /// <param name="map">The map of the next epoch, or a later one if the monitors have trimmed the epochs in between.</param>
     void OnMap(OsdMap map);
 
     /// <summary>
-    /// The next map is of another history, whatever its epoch: the last ones came from monitors that had lost their past. Never called for
-    /// an OSD.
+    /// Signals that the next map belongs to a different history, regardless of its epoch, because the previous maps came from monitors that
+    /// had lost map history. Never called for an OSD.
     /// </summary>
-    void OnOtherHistory()
+    void OnMapHistoryReset()
     {
     }
 }

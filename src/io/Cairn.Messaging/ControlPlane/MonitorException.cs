@@ -2,14 +2,16 @@ using Grpc.Core;
 
 namespace Cairn.Messaging.ControlPlane;
 
-/// <summary>The monitors could not be asked, or refused the question. The message is for people.</summary>
+/// <summary>The monitors could not be reached or rejected the request. The message is user-facing.</summary>
 public sealed class MonitorException(
     StatusCode status, string message, Exception? inner = null) : IOException(message, inner), IHasErrorCode
 {
     public ErrorCode Code { get; init; } = status == StatusCode.Unavailable ? ErrorCode.MonitorUnreachable
-        : inner is RpcException or IHasErrorCode ? ExceptionCodes.Of(inner)
-        : RpcErrors.CodeOf(status);
+        : inner is RpcException or IHasErrorCode ? ErrorCodeMapper.FromException(inner)
+        : RpcErrors.GetErrorCode(status);
 
-    /// <summary><see cref="StatusCode.Unavailable"/>: no monitor answered in time, or there is no quorum.</summary>
+    /// <summary>
+    /// The gRPC status. <see cref="StatusCode.Unavailable"/> means that no monitor replied in time or that there is no quorum.
+    /// </summary>
     public StatusCode Status { get; } = status;
 }

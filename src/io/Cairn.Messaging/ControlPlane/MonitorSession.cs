@@ -14,31 +14,31 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Messaging.ControlPlane;
 
 /// <summary>
-/// A client's or OSD's session with the monitors: calls, streams, and a subscription to the maps. Any monitor will do, because they forward
-/// what needs the leader. When one fails, the next is asked. When one is silent for a while, the next is asked too, and the first answer
-/// counts.
+/// A client's or OSD's session with the monitors, for calls, streams and the map subscription. Any monitor can be used, because monitors
+/// forward requests to the leader as needed. If one fails, the next is tried. If one is slow to respond, the request is also sent to the
+/// next, and the first reply wins.
 /// </summary>
 public sealed class MonitorSession : IAsyncDisposable
 {
-    // This is longer than most answers take. A monitor that hangs would never answer.
-    private static readonly TimeSpan AnswerPatience = TimeSpan.FromMilliseconds(500);
+    // Longer than most replies take. A hung monitor would never reply.
+    private static readonly TimeSpan HedgeDelay = TimeSpan.FromMilliseconds(500);
 
-    // The wait is shorter until the first answer, because no monitor is known to work yet.
-    private static readonly TimeSpan FirstPatience = TimeSpan.FromMilliseconds(100);
-    // Long enough for an election or two. Without a quorum the maps are followed unchecked, since nobody makes new ones.
-    private static readonly TimeSpan LeaderPatience = TimeSpan.FromSeconds(5);
-    private static readonly TimeSpan BackoffMin = TimeSpan.FromMilliseconds(50);
-    private static readonly TimeSpan BackoffMax = TimeSpan.FromSeconds(1);
+    // The delay is shorter until the first reply, because no monitor is known to be working yet.
+    private static readonly TimeSpan InitialHedgeDelay = TimeSpan.FromMilliseconds(100);
+    // Long enough for an election or two. Without a quorum, maps are accepted unchecked, since no new ones are created.
+    private static readonly TimeSpan LeaderTimeout = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan MinBackoff = TimeSpan.FromMilliseconds(50);
+    private static readonly TimeSpan MaxBackoff = TimeSpan.FromSeconds(1);
 
-    private readonly MonitorRing _ring;
+    private readonly MonitorSelector _ring;
     private readonly EntityIdentity _identity;
-    private readonly CertificateKeeper _keeper;
+    private readonly CertificateRenewer _renewer;
     private readonly Guid _fsid;
     private readonly TimeSpan _callTimeout;
     private readonly ILogger _logger;
     private readonly CancellationTokenSource _stopping = new();
-    private readonly Reminder _foreign = new();
-    private volatile bool _hasAnswer;
+    private readonly LogThrottle _divergenceLogThrottle = new();
+    private volatile bool _hasResponse;
     private volatile bool _hasTriedRenewal;
     private Task _subscription = Task.CompletedTask;
     private Task _renewals = Task.CompletedTask;
@@ -48,61 +48,62 @@ public sealed class MonitorSession : IAsyncDisposable
     {
     }
 
-    /// <param name="callTimeout">Longest time for one call, retries on other monitors included (<c>rados_mon_op_timeout</c>).</param>
+    /// <param name="callTimeout">The timeout for one call, including retries on other monitors (<c>rados_mon_op_timeout</c>).</param>
     public MonitorSession(IReadOnlyList<HostPort> monitors, EntityIdentity identity, Guid fsid, TimeSpan callTimeout, ILogger logger)
     {
         if (monitors.Count == 0)
         {
-            throw new ArgumentException("no monitor addresses (mon_host)", nameof(monitors));
+            throw new ArgumentException("no monitor addresses are configured (mon_host)", nameof(monitors));
         }
 
-        _ring = new MonitorRing(monitors, identity);
+        _ring = new MonitorSelector(monitors, identity);
         _identity = identity;
-        _keeper = new CertificateKeeper(identity, RenewAsync, logger);
+        _renewer = new CertificateRenewer(identity, RenewCertificateAsync, logger);
         _fsid = fsid;
         _callTimeout = callTimeout;
         _logger = logger;
     }
 
     /// <summary>
-    /// The fault that ended the subscription before the first map: the monitors are of another cluster, or do not let us in.
+    /// The error that ended the subscription before the first map arrived: the monitors belong to another cluster or denied access.
     /// </summary>
     public MonitorException? Fault { get; private set; }
 
     public TimeProvider Time => _identity.Time;
 
-    /// <summary>A client for each monitor, for questions that a monitor can only answer about itself.</summary>
-    public IEnumerable<MonitorService.MonitorServiceClient> Each => _ring.All.Select(static m => m.Client);
+    /// <summary>A client for each monitor, for queries that a monitor can answer only about itself.</summary>
+    public IEnumerable<MonitorService.MonitorServiceClient> Clients => _ring.All.Select(static m => m.Client);
 
     /// <summary>
-    /// Follows the maps from <paramref name="have"/> until disposed, or from the newest if that is null. Call it once per session.
+    /// Subscribes to maps, starting from <paramref name="knownMap"/> or, if that is null, from the newest map, until the session is
+    /// disposed. Call it once per session.
     /// </summary>
-    /// <param name="holdsData">
-    /// True for an OSD, which never leaves the history of its map. A client may have got its first map from the wrong monitors. It switches
-    /// to another history if that one's leader knows of no OSD that contradicts it.
+    /// <param name="isOsd">
+    /// True for an OSD, which never abandons its map history. A client may have received its first map from the wrong monitors, so it
+    /// switches to a different history if that history's leader knows of no OSD that contradicts it.
     /// </param>
-    public void Subscribe(OsdMap? have, IMapSink sink, bool holdsData = false)
+    public void Subscribe(OsdMap? knownMap, IMapSink sink, bool isOsd = false)
     {
-        Invariant.Require(_subscription.IsCompleted && Fault is null, "a session has one subscription");
-        FollowMembersAndKeys(have);
-        _hasTriedRenewal = true; // From now on no call has to wait for that.
-        _renewals = Task.Run(() => _keeper.RunAsync(_stopping.Token));
-        _subscription = Task.Run(() => FollowAsync(have, sink, holdsData));
+        Invariant.Require(_subscription.IsCompleted && Fault is null, "a session can have only one subscription");
+        UpdateMonitorsAndTrustedCas(knownMap);
+        _hasTriedRenewal = true; // From now on, renewal runs in the background and calls do not wait for it.
+        _renewals = Task.Run(() => _renewer.RunAsync(_stopping.Token));
+        _subscription = Task.Run(() => RunSubscriptionAsync(knownMap, sink, isOsd));
     }
 
-    /// <summary>Has the certificate renewed now. The session does that by itself when it is due.</summary>
-    /// <exception cref="MonitorException">The monitors refuse, or none could do it.</exception>
-    public Task RenewAsync(CancellationToken cancellationToken) =>
-        CertificateDesk.RenewAsync(_identity, _ring.All.Select(static m => m.Address), cancellationToken);
+    /// <summary>Renews the certificate now. The session also does this automatically when renewal is due.</summary>
+    /// <exception cref="MonitorException">The monitors rejected the request, or none of them could process it.</exception>
+    public Task RenewCertificateAsync(CancellationToken cancellationToken) =>
+        CertificateClient.RenewAsync(_identity, _ring.All.Select(static m => m.Address), cancellationToken);
 
-    /// <summary>Submits a command, with an id of its own if it has none. Retries are applied once.</summary>
-    /// <returns>The result, which may be a refusal.</returns>
-    public Task<CommandResult> SubmitAsync(Command command, CancellationToken cancellationToken)
+    /// <summary>Submits a command, assigning it an ID if it has none. The command is applied only once even if it is retried.</summary>
+    /// <returns>The result, which may be a rejection.</returns>
+    public Task<CommandResult> SubmitCommandAsync(Command command, CancellationToken cancellationToken)
     {
         Command sent = command;
         if (command.Id.IsEmpty)
         {
-            // Set the id in a copy. If the caller submits the same object again, that is a new command and not a retry.
+            // Set the ID on a copy. If the caller submits the same object again, that is a new command and not a retry.
             sent = command.Clone();
             sent.Id = ByteString.CopyFrom(Guid.NewGuid().ToByteArray(bigEndian: true));
         }
@@ -110,51 +111,52 @@ public sealed class MonitorSession : IAsyncDisposable
         return CallAsync((client, options) => client.SubmitCommandAsync(sent, options), cancellationToken);
     }
 
-    /// <summary>Makes a call that may be repeated.</summary>
-    /// <exception cref="MonitorException">Refused, or nobody answered in time.</exception>
+    /// <summary>Makes an idempotent call.</summary>
+    /// <exception cref="MonitorException">The request was rejected, or no monitor replied in time.</exception>
     public Task<T> CallAsync<T>(
         Func<MonitorService.MonitorServiceClient, CallOptions, AsyncUnaryCall<T>> call, CancellationToken cancellationToken) =>
-        AskAsync(
+        CallWithFailoverAsync(
             (monitor, options) =>
             {
-                AsyncUnaryCall<T> begun = call(monitor.Client, options);
-                return (begun, begun.ResponseAsync);
+                AsyncUnaryCall<T> started = call(monitor.Client, options);
+                return (started, started.ResponseAsync);
             },
             cancellationToken);
 
-    /// <summary>Reads the whole of a stream that has an end, and may be read again from its beginning.</summary>
-    /// <exception cref="MonitorException">Refused, or nobody answered in time.</exception>
-    public Task<List<T>> ListAsync<T>(
+    /// <summary>Reads a finite stream to its end. The stream may be restarted from the beginning on failure.</summary>
+    /// <exception cref="MonitorException">The request was rejected, or no monitor replied in time.</exception>
+    public Task<List<T>> ReadStreamAsync<T>(
         Func<MonitorService.MonitorServiceClient, CallOptions, AsyncServerStreamingCall<T>> call, CancellationToken cancellationToken) =>
-        AskAsync(
+        CallWithFailoverAsync(
             (monitor, options) =>
             {
-                AsyncServerStreamingCall<T> begun = call(monitor.Client, options);
-                return (begun, ReadAllAsync(begun, options.CancellationToken));
+                AsyncServerStreamingCall<T> started = call(monitor.Client, options);
+                return (started, ReadAllAsync(started, options.CancellationToken));
             },
             cancellationToken);
 
     /// <summary>
-    /// Opens a stream that has no end, on a monitor that answers: it sends its headers at once. When it breaks the caller opens another.
+    /// Opens an unbounded stream on a responsive monitor, which sends its headers immediately. If the stream breaks, the caller must open a
+    /// new one.
     /// </summary>
-    /// <exception cref="MonitorException">Refused, or nobody answered in time.</exception>
-    public async Task<(HostPort Monitor, AsyncServerStreamingCall<T> Stream)> OpenAsync<T>(
+    /// <exception cref="MonitorException">The request was rejected, or no monitor replied in time.</exception>
+    public async Task<(HostPort Monitor, AsyncServerStreamingCall<T> Stream)> OpenServerStreamAsync<T>(
         Func<MonitorService.MonitorServiceClient, CallOptions, AsyncServerStreamingCall<T>> call, CancellationToken cancellationToken)
     {
-        (MonitorRing.Monitor monitor, AsyncServerStreamingCall<T> stream) =
-            await OpenWithAsync(call, cancellationToken).ConfigureAwait(false);
+        (MonitorSelector.Monitor monitor, AsyncServerStreamingCall<T> stream) =
+            await OpenStreamAsync(call, cancellationToken).ConfigureAwait(false);
         return (monitor.Address, stream);
     }
 
-    /// <summary>Returns the newest epoch that the monitors know, for a caller that misses something in its own map.</summary>
+    /// <summary>Returns the newest epoch known to the monitors, for callers that cannot find something in their own map.</summary>
     /// <exception cref="MonitorException">
-    /// Nobody answered in time, or the monitors report that they have lost part of their history.
+    /// No monitor replied in time, or the monitors report that they have lost part of their map history.
     /// </exception>
-    public async Task<Epoch> FindNewestEpochAsync(CancellationToken cancellationToken)
+    public async Task<Epoch> GetLatestEpochAsync(CancellationToken cancellationToken)
     {
         MonStatReply stat = await CallAsync(
             static (client, options) => client.MonStatAsync(new MonStatRequest(), options), cancellationToken).ConfigureAwait(false);
-        return await PastLostAsync(cancellationToken).ConfigureAwait(false) is { Length: > 0 } lost
+        return await QueryMapHistoryLossAsync(cancellationToken).ConfigureAwait(false) is { Length: > 0 } lost
             ? throw new MonitorException(StatusCode.FailedPrecondition, lost) { Code = ErrorCode.HistoryDiverged }
             : new Epoch(stat.Epoch);
     }
@@ -167,48 +169,48 @@ public sealed class MonitorSession : IAsyncDisposable
         _ring.Dispose();
     }
 
-    /// <summary>The next call and subscription go to another monitor: the one asked now has nothing that can be used.</summary>
-    public void AskAnother() => _ring.MoveOn(_ring.Current);
+    /// <summary>Sends subsequent calls and subscriptions to another monitor, because the current one has nothing usable.</summary>
+    public void SwitchMonitor() => _ring.SwitchToNextMonitor(_ring.Current);
 
-    private Task<(MonitorRing.Monitor Monitor, AsyncServerStreamingCall<T> Stream)> OpenWithAsync<T>(
+    private Task<(MonitorSelector.Monitor Monitor, AsyncServerStreamingCall<T> Stream)> OpenStreamAsync<T>(
         Func<MonitorService.MonitorServiceClient, CallOptions, AsyncServerStreamingCall<T>> call, CancellationToken cancellationToken) =>
-        AskAsync(
+        CallWithFailoverAsync(
             (monitor, options) =>
             {
-                AsyncServerStreamingCall<T> begun = call(monitor.Client, new CallOptions(cancellationToken: options.CancellationToken));
-                return (begun, OpenedAsync(monitor, begun));
+                AsyncServerStreamingCall<T> started = call(monitor.Client, new CallOptions(cancellationToken: options.CancellationToken));
+                return (started, WaitForHeadersAsync(monitor, started));
             },
             cancellationToken);
 
-    private async Task FollowAsync(OsdMap? have, IMapSink sink, bool holdsData)
+    private async Task RunSubscriptionAsync(OsdMap? knownMap, IMapSink sink, bool isOsd)
     {
-        OsdMap? map = have;
-        bool wantsFull = have is null;
-        bool wasLetIn = have is not null;
-        TimeSpan backoff = BackoffMin;
+        OsdMap? map = knownMap;
+        bool wantsFull = knownMap is null;
+        bool wasAuthorized = knownMap is not null;
+        TimeSpan backoff = MinBackoff;
         while (!_stopping.IsCancellationRequested)
         {
-            MonitorRing.Monitor monitor = _ring.Current;
+            MonitorSelector.Monitor monitor = _ring.Current;
             try
             {
-                SubscribeMapsRequest request = NewSubscription(map, wantsFull);
-                (monitor, AsyncServerStreamingCall<MapUpdate> opened) = await OpenWithAsync(
+                SubscribeMapsRequest request = CreateSubscribeRequest(map, wantsFull);
+                (monitor, AsyncServerStreamingCall<MapUpdate> opened) = await OpenStreamAsync(
                     (client, options) => client.SubscribeMaps(request, options), _stopping.Token).ConfigureAwait(false);
                 using AsyncServerStreamingCall<MapUpdate> stream = opened;
                 bool isTrusted = map is null;
                 await foreach (MapUpdate update in stream.ResponseStream.ReadAllAsync(_stopping.Token).ConfigureAwait(false))
                 {
-                    if (!isTrusted && await PastLostAsync(_stopping.Token).ConfigureAwait(false) is { Length: > 0 } lost)
+                    if (!isTrusted && await QueryMapHistoryLossAsync(_stopping.Token).ConfigureAwait(false) is { Length: > 0 } lost)
                     {
-                        throw new ForeignMapException(lost);
+                        throw new DivergentMapException(lost);
                     }
 
                     isTrusted = true;
-                    map = MapUpdates.Apply(map, update, sink);
+                    map = MapUpdateApplier.Apply(map, update, sink);
                     wantsFull = map is null;
-                    FollowMembersAndKeys(map);
-                    wasLetIn = true;
-                    backoff = BackoffMin;
+                    UpdateMonitorsAndTrustedCas(map);
+                    wasAuthorized = true;
+                    backoff = MinBackoff;
                 }
             }
             catch (Exception) when (_stopping.IsCancellationRequested)
@@ -217,53 +219,53 @@ public sealed class MonitorSession : IAsyncDisposable
             }
             catch (Exception e) when (e is RpcException or MonitorException)
             {
-                MonitorException lost = e as MonitorException ?? Of((RpcException)e);
+                MonitorException lost = e as MonitorException ?? ToMonitorException((RpcException)e);
                 LogSubscriptionFailure(lost);
-                if (!IsTransient(lost.Status) && !wasLetIn)
+                if (!IsTransient(lost.Status) && !wasAuthorized)
                 {
                     Fault = lost;
                     return;
                 }
 
-                backoff = IsTransient(lost.Status) ? backoff : BackoffMax; // An admin may let us in again.
+                backoff = IsTransient(lost.Status) ? backoff : MaxBackoff; // An administrator may restore access.
             }
             catch (Exception e) when (e is OsdMapMismatchException or MapFormatException)
             {
-                // Start over from a full map: then whatever went wrong in ours is gone.
-                ControlPlaneLog.MapDiverged(_logger, monitor.Address, e.Message);
+                // Start over from a full map, which discards whatever was wrong with ours.
+                ControlPlaneLog.MapUpdateFailed(_logger, monitor.Address, e.Message);
                 wantsFull = true;
             }
-            catch (ForeignMapException e)
+            catch (DivergentMapException e)
             {
-                // Keep our map: the right monitors will continue from it.
-                LogForeignMonitors(monitor, e);
-                backoff = BackoffMax;
-                if (!holdsData && await PastLostAsync(_stopping.Token).ConfigureAwait(false) is "")
+                // Keep our map; the correct monitors will continue from it.
+                LogMapHistoryDiverged(monitor, e);
+                backoff = MaxBackoff;
+                if (!isOsd && await QueryMapHistoryLossAsync(_stopping.Token).ConfigureAwait(false) is "")
                 {
                     (map, wantsFull) = (null, true);
-                    sink.OnOtherHistory();
+                    sink.OnMapHistoryReset();
                 }
             }
 
-            _ring.MoveOn(monitor);
+            _ring.SwitchToNextMonitor(monitor);
             await Task.Delay(backoff, Time, CancellationToken.None).ConfigureAwait(false);
-            backoff = Double(backoff);
+            backoff = GetNextBackoff(backoff);
         }
     }
 
-    private SubscribeMapsRequest NewSubscription(OsdMap? map, bool wantsFull) => new()
+    private SubscribeMapsRequest CreateSubscribeRequest(OsdMap? map, bool wantsFull) => new()
     {
         HaveEpoch = wantsFull ? 0 : map!.Epoch.Value,
         Fsid = ByteString.CopyFrom(_fsid.ToByteArray(bigEndian: true)),
         Newest = map.ToWire(),
     };
 
-    private void FollowMembersAndKeys(OsdMap? map)
+    private void UpdateMonitorsAndTrustedCas(OsdMap? map)
     {
-        _ring.Follow(map?.Monitors ?? MonitorMap.None);
+        _ring.Update(map?.Monitors ?? MonitorMap.None);
         if (map is not null)
         {
-            _identity.Follow(map);
+            _identity.ApplyMap(map);
         }
     }
 
@@ -275,32 +277,34 @@ public sealed class MonitorSession : IAsyncDisposable
         }
         else
         {
-            ControlPlaneLog.SubscriptionRefused(_logger, lost.Message);
+            ControlPlaneLog.SubscriptionRejected(_logger, lost.Message);
         }
     }
 
-    private void LogForeignMonitors(MonitorRing.Monitor monitor, ForeignMapException e)
+    private void LogMapHistoryDiverged(MonitorSelector.Monitor monitor, DivergentMapException e)
     {
-        if (_foreign.IsDue(Time))
+        if (_divergenceLogThrottle.ShouldLog(Time))
         {
-            ControlPlaneLog.ForeignMonitors(_logger, monitor.Address, e.Message);
+            ControlPlaneLog.MapHistoryDiverged(_logger, monitor.Address, e.Message);
         }
     }
 
     /// <summary>
-    /// Asks whether the monitors have lost history, before the first map of a renewed subscription. Monitors that were restored from an
-    /// older copy would mislead anyone who has not seen the lost maps.
+    /// Checks whether the monitors have lost map history, before accepting the first map after resubscribing. Monitors restored from an old
+    /// backup would mislead any client that has not seen the lost maps.
     /// </summary>
-    /// <returns>The leader's evidence from OSDs against its maps. Empty if there is none, and null if there is no leader to ask.</returns>
-    private async Task<string?> PastLostAsync(CancellationToken cancellationToken)
+    /// <returns>
+    /// The evidence that OSDs have given the leader against its maps. Empty if there is none, and null if there is no leader.
+    /// </returns>
+    private async Task<string?> QueryMapHistoryLossAsync(CancellationToken cancellationToken)
     {
-        using TimeoutSource patience = new(LeaderPatience, Time, cancellationToken);
+        using TimeoutSource timeout = new(LeaderTimeout, Time, cancellationToken);
         try
         {
             ProbeReply leader = await CallAsync(
                 static (client, options) => client.ProbeAsync(new ProbeRequest { Confirm = true }, options),
-                patience.Token).ConfigureAwait(false);
-            return leader.PastLost;
+                timeout.Token).ConfigureAwait(false);
+            return leader.HistoryLoss;
         }
         catch (Exception e) when (e is MonitorException or OperationCanceledException)
         {
@@ -308,59 +312,60 @@ public sealed class MonitorSession : IAsyncDisposable
         }
     }
 
-    /// <param name="ask">Begins a call. It is hung up on if another monitor answers first.</param>
-    private async Task<T> AskAsync<T>(
-        Func<MonitorRing.Monitor, CallOptions, (IDisposable Call, Task<T> Answer)> ask, CancellationToken cancellationToken)
+    /// <param name="startCall">Starts a call. The call is canceled if another monitor replies first.</param>
+    private async Task<T> CallWithFailoverAsync<T>(
+        Func<MonitorSelector.Monitor, CallOptions, (IDisposable Call, Task<T> Answer)> startCall, CancellationToken cancellationToken)
     {
         DateTime deadline = Time.GetDeadline(_callTimeout);
-        await RenewFirstAsync(cancellationToken).ConfigureAwait(false);
-        TimeSpan backoff = BackoffMin;
+        await EnsureCertificateAsync(cancellationToken).ConfigureAwait(false);
+        TimeSpan backoff = MinBackoff;
         RpcException? last = null;
-        var asked = new Dictionary<MonitorRing.Monitor, (IDisposable Call, Task<T> Answer)>();
+        var pendingCalls = new Dictionary<MonitorSelector.Monitor, (IDisposable Call, Task<T> Answer)>();
         try
         {
             for (int attempt = 1; ; attempt++)
             {
-                MonitorRing.Monitor current = _ring.Current;
-                if (!asked.ContainsKey(current))
+                MonitorSelector.Monitor current = _ring.Current;
+                if (!pendingCalls.ContainsKey(current))
                 {
-                    asked.Add(current, ask(current, new CallOptions(deadline: deadline, cancellationToken: cancellationToken)));
+                    pendingCalls.Add(
+                        current, startCall(current, new CallOptions(deadline: deadline, cancellationToken: cancellationToken)));
                 }
 
-                if (await FirstEndedAsync(asked).ConfigureAwait(false) is not { } ended)
+                if (await WaitForFirstCompletedAsync(pendingCalls).ConfigureAwait(false) is not { } ended)
                 {
-                    _ring.MoveOn(current);
-                    ThrowIfOver(deadline, last);
+                    _ring.SwitchToNextMonitor(current);
+                    ThrowIfPastDeadline(deadline, last);
                     continue;
                 }
 
-                asked.Remove(ended, out (IDisposable Call, Task<T> Answer) begun);
+                pendingCalls.Remove(ended, out (IDisposable Call, Task<T> Answer) started);
                 try
                 {
-                    T result = await begun.Answer.ConfigureAwait(false);
-                    _hasAnswer = true;
-                    _ring.Trust(ended);
+                    T result = await started.Answer.ConfigureAwait(false);
+                    _hasResponse = true;
+                    _ring.RecordSuccess(ended);
                     return result;
                 }
                 catch (RpcException e)
                 {
-                    begun.Call.Dispose();
-                    ThrowIfFinal(e, cancellationToken);
-                    last = RpcFailures.MoreTelling(last, e);
+                    started.Call.Dispose();
+                    ThrowIfNotRetryable(e, cancellationToken);
+                    last = RpcFailureClassifier.SelectErrorToReport(last, e);
                 }
 
-                ThrowIfOver(deadline - backoff, last);
-                _ring.MoveOn(ended);
+                ThrowIfPastDeadline(deadline - backoff, last);
+                _ring.SwitchToNextMonitor(ended);
                 if (attempt % _ring.All.Count == 0)
                 {
                     await Task.Delay(backoff, Time, cancellationToken).ConfigureAwait(false);
-                    backoff = Double(backoff);
+                    backoff = GetNextBackoff(backoff);
                 }
             }
         }
         finally
         {
-            foreach ((IDisposable pending, _) in asked.Values)
+            foreach ((IDisposable pending, _) in pendingCalls.Values)
             {
                 pending.Dispose();
             }
@@ -368,31 +373,32 @@ public sealed class MonitorSession : IAsyncDisposable
     }
 
     /// <summary>
-    /// A short-lived command follows no maps, so it tries once to renew its certificate before its first call. Without a valid certificate
-    /// no call can succeed.
+    /// Tries once to renew the certificate before the first call, because a short-lived command has no map subscription to do so. No call
+    /// can succeed without a valid certificate.
     /// </summary>
-    private async Task RenewFirstAsync(CancellationToken cancellationToken)
+    private async Task EnsureCertificateAsync(CancellationToken cancellationToken)
     {
-        if (_hasTriedRenewal && !_identity.HasEnded)
+        if (_hasTriedRenewal && !_identity.IsExpired)
         {
             return;
         }
 
         _hasTriedRenewal = true;
-        if (await _keeper.TryRenewAsync(cancellationToken).ConfigureAwait(false) is { } failure && _identity.HasEnded)
+        if (await _renewer.RenewIfDueAsync(cancellationToken).ConfigureAwait(false) is { } failure && _identity.IsExpired)
         {
-            throw new MonitorException(failure.Status, $"{failure.Message}; {_identity.DescribeTime()}", failure);
+            throw new MonitorException(failure.Status, $"{failure.Message}; {_identity.FormatValidityError()}", failure);
         }
     }
 
-    /// <returns>The monitor whose call ended first, or null if none ended in time.</returns>
-    private async Task<MonitorRing.Monitor?> FirstEndedAsync<T>(Dictionary<MonitorRing.Monitor, (IDisposable, Task<T> Answer)> asked)
+    /// <returns>The monitor whose call completed first, or null if none completed in time.</returns>
+    private async Task<MonitorSelector.Monitor?> WaitForFirstCompletedAsync<T>(
+        Dictionary<MonitorSelector.Monitor, (IDisposable, Task<T> Answer)> pendingCalls)
     {
-        using CancellationTokenSource enough = new(_hasAnswer ? AnswerPatience : FirstPatience, Time);
-        Task patience = Task.Delay(Timeout.InfiniteTimeSpan, Time, enough.Token);
-        await Task.WhenAny([patience, .. asked.Values.Select(static a => a.Answer)]).ConfigureAwait(false);
-        await enough.CancelAsync().ConfigureAwait(false);
-        return asked.FirstOrDefault(static a => a.Value.Answer.IsCompleted).Key;
+        using CancellationTokenSource timer = new(_hasResponse ? HedgeDelay : InitialHedgeDelay, Time);
+        Task timeout = Task.Delay(Timeout.InfiniteTimeSpan, Time, timer.Token);
+        await Task.WhenAny([timeout, .. pendingCalls.Values.Select(static a => a.Answer)]).ConfigureAwait(false);
+        await timer.CancelAsync().ConfigureAwait(false);
+        return pendingCalls.FirstOrDefault(static a => a.Value.Answer.IsCompleted).Key;
     }
 
     private static async Task<List<T>> ReadAllAsync<T>(AsyncServerStreamingCall<T> call, CancellationToken cancellationToken)
@@ -406,15 +412,15 @@ public sealed class MonitorSession : IAsyncDisposable
         return all;
     }
 
-    private static async Task<(MonitorRing.Monitor, AsyncServerStreamingCall<T>)> OpenedAsync<T>(
-        MonitorRing.Monitor monitor, AsyncServerStreamingCall<T> call)
+    private static async Task<(MonitorSelector.Monitor, AsyncServerStreamingCall<T>)> WaitForHeadersAsync<T>(
+        MonitorSelector.Monitor monitor, AsyncServerStreamingCall<T> call)
     {
         await call.ResponseHeadersAsync.ConfigureAwait(false);
         return (monitor, call);
     }
 
     /// <summary>Throws unless a retry may succeed.</summary>
-    private static void ThrowIfFinal(RpcException e, CancellationToken cancellationToken)
+    private static void ThrowIfNotRetryable(RpcException e, CancellationToken cancellationToken)
     {
         if (e.StatusCode == StatusCode.Cancelled && cancellationToken.IsCancellationRequested)
         {
@@ -423,30 +429,30 @@ public sealed class MonitorSession : IAsyncDisposable
 
         if (!IsTransient(e.StatusCode))
         {
-            throw Of(e);
+            throw ToMonitorException(e);
         }
     }
 
-    private void ThrowIfOver(DateTime end, RpcException? last)
+    private void ThrowIfPastDeadline(DateTime end, RpcException? last)
     {
         if (Time.GetUtcNow().UtcDateTime >= end)
         {
             throw new MonitorException(
                 StatusCode.Unavailable,
-                $"no monitor could answer within {_callTimeout.TotalSeconds:0.###}s "
-                + $"(asked {string.Join(", ", _ring.All.Select(static m => m.Address))}): {Reason(last)}",
+                $"no monitor was available within {_callTimeout.TotalSeconds:0.###}s (tried "
+                + $"{string.Join(", ", _ring.All.Select(static m => m.Address))}): {FormatReason(last)}",
                 last);
         }
     }
 
-    private static string Reason(RpcException? last) =>
-        last is not null && RpcFailures.ReasonOf(last) is { Length: > 0 } reason
+    private static string FormatReason(RpcException? last) =>
+        last is not null && RpcFailureClassifier.GetReason(last) is { Length: > 0 } reason
             ? reason
-            : "no answer; 'cairn mon stat' says whether enough of them run";
+            : "no response; run 'cairn mon stat' to check that enough monitors are running";
 
-    private static MonitorException Of(RpcException e) => new(e.StatusCode, e.Status.Detail, e);
+    private static MonitorException ToMonitorException(RpcException e) => new(e.StatusCode, e.Status.Detail, e);
 
-    private static TimeSpan Double(TimeSpan backoff) => backoff * 2 < BackoffMax ? backoff * 2 : BackoffMax;
+    private static TimeSpan GetNextBackoff(TimeSpan backoff) => backoff * 2 < MaxBackoff ? backoff * 2 : MaxBackoff;
 
     private static bool IsTransient(StatusCode status) =>
         status is StatusCode.Unavailable or StatusCode.DeadlineExceeded or StatusCode.Cancelled

@@ -7,12 +7,12 @@ public static class RpcErrors
 {
     private const string Trailer = "cairn-error-code";
 
-    public static Metadata ToTrailers(this ErrorCode code) => new() { { Trailer, code.Name() } };
+    public static Metadata ToTrailers(this ErrorCode code) => new() { { Trailer, code.GetName() } };
 
-    public static ErrorCode CodeOf(RpcException failure) =>
-        ErrorCodes.FromName(failure.Trailers.GetValue(Trailer)) ?? CodeOf(failure.StatusCode);
+    public static ErrorCode GetErrorCode(RpcException failure) =>
+        ErrorCodes.FromName(failure.Trailers.GetValue(Trailer)) ?? GetErrorCode(failure.StatusCode);
 
-    internal static ErrorCode CodeOf(StatusCode status) => status switch
+    internal static ErrorCode GetErrorCode(StatusCode status) => status switch
     {
         StatusCode.InvalidArgument => ErrorCode.InvalidArgument,
         StatusCode.NotFound => ErrorCode.NotFound,

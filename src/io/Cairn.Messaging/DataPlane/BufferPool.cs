@@ -6,114 +6,114 @@ using System.Runtime.InteropServices;
 namespace Cairn.Messaging.DataPlane;
 
 /// <summary>
-/// Recycles arrays for payloads, since touching fresh memory is expensive. Small arrays come from .NET's shared pool. From 16 KiB on they
-/// are pinned arrays of our own, whose usable part begins at a page boundary. While all arrays together exceed a bound, idle ones are left
-/// to the garbage collector. Those that were idle for some time return their memory to the machine. Thread-safe.
+/// Recycles payload arrays, because touching fresh memory is expensive. Small arrays come from the shared .NET pool. Arrays of 16 KiB and
+/// more are pinned, and their usable part starts on a page boundary. While the total size exceeds a limit, idle arrays are released to the
+/// garbage collector. Arrays that stay idle for some time are decommitted. Thread-safe.
 /// </summary>
 internal sealed class BufferPool
 {
     public const int PageBytes = 4096;
-    private const int AlignedFrom = 16 << 10;
+    private const int MinAlignedBytes = 16 << 10;
 
     /// <summary>
-    /// Each size class has this much room above its power of two. Objects often are a power of two long, and a replica gets a few hundred
-    /// bytes with the object's data.
+    /// The extra space in each size class beyond its power of two. Object sizes are often a power of two, and a replica receives a few
+    /// hundred bytes along with the object's data.
     /// </summary>
     private const int SlackBytes = 4096;
-    private const int SmallestClassLog = 14;
+    private const int MinClassLog2 = 14;
     private const int ClassCount = 14; // 16 KiB, 32 KiB, ... 128 MiB.
 
-    /// <summary>After this much growth the owner is told, since it matters beside a memory target.</summary>
+    /// <summary>The amount of growth after which the owner is notified, because it is significant for a memory target.</summary>
     private const long GrowthBytes = 8 << 20;
 
     private readonly Lock _lock = new();
     private readonly SizeClass[] _classes = [.. Enumerable.Range(0, ClassCount).Select(static _ => new SizeClass())];
     private long _bytes;
-    private long _givenBack;
-    private long _toldAt;
+    private long _decommitted;
+    private long _lastNotifiedBytes;
 
     public static BufferPool Shared { get; } = new();
 
-    /// <summary>When all arrays together take more than this, idle ones are not kept.</summary>
-    public long BytesMax { get; set; } = 128L << 20;
+    /// <summary>The total array size above which idle arrays are discarded.</summary>
+    public long MaxBytes { get; set; } = 128L << 20;
 
-    /// <summary>Called when the memory of all arrays has grown by a good deal, by the thread that rents one. It must not wait.</summary>
-    public Action? Grew { get; set; }
+    /// <summary>Called on the renting thread when the pool's memory has grown significantly. It must not block.</summary>
+    public Action? OnGrowth { get; set; }
 
-    /// <summary>The memory of all arrays, in use and idle, without those whose memory was returned to the machine.</summary>
+    /// <summary>The memory used by all arrays, in use or idle, excluding decommitted ones.</summary>
     public long MemoryBytes
     {
         get
         {
             lock (_lock)
             {
-                return _bytes - _givenBack;
+                return _bytes - _decommitted;
             }
         }
     }
 
-    public PooledBuffer Rent(int length, ReceiveShare? share, int awaited = 0)
+    public PooledBuffer Rent(int length, ClientReceiveBudget? share, int pendingBytes = 0)
     {
         if (length == 0 && share is null)
         {
             return PooledBuffer.Empty;
         }
 
-        if (length < AlignedFrom)
+        if (length < MinAlignedBytes)
         {
-            // A buffer without bytes only stands for its share of the budget.
+            // An empty buffer only tracks its share of the budget.
             return new PooledBuffer(length == 0 ? [] : ArrayPool<byte>.Shared.Rent(length), 0, length, share);
         }
 
         (byte[] large, int start) = RentArray(length);
-        return new PooledBuffer(large, start, length, share, awaited);
+        return new PooledBuffer(large, start, length, share, pendingBytes);
     }
 
-    /// <returns>A pinned array, and where its usable part begins. From there on it has at least as many bytes and a page more.</returns>
+    /// <returns>A pinned array and the offset of its usable part, which is at least one page longer than requested.</returns>
     public (byte[] Array, int Start) RentArray(int length)
     {
-        int index = ClassOf(length);
-        int size = (index < ClassCount ? BytesOf(index) : length + SlackBytes) + PageBytes;
+        int index = GetSizeClass(length);
+        int size = (index < ClassCount ? GetSizeClassBytes(index) : length + SlackBytes) + PageBytes;
         byte[]? array = null;
         bool hasGrown = false;
         lock (_lock)
         {
             if (index >= ClassCount || !_classes[index].TryTakeIdle(out array))
             {
-                if (index < ClassCount && _classes[index].GivenBack.TryPop(out array))
+                if (index < ClassCount && _classes[index].Decommitted.TryPop(out array))
                 {
-                    _givenBack -= size;
+                    _decommitted -= size;
                 }
                 else
                 {
                     _bytes += size;
                 }
 
-                hasGrown = HasGrown();
+                hasGrown = ShouldNotifyGrowth();
             }
         }
 
         if (array is null)
         {
             array = GC.AllocateUninitializedArray<byte>(size, pinned: true);
-            if (size >= ArrayPages.HugeBytesMin)
+            if (size >= MemoryAdvisor.MinHugeBytes)
             {
-                ArrayPages.WishForHuge(array);
+                MemoryAdvisor.AdviseHugePages(array);
             }
         }
 
         if (hasGrown)
         {
-            Grew?.Invoke();
+            OnGrowth?.Invoke();
         }
 
-        return (array, AlignedStart(array));
+        return (array, GetAlignedOffset(array));
     }
 
-    /// <summary>Leaves an array to the garbage collector. The pool no longer counts it.</summary>
-    public void Forget(byte[] array)
+    /// <summary>Releases an array to the garbage collector and stops accounting for it.</summary>
+    public void Untrack(byte[] array)
     {
-        if (array.Length >= AlignedFrom + PageBytes)
+        if (array.Length >= MinAlignedBytes + PageBytes)
         {
             lock (_lock)
             {
@@ -124,18 +124,18 @@ internal sealed class BufferPool
 
     public void Return(byte[] array)
     {
-        if (array.Length < AlignedFrom + PageBytes)
+        if (array.Length < MinAlignedBytes + PageBytes)
         {
             ArrayPool<byte>.Shared.Return(array);
             return;
         }
 
         int usable = array.Length - PageBytes;
-        int index = ClassOf(usable);
-        if (index >= ClassCount || usable != BytesOf(index))
+        int index = GetSizeClass(usable);
+        if (index >= ClassCount || usable != GetSizeClassBytes(index))
         {
-            Forget(array);
-            ArrayPages.GiveBack(array); // The garbage collector may not run for a long time.
+            Untrack(array);
+            MemoryAdvisor.Decommit(array); // The garbage collector may not run for a long time.
             return;
         }
 
@@ -143,36 +143,36 @@ internal sealed class BufferPool
         lock (_lock)
         {
             _classes[index].Idle.Push(array);
-            while (_bytes > BytesMax && DropIdle(index) is { } other)
+            while (_bytes > MaxBytes && EvictIdleArray(index) is { } other)
             {
                 _bytes -= other.Length;
                 (dropped ??= []).Add(other);
             }
         }
 
-        dropped?.ForEach(ArrayPages.GiveBack);
+        dropped?.ForEach(MemoryAdvisor.Decommit);
     }
 
-    /// <summary>Returns the memory of those arrays to the machine that nobody used since the last call.</summary>
-    public void GiveBackIdle()
+    /// <summary>Decommits the arrays that have not been used since the previous call.</summary>
+    public void DecommitIdle()
     {
-        foreach (SizeClass of in _classes)
+        foreach (SizeClass sizeClass in _classes)
         {
             byte[]? array;
             do
             {
                 lock (_lock)
                 {
-                    array = of.TakeUnused();
+                    array = sizeClass.TakeUnused();
                 }
 
                 if (array is not null)
                 {
-                    ArrayPages.GiveBack(array);
+                    MemoryAdvisor.Decommit(array);
                     lock (_lock)
                     {
-                        of.GivenBack.Push(array);
-                        _givenBack += array.Length;
+                        sizeClass.Decommitted.Push(array);
+                        _decommitted += array.Length;
                     }
                 }
             }
@@ -180,71 +180,71 @@ internal sealed class BufferPool
 
             lock (_lock)
             {
-                of.Unused = of.Idle.Count;
+                sizeClass.Unused = sizeClass.Idle.Count;
             }
         }
 
         lock (_lock)
         {
-            _toldAt = Math.Min(_toldAt, _bytes - _givenBack);
+            _lastNotifiedBytes = Math.Min(_lastNotifiedBytes, _bytes - _decommitted);
         }
     }
 
-    private bool HasGrown()
+    private bool ShouldNotifyGrowth()
     {
-        if (_bytes - _givenBack < _toldAt + GrowthBytes)
+        if (_bytes - _decommitted < _lastNotifiedBytes + GrowthBytes)
         {
             return false;
         }
 
-        _toldAt = _bytes - _givenBack;
+        _lastNotifiedBytes = _bytes - _decommitted;
         return true;
     }
 
-    // Arrays without memory are dropped first, then others. Sizes that nobody uses any more must make room for those in use.
-    private byte[]? DropIdle(int spared)
+    // Decommitted arrays are dropped first, then the others. Size classes that are no longer used must free space for those in use.
+    private byte[]? EvictIdleArray(int keptClass)
     {
         for (int index = ClassCount - 1; index >= 0; index--)
         {
-            if (_classes[index].GivenBack.TryPop(out byte[]? empty))
+            if (_classes[index].Decommitted.TryPop(out byte[]? empty))
             {
-                _givenBack -= empty.Length;
+                _decommitted -= empty.Length;
                 return empty;
             }
         }
 
         for (int index = ClassCount - 1; index >= 0; index--)
         {
-            if (index != spared && _classes[index].TryTakeIdle(out byte[]? other))
+            if (index != keptClass && _classes[index].TryTakeIdle(out byte[]? other))
             {
                 return other;
             }
         }
 
-        return _classes[spared].TryTakeIdle(out byte[]? own) ? own : null;
+        return _classes[keptClass].TryTakeIdle(out byte[]? own) ? own : null;
     }
 
-    private static int ClassOf(int length) =>
-        length - SlackBytes <= AlignedFrom ? 0 : BitOperations.Log2((uint)(length - SlackBytes) - 1) + 1 - SmallestClassLog;
+    private static int GetSizeClass(int length) =>
+        length - SlackBytes <= MinAlignedBytes ? 0 : BitOperations.Log2((uint)(length - SlackBytes) - 1) + 1 - MinClassLog2;
 
-    private static int BytesOf(int index) => (1 << (SmallestClassLog + index)) + SlackBytes;
+    private static int GetSizeClassBytes(int index) => (1 << (MinClassLog2 + index)) + SlackBytes;
 
-    private static unsafe int AlignedStart(byte[] array)
+    private static unsafe int GetAlignedOffset(byte[] array)
     {
-        // The array is pinned, so that its address never changes.
+        // The array is pinned, so its address never changes.
         nuint address = (nuint)System.Runtime.CompilerServices.Unsafe.AsPointer(ref MemoryMarshal.GetArrayDataReference(array));
         return (int)(-(nint)address & (PageBytes - 1));
     }
 
-    /// <summary>The idle arrays of one size class. The pool's lock guards them.</summary>
+    /// <summary>The idle arrays of one size class, guarded by the pool's lock.</summary>
     private sealed class SizeClass
     {
         public Stack<byte[]> Idle { get; } = [];
 
-        /// <summary>Idle arrays that have no memory.</summary>
-        public Stack<byte[]> GivenBack { get; } = [];
+        /// <summary>Idle arrays that have been decommitted.</summary>
+        public Stack<byte[]> Decommitted { get; } = [];
 
-        /// <summary>How many were idle all the time since this was last reset.</summary>
+        /// <summary>The number of arrays that have been idle continuously since this was last reset.</summary>
         public int Unused { get; set; }
 
         public bool TryTakeIdle([NotNullWhen(true)] out byte[]? array)
@@ -254,7 +254,7 @@ internal sealed class BufferPool
             return found;
         }
 
-        /// <summary>Takes an idle array. Null: there is none left.</summary>
+        /// <summary>Removes an unused array, or returns null if none is left.</summary>
         public byte[]? TakeUnused()
         {
             if (Unused == 0)

@@ -11,45 +11,45 @@ using Cairn.Security;
 namespace Cairn.Messaging.DataPlane;
 
 /// <summary>
-/// An authenticated connection that carries frames. Any thread may send. Frames are queued, and one thread at a time sends everything that
-/// has queued with as few calls as possible. An event loop receives frames and calls the handler. Frames arrive in the order in which they
-/// were sent, or the connection is closed.
+/// An authenticated connection that carries frames. Any thread may send. Frames are queued, and one thread at a time sends the entire queue
+/// in as few system calls as possible. An event loop receives frames and calls the handler. Frames arrive in the order in which they were
+/// sent, or the connection is closed.
 /// </summary>
-public sealed class DataConnection : IFrameSink, ITurnWork
+public sealed class DataConnection : IFrameSink, ILoopWorkItem
 {
     private const int FrameOverheadBytes = 256;
 
     /// <summary>
-    /// If more than this has queued, the thread pool sends it. The kernel copies the data while the sender waits, and an event loop has
-    /// other things to do. A few payloads of 64 KiB are sent sooner than a thread is woken for them, which saves 8 to 10 % of the processor
-    /// time of such a write.
+    /// If more than this is queued, the thread pool sends it, because the sender blocks while the kernel copies the data and an event loop
+    /// has other work to do. Sending a few 64 KiB payloads inline is faster than waking a thread, and saves 8 to 10% of the CPU time of
+    /// such a write.
     /// </summary>
-    private const int BytesSentInTurnMax = 512 << 10;
+    private const int MaxInlineSendBytes = 512 << 10;
 
-    /// <summary>How many frames are handled in a row before the work that they have caused is done.</summary>
-    private const int FramesPerTurn = 64;
+    /// <summary>The number of frames handled in a row before the work they generated is run.</summary>
+    private const int FramesPerIteration = 64;
 
     private readonly IByteChannel _channel;
     private readonly FrameReader _reader;
     private readonly FrameWriter _writer;
     private readonly DataPlaneOptions _options;
     private readonly bool _pausesForSlowReader;
-    private readonly long _queuedBytesMax;
-    private readonly long _since;
-    private readonly TransitTimes _transit = new();
+    private readonly long _maxQueuedBytes;
+    private readonly long _startTimestamp;
+    private readonly TransitTimeEstimator _transitEstimator = new();
     private readonly CancellationTokenSource _closing = new();
     private readonly Lock _lock = new();
     private readonly TaskCompletionSource _closed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private IFrameHandler _handler = null!;
-    private List<Queued> _queue = [];
-    private List<Queued> _sending = [];
+    private List<QueuedFrame> _queue = [];
+    private List<QueuedFrame> _sending = [];
     private long _queuedBytes;
     private TaskCompletionSource? _drained;
-    private TaskCompletionSource? _sendingEnded;
+    private TaskCompletionSource? _sendingCompleted;
     private bool _isSending;
     private bool _isClosed;
-    private Exception? _reason;
-    private long _awaitedPiece;
+    private Exception? _closeReason;
+    private long _pendingChunk;
 
     internal DataConnection(HandshakeResult handshake, DataPlaneOptions options, HostPort remote, bool isAccepted)
     {
@@ -57,16 +57,16 @@ public sealed class DataConnection : IFrameSink, ITurnWork
         _reader = handshake.Reader;
         _writer = new FrameWriter(_channel);
         _options = options;
-        _since = handshake.Since;
+        _startTimestamp = handshake.StartTimestamp;
         Credential = handshake.Peer;
         Remote = remote;
-        // Only clients are paused. Two OSDs that had both stopped reading would wait for each other for ever.
+        // Only clients are paused. Two OSDs that both stopped reading would deadlock.
         _pausesForSlowReader = isAccepted && Peer.Type == EntityType.Client;
-        // A client limits what it has in flight. If its connection were closed, it would only send all of it again.
-        _queuedBytesMax = options.Identity.Name.Type == EntityType.Client ? long.MaxValue : options.SendQueueBytesHardMax;
+        // A client limits its own in-flight data. Closing its connection would only make it resend everything.
+        _maxQueuedBytes = options.Identity.Name.Type == EntityType.Client ? long.MaxValue : options.HardMaxSendQueueBytes;
     }
 
-    /// <summary>The peer, as its certificate proves.</summary>
+    /// <summary>The peer's name, as authenticated by its certificate.</summary>
     public EntityName Peer => Credential.Name;
 
     /// <inheritdoc/>
@@ -77,38 +77,36 @@ public sealed class DataConnection : IFrameSink, ITurnWork
     string IFrameSink.Host => Remote.Host;
 
     /// <inheritdoc/>
-    public bool TakesFiles => _channel.TakesFiles;
+    public bool SupportsSendFile => _channel.SupportsSendFile;
 
-    /// <summary>How many bytes wait to be sent.</summary>
+    /// <summary>The number of bytes waiting to be sent.</summary>
     public long QueuedBytes => Interlocked.Read(ref _queuedBytes);
 
     public bool IsClosed => Volatile.Read(ref _isClosed);
 
-    /// <summary>Why the connection broke. Null: it is open, or was closed in good order.</summary>
-    internal Exception? Reason => _reason;
+    /// <summary>The error that closed the connection, or null if it is open or was closed cleanly.</summary>
+    internal Exception? CloseReason => _closeReason;
 
     /// <summary>The age of the connection.</summary>
-    internal long ConnectedMs => (long)_options.Time.GetElapsedTime(_since).TotalMilliseconds;
+    internal long ConnectedMs => (long)_options.Time.GetElapsedTime(_startTimestamp).TotalMilliseconds;
 
-    /// <summary>Anything that the owner wants to keep with the connection.</summary>
+    /// <summary>Arbitrary state that the owner associates with the connection.</summary>
     public object? Tag { get; set; }
 
-    /// <summary>Completes when nothing is sent or received any more, and the handler knows of it.</summary>
+    /// <summary>Completes when sending and receiving have stopped and the handler has been notified.</summary>
     public Task Closed => _closed.Task;
 
     /// <inheritdoc/>
     /// <remarks>
-    /// Within an iteration of an event loop the frame leaves at the end of it. Otherwise it leaves before this returns, unless another
-    /// thread is sending, or there is much to send.
+    /// Inside an event loop iteration, the frame is sent at the end of the iteration. Otherwise it is sent before this method returns,
+    /// unless another thread is sending or a lot of data is queued.
     /// </remarks>
-    public bool Send(Frame frame, IDisposable? release = null) => Send(frame, release, isHeld: false);
+    public bool Send(Frame frame, IDisposable? release = null) => Send(frame, release, isDeferred: false);
 
-    /// <summary>
-    /// Queues a frame, but does not send it yet. It leaves with the next frame that is sent, or with <see cref="Flush"/>.
-    /// </summary>
-    public bool Hold(Frame frame, IDisposable? release = null) => Send(frame, release, isHeld: true);
+    /// <summary>Queues a frame without sending it. It is sent with the next frame or by <see cref="Flush"/>.</summary>
+    public bool Enqueue(Frame frame, IDisposable? release = null) => Send(frame, release, isDeferred: true);
 
-    /// <summary>Sends the frames that were only queued.</summary>
+    /// <summary>Sends any queued frames.</summary>
     public void Flush()
     {
         lock (_lock)
@@ -124,7 +122,7 @@ public sealed class DataConnection : IFrameSink, ITurnWork
         StartSending();
     }
 
-    private bool Send(Frame frame, IDisposable? release, bool isHeld)
+    private bool Send(Frame frame, IDisposable? release, bool isDeferred)
     {
         if (frame is OsdOpFrame op)
         {
@@ -138,9 +136,9 @@ public sealed class DataConnection : IFrameSink, ITurnWork
         {
             if (!_isClosed)
             {
-                start = !_isSending && !isHeld;
+                start = !_isSending && !isDeferred;
                 _isSending |= start;
-                _queue.Add(new Queued(frame, release, bytes));
+                _queue.Add(new QueuedFrame(frame, release, bytes));
                 queued = Interlocked.Add(ref _queuedBytes, bytes);
             }
         }
@@ -156,16 +154,18 @@ public sealed class DataConnection : IFrameSink, ITurnWork
             StartSending();
         }
 
-        if (queued > _queuedBytesMax)
+        if (queued > _maxQueuedBytes)
         {
-            Close(new IOException($"{Peer} takes nothing: {queued} bytes wait to be sent to it"));
+            Close(new IOException($"{Peer} is not reading from the connection: {queued} bytes are queued for it"));
         }
 
         return true;
     }
 
-    /// <summary>Closes the connection at once, and drops queued frames. It does not wait for the end: see <see cref="Closed"/>.</summary>
-    public void Close(Exception? reason = null)
+    /// <summary>
+    /// Closes the connection immediately and drops queued frames. To wait for the shutdown to finish, use <see cref="Closed"/>.
+    /// </summary>
+    public void Close(Exception? closeReason = null)
     {
         lock (_lock)
         {
@@ -175,32 +175,32 @@ public sealed class DataConnection : IFrameSink, ITurnWork
             }
 
             Volatile.Write(ref _isClosed, true);
-            _reason = reason;
+            _closeReason = closeReason;
         }
 
-        // The caller may hold locks. So the code that waits for this cancellation must not run in its thread.
+        // The caller may hold locks, so cancellation callbacks must not run on its thread.
         _ = _closing.CancelAsync();
         _channel.Abort();
     }
 
     /// <summary>
-    /// Closes the connection if its peer has stopped in the middle of a payload: nothing of it has come since the last call, and it takes
-    /// up room in the budget.
+    /// Closes the connection if the peer has stalled in the middle of a payload, that is, if no progress was made since the previous call
+    /// while the payload occupies part of the budget.
     /// </summary>
     internal void CloseIfStalled()
     {
-        long awaited = _reader.AwaitedPiece;
-        if (awaited != 0 && awaited == _awaitedPiece)
+        long pending = _reader.PendingChunk;
+        if (pending != 0 && pending == _pendingChunk)
         {
-            Close(new IOException($"{Peer} stopped within a frame"));
+            Close(new IOException($"{Peer} stalled in the middle of a frame"));
         }
 
-        _awaitedPiece = awaited;
+        _pendingChunk = pending;
     }
 
-    void ITurnWork.RunInTurn()
+    void ILoopWorkItem.RunOnLoop()
     {
-        if (QueuedBytes > BytesSentInTurnMax)
+        if (QueuedBytes > MaxInlineSendBytes)
         {
             ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false);
         }
@@ -212,13 +212,15 @@ public sealed class DataConnection : IFrameSink, ITurnWork
 
     void IThreadPoolWorkItem.Execute() => _ = SendQueueAsync();
 
-    /// <summary>Has another event loop receive from now on. Connections in mode secure have none, so that this does nothing.</summary>
-    public void MoveTo(EventLoop loop) => (_channel as LoopChannel)?.MoveTo(loop);
+    /// <summary>
+    /// Moves receiving to another event loop. This has no effect in secure mode, where connections do not use an event loop.
+    /// </summary>
+    public void MoveToEventLoop(EventLoop loop) => (_channel as LoopChannel)?.MoveToEventLoop(loop);
 
     internal void Start(IFrameHandler handler)
     {
         _handler = handler;
-        (_channel as LoopChannel)?.Establish();
+        (_channel as LoopChannel)?.MarkEstablished();
         using AsyncFlowControl flow = ExecutionContext.SuppressFlow();
         _ = Task.Run(RunAsync);
     }
@@ -226,13 +228,13 @@ public sealed class DataConnection : IFrameSink, ITurnWork
     private async Task RunAsync()
     {
         await ReceiveLoopAsync().ConfigureAwait(false);
-        await SendingEndedAsync().ConfigureAwait(false);
-        DropQueue();
+        await WaitForSendCompletionAsync().ConfigureAwait(false);
+        DropQueuedFrames();
         _reader.Dispose();
         _channel.Dispose();
         try
         {
-            _handler.OnClosed(this, _reason);
+            _handler.OnClosed(this, _closeReason);
         }
         finally
         {
@@ -244,7 +246,7 @@ public sealed class DataConnection : IFrameSink, ITurnWork
     {
         try
         {
-            while (await ReceiveTurnAsync().ConfigureAwait(false))
+            while (await ReceiveBatchAsync().ConfigureAwait(false))
             {
             }
 
@@ -252,7 +254,7 @@ public sealed class DataConnection : IFrameSink, ITurnWork
         }
         catch (InvariantException bug)
         {
-            // An exception of a handler is a bug, and has to stop the daemon. So nothing may catch it.
+            // A violated invariant in a handler is a bug and must crash the daemon, so rethrow it where nothing can catch it.
             ThreadPool.UnsafeQueueUserWorkItem(static e => ExceptionDispatchInfo.Throw(e), bug, preferLocal: false);
         }
         catch (Exception e)
@@ -261,10 +263,10 @@ public sealed class DataConnection : IFrameSink, ITurnWork
         }
     }
 
-    /// <summary>Waits for a frame, and handles it with all frames that came together with it.</summary>
+    /// <summary>Waits for a frame and handles it along with any frames that arrived with it.</summary>
     /// <returns>False at the end of the stream.</returns>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<bool> ReceiveTurnAsync()
+    private async ValueTask<bool> ReceiveBatchAsync()
     {
         (Frame Frame, PooledBuffer Payload)? received = await _reader.ReadAsync(_closing.Token).ConfigureAwait(false);
         if (received is not { } first)
@@ -272,7 +274,7 @@ public sealed class DataConnection : IFrameSink, ITurnWork
             return false;
         }
 
-        if (!HandleTurn(first.Frame, first.Payload))
+        if (!HandleBatch(first.Frame, first.Payload))
         {
             return false;
         }
@@ -285,22 +287,22 @@ public sealed class DataConnection : IFrameSink, ITurnWork
         return true;
     }
 
-    /// <summary>Whether answers to this peer have piled up. Then none of its requests is read until it has taken some.</summary>
-    private bool IsReaderSlow => _pausesForSlowReader && QueuedBytes > _options.SendQueueBytesMax;
+    /// <summary>Whether replies to this peer have backed up. If so, its requests are not read until it has consumed some of them.</summary>
+    private bool IsReaderSlow => _pausesForSlowReader && QueuedBytes > _options.MaxSendQueueBytes;
 
-    private bool HandleTurn(Frame frame, PooledBuffer payload)
+    private bool HandleBatch(Frame frame, PooledBuffer payload)
     {
-        LoopTurn.Begin();
+        LoopIteration.Begin();
         try
         {
             for (int handled = 1; ; handled++)
             {
-                if (!Handle(frame, payload))
+                if (!HandleFrame(frame, payload))
                 {
                     return false;
                 }
 
-                if (handled >= FramesPerTurn || IsReaderSlow || !_reader.TryReadBuffered(out frame!, out payload!))
+                if (handled >= FramesPerIteration || IsReaderSlow || !_reader.TryReadBuffered(out frame!, out payload!))
                 {
                     return true;
                 }
@@ -308,45 +310,46 @@ public sealed class DataConnection : IFrameSink, ITurnWork
         }
         finally
         {
-            LoopTurn.End();
+            LoopIteration.End();
         }
     }
 
-    private bool Handle(Frame frame, PooledBuffer payload)
+    private bool HandleFrame(Frame frame, PooledBuffer payload)
     {
         if (IsClosed)
         {
-            // The owner has closed the connection while it handled an earlier frame of this buffer.
+            // The owner closed the connection while handling an earlier frame from this buffer.
             payload.Dispose();
             return false;
         }
 
         if (frame is HandshakeFrame)
         {
-            payload.Dispose(); // It has no bytes, but a share of the budget.
-            throw new FrameFormatException("a handshake frame after the handshake");
+            payload.Dispose(); // It is empty but holds a share of the budget.
+            throw new FrameFormatException("unexpected handshake frame after the handshake");
         }
 
         _handler.OnFrame(
-            this, frame is OsdOpFrame { ConnectedMs: > 0 and var leftMs } op ? op.HeldUp(_transit.UnderWayMs(leftMs, ConnectedMs))
+            this, frame is OsdOpFrame { ConnectedMs: > 0 and var sentAtMs } op
+                ? op.WithTransitDelay(_transitEstimator.EstimateMs(sentAtMs, ConnectedMs))
                 : frame, payload);
         return true;
     }
 
     private void StartSending()
     {
-        if (!LoopTurn.TryDeferSend(this))
+        if (!LoopIteration.TryDeferSend(this))
         {
-            ((ITurnWork)this).RunInTurn();
+            ((ILoopWorkItem)this).RunOnLoop();
         }
     }
 
-    /// <summary>Sends until nothing is queued. Only the thread that has set <see cref="_isSending"/> may run this.</summary>
+    /// <summary>Sends until the queue is empty. Only the thread that set <see cref="_isSending"/> may call this.</summary>
     private async Task SendQueueAsync()
     {
         try
         {
-            while (TakeQueue())
+            while (TryTakeBatch())
             {
                 await SendBatchAsync().ConfigureAwait(false);
             }
@@ -354,12 +357,12 @@ public sealed class DataConnection : IFrameSink, ITurnWork
         catch (Exception e)
         {
             Close(e);
-            TakeQueue();
+            TryTakeBatch();
         }
     }
 
-    /// <returns>False: nothing is left to send, or the connection is closed. The next frame begins the sending anew.</returns>
-    private bool TakeQueue()
+    /// <returns>False if the queue is empty or the connection is closed. The next frame restarts sending.</returns>
+    private bool TryTakeBatch()
     {
         TaskCompletionSource? ended;
         lock (_lock)
@@ -371,69 +374,69 @@ public sealed class DataConnection : IFrameSink, ITurnWork
             }
 
             _isSending = false;
-            ended = _sendingEnded;
+            ended = _sendingCompleted;
         }
 
         ended?.TrySetResult();
         return false;
     }
 
-    /// <summary>Completes when no thread is sending any more. To be called after closing.</summary>
-    private Task SendingEndedAsync()
+    /// <summary>Completes when no thread is sending. Call it after closing the connection.</summary>
+    private Task WaitForSendCompletionAsync()
     {
         lock (_lock)
         {
             return _isSending
-                ? (_sendingEnded ??= new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously)).Task
+                ? (_sendingCompleted ??= new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously)).Task
                 : Task.CompletedTask;
         }
     }
 
     private async ValueTask SendBatchAsync()
     {
-        _writer.Begin();
+        _writer.BeginBatch();
         try
         {
-            foreach (Queued queued in _sending)
+            foreach (QueuedFrame queued in _sending)
             {
                 if (!_writer.TryAdd(queued.Frame))
                 {
-                    await _writer.AddLargeAsync(_closing.Token).ConfigureAwait(false);
+                    await _writer.AddLargeFrameAsync(_closing.Token).ConfigureAwait(false);
                 }
             }
 
             await _writer.FlushAsync(_closing.Token).ConfigureAwait(false);
-            DataPlaneCounters.CountSent(_sending.Count, _writer.TakePayload(), _writer.TakeStagedPayload());
+            DataPlaneCounters.RecordFramesSent(_sending.Count, _writer.GetAndResetPayloadBytes(), _writer.GetAndResetCopiedBytes());
         }
         finally
         {
-            _writer.End();
-            Release(_sending);
+            _writer.EndBatch();
+            ReleaseFrames(_sending);
         }
     }
 
-    private void Release(List<Queued> sent)
+    private void ReleaseFrames(List<QueuedFrame> sent)
     {
         long bytes = 0;
-        foreach (Queued queued in sent)
+        foreach (QueuedFrame queued in sent)
         {
             bytes += queued.Bytes;
             queued.Release?.Dispose();
         }
 
         sent.Clear();
-        if (Interlocked.Add(ref _queuedBytes, -bytes) <= _options.SendQueueBytesMax / 2)
+        if (Interlocked.Add(ref _queuedBytes, -bytes) <= _options.MaxSendQueueBytes / 2)
         {
             Interlocked.Exchange(ref _drained, null)?.TrySetResult();
         }
     }
 
-    private void DropQueue()
+    private void DropQueuedFrames()
     {
         lock (_lock)
         {
-            Release(_queue);
-            Release(_sending);
+            ReleaseFrames(_queue);
+            ReleaseFrames(_sending);
         }
 
         Interlocked.Exchange(ref _drained, null)?.TrySetResult();
@@ -443,11 +446,11 @@ public sealed class DataConnection : IFrameSink, ITurnWork
     {
         TaskCompletionSource drained = new(TaskCreationOptions.RunContinuationsAsynchronously);
         Volatile.Write(ref _drained, drained);
-        if (QueuedBytes > _options.SendQueueBytesMax / 2 && !IsClosed)
+        if (QueuedBytes > _options.MaxSendQueueBytes / 2 && !IsClosed)
         {
             await drained.Task.WaitAsync(_closing.Token).ConfigureAwait(false);
         }
     }
 
-    private readonly record struct Queued(Frame Frame, IDisposable? Release, int Bytes);
+    private readonly record struct QueuedFrame(Frame Frame, IDisposable? Release, int Bytes);
 }

@@ -8,66 +8,67 @@ using Cairn.Messaging.DataPlane.Transport;
 
 namespace Cairn.Messaging.DataPlane;
 
-/// <summary>Connects to the data plane of daemons.</summary>
-/// <remarks>All its connections share one thread, in which their handlers are called.</remarks>
+/// <summary>Opens data-plane connections to daemons.</summary>
+/// <remarks>All of its connections share one thread, on which their handlers are called.</remarks>
 public sealed class DataConnector(DataPlaneOptions options)
 {
     public TimeProvider Time => options.Time;
 
-    private readonly EventLoop _loop = EventLoop.NextConnecting();
+    private readonly EventLoop _loop = EventLoop.GetNextClientLoop();
 
     public DataPlaneOptions Options => options;
 
     /// <summary>
-    /// Holds sends back while the thread of these connections runs continuations (<see cref="EventLoop.RunInline"/>), so that more leaves
-    /// at once.
+    /// Defers sends while the connections' thread is running continuations (<see cref="EventLoop.RunInline"/>), so that they are sent in
+    /// larger batches.
     /// </summary>
-    /// <returns>False: it runs none now, so the caller has to send by itself.</returns>
-    public bool TryHold(IHeldSends sends) => _loop.TryHold(sends);
+    /// <returns>False if the thread is not running continuations, in which case the caller must send immediately.</returns>
+    public bool TryDeferSends(IDeferredSender sends) => _loop.TryDeferSends(sends);
 
-    /// <summary>Connects and authenticates. The handler is called from then on, possibly before this returns.</summary>
-    /// <param name="expected">Whom we want to reach; null: whoever is there.</param>
-    /// <exception cref="HandshakeException">Another entity, cluster, version or mode is there.</exception>
-    /// <exception cref="IOException">Nobody is there, or the connection broke.</exception>
-    /// <exception cref="TimeoutException">It took longer than <c>ms_connect_timeout</c>.</exception>
+    /// <summary>Connects and authenticates. The handler may be called before this method returns.</summary>
+    /// <param name="expected">The expected peer, or null to accept any peer.</param>
+    /// <exception cref="HandshakeException">The peer has a different name, cluster, protocol version or mode.</exception>
+    /// <exception cref="IOException">Nothing is listening at the address, or the connection failed.</exception>
+    /// <exception cref="TimeoutException">Connecting took longer than <c>ms_connect_timeout</c>.</exception>
     public async Task<DataConnection> ConnectAsync(
         HostPort address, EntityName? expected, IFrameHandler handler, CancellationToken cancellationToken)
     {
-        using TimeoutSource limit = new(options.ConnectTimeout, Time, cancellationToken);
+        using TimeoutSource timeout = new(options.ConnectTimeout, Time, cancellationToken);
         Socket? socket = null;
         Handshaker? handshaker = null;
         try
         {
-            IPEndPoint endPoint = await address.ResolveAsync(limit.Token).ConfigureAwait(false);
-            (socket, IByteChannel channel) = await OpenAsync(endPoint, limit.Token).ConfigureAwait(false);
+            IPEndPoint endPoint = await address.ResolveAsync(timeout.Token).ConfigureAwait(false);
+            (socket, IByteChannel channel) = await ConnectSocketAsync(endPoint, timeout.Token).ConfigureAwait(false);
             handshaker = new Handshaker(socket, channel, address, options);
-            HandshakeResult handshake = await handshaker.InitiateAsync(expected, limit.Token).ConfigureAwait(false);
+            HandshakeResult handshake = await handshaker.InitiateAsync(expected, timeout.Token).ConfigureAwait(false);
             DataConnection connection = new(handshake, options, address, isAccepted: false);
             connection.Start(handler);
             return connection;
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {
-            Abandon(handshaker, socket);
+            AbortConnectionAttempt(handshaker, socket);
             throw new TimeoutException(
-                $"{expected?.ToString() ?? "the peer"} at {address} did not answer within {options.ConnectTimeout.TotalSeconds} s");
+                $"{expected?.ToString() ?? "the peer"} at {address} did not respond within {options.ConnectTimeout.TotalSeconds} s");
         }
         catch (SocketException e)
         {
-            Abandon(handshaker, socket);
-            throw new IOException($"can't connect to {expected?.ToString() ?? "the peer"} at {address}: {e.Message}", e);
+            AbortConnectionAttempt(handshaker, socket);
+            throw new IOException($"cannot connect to {expected?.ToString() ?? "the peer"} at {address}: {e.Message}", e);
         }
         catch
         {
-            Abandon(handshaker, socket);
+            AbortConnectionAttempt(handshaker, socket);
             throw;
         }
     }
 
-    private async ValueTask<(Socket Socket, IByteChannel Channel)> OpenAsync(IPEndPoint endPoint, CancellationToken cancellationToken)
+    private async ValueTask<(Socket Socket, IByteChannel Channel)> ConnectSocketAsync(
+        IPEndPoint endPoint, CancellationToken cancellationToken)
     {
-        if (options.HasLocalSockets && LocalSocket.IsBeside(endPoint)
-            && await TryOpenLocalAsync(endPoint, cancellationToken).ConfigureAwait(false) is { } local)
+        if (options.HasLocalSockets && LocalSocket.IsLocalAddress(endPoint)
+            && await TryConnectUnixSocketAsync(endPoint, cancellationToken).ConfigureAwait(false) is { } local)
         {
             return local;
         }
@@ -75,7 +76,7 @@ public sealed class DataConnector(DataPlaneOptions options)
         Socket socket = new(endPoint.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
         try
         {
-            SocketSetup.Apply(socket, options);
+            SocketConfigurator.Apply(socket, options);
             IByteChannel channel;
             if (options.Mode == DataPlaneMode.Crc)
             {
@@ -83,12 +84,12 @@ public sealed class DataConnector(DataPlaneOptions options)
             }
             else
             {
-                // TLS needs the stream that .NET makes of a socket, and with it .NET's own way of waiting.
+                // TLS requires a .NET socket stream, and therefore .NET's own asynchronous socket I/O.
                 await socket.ConnectAsync(endPoint, cancellationToken).ConfigureAwait(false);
                 channel = new SocketChannel(socket);
             }
 
-            LocalTraffic.DoNotPace(socket);
+            LocalCongestionControl.DisablePacingIfLocal(socket);
             return (socket, channel);
         }
         catch
@@ -98,15 +99,15 @@ public sealed class DataConnector(DataPlaneOptions options)
         }
     }
 
-    /// <returns>Null: no process of this machine listens there.</returns>
-    private async ValueTask<(Socket Socket, IByteChannel Channel)?> TryOpenLocalAsync(
+    /// <returns>The socket and channel, or null if no process on this host is listening at the address.</returns>
+    private async ValueTask<(Socket Socket, IByteChannel Channel)?> TryConnectUnixSocketAsync(
         IPEndPoint endPoint, CancellationToken cancellationToken)
     {
         Socket socket = LocalSocket.Create();
         try
         {
             LoopChannel channel = await LoopChannel.ConnectAsync(
-                socket, LocalSocket.Beside(endPoint), _loop, cancellationToken).ConfigureAwait(false);
+                socket, LocalSocket.GetEndPoint(endPoint), _loop, cancellationToken).ConfigureAwait(false);
             channel.StallTimeout = options.SendTimeout;
             return (socket, channel);
         }
@@ -117,9 +118,9 @@ public sealed class DataConnector(DataPlaneOptions options)
         }
     }
 
-    private static void Abandon(Handshaker? handshaker, Socket? socket)
+    private static void AbortConnectionAttempt(Handshaker? handshaker, Socket? socket)
     {
-        handshaker?.Abandon();
+        handshaker?.Abort();
         socket?.Dispose();
     }
 }

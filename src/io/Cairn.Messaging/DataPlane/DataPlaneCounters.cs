@@ -1,57 +1,57 @@
 namespace Cairn.Messaging.DataPlane;
 
 /// <summary>
-/// What the process's data plane has done since its start. Counted a batch or system call at a time, so that counting costs nothing to
-/// speak of.
+/// Data-plane statistics of this process since it started. Counters are updated once per batch or system call, so the overhead is
+/// negligible.
 /// </summary>
 public static class DataPlaneCounters
 {
-    private static long s_rounds;
-    private static long s_wakes;
-    private static long s_receives;
-    private static long s_sends;
-    private static long s_framesReceived;
-    private static long s_framesSent;
-    private static long s_payloadBytes;
-    private static long s_copiedBytes;
+    private static long Iterations;
+    private static long Wakeups;
+    private static long Receives;
+    private static long Sends;
+    private static long FramesReceived;
+    private static long FramesSent;
+    private static long PayloadBytes;
+    private static long CopiedBytes;
 
-    public static DataPlaneCounts Read() => new(
-        Interlocked.Read(ref s_rounds),
-        Interlocked.Read(ref s_wakes),
-        Interlocked.Read(ref s_receives),
-        Interlocked.Read(ref s_sends),
-        Interlocked.Read(ref s_framesReceived),
-        Interlocked.Read(ref s_framesSent),
-        Interlocked.Read(ref s_payloadBytes),
-        Interlocked.Read(ref s_copiedBytes));
+    public static DataPlaneStats Read() => new(
+        Interlocked.Read(ref Iterations),
+        Interlocked.Read(ref Wakeups),
+        Interlocked.Read(ref Receives),
+        Interlocked.Read(ref Sends),
+        Interlocked.Read(ref FramesReceived),
+        Interlocked.Read(ref FramesSent),
+        Interlocked.Read(ref PayloadBytes),
+        Interlocked.Read(ref CopiedBytes));
 
-    internal static void CountRound() => Interlocked.Increment(ref s_rounds);
+    internal static void RecordLoopIteration() => Interlocked.Increment(ref Iterations);
 
-    internal static void CountWake() => Interlocked.Increment(ref s_wakes);
+    internal static void RecordWakeup() => Interlocked.Increment(ref Wakeups);
 
-    internal static void CountReceive() => Interlocked.Increment(ref s_receives);
+    internal static void RecordReceiveCall() => Interlocked.Increment(ref Receives);
 
-    internal static void CountSend() => Interlocked.Increment(ref s_sends);
+    internal static void RecordSendCall() => Interlocked.Increment(ref Sends);
 
-    internal static void CountReceived(int frames, long payload, long copied)
+    internal static void RecordFramesReceived(int frames, long payload, long copied)
     {
-        Interlocked.Add(ref s_framesReceived, frames);
-        Interlocked.Add(ref s_payloadBytes, payload);
-        Interlocked.Add(ref s_copiedBytes, copied);
+        Interlocked.Add(ref FramesReceived, frames);
+        Interlocked.Add(ref PayloadBytes, payload);
+        Interlocked.Add(ref CopiedBytes, copied);
     }
 
-    internal static void CountSent(int frames, long payload, long copied)
+    internal static void RecordFramesSent(int frames, long payload, long copied)
     {
-        Interlocked.Add(ref s_framesSent, frames);
-        Interlocked.Add(ref s_payloadBytes, payload);
-        Interlocked.Add(ref s_copiedBytes, copied);
+        Interlocked.Add(ref FramesSent, frames);
+        Interlocked.Add(ref PayloadBytes, payload);
+        Interlocked.Add(ref CopiedBytes, copied);
     }
 }
 
-/// <param name="Rounds">Times that an event loop waited.</param>
-/// <param name="Wakes">Times that another thread had to wake one.</param>
-/// <param name="Receives">System calls that receive. <paramref name="Sends"/> counts those that send.</param>
-/// <param name="PayloadBytes">Sent and received.</param>
+/// <param name="Iterations">The number of times an event loop waited.</param>
+/// <param name="Wakeups">The number of times another thread had to wake an event loop.</param>
+/// <param name="Receives">The number of receive system calls. <paramref name="Sends"/> counts the send system calls.</param>
+/// <param name="PayloadBytes">The payload bytes sent and received.</param>
 /// <param name="CopiedBytes">The payload bytes that were copied through one of the data plane's own buffers.</param>
-public readonly record struct DataPlaneCounts(
-    long Rounds, long Wakes, long Receives, long Sends, long FramesReceived, long FramesSent, long PayloadBytes, long CopiedBytes);
+public readonly record struct DataPlaneStats(
+    long Iterations, long Wakeups, long Receives, long Sends, long FramesReceived, long FramesSent, long PayloadBytes, long CopiedBytes);

@@ -1,9 +1,9 @@
 namespace Cairn.Messaging.DataPlane;
 
-/// <summary>How a data-plane connection is protected. The numbers are on the wire.</summary>
+/// <summary>How a data-plane connection is protected. The numeric values are part of the wire format.</summary>
 public enum DataPlaneMode : byte
 {
-    /// <summary>Authenticated by certificates, then plain frames with checksums: for trusted networks.</summary>
+    /// <summary>Certificate authentication followed by unencrypted, checksummed frames. For trusted networks.</summary>
     Crc = 1,
 
     /// <summary>TLS 1.3.</summary>

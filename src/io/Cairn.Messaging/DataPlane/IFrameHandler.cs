@@ -2,16 +2,16 @@ using Cairn.Messaging.DataPlane.Frames;
 
 namespace Cairn.Messaging.DataPlane;
 
-/// <summary>What a connection's owner does with what arrives. Called from the receive loop, one call at a time: must not block.</summary>
+/// <summary>Handles the frames and events of a connection. Called from the receive loop, one call at a time, and must not block.</summary>
 public interface IFrameHandler
 {
     /// <param name="payload">
-    /// The handler owns this buffer. It, or whoever it passes the buffer to, disposes it once nothing in <paramref name="frame"/> that
-    /// points into it is used.
+    /// The payload, which the handler owns. The handler, or the code it passes the buffer to, disposes it once no part of
+    /// <paramref name="frame"/> that references it is in use.
     /// </param>
     void OnFrame(DataConnection connection, Frame frame, PooledBuffer payload);
 
-    /// <summary>The connection is closed; no frame follows. Called once.</summary>
-    /// <param name="reason">Null when the peer closed in order, or we did.</param>
+    /// <summary>Called once when the connection has closed. No frames follow.</summary>
+    /// <param name="reason">The error, or null if either end closed the connection cleanly.</param>
     void OnClosed(DataConnection connection, Exception? reason);
 }

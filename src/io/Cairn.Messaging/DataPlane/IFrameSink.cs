@@ -4,27 +4,29 @@ using Cairn.Security;
 
 namespace Cairn.Messaging.DataPlane;
 
-/// <summary>Where the answer to a request goes: a connection, or a call of the object service.</summary>
+/// <summary>The destination of the reply to a request: a connection, or a call to the object service.</summary>
 public interface IFrameSink
 {
-    /// <summary>Who asked, proven by its certificate.</summary>
+    /// <summary>The requester, as authenticated by its certificate.</summary>
     EntityName Peer { get; }
 
-    /// <summary>The address of the host that it asks from. Empty: not known.</summary>
+    /// <summary>The address of the requester's host, or an empty string if it is unknown.</summary>
     string Host => "";
 
-    /// <summary>What the peer's certificate says.</summary>
+    /// <summary>The credential from the peer's certificate.</summary>
     Credential Credential { get; }
 
-    /// <summary>Whether the peer is gone.</summary>
+    /// <summary>Whether the peer has disconnected.</summary>
     bool IsClosed { get; }
 
-    /// <summary>Data that is sent may be unread (<see cref="Objects.IUnreadBytes"/>), and will not be read.</summary>
-    bool TakesFiles => false;
+    /// <summary>
+    /// Whether data that has not been read from disk (<see cref="Objects.IDeferredData"/>) can be sent without reading it into memory.
+    /// </summary>
+    bool SupportsSendFile => false;
 
     /// <summary>Sends a frame. Does not block.</summary>
-    /// <param name="frame">Its data is lent until <paramref name="release"/> is disposed.</param>
-    /// <param name="release">Disposed once, when the frame was sent or dropped, from any thread.</param>
-    /// <returns>False if nobody is there any more: the frame was dropped.</returns>
+    /// <param name="frame">The frame. Its data is borrowed until <paramref name="release"/> is disposed.</param>
+    /// <param name="release">Disposed exactly once, on any thread, when the frame has been sent or dropped.</param>
+    /// <returns>False if the peer has disconnected and the frame was dropped.</returns>
     bool Send(Frame frame, IDisposable? release = null);
 }

@@ -7,92 +7,90 @@ namespace Cairn.Messaging.DataPlane;
 /// Received bytes in a pooled array, with a reference count. It starts with one reference. Each <see cref="Retain"/> adds one, and each
 /// <see cref="Dispose"/> drops one. After the last, the array is reused.
 /// </summary>
-/// <remarks>From 16 KiB on the bytes begin at a page boundary, so that a store can write them with O_DIRECT.</remarks>
+/// <remarks>Buffers of 16 KiB and more start on a page boundary, so that a store can write them with O_DIRECT.</remarks>
 public sealed class PooledBuffer : IDisposable
 {
     private readonly byte[] _array;
     private readonly int _start;
-    private readonly ReceiveShare? _share;
-    private SummedMemory? _summed;
-    private long _part;
+    private readonly ClientReceiveBudget? _share;
+    private ChecksummedMemory? _checksummed;
+    private long _reservedBytes;
 
-    /// <summary>How many bytes of its share of the budget have not arrived yet.</summary>
-    private int _awaited;
+    /// <summary>The number of reserved bytes that have not arrived yet.</summary>
+    private int _pendingBytes;
     private int _references = 1;
 
-    internal PooledBuffer(byte[] array, int start, int length, ReceiveShare? share, int awaited = 0)
+    internal PooledBuffer(byte[] array, int start, int length, ClientReceiveBudget? share, int pendingBytes = 0)
     {
         _array = array;
         _start = start;
         Length = length;
         _share = share;
-        _part = length;
-        _awaited = awaited;
+        _reservedBytes = length;
+        _pendingBytes = pendingBytes;
     }
 
-    /// <summary>No bytes; retaining and disposing it does nothing.</summary>
+    /// <summary>The empty buffer. Retaining or disposing it has no effect.</summary>
     public static PooledBuffer Empty { get; } = new([], 0, 0, null);
 
-    /// <summary>When this process's large buffers, used and idle, take more than this, idle ones are not kept.</summary>
-    public static long PooledBytesMax
+    /// <summary>The total size of this process's large buffers, in use or idle, above which idle buffers are discarded.</summary>
+    public static long MaxPooledBytes
     {
-        get => BufferPool.Shared.BytesMax;
-        set => BufferPool.Shared.BytesMax = value;
+        get => BufferPool.Shared.MaxBytes;
+        set => BufferPool.Shared.MaxBytes = value;
     }
 
-    /// <summary>Called when this process's large buffers have grown by some MiB. It must not wait.</summary>
-    public static Action? Grew
+    /// <summary>Called when this process's large buffers have grown by several MiB. It must not block.</summary>
+    public static Action? OnGrowth
     {
-        get => BufferPool.Shared.Grew;
-        set => BufferPool.Shared.Grew = value;
+        get => BufferPool.Shared.OnGrowth;
+        set => BufferPool.Shared.OnGrowth = value;
     }
 
     public int Length { get; }
 
-    public ReadOnlyMemory<byte> Memory => _summed?.Memory ?? new ReadOnlyMemory<byte>(_array, _start, Length);
+    public ReadOnlyMemory<byte> Memory => _checksummed?.Memory ?? new ReadOnlyMemory<byte>(_array, _start, Length);
 
-    /// <summary>Gives the machine the memory of the large buffers that nobody used since the last call.</summary>
-    public static void GiveBackIdle() => BufferPool.Shared.GiveBackIdle();
+    /// <summary>Decommits the large buffers that have not been used since the previous call.</summary>
+    public static void DecommitIdle() => BufferPool.Shared.DecommitIdle();
 
     internal Memory<byte> Writable => new(_array, _start, Length);
 
-    /// <summary>A copy of these bytes, once the budget has room for it.</summary>
+    /// <summary>Copies the bytes into a new buffer once the budget allows it.</summary>
     public static async ValueTask<PooledBuffer> CopyAsync(
-        ReadOnlyMemory<byte> bytes, ReceiveShare share, CancellationToken cancellationToken)
+        ReadOnlyMemory<byte> bytes, ClientReceiveBudget share, CancellationToken cancellationToken)
     {
-        await share.AcquireAsync(bytes.Length, awaited: 0, cancellationToken).ConfigureAwait(false);
+        await share.AcquireAsync(bytes.Length, pendingBytes: 0, cancellationToken).ConfigureAwait(false);
         PooledBuffer copy = BufferPool.Shared.Rent(bytes.Length, share);
         bytes.CopyTo(copy.Writable);
         return copy;
     }
 
-    /// <summary>Attaches the checksums of its blocks to its memory.</summary>
-    internal void KnowSums(uint[] sums) => _summed = new SummedMemory(_array, _start, Length, sums);
+    /// <summary>Attaches block checksums to the buffer's memory.</summary>
+    internal void SetChecksums(uint[] checksums) => _checksummed = new ChecksummedMemory(_array, _start, Length, checksums);
 
-    /// <summary>Notes that more of its bytes have arrived. From now on they take room that others could have.</summary>
-    internal void Arrived(int bytes)
+    /// <summary>Records that more bytes have arrived. From now on, they count against other clients' budget.</summary>
+    internal void RecordReceived(int bytes)
     {
         if (_share is not null && bytes > 0)
         {
-            _awaited -= bytes;
-            _share.Correct(0, -bytes);
+            _pendingBytes -= bytes;
+            _share.Adjust(0, -bytes);
         }
     }
 
-    /// <summary>
-    /// Reserves room for an answer of this size in a request's share of the budget, in place of the previous estimate.
-    /// </summary>
-    public void ReckonWithAnswer(long bytes)
+    /// <summary>Reserves budget for a reply of this size, replacing the previous estimate.</summary>
+    public void ReserveForReply(long bytes)
     {
-        long part = Length + bytes;
-        if (_share is not null && part != _part)
+        long reservedBytes = Length + bytes;
+        if (_share is not null && reservedBytes != _reservedBytes)
         {
-            _share.Correct(part - _part);
-            _part = part;
+            _share.Adjust(reservedBytes - _reservedBytes);
+            _reservedBytes = reservedBytes;
         }
     }
 
-    /// <summary>Adds a reference, for one more owner that will dispose it.</summary>
+    /// <summary>Adds a reference for an additional owner, which must dispose it.</summary>
     public PooledBuffer Retain()
     {
         if (_array.Length > 0 || _share is not null)
@@ -105,12 +103,12 @@ public sealed class PooledBuffer : IDisposable
     }
 
     /// <summary>
-    /// Leaves the array to the garbage collector, and stops counting it. This is for when nobody can tell how long the bytes are needed.
+    /// Releases the array to the garbage collector and stops accounting for it. Use this when the lifetime of the bytes is unknown.
     /// </summary>
     public void Abandon()
     {
-        BufferPool.Shared.Forget(_array);
-        _share?.Release(_part, _awaited);
+        BufferPool.Shared.Untrack(_array);
+        _share?.Release(_reservedBytes, _pendingBytes);
     }
 
     public void Dispose()
@@ -121,11 +119,11 @@ public sealed class PooledBuffer : IDisposable
         }
 
         int references = Interlocked.Decrement(ref _references);
-        Invariant.Require(references >= 0, "a buffer was disposed more often than retained");
+        Invariant.Require(references >= 0, "a buffer was disposed more times than it was retained");
         if (references == 0)
         {
             BufferPool.Shared.Return(_array);
-            _share?.Release(_part, _awaited);
+            _share?.Release(_reservedBytes, _pendingBytes);
         }
     }
 }

@@ -3,36 +3,37 @@ using Cairn.Security;
 namespace Cairn.Messaging.DataPlane;
 
 /// <summary>
-/// Bounds what a daemon holds of requests and of their answers, in bytes and in number. A receive loop that finds no room waits, and so,
-/// through TCP, does the sender. Each <see cref="PooledBuffer"/> gives its part back when its last owner disposes it.
+/// Limits the number and total size of the requests and replies that a daemon holds in memory. When the budget is exhausted, the receive
+/// loop waits, and TCP backpressure makes the sender wait too. Each <see cref="PooledBuffer"/> releases its reservation when its last owner
+/// disposes it.
 /// </summary>
 /// <remarks>
-/// Any client may use the first half. Beyond that, a client may hold at most twice what is free. One that never reads its answers gets two
-/// thirds, two get two fifths each, and there is always some left for others. The rule is from Choudhury and Hahne, "Dynamic Queue Length
-/// Thresholds for Shared-Memory Packet Switches", 1998. A client is an entity, over any number of connections. Bytes that it has only
-/// announced count against itself, but not against others.
+/// Any client may use the first half. Beyond that, a client may hold at most twice the free amount. One client that never reads its replies
+/// gets two thirds, two get two fifths each, and some budget always remains for others. The rule is from Choudhury and Hahne, "Dynamic
+/// Queue Length Thresholds for Shared-Memory Packet Switches", 1998. A client is an entity, with any number of connections. Bytes that it
+/// has announced but not yet sent count against itself but not against others.
 /// </remarks>
-public sealed class ReceiveBudget(long bytesMax, int countMax, TimeProvider time)
+public sealed class ReceiveBudget(long maxBytes, int maxCount, TimeProvider time)
 {
     private readonly Lock _lock = new();
     private readonly LinkedList<Waiter> _waiting = new();
-    private readonly Dictionary<Credential, ReceiveShare> _shares = [];
+    private readonly Dictionary<Credential, ClientReceiveBudget> _shares = [];
     private long _bytes;
 
     /// <summary>The part of the bytes that counts against other clients.</summary>
-    private long _counted;
+    private long _chargedBytes;
     private int _count;
 
-    /// <summary>Bytes that came, and those of answers.</summary>
+    /// <summary>The bytes received plus the bytes reserved for replies.</summary>
     public long Bytes => Interlocked.Read(ref _bytes);
 
     public int Count => Volatile.Read(ref _count);
 
-    /// <summary>Whether more than half is taken, so that requests which hold room for long must give way.</summary>
-    public bool IsHalfUsed => Volatile.Read(ref _counted) > bytesMax / 2 || Count > countMax / 2;
+    /// <summary>Whether more than half of the budget is in use, in which case requests that hold it for a long time must yield.</summary>
+    public bool IsHalfUsed => Volatile.Read(ref _chargedBytes) > maxBytes / 2 || Count > maxCount / 2;
 
-    /// <summary>Somebody waits for room.</summary>
-    public bool IsWaitedFor
+    /// <summary>Whether any request is waiting for budget.</summary>
+    public bool HasWaiters
     {
         get
         {
@@ -43,8 +44,11 @@ public sealed class ReceiveBudget(long bytesMax, int countMax, TimeProvider time
         }
     }
 
-    /// <summary>Says who has waited for room for long, if another client holds most of it. Null: nobody has.</summary>
-    public string? DescribeShortage(long patienceMs)
+    /// <summary>
+    /// Describes the shortage if a client has been waiting for a long time while another client holds most of the budget. Otherwise returns
+    /// null.
+    /// </summary>
+    public string? GetStarvationWarning(long minWaitMs)
     {
         lock (_lock)
         {
@@ -53,104 +57,106 @@ public sealed class ReceiveBudget(long bytesMax, int countMax, TimeProvider time
                 return null;
             }
 
-            (Credential greedy, ReceiveShare most) = _shares.MaxBy(static s => s.Value.Bytes);
-            return _waiting.Any(w => w.Share != most && time.GetMonotonicMs() - w.SinceMs >= patienceMs)
-                ? $"clients wait for memory for their requests, most of which is held by {greedy.Name}"
+            (Credential topClient, ClientReceiveBudget topShare) = _shares.MaxBy(static s => s.Value.Bytes);
+            return _waiting.Any(w => w.Share != topShare && time.GetMonotonicMs() - w.SinceMs >= minWaitMs)
+                ? $"the memory limit for client requests has been reached; top consumer: {topClient.Name}"
                 : null;
         }
     }
 
-    /// <summary>Changes what it may hold. What it holds already stays.</summary>
+    /// <summary>Changes the limits. Existing reservations are unaffected.</summary>
     public void Resize(long bytes, int count)
     {
         lock (_lock)
         {
-            (bytesMax, countMax) = (bytes, count);
-            AdmitWaiting();
+            (maxBytes, maxCount) = (bytes, count);
+            AdmitWaiters();
         }
     }
 
-    /// <summary>Creates a share for one more client.</summary>
-    public ReceiveShare NewShare() => new(this);
+    /// <summary>Creates a share for a new client.</summary>
+    public ClientReceiveBudget CreateClientBudget() => new(this);
 
-    /// <summary>Returns the share of a client, common to all its connections. There can't be more shares than certificates.</summary>
-    /// <remarks>A key that was taken back has a share of its own, so that a thief can't use up that of the name's holder.</remarks>
-    public ReceiveShare ShareOf(Credential client)
+    /// <summary>
+    /// Returns a client's share, which all of its connections use. The number of shares is bounded by the number of certificates.
+    /// </summary>
+    /// <remarks>A revoked key has a separate share, so that a stolen key cannot exhaust the share of the name's legitimate owner.</remarks>
+    public ClientReceiveBudget GetClientBudget(Credential client)
     {
         lock (_lock)
         {
-            if (!_shares.TryGetValue(client, out ReceiveShare? share))
+            if (!_shares.TryGetValue(client, out ClientReceiveBudget? share))
             {
-                _shares.Add(client, share = NewShare());
+                _shares.Add(client, share = CreateClientBudget());
             }
 
             return share;
         }
     }
 
-    /// <summary>Takes the part of one request if there is room now.</summary>
-    /// <param name="awaited">How many of its bytes have yet to come.</param>
-    internal bool TryAcquire(ReceiveShare share, int bytes, int awaited)
+    /// <summary>Reserves budget for one request if it is available now.</summary>
+    /// <param name="pendingBytes">The number of the request's bytes that have not arrived yet.</param>
+    internal bool TryAcquire(ClientReceiveBudget share, int bytes, int pendingBytes)
     {
         lock (_lock)
         {
-            bool hasRoom = HasRoom(share, bytes);
-            if (hasRoom)
+            bool canAdmit = CanAdmit(share, bytes);
+            if (canAdmit)
             {
-                Take(share, bytes, awaited);
+                Reserve(share, bytes, pendingBytes);
             }
 
-            return hasRoom;
+            return canAdmit;
         }
     }
 
     /// <summary>
-    /// Takes the share of one request, and completes when there is room. Among the requests that fit, the oldest is served first.
+    /// Reserves budget for one request, waiting until it is available. Among the requests that fit, the oldest is admitted first.
     /// </summary>
-    internal ValueTask AcquireAsync(ReceiveShare share, int bytes, int awaited, CancellationToken cancellationToken)
+    internal ValueTask AcquireAsync(ClientReceiveBudget share, int bytes, int pendingBytes, CancellationToken cancellationToken)
     {
         lock (_lock)
         {
-            if (TryAcquire(share, bytes, awaited))
+            if (TryAcquire(share, bytes, pendingBytes))
             {
                 return ValueTask.CompletedTask;
             }
 
-            Waiter waiter = new(share, bytes, awaited, time.GetMonotonicMs());
+            Waiter waiter = new(share, bytes, pendingBytes, time.GetMonotonicMs());
             return WaitAsync(_waiting.AddLast(waiter), cancellationToken);
         }
     }
 
     /// <summary>Adjusts a share when the request, or its answer, is larger or smaller than what was reserved.</summary>
-    /// <param name="awaited">The change in the bytes that have not arrived yet.</param>
-    internal void Correct(ReceiveShare share, long bytes, long awaited)
+    /// <param name="pendingBytes">The change in the bytes that have not arrived yet.</param>
+    internal void Adjust(ClientReceiveBudget share, long bytes, long pendingBytes)
     {
         lock (_lock)
         {
-            Add(share, bytes, awaited);
-            AdmitWaiting();
+            UpdateUsage(share, bytes, pendingBytes);
+            AdmitWaiters();
         }
     }
 
-    internal void Release(ReceiveShare share, long bytes, long awaited)
+    internal void Release(ClientReceiveBudget share, long bytes, long pendingBytes)
     {
         lock (_lock)
         {
             share.Count--;
             _count--;
-            Correct(share, -bytes, -awaited);
+            Adjust(share, -bytes, -pendingBytes);
         }
     }
 
     private async ValueTask WaitAsync(LinkedListNode<Waiter> waiter, CancellationToken cancellationToken)
     {
-        await using (cancellationToken.UnsafeRegister((_, token) => GiveUp(waiter, token), null).ConfigureAwait(false))
+        await using (cancellationToken.UnsafeRegister((_, token) => CancelWait(waiter, token), null).ConfigureAwait(false))
         {
             await waiter.Value.Admitted.Task.ConfigureAwait(false);
         }
     }
 
-    private void GiveUp(LinkedListNode<Waiter> waiter, CancellationToken cancellationToken)
+    private void CancelWait(LinkedListNode<Waiter> waiter, CancellationToken cancellationToken)
     {
         lock (_lock)
         {
@@ -161,104 +167,106 @@ public sealed class ReceiveBudget(long bytesMax, int countMax, TimeProvider time
         }
     }
 
-    private void AdmitWaiting()
+    private void AdmitWaiters()
     {
         for (LinkedListNode<Waiter>? at = _waiting.First; at is not null && !IsFull;)
         {
             (LinkedListNode<Waiter> waiter, at) = (at, at.Next);
-            if (HasRoom(waiter.Value.Share, waiter.Value.Bytes))
+            if (CanAdmit(waiter.Value.Share, waiter.Value.Bytes))
             {
                 _waiting.Remove(waiter);
-                Take(waiter.Value.Share, waiter.Value.Bytes, waiter.Value.Awaited);
+                Reserve(waiter.Value.Share, waiter.Value.Bytes, waiter.Value.PendingBytes);
                 waiter.Value.Admitted.SetResult();
             }
         }
     }
 
-    private bool IsFull => _count > 0 && (_count >= countMax || _counted >= bytesMax);
+    private bool IsFull => _count > 0 && (_count >= maxCount || _chargedBytes >= maxBytes);
 
-    // A request larger than what is left passes if its client has no other: else it might wait for ever.
-    private bool HasRoom(ReceiveShare share, int bytes)
+    // A request larger than the remaining budget is admitted if its client has no other request. Otherwise it might wait forever.
+    private bool CanAdmit(ClientReceiveBudget share, int bytes)
     {
-        long used = _counted + share.Awaited;
+        long used = _chargedBytes + share.PendingBytes;
         return !IsFull
             && (share.Count == 0
-                || (_count <= countMax / 2 && used <= bytesMax / 2)
-                || (share.Count < 2 * (countMax - _count) && share.Bytes + bytes <= 2 * (bytesMax - used)));
+                || (_count <= maxCount / 2 && used <= maxBytes / 2)
+                || (share.Count < 2 * (maxCount - _count) && share.Bytes + bytes <= 2 * (maxBytes - used)));
     }
 
-    private void Take(ReceiveShare share, int bytes, int awaited)
+    private void Reserve(ClientReceiveBudget share, int bytes, int pendingBytes)
     {
         share.Count++;
         _count++;
-        Add(share, bytes, awaited);
+        UpdateUsage(share, bytes, pendingBytes);
     }
 
-    private void Add(ReceiveShare share, long bytes, long awaited)
+    private void UpdateUsage(ClientReceiveBudget share, long bytes, long pendingBytes)
     {
-        long before = Counted(share);
+        long before = GetChargedBytes(share);
         share.Bytes += bytes;
-        share.Awaited += awaited;
-        _bytes += bytes - awaited;
-        _counted += Counted(share) - before;
+        share.PendingBytes += pendingBytes;
+        _bytes += bytes - pendingBytes;
+        _chargedBytes += GetChargedBytes(share) - before;
     }
 
     // A client may always have one request, however large it or its answer is. Even so, a third of the budget is left to others.
-    private long Counted(ReceiveShare share) => Math.Min(share.Bytes - share.Awaited, bytesMax / 3 * 2);
+    private long GetChargedBytes(ClientReceiveBudget share) => Math.Min(share.Bytes - share.PendingBytes, maxBytes / 3 * 2);
 
-    private sealed record Waiter(ReceiveShare Share, int Bytes, int Awaited, long SinceMs)
+    private sealed record Waiter(ClientReceiveBudget Share, int Bytes, int PendingBytes, long SinceMs)
     {
         public TaskCompletionSource Admitted { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
     }
 }
 
-/// <summary>What one client has of a <see cref="ReceiveBudget"/>.</summary>
-public sealed class ReceiveShare
+/// <summary>One client's share of a <see cref="ReceiveBudget"/>.</summary>
+public sealed class ClientReceiveBudget
 {
-    /// <summary>How much a client's receive buffers may grow in total, for speed. That is full size for 64 connections.</summary>
-    private const long FastBuffersMax = 16 << 20;
+    /// <summary>
+    /// How much a client's receive buffers may grow in total to improve throughput. This allows full-size buffers for 64 connections.
+    /// </summary>
+    private const long MaxFastBuffers = 16 << 20;
 
-    /// <summary>The limit when headers don't fit otherwise. The largest header takes a buffer of 32 MiB.</summary>
-    private const long BuffersMax = FastBuffersMax + (40 << 20);
+    /// <summary>The limit that applies when a header would not fit otherwise. The largest header needs a 32 MiB buffer.</summary>
+    private const long MaxBuffers = MaxFastBuffers + (40 << 20);
 
     private readonly ReceiveBudget _budget;
     private long _buffers;
 
-    internal ReceiveShare(ReceiveBudget budget) => _budget = budget;
+    internal ClientReceiveBudget(ReceiveBudget budget) => _budget = budget;
 
-    /// <summary>Under the budget's lock, like the count.</summary>
+    /// <summary>Guarded by the budget's lock, as is the count.</summary>
     internal long Bytes { get; set; }
 
     /// <summary>The bytes that were announced but have not arrived yet.</summary>
-    internal long Awaited { get; set; }
+    internal long PendingBytes { get; set; }
 
     internal int Count { get; set; }
 
-    internal bool IsWaitedFor => _budget.IsWaitedFor;
+    internal bool HasWaiters => _budget.HasWaiters;
 
     /// <summary>
-    /// Counts that a receive buffer of one of the client's connections grows, or shrinks. A header is there before anybody knows whose
-    /// request it is, so this is apart from the room for requests.
+    /// Accounts for the growth or shrinkage of a receive buffer on one of the client's connections. A header is buffered before its request
+    /// is known, so this is separate from the request budget.
     /// </summary>
-    /// <param name="isNeeded">A frame does not fit otherwise.</param>
-    /// <returns>False: it may not grow.</returns>
-    internal bool TryResizeBuffer(int byBytes, bool isNeeded)
+    /// <param name="isNeeded">Whether a frame would not fit otherwise.</param>
+    /// <returns>False if the buffer may not grow.</returns>
+    internal bool TryResizeBuffer(int deltaBytes, bool isNeeded)
     {
-        if (Interlocked.Add(ref _buffers, byBytes) <= (isNeeded ? BuffersMax : FastBuffersMax) || byBytes <= 0)
+        if (Interlocked.Add(ref _buffers, deltaBytes) <= (isNeeded ? MaxBuffers : MaxFastBuffers) || deltaBytes <= 0)
         {
             return true;
         }
 
-        Interlocked.Add(ref _buffers, -byBytes);
+        Interlocked.Add(ref _buffers, -deltaBytes);
         return false;
     }
 
-    internal bool TryAcquire(int bytes, int awaited = 0) => _budget.TryAcquire(this, bytes, awaited);
+    internal bool TryAcquire(int bytes, int pendingBytes = 0) => _budget.TryAcquire(this, bytes, pendingBytes);
 
-    internal ValueTask AcquireAsync(int bytes, int awaited, CancellationToken cancellationToken) =>
-        _budget.AcquireAsync(this, bytes, awaited, cancellationToken);
+    internal ValueTask AcquireAsync(int bytes, int pendingBytes, CancellationToken cancellationToken) =>
+        _budget.AcquireAsync(this, bytes, pendingBytes, cancellationToken);
 
-    internal void Correct(long bytes, long awaited = 0) => _budget.Correct(this, bytes, awaited);
+    internal void Adjust(long bytes, long pendingBytes = 0) => _budget.Adjust(this, bytes, pendingBytes);
 
-    internal void Release(long bytes, long awaited = 0) => _budget.Release(this, bytes, awaited);
+    internal void Release(long bytes, long pendingBytes = 0) => _budget.Release(this, bytes, pendingBytes);
 }

@@ -4,61 +4,64 @@ using Cairn.Store.Index;
 
 namespace Cairn.Store.Catalog;
 
-/// <summary>One PG's objects in listing order, its metadata keys, and where its log is. Values are in the index.</summary>
+/// <summary>
+/// The in-memory state of one PG: its objects in listing order, its metadata keys and its log blocks. Values are stored in the index.
+/// </summary>
 internal sealed class Collection(ulong id, PgId pg)
 {
-    private UnsortedPlaces? _loading;
-    private UnsortedPlaces? _loadingKept;
+    private SortKeyBuffer? _loading;
+    private SortKeyBuffer? _loadingClones;
 
     public ulong Id { get; } = id;
 
     public PgId Pg { get; } = pg;
 
-    public PlaceList Objects { get; } = new();
+    public SortKeyList Objects { get; } = new();
 
     /// <summary>
-    /// Older states of them, apart: an object may have thousands, and who looks for one, or lists objects, is not to go through all.
+    /// The snapshot clones. They are listed separately because an object may have thousands, and lookups and listings must not scan them
+    /// all.
     /// </summary>
-    public PlaceList Kept { get; } = new();
+    public SortKeyList Clones { get; } = new();
 
-    /// <summary>Maps each metadata key to the number of its index record.</summary>
-    public SortedBlocks<string, ulong, NameOrder> Meta { get; } = new();
+    /// <summary>Maps each metadata key to the ID of its index record.</summary>
+    public SortedBlockMap<string, ulong, NameComparer> Meta { get; } = new();
 
     /// <summary>The log's blocks, in version order. Their versions do not overlap.</summary>
     public List<LogTableBlock> Log { get; } = [];
 
     /// <summary>
-    /// The last of them, which most entries are added to: collections take turns, and find nothing in the processor's caches, so that every
-    /// object on the way there costs as much as the rest together.
+    /// The last log block, which receives most new entries. Writes alternate between collections and miss the CPU caches, so each extra
+    /// pointer dereference would cost as much as the rest of the append.
     /// </summary>
-    public LogTableBlock? LastLog { get; set; }
+    public LogTableBlock? LastLogBlock { get; set; }
 
-    public PlaceList ListOf(ObjectId id) => id.Snapshot == ObjectId.Head ? Objects : Kept;
+    public SortKeyList GetSortKeyList(ObjectId id) => id.Snapshot == ObjectId.Head ? Objects : Clones;
 
     /// <summary>Adds an object from the checkpoint, which lists objects in no particular order.</summary>
-    /// <param name="isKept">Whether it is an older state of an object.</param>
-    public void Load(ObjectPlace place, bool isKept)
+    /// <param name="isClone">Whether the object is a snapshot clone.</param>
+    public void AddLoadedObject(ObjectSortKey key, bool isClone)
     {
-        ref UnsortedPlaces? loading = ref (isKept ? ref _loadingKept : ref _loading);
-        (loading ??= new UnsortedPlaces()).Add(place);
+        ref SortKeyBuffer? loading = ref (isClone ? ref _loadingClones : ref _loading);
+        (loading ??= new SortKeyBuffer()).Add(key);
     }
 
-    /// <summary>Lists all objects and older states. The result is a copy, so the caller may change the lists while using it.</summary>
-    public List<ObjectPlace> ListAll() => [.. Objects.All(), .. Kept.All()];
+    /// <summary>Lists all objects and clones. The result is a copy, so the caller may modify the lists while enumerating it.</summary>
+    public List<ObjectSortKey> ListAll() => [.. Objects.EnumerateAll(), .. Clones.EnumerateAll()];
 
-    /// <summary>Sorts the objects, once the whole checkpoint has been read.</summary>
+    /// <summary>Sorts the objects after the entire checkpoint has been read.</summary>
     public void EndLoad()
     {
         EndLoad(Objects, ref _loading);
-        EndLoad(Kept, ref _loadingKept);
+        EndLoad(Clones, ref _loadingClones);
     }
 
-    private static void EndLoad(PlaceList list, ref UnsortedPlaces? loading)
+    private static void EndLoad(SortKeyList list, ref SortKeyBuffer? loading)
     {
-        if (loading is { } places)
+        if (loading is { } keys)
         {
-            list.Fill(places.Sort());
-            places.Dispose();
+            list.BulkLoad(keys.Sort());
+            keys.Dispose();
             loading = null;
         }
     }

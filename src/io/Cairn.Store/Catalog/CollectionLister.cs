@@ -2,21 +2,19 @@ using Cairn.Objects;
 
 namespace Cairn.Store.Catalog;
 
-/// <summary>
-/// Lists a collection in the order of <see cref="ObjectId"/>: by hash from the places, objects of one hash by their identity.
-/// </summary>
+/// <summary>Lists a collection in <see cref="ObjectId"/> order: by the hash in the sort key, then by object ID.</summary>
 internal static class CollectionLister
 {
     public static List<(ObjectId Id, ObjectStat Stat)> List(StoreCatalog catalog, Collection collection, ObjectId? after, int max)
     {
         var result = new List<(ObjectId, ObjectStat)>();
         var sameHash = new List<Onode>();
-        ObjectPlace first = after is null ? ObjectPlace.First : ObjectPlace.FirstOf(after.Family);
-        foreach (ObjectPlace place in collection.Objects.From(first))
+        ObjectSortKey first = after is null ? ObjectSortKey.First : ObjectSortKey.GetLowerBound(after.HeadId);
+        foreach (ObjectSortKey key in collection.Objects.EnumerateFrom(first))
         {
-            if (sameHash.Count > 0 && !place.SameHash(sameHash[0].Id))
+            if (sameHash.Count > 0 && !key.HasSameHash(sameHash[0].Id))
             {
-                Flush(sameHash, after, max, result);
+                AppendSortedBatch(sameHash, after, max, result);
             }
 
             if (result.Count >= max)
@@ -24,14 +22,14 @@ internal static class CollectionLister
                 return result;
             }
 
-            sameHash.Add(catalog.ByUid(place.Uid));
+            sameHash.Add(catalog.GetByUid(key.Uid));
         }
 
-        Flush(sameHash, after, max, result);
+        AppendSortedBatch(sameHash, after, max, result);
         return result;
     }
 
-    private static void Flush(List<Onode> sameHash, ObjectId? after, int max, List<(ObjectId, ObjectStat)> result)
+    private static void AppendSortedBatch(List<Onode> sameHash, ObjectId? after, int max, List<(ObjectId, ObjectStat)> result)
     {
         foreach (Onode onode in sameHash.OrderBy(static o => o.Id))
         {

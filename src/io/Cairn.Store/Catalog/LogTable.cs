@@ -6,14 +6,15 @@ using Cairn.Store.Index;
 namespace Cairn.Store.Catalog;
 
 /// <summary>
-/// The PGs' logs: appended to at the end with every write, trimmed at the front. An entry is copied into its collection's last block and
-/// costs no more; a block goes to the index when it is full, or when a checkpoint wants it, and its memory to the next. Under the store's
-/// lock.
+/// Stores the PG logs, which every write appends to and which are trimmed from the front. An append only copies the entry into the
+/// collection's last block. A block is written to the index when it is full or a checkpoint needs it, and its buffer is then reused.
+/// Guarded by the store's lock.
 /// </summary>
 /// <remarks>
-/// A checkpoint is exact as of one transaction. Blocks that are dirty at that moment are frozen, and are written before they change again.
+/// A checkpoint is consistent as of one transaction. Blocks that are dirty at that point are frozen, and are written before they change
+/// again.
 /// </remarks>
-internal sealed class LogTable(IndexStore index, CatalogIds ids)
+internal sealed class LogTable(IndexStore index, CatalogIdAllocator ids)
 {
     /// <summary>
     /// A block holds about 50 entries. One index record per entry would cost fifty times as much, and larger blocks would take more memory
@@ -21,7 +22,7 @@ internal sealed class LogTable(IndexStore index, CatalogIds ids)
     /// </summary>
     public const int BlockBytes = 4096;
 
-    private const int SparesMax = 256;
+    private const int MaxSpareBuffers = 256;
 
     private readonly Stack<byte[]> _spares = [];
     private List<LogTableBlock> _dirty = [];
@@ -29,7 +30,7 @@ internal sealed class LogTable(IndexStore index, CatalogIds ids)
 
     public void Set(Collection collection, Eversion version, ReadOnlySpan<byte> value)
     {
-        LogTableBlock? last = collection.LastLog;
+        LogTableBlock? last = collection.LastLogBlock;
         if (last is not null && version <= last.Last)
         {
             Insert(collection, version, value);
@@ -38,7 +39,7 @@ internal sealed class LogTable(IndexStore index, CatalogIds ids)
 
         if (last is not null && last.Length + LogTableBlock.EntryOverhead + value.Length <= BlockBytes)
         {
-            BeforeChange(last);
+            MarkDirty(last);
         }
         else
         {
@@ -47,7 +48,7 @@ internal sealed class LogTable(IndexStore index, CatalogIds ids)
                 Unload(last);
             }
 
-            last = Begin(collection, collection.Log.Count, LogTableBlock.EntryOverhead + value.Length);
+            last = CreateBlock(collection, collection.Log.Count, LogTableBlock.EntryOverhead + value.Length);
         }
 
         last.Append(version, value);
@@ -55,51 +56,51 @@ internal sealed class LogTable(IndexStore index, CatalogIds ids)
 
     public void Remove(Collection collection, Eversion version)
     {
-        int at = BlockFor(collection.Log, version);
+        int at = FindBlock(collection.Log, version);
         if (at < 0 || collection.Log[at].Last < version)
         {
             return;
         }
 
         LogTableBlock block = collection.Log[at];
-        BeforeChange(block);
+        MarkDirty(block);
         block.Remove(version);
         if (block.Count == 0)
         {
-            Drop(block);
+            DeleteBlock(block);
             collection.Log.RemoveAt(at);
-            NoteLast(collection);
+            UpdateLastBlock(collection);
         }
     }
 
     /// <summary>Removes the entries up to and including a version.</summary>
-    public void RemoveThrough(Collection collection, Eversion version)
+    public void TrimTo(Collection collection, Eversion version)
     {
         List<LogTableBlock> blocks = collection.Log;
-        int whole = 0;
-        for (; whole < blocks.Count && blocks[whole].Last <= version; whole++)
+        int covered = 0;
+        for (; covered < blocks.Count && blocks[covered].Last <= version; covered++)
         {
-            Drop(blocks[whole]);
+            DeleteBlock(blocks[covered]);
         }
 
-        if (whole > 0)
+        if (covered > 0)
         {
-            blocks.RemoveRange(0, whole);
-            NoteLast(collection);
+            blocks.RemoveRange(0, covered);
+            UpdateLastBlock(collection);
         }
 
         if (blocks.Count > 0 && blocks[0].First <= version)
         {
-            BeforeChange(blocks[0]);
-            blocks[0].RemoveThrough(version);
+            MarkDirty(blocks[0]);
+            blocks[0].TrimTo(version);
         }
     }
 
     public void RemoveAll(Collection collection)
     {
-        collection.Log.ForEach(Drop);
+        collection.Log.ForEach(DeleteBlock);
         collection.Log.Clear();
-        NoteLast(collection);
+        UpdateLastBlock(collection);
     }
 
     public List<KeyValuePair<Eversion, byte[]>> List(Collection collection)
@@ -107,21 +108,21 @@ internal sealed class LogTable(IndexStore index, CatalogIds ids)
         var entries = new List<KeyValuePair<Eversion, byte[]>>();
         foreach (LogTableBlock block in collection.Log)
         {
-            LogTableBlock.List(block.IsLoaded ? block.Record : Stored(block), entries);
+            LogTableBlock.ReadEntries(block.IsLoaded ? block.Record : ReadRecord(block), entries);
         }
 
         return entries;
     }
 
     /// <summary>Freezes the dirty blocks at the start of a checkpoint.</summary>
-    public void Freeze()
+    public void FreezeDirtyBlocks()
     {
         Invariant.Require(_frozen.Count == 0);
         (_dirty, _frozen) = (_frozen, _dirty);
     }
 
-    /// <summary>Writes up to <paramref name="max"/> frozen blocks. False when there are no more.</summary>
-    public bool WriteFrozen(int max)
+    /// <summary>Writes up to <paramref name="max"/> frozen blocks. Returns false if none remain.</summary>
+    public bool FlushFrozenBlocks(int max)
     {
         for (; max > 0 && _frozen.Count > 0; max--)
         {
@@ -141,50 +142,51 @@ internal sealed class LogTable(IndexStore index, CatalogIds ids)
     public static void Load(Collection collection, ulong id, ReadOnlySpan<byte> record)
     {
         var block = new LogTableBlock(id, collection.Id);
-        block.Sketch(record);
+        block.LoadSummary(record);
         collection.Log.Add(block);
     }
 
-    /// <summary>Sorts the blocks by version after loading, since they arrive in the order of their numbers.</summary>
+    /// <summary>Sorts the blocks by version after loading, since they are loaded in ID order.</summary>
     public static void EndLoad(Collection collection)
     {
         collection.Log.Sort(static (a, b) => a.First.CompareTo(b.First));
-        NoteLast(collection);
+        UpdateLastBlock(collection);
     }
 
-    private static void NoteLast(Collection collection) => collection.LastLog = collection.Log.Count > 0 ? collection.Log[^1] : null;
+    private static void UpdateLastBlock(Collection collection) =>
+        collection.LastLogBlock = collection.Log.Count > 0 ? collection.Log[^1] : null;
 
     private void Insert(Collection collection, Eversion version, ReadOnlySpan<byte> value)
     {
-        int at = Math.Max(BlockFor(collection.Log, version), 0);
-        BeforeChange(collection.Log[at]);
+        int at = Math.Max(FindBlock(collection.Log, version), 0);
+        MarkDirty(collection.Log[at]);
         collection.Log[at].Set(version, value);
-        SplitIfLong(collection, at);
+        SplitIfOversized(collection, at);
     }
 
-    private void SplitIfLong(Collection collection, int at)
+    private void SplitIfOversized(Collection collection, int at)
     {
         LogTableBlock block = collection.Log[at];
         if (block.Length > BlockBytes && block.Count > 1)
         {
-            block.MoveHalfTo(Begin(collection, at + 1, block.Length));
-            SplitIfLong(collection, at + 1);
-            SplitIfLong(collection, at);
+            block.SplitInto(CreateBlock(collection, at + 1, block.Length));
+            SplitIfOversized(collection, at + 1);
+            SplitIfOversized(collection, at);
         }
     }
 
-    private LogTableBlock Begin(Collection collection, int at, int bytes)
+    private LogTableBlock CreateBlock(Collection collection, int at, int bytes)
     {
-        var block = new LogTableBlock(ids.Next(), collection.Id);
-        block.Begin(Rent(bytes + LogTableBlock.EntryOverhead));
+        var block = new LogTableBlock(ids.Allocate(), collection.Id);
+        block.Initialize(RentBuffer(bytes + LogTableBlock.EntryOverhead));
         collection.Log.Insert(at, block);
-        NoteLast(collection);
-        BeforeChange(block);
+        UpdateLastBlock(collection);
+        MarkDirty(block);
         return block;
     }
 
-    /// <summary>The last block that starts at or before the version, or -1.</summary>
-    private static int BlockFor(List<LogTableBlock> blocks, Eversion version)
+    /// <summary>Returns the index of the last block that starts at or before the version, or -1.</summary>
+    private static int FindBlock(List<LogTableBlock> blocks, Eversion version)
     {
         int at = blocks.Count - 1; // Search from the end: most changes are to recent entries.
         while (at >= 0 && blocks[at].First > version)
@@ -195,7 +197,7 @@ internal sealed class LogTable(IndexStore index, CatalogIds ids)
         return at;
     }
 
-    private void BeforeChange(LogTableBlock block)
+    private void MarkDirty(LogTableBlock block)
     {
         if (ReferenceEquals(block.DirtyList, _frozen))
         {
@@ -204,8 +206,8 @@ internal sealed class LogTable(IndexStore index, CatalogIds ids)
 
         if (!block.IsLoaded)
         {
-            ReadOnlySpan<byte> record = Stored(block);
-            block.Load(record, Rent(record.Length));
+            ReadOnlySpan<byte> record = ReadRecord(block);
+            block.Load(record, RentBuffer(record.Length));
         }
 
         if (block.DirtyList is null)
@@ -215,7 +217,7 @@ internal sealed class LogTable(IndexStore index, CatalogIds ids)
         }
     }
 
-    private void Drop(LogTableBlock block)
+    private void DeleteBlock(LogTableBlock block)
     {
         if (ReferenceEquals(block.DirtyList, _frozen))
         {
@@ -226,7 +228,7 @@ internal sealed class LogTable(IndexStore index, CatalogIds ids)
         Unload(block);
         if (block.IsInIndex)
         {
-            index.Delete(KeyOf(block));
+            index.Delete(GetKey(block));
         }
     }
 
@@ -239,7 +241,7 @@ internal sealed class LogTable(IndexStore index, CatalogIds ids)
         }
 
         byte[] memory = block.Unload();
-        if (memory.Length == BlockBytes && _spares.Count < SparesMax)
+        if (memory.Length == BlockBytes && _spares.Count < MaxSpareBuffers)
         {
             _spares.Push(memory);
         }
@@ -249,26 +251,27 @@ internal sealed class LogTable(IndexStore index, CatalogIds ids)
     {
         if (ReferenceEquals(block.DirtyList, _frozen))
         {
-            index.PutFrozen(KeyOf(block), block.Record, isNew: !block.IsInIndex);
+            index.PutFrozenRecord(GetKey(block), block.Record, isNew: !block.IsInIndex);
         }
         else
         {
-            index.Put(KeyOf(block), block.Record, isNew: !block.IsInIndex);
+            index.Put(GetKey(block), block.Record, isNew: !block.IsInIndex);
         }
 
         block.IsInIndex = true;
         block.DirtyList = null;
     }
 
-    private ReadOnlySpan<byte> Stored(LogTableBlock block)
+    private ReadOnlySpan<byte> ReadRecord(LogTableBlock block)
     {
         Invariant.Require(
-            index.TryGet(KeyOf(block), out ReadOnlySpan<byte> record), $"the index has log block {block.Id}, which a collection lists");
+            index.TryGet(GetKey(block), out ReadOnlySpan<byte> record),
+            $"log block {block.Id} is listed by a collection but missing from the index");
         return record;
     }
 
-    private byte[] Rent(int bytes) =>
+    private byte[] RentBuffer(int bytes) =>
         bytes > BlockBytes ? new byte[bytes] : _spares.TryPop(out byte[]? spare) ? spare : new byte[BlockBytes];
 
-    private static IndexKey KeyOf(LogTableBlock block) => new(block.Id, 0, IndexKind.Log);
+    private static IndexKey GetKey(LogTableBlock block) => new(block.Id, 0, IndexRecordKind.Log);
 }

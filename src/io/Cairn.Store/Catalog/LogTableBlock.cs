@@ -9,16 +9,19 @@ using Cairn.Objects.Binary;
 namespace Cairn.Store.Catalog;
 
 /// <summary>A block of a PG's log, stored as one index record. Its bytes are in memory only while they differ from that record.</summary>
-/// <remarks>The record: the collection's number, then the entries in order, each its version (epoch, number), length and bytes.</remarks>
+/// <remarks>
+/// Record format: the collection ID, followed by the entries in order. Each entry consists of its version (epoch, number), length and
+/// bytes.
+/// </remarks>
 internal sealed class LogTableBlock(ulong id, ulong collection) : IBufferWriter<byte>
 {
-    /// <summary>The most that an entry needs besides its value, including the extra space that the writer asks for.</summary>
+    /// <summary>The maximum overhead of an entry, including the extra space that the writer requests.</summary>
     public const int EntryOverhead = 30;
 
     private byte[]? _bytes;
 
     /// <summary>
-    /// A copy of the array's length. The array's own is in another CPU cache line, which an append does not otherwise need.
+    /// A copy of the array's length. The array header is in a different CPU cache line, which an append does not otherwise touch.
     /// </summary>
     private int _capacity;
 
@@ -38,36 +41,36 @@ internal sealed class LogTableBlock(ulong id, ulong collection) : IBufferWriter<
     /// <summary>Whether the index has a record for this block, current or not.</summary>
     public bool IsInIndex { get; set; }
 
-    /// <summary>The dirty list that the block is in while it differs from its index record.</summary>
+    /// <summary>The dirty list that contains the block while it differs from its index record.</summary>
     public List<LogTableBlock>? DirtyList { get; set; }
 
     public ReadOnlySpan<byte> Record => _bytes.AsSpan(0, Length);
 
-    /// <summary>Begins an empty block in this memory.</summary>
-    public void Begin(byte[] memory)
+    /// <summary>Initializes an empty block in the given buffer.</summary>
+    public void Initialize(byte[] memory)
     {
-        Take(memory);
-        new ByteWriter(this).VarUInt(collection);
+        SetBuffer(memory);
+        new ByteWriter(this).WriteVarUInt(collection);
     }
 
-    /// <summary>Copies the block's record into this memory, so that it can be changed.</summary>
+    /// <summary>Copies the block's record into the given buffer so that it can be modified.</summary>
     public void Load(ReadOnlySpan<byte> record, byte[] memory)
     {
-        Invariant.Require(record.Length == Length, "a log's record is as long as it was written");
-        Take(memory);
+        Invariant.Require(record.Length == Length, "the length of a log block's record has changed since it was written");
+        SetBuffer(memory);
         record.CopyTo(memory);
     }
 
     /// <summary>Reads the count and version range from the block's record, without keeping the record in memory.</summary>
     /// <exception cref="MalformedDataException">The record is invalid, or its entries are out of order.</exception>
-    public void Sketch(ReadOnlySpan<byte> record)
+    public void LoadSummary(ReadOnlySpan<byte> record)
     {
         Length = record.Length;
         IsInIndex = true;
-        Scan(record);
+        RecomputeSummary(record);
     }
 
-    /// <returns>The block's memory, for reuse.</returns>
+    /// <returns>The block's buffer, for reuse.</returns>
     public byte[] Unload()
     {
         byte[] memory = _bytes ?? [];
@@ -83,37 +86,37 @@ internal sealed class LogTableBlock(ulong id, ulong collection) : IBufferWriter<
         Last = version;
     }
 
-    /// <summary>Adds an entry where it belongs, or replaces it.</summary>
+    /// <summary>Inserts an entry in version order, or replaces the entry with the same version.</summary>
     public void Set(Eversion version, ReadOnlySpan<byte> value)
     {
         (int from, int to) = Find(version);
-        byte[] behind = _bytes.AsSpan(to, Length - to).ToArray();
+        byte[] tail = _bytes.AsSpan(to, Length - to).ToArray();
         Length = from;
         Write(version, value);
-        this.Write(behind);
-        Scan(Record);
+        this.Write(tail);
+        RecomputeSummary(Record);
     }
 
     public void Remove(Eversion version)
     {
         (int from, int to) = Find(version);
-        Cut(from, to);
+        RemoveBytes(from, to);
     }
 
     /// <summary>Removes the entries up to and including a version.</summary>
-    public void RemoveThrough(Eversion version)
+    public void TrimTo(Eversion version)
     {
         (_, int to) = Find(version);
         var reader = new ByteReader(Record);
-        reader.VarUInt();
-        Cut(Length - reader.Remaining, to);
+        reader.ReadVarUInt();
+        RemoveBytes(Length - reader.Remaining, to);
     }
 
-    /// <summary>Moves the later half of the entries to the end of another block. There must be at least two entries.</summary>
-    public void MoveHalfTo(LogTableBlock other)
+    /// <summary>Moves the second half of the entries to the end of another block. There must be at least two entries.</summary>
+    public void SplitInto(LogTableBlock other)
     {
         var reader = new ByteReader(Record);
-        reader.VarUInt();
+        reader.ReadVarUInt();
         int begin = Length - reader.Remaining;
         int from = begin;
         int to = begin;
@@ -126,15 +129,15 @@ internal sealed class LogTableBlock(ulong id, ulong collection) : IBufferWriter<
 
         int at = from > begin ? from : to;
         other.Write(Record[at..]);
-        other.Scan(other.Record);
-        Cut(at, Length);
+        other.RecomputeSummary(other.Record);
+        RemoveBytes(at, Length);
     }
 
     /// <param name="record">A block's record, from memory or from the index.</param>
-    public static void List(ReadOnlySpan<byte> record, List<KeyValuePair<Eversion, byte[]>> entries)
+    public static void ReadEntries(ReadOnlySpan<byte> record, List<KeyValuePair<Eversion, byte[]>> entries)
     {
         var reader = new ByteReader(record);
-        reader.VarUInt();
+        reader.ReadVarUInt();
         while (reader.Remaining > 0)
         {
             Eversion version = ReadEntry(ref reader, out ReadOnlySpan<byte> value);
@@ -158,7 +161,7 @@ internal sealed class LogTableBlock(ulong id, ulong collection) : IBufferWriter<
             : Grow(needed);
     }
 
-    private void Take(byte[] memory)
+    private void SetBuffer(byte[] memory)
     {
         _bytes = memory;
         _capacity = memory.Length;
@@ -167,24 +170,24 @@ internal sealed class LogTableBlock(ulong id, ulong collection) : IBufferWriter<
     private void Write(Eversion version, ReadOnlySpan<byte> value)
     {
         var writer = new ByteWriter(this);
-        writer.VarUInt(version.Epoch.Value);
-        writer.VarUInt(version.Version);
-        writer.Bytes(value);
+        writer.WriteVarUInt(version.Epoch.Value);
+        writer.WriteVarUInt(version.Version);
+        writer.WriteBytes(value);
     }
 
     private static Eversion ReadEntry(ref ByteReader reader, out ReadOnlySpan<byte> value)
     {
-        var epoch = new Epoch(reader.VarUInt32());
-        var version = new Eversion(epoch, reader.VarUInt());
-        value = reader.Bytes();
+        var epoch = new Epoch(reader.ReadVarUInt32());
+        var version = new Eversion(epoch, reader.ReadVarUInt());
+        value = reader.ReadBytes();
         return version;
     }
 
-    /// <summary>Where an entry is, or would be.</summary>
+    /// <summary>Returns the byte range of an entry, or the empty range at which it would be inserted.</summary>
     private (int From, int To) Find(Eversion version)
     {
         var reader = new ByteReader(Record);
-        reader.VarUInt();
+        reader.ReadVarUInt();
         while (reader.Remaining > 0)
         {
             int from = Length - reader.Remaining;
@@ -198,24 +201,24 @@ internal sealed class LogTableBlock(ulong id, ulong collection) : IBufferWriter<
         return (Length, Length);
     }
 
-    private void Cut(int from, int to)
+    private void RemoveBytes(int from, int to)
     {
         _bytes.AsSpan(to, Length - to).CopyTo(_bytes.AsSpan(from));
         Length -= to - from;
-        Scan(Record);
+        RecomputeSummary(Record);
     }
 
-    private void Scan(ReadOnlySpan<byte> record)
+    private void RecomputeSummary(ReadOnlySpan<byte> record)
     {
         var reader = new ByteReader(record);
-        reader.VarUInt();
+        reader.ReadVarUInt();
         Count = 0;
         while (reader.Remaining > 0)
         {
             Eversion version = ReadEntry(ref reader, out _);
             if (Count > 0 && version <= Last)
             {
-                throw new MalformedDataException($"log entry {version} is behind {Last}");
+                throw new MalformedDataException($"log entry {version} is out of order: it follows {Last}");
             }
 
             First = Count++ == 0 ? version : First;
@@ -227,7 +230,7 @@ internal sealed class LogTableBlock(ulong id, ulong collection) : IBufferWriter<
     {
         byte[] larger = new byte[Math.Max(needed, Length * 2)];
         Record.CopyTo(larger);
-        Take(larger);
+        SetBuffer(larger);
         return larger.AsSpan(Length);
     }
 }

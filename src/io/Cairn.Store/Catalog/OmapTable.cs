@@ -2,22 +2,22 @@ using Cairn.Store.Index;
 
 namespace Cairn.Store.Catalog;
 
-/// <summary>Holds the omap of every object that has one. The store's lock guards it.</summary>
-internal sealed class OmapTable(IndexStore index, CatalogIds ids)
+/// <summary>Stores the omap of every object that has one. Guarded by the store's lock.</summary>
+internal sealed class OmapTable(IndexStore index, CatalogIdAllocator ids)
 {
-    private readonly Dictionary<ulong, SortedBlocks<string, ulong, NameOrder>> _namesOf = [];
-    private readonly NamedEntries _entries = new(index, ids, IndexKind.Omap);
+    private readonly Dictionary<ulong, SortedBlockMap<string, ulong, NameComparer>> _namesByUid = [];
+    private readonly NamedEntryStore _entries = new(index, ids, IndexRecordKind.Omap);
 
     public byte[]? Get(ulong uid, string key) =>
-        _namesOf.TryGetValue(uid, out SortedBlocks<string, ulong, NameOrder>? names) ? _entries.Get(names, key) : null;
+        _namesByUid.TryGetValue(uid, out SortedBlockMap<string, ulong, NameComparer>? names) ? _entries.Get(names, key) : null;
 
-    /// <summary>Up to <paramref name="max"/> entries after <paramref name="after"/>, in order.</summary>
-    public List<KeyValuePair<string, byte[]>> Range(ulong uid, string? after, int max)
+    /// <summary>Returns up to <paramref name="max"/> entries after <paramref name="after"/>, in order.</summary>
+    public List<KeyValuePair<string, byte[]>> GetRange(ulong uid, string? after, int max)
     {
         var values = new List<KeyValuePair<string, byte[]>>();
-        if (_namesOf.TryGetValue(uid, out SortedBlocks<string, ulong, NameOrder>? names))
+        if (_namesByUid.TryGetValue(uid, out SortedBlockMap<string, ulong, NameComparer>? names))
         {
-            foreach (KeyValuePair<string, ulong> entry in after is null ? names.All() : names.From(after))
+            foreach (KeyValuePair<string, ulong> entry in after is null ? names.EnumerateAll() : names.EnumerateFrom(after))
             {
                 if (values.Count == max)
                 {
@@ -34,23 +34,23 @@ internal sealed class OmapTable(IndexStore index, CatalogIds ids)
         return values;
     }
 
-    public void Set(ulong uid, string key, ReadOnlySpan<byte> value) => _entries.Set(NamesOf(uid), uid, key, value);
+    public void Set(ulong uid, string key, ReadOnlySpan<byte> value) => _entries.Set(GetOrCreateKeyIndex(uid), uid, key, value);
 
     public void Remove(ulong uid, string key)
     {
-        if (_namesOf.TryGetValue(uid, out SortedBlocks<string, ulong, NameOrder>? names))
+        if (_namesByUid.TryGetValue(uid, out SortedBlockMap<string, ulong, NameComparer>? names))
         {
             _entries.Remove(names, key);
             if (names.Count == 0)
             {
-                _namesOf.Remove(uid);
+                _namesByUid.Remove(uid);
             }
         }
     }
 
     public void Clear(ulong uid)
     {
-        if (_namesOf.Remove(uid, out SortedBlocks<string, ulong, NameOrder>? names))
+        if (_namesByUid.Remove(uid, out SortedBlockMap<string, ulong, NameComparer>? names))
         {
             _entries.RemoveAll(names);
         }
@@ -58,9 +58,9 @@ internal sealed class OmapTable(IndexStore index, CatalogIds ids)
 
     public void Copy(ulong from, ulong to)
     {
-        if (_namesOf.TryGetValue(from, out SortedBlocks<string, ulong, NameOrder>? names))
+        if (_namesByUid.TryGetValue(from, out SortedBlockMap<string, ulong, NameComparer>? names))
         {
-            foreach (KeyValuePair<string, ulong> entry in names.All())
+            foreach (KeyValuePair<string, ulong> entry in names.EnumerateAll())
             {
                 Set(to, entry.Key, _entries.Read(entry).Value);
             }
@@ -68,13 +68,13 @@ internal sealed class OmapTable(IndexStore index, CatalogIds ids)
     }
 
     /// <summary>Adds a key that was read from the checkpoint.</summary>
-    public void Load(ulong uid, string key, ulong entry) => NamesOf(uid).Set(key, entry);
+    public void Load(ulong uid, string key, ulong entry) => GetOrCreateKeyIndex(uid).Set(key, entry);
 
-    private SortedBlocks<string, ulong, NameOrder> NamesOf(ulong uid)
+    private SortedBlockMap<string, ulong, NameComparer> GetOrCreateKeyIndex(ulong uid)
     {
-        if (!_namesOf.TryGetValue(uid, out SortedBlocks<string, ulong, NameOrder>? names))
+        if (!_namesByUid.TryGetValue(uid, out SortedBlockMap<string, ulong, NameComparer>? names))
         {
-            _namesOf.Add(uid, names = new SortedBlocks<string, ulong, NameOrder>());
+            _namesByUid.Add(uid, names = new SortedBlockMap<string, ulong, NameComparer>());
         }
 
         return names;

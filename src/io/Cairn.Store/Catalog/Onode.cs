@@ -7,13 +7,13 @@ namespace Cairn.Store.Catalog;
 /// <summary>The decoded metadata of one object. It excludes the data, the omap, and all chunks but the first.</summary>
 internal sealed class Onode(ulong uid, Collection collection, ObjectId id)
 {
-    // Few small objects have any of these, and the cache holds ten thousand onodes.
+    // Allocated lazily: few small objects need these, and the cache holds ten thousand onodes.
     private List<KeyValuePair<string, byte[]>>? _xattrs;
-    private ChunkNumbers? _further;
-    private Chunk? _first;
+    private ChunkNumberSet? _extraChunks;
+    private Chunk? _firstChunk;
     private ObjectId? _olderId;
 
-    /// <summary>The object's number in the index, for as long as it exists.</summary>
+    /// <summary>The object's ID in the index. It does not change while the object exists.</summary>
     public ulong Uid { get; } = uid;
 
     public Collection Collection { get; set; } = collection;
@@ -29,32 +29,33 @@ internal sealed class Onode(ulong uid, Collection collection, ObjectId id)
     /// <inheritdoc cref="ObjectStat.Since"/>
     public ulong Since { get; set; }
 
-    /// <inheritdoc cref="ObjectStat.IsGone"/>
-    public bool IsGone { get; set; }
+    /// <inheritdoc cref="ObjectStat.IsWhiteout"/>
+    public bool IsWhiteout { get; set; }
 
-    /// <inheritdoc cref="ObjectStat.Older"/>
-    public ulong Older { get; set; }
+    /// <inheritdoc cref="ObjectStat.OlderClone"/>
+    public ulong OlderSnapshot { get; set; }
 
     /// <summary>
-    /// For an older state, the next newer one, which supplies the data that this one does not own. If 0, such ranges are holes.
+    /// For a clone, the snapshot ID of the next newer clone or the head, which supplies the data that this one does not own. If 0, such
+    /// ranges are holes.
     /// </summary>
-    public ulong Newer { get; set; }
+    public ulong NewerSnapshot { get; set; }
 
-    /// <summary>The object id of the state <see cref="Older"/>.</summary>
-    public ObjectId OlderId => _olderId is { } known && known.Snapshot == Older ? known : _olderId = Id.At(Older);
+    /// <summary>The object ID of the clone that <see cref="OlderSnapshot"/> refers to.</summary>
+    public ObjectId OlderId => _olderId is { } known && known.Snapshot == OlderSnapshot ? known : _olderId = Id.AtSnapshot(OlderSnapshot);
 
     /// <summary>The first chunk. It is part of the onode's record, so a small object needs only one record.</summary>
-    public Chunk First
+    public Chunk FirstChunk
     {
-        get => _first ??= new Chunk(Uid, 0);
-        set => _first = value;
+        get => _firstChunk ??= new Chunk(Uid, 0);
+        set => _firstChunk = value;
     }
 
-    /// <summary>The numbers, from 1 on, of the further chunks that have a record. The caller must not change the set.</summary>
-    public ChunkNumbers Further => _further ?? ChunkNumbers.None;
+    /// <summary>The numbers of the chunks after the first that have a record. The caller must not modify the set.</summary>
+    public ChunkNumberSet ExtraChunks => _extraChunks ?? ChunkNumberSet.Empty;
 
-    /// <summary>Further chunks in memory, by number; null if there never were any.</summary>
-    public Dictionary<uint, Chunk>? Loaded { get; private set; }
+    /// <summary>The extra chunks in memory, by number, or null if none has been loaded.</summary>
+    public Dictionary<uint, Chunk>? LoadedChunks { get; private set; }
 
     /// <summary>The xattrs, sorted by name in <see cref="Utf8Order"/>.</summary>
     public IReadOnlyList<KeyValuePair<string, byte[]>> Xattrs => _xattrs ?? [];
@@ -63,77 +64,77 @@ internal sealed class Onode(ulong uid, Collection collection, ObjectId id)
     public long XattrBytes { get; private set; }
 
     /// <summary>Whether the onode's own record differs from the index, or is not in it yet.</summary>
-    public bool RecordDirty { get; set; }
+    public bool IsRecordDirty { get; set; }
 
     public bool IsInIndex { get; set; }
 
-    /// <summary>The dirty list that the onode is in while its record, or a chunk's, differs from the index.</summary>
-    public DirtyOnodes? DirtyList { get; set; }
+    /// <summary>The dirty list that contains the onode while its record or one of its chunks differs from the index.</summary>
+    public DirtyOnodeList? DirtyList { get; set; }
 
-    public Onode? DirtyBefore { get; set; }
+    public Onode? PreviousDirty { get; set; }
 
-    public Onode? DirtyAfter { get; set; }
+    public Onode? NextDirty { get; set; }
 
-    /// <summary>For the cache: how many extra onodes the xattrs count as.</summary>
+    /// <summary>The cache weight of the xattrs, in onodes.</summary>
     public int XattrWeight { get; set; }
 
     /// <summary>Whether the onode is in the cache, so that a lookup of the object returns this instance.</summary>
     public bool IsCached { get; set; }
 
-    /// <summary>For the cache: the next onode in the same hash chain.</summary>
+    /// <summary>The next onode in the same hash chain of the cache.</summary>
     public Onode? NextInChain { get; set; }
 
     /// <summary>Whether the onode was used since the cache's clock hand last passed it.</summary>
-    public bool Touched { get; set; }
+    public bool IsReferenced { get; set; }
 
-    /// <summary>Where the last read ended. A read that begins there counts as sequential.</summary>
-    public ulong ReadTo { get; set; } = ulong.MaxValue;
+    /// <summary>The offset at which the last read ended. A read that starts there is considered sequential.</summary>
+    public ulong LastReadEnd { get; set; } = ulong.MaxValue;
 
     /// <summary>The readahead state while reads are sequential; otherwise null.</summary>
-    public ReadStream? Stream { get; set; }
+    public ReadaheadState? Readahead { get; set; }
 
     /// <summary>
     /// Whether the last read found the data in the kernel's page cache, or left it there. This is a hint, set without the lock.
     /// </summary>
     public bool IsInPageCache { get; set; }
 
-    public ObjectStat Stat => new(Size, Version, ModifiedUnixMs) { Since = Since, Older = Older, IsGone = IsGone };
+    public ObjectStat Stat => new(Size, Version, ModifiedUnixMs) { Since = Since, OlderClone = OlderSnapshot, IsWhiteout = IsWhiteout };
 
     public override string ToString() => $"{Id} in pg {Collection.Pg}";
 
-    public void AddLoaded(Chunk chunk) => (Loaded ??= []).Add(chunk.Number, chunk);
+    public void AddLoadedChunk(Chunk chunk) => (LoadedChunks ??= []).Add(chunk.Number, chunk);
 
-    public void AddFurther(uint number) => (_further ??= new ChunkNumbers()).Add(number);
+    public void AddExtraChunk(uint number) => (_extraChunks ??= new ChunkNumberSet()).Add(number);
 
-    /// <summary>For decoders: appends chunk numbers after all others, without loading the chunks.</summary>
-    public void AppendFurther(uint from, uint count) => (_further ??= new ChunkNumbers()).Append(from, count);
+    /// <summary>Appends chunk numbers after the existing ones, without loading the chunks. Used when decoding.</summary>
+    public void AppendExtraChunks(uint from, uint count) => (_extraChunks ??= new ChunkNumberSet()).Append(from, count);
 
-    /// <summary>Removes a further chunk that is in memory and has become empty.</summary>
-    public void RemoveFurther(uint number)
+    /// <summary>Removes an extra chunk that is in memory and has become empty.</summary>
+    public void RemoveExtraChunk(uint number)
     {
-        Loaded!.Remove(number);
-        _further!.Remove(number);
+        LoadedChunks!.Remove(number);
+        _extraChunks!.Remove(number);
     }
 
     public byte[]? GetXattr(string name)
     {
-        int at = Find(name);
+        int at = FindXattrIndex(name);
         return at >= 0 ? _xattrs![at].Value : null;
     }
 
     public void SetXattr(string name, byte[] value)
     {
         RemoveXattr(name);
-        (_xattrs ??= []).Insert(~Find(name), new(name, value));
-        XattrBytes += OnodeCodec.XattrBytes(name, value.Length);
+        (_xattrs ??= []).Insert(~FindXattrIndex(name), new(name, value));
+        XattrBytes += OnodeCodec.GetXattrSize(name, value.Length);
     }
 
     public void RemoveXattr(string name)
     {
-        int at = Find(name);
+        int at = FindXattrIndex(name);
         if (at >= 0)
         {
-            XattrBytes -= OnodeCodec.XattrBytes(name, _xattrs![at].Value.Length);
+            XattrBytes -= OnodeCodec.GetXattrSize(name, _xattrs![at].Value.Length);
             _xattrs.RemoveAt(at);
         }
     }
@@ -144,7 +145,7 @@ internal sealed class Onode(ulong uid, Collection collection, ObjectId id)
         XattrBytes = 0;
     }
 
-    private int Find(string name)
+    private int FindXattrIndex(string name)
     {
         int low = 0;
         int high = (_xattrs?.Count ?? 0) - 1;

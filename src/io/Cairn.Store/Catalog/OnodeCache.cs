@@ -4,35 +4,35 @@ using Cairn.Objects;
 namespace Cairn.Store.Catalog;
 
 /// <summary>
-/// A bounded cache of decoded onodes, by number and by object. It evicts by the clock algorithm. The store's lock guards it.
+/// A bounded cache of decoded onodes, keyed by onode ID and by object ID, with CLOCK eviction. Guarded by the store's lock.
 /// </summary>
-/// <param name="beforeDrop">Writes an onode's record if it is dirty, before the onode is evicted.</param>
-internal sealed class OnodeCache(int weightMax, Action<Onode> beforeDrop)
+/// <param name="beforeEvict">Writes an onode's record if it is dirty, before the onode is evicted.</param>
+internal sealed class OnodeCache(int maxWeight, Action<Onode> beforeEvict)
 {
-    private const int ChainsMax = 1 << 20;
+    private const int MaxChains = 1 << 20;
 
     /// <summary>
-    /// Of an onode's xattrs, so many bytes count like an onode: of most they are few, and 50,000 with the most they can have would be 11
-    /// GiB.
+    /// The number of xattr bytes that weigh as much as one onode. Most onodes have few xattrs, but 50,000 onodes with the maximum would
+    /// take 11 GiB.
     /// </summary>
     private const int XattrBytesPerWeight = 4 << 10;
 
     private readonly Dictionary<ulong, Onode> _byUid = [];
     private readonly Queue<Onode> _clock = [];
 
-    /// <summary>The hash chains of onodes, by object hash. Their number is a power of two.</summary>
-    private readonly Onode?[] _chains = new Onode?[BitOperations.RoundUpToPowerOf2((uint)Math.Clamp(weightMax, 1, ChainsMax))];
+    /// <summary>The hash chains of onodes, indexed by object hash. The length is a power of two.</summary>
+    private readonly Onode?[] _chains = new Onode?[BitOperations.RoundUpToPowerOf2((uint)Math.Clamp(maxWeight, 1, MaxChains))];
 
     private int _xattrWeight;
 
-    /// <summary>How many further chunks the cached onodes have in memory. Each counts as one onode.</summary>
+    /// <summary>The number of extra chunks that the cached onodes have in memory. Each weighs as much as one onode.</summary>
     public int ChunksLoaded { get; set; }
 
     public bool TryGet(ulong uid, out Onode onode)
     {
         if (_byUid.TryGetValue(uid, out onode!))
         {
-            onode.Touched = true;
+            onode.IsReferenced = true;
             return true;
         }
 
@@ -42,7 +42,7 @@ internal sealed class OnodeCache(int weightMax, Action<Onode> beforeDrop)
     /// <returns>Null if the onode is not cached. It may still be in the index.</returns>
     public Onode? Find(Collection collection, ObjectId id)
     {
-        Onode? onode = ChainOf(id);
+        Onode? onode = GetChain(id);
         while (onode is not null && !(ReferenceEquals(onode.Collection, collection) && onode.Id.Equals(id)))
         {
             onode = onode.NextInChain;
@@ -50,7 +50,7 @@ internal sealed class OnodeCache(int weightMax, Action<Onode> beforeDrop)
 
         if (onode is not null)
         {
-            onode.Touched = true;
+            onode.IsReferenced = true;
         }
 
         return onode;
@@ -59,19 +59,19 @@ internal sealed class OnodeCache(int weightMax, Action<Onode> beforeDrop)
     public void Add(Onode onode)
     {
         _byUid.Add(onode.Uid, onode);
-        ref Onode? chain = ref ChainOf(onode.Id);
+        ref Onode? chain = ref GetChain(onode.Id);
         onode.NextInChain = chain;
         chain = onode;
         _clock.Enqueue(onode);
         onode.IsCached = true;
-        Weigh(onode);
+        UpdateWeight(onode);
     }
 
-    /// <summary>To be called when a cached onode's xattrs have changed.</summary>
-    public void Weigh(Onode onode)
+    /// <summary>Updates the weight of a cached onode after its xattrs have changed.</summary>
+    public void UpdateWeight(Onode onode)
     {
-        // Cap the weight, so that large xattrs alone don't evict an onode. It would be written to the index and read back on every use.
-        int weight = onode.IsCached ? (int)Math.Min(onode.XattrBytes / XattrBytesPerWeight, weightMax / 16) : 0;
+        // Cap the weight, so that large xattrs alone do not evict an onode. It would be written to the index and read back on every use.
+        int weight = onode.IsCached ? (int)Math.Min(onode.XattrBytes / XattrBytesPerWeight, maxWeight / 16) : 0;
         _xattrWeight += weight - onode.XattrWeight;
         onode.XattrWeight = weight;
     }
@@ -79,17 +79,17 @@ internal sealed class OnodeCache(int weightMax, Action<Onode> beforeDrop)
     public void Remove(Onode onode)
     {
         _byUid.Remove(onode.Uid);
-        Unchain(onode);
-        ChunksLoaded -= onode.Loaded?.Count ?? 0;
+        RemoveFromChain(onode);
+        ChunksLoaded -= onode.LoadedChunks?.Count ?? 0;
         onode.IsCached = false;
-        Weigh(onode);
+        UpdateWeight(onode);
     }
 
-    /// <summary>Evicts onodes until the cache is within its bound. Don't call it while a transaction is being applied.</summary>
+    /// <summary>Evicts onodes until the cache is within its limit. Must not be called while a transaction is being applied.</summary>
     public void Trim()
     {
         // Removed onodes stay in the queue until the clock hand reaches them, so they count toward the bound too.
-        for (int steps = 2 * _clock.Count; _clock.Count + ChunksLoaded + _xattrWeight > weightMax && steps > 0; steps--)
+        for (int steps = 2 * _clock.Count; _clock.Count + ChunksLoaded + _xattrWeight > maxWeight && steps > 0; steps--)
         {
             Onode onode = _clock.Dequeue();
             if (!onode.IsCached)
@@ -97,26 +97,26 @@ internal sealed class OnodeCache(int weightMax, Action<Onode> beforeDrop)
                 continue;
             }
 
-            if (onode.Touched)
+            if (onode.IsReferenced)
             {
-                onode.Touched = false;
+                onode.IsReferenced = false;
                 _clock.Enqueue(onode);
             }
             else
             {
-                beforeDrop(onode);
+                beforeEvict(onode);
                 Remove(onode);
             }
         }
     }
 
-    // A PG's objects share the low bits of their hashes, so all bits are mixed in. Each older state of an object hashes separately.
-    private ref Onode? ChainOf(ObjectId id) =>
-        ref _chains[(ObjectPlace.HashOf(id.Hash, id.Snapshot) * 0x9E3779B9u) >> 8 & (uint)(_chains.Length - 1)];
+    // A PG's objects share the low bits of their hashes, so all bits are mixed in. Each clone of an object hashes separately.
+    private ref Onode? GetChain(ObjectId id) =>
+        ref _chains[(ObjectSortKey.ComputeHash(id.Hash, id.Snapshot) * 0x9E3779B9u) >> 8 & (uint)(_chains.Length - 1)];
 
-    private void Unchain(Onode onode)
+    private void RemoveFromChain(Onode onode)
     {
-        ref Onode? chain = ref ChainOf(onode.Id);
+        ref Onode? chain = ref GetChain(onode.Id);
         if (ReferenceEquals(chain, onode))
         {
             chain = onode.NextInChain;

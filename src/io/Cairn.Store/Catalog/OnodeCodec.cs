@@ -6,205 +6,210 @@ using Cairn.Store.Extents;
 
 namespace Cairn.Store.Catalog;
 
-/// <summary>An onode as an index record: version, collection, identity, attributes, further chunks' numbers, the first's extents.</summary>
+/// <summary>
+/// Encodes an onode as an index record: format version, collection, object ID, attributes, the numbers of the extra chunks, and the extents
+/// of the first chunk.
+/// </summary>
 internal static class OnodeCodec
 {
     private const byte Version = 1;
 
-    /// <summary>This version adds the snapshot fields. Objects that snapshots don't affect keep the old format.</summary>
-    private const byte VersionWithStates = 2;
+    /// <summary>The format version that adds the snapshot fields. Objects that are not affected by snapshots keep the old format.</summary>
+    private const byte VersionWithSnapshots = 2;
 
-    private const byte Gone = 1;
+    private const byte Whiteout = 1;
     private const byte NewerIsHead = 2;
     private const byte NewerFollows = 4;
-    private const int XattrsMax = 1 << 20;
+    private const int MaxXattrs = 1 << 20;
 
-    /// <summary>The most bytes that an encoded length takes in a record.</summary>
-    private const int LengthBytesMax = 4;
+    /// <summary>The maximum size of an encoded length in a record.</summary>
+    private const int MaxLengthBytes = 4;
 
-    /// <summary>The most that an xattr adds to the record: its name and value, each with its length.</summary>
-    public static long XattrBytes(string name, int valueBytes) => Encoding.UTF8.GetByteCount(name) + valueBytes + (2 * LengthBytesMax);
+    /// <summary>
+    /// Returns the maximum number of bytes that an xattr adds to the record: its name and value, each with a length prefix.
+    /// </summary>
+    public static long GetXattrSize(string name, int valueBytes) => Encoding.UTF8.GetByteCount(name) + valueBytes + (2 * MaxLengthBytes);
 
     public static void Encode(Onode onode, ByteWriter writer)
     {
-        bool hasStates = onode.IsGone || (onode.Since | onode.Older | onode.Newer) != 0;
-        writer.Byte(hasStates ? VersionWithStates : Version);
-        writer.VarUInt(onode.Collection.Id);
-        writer.VarInt(onode.Id.Pool);
-        writer.Text(onode.Id.Namespace);
-        writer.Text(onode.Id.Name);
-        writer.VarUInt(unchecked(onode.Id.Snapshot + 1)); // The head takes one byte this way.
-        writer.VarUInt(onode.Size);
-        writer.VarUInt(onode.Version.Epoch.Value);
-        writer.VarUInt(onode.Version.Version);
-        writer.VarInt(onode.ModifiedUnixMs);
-        if (hasStates)
+        bool hasSnapshotFields = onode.IsWhiteout || (onode.Since | onode.OlderSnapshot | onode.NewerSnapshot) != 0;
+        writer.WriteByte(hasSnapshotFields ? VersionWithSnapshots : Version);
+        writer.WriteVarUInt(onode.Collection.Id);
+        writer.WriteVarInt(onode.Id.Pool);
+        writer.WriteString(onode.Id.Namespace);
+        writer.WriteString(onode.Id.Name);
+        writer.WriteVarUInt(unchecked(onode.Id.Snapshot + 1)); // This encodes the head in one byte.
+        writer.WriteVarUInt(onode.Size);
+        writer.WriteVarUInt(onode.Version.Epoch.Value);
+        writer.WriteVarUInt(onode.Version.Version);
+        writer.WriteVarInt(onode.ModifiedUnixMs);
+        if (hasSnapshotFields)
         {
-            EncodeStates(onode, writer);
+            EncodeSnapshotFields(onode, writer);
         }
 
-        writer.VarUInt((ulong)onode.Xattrs.Count);
+        writer.WriteVarUInt((ulong)onode.Xattrs.Count);
         foreach ((string name, byte[] value) in onode.Xattrs)
         {
-            writer.Text(name);
-            writer.Bytes(value);
+            writer.WriteString(name);
+            writer.WriteBytes(value);
         }
 
-        EncodeFurther(onode.Further, writer);
-        ChunkCodec.Encode(onode.First, writer);
+        EncodeExtraChunks(onode.ExtraChunks, writer);
+        ChunkCodec.Encode(onode.FirstChunk, writer);
     }
 
-    /// <param name="collection">Finds a collection by its number, or returns null.</param>
+    /// <param name="collection">Finds a collection by ID, or returns null.</param>
     public static Onode Decode(ulong uid, ReadOnlySpan<byte> value, Func<ulong, Collection?> collection)
     {
         var reader = new ByteReader(value);
         byte version = ReadVersion(ref reader);
-        ulong collectionId = reader.VarUInt();
+        ulong collectionId = reader.ReadVarUInt();
         Collection owner = collection(collectionId)
-            ?? throw new MalformedDataException($"onode of collection {collectionId}, which is not there");
-        long pool = reader.VarInt();
-        string nspace = reader.Text();
-        var id = new ObjectId(pool, nspace, reader.Text(), unchecked(reader.VarUInt() - 1));
+            ?? throw new MalformedDataException($"onode refers to collection {collectionId}, which does not exist");
+        long pool = reader.ReadVarInt();
+        string nspace = reader.ReadString();
+        var id = new ObjectId(pool, nspace, reader.ReadString(), unchecked(reader.ReadVarUInt() - 1));
         var onode = new Onode(uid, owner, id)
         {
-            Size = reader.VarUInt(),
-            Version = new Eversion(new Epoch(reader.VarUInt32()), reader.VarUInt()),
-            ModifiedUnixMs = reader.VarInt(),
+            Size = reader.ReadVarUInt(),
+            Version = new Eversion(new Epoch(reader.ReadVarUInt32()), reader.ReadVarUInt()),
+            ModifiedUnixMs = reader.ReadVarInt(),
         };
-        if (version == VersionWithStates)
+        if (version == VersionWithSnapshots)
         {
-            DecodeStates(onode, ref reader);
+            DecodeSnapshotFields(onode, ref reader);
         }
 
-        int xattrs = reader.Count(XattrsMax);
+        int xattrs = reader.ReadCount(MaxXattrs);
         for (int i = 0; i < xattrs; i++)
         {
-            onode.SetXattr(reader.Text(), reader.Bytes().ToArray());
+            onode.SetXattr(reader.ReadString(), reader.ReadBytes().ToArray());
         }
 
-        DecodeFurther(onode, ref reader);
-        onode.First = ChunkCodec.Decode(uid, 0, ref reader);
+        DecodeExtraChunks(onode, ref reader);
+        onode.FirstChunk = ChunkCodec.Decode(uid, 0, ref reader);
         onode.IsInIndex = true;
-        reader.RequireEnd();
+        reader.EnsureFullyConsumed();
         return onode;
     }
 
     /// <summary>Decodes only what startup needs, without allocating strings, attributes or the onode itself.</summary>
-    public static OnodeSketch DecodeSketch(ulong uid, ReadOnlySpan<byte> value)
+    public static OnodeSummary DecodeSummary(ulong uid, ReadOnlySpan<byte> value)
     {
         var reader = new ByteReader(value);
-        (ulong collection, long pool, uint hash, ulong snapshot) = DecodeHead(ref reader);
+        (ulong collection, long pool, uint hash, ulong snapshot) = DecodeHeader(ref reader);
         Chunk first = ChunkCodec.Decode(uid, 0, ref reader);
-        reader.RequireEnd();
-        var place = new ObjectPlace(ObjectPlace.HashOf(ObjectId.SortHashOf(hash), snapshot), uid);
-        return new OnodeSketch(collection, pool, place, snapshot != ObjectId.Head, first);
+        reader.EnsureFullyConsumed();
+        var sortKey = new ObjectSortKey(ObjectSortKey.ComputeHash(ObjectId.GetSortHash(hash), snapshot), uid);
+        return new OnodeSummary(collection, pool, sortKey, snapshot != ObjectId.Head, first);
     }
 
     /// <summary>Whether the first chunk has data in one of the segments.</summary>
-    public static bool IsIn(ReadOnlySpan<byte> value, HashSet<int> slots)
+    public static bool UsesAnySegment(ReadOnlySpan<byte> value, HashSet<int> slots)
     {
         var reader = new ByteReader(value);
-        DecodeHead(ref reader);
-        return ChunkCodec.IsIn(ref reader, slots);
+        DecodeHeader(ref reader);
+        return ChunkCodec.UsesAnySegment(ref reader, slots);
     }
 
     /// <summary>Reads everything before the first chunk's extents.</summary>
-    private static (ulong Collection, long Pool, uint Hash, ulong Snapshot) DecodeHead(ref ByteReader reader)
+    private static (ulong Collection, long Pool, uint Hash, ulong Snapshot) DecodeHeader(ref ByteReader reader)
     {
         byte version = ReadVersion(ref reader);
-        ulong collection = reader.VarUInt();
-        long pool = reader.VarInt();
-        ReadOnlySpan<byte> nspace = reader.Bytes();
-        uint hash = ObjectHash.Compute(nspace, reader.Bytes());
-        ulong snapshot = unchecked(reader.VarUInt() - 1);
-        reader.VarUInt(); // Size, version's epoch and number, time.
-        reader.VarUInt32();
-        reader.VarUInt();
-        reader.VarInt();
-        if (version == VersionWithStates)
+        ulong collection = reader.ReadVarUInt();
+        long pool = reader.ReadVarInt();
+        ReadOnlySpan<byte> nspace = reader.ReadBytes();
+        uint hash = ObjectHash.Compute(nspace, reader.ReadBytes());
+        ulong snapshot = unchecked(reader.ReadVarUInt() - 1);
+        reader.ReadVarUInt(); // Skip the size, the version (epoch and number) and the mtime.
+        reader.ReadVarUInt32();
+        reader.ReadVarUInt();
+        reader.ReadVarInt();
+        if (version == VersionWithSnapshots)
         {
-            for (int left = (reader.Byte() & NewerFollows) != 0 ? 3 : 2; left > 0; left--)
+            for (int left = (reader.ReadByte() & NewerFollows) != 0 ? 3 : 2; left > 0; left--)
             {
-                reader.VarUInt();
+                reader.ReadVarUInt();
             }
         }
 
-        for (int xattrs = reader.Count(XattrsMax); xattrs > 0; xattrs--)
+        for (int xattrs = reader.ReadCount(MaxXattrs); xattrs > 0; xattrs--)
         {
-            reader.Bytes();
-            reader.Bytes();
+            reader.ReadBytes();
+            reader.ReadBytes();
         }
 
-        for (int ranges = reader.Count(int.MaxValue); ranges > 0; ranges--)
+        for (int ranges = reader.ReadCount(int.MaxValue); ranges > 0; ranges--)
         {
-            reader.VarUInt32();
-            reader.VarUInt32();
+            reader.ReadVarUInt32();
+            reader.ReadVarUInt32();
         }
 
         return (collection, pool, hash, snapshot);
     }
 
     private static byte ReadVersion(ref ByteReader reader) =>
-        reader.Byte() is var version and (Version or VersionWithStates)
+        reader.ReadByte() is var version and (Version or VersionWithSnapshots)
             ? version
-            : throw new MalformedDataException("onode of an unknown version");
+            : throw new MalformedDataException("onode has an unknown format version");
 
-    private static void EncodeStates(Onode onode, ByteWriter writer)
+    private static void EncodeSnapshotFields(Onode onode, ByteWriter writer)
     {
-        byte newer = onode.Newer == ObjectId.Head ? NewerIsHead : onode.Newer != 0 ? NewerFollows : (byte)0;
-        writer.Byte((byte)(newer | (onode.IsGone ? Gone : 0)));
-        writer.VarUInt(onode.Since);
-        writer.VarUInt(onode.Older);
+        byte newer = onode.NewerSnapshot == ObjectId.Head ? NewerIsHead : onode.NewerSnapshot != 0 ? NewerFollows : (byte)0;
+        writer.WriteByte((byte)(newer | (onode.IsWhiteout ? Whiteout : 0)));
+        writer.WriteVarUInt(onode.Since);
+        writer.WriteVarUInt(onode.OlderSnapshot);
         if (newer == NewerFollows)
         {
-            writer.VarUInt(onode.Newer);
+            writer.WriteVarUInt(onode.NewerSnapshot);
         }
     }
 
-    private static void DecodeStates(Onode onode, ref ByteReader reader)
+    private static void DecodeSnapshotFields(Onode onode, ref ByteReader reader)
     {
-        byte flags = reader.Byte();
-        if (flags > (Gone | NewerFollows))
+        byte flags = reader.ReadByte();
+        if (flags > (Whiteout | NewerFollows))
         {
-            throw new MalformedDataException($"onode with states of kind {flags}");
+            throw new MalformedDataException($"onode has invalid snapshot flags {flags}");
         }
 
-        onode.IsGone = (flags & Gone) != 0;
-        onode.Since = reader.VarUInt();
-        onode.Older = reader.VarUInt();
-        onode.Newer = (flags & NewerIsHead) != 0 ? ObjectId.Head : (flags & NewerFollows) != 0 ? reader.VarUInt() : 0;
+        onode.IsWhiteout = (flags & Whiteout) != 0;
+        onode.Since = reader.ReadVarUInt();
+        onode.OlderSnapshot = reader.ReadVarUInt();
+        onode.NewerSnapshot = (flags & NewerIsHead) != 0 ? ObjectId.Head : (flags & NewerFollows) != 0 ? reader.ReadVarUInt() : 0;
     }
 
     /// <summary>The numbers are stored as ranges, so an object without gaps needs only one.</summary>
-    private static void EncodeFurther(ChunkNumbers further, ByteWriter writer)
+    private static void EncodeExtraChunks(ChunkNumberSet extraChunks, ByteWriter writer)
     {
-        writer.VarUInt((ulong)further.Ranges.Count);
-        foreach ((uint from, uint count) in further.Ranges)
+        writer.WriteVarUInt((ulong)extraChunks.Ranges.Count);
+        foreach ((uint from, uint count) in extraChunks.Ranges)
         {
-            writer.VarUInt(from);
-            writer.VarUInt(count);
+            writer.WriteVarUInt(from);
+            writer.WriteVarUInt(count);
         }
     }
 
-    private static void DecodeFurther(Onode onode, ref ByteReader reader)
+    private static void DecodeExtraChunks(Onode onode, ref ByteReader reader)
     {
-        const uint ChunksMax = 1 << 24;
+        const uint MaxChunks = 1 << 24;
         ulong end = 0;
-        for (int ranges = reader.Count((int)ChunksMax); ranges > 0; ranges--)
+        for (int ranges = reader.ReadCount((int)MaxChunks); ranges > 0; ranges--)
         {
-            uint from = reader.VarUInt32();
-            uint count = (uint)reader.Count((int)ChunksMax);
+            uint from = reader.ReadVarUInt32();
+            uint count = (uint)reader.ReadCount((int)MaxChunks);
             if (from < end || count == 0)
             {
-                throw new MalformedDataException("ranges of chunks are not in order");
+                throw new MalformedDataException("chunk ranges are out of order");
             }
 
             end = (ulong)from + count;
-            onode.AppendFurther(from, count);
+            onode.AppendExtraChunks(from, count);
         }
     }
 }
 
-/// <param name="Collection">The number of the object's collection.</param>
-/// <param name="IsKept">Whether this is an older state of an object.</param>
-internal readonly record struct OnodeSketch(ulong Collection, long Pool, ObjectPlace Place, bool IsKept, Chunk First);
+/// <param name="Collection">The ID of the object's collection.</param>
+/// <param name="IsClone">Whether the object is a snapshot clone.</param>
+internal readonly record struct OnodeSummary(ulong Collection, long Pool, ObjectSortKey SortKey, bool IsClone, Chunk First);

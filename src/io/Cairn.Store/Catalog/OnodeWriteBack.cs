@@ -6,21 +6,21 @@ using Cairn.Store.Index;
 namespace Cairn.Store.Catalog;
 
 /// <summary>
-/// Writes changed onodes and chunks to the index: not with each transaction, but when they leave the cache or a checkpoint wants them. An
-/// object overwritten a thousand times between two checkpoints is encoded once. Under the store's lock.
+/// Writes dirty onodes and chunks back to the index when they are evicted or a checkpoint needs them, rather than on every transaction. An
+/// object that is overwritten a thousand times between two checkpoints is encoded only once. Guarded by the store's lock.
 /// </summary>
 /// <remarks>
-/// A checkpoint shows the exact state after one transaction. Whatever is dirty at that instant is frozen, and is written before it changes
+/// A checkpoint is consistent as of one transaction. Onodes that are dirty at that point are frozen, and are written before they change
 /// again.
 /// </remarks>
 internal sealed class OnodeWriteBack(IndexStore index)
 {
     private readonly ArrayBufferWriter<byte> _encoded = new(4096);
-    private DirtyOnodes _dirty = new();
-    private DirtyOnodes _frozen = new();
+    private DirtyOnodeList _dirty = new();
+    private DirtyOnodeList _frozen = new();
 
-    /// <summary>Call before any change of the onode or one of its chunks.</summary>
-    public void BeforeChange(Onode onode)
+    /// <summary>Marks the onode dirty. Must be called before the onode or one of its chunks changes.</summary>
+    public void MarkDirty(Onode onode)
     {
         if (ReferenceEquals(onode.DirtyList, _frozen))
         {
@@ -42,7 +42,7 @@ internal sealed class OnodeWriteBack(IndexStore index)
         }
 
         bool asFrozen = ReferenceEquals(list, _frozen);
-        if (onode.Loaded is { } loaded)
+        if (onode.LoadedChunks is { } loaded)
         {
             foreach (Chunk chunk in loaded.Values)
             {
@@ -50,29 +50,29 @@ internal sealed class OnodeWriteBack(IndexStore index)
             }
         }
 
-        if (onode.RecordDirty)
+        if (onode.IsRecordDirty)
         {
-            OnodeCodec.Encode(onode, Encoding());
-            Put(new IndexKey(onode.Uid, 0, IndexKind.Onode), isNew: !onode.IsInIndex, asFrozen);
+            OnodeCodec.Encode(onode, CreateRecordWriter());
+            Put(new IndexKey(onode.Uid, 0, IndexRecordKind.Onode), isNew: !onode.IsInIndex, asFrozen);
             onode.IsInIndex = true;
-            onode.RecordDirty = false;
+            onode.IsRecordDirty = false;
         }
 
         list.Remove(onode);
     }
 
-    /// <summary>Takes a removed object off its dirty list, since nothing of it needs to be written.</summary>
-    public static void Forget(Onode onode) => onode.DirtyList?.Remove(onode);
+    /// <summary>Takes a removed object off its dirty list, since it no longer needs to be written.</summary>
+    public static void Discard(Onode onode) => onode.DirtyList?.Remove(onode);
 
     /// <summary>Freezes the dirty onodes at the start of a checkpoint.</summary>
-    public void Freeze()
+    public void FreezeDirtyOnodes()
     {
         Cairn.Common.Invariant.Require(_frozen.First is null);
         (_dirty, _frozen) = (_frozen, _dirty);
     }
 
-    /// <summary>Writes up to <paramref name="max"/> frozen onodes. False when there are no more.</summary>
-    public bool WriteFrozen(int max)
+    /// <summary>Writes up to <paramref name="max"/> frozen onodes. Returns false if none remain.</summary>
+    public bool FlushFrozenOnodes(int max)
     {
         for (; max > 0 && _frozen.First is { } onode; max--)
         {
@@ -84,12 +84,12 @@ internal sealed class OnodeWriteBack(IndexStore index)
 
     private void WriteIfDirty(Onode onode, Chunk chunk, bool asFrozen)
     {
-        if (chunk.Dirty)
+        if (chunk.IsDirty)
         {
-            ChunkCodec.Encode(chunk, Encoding());
-            Put(new IndexKey(onode.Uid, chunk.Number, IndexKind.Chunk), isNew: !chunk.IsInIndex, asFrozen);
+            ChunkCodec.Encode(chunk, CreateRecordWriter());
+            Put(new IndexKey(onode.Uid, chunk.Number, IndexRecordKind.Chunk), isNew: !chunk.IsInIndex, asFrozen);
             chunk.IsInIndex = true;
-            chunk.Dirty = false;
+            chunk.IsDirty = false;
         }
     }
 
@@ -97,7 +97,7 @@ internal sealed class OnodeWriteBack(IndexStore index)
     {
         if (asFrozen)
         {
-            index.PutFrozen(key, _encoded.WrittenSpan, isNew);
+            index.PutFrozenRecord(key, _encoded.WrittenSpan, isNew);
         }
         else
         {
@@ -105,7 +105,7 @@ internal sealed class OnodeWriteBack(IndexStore index)
         }
     }
 
-    private ByteWriter Encoding()
+    private ByteWriter CreateRecordWriter()
     {
         _encoded.ResetWrittenCount();
         return new ByteWriter(_encoded);

@@ -21,27 +21,27 @@ internal sealed class StoreCatalog
     private readonly StagingTable _staging;
     private readonly Dictionary<PgId, Collection> _byPg = [];
     private readonly Dictionary<ulong, Collection> _byId = [];
-    private readonly CatalogIds _ids = new();
+    private readonly CatalogIdAllocator _ids = new();
     private readonly OmapTable _omap;
-    private readonly NamedEntries _meta;
-    private readonly ExtentLedger _ledger;
+    private readonly NamedEntryStore _meta;
+    private readonly ExtentAccounting _accounting;
     private readonly OnodeWriteBack _writeBack;
     private readonly OnodeCache _cache;
 
     /// <summary>Most operations are on the same object as the previous one.</summary>
     private Onode? _lastFound;
 
-    public StoreCatalog(IndexStore index, SegmentTable segments, StagingTable staging, UnitCache cache, int onodesCached)
+    public StoreCatalog(IndexStore index, SegmentTable segments, StagingTable staging, DataBlockCache cache, int onodesCached)
     {
         _index = index;
         _staging = staging;
         _omap = new OmapTable(index, _ids);
-        _meta = new NamedEntries(index, _ids, IndexKind.Meta);
+        _meta = new NamedEntryStore(index, _ids, IndexRecordKind.Meta);
         Log = new LogTable(index, _ids);
-        _ledger = new ExtentLedger(segments, staging, cache);
+        _accounting = new ExtentAccounting(segments, staging, cache);
         _writeBack = new OnodeWriteBack(index);
         _cache = new OnodeCache(onodesCached, _writeBack.Write);
-        States = new KeptStates(this);
+        Clones = new SnapshotCloneManager(this);
     }
 
     /// <summary>The collections, sorted by PG.</summary>
@@ -49,32 +49,32 @@ internal sealed class StoreCatalog
 
     public LogTable Log { get; }
 
-    public KeptStates States { get; }
+    public SnapshotCloneManager Clones { get; }
 
     public long ObjectCount { get; private set; }
 
-    public long DataBytes => _ledger.DataBytes;
+    public long DataBytes => _accounting.DataBytes;
 
     public Collection? Find(PgId pg) => _byPg.GetValueOrDefault(pg);
 
     public Collection CreateCollection(PgId pg)
     {
-        var collection = new Collection(_ids.Next(), pg);
+        var collection = new Collection(_ids.Allocate(), pg);
         _byPg.Add(pg, collection);
         _byId.Add(collection.Id, collection);
         var encoded = new ArrayBufferWriter<byte>(32);
         var writer = new ByteWriter(encoded);
-        writer.VarInt(pg.Pool);
-        writer.VarUInt(pg.Seed);
-        _index.Put(new IndexKey(collection.Id, 0, IndexKind.Collection), encoded.WrittenSpan, isNew: true);
+        writer.WriteVarInt(pg.Pool);
+        writer.WriteVarUInt(pg.Seed);
+        _index.Put(new IndexKey(collection.Id, 0, IndexRecordKind.Collection), encoded.WrittenSpan, isNew: true);
         return collection;
     }
 
     public void RemoveCollection(Collection collection)
     {
-        foreach (ObjectPlace place in collection.ListAll())
+        foreach (ObjectSortKey sortKey in collection.ListAll())
         {
-            Remove(ByUid(place.Uid));
+            RemoveOnode(GetByUid(sortKey.Uid));
             _cache.Trim();
         }
 
@@ -82,25 +82,25 @@ internal sealed class StoreCatalog
         Log.RemoveAll(collection);
         _byPg.Remove(collection.Pg);
         _byId.Remove(collection.Id);
-        _index.Delete(new IndexKey(collection.Id, 0, IndexKind.Collection));
+        _index.Delete(new IndexKey(collection.Id, 0, IndexRecordKind.Collection));
     }
 
-    /// <summary>Moves objects from one collection to another, replacing any with the same id there.</summary>
-    public void Move(Collection from, Collection to, Func<ObjectId, bool> which)
+    /// <summary>Moves objects from one collection to another, replacing any that have the same ID.</summary>
+    public void MoveObjects(Collection from, Collection to, Func<ObjectId, bool> predicate)
     {
         if (to.Objects.Count > 0)
         {
-            RemoveSame(from, to, which);
+            RemoveConflictingObjects(from, to, predicate);
         }
 
-        foreach (ObjectPlace place in from.ListAll())
+        foreach (ObjectSortKey sortKey in from.ListAll())
         {
-            Onode onode = ByUid(place.Uid);
-            if (which(onode.Id))
+            Onode onode = GetByUid(sortKey.Uid);
+            if (predicate(onode.Id))
             {
-                BeforeChange(onode);
-                from.ListOf(onode.Id).Remove(place);
-                to.ListOf(onode.Id).Add(place);
+                MarkDirty(onode);
+                from.GetSortKeyList(onode.Id).Remove(sortKey);
+                to.GetSortKeyList(onode.Id).Add(sortKey);
                 onode.Collection = to;
             }
 
@@ -109,16 +109,17 @@ internal sealed class StoreCatalog
     }
 
     /// <summary>
-    /// Removes the objects to be replaced, with all their older states, before anything moves. States of two objects must not mix.
+    /// Removes the objects that will be replaced, with all their clones, before anything is moved. The clones of two objects must not be
+    /// mixed.
     /// </summary>
-    private void RemoveSame(Collection from, Collection to, Func<ObjectId, bool> which)
+    private void RemoveConflictingObjects(Collection from, Collection to, Func<ObjectId, bool> predicate)
     {
-        foreach (ObjectPlace place in from.ListAll())
+        foreach (ObjectSortKey sortKey in from.ListAll())
         {
-            ObjectId id = ByUid(place.Uid).Id;
-            if (which(id) && (Find(to, id.Family) ?? Find(to, id)) is { } old)
+            ObjectId id = GetByUid(sortKey.Uid).Id;
+            if (predicate(id) && (Find(to, id.HeadId) ?? Find(to, id)) is { } old)
             {
-                States.Remove(old);
+                Clones.Remove(old);
             }
 
             _cache.Trim();
@@ -129,7 +130,7 @@ internal sealed class StoreCatalog
     {
         if (_lastFound is { IsCached: true } last && ReferenceEquals(last.Collection, collection) && last.Id.Equals(id))
         {
-            last.Touched = true;
+            last.IsReferenced = true;
             return last;
         }
 
@@ -138,11 +139,12 @@ internal sealed class StoreCatalog
             return _lastFound = cached;
         }
 
-        PlaceList list = collection.ListOf(id);
-        for (ObjectPlace from = ObjectPlace.FirstOf(id); list.TryFirst(from, out ObjectPlace place) && place.SameHash(id);
-            from = place with { Uid = place.Uid + 1 })
+        SortKeyList list = collection.GetSortKeyList(id);
+        for (ObjectSortKey from = ObjectSortKey.GetLowerBound(id); list.TryGetLowerBound(from, out ObjectSortKey sortKey)
+            && sortKey.HasSameHash(id);
+            from = sortKey with { Uid = sortKey.Uid + 1 })
         {
-            Onode onode = ByUid(place.Uid);
+            Onode onode = GetByUid(sortKey.Uid);
             if (onode.Id.Equals(id))
             {
                 return _lastFound = onode;
@@ -152,48 +154,48 @@ internal sealed class StoreCatalog
         return null;
     }
 
-    public Onode Create(Collection collection, ObjectId id)
+    public Onode CreateOnode(Collection collection, ObjectId id)
     {
-        Invariant.Require(id.Pool == collection.Pg.Pool, $"{id} is of another pool than pg {collection.Pg}");
-        var onode = new Onode(_ids.Next(), collection, id);
-        collection.ListOf(id).Add(ObjectPlace.Of(onode));
+        Invariant.Require(id.Pool == collection.Pg.Pool, $"{id} does not belong to the pool of pg {collection.Pg}");
+        var onode = new Onode(_ids.Allocate(), collection, id);
+        collection.GetSortKeyList(id).Add(ObjectSortKey.From(onode));
         _cache.Add(onode);
         ObjectCount++;
-        BeforeChange(onode);
+        MarkDirty(onode);
         return _lastFound = onode;
     }
 
-    public void Remove(Onode onode)
+    public void RemoveOnode(Onode onode)
     {
-        BeforeChange(onode);
-        foreach (uint number in onode.Further.All().ToList())
+        MarkDirty(onode);
+        foreach (uint number in onode.ExtraChunks.EnumerateAll().ToList())
         {
-            Clear(onode, number, 0, ExtentLayout.ChunkBytes);
+            PunchHole(onode, number, 0, ExtentLayout.ChunkBytes);
         }
 
-        Clear(onode, 0, 0, ExtentLayout.ChunkBytes);
+        PunchHole(onode, 0, 0, ExtentLayout.ChunkBytes);
         _omap.Clear(onode.Uid);
-        onode.Collection.ListOf(onode.Id).Remove(ObjectPlace.Of(onode));
+        onode.Collection.GetSortKeyList(onode.Id).Remove(ObjectSortKey.From(onode));
         _cache.Remove(onode);
-        OnodeWriteBack.Forget(onode);
+        OnodeWriteBack.Discard(onode);
         ObjectCount--;
         if (onode.IsInIndex)
         {
-            _index.Delete(new IndexKey(onode.Uid, 0, IndexKind.Onode));
+            _index.Delete(new IndexKey(onode.Uid, 0, IndexRecordKind.Onode));
         }
     }
 
-    public Onode ByUid(ulong uid) =>
-        TryByUid(uid) ?? throw new StoreFailedException($"the index has no onode {uid}, which a collection lists");
+    public Onode GetByUid(ulong uid) =>
+        FindByUid(uid) ?? throw new StoreFailedException($"onode {uid} is listed by a collection but missing from the index");
 
-    public Onode? TryByUid(ulong uid)
+    public Onode? FindByUid(ulong uid)
     {
         if (_cache.TryGet(uid, out Onode onode))
         {
             return onode;
         }
 
-        if (!_index.TryGet(new IndexKey(uid, 0, IndexKind.Onode), out ReadOnlySpan<byte> value))
+        if (!_index.TryGet(new IndexKey(uid, 0, IndexRecordKind.Onode), out ReadOnlySpan<byte> value))
         {
             return null;
         }
@@ -207,102 +209,104 @@ internal sealed class StoreCatalog
     {
         if (number == 0)
         {
-            return onode.First;
+            return onode.FirstChunk;
         }
 
-        if (onode.Loaded is { } loaded && loaded.TryGetValue(number, out Chunk? chunk))
+        if (onode.LoadedChunks is { } loaded && loaded.TryGetValue(number, out Chunk? chunk))
         {
             return chunk;
         }
 
-        if (!onode.Further.Contains(number))
+        if (!onode.ExtraChunks.Contains(number))
         {
             return null;
         }
 
-        Invariant.Require(_index.TryGet(new IndexKey(onode.Uid, number, IndexKind.Chunk), out ReadOnlySpan<byte> value));
+        Invariant.Require(_index.TryGet(new IndexKey(onode.Uid, number, IndexRecordKind.Chunk), out ReadOnlySpan<byte> value));
         var reader = new ByteReader(value);
         chunk = ChunkCodec.Decode(onode.Uid, number, ref reader);
-        reader.RequireEnd();
-        AddLoaded(onode, chunk);
+        reader.EnsureFullyConsumed();
+        AddLoadedChunk(onode, chunk);
         return chunk;
     }
 
     /// <summary>
-    /// The object's view of a chunk. For an older state that includes the data shared with newer ones. The result must not be changed.
+    /// Returns the object's view of a chunk. For a clone, this includes the data shared with newer clones and the head. The result must not
+    /// be modified.
     /// </summary>
-    public Chunk? ShowChunk(Onode onode, uint number) => onode.Newer == 0 ? FindChunk(onode, number) : States.Show(onode, number);
+    public Chunk? ResolveChunk(Onode onode, uint number) =>
+        onode.NewerSnapshot == 0 ? FindChunk(onode, number) : Clones.ResolveChunk(onode, number);
 
-    /// <summary>Call before changing anything of the onode's own record.</summary>
-    public void BeforeChange(Onode onode)
+    /// <summary>Marks the onode's own record dirty. Must be called before the record changes.</summary>
+    public void MarkDirty(Onode onode)
     {
-        _writeBack.BeforeChange(onode);
-        onode.RecordDirty = true;
+        _writeBack.MarkDirty(onode);
+        onode.IsRecordDirty = true;
     }
 
-    /// <summary>Call this when an onode's xattrs have changed, because the cache counts their size too.</summary>
-    public void AfterXattrs(Onode onode) => _cache.Weigh(onode);
+    /// <summary>Updates the cache weight of an onode. Must be called after its xattrs have changed.</summary>
+    public void OnXattrsChanged(Onode onode) => _cache.UpdateWeight(onode);
 
-    /// <summary>Puts an extent into a chunk, over what was there.</summary>
-    public void Put(Onode onode, uint number, in Extent extent)
+    /// <summary>Puts an extent into a chunk, replacing any overlapping data.</summary>
+    public void PutExtent(Onode onode, uint number, in Extent extent)
     {
         Chunk? chunk = FindChunk(onode, number);
         if (chunk is null)
         {
-            BeforeChange(onode);
+            MarkDirty(onode);
             chunk = new Chunk(onode.Uid, number);
-            AddLoaded(onode, chunk);
-            onode.AddFurther(number);
+            AddLoadedChunk(onode, chunk);
+            onode.AddExtraChunk(number);
         }
 
-        BeforeChunkChange(onode, chunk);
-        chunk.Put(extent, _ledger);
+        MarkChunkDirty(onode, chunk);
+        chunk.Put(extent, _accounting);
     }
 
-    /// <summary>Replaces one of the chunk's extents with one that has the same bytes in another place.</summary>
-    public void Replace(Onode onode, Chunk chunk, int at, in Extent same)
+    /// <summary>Replaces one of the chunk's extents with one that holds the same bytes at a different location.</summary>
+    public void ReplaceExtent(Onode onode, Chunk chunk, int at, in Extent replacement)
     {
-        BeforeChunkChange(onode, chunk);
-        chunk.Replace(at, same, _ledger);
+        MarkChunkDirty(onode, chunk);
+        chunk.Replace(at, replacement, _accounting);
     }
 
-    /// <summary>Makes a range of a chunk a hole.</summary>
-    public void Clear(Onode onode, uint number, int from, int to)
+    /// <summary>Punches a hole in a chunk.</summary>
+    public void PunchHole(Onode onode, uint number, int from, int to)
     {
         Chunk chunk = FindChunk(onode, number)!;
-        BeforeChunkChange(onode, chunk);
-        chunk.Clear(from, to, _ledger);
+        MarkChunkDirty(onode, chunk);
+        chunk.PunchHole(from, to, _accounting);
         if (number == 0 || !chunk.IsEmpty)
         {
             return;
         }
 
-        BeforeChange(onode);
-        onode.RemoveFurther(number);
+        MarkDirty(onode);
+        onode.RemoveExtraChunk(number);
         _cache.ChunksLoaded--;
         if (chunk.IsInIndex)
         {
-            _index.Delete(new IndexKey(onode.Uid, number, IndexKind.Chunk));
+            _index.Delete(new IndexKey(onode.Uid, number, IndexRecordKind.Chunk));
         }
     }
 
     /// <summary>Freezes all changes at the start of a checkpoint.</summary>
-    public void Freeze()
+    public void FreezeForCheckpoint()
     {
-        _writeBack.Freeze();
-        Log.Freeze();
+        _writeBack.FreezeDirtyOnodes();
+        Log.FreezeDirtyBlocks();
         _index.Freeze();
     }
 
     /// <summary>Writes up to <paramref name="max"/> frozen onodes or log blocks to the index.</summary>
-    /// <returns>False when there are no more.</returns>
-    public bool WriteFrozen(int max) => _writeBack.WriteFrozen(max) || Log.WriteFrozen(max);
+    /// <returns>False if none remain.</returns>
+    public bool FlushFrozenEntries(int max) => _writeBack.FlushFrozenOnodes(max) || Log.FlushFrozenBlocks(max);
 
-    public void Trim() => _cache.Trim();
+    public void TrimCache() => _cache.Trim();
 
     public byte[]? GetOmap(Onode onode, string key) => _omap.Get(onode.Uid, key);
 
-    public List<KeyValuePair<string, byte[]>> GetOmapRange(Onode onode, string? after, int max) => _omap.Range(onode.Uid, after, max);
+    public List<KeyValuePair<string, byte[]>> GetOmapRange(Onode onode, string? after, int max) => _omap.GetRange(onode.Uid, after, max);
 
     public void SetOmap(Onode onode, string key, ReadOnlySpan<byte> value) => _omap.Set(onode.Uid, key, value);
 
@@ -315,7 +319,7 @@ internal sealed class StoreCatalog
     public byte[]? GetMeta(Collection collection, string key) => _meta.Get(collection.Meta, key);
 
     public List<KeyValuePair<string, byte[]>> ListMeta(Collection collection, string from, string to) =>
-        [.. collection.Meta.From(from).TakeWhile(e => Utf8Order.Instance.Compare(e.Key, to) < 0).Select(_meta.Read)];
+        [.. collection.Meta.EnumerateFrom(from).TakeWhile(e => Utf8Order.Instance.Compare(e.Key, to) < 0).Select(_meta.Read)];
 
     public List<KeyValuePair<Eversion, byte[]>> ListLog(Collection collection) => Log.List(collection);
 
@@ -329,16 +333,16 @@ internal sealed class StoreCatalog
     /// <summary>
     /// Whether an index record belongs to a removed metadata entry. The names are in memory, so this needs no lookup in the index.
     /// </summary>
-    public bool IsGoneMeta(IndexKey key, ReadOnlySpan<byte> value)
+    public bool IsDeletedMeta(IndexKey key, ReadOnlySpan<byte> value)
     {
-        if (key.Kind != IndexKind.Meta)
+        if (key.Kind != IndexRecordKind.Meta)
         {
             return false;
         }
 
         var reader = new ByteReader(value);
-        return !_byId.TryGetValue(reader.VarUInt(), out Collection? collection)
-            || !collection.Meta.TryGet(reader.Text(), out ulong entry)
+        return !_byId.TryGetValue(reader.ReadVarUInt(), out Collection? collection)
+            || !collection.Meta.TryGet(reader.ReadString(), out ulong entry)
             || entry != key.Owner;
     }
 
@@ -351,16 +355,16 @@ internal sealed class StoreCatalog
     {
         try
         {
-            _ids.Taken(key.Owner);
+            _ids.MarkUsed(key.Owner);
             LoadRecord(key, value);
         }
         catch (MalformedDataException e)
         {
-            throw new StoreFailedException($"index checkpoint: record {key} is damaged: {e.Message}", e);
+            throw new StoreFailedException($"index checkpoint record {key} is corrupt: {e.Message}", e);
         }
     }
 
-    /// <summary>Called when all records of the checkpoint have been loaded.</summary>
+    /// <summary>Finishes loading after all records of the checkpoint have been read.</summary>
     public void EndLoad()
     {
         foreach (Collection collection in _byPg.Values)
@@ -375,54 +379,54 @@ internal sealed class StoreCatalog
         var reader = new ByteReader(value);
         switch (key.Kind)
         {
-            case IndexKind.Collection:
-                var collection = new Collection(key.Owner, new PgId(reader.VarInt(), reader.VarUInt32()));
+            case IndexRecordKind.Collection:
+                var collection = new Collection(key.Owner, new PgId(reader.ReadVarInt(), reader.ReadVarUInt32()));
                 _byPg.Add(collection.Pg, collection);
                 _byId.Add(collection.Id, collection);
                 break;
-            case IndexKind.Meta:
-                ulong owner = reader.VarUInt();
-                if (!_byId.TryGetValue(owner, out Collection? of))
+            case IndexRecordKind.Meta:
+                ulong owner = reader.ReadVarUInt();
+                if (!_byId.TryGetValue(owner, out Collection? metaOwner))
                 {
-                    throw new MalformedDataException($"metadata of collection {owner}, which is not there");
+                    throw new MalformedDataException($"metadata entry refers to collection {owner}, which does not exist");
                 }
 
-                of.Meta.Set(reader.Text(), key.Owner);
+                metaOwner.Meta.Set(reader.ReadString(), key.Owner);
                 break;
-            case IndexKind.Onode:
-                OnodeSketch sketch = OnodeCodec.DecodeSketch(key.Owner, value);
-                if (!_byId.TryGetValue(sketch.Collection, out Collection? home))
+            case IndexRecordKind.Onode:
+                OnodeSummary summary = OnodeCodec.DecodeSummary(key.Owner, value);
+                if (!_byId.TryGetValue(summary.Collection, out Collection? onodeOwner))
                 {
-                    throw new MalformedDataException($"onode of collection {sketch.Collection}, which is not there");
+                    throw new MalformedDataException($"onode refers to collection {summary.Collection}, which does not exist");
                 }
 
-                if (sketch.Pool != home.Pg.Pool)
+                if (summary.Pool != onodeOwner.Pg.Pool)
                 {
-                    throw new MalformedDataException($"onode of pool {sketch.Pool} in {home.Pg}");
+                    throw new MalformedDataException($"onode belongs to pool {summary.Pool} but is in pg {onodeOwner.Pg}");
                 }
 
-                home.Load(sketch.Place, sketch.IsKept);
+                onodeOwner.AddLoadedObject(summary.SortKey, summary.IsClone);
                 ObjectCount++;
-                LoadExtents(sketch.First);
+                LoadExtents(summary.First);
                 break;
-            case IndexKind.Chunk:
+            case IndexRecordKind.Chunk:
                 LoadExtents(ChunkCodec.Decode(key.Owner, key.Item, ref reader));
                 break;
-            case IndexKind.Omap:
-                ulong uid = reader.VarUInt();
-                _omap.Load(uid, reader.Text(), key.Owner);
+            case IndexRecordKind.Omap:
+                ulong uid = reader.ReadVarUInt();
+                _omap.Load(uid, reader.ReadString(), key.Owner);
                 break;
-            case IndexKind.Log:
-                ulong logged = reader.VarUInt();
-                if (!_byId.TryGetValue(logged, out Collection? loggedBy))
+            case IndexRecordKind.Log:
+                ulong logOwnerId = reader.ReadVarUInt();
+                if (!_byId.TryGetValue(logOwnerId, out Collection? logOwner))
                 {
-                    throw new MalformedDataException($"log of collection {logged}, which is not there");
+                    throw new MalformedDataException($"log block refers to collection {logOwnerId}, which does not exist");
                 }
 
-                LogTable.Load(loggedBy, key.Owner, value);
+                LogTable.Load(logOwner, key.Owner, value);
                 break;
             default:
-                throw new MalformedDataException($"kind {(uint)key.Kind}");
+                throw new MalformedDataException($"unknown record kind {(uint)key.Kind}");
         }
     }
 
@@ -435,25 +439,25 @@ internal sealed class StoreCatalog
                 throw new MalformedDataException($"staged write {extent.Write} is not in the WAL");
             }
 
-            _ledger.In(chunk, extent);
+            _accounting.Add(chunk, extent);
         }
     }
 
-    private void AddLoaded(Onode onode, Chunk chunk)
+    private void AddLoadedChunk(Onode onode, Chunk chunk)
     {
-        onode.AddLoaded(chunk);
+        onode.AddLoadedChunk(chunk);
         _cache.ChunksLoaded++;
     }
 
-    private void BeforeChunkChange(Onode onode, Chunk chunk)
+    private void MarkChunkDirty(Onode onode, Chunk chunk)
     {
         if (chunk.Number == 0)
         {
-            BeforeChange(onode);
+            MarkDirty(onode);
             return;
         }
 
-        _writeBack.BeforeChange(onode);
-        chunk.Dirty = true;
+        _writeBack.MarkDirty(onode);
+        chunk.IsDirty = true;
     }
 }

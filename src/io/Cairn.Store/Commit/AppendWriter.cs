@@ -6,20 +6,19 @@ using Cairn.Store.Segments;
 namespace Cairn.Store.Commit;
 
 /// <summary>
-/// Writes appends to segments. Appends to the same segment are contiguous, whichever transactions they belong to, so that they become one
-/// write.
+/// Writes appends to segments. Appends to the same segment are contiguous, even across transactions, so they are coalesced into one write.
 /// </summary>
 internal sealed class AppendWriter
 {
     private readonly HashSet<IBlockFile> _files = [];
-    private readonly List<BlockPiece> _pieces = [];
+    private readonly List<IoBuffer> _pieces = [];
     private readonly List<MemoryHandle> _pinned = [];
     private readonly List<AlignedBuffer> _copies = [];
     private Segment? _segment;
     private int _from;
     private int _to;
 
-    /// <summary>Adds appends to a group of writes. Their memory must stay as it is until <see cref="End"/>.</summary>
+    /// <summary>Adds appends to a write group. Their memory must not change until <see cref="Complete"/> is called.</summary>
     public void Write(IEnumerable<PendingAppend> appends, WriteGroup group)
     {
         foreach (PendingAppend append in appends)
@@ -31,16 +30,16 @@ internal sealed class AppendWriter
                 _from = _to = append.Position;
             }
 
-            _pieces.Add(PieceOf(append));
+            _pieces.Add(PinAligned(append));
             _to += append.Length;
         }
 
         Flush(group);
     }
 
-    /// <summary>Releases the memory of the appends. To be called when the group has ended.</summary>
-    /// <param name="sync">Whether to sync the files. Then all of the appends are on stable media when this returns.</param>
-    public void End(bool sync)
+    /// <summary>Releases the memory of the appends. Must be called after the group has completed.</summary>
+    /// <param name="sync">Whether to sync the files, so that all appends are on stable storage when this method returns.</param>
+    public void Complete(bool sync)
     {
         _pinned.ForEach(static p => p.Dispose());
         _pinned.Clear();
@@ -66,20 +65,20 @@ internal sealed class AppendWriter
         _segment = null;
     }
 
-    private unsafe BlockPiece PieceOf(PendingAppend append)
+    private unsafe IoBuffer PinAligned(PendingAppend append)
     {
         MemoryHandle pinned = append.Pin();
         _pinned.Add(pinned);
         var bytes = new ReadOnlySpan<byte>(pinned.Pointer, append.Length);
         if (BulkData.IsAligned(bytes))
         {
-            return new BlockPiece((byte*)pinned.Pointer, append.Length);
+            return new IoBuffer((byte*)pinned.Pointer, append.Length);
         }
 
         // The submitter's array is not pinned, and the garbage collector has moved it since it was checked.
         var aligned = new AlignedBuffer(append.Length);
         _copies.Add(aligned);
         bytes.CopyTo(aligned.Span);
-        return aligned.Piece(append.Length);
+        return aligned.AsIoBuffer(append.Length);
     }
 }

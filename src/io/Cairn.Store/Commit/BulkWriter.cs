@@ -3,47 +3,47 @@ using Cairn.Store.Devices;
 namespace Cairn.Store.Commit;
 
 /// <summary>
-/// Writes the large data of transactions to segments, before the WAL names it. Much data is written by a thread of its own. What queues
-/// while that thread writes shares the next write and sync.
+/// Writes the bulk data of transactions to segments before the WAL refers to it. Large amounts are written by a dedicated thread. Data that
+/// is queued while that thread is writing shares the next write and sync.
 /// </summary>
 /// <remarks>
-/// In a store of one file, the sync of the WAL covers this data, too, so that none is made here. Then the thread that writes the WAL also
-/// writes this data if there is little of it. That takes fewer writes, and no thread has to be woken.
+/// In a single-file store, the WAL sync also covers this data, so no separate sync is issued. In that case the WAL writer writes small
+/// amounts inline, which takes fewer writes and avoids waking a thread.
 /// </remarks>
 internal sealed class BulkWriter : IAsyncDisposable
 {
-    /// <summary>Once this much is taken, further transactions wait for the next sync. That is four of 4 MiB.</summary>
-    private const int BytesTogether = 16 << 20;
+    /// <summary>Once a batch reaches this size (four 4 MiB writes), further transactions wait for the next sync.</summary>
+    private const int MaxBytesPerSync = 16 << 20;
 
     private readonly Action<List<PendingTransaction>> _written;
     private readonly Action<Exception> _failed;
     private readonly bool _syncs;
-    private readonly int _muchBytes;
+    private readonly int _threadThresholdBytes;
     private readonly object _lock = new();
     private readonly Queue<PendingTransaction> _queue = [];
-    private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private readonly List<PendingTransaction> _little = [];
-    private readonly AppendWriter _littleWriter = new();
+    private readonly TaskCompletionSource _exited = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly List<PendingTransaction> _inline = [];
+    private readonly AppendWriter _inlineWriter = new();
     private long _queuedBytes;
     private bool _stopping;
 
-    /// <param name="syncs">Whether the data has to be on stable media before the WAL may name it.</param>
-    /// <param name="muchBytes">
-    /// From this size on, the data is written by the thread, and does not wait for <see cref="BeginLittle"/>.
+    /// <param name="syncs">Whether the data must be on stable storage before the WAL may refer to it.</param>
+    /// <param name="threadThresholdBytes">
+    /// The queue size at which the dedicated thread writes the data instead of leaving it to <see cref="BeginInlineWrite"/>.
     /// </param>
-    /// <param name="written">Called with the transactions whose bulk data is written, and synced if it has to be.</param>
-    /// <param name="failed">Called with the error that has stopped the writer.</param>
-    public BulkWriter(bool syncs, int muchBytes, Action<List<PendingTransaction>> written, Action<Exception> failed)
+    /// <param name="written">Called with the transactions whose bulk data has been written and, if required, synced.</param>
+    /// <param name="failed">Called with the error that stopped the writer.</param>
+    public BulkWriter(bool syncs, int threadThresholdBytes, Action<List<PendingTransaction>> written, Action<Exception> failed)
     {
         _syncs = syncs;
-        _muchBytes = muchBytes;
+        _threadThresholdBytes = threadThresholdBytes;
         _written = written;
         _failed = failed;
         new Thread(Run) { IsBackground = true, Name = "store-bulk" }.Start();
     }
 
-    /// <summary>Whether the thread has to write. The caller holds the lock.</summary>
-    private bool IsMuch => _queue.Count > 0 && _queuedBytes >= _muchBytes;
+    /// <summary>Whether enough data is queued for the dedicated thread to write it. The caller holds the lock.</summary>
+    private bool IsOverThreshold => _queue.Count > 0 && _queuedBytes >= _threadThresholdBytes;
 
     public void Enqueue(PendingTransaction transaction)
     {
@@ -51,33 +51,35 @@ internal sealed class BulkWriter : IAsyncDisposable
         {
             _queue.Enqueue(transaction);
             _queuedBytes += transaction.BulkBytes;
-            if (IsMuch)
+            if (IsOverThreshold)
             {
                 Monitor.Pulse(_lock);
             }
         }
     }
 
-    /// <summary>Adds what has queued to a group of writes, unless the thread writes it. Only the writer of the WAL may call this.</summary>
-    public void BeginLittle(WriteGroup group)
+    /// <summary>
+    /// Adds the queued data to a write group, unless the dedicated thread will write it. Only the WAL writer may call this.
+    /// </summary>
+    public void BeginInlineWrite(WriteGroup group)
     {
         lock (_lock)
         {
-            if (IsMuch)
+            if (IsOverThreshold)
             {
                 return;
             }
 
-            TakeQueued(_little);
+            DequeueBatch(_inline);
         }
 
-        _littleWriter.Write(_little.SelectMany(static t => t.Appends), group);
+        _inlineWriter.Write(_inline.SelectMany(static t => t.Appends), group);
     }
 
-    /// <summary>Notes that this data is written. To be called when the group has ended.</summary>
-    public void EndLittle() => End(_little, _littleWriter);
+    /// <summary>Marks the inline data as written. Must be called after the group has completed.</summary>
+    public void EndInlineWrite() => Complete(_inline, _inlineWriter);
 
-    /// <summary>Completes when everything that was queued is written.</summary>
+    /// <summary>Waits until all queued data has been written.</summary>
     public async ValueTask DisposeAsync()
     {
         lock (_lock)
@@ -86,21 +88,21 @@ internal sealed class BulkWriter : IAsyncDisposable
             Monitor.Pulse(_lock);
         }
 
-        await _ended.Task;
+        await _exited.Task;
     }
 
     private void Run()
     {
-        var taken = new List<PendingTransaction>();
+        var batch = new List<PendingTransaction>();
         var writer = new AppendWriter();
         using var group = new WriteGroup();
         try
         {
-            while (Take(taken))
+            while (WaitForBatch(batch))
             {
-                writer.Write(taken.SelectMany(static t => t.Appends), group);
-                group.End();
-                End(taken, writer);
+                writer.Write(batch.SelectMany(static t => t.Appends), group);
+                group.SubmitAndWait();
+                Complete(batch, writer);
             }
         }
         catch (Exception e)
@@ -109,25 +111,25 @@ internal sealed class BulkWriter : IAsyncDisposable
         }
         finally
         {
-            _ended.SetResult();
+            _exited.SetResult();
         }
     }
 
-    private void End(List<PendingTransaction> taken, AppendWriter writer)
+    private void Complete(List<PendingTransaction> batch, AppendWriter writer)
     {
-        if (taken.Count > 0)
+        if (batch.Count > 0)
         {
-            writer.End(_syncs);
-            _written(taken);
-            taken.Clear();
+            writer.Complete(_syncs);
+            _written(batch);
+            batch.Clear();
         }
     }
 
-    private bool Take(List<PendingTransaction> taken)
+    private bool WaitForBatch(List<PendingTransaction> batch)
     {
         lock (_lock)
         {
-            while (!IsMuch)
+            while (!IsOverThreshold)
             {
                 if (_stopping)
                 {
@@ -137,16 +139,17 @@ internal sealed class BulkWriter : IAsyncDisposable
                 Monitor.Wait(_lock);
             }
 
-            TakeQueued(taken);
+            DequeueBatch(batch);
             return true;
         }
     }
 
-    private void TakeQueued(List<PendingTransaction> taken)
+    private void DequeueBatch(List<PendingTransaction> batch)
     {
-        for (int bytes = 0; bytes < BytesTogether && _queue.TryDequeue(out PendingTransaction? transaction); bytes += transaction.BulkBytes)
+        for (int bytes = 0; bytes < MaxBytesPerSync
+            && _queue.TryDequeue(out PendingTransaction? transaction); bytes += transaction.BulkBytes)
         {
-            taken.Add(transaction);
+            batch.Add(transaction);
             _queuedBytes -= transaction.BulkBytes;
         }
     }

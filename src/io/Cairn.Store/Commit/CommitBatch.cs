@@ -2,22 +2,22 @@ using Cairn.Store.Wal;
 
 namespace Cairn.Store.Commit;
 
-/// <summary>Transactions that become durable together, and the batch of the WAL that they are written in.</summary>
+/// <summary>A group of transactions that become durable together, and the WAL batch that contains them.</summary>
 internal sealed class CommitBatch : IDisposable
 {
     public List<PendingTransaction> Transactions { get; } = [];
 
-    public BatchBuffer Buffer { get; } = new();
+    public WalBatchBuffer Buffer { get; } = new();
 
     public int Count => Transactions.Count;
 
-    /// <summary>How much of their large data is not written yet. The caller holds the commit queue's lock.</summary>
-    public int AwaitedBytes => Transactions.Sum(static t => t.BulkIsWritten ? 0 : t.BulkBytes);
+    /// <summary>The number of bytes of bulk data not yet written. The caller holds the commit queue's lock.</summary>
+    public int UnwrittenBulkBytes => Transactions.Sum(static t => t.IsBulkWritten ? 0 : t.BulkBytes);
 
-    /// <summary>Whether any transaction has large data, which goes to a segment.</summary>
+    /// <summary>Whether any transaction has bulk data, which is written to a segment.</summary>
     public bool HasBulk { get; private set; }
 
-    /// <summary>How many submitters await their transaction. The others have a sink that is told at once.</summary>
+    /// <summary>The number of submitters that await their transaction. The others have a sink that is called synchronously.</summary>
     public int WaiterCount { get; private set; }
 
     public void Add(PendingTransaction transaction)
@@ -28,24 +28,24 @@ internal sealed class CommitBatch : IDisposable
         Transactions.Add(transaction);
     }
 
-    /// <summary>Tells the submitters that their transactions are durable.</summary>
-    /// <param name="told">See <see cref="WaiterBatch.Rent"/>.</param>
-    /// <returns>The last waiters, which have not been told yet; null if there are none.</returns>
-    public WaiterBatch? Tell(Func<WaiterBatch, WaiterBatch?> told, long round)
+    /// <summary>Notifies the submitters that their transactions are durable.</summary>
+    /// <param name="onNotified">See <see cref="WaiterBatch.Rent"/>.</param>
+    /// <returns>The last group of waiters, which have not been notified yet, or null if there are none.</returns>
+    public WaiterBatch? NotifyCommitted(Func<WaiterBatch, WaiterBatch?> onNotified, long round)
     {
         WaiterBatch? waiters = null;
         foreach (PendingTransaction transaction in Transactions)
         {
             if (transaction.Sink is not CommitWaiter waiter)
             {
-                transaction.Sink.Committed(transaction.Pg, transaction.Token);
+                transaction.Sink.OnCommitted(transaction.Pg, transaction.Token);
                 continue;
             }
 
-            if (waiters is null || waiters.Count == TellingRound.WaitersTogether)
+            if (waiters is null || waiters.Count == NotificationRound.MaxWaitersPerThread)
             {
-                waiters?.Queue();
-                waiters = WaiterBatch.Rent(told, round);
+                waiters?.QueueToThreadPool();
+                waiters = WaiterBatch.Rent(onNotified, round);
             }
 
             waiters.Add(waiter);

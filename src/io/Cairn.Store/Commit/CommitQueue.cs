@@ -7,127 +7,129 @@ using Cairn.Store.Wal;
 namespace Cairn.Store.Commit;
 
 /// <summary>
-/// Group commit: makes transactions durable in the order in which they were applied. One <see cref="Writer"/> at a time writes a batch of
-/// them to the WAL, and tells their submitters. Meanwhile others fill the next batch. This type decides who writes when.
+/// Implements group commit: makes transactions durable in the order in which they were applied. One <see cref="WriterKind"/> at a time
+/// writes a batch to the WAL and notifies the submitters, while other threads fill the next batch. This class decides which thread writes,
+/// and when.
 /// </summary>
 /// <remarks>
-/// Waking the commit thread can take half as long as the disk does, so two others write where they can. An event loop has its
-/// <see cref="DiskRing"/> write what it has submitted. And a thread that has told awaiting submitters writes what these submit next.
-/// <c>docs/threads.md</c> shows the whole.
+/// Waking the commit thread can take half as long as the disk write, so two other writers are used where possible. An event loop writes its
+/// own submissions through its <see cref="DiskRing"/>, and a thread that has just notified awaiting submitters writes what they submit
+/// next. See <c>docs/threads.md</c> for an overview.
 /// </remarks>
 internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
 {
     /// <summary>
-    /// A batch is written together with its large data if that is at most this much. More would take longer than the other transactions
-    /// should wait.
+    /// The maximum amount of bulk data that is written together with its batch. More would delay the other transactions too long.
     /// </summary>
-    private const int BulkAwaitedMax = 1 << 20;
+    private const int MaxUnwrittenBulkBytes = 1 << 20;
 
     /// <summary>
-    /// How often the commit thread lets itself be held back by a submitter that has more to come. It can't wait for all of them: somebody
-    /// may be submitting at any time.
+    /// How many times the commit thread defers a batch for a submitter that has announced more transactions. It cannot wait indefinitely,
+    /// because there may always be an active submitter.
     /// </summary>
-    private const int KicksMax = 2;
+    private const int MaxDeferrals = 2;
 
-    /// <summary>The commit thread looks after a ring this often, in case the ring's thread is held up by something else.</summary>
-    private static readonly TimeSpan RingUnwatchedMax = TimeSpan.FromMilliseconds(100);
+    /// <summary>The interval at which the commit thread polls a ring, in case the ring's own thread is blocked.</summary>
+    private static readonly TimeSpan RingPollInterval = TimeSpan.FromMilliseconds(100);
 
     private readonly EngineContext _engine;
     private readonly BulkWriter _bulk;
-    private readonly WalCommit _commit;
-    private readonly WaitingTransactions _waiting;
-    private readonly TellingRound _round = new();
+    private readonly WalCommitter _commit;
+    private readonly CommitBacklog _waiting;
+    private readonly NotificationRound _round = new();
     private readonly Action _committed;
-    private readonly Func<WaiterBatch, WaiterBatch?> _told;
-    private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly Func<WaiterBatch, WaiterBatch?> _onWaitersNotified;
+    private readonly TaskCompletionSource _exited = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    /// <summary>Guards all state here. It is held for moments only, since submitters also hold the store's lock then.</summary>
+    /// <summary>
+    /// Guards all state of the queue. It must be held only briefly, since submitters acquire it while holding the store's lock.
+    /// </summary>
     private readonly object _lock = new();
 
-    private Writer _writer;
-    private Sleep _sleep;
-    private Life _life;
+    private WriterKind _writerKind;
+    private SleepState _sleepState;
+    private LifecycleState _lifecycleState;
 
-    /// <summary>The ring that is the writer, and where it writes.</summary>
-    private (DiskRing Ring, FilePlace Place) _onRing;
+    /// <summary>The ring that is writing the current batch, and the location of the write.</summary>
+    private (DiskRing Ring, FileLocation Location) _ringWrite;
 
-    /// <summary>The last submitter has more to come. To wait for it saves the disk a batch.</summary>
-    private bool _moreComes;
+    /// <summary>Whether the last submitter has announced more transactions. Waiting for them saves a disk write.</summary>
+    private bool _moreExpected;
 
-    /// <param name="engine">What the parts of the store share.</param>
+    /// <param name="engine">The state shared by the store's components.</param>
     /// <param name="committed">Called after each batch, without any lock held.</param>
     public CommitQueue(EngineContext engine, Action committed)
     {
         _engine = engine;
         _committed = committed;
-        _told = Told;
-        Pool = new PendingPool(engine.Buffers);
-        int bulkAwaitedMax = engine.Storage.SyncsAsOne ? BulkAwaitedMax : 0;
-        var wal = new WalWriter(engine.Superblock.Salt, engine.Superblock.WalFileBytes, engine.WalFiles);
-        _waiting = new WaitingTransactions(Math.Min(2 << 20, wal.RecordBytesMax), bulkAwaitedMax);
-        _bulk = new BulkWriter(syncs: !engine.Storage.SyncsAsOne, bulkAwaitedMax, BulkWritten, Stop);
-        _commit = new WalCommit(engine, wal, _bulk, AwaitBulk);
+        _onWaitersNotified = OnWaitersNotified;
+        Pool = new PendingTransactionPool(engine.Buffers);
+        int maxUnwrittenBulkBytes = engine.Storage.HasSharedSync ? MaxUnwrittenBulkBytes : 0;
+        var wal = new WalWriter(engine.Superblock.Salt, engine.Superblock.WalFileBytes, engine.WalFileManager);
+        _waiting = new CommitBacklog(Math.Min(2 << 20, wal.MaxRecordBytes), maxUnwrittenBulkBytes);
+        _bulk = new BulkWriter(syncs: !engine.Storage.HasSharedSync, maxUnwrittenBulkBytes, OnBulkWritten, Stop);
+        _commit = new WalCommitter(engine, wal, _bulk, WaitForBulkWrites);
         new Thread(Run) { IsBackground = true, Name = "store-commit" }.Start();
     }
 
-    /// <summary>Who is writing the current batch.</summary>
-    private enum Writer
+    /// <summary>Identifies the writer of the current batch.</summary>
+    private enum WriterKind
     {
-        Nobody,
+        None,
         CommitThread,
 
-        /// <summary>The thread that has told the waiters of the batch before.</summary>
-        Teller,
+        /// <summary>The thread that notified the waiters of the previous batch.</summary>
+        Notifier,
 
-        /// <summary>The ring of an event loop. The loop will hear of the end.</summary>
+        /// <summary>The ring of an event loop. The loop reaps the completion.</summary>
         Ring,
 
-        /// <summary>A ring whose loop may be waiting for the store. The commit thread has to hear of the end.</summary>
+        /// <summary>A ring whose loop may be blocked on the store. The commit thread must reap the completion.</summary>
         UnattendedRing,
     }
 
     /// <summary>What the commit thread waits for.</summary>
-    private enum Sleep
+    private enum SleepState
     {
-        /// <summary>Nothing: it will look at the queue before it sleeps again.</summary>
+        /// <summary>Not waiting: it will check the queue before it sleeps again.</summary>
         Awake,
 
-        /// <summary>The end of a <see cref="TellingRound"/>, or of the teller's commit.</summary>
-        StandingBy,
+        /// <summary>Waiting for the end of a <see cref="NotificationRound"/> or of the notifier's commit.</summary>
+        Standby,
 
-        /// <summary>Work, for no longer than a ring may be unwatched.</summary>
-        Light,
+        /// <summary>Waiting for work, for at most the ring poll interval.</summary>
+        TimedWait,
 
-        /// <summary>Work, for however long that takes.</summary>
-        Deep,
+        /// <summary>Waiting for work, with a longer timeout or none.</summary>
+        IndefiniteWait,
     }
 
-    private enum Life
+    private enum LifecycleState
     {
         Open,
         Stopping,
-        Ended,
+        Stopped,
     }
 
     /// <summary>What the commit thread does next.</summary>
-    private enum Duty
+    private enum CommitThreadAction
     {
         Commit,
         Seal,
-        StandInForLoop,
-        End,
+        PollRing,
+        Exit,
     }
 
-    public PendingPool Pool { get; }
+    public PendingTransactionPool Pool { get; }
 
     public LatencyMeter Latency => _commit.Latency;
 
-    public int RecordBytesMax => _commit.Wal.RecordBytesMax;
+    public int MaxRecordBytes => _commit.Wal.MaxRecordBytes;
 
-    public bool WalFileIsHalfFull => _commit.Wal.IsHalfFull;
+    public bool IsWalFileHalfFull => _commit.Wal.IsHalfFull;
 
     /// <summary>
-    /// How many bytes are submitted and not durable yet. This and <see cref="InFlight"/> grow only while the store's lock is held.
+    /// The number of bytes submitted but not yet durable. This and <see cref="InFlight"/> increase only while the store's lock is held.
     /// </summary>
     public long InFlightBytes => _commit.InFlightBytes;
 
@@ -135,89 +137,91 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
 
     public ulong DurableSequence => _commit.DurableSequence;
 
-    /// <summary>How many bytes the WAL has got since the last checkpoint began.</summary>
+    /// <summary>The number of bytes written to the WAL since the last checkpoint began.</summary>
     public long WalBytes => _commit.WalBytes;
 
-    /// <summary>How many bytes commits have written to WAL and segments since the store was opened.</summary>
+    /// <summary>The number of bytes that commits have written to the WAL and segments since the store was opened.</summary>
     public long BytesWritten => _commit.BytesWritten;
 
-    private bool IsOnRing => _writer is Writer.Ring or Writer.UnattendedRing;
+    private bool IsOnRing => _writerKind is WriterKind.Ring or WriterKind.UnattendedRing;
 
-    /// <summary>Whether the next batch stays where it is until somebody sets it going.</summary>
-    private bool IsIdle => _writer == Writer.Nobody && _sleep is Sleep.Light or Sleep.Deep;
+    /// <summary>Whether the next batch will not be written until it is explicitly dispatched.</summary>
+    private bool IsIdle => _writerKind == WriterKind.None && _sleepState is SleepState.TimedWait or SleepState.IndefiniteWait;
 
-    /// <summary>Counts the WAL's bytes from zero, because a checkpoint has begun.</summary>
-    public void CountWalFromHere() => _commit.CountWalFromHere();
+    /// <summary>Resets the WAL byte count at the start of a checkpoint.</summary>
+    public void ResetWalBytes() => _commit.ResetWalBytes();
 
     /// <summary>
-    /// Submits a transaction. The caller holds the store's lock, so that the queue has the order in which transactions were applied.
+    /// Submits a transaction. The caller holds the store's lock, so transactions are queued in the order in which they were applied.
     /// </summary>
     /// <param name="transaction">The transaction.</param>
-    /// <param name="more">The submitter has more to come, and will call <see cref="Kick"/> in the end.</param>
+    /// <param name="more">
+    /// Whether the submitter has more transactions to submit, and will call <see cref="Kick"/> after the last one.
+    /// </param>
     public void Enqueue(PendingTransaction transaction, bool more)
     {
-        _commit.CountSubmitted(transaction);
+        _commit.RecordSubmitted(transaction);
         lock (_lock)
         {
-            if (_life == Life.Ended)
+            if (_lifecycleState == LifecycleState.Stopped)
             {
-                throw _engine.Failed.IsCompleted ? _engine.Failed.Result : new StoreFailedException("the store was closed");
+                throw _engine.Failed.IsCompleted ? _engine.Failed.Result : new StoreFailedException("the store is closed");
             }
 
-            transaction.BulkIsWritten = transaction.Bulk.IsEmpty;
-            if (!transaction.BulkIsWritten)
+            transaction.IsBulkWritten = transaction.Bulk.IsEmpty;
+            if (!transaction.IsBulkWritten)
             {
                 _bulk.Enqueue(transaction);
             }
 
-            _moreComes = more;
+            _moreExpected = more;
             _waiting.Add(transaction);
             if (!more && IsIdle && _waiting.Next.Count > 0)
             {
-                Wake();
+                WakeCommitThread();
             }
-            else if (_sleep == Sleep.StandingBy && _round.LetsGoAt(_waiting.Next.Count))
+            else if (_sleepState == SleepState.Standby && _round.ShouldEndCommitDelay(_waiting.Next.Count))
             {
                 Monitor.Pulse(_lock);
             }
         }
     }
 
-    /// <summary>Has everything written that was submitted with more to come.</summary>
+    /// <summary>Starts writing the transactions that were deferred because more were expected.</summary>
     public void Kick()
     {
-        if (!Volatile.Read(ref _moreComes))
+        if (!Volatile.Read(ref _moreExpected))
         {
             return;
         }
 
-        bool isOurs;
+        bool startOnRing;
         lock (_lock)
         {
-            _moreComes = false;
-            isOurs = IsIdle && SetGoing();
+            _moreExpected = false;
+            startOnRing = IsIdle && DispatchNextBatch();
         }
 
-        if (isOurs)
+        if (startOnRing)
         {
-            BeginOnRing();
+            BeginRingWrite();
         }
     }
 
-    /// <summary>As <see cref="Kick"/>, for a caller that is about to wait for the store, and so can't attend to a ring.</summary>
-    public void KickAndLeave()
+    /// <summary>Like <see cref="Kick"/>, for a caller that is about to block on the store and therefore cannot poll a ring.</summary>
+    public void KickBeforeBlocking()
     {
         lock (_lock)
         {
-            _moreComes = false;
+            _moreExpected = false;
             if (IsOnRing)
             {
-                _writer = Writer.UnattendedRing;
-                Wake();
+                _writerKind = WriterKind.UnattendedRing;
+                WakeCommitThread();
             }
             else if (IsIdle && _waiting.Next.Count > 0)
             {
-                Wake();
+                WakeCommitThread();
             }
         }
     }
@@ -225,98 +229,100 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
     public async ValueTask DisposeAsync()
     {
         Stop(null);
-        await _ended.Task;
+        await _exited.Task;
         await _bulk.DisposeAsync();
         _commit.Dispose();
         _waiting.Dispose();
     }
 
-    void IRingWaiter.Ended(int result)
+    void IRingWaiter.OnCompleted(int result)
     {
         try
         {
-            _commit.EndOnRing(_onRing.Place, result);
-            Finish()?.Queue();
+            _commit.EndRingWrite(_ringWrite.Location, result);
+            CompleteBatch()?.QueueToThreadPool();
         }
         catch (Exception e)
         {
             Stop(e);
         }
 
-        LeaveRing();
+        FinishRingWrite();
     }
 
-    /// <summary>Gives the next batch to the caller's ring, or else to the commit thread. The caller holds the lock.</summary>
-    /// <returns>True: the caller has to call <see cref="BeginOnRing"/>, without the lock.</returns>
-    private bool SetGoing()
+    /// <summary>
+    /// Dispatches the next batch to the caller's ring if possible, or else to the commit thread. The caller holds the lock.
+    /// </summary>
+    /// <returns>True if the caller must call <see cref="BeginRingWrite"/> after releasing the lock.</returns>
+    private bool DispatchNextBatch()
     {
-        if (!_waiting.TryFill())
+        if (!_waiting.TryFillNextBatch())
         {
             return false;
         }
 
-        if (DiskRing.Current is not { } ring || _life != Life.Open || _engine.HasFailed
-            || _commit.PlaceForRing(_waiting.Next) is not { } place)
+        if (DiskRing.Current is not { } ring || _lifecycleState != LifecycleState.Open || _engine.HasFailed
+            || _commit.FindRingWriteLocation(_waiting.Next) is not { } location)
         {
-            Wake();
+            WakeCommitThread();
             return false;
         }
 
-        _onRing = (ring, place);
-        TakeBatch(Writer.Ring);
-        if (_sleep == Sleep.Deep)
+        _ringWrite = (ring, location);
+        AssignBatchToWriter(WriterKind.Ring);
+        if (_sleepState == SleepState.IndefiniteWait)
         {
-            Wake(); // It has to watch the ring, and to seal the WAL afterwards.
+            WakeCommitThread(); // The commit thread must watch the ring, and seal the WAL afterwards.
         }
 
         return true;
     }
 
-    private void BeginOnRing()
+    private void BeginRingWrite()
     {
         try
         {
-            _commit.BeginOnRing(_onRing.Ring, _onRing.Place, this);
+            _commit.BeginRingWrite(_ringWrite.Ring, _ringWrite.Location, this);
         }
         catch (Exception e)
         {
             Stop(e);
-            LeaveRing();
+            FinishRingWrite();
         }
     }
 
-    private void LeaveRing()
+    private void FinishRingWrite()
     {
-        bool goesOn = false;
+        bool startNext = false;
         lock (_lock)
         {
-            bool isAttended = _writer == Writer.Ring && _life == Life.Open;
-            _writer = Writer.Nobody;
+            bool isAttended = _writerKind == WriterKind.Ring && _lifecycleState == LifecycleState.Open;
+            _writerKind = WriterKind.None;
             if (!isAttended)
             {
-                Wake();
+                WakeCommitThread();
             }
-            else if (IsIdle && (!_moreComes || _waiting.HasMoreThanNext))
+            else if (IsIdle && (!_moreExpected || _waiting.HasOverflow))
             {
-                goesOn = SetGoing();
+                startNext = DispatchNextBatch();
             }
         }
 
-        if (goesOn)
+        if (startNext)
         {
-            BeginOnRing();
+            BeginRingWrite();
         }
     }
 
-    private void TakeBatch(Writer writer)
+    private void AssignBatchToWriter(WriterKind writerKind)
     {
-        _writer = writer;
-        _commit.Batch = _waiting.Exchange(_commit.Batch);
+        _writerKind = writerKind;
+        _commit.Batch = _waiting.SwapNextBatch(_commit.Batch);
     }
 
-    private void Wake()
+    private void WakeCommitThread()
     {
-        _sleep = _sleep == Sleep.StandingBy ? Sleep.StandingBy : Sleep.Awake;
+        _sleepState = _sleepState == SleepState.Standby ? SleepState.Standby : SleepState.Awake;
         Monitor.PulseAll(_lock);
     }
 
@@ -329,25 +335,25 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
 
         lock (_lock)
         {
-            _life = _life == Life.Open ? Life.Stopping : _life;
-            Wake();
+            _lifecycleState = _lifecycleState == LifecycleState.Open ? LifecycleState.Stopping : _lifecycleState;
+            WakeCommitThread();
         }
     }
 
-    private void BulkWritten(List<PendingTransaction> transactions)
+    private void OnBulkWritten(List<PendingTransaction> transactions)
     {
         lock (_lock)
         {
-            transactions.ForEach(static t => t.BulkIsWritten = true);
+            transactions.ForEach(static t => t.IsBulkWritten = true);
             Monitor.PulseAll(_lock);
         }
     }
 
-    private void AwaitBulk()
+    private void WaitForBulkWrites()
     {
         lock (_lock)
         {
-            while (!_commit.Batch.Transactions.TrueForAll(static t => t.BulkIsWritten))
+            while (!_commit.Batch.Transactions.TrueForAll(static t => t.IsBulkWritten))
             {
                 _engine.ThrowIfFailed();
                 Monitor.Wait(_lock);
@@ -359,19 +365,19 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
     {
         try
         {
-            for (Duty duty; (duty = AwaitDuty()) != Duty.End;)
+            for (CommitThreadAction commitThreadAction; (commitThreadAction = WaitForAction()) != CommitThreadAction.Exit;)
             {
-                switch (duty)
+                switch (commitThreadAction)
                 {
-                    case Duty.Commit:
+                    case CommitThreadAction.Commit:
                         _commit.Write();
-                        Finish()?.Queue();
+                        CompleteBatch()?.QueueToThreadPool();
                         break;
-                    case Duty.Seal:
-                        _commit.Seal();
+                    case CommitThreadAction.Seal:
+                        _commit.WriteSealBatch();
                         break;
                     default:
-                        _onRing.Ring.StandIn(waitMs: 1);
+                        _ringWrite.Ring.Poll(waitMs: 1);
                         break;
                 }
             }
@@ -382,140 +388,145 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
         }
         finally
         {
-            Abandon();
-            _ended.SetResult();
+            FailPendingWaiters();
+            _exited.SetResult();
         }
     }
 
-    private Duty AwaitDuty()
+    private CommitThreadAction WaitForAction()
     {
         lock (_lock)
         {
-            _writer = _writer == Writer.CommitThread ? Writer.Nobody : _writer;
-            StandBy();
-            int kicks = 0;
-            Duty? duty;
-            while ((duty = FindDuty(waitsForMore: kicks < KicksMax)) is null)
+            _writerKind = _writerKind == WriterKind.CommitThread ? WriterKind.None : _writerKind;
+            WaitForNotifier();
+            int deferrals = 0;
+            CommitThreadAction? commitThreadAction;
+            while ((commitThreadAction = GetNextAction(waitsForMore: deferrals < MaxDeferrals)) is null)
             {
-                TimeSpan time = IsOnRing ? RingUnwatchedMax : TimeToSeal();
-                _sleep = time != Timeout.InfiniteTimeSpan && time <= RingUnwatchedMax ? Sleep.Light : Sleep.Deep;
+                TimeSpan time = IsOnRing ? RingPollInterval : GetTimeUntilSeal();
+                _sleepState = time != Timeout.InfiniteTimeSpan && time <= RingPollInterval
+                    ? SleepState.TimedWait
+                    : SleepState.IndefiniteWait;
                 bool isPulsed = Monitor.Wait(_lock, time);
-                kicks += _sleep == Sleep.Awake ? 1 : 0;
-                _sleep = Sleep.Awake;
+                deferrals += _sleepState == SleepState.Awake ? 1 : 0;
+                _sleepState = SleepState.Awake;
                 if (!isPulsed && IsOnRing)
                 {
-                    return Duty.StandInForLoop;
+                    return CommitThreadAction.PollRing;
                 }
             }
 
-            return duty.Value;
+            return commitThreadAction.Value;
         }
     }
 
-    /// <returns>Null: there is nothing to do yet.</returns>
-    private Duty? FindDuty(bool waitsForMore)
+    /// <returns>Null if there is nothing to do yet.</returns>
+    private CommitThreadAction? GetNextAction(bool waitsForMore)
     {
         if (IsOnRing)
         {
-            // Also when the disk has failed: the kernel still reads the batch's memory.
-            return _writer == Writer.UnattendedRing || _life != Life.Open ? Duty.StandInForLoop : null;
+            // This applies even if the disk has failed, because the kernel may still be reading the batch's memory.
+            return _writerKind == WriterKind.UnattendedRing || _lifecycleState != LifecycleState.Open ? CommitThreadAction.PollRing : null;
         }
 
         if (_engine.HasFailed)
         {
-            return Duty.End;
+            return CommitThreadAction.Exit;
         }
 
-        if (_waiting.TryFill())
+        if (_waiting.TryFillNextBatch())
         {
-            if (_moreComes && waitsForMore && !_waiting.HasMoreThanNext && _life == Life.Open)
+            if (_moreExpected && waitsForMore && !_waiting.HasOverflow && _lifecycleState == LifecycleState.Open)
             {
                 return null;
             }
 
-            TakeBatch(Writer.CommitThread);
-            return Duty.Commit;
+            AssignBatchToWriter(WriterKind.CommitThread);
+            return CommitThreadAction.Commit;
         }
 
-        // Before the store stops, everything that was submitted becomes durable.
+        // All submitted transactions become durable before the store stops.
         if (_waiting.Count > 0)
         {
             return null;
         }
 
-        if (_commit.UnsealedSince is not null && (_life != Life.Open || TimeToSeal() == TimeSpan.Zero))
+        if (_commit.UnsealedSince is not null && (_lifecycleState != LifecycleState.Open || GetTimeUntilSeal() == TimeSpan.Zero))
         {
-            _writer = Writer.CommitThread;
-            return Duty.Seal;
+            _writerKind = WriterKind.CommitThread;
+            return CommitThreadAction.Seal;
         }
 
-        return _life == Life.Open ? null : Duty.End;
+        return _lifecycleState == LifecycleState.Open ? null : CommitThreadAction.Exit;
     }
 
-    private TimeSpan TimeToSeal()
+    private TimeSpan GetTimeUntilSeal()
     {
-        TimeSpan after = _engine.Options.WalSealAfter;
+        TimeSpan after = _engine.Options.WalSealDelay;
         if (_commit.UnsealedSince is not { } since || after == Timeout.InfiniteTimeSpan)
         {
             return Timeout.InfiniteTimeSpan;
         }
 
-        // What waits will be behind the last batch instead of a seal. A monitor's wait takes whole milliseconds.
+        // Waiting transactions will follow the last batch, which makes a seal unnecessary. Monitor.Wait has millisecond resolution.
         TimeSpan left = _waiting.Count > 0 ? after : after - Stopwatch.GetElapsedTime(since);
         return TimeSpan.FromMilliseconds(Math.Max(0, Math.Ceiling(left.TotalMilliseconds)));
     }
 
-    /// <summary>Waits while a teller is the writer, or is about to be.</summary>
-    private void StandBy()
+    /// <summary>Waits while a notifier is the writer, or is about to become the writer.</summary>
+    private void WaitForNotifier()
     {
-        _sleep = Sleep.StandingBy;
+        _sleepState = SleepState.Standby;
         long round = -1;
         long since = 0;
-        while (_writer == Writer.Teller || (!IsOnRing && _round.HoldsBack(_waiting.Next.Count)))
+        while (_writerKind == WriterKind.Notifier || (!IsOnRing && _round.ShouldDelayCommit(_waiting.Next.Count)))
         {
-            if (_writer == Writer.Teller || _round.Number != round)
+            if (_writerKind == WriterKind.Notifier || _round.Number != round)
             {
                 round = _round.Number;
                 since = Stopwatch.GetTimestamp();
             }
 
-            Monitor.Wait(_lock, TellingRound.Longest);
-            if (_writer != Writer.Teller && _round.Number == round && Stopwatch.GetElapsedTime(since) >= TellingRound.Longest)
+            Monitor.Wait(_lock, NotificationRound.MaxDuration);
+            if (_writerKind != WriterKind.Notifier && _round.Number == round
+                && Stopwatch.GetElapsedTime(since) >= NotificationRound.MaxDuration)
             {
-                _round.BeginNext();
+                _round.StartNextRound();
             }
         }
 
-        _sleep = Sleep.Awake;
+        _sleepState = SleepState.Awake;
     }
 
-    /// <summary>Writes the next batch, unless another does. The thread that has told the waiters of a batch calls this.</summary>
-    /// <returns>The waiters of the batch that was written, to be told next. Null: there are none.</returns>
-    private WaiterBatch? Told(WaiterBatch told)
+    /// <summary>
+    /// Writes the next batch, unless another thread is doing so. Called by the thread that has just notified the waiters of a batch.
+    /// </summary>
+    /// <returns>The waiters of the written batch, to be notified next, or null if there are none.</returns>
+    private WaiterBatch? OnWaitersNotified(WaiterBatch notified)
     {
         lock (_lock)
         {
-            _round.Remove(told);
-            if (!_round.IsOver || _sleep != Sleep.StandingBy || _writer != Writer.Nobody)
+            _round.RemoveWaiters(notified);
+            if (!_round.IsComplete || _sleepState != SleepState.Standby || _writerKind != WriterKind.None)
             {
                 return null;
             }
 
-            if (!_round.AreFew || !_waiting.TryFill() || _engine.HasFailed)
+            if (!_round.HasFewSubmitters || !_waiting.TryFillNextBatch() || _engine.HasFailed)
             {
                 Monitor.Pulse(_lock);
                 return null;
             }
 
-            _round.BeginNext();
-            TakeBatch(Writer.Teller);
+            _round.StartNextRound();
+            AssignBatchToWriter(WriterKind.Notifier);
         }
 
         WaiterBatch? waiters = null;
         try
         {
             _commit.Write();
-            waiters = Finish();
+            waiters = CompleteBatch();
         }
         catch (Exception e)
         {
@@ -524,8 +535,8 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
 
         lock (_lock)
         {
-            _writer = Writer.Nobody;
-            if (_round.IsOver || !_round.AreFew)
+            _writerKind = WriterKind.None;
+            if (_round.IsComplete || !_round.HasFewSubmitters)
             {
                 Monitor.Pulse(_lock);
             }
@@ -534,31 +545,31 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
         return waiters;
     }
 
-    /// <summary>Tells the submitters of the batch that it is durable, and empties it.</summary>
-    /// <returns>The last waiters. The caller has to tell them, or to have them told. Null: there are none.</returns>
-    private WaiterBatch? Finish()
+    /// <summary>Notifies the submitters that the batch is durable, and clears the batch.</summary>
+    /// <returns>The last group of waiters, which the caller must notify or queue, or null if there are none.</returns>
+    private WaiterBatch? CompleteBatch()
     {
         CommitBatch batch = _commit.Batch;
         long round;
         lock (_lock)
         {
-            _round.Add(batch.WaiterCount, _waiting.Count);
+            _round.AddWaiters(batch.WaiterCount, _waiting.Count);
             round = _round.Number;
         }
 
-        WaiterBatch? waiters = batch.Tell(_told, round);
+        WaiterBatch? waiters = batch.NotifyCommitted(_onWaitersNotified, round);
         Pool.Return(batch.Transactions);
         batch.Clear();
         _committed();
         return waiters;
     }
 
-    /// <summary>Tells all who still wait that the store has ended.</summary>
-    private void Abandon()
+    /// <summary>Fails all remaining waiters after the store has stopped.</summary>
+    private void FailPendingWaiters()
     {
         lock (_lock)
         {
-            _life = Life.Ended;
+            _lifecycleState = LifecycleState.Stopped;
         }
 
         foreach (CommitWaiter waiter in _commit.Batch.Transactions.Concat(_waiting.All).Select(static t => t.Sink).OfType<CommitWaiter>())

@@ -4,10 +4,10 @@ using Cairn.Maps;
 
 namespace Cairn.Store.Commit;
 
-/// <summary>What a submitter awaits until its transaction is durable. It may be awaited once, and is reused after that.</summary>
+/// <summary>The awaitable that completes when a transaction is durable. It may be awaited once, and is then reused.</summary>
 internal sealed class CommitWaiter : ICommitSink, IValueTaskSource
 {
-    private const int Kept = 256;
+    private const int MaxPooled = 256;
     private static readonly ConcurrentQueue<CommitWaiter> Free = new();
     private ManualResetValueTaskSourceCore<bool> _core;
 
@@ -16,19 +16,19 @@ internal sealed class CommitWaiter : ICommitSink, IValueTaskSource
     public static CommitWaiter Rent() => Free.TryDequeue(out CommitWaiter? waiter) ? waiter : new CommitWaiter();
 
     /// <summary>
-    /// Returns a waiter to the pool. To be called directly only if the transaction was refused, so that nobody awaits it.
+    /// Returns the waiter to the pool. Call this directly only if the transaction was rejected, so that the waiter is never awaited.
     /// </summary>
     public void Return()
     {
         _core.Reset();
-        if (Free.Count < Kept)
+        if (Free.Count < MaxPooled)
         {
             Free.Enqueue(this);
         }
     }
 
-    /// <summary>Runs the code behind the <c>await</c> in this thread, before this returns.</summary>
-    public void Committed(PgId pg, ulong token) => _core.SetResult(true);
+    /// <summary>Runs the awaiter's continuation synchronously on this thread.</summary>
+    public void OnCommitted(PgId pg, ulong token) => _core.SetResult(true);
 
     public void Fail(StoreFailedException reason) => _core.SetException(reason);
 

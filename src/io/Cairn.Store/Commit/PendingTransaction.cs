@@ -10,45 +10,45 @@ using Cairn.Store.Wal;
 namespace Cairn.Store.Commit;
 
 /// <summary>
-/// A transaction between its submission and the moment when it is durable. Objects of this type are reused with their lists and buffers, so
-/// that a small write allocates nothing but what stays in memory.
+/// A transaction that has been submitted but is not yet durable. Instances are reused with their lists and buffers, so a small write
+/// allocates only what remains in memory afterwards.
 /// </summary>
 internal sealed class PendingTransaction
 {
-    private const int BufferBytesKept = 64 << 10;
+    private const int MaxRetainedBufferBytes = 64 << 10;
     private int _recordDataBytes;
 
     /// <summary>The transaction's operations, encoded.</summary>
     public ArrayBufferWriter<byte> Header { get; private set; } = new(512);
 
-    /// <summary>The beginning of its record in the WAL: where its data is, and how long the header is.</summary>
-    public ArrayBufferWriter<byte> Places { get; private set; } = new(64);
+    /// <summary>The start of the WAL record: the location of the data and the length of the header.</summary>
+    public ArrayBufferWriter<byte> RecordPrefix { get; private set; } = new(64);
 
-    /// <summary>Those of its operations that write data, in order.</summary>
+    /// <summary>The operations that write data, in order.</summary>
     public List<PreparedWrite> Writes { get; } = [];
 
-    /// <summary>The place of the data of each of them.</summary>
-    public List<WritePlacement> Placements { get; } = [];
+    /// <summary>The placement of each write's data.</summary>
+    public List<WriteDataLocation> Placements { get; } = [];
 
-    /// <summary>How much of the data goes into the WAL.</summary>
+    /// <summary>The number of data bytes that are written to the WAL.</summary>
     public int StagedBytes { get; private set; }
 
-    /// <summary>How many bytes that takes in whole blocks of the WAL's batch, unused ends included.</summary>
+    /// <summary>The size of the staged data that occupies full blocks in the WAL batch, including padding.</summary>
     public int BlockBytes { get; private set; }
 
     public BulkData Bulk { get; set; }
 
-    /// <summary>How many bytes of <see cref="Bulk"/> are in use.</summary>
+    /// <summary>The number of bytes of <see cref="Bulk"/> that are in use.</summary>
     public int BulkBytes { get; set; }
 
-    /// <summary>Where the large data goes in the segments.</summary>
+    /// <summary>The segment appends for the bulk data.</summary>
     public List<PendingAppend> Appends { get; } = [];
 
     /// <summary>
-    /// Whether the large data is written, and synced unless the WAL's sync covers it. True if there is none. The commit queue's lock guards
-    /// this.
+    /// Whether the bulk data has been written, and synced unless the WAL sync covers it. True if there is none. Guarded by the commit
+    /// queue's lock.
     /// </summary>
-    public bool BulkIsWritten { get; set; } = true;
+    public bool IsBulkWritten { get; set; } = true;
 
     public ulong Sequence { get; set; }
 
@@ -58,24 +58,24 @@ internal sealed class PendingTransaction
 
     public ulong Token { get; private set; }
 
-    /// <summary>The length of its record in the WAL, without the blocks.</summary>
-    public int RecordBytes => Places.WrittenCount + Header.WrittenCount + _recordDataBytes;
+    /// <summary>The length of the WAL record, excluding the data blocks.</summary>
+    public int RecordBytes => RecordPrefix.WrittenCount + Header.WrittenCount + _recordDataBytes;
 
-    /// <summary>How much memory it takes until it is durable.</summary>
+    /// <summary>The memory that the transaction uses until it is durable.</summary>
     public long Bytes => RecordBytes + BlockBytes + Bulk.Capacity;
 
-    /// <summary>Whether clients read this data from this store, so that it should be in the cache.</summary>
-    public bool IsRead { get; private set; }
+    /// <summary>Whether clients read this data from this store, in which case it should be cached.</summary>
+    public bool ShouldCache { get; private set; }
 
-    public void Begin(PgId pg, ICommitSink sink, ulong token, bool isRead)
+    public void Initialize(PgId pg, ICommitSink sink, ulong token, bool shouldCache)
     {
-        IsRead = isRead;
+        ShouldCache = shouldCache;
         Pg = pg;
         Sink = sink;
         Token = token;
     }
 
-    public void AddStaged(WriteData write, StagedBlob blob)
+    public void AddStagedWrite(WriteData write, StagedBlob blob)
     {
         Writes.Add(new PreparedWrite(write, blob, []));
         StagedBytes += blob.Length;
@@ -83,12 +83,12 @@ internal sealed class PendingTransaction
         _recordDataBytes += blob.FillsBlocks ? 0 : blob.Length;
     }
 
-    /// <summary>Copies its record and blocks to a WAL batch.</summary>
-    public void CopyTo(BatchBuffer batch)
+    /// <summary>Copies the record and its data blocks to a WAL batch.</summary>
+    public void CopyTo(WalBatchBuffer batch)
     {
         Span<byte> record = batch.AddRecord(RecordBytes);
-        Places.WrittenSpan.CopyTo(record);
-        record = record[Places.WrittenCount..];
+        RecordPrefix.WrittenSpan.CopyTo(record);
+        record = record[RecordPrefix.WrittenCount..];
         Header.WrittenSpan.CopyTo(record);
         record = record[Header.WrittenCount..];
         foreach (PreparedWrite write in Writes)
@@ -96,7 +96,7 @@ internal sealed class PendingTransaction
             switch (write.Staged)
             {
                 case { FillsBlocks: true } blob:
-                    batch.AddBlocks(blob.Data, blob.Sum);
+                    batch.AddBlocks(blob.Data, blob.Checksum);
                     break;
                 case { } blob:
                     blob.Data.CopyTo(record);
@@ -106,22 +106,24 @@ internal sealed class PendingTransaction
         }
     }
 
-    /// <summary>Tells the data in blocks where it is on the disk. To be called when the blocks are durable.</summary>
-    /// <param name="slot">The segment that the WAL's file is. Null: it is none.</param>
+    /// <summary>
+    /// Records the on-disk location of each blob that is stored in data blocks. Must be called once the blocks are durable.
+    /// </summary>
+    /// <param name="slot">The segment that serves as the WAL file, or null if the WAL file is not a segment.</param>
     /// <param name="position">The position of the first block in that file.</param>
-    public void SetPlaces(int? slot, int position)
+    public void SetBlobLocations(int? slot, int position)
     {
         foreach (PreparedWrite write in Writes)
         {
             if (write.Staged is { FillsBlocks: true } blob)
             {
-                blob.SetPlace(slot, position);
+                blob.SetLocation(slot, position);
                 position += blob.BlockBytes;
             }
         }
     }
 
-    /// <summary>Releases all memory, and makes the object ready for another transaction.</summary>
+    /// <summary>Releases all memory and resets the object for another transaction.</summary>
     public void Clear(AlignedBufferPool buffers)
     {
         foreach (PreparedWrite write in Writes)
@@ -131,8 +133,8 @@ internal sealed class PendingTransaction
 
         Bulk.Return(buffers);
         Bulk = default;
-        Header = Emptied(Header);
-        Places = Emptied(Places);
+        Header = ResetBuffer(Header);
+        RecordPrefix = ResetBuffer(RecordPrefix);
         Writes.Clear();
         Placements.Clear();
         Appends.Clear();
@@ -140,13 +142,13 @@ internal sealed class PendingTransaction
         BlockBytes = 0;
         _recordDataBytes = 0;
         BulkBytes = 0;
-        BulkIsWritten = true;
+        IsBulkWritten = true;
         Sink = null!;
     }
 
-    private static ArrayBufferWriter<byte> Emptied(ArrayBufferWriter<byte> buffer)
+    private static ArrayBufferWriter<byte> ResetBuffer(ArrayBufferWriter<byte> buffer)
     {
-        if (buffer.Capacity > BufferBytesKept)
+        if (buffer.Capacity > MaxRetainedBufferBytes)
         {
             return new ArrayBufferWriter<byte>(512);
         }

@@ -12,12 +12,12 @@ internal sealed unsafe class AlignedBuffer(int capacity) : IDisposable
 
     public Span<byte> Span => new(_pointer, Capacity);
 
-    /// <summary>The whole buffer, for callers that need more than a span. It is only valid until the buffer is disposed.</summary>
-    public Memory<byte> Memory => new Whole(this).Memory;
+    /// <summary>The entire buffer, for callers that cannot use a span. It is valid only until the buffer is disposed.</summary>
+    public Memory<byte> Memory => new BufferMemoryManager(this).Memory;
 
-    public BlockPiece Piece(int length) => new(_pointer, length);
+    public IoBuffer AsIoBuffer(int length) => new(_pointer, length);
 
-    /// <summary>Its memory never moves; disposing the handle does nothing.</summary>
+    /// <summary>Returns a handle to the memory. The memory never moves, so disposing the handle does nothing.</summary>
     public MemoryHandle Pin(int offset) => new(_pointer + offset);
 
     public static int RoundUp(int length) => (length + IBlockFile.BlockSize - 1) & -IBlockFile.BlockSize;
@@ -33,7 +33,7 @@ internal sealed unsafe class AlignedBuffer(int capacity) : IDisposable
 
     ~AlignedBuffer() => NativeMemory.AlignedFree(_pointer);
 
-    private sealed class Whole(AlignedBuffer buffer) : MemoryManager<byte>
+    private sealed class BufferMemoryManager(AlignedBuffer buffer) : MemoryManager<byte>
     {
         public override Span<byte> GetSpan() => buffer.Span;
 

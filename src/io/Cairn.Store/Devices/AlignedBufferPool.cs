@@ -2,11 +2,11 @@ using System.Numerics;
 
 namespace Cairn.Store.Devices;
 
-/// <summary>Keeps aligned buffers for reuse, by powers of two: touching fresh memory costs more than the copy into it.</summary>
-internal sealed class AlignedBufferPool(long bytesMax) : IDisposable
+/// <summary>Pools aligned buffers in power-of-two sizes, because faulting in fresh memory costs more than copying into it.</summary>
+internal sealed class AlignedBufferPool(long maxBytes) : IDisposable
 {
     private readonly Stack<AlignedBuffer>[] _free = [.. Enumerable.Range(0, 32).Select(_ => new Stack<AlignedBuffer>())];
-    private long _kept;
+    private long _pooledBytes;
 
     public AlignedBuffer Rent(int length)
     {
@@ -15,7 +15,7 @@ internal sealed class AlignedBufferPool(long bytesMax) : IDisposable
         {
             if (_free[BitOperations.Log2((uint)capacity)].TryPop(out AlignedBuffer? buffer))
             {
-                _kept -= capacity;
+                _pooledBytes -= capacity;
                 return buffer;
             }
         }
@@ -27,9 +27,9 @@ internal sealed class AlignedBufferPool(long bytesMax) : IDisposable
     {
         lock (_free)
         {
-            if (_kept + buffer.Capacity <= bytesMax)
+            if (_pooledBytes + buffer.Capacity <= maxBytes)
             {
-                _kept += buffer.Capacity;
+                _pooledBytes += buffer.Capacity;
                 _free[BitOperations.Log2((uint)buffer.Capacity)].Push(buffer);
                 return;
             }

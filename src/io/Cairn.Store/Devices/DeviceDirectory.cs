@@ -6,13 +6,14 @@ using Cairn.Objects.Binary;
 namespace Cairn.Store.Devices;
 
 /// <summary>
-/// The names on a raw device and the units behind them. Written whole, by turns into one of two slots, so that after any crash the one
-/// before is there. Slot: CRC-32C u32 of what follows, length u32, generation u64, then count, and for each file name, length, runs.
+/// The file table of a raw device, which maps names to allocation units. It is rewritten in full, alternating between two slots, so that
+/// the previous version survives any crash. Slot format: CRC-32C u32 of the remainder, length u32, generation u64, file count, and then the
+/// name, length and runs of each file.
 /// </summary>
 internal sealed class DeviceDirectory(IBlockFile device, DeviceLayout layout)
 {
     private const int HeaderBytes = 16;
-    private const int FilesMax = 1 << 24;
+    private const int MaxFiles = 1 << 24;
     private ulong _generation;
 
     /// <summary>Reads the newer of the intact slots.</summary>
@@ -22,14 +23,14 @@ internal sealed class DeviceDirectory(IBlockFile device, DeviceLayout layout)
         SortedDictionary<string, DeviceInode>? newest = null;
         for (int slot = 0; slot < 2; slot++)
         {
-            int length = LengthOf(slot);
+            int length = ReadSlotLength(slot);
             if (length < HeaderBytes || length > layout.SlotBytes)
             {
                 continue;
             }
 
             using var buffer = new AlignedBuffer(AlignedBuffer.RoundUp(length));
-            device.Read(layout.SlotAt(slot), buffer.Span);
+            device.Read(layout.GetSlotOffset(slot), buffer.Span);
             if (BinaryPrimitives.ReadUInt32LittleEndian(buffer.Span) != Crc32C.Compute(buffer.Span[4..length]))
             {
                 continue;
@@ -43,40 +44,41 @@ internal sealed class DeviceDirectory(IBlockFile device, DeviceLayout layout)
             }
         }
 
-        return newest ?? throw new StoreFailedException($"{device.Name}: both copies of the directory are damaged");
+        return newest ?? throw new StoreFailedException($"{device.Name}: both copies of the store's file table are corrupt");
     }
 
     /// <summary>
     /// Reserves the space of both slots in a sparse file. A write that ran out of space would destroy the copy in its slot.
     /// </summary>
     /// <exception cref="DiskFullException">There is not enough space.</exception>
-    public void Allocate() => device.Allocate(layout.SlotAt(0), 2L * layout.SlotBytes);
+    public void PreallocateSlots() => device.Allocate(layout.GetSlotOffset(0), 2L * layout.SlotBytes);
 
     /// <summary>
-    /// Durable when this returns. If it fails, the next goes to the same slot: the other one has the only copy that is whole.
+    /// Writes the directory durably. After a failure, the next write uses the same slot, because the other one holds the only intact copy.
     /// </summary>
     /// <exception cref="DiskFullException">There are too many files.</exception>
     public void Write(SortedDictionary<string, DeviceInode> files)
     {
         var content = new ArrayBufferWriter<byte>();
         var writer = new ByteWriter(content);
-        writer.VarUInt((ulong)files.Count);
+        writer.WriteVarUInt((ulong)files.Count);
         foreach ((string name, DeviceInode inode) in files)
         {
-            writer.Text(name);
-            writer.VarInt(inode.Length);
-            writer.VarUInt((ulong)inode.Runs.Length);
-            foreach (UnitRun run in inode.Runs)
+            writer.WriteString(name);
+            writer.WriteVarInt(inode.Length);
+            writer.WriteVarUInt((ulong)inode.Runs.Length);
+            foreach (AllocationUnitRange run in inode.Runs)
             {
-                writer.VarUInt((ulong)run.Start);
-                writer.VarUInt((ulong)run.Count);
+                writer.WriteVarUInt((ulong)run.Start);
+                writer.WriteVarUInt((ulong)run.Count);
             }
         }
 
         int length = HeaderBytes + content.WrittenCount;
         if (length > layout.SlotBytes)
         {
-            throw new DiskFullException($"{device.Name}: a directory of {files.Count} files does not fit {layout.SlotBytes} bytes");
+            throw new DiskFullException(
+                $"{device.Name}: the store's file table ({files.Count} files) does not fit in {layout.SlotBytes} bytes");
         }
 
         ulong generation = _generation + 1;
@@ -86,17 +88,17 @@ internal sealed class DeviceDirectory(IBlockFile device, DeviceLayout layout)
         BinaryPrimitives.WriteUInt64LittleEndian(buffer.Span[8..], generation);
         content.WrittenSpan.CopyTo(buffer.Span[HeaderBytes..]);
         BinaryPrimitives.WriteUInt32LittleEndian(buffer.Span, Crc32C.Compute(buffer.Span[4..length]));
-        device.Write(layout.SlotAt((int)(generation % 2)), buffer.Span);
+        device.Write(layout.GetSlotOffset((int)(generation % 2)), buffer.Span);
         device.Sync();
         _generation = generation;
     }
 
-    /// <summary>Reads only the length first. Slots are sized for the most files possible, so most of a slot is unused.</summary>
-    private int LengthOf(int slot)
+    /// <summary>Reads only the length of a slot. Slots are sized for the maximum number of files, so most of a slot is unused.</summary>
+    private int ReadSlotLength(int slot)
     {
-        using var front = new AlignedBuffer(IBlockFile.BlockSize);
-        device.Read(layout.SlotAt(slot), front.Span);
-        return BinaryPrimitives.ReadInt32LittleEndian(front.Span[4..]);
+        using var firstBlock = new AlignedBuffer(IBlockFile.BlockSize);
+        device.Read(layout.GetSlotOffset(slot), firstBlock.Span);
+        return BinaryPrimitives.ReadInt32LittleEndian(firstBlock.Span[4..]);
     }
 
     private SortedDictionary<string, DeviceInode> Decode(ReadOnlySpan<byte> content)
@@ -105,26 +107,26 @@ internal sealed class DeviceDirectory(IBlockFile device, DeviceLayout layout)
         {
             var files = new SortedDictionary<string, DeviceInode>(StringComparer.Ordinal);
             var reader = new ByteReader(content);
-            for (int file = reader.Count(FilesMax); file > 0; file--)
+            for (int file = reader.ReadCount(MaxFiles); file > 0; file--)
             {
-                string name = reader.Text();
-                var inode = new DeviceInode { Length = reader.VarInt() };
-                var runs = new UnitRun[reader.Count(layout.Units)];
+                string name = reader.ReadString();
+                var inode = new DeviceInode { Length = reader.ReadVarInt() };
+                var runs = new AllocationUnitRange[reader.ReadCount(layout.Units)];
                 for (int run = 0; run < runs.Length; run++)
                 {
-                    runs[run] = new UnitRun(reader.Count(layout.Units), reader.Count(layout.Units));
+                    runs[run] = new AllocationUnitRange(reader.ReadCount(layout.Units), reader.ReadCount(layout.Units));
                 }
 
                 inode.Runs = runs;
                 files.Add(name, inode);
             }
 
-            reader.RequireEnd();
+            reader.EnsureFullyConsumed();
             return files;
         }
         catch (Exception e) when (e is MalformedDataException or ArgumentException)
         {
-            throw new StoreFailedException($"{device.Name}: the directory cannot be decoded: {e.Message}", e);
+            throw new StoreFailedException($"{device.Name}: cannot decode the store's file table: {e.Message}", e);
         }
     }
 }

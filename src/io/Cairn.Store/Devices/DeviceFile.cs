@@ -9,20 +9,20 @@ internal sealed class DeviceFile(DeviceStorage storage, string name, DeviceInode
 
     public long Length => inode.Length;
 
-    public bool NotesFirstWrites => storage.Device.NotesFirstWrites;
+    public bool HasFirstWritePenalty => storage.Device.HasFirstWritePenalty;
 
-    public void Allocate(long offset, long length) => storage.Grow(inode, offset + length, name, isAhead: true);
+    public void Allocate(long offset, long length) => storage.ExtendFile(inode, offset + length, name, isPreallocation: true);
 
     public void Read(long offset, Span<byte> buffer) => Read(offset, buffer, isCached: false);
 
-    public void ReadCached(long offset, Span<byte> buffer) => Read(offset, buffer, isCached: true);
+    public void ReadBuffered(long offset, Span<byte> buffer) => Read(offset, buffer, isCached: true);
 
     public int ReadIfCached(long offset, Span<byte> buffer)
     {
         int done = 0;
         while (done < buffer.Length)
         {
-            (long at, int count) = storage.Place(inode, offset + done, buffer.Length - done);
+            (long at, int count) = storage.MapRange(inode, offset + done, buffer.Length - done);
             int copied = storage.Device.ReadIfCached(at, buffer.Slice(done, count));
             done += copied;
             if (copied < count)
@@ -34,23 +34,23 @@ internal sealed class DeviceFile(DeviceStorage storage, string name, DeviceInode
         return done;
     }
 
-    public void ForgetCached(long offset, int length)
+    public void InvalidateCache(long offset, int length)
     {
         while (length > 0)
         {
-            (long at, int count) = storage.Place(inode, offset, length);
-            storage.Device.ForgetCached(at, count);
+            (long at, int count) = storage.MapRange(inode, offset, length);
+            storage.Device.InvalidateCache(at, count);
             offset += count;
             length -= count;
         }
     }
 
-    public bool TryLocate(long offset, int length, List<FileRange> ranges)
+    public bool TryGetPhysicalRanges(long offset, int length, List<FileRange> ranges)
     {
         while (length > 0)
         {
-            (long at, int count) = storage.Place(inode, offset, length);
-            if (!storage.Device.TryLocate(at, count, ranges))
+            (long at, int count) = storage.MapRange(inode, offset, length);
+            if (!storage.Device.TryGetPhysicalRanges(at, count, ranges))
             {
                 return false;
             }
@@ -62,47 +62,47 @@ internal sealed class DeviceFile(DeviceStorage storage, string name, DeviceInode
         return true;
     }
 
-    public FilePlace? Find(long offset, int length, bool isToWrite)
+    public FileLocation? FindPhysicalLocation(long offset, int length, bool isToWrite)
     {
-        if (offset + length > Length || (isToWrite && inode.HasChanged))
+        if (offset + length > Length || (isToWrite && inode.IsDirty))
         {
             return null;
         }
 
-        (long at, int count) = storage.Place(inode, offset, length);
-        return count == length ? storage.Device.Find(at, length, isToWrite) : null;
+        (long at, int count) = storage.MapRange(inode, offset, length);
+        return count == length ? storage.Device.FindPhysicalLocation(at, length, isToWrite) : null;
     }
 
     public void Write(long offset, ReadOnlySpan<byte> data)
     {
-        storage.Grow(inode, offset + data.Length, name, isAhead: false);
+        storage.ExtendFile(inode, offset + data.Length, name, isPreallocation: false);
         while (!data.IsEmpty)
         {
-            (long at, int count) = storage.Place(inode, offset, data.Length);
+            (long at, int count) = storage.MapRange(inode, offset, data.Length);
             storage.Device.Write(at, data[..count]);
             offset += count;
             data = data[count..];
         }
     }
 
-    public void Write(long offset, ReadOnlySpan<BlockPiece> pieces)
+    public void Write(long offset, ReadOnlySpan<IoBuffer> pieces)
     {
-        if (TryPlace(offset, pieces) is { } at)
+        if (TryMapContiguous(offset, pieces) is { } at)
         {
             storage.Device.Write(at, pieces);
             return;
         }
 
-        foreach (BlockPiece piece in pieces)
+        foreach (IoBuffer piece in pieces)
         {
             Write(offset, piece.Bytes);
             offset += piece.Length;
         }
     }
 
-    public void Write(long offset, ReadOnlySpan<BlockPiece> pieces, WriteGroup group)
+    public void Write(long offset, ReadOnlySpan<IoBuffer> pieces, WriteGroup group)
     {
-        if (TryPlace(offset, pieces) is { } at)
+        if (TryMapContiguous(offset, pieces) is { } at)
         {
             storage.Device.Write(at, pieces, group);
         }
@@ -115,19 +115,19 @@ internal sealed class DeviceFile(DeviceStorage storage, string name, DeviceInode
     public void Sync()
     {
         storage.Device.Sync();
-        storage.SyncIfChanged(inode);
+        storage.SyncIfDirty(inode);
     }
 
     public void Dispose()
     {
     }
 
-    /// <summary>The device offset for the write, or null if it does not lie in one run of units.</summary>
-    private long? TryPlace(long offset, ReadOnlySpan<BlockPiece> pieces)
+    /// <summary>Returns the device offset for the write, or null if it spans more than one run of units.</summary>
+    private long? TryMapContiguous(long offset, ReadOnlySpan<IoBuffer> pieces)
     {
-        int length = (int)BlockPiece.LengthOf(pieces);
-        storage.Grow(inode, offset + length, name, isAhead: false);
-        (long at, int count) = storage.Place(inode, offset, length);
+        int length = (int)IoBuffer.GetTotalLength(pieces);
+        storage.ExtendFile(inode, offset + length, name, isPreallocation: false);
+        (long at, int count) = storage.MapRange(inode, offset, length);
         return count == length ? at : null;
     }
 
@@ -135,15 +135,15 @@ internal sealed class DeviceFile(DeviceStorage storage, string name, DeviceInode
     {
         if (offset + buffer.Length > Length)
         {
-            throw new EndOfStreamException($"{Name} ends at {Length}");
+            throw new EndOfStreamException($"cannot read past the end of {Name} ({Length} bytes)");
         }
 
         while (!buffer.IsEmpty)
         {
-            (long at, int count) = storage.Place(inode, offset, buffer.Length);
+            (long at, int count) = storage.MapRange(inode, offset, buffer.Length);
             if (isCached)
             {
-                storage.Device.ReadCached(at, buffer[..count]);
+                storage.Device.ReadBuffered(at, buffer[..count]);
             }
             else
             {

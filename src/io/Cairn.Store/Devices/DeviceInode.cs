@@ -3,13 +3,13 @@ namespace Cairn.Store.Devices;
 /// <summary>The metadata of a file on a raw device, without its name.</summary>
 internal sealed class DeviceInode
 {
-    private volatile UnitRun[] _runs = [];
-    private volatile bool _hasChanged;
+    private volatile AllocationUnitRange[] _runs = [];
+    private volatile bool _isDirty;
 
     public long Length { get; set; }
 
-    /// <summary>This is replaced when the file grows, so that readers need no lock.</summary>
-    public UnitRun[] Runs
+    /// <summary>The file's runs of allocation units. The array is replaced when the file grows, so readers need no lock.</summary>
+    public AllocationUnitRange[] Runs
     {
         get => _runs;
         set => _runs = value;
@@ -18,9 +18,9 @@ internal sealed class DeviceInode
     public int Units => _runs.Sum(static r => r.Count);
 
     /// <summary>Whether the length or units have changed since the directory was last made durable.</summary>
-    public bool HasChanged
+    public bool IsDirty
     {
-        get => _hasChanged;
-        set => _hasChanged = value;
+        get => _isDirty;
+        set => _isDirty = value;
     }
 }

@@ -1,70 +1,71 @@
 namespace Cairn.Store.Devices;
 
 /// <summary>
-/// A store's files on a raw device, without a file system: a directory of names, and units of 256 KiB behind them. What was deleted is not
-/// given to another file before a directory without it is durable, for until then a crash brings it back.
+/// Stores files on a raw device without a file system, using a directory of names and 256 KiB allocation units. The units of a deleted file
+/// are not reused until a directory without that file is durable, because a crash before then would restore the file.
 /// </summary>
 internal sealed class DeviceStorage : IBlockStorage
 {
-    /// <summary>The reserve is enough for a WAL file and a few checkpoints of the index.</summary>
-    private const int ReserveBytesMax = 64 << 20;
+    /// <summary>The maximum reserve, which is enough for a WAL file and a few index checkpoints.</summary>
+    private const int MaxReserveBytes = 64 << 20;
 
     private readonly DeviceLayout _layout;
     private readonly DeviceDirectory _directory;
     private readonly SortedDictionary<string, DeviceInode> _files;
-    private readonly FreeUnits _free;
-    private readonly List<UnitRun> _released = [];
+    private readonly UnitAllocator _free;
+    private readonly List<AllocationUnitRange> _released = [];
 
     /// <summary>Units reserved for writes that must succeed, in case data or other users of the file system take the rest.</summary>
-    private readonly FreeUnits _reserve = new(0);
+    private readonly UnitAllocator _reserve = new(0);
     private readonly int _reserveUnits;
     private readonly Lock _lock = new();
 
     /// <param name="device">The device. This object takes ownership of it.</param>
-    /// <exception cref="StoreFormatException">The device holds no store, or one of another version.</exception>
-    /// <exception cref="StoreFailedException">It is damaged.</exception>
+    /// <exception cref="StoreFormatException">The device contains no store, or one with an unsupported version.</exception>
+    /// <exception cref="StoreFailedException">The device's metadata is corrupt.</exception>
     public DeviceStorage(IBlockFile device)
     {
         Device = device;
         _layout = DeviceLayout.Read(device) ?? throw new StoreFormatException(
             ErrorCode.StoreNotFound,
-            $"there is no store on {device.Name}: is it the right disk? Only a new OSD's is made, by cairn-osd mkfs");
+            $"no store found on {device.Name}; check that this is the right device, or run 'cairn-osd mkfs' if this is a new OSD");
         _directory = new DeviceDirectory(device, _layout);
         _files = _directory.Read();
         device.Sync(); // A killed process may have left the directory unsynced, and the next write replaces the older copy.
         AllocateDirectory();
-        _free = new FreeUnits(_layout.Units);
+        _free = new UnitAllocator(_layout.Units);
         foreach ((string name, DeviceInode inode) in _files)
         {
-            if (!Array.TrueForAll(inode.Runs, _free.TryTake) || inode.Length > (long)inode.Units * _layout.UnitBytes)
+            if (!Array.TrueForAll(inode.Runs, _free.TryMarkUsed) || inode.Length > (long)inode.Units * _layout.UnitBytes)
             {
-                throw new StoreFailedException($"{device.Name}: {name} has units that another file has, or too few");
+                throw new StoreFailedException(
+                    $"{device.Name}: the allocation units of {name} overlap those of another file or are too few for the file's length");
             }
         }
 
-        _reserveUnits = Math.Min(_layout.Units / 64, ReserveBytesMax / _layout.UnitBytes);
-        FillReserve();
+        _reserveUnits = Math.Min(_layout.Units / 64, MaxReserveBytes / _layout.UnitBytes);
+        RefillReserve();
     }
 
     public IBlockFile Device { get; }
 
     public string DeviceName => Device.Name;
 
-    public long FreeBytes => Device.SpaceMax - _layout.UnitAt(_layout.Units - _free.Count);
+    public long FreeBytes => Device.MaxSpace - _layout.GetUnitOffset(_layout.Units - _free.Count);
 
-    public bool SyncsAsOne => true;
+    public bool HasSharedSync => true;
 
-    /// <summary>Bytes that files may take.</summary>
+    /// <summary>The number of bytes available to files.</summary>
     public long CapacityBytes => (long)(_layout.Units - _reserveUnits) * _layout.UnitBytes;
 
-    /// <summary>Formats the device as an empty storage. Its old contents are lost.</summary>
+    /// <summary>Formats the device with an empty directory. Its previous contents are lost.</summary>
     public static void Format(IBlockFile device)
     {
-        DeviceLayout layout = DeviceLayout.For(device.Length);
+        DeviceLayout layout = DeviceLayout.Create(device.Length);
         var directory = new DeviceDirectory(device, layout);
-        directory.Allocate();
+        directory.PreallocateSlots();
         directory.Write(new SortedDictionary<string, DeviceInode>(StringComparer.Ordinal));
-        layout.Write(device); // This goes last, because without a label there is no store.
+        layout.Write(device); // Write the label last: the store does not exist until it has one.
     }
 
     public bool Exists(string name)
@@ -86,7 +87,7 @@ internal sealed class DeviceStorage : IBlockStorage
                     throw new FileNotFoundException($"{DeviceName}:{name} is missing", name);
                 }
 
-                _files.Add(name, inode = new DeviceInode { HasChanged = true });
+                _files.Add(name, inode = new DeviceInode { IsDirty = true });
             }
 
             return new DeviceFile(this, name, inode);
@@ -143,10 +144,10 @@ internal sealed class DeviceStorage : IBlockStorage
     public void Dispose() => Device.Dispose();
 
     /// <summary>Allocates units to a file until it has this length.</summary>
-    /// <param name="isAhead">
-    /// Whether the space is only being preallocated. Such a request may be refused, and never uses the reserve.
+    /// <param name="isPreallocation">
+    /// Whether the space is only being preallocated. Such a request may fail, and never uses the reserve.
     /// </param>
-    internal void Grow(DeviceInode inode, long length, string name, bool isAhead)
+    internal void ExtendFile(DeviceInode inode, long length, string name, bool isPreallocation)
     {
         if (length <= inode.Length)
         {
@@ -161,46 +162,46 @@ internal sealed class DeviceStorage : IBlockStorage
                 inode.Runs =
                 [
                     .. inode.Runs,
-                    .. Allocate(missing, isAhead) ?? throw new DiskFullException($"{DeviceName}:{name}: no space left on the device"),
+                    .. Allocate(missing, isPreallocation) ?? throw new DiskFullException($"{DeviceName}:{name}: no space left on device"),
                 ];
             }
 
-            inode.Length = Math.Max(inode.Length, length); // Another thread may have grown it meanwhile.
-            inode.HasChanged = true;
+            inode.Length = Math.Max(inode.Length, length); // Another thread may have grown the file concurrently.
+            inode.IsDirty = true;
         }
     }
 
-    /// <summary>The device offset of a range of a file, and how much of the range lies in that run.</summary>
-    internal (long At, int Count) Place(DeviceInode inode, long offset, int length)
+    /// <summary>Returns the device offset of a file range, and how many of its bytes are contiguous there.</summary>
+    internal (long At, int Count) MapRange(DeviceInode inode, long offset, int length)
     {
-        foreach (UnitRun run in inode.Runs)
+        foreach (AllocationUnitRange run in inode.Runs)
         {
             long bytes = (long)run.Count * _layout.UnitBytes;
             if (offset < bytes)
             {
-                return (_layout.UnitAt(run.Start) + offset, (int)Math.Min(length, bytes - offset));
+                return (_layout.GetUnitOffset(run.Start) + offset, (int)Math.Min(length, bytes - offset));
             }
 
             offset -= bytes;
         }
 
-        throw new EndOfStreamException($"{DeviceName}: {offset} bytes behind a file's end");
+        throw new EndOfStreamException($"{DeviceName}: offset is {offset} bytes past the end of the file");
     }
 
-    internal void SyncIfChanged(DeviceInode inode)
+    internal void SyncIfDirty(DeviceInode inode)
     {
-        if (inode.HasChanged)
+        if (inode.IsDirty)
         {
             SyncDirectory("");
         }
     }
 
-    /// <summary>In stores made by earlier versions the directory's slots are sparse.</summary>
+    /// <summary>Allocates the directory slots, which are sparse in stores created by earlier releases.</summary>
     private void AllocateDirectory()
     {
         try
         {
-            _directory.Allocate();
+            _directory.PreallocateSlots();
         }
         catch (DiskFullException)
         {
@@ -208,26 +209,26 @@ internal sealed class DeviceStorage : IBlockStorage
         }
     }
 
-    private List<UnitRun>? Allocate(int units, bool isAhead)
+    private List<AllocationUnitRange>? Allocate(int units, bool isPreallocation)
     {
         try
         {
-            return Allocate(units) ?? (isAhead ? null : _reserve.Allocate(units));
+            return Allocate(units) ?? (isPreallocation ? null : _reserve.Allocate(units));
         }
-        catch (DiskFullException) when (!isAhead && _reserve.Count >= units)
+        catch (DiskFullException) when (!isPreallocation && _reserve.Count >= units)
         {
             return _reserve.Allocate(units);
         }
     }
 
-    /// <summary>Refills the reserve, as far as there are free units whose space can be allocated.</summary>
-    private void FillReserve()
+    /// <summary>Refills the reserve from the free units whose space can be allocated.</summary>
+    private void RefillReserve()
     {
         for (int units = Math.Min(_reserveUnits - _reserve.Count, _free.Count); units > 0; units /= 2)
         {
             try
             {
-                AllocateFree(units)?.ForEach(_reserve.Release);
+                AllocateFromFreeList(units)?.ForEach(_reserve.Release);
                 return;
             }
             catch (DiskFullException)
@@ -237,11 +238,11 @@ internal sealed class DeviceStorage : IBlockStorage
         }
     }
 
-    private List<UnitRun>? Allocate(int units)
+    private List<AllocationUnitRange>? Allocate(int units)
     {
         try
         {
-            if (AllocateFree(units) is { } runs)
+            if (AllocateFromFreeList(units) is { } runs)
             {
                 return runs;
             }
@@ -252,15 +253,15 @@ internal sealed class DeviceStorage : IBlockStorage
         }
 
         WriteDirectory();
-        return AllocateFree(units);
+        return AllocateFromFreeList(units);
     }
 
-    private List<UnitRun>? AllocateFree(int units)
+    private List<AllocationUnitRange>? AllocateFromFreeList(int units)
     {
-        List<UnitRun>? runs = _free.Allocate(units);
+        List<AllocationUnitRange>? runs = _free.Allocate(units);
         try
         {
-            runs?.ForEach(run => Device.Allocate(_layout.UnitAt(run.Start), (long)run.Count * _layout.UnitBytes));
+            runs?.ForEach(run => Device.Allocate(_layout.GetUnitOffset(run.Start), (long)run.Count * _layout.UnitBytes));
         }
         catch (DiskFullException)
         {
@@ -276,10 +277,10 @@ internal sealed class DeviceStorage : IBlockStorage
         _directory.Write(_files);
         _released.ForEach(_free.Release);
         _released.Clear();
-        FillReserve();
+        RefillReserve();
         foreach (DeviceInode inode in _files.Values)
         {
-            inode.HasChanged = false;
+            inode.IsDirty = false;
         }
     }
 }

@@ -3,7 +3,8 @@ using Microsoft.Win32.SafeHandles;
 namespace Cairn.Store.Devices;
 
 /// <summary>
-/// A store's files in a directory: direct I/O and <c>fdatasync</c>, buffered where the file system refuses <c>O_DIRECT</c> (tmpfs).
+/// Stores files in a directory, using direct I/O and <c>fdatasync</c>. Falls back to buffered I/O if the file system does not support
+/// <c>O_DIRECT</c> (tmpfs).
 /// </summary>
 internal sealed class DirectoryStorage : IBlockStorage
 {
@@ -12,13 +13,13 @@ internal sealed class DirectoryStorage : IBlockStorage
     private readonly SafeFileHandle _lock;
     private volatile bool _direct = true;
 
-    /// <summary>Takes the directory's lock.</summary>
+    /// <summary>Opens the directory and acquires its lock.</summary>
     /// <exception cref="StoreInUseException">Another process has the store open.</exception>
     public DirectoryStorage(string root)
     {
         _root = root;
         string path = Path.Combine(root, LockName);
-        _lock = Posix.TryOpen(path, Posix.ReadWrite | Posix.Create, out int error) ?? throw Posix.Failure("open", path, error);
+        _lock = Posix.TryOpen(path, Posix.ReadWrite | Posix.Create, out int error) ?? throw Posix.CreateException("open", path, error);
         if (!Posix.TryLock(_lock, path))
         {
             _lock.Dispose();
@@ -28,11 +29,11 @@ internal sealed class DirectoryStorage : IBlockStorage
 
     public long FreeBytes => new DriveInfo(_root).AvailableFreeSpace;
 
-    public bool Exists(string name) => File.Exists(PathOf(name));
+    public bool Exists(string name) => File.Exists(GetPath(name));
 
     public IBlockFile Open(string name, bool create)
     {
-        string path = PathOf(name);
+        string path = GetPath(name);
         if (create)
         {
             Directory.CreateDirectory(Path.GetDirectoryName(path)!);
@@ -57,27 +58,29 @@ internal sealed class DirectoryStorage : IBlockStorage
 
         if (handle is null)
         {
-            throw File.Exists(path) || create ? Posix.Failure("open", path, error) : new FileNotFoundException($"{path} is missing", path);
+            throw File.Exists(path) || create
+                ? Posix.CreateException("open", path, error)
+                : new FileNotFoundException($"{path} is missing", path);
         }
 
-        return new DirectoryFile(path, handle);
+        return new PosixBlockFile(path, handle);
     }
 
-    public void Delete(string name) => File.Delete(PathOf(name));
+    public void Delete(string name) => File.Delete(GetPath(name));
 
-    public void Rename(string from, string to) => File.Move(PathOf(from), PathOf(to), overwrite: true);
+    public void Rename(string from, string to) => File.Move(GetPath(from), GetPath(to), overwrite: true);
 
     public IReadOnlyList<string> List(string directory)
     {
-        string path = PathOf(directory);
+        string path = GetPath(directory);
         return Directory.Exists(path)
             ? [.. Directory.EnumerateFiles(path).Select(f => Path.GetFileName(f)).Order(StringComparer.Ordinal)]
             : [];
     }
 
-    public void SyncDirectory(string directory) => Posix.SyncDirectory(PathOf(directory));
+    public void SyncDirectory(string directory) => Posix.SyncDirectory(GetPath(directory));
 
     public void Dispose() => _lock.Dispose();
 
-    private string PathOf(string name) => name.Length == 0 ? _root : Path.Combine(_root, name);
+    private string GetPath(string name) => name.Length == 0 ? _root : Path.Combine(_root, name);
 }

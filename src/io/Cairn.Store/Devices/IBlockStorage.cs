@@ -1,30 +1,32 @@
 namespace Cairn.Store.Devices;
 
 /// <summary>
-/// The files one store lives in. The one seam below the engine: the real one is a directory, the tests put a disk behind it that
-/// loses power, fails and lies.
+/// The files of one store. This is the only abstraction below the engine: tests replace the real storage with a simulated disk that loses
+/// power, fails and returns bad data.
 /// </summary>
 /// <remarks>
-/// Names are relative, with '/' between parts. A power cut may lose whatever <see cref="IBlockFile.Sync"/> and <see cref="SyncDirectory"/>
-/// have not covered.
+/// Names are relative and use '/' as the separator. A power loss may discard anything not covered by <see cref="IBlockFile.Sync"/> and
+/// <see cref="SyncDirectory"/>.
 /// </remarks>
 internal interface IBlockStorage : IDisposable
 {
     /// <summary>
-    /// All files are on one device: <see cref="IBlockFile.Sync"/> of any makes durable what was written to every one
-    /// whose length and place a <see cref="SyncDirectory"/> covers.
+    /// Whether all files are on one device, so that <see cref="IBlockFile.Sync"/> on any file makes the writes to all files durable,
+    /// provided that a <see cref="SyncDirectory"/> covers their length and location.
     /// </summary>
-    bool SyncsAsOne => false;
+    bool HasSharedSync => false;
 
-    /// <summary>The free space of the underlying file system, which other programs share. Without a file system it is unlimited.</summary>
+    /// <summary>
+    /// The free space of the underlying file system, which is shared with other processes. Unlimited if there is no file system.
+    /// </summary>
     long FreeBytes => long.MaxValue;
 
-    /// <summary>The space of the separate device for WAL and index. Null if they share the segments' device.</summary>
+    /// <summary>The size of the separate device for the WAL and index, or null if they share the data device.</summary>
     long? FastBytes => null;
 
     bool Exists(string name);
 
-    /// <summary>Opens for reading and writing.</summary>
+    /// <summary>Opens a file for reading and writing.</summary>
     /// <exception cref="FileNotFoundException">The file does not exist and <paramref name="create"/> is false.</exception>
     IBlockFile Open(string name, bool create);
 
@@ -33,7 +35,7 @@ internal interface IBlockStorage : IDisposable
     /// <summary>Renames a file atomically, replacing <paramref name="to"/>.</summary>
     void Rename(string from, string to);
 
-    /// <summary>Names of the files in a directory, without the directory, sorted.</summary>
+    /// <summary>Returns the sorted names of the files in a directory, without the directory prefix.</summary>
     IReadOnlyList<string> List(string directory);
 
     /// <summary>Makes creations, renames and deletions in the directory durable.</summary>

@@ -26,8 +26,8 @@ internal static class Posix
     /// <summary><c>O_DIRECT</c> and <c>O_DIRECTORY</c> are among the flags that differ by architecture.</summary>
     public static readonly int Direct = RuntimeInformation.ProcessArchitecture == Architecture.Arm64 ? 0x10000 : 0x4000;
 
-    /// <summary>The most pieces in one gathered write. The kernel allows 1024 (<c>UIO_MAXIOV</c>).</summary>
-    public const int PiecesMax = 256;
+    /// <summary>The maximum number of pieces in one vectored write. The kernel allows 1024 (<c>UIO_MAXIOV</c>).</summary>
+    public const int MaxPieces = 256;
 
     public const int HugePageBytes = 2 << 20;
 
@@ -38,7 +38,7 @@ internal static class Posix
     private const int ReadableWritable = 1 | 2;
     private const int PrivateAnonymous = 0x02 | 0x20;
     private const int SeekEnd = 2;
-    private const nuint GetLogicalBlockSize = 0x1268; // BLKSSZGET
+    private const nuint LogicalBlockSizeIoctl = 0x1268; // BLKSSZGET
 
     public static SafeFileHandle? TryOpen(string path, int flags, out int error)
     {
@@ -48,13 +48,13 @@ internal static class Posix
     }
 
     /// <summary>Opens the same file again for reading through the page cache, even if it was renamed.</summary>
-    public static SafeFileHandle OpenCached(SafeFileHandle file, string name)
+    public static SafeFileHandle ReopenBuffered(SafeFileHandle file, string name)
     {
-        bool isHeld = false;
-        file.DangerousAddRef(ref isHeld); // Otherwise the descriptor could be reused for another file.
+        bool addedRef = false;
+        file.DangerousAddRef(ref addedRef); // Otherwise the descriptor could be reused for another file.
         try
         {
-            return TryOpen($"/proc/self/fd/{file.DangerousGetHandle()}", 0, out int error) ?? throw Failure("open", name, error);
+            return TryOpen($"/proc/self/fd/{file.DangerousGetHandle()}", 0, out int error) ?? throw CreateException("open", name, error);
         }
         finally
         {
@@ -63,52 +63,54 @@ internal static class Posix
     }
 
     /// <returns>False if the write was short.</returns>
-    public static unsafe bool TryWrite(SafeFileHandle file, long offset, ReadOnlySpan<BlockPiece> pieces, string name)
+    public static unsafe bool TryWrite(SafeFileHandle file, long offset, ReadOnlySpan<IoBuffer> pieces, string name)
     {
-        fixed (BlockPiece* start = pieces)
+        fixed (IoBuffer* start = pieces)
         {
             nint written = Libc.pwritev(file, (IoVector*)start, pieces.Length, offset);
             return written >= 0
-                || Marshal.GetLastPInvokeError() == Interrupted ? written == BlockPiece.LengthOf(pieces) : throw Failure("write", name);
+                || Marshal.GetLastPInvokeError() == Interrupted
+                ? written == IoBuffer.GetTotalLength(pieces)
+                : throw CreateException("write", name);
         }
     }
 
-    /// <summary>Reads what the page cache has.</summary>
+    /// <summary>Reads only the data that is already in the page cache.</summary>
     /// <returns>The number of bytes read from the start of the range.</returns>
-    public static unsafe int ReadWithoutWaiting(SafeFileHandle file, long offset, Span<byte> buffer)
+    public static unsafe int ReadNonBlocking(SafeFileHandle file, long offset, Span<byte> buffer)
     {
         fixed (byte* start = buffer)
         {
-            var piece = new BlockPiece(start, buffer.Length);
+            var piece = new IoBuffer(start, buffer.Length);
             return (int)Math.Max(0, Libc.preadv2(file, (IoVector*)&piece, 1, offset, NoWait)); // A blocking read will report any error.
         }
     }
 
     /// <summary>
-    /// Takes a range out of the page cache, as far as nobody is using it. The kernel keeps up to a huge page together, and forgets it only
-    /// as a whole.
+    /// Drops a range from the page cache, except for pages that are in use. The kernel manages the cache in folios of up to one huge page
+    /// and drops only entire folios.
     /// </summary>
-    public static void Forget(SafeFileHandle file, long offset, long length)
+    public static void DropPageCache(SafeFileHandle file, long offset, long length)
     {
         long start = offset & -HugePageBytes;
         long end = (offset + length + HugePageBytes - 1) & -HugePageBytes;
-        _ = Libc.posix_fadvise(file, start, end - start, AdviseDontNeed); // This is only advice.
+        _ = Libc.posix_fadvise(file, start, end - start, AdviseDontNeed); // Advisory only, so errors are ignored.
     }
 
     public static void DataSync(SafeFileHandle file, string name)
     {
         if (Libc.fdatasync(file) != 0)
         {
-            throw Failure("fdatasync", name);
+            throw CreateException("fdatasync", name);
         }
     }
 
     public static void SyncDirectory(string path)
     {
-        using SafeFileHandle directory = TryOpen(path, 0, out int error) ?? throw Failure("open", path, error);
+        using SafeFileHandle directory = TryOpen(path, 0, out int error) ?? throw CreateException("open", path, error);
         if (Libc.fsync(directory) != 0)
         {
-            throw Failure("fsync", path);
+            throw CreateException("fsync", path);
         }
     }
 
@@ -124,7 +126,7 @@ internal static class Posix
 
         if (error != 0)
         {
-            throw Failure("fallocate", name, error);
+            throw CreateException("fallocate", name, error);
         }
     }
 
@@ -137,36 +139,36 @@ internal static class Posix
         }
 
         int error = Marshal.GetLastPInvokeError();
-        return error == WouldBlock ? false : throw Failure("flock", name, error);
+        return error == WouldBlock ? false : throw CreateException("flock", name, error);
     }
 
-    /// <summary>Bytes of a file or a block device.</summary>
-    public static long Length(SafeFileHandle file, string name)
+    /// <summary>Returns the size of a file or block device in bytes.</summary>
+    public static long GetLength(SafeFileHandle file, string name)
     {
         long length = Libc.lseek(file, 0, SeekEnd);
-        return length >= 0 ? length : throw Failure("lseek", name);
+        return length >= 0 ? length : throw CreateException("lseek", name);
     }
 
-    /// <summary>The space that a possibly sparse file takes in its file system.</summary>
-    public static long AllocatedBytes(SafeFileHandle file, string name)
+    /// <summary>Returns the space that a possibly sparse file occupies in its file system.</summary>
+    public static long GetAllocatedBytes(SafeFileHandle file, string name)
     {
         const int EmptyPath = 0x1000;
         const uint Blocks = 0x400;
         const int BlockBytes = 512;
         return Libc.statx(file, "", EmptyPath, Blocks, out FileStatus status) == 0
             ? status.Blocks * BlockBytes
-            : throw Failure("statx", name);
+            : throw CreateException("statx", name);
     }
 
-    /// <returns>The block size that direct I/O to a block device must respect; null if the file is not a block device.</returns>
-    public static int? LogicalBlockSize(SafeFileHandle file) => Libc.ioctl(file, GetLogicalBlockSize, out int size) == 0 ? size : null;
+    /// <returns>The block size required for direct I/O, or null if the file is not a block device.</returns>
+    public static int? GetLogicalBlockSize(SafeFileHandle file) => Libc.ioctl(file, LogicalBlockSizeIoctl, out int size) == 0 ? size : null;
 
     /// <summary>
-    /// Zeroed memory of whole pages, of its own: what is unmapped is the kernel's again at once, which the allocator does not promise.
+    /// Maps zeroed anonymous memory. Unmapping returns it to the kernel immediately, which the allocator does not guarantee.
     /// </summary>
     /// <exception cref="OutOfMemoryException">The kernel has no memory left.</exception>
     /// <param name="length">A multiple of <see cref="HugePageBytes"/>, so that the kernel can use huge pages if it has any.</param>
-    public static unsafe byte* Map(int length)
+    public static unsafe byte* MapAnonymous(int length)
     {
         // The kernel only aligns to small pages, so map extra and unmap the excess at both ends.
         nint mapped = Libc.mmap(0, (nuint)length + HugePageBytes, ReadableWritable, PrivateAnonymous, -1, 0);
@@ -183,17 +185,17 @@ internal static class Posix
 
         byte* start = (byte*)mapped + before;
         Unmap(start + length, HugePageBytes - before);
-        _ = Libc.madvise((void*)start, (nuint)length, MadviseHugePage); // This is only advice.
+        _ = Libc.madvise((void*)start, (nuint)length, MadviseHugePage); // Advisory only, so errors are ignored.
         return start;
     }
 
     public static unsafe void Unmap(byte* start, int length) => _ = Libc.munmap(start, (nuint)length);
 
-    public static IOException Failure(string call, string name, int? error = null)
+    public static IOException CreateException(string call, string name, int? error = null)
     {
         int code = error ?? Marshal.GetLastPInvokeError();
         return code == NoSpace
-            ? new DiskFullException($"{call} {name}: no space left on the device")
+            ? new DiskFullException($"{call} {name}: no space left on device")
             : new IOException($"{call} {name}: {Marshal.GetPInvokeErrorMessage(code)} (errno {code})");
     }
 }

@@ -4,14 +4,13 @@ using Microsoft.Win32.SafeHandles;
 namespace Cairn.Store.Devices;
 
 /// <summary>
-/// A block device, or a plain file that stands for one: direct I/O, and nobody else's as long as it is open. Blocks of
-/// <see cref="IBlockFile.BlockSize"/> serve every device whose logical block is no larger. A file may be sparse: it takes space as that is
-/// allocated.
+/// A block device, or a regular file used as one, opened exclusively for direct I/O. Blocks of <see cref="IBlockFile.BlockSize"/> work on
+/// any device whose logical block size is not larger. A file may be sparse, in which case it consumes space as it is allocated.
 /// </summary>
 internal sealed class RawDevice : IBlockFile
 {
     private readonly SafeFileHandle _handle;
-    private readonly DirectoryFile _file;
+    private readonly PosixBlockFile _file;
     private readonly bool _isPlainFile;
 
     /// <exception cref="StoreInUseException">Another process has the device open, or it is mounted.</exception>
@@ -19,25 +18,25 @@ internal sealed class RawDevice : IBlockFile
     public RawDevice(string path)
     {
         _handle = OpenHandle(path);
-        _file = new DirectoryFile(path, _handle);
+        _file = new PosixBlockFile(path, _handle);
         try
         {
             // A block device that is opened exclusively needs no lock. Taking one would also conflict with udev, which locks a device when
             // it probes it.
-            if (Posix.LogicalBlockSize(_handle) is { } block)
+            if (Posix.GetLogicalBlockSize(_handle) is { } block)
             {
-                RequireBlocks(path, block);
+                ValidateBlockSize(path, block);
             }
             else if (!Posix.TryLock(_handle, path))
             {
-                throw new StoreInUseException($"{path} is in use by another process, which holds its lock");
+                throw new StoreInUseException($"{path} is locked by another process");
             }
             else
             {
                 _isPlainFile = true;
             }
 
-            Length = Posix.Length(_handle, path);
+            Length = Posix.GetLength(_handle, path);
         }
         catch
         {
@@ -50,13 +49,13 @@ internal sealed class RawDevice : IBlockFile
 
     public long Length { get; }
 
-    public bool NotesFirstWrites => _isPlainFile;
+    public bool HasFirstWritePenalty => _isPlainFile;
 
-    public long SpaceMax => _isPlainFile ? Posix.AllocatedBytes(_handle, Name) + new DriveInfo(Name).AvailableFreeSpace : long.MaxValue;
+    public long MaxSpace => _isPlainFile ? Posix.GetAllocatedBytes(_handle, Name) + new DriveInfo(Name).AvailableFreeSpace : long.MaxValue;
 
     public void Allocate(long offset, long length)
     {
-        RequireWithin(offset + length);
+        ThrowIfBeyondEnd(offset + length);
         if (_isPlainFile)
         {
             _file.Allocate(offset, length);
@@ -65,31 +64,32 @@ internal sealed class RawDevice : IBlockFile
 
     public void Read(long offset, Span<byte> buffer) => _file.Read(offset, buffer);
 
-    public void ReadCached(long offset, Span<byte> buffer) => _file.ReadCached(offset, buffer);
+    public void ReadBuffered(long offset, Span<byte> buffer) => _file.ReadBuffered(offset, buffer);
 
     public int ReadIfCached(long offset, Span<byte> buffer) => _file.ReadIfCached(offset, buffer);
 
-    public void ForgetCached(long offset, int length) => _file.ForgetCached(offset, length);
+    public void InvalidateCache(long offset, int length) => _file.InvalidateCache(offset, length);
 
-    public bool TryLocate(long offset, int length, List<FileRange> ranges) => _file.TryLocate(offset, length, ranges);
+    public bool TryGetPhysicalRanges(long offset, int length, List<FileRange> ranges) => _file.TryGetPhysicalRanges(offset, length, ranges);
 
-    public FilePlace? Find(long offset, int length, bool isToWrite) => offset + length <= Length ? new(_file, offset) : null;
+    public FileLocation? FindPhysicalLocation(long offset, int length, bool isToWrite) =>
+        offset + length <= Length ? new(_file, offset) : null;
 
     public void Write(long offset, ReadOnlySpan<byte> data)
     {
-        RequireWithin(offset + data.Length);
+        ThrowIfBeyondEnd(offset + data.Length);
         _file.Write(offset, data);
     }
 
-    public void Write(long offset, ReadOnlySpan<BlockPiece> pieces)
+    public void Write(long offset, ReadOnlySpan<IoBuffer> pieces)
     {
-        RequireWithin(offset + BlockPiece.LengthOf(pieces));
+        ThrowIfBeyondEnd(offset + IoBuffer.GetTotalLength(pieces));
         _file.Write(offset, pieces);
     }
 
-    public void Write(long offset, ReadOnlySpan<BlockPiece> pieces, WriteGroup group)
+    public void Write(long offset, ReadOnlySpan<IoBuffer> pieces, WriteGroup group)
     {
-        RequireWithin(offset + BlockPiece.LengthOf(pieces));
+        ThrowIfBeyondEnd(offset + IoBuffer.GetTotalLength(pieces));
         _file.Write(offset, pieces, group);
     }
 
@@ -97,20 +97,22 @@ internal sealed class RawDevice : IBlockFile
 
     public void Dispose() => _file.Dispose();
 
-    private void RequireWithin(long end)
+    private void ThrowIfBeyondEnd(long end)
     {
         if (end > Length)
         {
-            throw new DiskFullException($"{Name} has {Length} bytes");
+            throw new DiskFullException($"cannot write past the end of {Name} ({Length} bytes)");
         }
     }
 
-    private static void RequireBlocks(string path, int logicalBlock)
+    private static void ValidateBlockSize(string path, int logicalBlock)
     {
         if (logicalBlock > IBlockFile.BlockSize || IBlockFile.BlockSize % logicalBlock != 0)
         {
             throw new StoreFormatException(
-                ErrorCode.InvalidArgument, $"{path} has logical blocks of {logicalBlock} bytes; the store writes {IBlockFile.BlockSize}");
+                ErrorCode.InvalidArgument,
+                $"{path} has a logical block size of {logicalBlock} bytes, which is incompatible with the store's block size of "
+                + $"{IBlockFile.BlockSize}");
         }
     }
 
@@ -120,11 +122,11 @@ internal sealed class RawDevice : IBlockFile
         SafeFileHandle? handle = Posix.TryOpen(path, flags | Posix.Direct, out int error);
         if (handle is null && error == Posix.InvalidArgument)
         {
-            handle = Posix.TryOpen(path, flags, out error); // A plain file on a file system without direct I/O.
+            handle = Posix.TryOpen(path, flags, out error); // A regular file on a file system without direct I/O.
         }
 
         return handle ?? throw (error == Posix.Busy
-            ? new StoreInUseException($"{path} is mounted, or another program has it")
-            : Posix.Failure("open", path, error));
+            ? new StoreInUseException($"{path} is mounted or in use by another process")
+            : Posix.CreateException("open", path, error));
     }
 }

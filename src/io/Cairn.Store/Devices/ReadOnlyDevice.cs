@@ -3,24 +3,25 @@ using Microsoft.Win32.SafeHandles;
 namespace Cairn.Store.Devices;
 
 /// <summary>
-/// A device that is opened only for inspection. It takes no lock, so it blocks nobody, and its content may change meanwhile.
+/// A device opened read-only for inspection. It takes no lock, so it does not block other processes, and its contents may change while it
+/// is open.
 /// </summary>
 internal sealed class ReadOnlyDevice : IBlockFile
 {
     private const int ReadOnly = 0;
 
-    private readonly DirectoryFile _file;
+    private readonly PosixBlockFile _file;
 
     public ReadOnlyDevice(string path)
     {
         SafeFileHandle handle = Posix.TryOpen(path, ReadOnly | Posix.Direct, out _) ?? Posix.TryOpen(path, ReadOnly, out int error)
-            ?? throw Posix.Failure("open", path, error);
-        _file = new DirectoryFile(path, handle);
+            ?? throw Posix.CreateException("open", path, error);
+        _file = new PosixBlockFile(path, handle);
     }
 
     public string Name => _file.Name;
 
-    public long Length => Posix.Length(_file.Handle, Name);
+    public long Length => Posix.GetLength(_file.Handle, Name);
 
     public void Allocate(long offset, long length)
     {
@@ -29,7 +30,7 @@ internal sealed class ReadOnlyDevice : IBlockFile
 
     public void Read(long offset, Span<byte> buffer) => _file.Read(offset, buffer);
 
-    public void Write(long offset, ReadOnlySpan<byte> data) => throw new IOException($"{Name} is only looked at");
+    public void Write(long offset, ReadOnlySpan<byte> data) => throw new IOException($"{Name} is open read-only");
 
     public void Sync()
     {

@@ -3,23 +3,23 @@ using System.Runtime.InteropServices;
 namespace Cairn.Store.Devices;
 
 /// <summary>
-/// Writes that the disk gets together. One after the other, it idles between them until the writer has been woken and had its turn. One
-/// that is alone is written as any other. For one thread at a time.
+/// A set of writes that are submitted to the disk together. If they were issued one by one, the disk would idle between them until the
+/// writer was woken and scheduled. A single write is issued synchronously. Not thread-safe.
 /// </summary>
 internal sealed class WriteGroup : IDisposable
 {
-    /// <summary>Once the group has this many writes, any further write is done at once.</summary>
-    private const int WritesMax = 16;
+    /// <summary>The maximum number of writes in a group. Further writes are issued immediately.</summary>
+    private const int MaxWrites = 16;
 
-    private readonly (DirectoryFile File, long Offset, int Pieces)[] _writes = new (DirectoryFile, long, int)[WritesMax];
-    private readonly List<BlockPiece> _pieces = [];
-    private readonly AsyncWrites _async = new(WritesMax);
+    private readonly (PosixBlockFile File, long Offset, int Pieces)[] _writes = new (PosixBlockFile, long, int)[MaxWrites];
+    private readonly List<IoBuffer> _pieces = [];
+    private readonly AioContext _aio = new(MaxWrites);
     private int _count;
 
-    /// <summary>Adds a write. Its memory must not change, and the file must stay open, until <see cref="End"/>.</summary>
-    public void Add(DirectoryFile file, long offset, ReadOnlySpan<BlockPiece> pieces)
+    /// <summary>Adds a write. Its memory must not change, and the file must stay open, until <see cref="SubmitAndWait"/>.</summary>
+    public void Add(PosixBlockFile file, long offset, ReadOnlySpan<IoBuffer> pieces)
     {
-        if (_count == WritesMax || pieces.Length > Posix.PiecesMax)
+        if (_count == MaxWrites || pieces.Length > Posix.MaxPieces)
         {
             file.Write(offset, pieces);
             return;
@@ -29,24 +29,24 @@ internal sealed class WriteGroup : IDisposable
         _pieces.AddRange(pieces);
     }
 
-    /// <summary>Returns when all writes are done. If it throws, no write is in flight any more.</summary>
+    /// <summary>Issues the writes and waits for them to complete. No write is in flight after this method returns or throws.</summary>
     /// <exception cref="IOException">A write failed.</exception>
-    public void End()
+    public void SubmitAndWait()
     {
         try
         {
             Span<long> written = stackalloc long[_count];
-            int begun = _count > 1 ? Run(written) : 0;
-            ReadOnlySpan<BlockPiece> left = CollectionsMarshal.AsSpan(_pieces);
+            int submitted = _count > 1 ? Submit(written) : 0;
+            ReadOnlySpan<IoBuffer> remaining = CollectionsMarshal.AsSpan(_pieces);
             for (int i = 0; i < _count; i++)
             {
-                (DirectoryFile file, long offset, int count) = _writes[i];
-                if (i >= begun || !IsWhole(file, written[i], left[..count]))
+                (PosixBlockFile file, long offset, int count) = _writes[i];
+                if (i >= submitted || !IsFullyWritten(file, written[i], remaining[..count]))
                 {
-                    file.Write(offset, left[..count]); // After a short write, write the same bytes to the same place again.
+                    file.Write(offset, remaining[..count]); // After a short write, rewrite the same bytes to the same location.
                 }
 
-                left = left[count..];
+                remaining = remaining[count..];
             }
         }
         finally
@@ -56,23 +56,23 @@ internal sealed class WriteGroup : IDisposable
         }
     }
 
-    public void Dispose() => _async.Dispose();
+    public void Dispose() => _aio.Dispose();
 
-    private unsafe int Run(Span<long> written)
+    private unsafe int Submit(Span<long> written)
     {
-        fixed (BlockPiece* pieces = CollectionsMarshal.AsSpan(_pieces))
+        fixed (IoBuffer* pieces = CollectionsMarshal.AsSpan(_pieces))
         {
-            return _async.Run(_writes.AsSpan(0, _count), pieces, written);
+            return _aio.SubmitAndWait(_writes.AsSpan(0, _count), pieces, written);
         }
     }
 
-    private static bool IsWhole(DirectoryFile file, long written, ReadOnlySpan<BlockPiece> pieces)
+    private static bool IsFullyWritten(PosixBlockFile file, long written, ReadOnlySpan<IoBuffer> pieces)
     {
         if (written < 0 && -written != Posix.Interrupted)
         {
-            throw Posix.Failure("write", file.Name, (int)-written);
+            throw Posix.CreateException("write", file.Name, (int)-written);
         }
 
-        return written == BlockPiece.LengthOf(pieces);
+        return written == IoBuffer.GetTotalLength(pieces);
     }
 }

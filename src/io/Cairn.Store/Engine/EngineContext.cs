@@ -11,23 +11,23 @@ using Cairn.Store.Wal;
 namespace Cairn.Store.Engine;
 
 /// <summary>
-/// What the parts of an open store share. <see cref="Gate"/> is the store's lock. It guards catalog, index, segments, staging and cache,
-/// and is held for microseconds. No data is read or written under it.
+/// The state shared by the components of an open store. <see cref="StoreLock"/> is the store's lock. It guards the catalog, index,
+/// segments, staging table and cache, and is held only for microseconds. No data I/O is done under it.
 /// </summary>
 internal sealed class EngineContext : IDisposable
 {
     private const int StagedBytesFloor = 1 << 20;
 
     /// <summary>
-    /// How many files the WAL has in addition to those between two checkpoints: it goes on while a checkpoint is being made.
+    /// The number of WAL files beyond those needed between two checkpoints, since the WAL keeps growing during a checkpoint.
     /// </summary>
-    private const int WalFilesSpare = 3;
+    private const int SpareWalFiles = 3;
 
     /// <summary>
-    /// An index needs several times the space of its runs: as much again while they are merged, and its scratch files, which hold larger
-    /// records and their garbage.
+    /// The space that an index needs as a multiple of its runs: twice their size during a merge, plus the spill files, which hold larger
+    /// records and garbage.
     /// </summary>
-    private const int IndexRoomFactor = 6;
+    private const int IndexSpaceFactor = 6;
 
     private readonly TaskCompletionSource<StoreFailedException> _failed = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
@@ -39,31 +39,31 @@ internal sealed class EngineContext : IDisposable
         Superblock = superblock;
         Options = options;
         Manifest = manifest;
-        StagedBytesMax = Math.Min(options.StagedBytesMax, Math.Max(StagedBytesFloor, superblock.CapacityBytes / 32));
-        long forWal = Math.Min(superblock.CapacityBytes / 8, (storage.FastBytes / 16) ?? long.MaxValue);
-        WalBytesMax = Math.Min(options.WalBytesMax, Math.Max(forWal, 4L * superblock.WalFileBytes));
-        // Writers wait once the WAL has grown by twice its bound since a checkpoint began, and the earlier part is kept until the
+        MaxStagedBytes = Math.Min(options.MaxStagedBytes, Math.Max(StagedBytesFloor, superblock.CapacityBytes / 32));
+        long walBudget = Math.Min(superblock.CapacityBytes / 8, (storage.FastBytes / 16) ?? long.MaxValue);
+        MaxWalBytes = Math.Min(options.MaxWalBytes, Math.Max(walBudget, 4L * superblock.WalFileBytes));
+        // Writers stall once the WAL has grown by twice its limit since a checkpoint began, and the earlier part is retained until the
         // checkpoint ends.
-        IndexBytesMax = (storage.FastBytes - (4 * (WalBytesMax + superblock.WalFileBytes))) / IndexRoomFactor;
-        long forOthers = storage.FastBytes is null ? WalBytesMax + superblock.CapacityBytes / 32 : 0; // For WAL and index.
+        MaxIndexBytes = (storage.FastBytes - (4 * (MaxWalBytes + superblock.WalFileBytes))) / IndexSpaceFactor;
+        long metadataBytes = storage.FastBytes is null ? MaxWalBytes + superblock.CapacityBytes / 32 : 0; // Space for the WAL and index.
         Segments = new SegmentTable(storage, superblock.SegmentBytes, (int)Math.Max(
-            8, (superblock.CapacityBytes - forOthers) / superblock.SegmentBytes), forOthers);
+            8, (superblock.CapacityBytes - metadataBytes) / superblock.SegmentBytes), metadataBytes);
         Index = new IndexStore(storage, options.IndexMemoryBytes, manifest.Runs.Sum(static r => r.Entries), options.IndexPool);
-        Cache = new UnitCache(options.CacheBytesMax);
-        Catalog = new StoreCatalog(Index, Segments, Staging, Cache, options.OnodesCached);
+        Cache = new DataBlockCache(options.MaxCacheBytes);
+        Catalog = new StoreCatalog(Index, Segments, Staging, Cache, options.OnodeCacheSize);
         Applier = new TransactionApplier(Catalog);
-        WalFiles = new WalFiles(
+        WalFileManager = new WalFileManager(
             storage,
             superblock.WalFileBytes,
-            (int)(WalBytesMax / superblock.WalFileBytes) + WalFilesSpare,
-            storage.SyncsAsOne && superblock.SegmentBytes >= superblock.WalFileBytes ? Segments : null,
-            Gate);
-        StagedBuffers = new StagedBuffers(StagedBytesMax);
-        Buffers = new AlignedBufferPool(options.InFlightBytesMax / 4);
-        ReadArrays = options.ReadArrays ?? new ReadBuffers(options.ReadBytesMax);
+            (int)(MaxWalBytes / superblock.WalFileBytes) + SpareWalFiles,
+            storage.HasSharedSync && superblock.SegmentBytes >= superblock.WalFileBytes ? Segments : null,
+            StoreLock);
+        StagedBlobPool = new StagedBlobPool(MaxStagedBytes);
+        Buffers = new AlignedBufferPool(options.MaxInFlightBytes / 4);
+        ReadBufferPool = options.ReadBufferPool ?? new ReadBufferPool(options.MaxReadBytes);
     }
 
-    public StoreGate Gate { get; } = new();
+    public StoreLock StoreLock { get; } = new();
 
     public IBlockStorage Storage { get; }
 
@@ -72,28 +72,27 @@ internal sealed class EngineContext : IDisposable
     public StoreOptions Options { get; }
 
     /// <summary>
-    /// How much small data may be staged: as much as the options say, but at most a 32nd of the capacity. If all of it were moved at once,
-    /// it must not take the segments that cleaning needs.
+    /// The limit for staged small writes: the configured value, but at most 1/32 of the capacity. Destaging all of it must not consume the
+    /// segments that the cleaner needs.
     /// </summary>
-    public long StagedBytesMax { get; }
+    public long MaxStagedBytes { get; }
 
     /// <summary>
-    /// Whether so much is staged that writers will soon have to wait for it to be moved. It is moved at full speed then, though the disk
-    /// becomes busy.
+    /// Whether so much data is staged that writers will soon stall. Destaging then runs at full speed, even though it loads the disk.
     /// </summary>
-    public bool StagedIsNearlyFull => Staging.MemoryBytes > StagedBytesMax / 4 * 3;
+    public bool IsStagingNearlyFull => Staging.MemoryBytes > MaxStagedBytes / 4 * 3;
 
-    /// <summary>When the WAL has grown by this much since the last checkpoint, the next one begins.</summary>
-    public long WalBytesMax { get; }
+    /// <summary>The WAL growth since the last checkpoint that triggers the next one.</summary>
+    public long MaxWalBytes { get; }
 
-    /// <summary>How large the index's runs may become on a fast device; null if there is no such device.</summary>
-    public long? IndexBytesMax { get; }
+    /// <summary>The size limit for the index runs on a fast device, or null if there is no such device.</summary>
+    public long? MaxIndexBytes { get; }
 
-    /// <summary>How much of <see cref="IndexBytesMax"/> is used: 1 is all of it. 0 without a fast device.</summary>
-    public double IndexUse => IndexBytesMax is { } max ? (double)Manifest.RunBytes / Math.Max(max, 1) : 0;
+    /// <summary>The fraction of <see cref="MaxIndexBytes"/> in use, or 0 if there is no fast device.</summary>
+    public double IndexUsage => MaxIndexBytes is { } max ? (double)Manifest.RunBytes / Math.Max(max, 1) : 0;
 
-    /// <summary>Whether the index is so large that what was removed from it should give its space back soon.</summary>
-    public bool IndexIsCrowded => IndexUse > 0.75;
+    /// <summary>Whether the index is so large that the space of deleted records should be reclaimed soon.</summary>
+    public bool IsIndexNearlyFull => IndexUsage > 0.75;
 
     public Manifest Manifest { get; private set; }
 
@@ -107,34 +106,35 @@ internal sealed class EngineContext : IDisposable
 
     public TransactionApplier Applier { get; }
 
-    public WalFiles WalFiles { get; }
+    public WalFileManager WalFileManager { get; }
 
-    public UnitCache Cache { get; }
+    public DataBlockCache Cache { get; }
 
-    /// <summary>Buffers for large data that can't be written from its own memory, or read into it.</summary>
+    /// <summary>Buffers for bulk data that cannot be written from or read into the caller's memory.</summary>
     public AlignedBufferPool Buffers { get; }
 
-    public IReadArrays ReadArrays { get; }
+    public IReadBufferPool ReadBufferPool { get; }
 
-    public StagedBuffers StagedBuffers { get; }
+    public StagedBlobPool StagedBlobPool { get; }
 
-    /// <summary>The number of the last transaction that was applied.</summary>
+    /// <summary>The sequence number of the last applied transaction.</summary>
     public ulong Sequence { get; set; }
 
     /// <summary>
-    /// How many reads use the store's memory and files: readahead, and reads on rings or in the pool. Closing the store waits for them.
+    /// The number of reads that are using the store's memory and files: readahead, and reads on rings or the thread pool. Closing the store
+    /// waits for them.
     /// </summary>
-    public int ReadsUnderWay { get; set; }
+    public int ReadsInFlight { get; set; }
 
-    /// <summary>Whether a read has missed the store's memory since the maintenance loop last looked.</summary>
+    /// <summary>Whether a read has missed the cache since the maintenance loop last checked.</summary>
     public bool WasReadFromDisk { get; set; }
 
     public Task<StoreFailedException> Failed => _failed.Task;
 
     public bool HasFailed => _failed.Task.IsCompleted;
 
-    /// <summary>Makes a manifest the valid one, from now on and after a crash.</summary>
-    public void Publish(Manifest manifest)
+    /// <summary>Durably installs a manifest as the current one.</summary>
+    public void PublishManifest(Manifest manifest)
     {
         manifest.Write(Storage);
         Manifest = manifest;
@@ -148,36 +148,34 @@ internal sealed class EngineContext : IDisposable
         }
     }
 
-    /// <summary>
-    /// Stops the store because the disk has failed. From now on it refuses everything, with the first reason that was given.
-    /// </summary>
+    /// <summary>Marks the store as failed after a disk error. All further operations fail with the first recorded reason.</summary>
     public StoreFailedException Fail(Exception reason)
     {
         StoreFailedException failure = reason as StoreFailedException ?? new StoreFailedException(
-            $"store failed: {reason.Message}", reason);
+            $"unrecoverable error: {reason.Message}", reason);
         _failed.TrySetResult(failure);
-        lock (Gate)
+        lock (StoreLock)
         {
-            Monitor.PulseAll(Gate);
+            Monitor.PulseAll(StoreLock);
         }
 
         return failure;
     }
 
     /// <summary>
-    /// Announces that the caller will wait for a change. It holds the lock, and must look once more before it waits: changes that are made
-    /// without the lock are told only to those who have announced themselves.
+    /// Registers the caller as a waiter. The caller holds the lock and must recheck its condition before waiting, because changes made
+    /// without the lock signal only registered waiters.
     /// </summary>
-    public Wait BeginWait() => new(this);
+    public WaitScope RegisterWaiter() => new(this);
 
-    /// <summary>Wakes those who wait for a change. To be called after the change, without the lock.</summary>
+    /// <summary>Wakes the registered waiters. Must be called after the change, without the lock.</summary>
     public void NotifyWaiters()
     {
         if (Volatile.Read(ref _waiters) > 0)
         {
-            lock (Gate)
+            lock (StoreLock)
             {
-                Monitor.PulseAll(Gate);
+                Monitor.PulseAll(StoreLock);
             }
         }
     }
@@ -185,7 +183,7 @@ internal sealed class EngineContext : IDisposable
     public void Dispose()
     {
         Index.Dispose();
-        lock (Gate)
+        lock (StoreLock)
         {
             Cache.Dispose();
         }
@@ -195,12 +193,12 @@ internal sealed class EngineContext : IDisposable
         Storage.Dispose();
     }
 
-    /// <summary>An announced wait.</summary>
-    public readonly struct Wait : IDisposable
+    /// <summary>A waiter registration, which ends when it is disposed.</summary>
+    public readonly struct WaitScope : IDisposable
     {
         private readonly EngineContext _engine;
 
-        public Wait(EngineContext engine)
+        public WaitScope(EngineContext engine)
         {
             _engine = engine;
             Interlocked.Increment(ref engine._waiters);

@@ -25,7 +25,8 @@ internal static class StoreLoader
     {
         if (!storage.Exists(Superblock.Name))
         {
-            throw new StoreFormatException(ErrorCode.StoreNotFound, "there is no store here: its superblock is missing (mkfs makes one)");
+            throw new StoreFormatException(
+                ErrorCode.StoreNotFound, "no store found: the superblock is missing; run 'cairn-osd mkfs' to create a store");
         }
 
         Superblock superblock = Superblock.Read(storage);
@@ -33,12 +34,12 @@ internal static class StoreLoader
         var engine = new EngineContext(storage, superblock, options, manifest);
         try
         {
-            DeleteLeftovers(storage, manifest);
-            SortWal(engine);
+            DeleteOrphanedRuns(storage, manifest);
+            ReclaimWalFiles(engine);
             Replay(engine, superblock, manifest, destage);
             if (destage && superblock.Version < Superblock.FormatVersion)
             {
-                superblock.Write(storage); // This must precede any write that an older release can't read.
+                superblock.Write(storage); // This must precede any write that an older release cannot read.
             }
 
             return engine;
@@ -62,32 +63,34 @@ internal static class StoreLoader
         }
     }
 
-    /// <summary>Deletes runs that a crash left behind: those not yet named in the manifest, or no longer.</summary>
-    private static void DeleteLeftovers(IBlockStorage storage, Manifest manifest)
+    /// <summary>Deletes runs left by a crash, which the manifest does not reference yet or no longer references.</summary>
+    private static void DeleteOrphanedRuns(IBlockStorage storage, Manifest manifest)
     {
-        HashSet<string> named = [.. manifest.Runs.Select(static r => RunFormat.NameOf(r.Id))];
+        HashSet<string> referenced = [.. manifest.Runs.Select(static r => IndexRunFormat.GetFileName(r.Id))];
         foreach (string name in storage.List("index").Select(static n => "index/" + n)
             .Where(n => n.EndsWith(".run", StringComparison.Ordinal)))
         {
-            if (!named.Contains(name))
+            if (!referenced.Contains(name))
             {
                 storage.Delete(name);
             }
         }
     }
 
-    /// <summary>WAL files that the checkpoint does not need become segments if they have a slot, and are deleted otherwise.</summary>
-    private static void SortWal(EngineContext engine)
+    /// <summary>
+    /// Converts the WAL files that the checkpoint does not need into segments if they have a slot, and deletes the others.
+    /// </summary>
+    private static void ReclaimWalFiles(EngineContext engine)
     {
         foreach (WalFile file in WalFormat.List(engine.Storage))
         {
             switch (file.Number >= engine.Manifest.WalFile, file.Slot)
             {
                 case (true, { } slot):
-                    engine.Segments.TakeForWal(slot, engine.Storage.Open(file.Name, create: false));
+                    engine.Segments.RestoreWalSlot(slot, engine.Storage.Open(file.Name, create: false));
                     break;
                 case (false, { } slot):
-                    engine.Storage.Rename(file.Name, SegmentTable.NameOf(slot));
+                    engine.Storage.Rename(file.Name, SegmentTable.GetFileName(slot));
                     break;
                 case (false, null):
                     engine.Storage.Delete(file.Name);
@@ -101,65 +104,66 @@ internal static class StoreLoader
         // The index may refer to data that was staged before the checkpoint. So load that data first, then the index, then later
         // transactions.
         var wal = new WalReader(engine.Storage, superblock.Salt);
-        var last = new LastBatch();
+        var last = new LastBatchVerifier();
         wal.ReadRaw(manifest.WalFile, manifest.WalSequence, entry =>
         {
             if (entry.Sequence <= manifest.Sequence)
             {
-                Stage(engine, WalRecord.Decode(entry, engine.StagedBuffers));
+                StageWrites(engine, WalRecord.Decode(entry, engine.StagedBlobPool));
                 return;
             }
 
-            List<Extent> bulk = [.. WalRecord.BulkOf(entry.Record)];
-            bulk.ForEach(extent => engine.Segments.KeepForReplay(extent.Slot));
+            List<Extent> bulk = [.. WalRecord.GetBulkExtents(entry.Record)];
+            bulk.ForEach(extent => engine.Segments.RetainForReplay(extent.Slot));
             if (wal.LastBatch.FirstSequence > manifest.Sequence)
             {
-                last.Read(wal.LastBatch, bulk); // A batch that the checkpoint includes a part of was synced before it.
+                // A batch that is partly covered by the checkpoint was synced before the checkpoint.
+                last.AddTransaction(wal.LastBatch, bulk);
             }
         });
         if (wal.NextSequence <= manifest.Sequence)
         {
             throw new StoreFailedException(
-                $"the WAL ends before transaction {wal.NextSequence}, but the checkpoint was made at {manifest.Sequence}: WAL files are "
-                + "missing or damaged");
+                $"the WAL ends before transaction {wal.NextSequence}, but the checkpoint is at transaction {manifest.Sequence}: "
+                + "WAL files are missing or corrupt");
         }
 
-        ulong next = last.IsWhole(engine, wal.LastBatch) ? wal.NextSequence : wal.LastBatch.FirstSequence;
+        ulong next = last.IsComplete(engine, wal.LastBatch) ? wal.NextSequence : wal.LastBatch.FirstSequence;
         if (destage && next != wal.NextSequence)
         {
-            LastBatch.Erase(engine.Storage, wal.LastBatch);
+            LastBatchVerifier.EraseBatch(engine.Storage, wal.LastBatch);
         }
 
-        MakeDurable(engine.Storage, wal);
+        SyncRecoveredFiles(engine.Storage, wal);
         LoadIndex(engine, manifest);
-        engine.Segments.SealAllInUse();
+        engine.Segments.RebuildSegmentStates();
         engine.Sequence = manifest.Sequence;
         if (next > manifest.Sequence + 1)
         {
-            ReplayBehind(engine, superblock, wal.Files.Last(f => f.FirstSequence <= manifest.Sequence + 1), next, destage);
+            ReplayAfterCheckpoint(engine, superblock, wal.Files.Last(f => f.FirstSequence <= manifest.Sequence + 1), next, destage);
         }
 
-        engine.Segments.SealAllInUse();
-        engine.Index.GrowIfCrowded();
-        engine.WalFiles.Recovered(wal.Files, Math.Max(wal.LastNumber, manifest.WalFile - 1));
+        engine.Segments.RebuildSegmentStates();
+        engine.Index.GrowIfNeeded();
+        engine.WalFileManager.Initialize(wal.Files, Math.Max(wal.LastNumber, manifest.WalFile - 1));
     }
 
     /// <summary>
-    /// Applies what is behind the checkpoint. The WAL is read once more rather than held in memory, and small writes are moved to segments
-    /// on the way: a start needs no more memory than work does.
+    /// Replays the transactions after the checkpoint. The WAL is read a second time rather than held in memory, and small writes are
+    /// destaged along the way, so startup needs no more memory than normal operation.
     /// </summary>
     /// <param name="until">The sequence number of the first transaction that is not replayed.</param>
-    private static void ReplayBehind(
+    private static void ReplayAfterCheckpoint(
         EngineContext engine, Superblock superblock, (WalFile File, ulong FirstSequence) from, ulong until, bool destage)
     {
         using Destager? destager = destage ? new Destager(engine) : null;
-        long stagedMax = engine.StagedBytesMax / 2;
-        var wal = new WalReader(engine.Storage, superblock.Salt) { Buffers = engine.StagedBuffers };
+        long maxStaged = engine.MaxStagedBytes / 2;
+        var wal = new WalReader(engine.Storage, superblock.Salt) { Buffers = engine.StagedBlobPool };
         wal.Read(from.File.Number, from.FirstSequence, record =>
         {
             if (record.Sequence <= engine.Sequence || record.Sequence >= until)
             {
-                foreach (WritePlacement placement in record.Placements)
+                foreach (WriteDataLocation placement in record.Placements)
                 {
                     placement.Staged?.Release();
                 }
@@ -167,25 +171,26 @@ internal static class StoreLoader
                 return;
             }
 
-            Stage(engine, record);
+            StageWrites(engine, record);
             engine.Applier.Apply(record.Pg, record.Transaction, record.Placements);
             engine.Sequence = record.Sequence;
             if (record.Sequence % GrowthCheckInterval == 0)
             {
-                engine.Index.GrowIfCrowded();
+                engine.Index.GrowIfNeeded();
             }
 
-            if (engine.Staging.MemoryBytes > stagedMax)
+            if (engine.Staging.MemoryBytes > maxStaged)
             {
-                destager?.Run(ulong.MaxValue, () => engine.Staging.MemoryBytes < stagedMax / 2);
+                destager?.Run(ulong.MaxValue, () => engine.Staging.MemoryBytes < maxStaged / 2);
             }
         });
     }
 
     /// <summary>
-    /// What a killed process wrote may be in the machine's caches only: the last batch, a manifest's name. All that follows builds on it.
+    /// Syncs what a killed process may have left only in the host's caches: the last batch, or the manifest's directory entry. Everything
+    /// that follows depends on it.
     /// </summary>
-    private static void MakeDurable(IBlockStorage storage, WalReader reader)
+    private static void SyncRecoveredFiles(IBlockStorage storage, WalReader reader)
     {
         if (reader.Files.Count > 0)
         {
@@ -193,12 +198,12 @@ internal static class StoreLoader
             last.Sync();
         }
 
-        storage.SyncDirectory(WalFormat.Folder);
-        storage.SyncDirectory(SegmentTable.Folder);
+        storage.SyncDirectory(WalFormat.DirectoryName);
+        storage.SyncDirectory(SegmentTable.DirectoryName);
         storage.SyncDirectory("");
     }
 
-    private static void Stage(EngineContext engine, WalRecord record)
+    private static void StageWrites(EngineContext engine, WalRecord record)
     {
         foreach (StagedBlob blob in record.Placements.Select(static p => p.Staged).OfType<StagedBlob>())
         {
@@ -208,11 +213,11 @@ internal static class StoreLoader
 
     private static void LoadIndex(EngineContext engine, Manifest manifest)
     {
-        using var runs = new RunMerger(engine.Storage, manifest.Runs);
-        using var index = new IndexLoading(engine.Index);
-        while (runs.Next())
+        using var runs = new IndexRunMerger(engine.Storage, manifest.Runs);
+        using var index = new IndexLoader(engine.Index);
+        while (runs.MoveNext())
         {
-            if (!runs.Removed)
+            if (!runs.IsTombstone)
             {
                 engine.Catalog.Load(runs.Key, runs.Value);
                 index.Add(runs.Key, runs.Value);
@@ -220,6 +225,6 @@ internal static class StoreLoader
         }
 
         engine.Catalog.EndLoad();
-        index.End();
+        index.Complete();
     }
 }

@@ -6,47 +6,48 @@ namespace Cairn.Store.Extents;
 internal sealed class Chunk(ulong uid, uint number)
 {
     // Small objects have one extent. Stored inline it costs one cache miss, and in a list it would cost three.
-    private Extent _only;
-    private Extent[]? _several;
+    private Extent _inlineExtent;
+    private Extent[]? _extentArray;
     private int _count;
 
-    /// <summary>The object's number.</summary>
+    /// <summary>The onode ID of the object.</summary>
     public ulong Uid { get; } = uid;
 
     public uint Number { get; } = number;
 
     /// <summary>The extents. The span is invalid once the chunk changes.</summary>
-    public ReadOnlySpan<Extent> Extents => All;
+    public ReadOnlySpan<Extent> Extents => MutableExtents;
 
     public bool IsEmpty => _count == 0;
 
     /// <summary>Whether the chunk differs from its index record, or has none yet. A first chunk is part of its onode's record.</summary>
-    public bool Dirty { get; set; }
+    public bool IsDirty { get; set; }
 
     public bool IsInIndex { get; set; }
 
-    private Span<Extent> All => _several is null ? MemoryMarshal.CreateSpan(ref _only, _count) : _several.AsSpan(0, _count);
+    private Span<Extent> MutableExtents =>
+        _extentArray is null ? MemoryMarshal.CreateSpan(ref _inlineExtent, _count) : _extentArray.AsSpan(0, _count);
 
-    /// <summary>Puts the extent in place of whatever was there.</summary>
-    public void Put(in Extent extent, ExtentLedger ledger) => Replace(extent.Offset, extent.End, extent, ledger);
+    /// <summary>Inserts the extent, replacing any overlapping data.</summary>
+    public void Put(in Extent extent, ExtentAccounting accounting) => Replace(extent.Offset, extent.End, extent, accounting);
 
-    /// <summary>Puts an extent in place of one with the same range.</summary>
-    public void Replace(int at, in Extent same, ExtentLedger ledger)
+    /// <summary>Replaces an extent with one that covers the same range.</summary>
+    public void Replace(int at, in Extent replacement, ExtentAccounting accounting)
     {
-        ref Extent old = ref All[at];
-        ledger.In(this, same);
-        ledger.Out(old, old);
-        old = same;
+        ref Extent old = ref MutableExtents[at];
+        accounting.Add(this, replacement);
+        accounting.Remove(old, old);
+        old = replacement;
     }
 
-    /// <summary>Makes a range a hole.</summary>
-    public void Clear(int from, int to, ExtentLedger ledger) => Replace(from, to, null, ledger);
+    /// <summary>Punches a hole.</summary>
+    public void PunchHole(int from, int to, ExtentAccounting accounting) => Replace(from, to, null, accounting);
 
-    /// <summary>For decoders: appends an extent after all others, without counting it in the ledger.</summary>
+    /// <summary>Appends an extent after all others, without updating the extent accounting. Used when decoding.</summary>
     public void Append(in Extent extent) => Insert(_count, extent);
 
-    /// <summary>The index of the first extent that ends after <paramref name="offset"/>.</summary>
-    public int FirstEndingAfter(int offset)
+    /// <summary>Returns the index of the first extent that ends after <paramref name="offset"/>.</summary>
+    public int SeekExtent(int offset)
     {
         ReadOnlySpan<Extent> extents = Extents;
         int low = 0;
@@ -67,10 +68,10 @@ internal sealed class Chunk(ulong uid, uint number)
         return low;
     }
 
-    private void Replace(int from, int to, Extent? with, ExtentLedger ledger)
+    private void Replace(int from, int to, Extent? newExtent, ExtentAccounting accounting)
     {
-        Span<Extent> extents = All;
-        int first = FirstEndingAfter(from);
+        Span<Extent> extents = MutableExtents;
+        int first = SeekExtent(from);
         int last = first;
         Extent? head = null;
         Extent? tail = null;
@@ -88,18 +89,18 @@ internal sealed class Chunk(ulong uid, uint number)
             }
         }
 
-        // Count in before counting out. Otherwise a staged write that is still partly used would briefly look unused.
-        CountIn(head, ledger);
-        CountIn(with, ledger);
-        CountIn(tail, ledger);
+        // Add references before removing any. Otherwise a staged write that is still partly used would briefly appear unused.
+        AddToAccounting(head, accounting);
+        AddToAccounting(newExtent, accounting);
+        AddToAccounting(tail, accounting);
         foreach (ref readonly Extent old in extents[first..last])
         {
-            ledger.Out(old, old.Slice(Math.Max(from, old.Offset), Math.Min(to, old.End)));
+            accounting.Remove(old, old.Slice(Math.Max(from, old.Offset), Math.Min(to, old.End)));
         }
 
-        if (last == first + 1 && with is { } same && head is null && tail is null)
+        if (last == first + 1 && newExtent is { } replacement && head is null && tail is null)
         {
-            extents[first] = same; // The common overwrite of the same range.
+            extents[first] = replacement; // The common case: the same range is overwritten.
             return;
         }
 
@@ -107,37 +108,37 @@ internal sealed class Chunk(ulong uid, uint number)
         _count -= last - first;
         extents[_count..].Clear();
         Insert(ref first, head);
-        Insert(ref first, with);
+        Insert(ref first, newExtent);
         Insert(ref first, tail);
     }
 
-    private void CountIn(in Extent? extent, ExtentLedger ledger)
+    private void AddToAccounting(in Extent? extent, ExtentAccounting accounting)
     {
-        if (extent is { } one)
+        if (extent is { } value)
         {
-            ledger.In(this, one);
+            accounting.Add(this, value);
         }
     }
 
     private void Insert(ref int at, in Extent? extent)
     {
-        if (extent is { } one)
+        if (extent is { } value)
         {
-            Insert(at++, one);
+            Insert(at++, value);
         }
     }
 
     private void Insert(int at, in Extent extent)
     {
-        if (_count == (_several?.Length ?? 1))
+        if (_count == (_extentArray?.Length ?? 1))
         {
             Extent[] larger = new Extent[Math.Max(4, _count * 2)];
-            All.CopyTo(larger);
-            (_several, _only) = (larger, default);
+            MutableExtents.CopyTo(larger);
+            (_extentArray, _inlineExtent) = (larger, default);
         }
 
         _count++;
-        Span<Extent> extents = All;
+        Span<Extent> extents = MutableExtents;
         extents[at..^1].CopyTo(extents[(at + 1)..]);
         extents[at] = extent;
     }

@@ -2,7 +2,9 @@ using Cairn.Objects.Binary;
 
 namespace Cairn.Store.Extents;
 
-/// <summary>A chunk as bytes in its index record: count, then for each extent its gap to the one before, length, and place.</summary>
+/// <summary>
+/// Encodes a chunk as an index record: the extent count, then for each extent the gap from the previous one, its length and its location.
+/// </summary>
 internal static class ChunkCodec
 {
     private const byte Staged = 1;
@@ -11,28 +13,28 @@ internal static class ChunkCodec
 
     public static void Encode(Chunk chunk, ByteWriter writer)
     {
-        writer.VarUInt((ulong)chunk.Extents.Length);
+        writer.WriteVarUInt((ulong)chunk.Extents.Length);
         int end = 0;
         foreach (ref readonly Extent extent in chunk.Extents)
         {
-            writer.VarUInt((ulong)(extent.Offset - end));
-            writer.VarUInt((ulong)extent.Length);
+            writer.WriteVarUInt((ulong)(extent.Offset - end));
+            writer.WriteVarUInt((ulong)extent.Length);
             end = extent.End;
             if (extent.IsStored)
             {
-                writer.Byte(Stored);
-                EncodePlace(extent, writer);
+                writer.WriteByte(Stored);
+                EncodeLocation(extent, writer);
             }
             else if (extent.IsHole)
             {
-                writer.Byte(Hole);
+                writer.WriteByte(Hole);
             }
             else
             {
-                writer.Byte(Staged);
-                writer.VarUInt(extent.Write.Sequence);
-                writer.VarUInt((ulong)extent.Write.Write);
-                writer.VarUInt((ulong)extent.Position);
+                writer.WriteByte(Staged);
+                writer.WriteVarUInt(extent.Write.Sequence);
+                writer.WriteVarUInt((ulong)extent.Write.WriteIndex);
+                writer.WriteVarUInt((ulong)extent.Position);
             }
         }
     }
@@ -40,21 +42,22 @@ internal static class ChunkCodec
     public static Chunk Decode(ulong uid, uint number, ref ByteReader reader)
     {
         var chunk = new Chunk(uid, number) { IsInIndex = true };
-        int count = reader.Count(ExtentLayout.ChunkBytes);
+        int count = reader.ReadCount(ExtentLayout.ChunkBytes);
         int end = 0;
         for (int i = 0; i < count; i++)
         {
-            int offset = end + reader.Count(ExtentLayout.ChunkBytes - end);
-            int length = reader.Count(ExtentLayout.ChunkBytes - offset);
+            int offset = end + reader.ReadCount(ExtentLayout.ChunkBytes - end);
+            int length = reader.ReadCount(ExtentLayout.ChunkBytes - offset);
             end = offset + length;
-            byte place = reader.Byte();
-            chunk.Append(place switch
+            byte kind = reader.ReadByte();
+            chunk.Append(kind switch
             {
-                Staged => Extent.Staged(
-                    offset, length, new StagedId(reader.VarUInt(), reader.Count(int.MaxValue)), reader.Count(int.MaxValue)),
-                Stored => DecodePlace(offset, length, ref reader),
-                Hole => Extent.Hole(offset, length),
-                _ => throw new MalformedDataException($"extent place {place}"),
+                Staged => Extent.CreateStaged(
+                    offset, length, new StagedWriteId(reader.ReadVarUInt(), reader.ReadCount(int.MaxValue)),
+                    reader.ReadCount(int.MaxValue)),
+                Stored => DecodeLocation(offset, length, ref reader),
+                Hole => Extent.CreateHole(offset, length),
+                _ => throw new MalformedDataException($"unknown extent kind {kind}"),
             });
         }
 
@@ -62,74 +65,75 @@ internal static class ChunkCodec
     }
 
     /// <summary>Whether an encoded chunk has data in one of the segments. It allocates nothing.</summary>
-    public static bool IsIn(ref ByteReader reader, HashSet<int> slots)
+    public static bool UsesAnySegment(ref ByteReader reader, HashSet<int> slots)
     {
-        for (int count = reader.Count(ExtentLayout.ChunkBytes); count > 0; count--)
+        for (int count = reader.ReadCount(ExtentLayout.ChunkBytes); count > 0; count--)
         {
-            reader.VarUInt(); // Gap and length.
-            reader.VarUInt();
-            byte place = reader.Byte();
-            if (place == Hole)
+            reader.ReadVarUInt(); // Gap and length.
+            reader.ReadVarUInt();
+            byte kind = reader.ReadByte();
+            if (kind == Hole)
             {
                 continue;
             }
 
-            if (place == Staged)
+            if (kind == Staged)
             {
-                reader.VarUInt(); // Transaction, write and position.
-                reader.VarUInt();
-                reader.VarUInt();
+                reader.ReadVarUInt(); // Transaction, write and position.
+                reader.ReadVarUInt();
+                reader.ReadVarUInt();
                 continue;
             }
 
-            if (slots.Contains(reader.Count(int.MaxValue)))
+            if (slots.Contains(reader.ReadCount(int.MaxValue)))
             {
                 return true;
             }
 
-            reader.VarUInt(); // Position and skip.
-            reader.VarUInt();
-            for (int sums = ExtentLayout.UnitCount(reader.Count(ExtentLayout.ChunkBytes + ExtentLayout.UnitBytes)); sums > 0; sums--)
+            reader.ReadVarUInt(); // Position and skip.
+            reader.ReadVarUInt();
+            for (int sums = ExtentLayout.GetChecksumUnitCount(
+                reader.ReadCount(ExtentLayout.ChunkBytes + ExtentLayout.UnitBytes)); sums > 0; sums--)
             {
-                reader.UInt32();
+                reader.ReadUInt32();
             }
         }
 
         return false;
     }
 
-    public static void EncodePlace(in Extent extent, ByteWriter writer)
+    public static void EncodeLocation(in Extent extent, ByteWriter writer)
     {
-        writer.VarUInt((ulong)extent.Slot);
-        writer.VarUInt((ulong)extent.Position);
-        writer.VarUInt((ulong)extent.Skip);
-        writer.VarUInt((ulong)extent.StoredLength);
-        foreach (uint sum in extent.Sums)
+        writer.WriteVarUInt((ulong)extent.Slot);
+        writer.WriteVarUInt((ulong)extent.Position);
+        writer.WriteVarUInt((ulong)extent.Skip);
+        writer.WriteVarUInt((ulong)extent.StoredLength);
+        foreach (uint sum in extent.Checksums)
         {
-            writer.UInt32(sum);
+            writer.WriteUInt32(sum);
         }
     }
 
-    public static Extent DecodePlace(int offset, int length, ref ByteReader reader)
+    public static Extent DecodeLocation(int offset, int length, ref ByteReader reader)
     {
-        int slot = reader.Count(int.MaxValue);
-        int position = reader.Count(int.MaxValue);
-        int skip = reader.Count(ExtentLayout.UnitBytes - 1);
-        int storedLength = reader.Count(ExtentLayout.ChunkBytes + ExtentLayout.UnitBytes);
+        int slot = reader.ReadCount(int.MaxValue);
+        int position = reader.ReadCount(int.MaxValue);
+        int skip = reader.ReadCount(ExtentLayout.UnitBytes - 1);
+        int storedLength = reader.ReadCount(ExtentLayout.ChunkBytes + ExtentLayout.UnitBytes);
         if (length == 0 || storedLength < skip + length)
         {
-            throw new MalformedDataException(length == 0 ? "extent is empty" : "extent is longer than what is stored");
+            throw new MalformedDataException(length == 0 ? "extent is empty" : "extent is longer than its stored data");
         }
 
         if (storedLength <= ExtentLayout.UnitBytes)
         {
-            return new Extent(offset, length, slot, position, skip, storedLength, reader.UInt32());
+            return new Extent(offset, length, slot, position, skip, storedLength, reader.ReadUInt32());
         }
 
-        uint[] sums = new uint[ExtentLayout.UnitCount(storedLength)];
+        uint[] sums = new uint[ExtentLayout.GetChecksumUnitCount(storedLength)];
         for (int i = 0; i < sums.Length; i++)
         {
-            sums[i] = reader.UInt32();
+            sums[i] = reader.ReadUInt32();
         }
 
         return new Extent(offset, length, slot, position, skip, storedLength, sums);

@@ -4,56 +4,58 @@ using Cairn.Common;
 namespace Cairn.Store.Extents;
 
 /// <summary>
-/// Where a range of an object's chunk has its bytes. Staged: in memory and in the WAL, in the write named, not in a segment yet. Stored: in
-/// a segment, in checksummed units of 4 KiB counted from where they were written. A hole, only in older states of objects: it was nowhere
-/// then, whatever newer states have there.
+/// Maps a range of an object's chunk to its data. A staged extent refers to a write that is in memory and in the WAL but not yet in a
+/// segment. A stored extent is in a segment, in checksummed 4 KiB units counted from the start of the original write. A hole occurs only in
+/// clones, and records that the range had no data, regardless of what newer clones have there.
 /// </summary>
 /// <remarks>
-/// This is a struct, and holds the checksum of a single unit inline. A busy store makes a hundred thousand extents a second. As objects
-/// they would be referenced from old objects, which the garbage collector would have to scan at every collection. Cutting an extent keeps
-/// whole units, since a checksum can only be verified over all its bytes. That is what <see cref="Skip"/> is for.
+/// This is a struct, and holds the checksum of a single unit inline. A busy store creates a hundred thousand extents per second. As
+/// objects, they would be referenced from the old generation, which the GC would have to scan at every collection. Slicing an extent keeps
+/// entire units, since a checksum can be verified only over all its bytes; <see cref="Skip"/> locates the data within the first unit.
 /// </remarks>
 internal readonly struct Extent
 {
     /// <summary>The segment's slot if stored, or the transaction's sequence number if staged.</summary>
-    private readonly ulong _home;
+    private readonly ulong _slotOrSequence;
 
-    /// <summary>The bytes skipped if stored, or the number of the write if staged.</summary>
+    /// <summary>The number of bytes skipped if stored, or the index of the write if staged.</summary>
     private readonly int _skipOrWrite;
 
     /// <summary>The checksum if there is one unit; otherwise the index of the first checksum in the array.</summary>
-    private readonly uint _sumOrFirst;
-    private readonly uint[]? _sums;
+    private readonly uint _checksumOrIndex;
+    private readonly uint[]? _checksums;
 
     private const int HoleLength = -1;
 
     /// <param name="position">The offset of the first unit in the segment.</param>
-    /// <param name="skip">Bytes of the first unit before the range.</param>
+    /// <param name="skip">The number of bytes in the first unit that precede the range.</param>
     /// <param name="storedLength">
     /// The bytes from the first unit to the end of the last. The last unit is short if the written data ended there.
     /// </param>
-    /// <param name="sums">The units' checksums. The array is only kept if there are several.</param>
-    public Extent(int offset, int length, int slot, int position, int skip, int storedLength, uint[] sums)
-        : this(offset, length, (ulong)slot, position, skip, storedLength, sums.Length == 1 ? sums[0] : 0, sums.Length == 1 ? null : sums)
+    /// <param name="checksums">The units' checksums. The array is only kept if there are several.</param>
+    public Extent(int offset, int length, int slot, int position, int skip, int storedLength, uint[] checksums)
+        : this(offset, length, (ulong)slot, position, skip, storedLength, checksums.Length == 1 ? checksums[0] : 0,
+            checksums.Length == 1 ? null : checksums)
     {
     }
 
     /// <summary>Creates an extent that is stored in a single unit.</summary>
-    public Extent(int offset, int length, int slot, int position, int skip, int storedLength, uint sum)
-        : this(offset, length, (ulong)slot, position, skip, storedLength, sum, null)
+    public Extent(int offset, int length, int slot, int position, int skip, int storedLength, uint checksum)
+        : this(offset, length, (ulong)slot, position, skip, storedLength, checksum, null)
     {
     }
 
-    private Extent(int offset, int length, ulong home, int position, int skipOrWrite, int storedLength, uint sumOrFirst, uint[]? sums)
+    private Extent(int offset, int length, ulong slotOrSequence, int position, int skipOrWrite, int storedLength, uint checksumOrIndex,
+        uint[]? checksums)
     {
         Offset = offset;
         Length = length;
         Position = position;
         StoredLength = storedLength;
-        _home = home;
+        _slotOrSequence = slotOrSequence;
         _skipOrWrite = skipOrWrite;
-        _sumOrFirst = sumOrFirst;
-        _sums = sums;
+        _checksumOrIndex = checksumOrIndex;
+        _checksums = checksums;
     }
 
     /// <summary>The offset from the start of the chunk.</summary>
@@ -75,33 +77,35 @@ internal readonly struct Extent
 
     public bool IsHole => StoredLength == HoleLength;
 
-    /// <summary>For a staged extent, the write that has the bytes.</summary>
-    public StagedId Write => new(_home, _skipOrWrite);
+    /// <summary>For a staged extent, the write that contains the data.</summary>
+    public StagedWriteId Write => new(_slotOrSequence, _skipOrWrite);
 
     /// <summary>For a stored extent, its segment.</summary>
-    public int Slot => (int)_home;
+    public int Slot => (int)_slotOrSequence;
 
     /// <summary>For a stored extent, the bytes of the first unit that precede the range.</summary>
     public int Skip => _skipOrWrite;
 
     /// <summary>For a stored extent, the units' checksums.</summary>
     [UnscopedRef]
-    public ReadOnlySpan<uint> Sums => _sums is null
-        ? new ReadOnlySpan<uint>(in _sumOrFirst)
-        : _sums.AsSpan((int)_sumOrFirst, ExtentLayout.UnitCount(StoredLength));
+    public ReadOnlySpan<uint> Checksums => _checksums is null
+        ? new ReadOnlySpan<uint>(in _checksumOrIndex)
+        : _checksums.AsSpan((int)_checksumOrIndex, ExtentLayout.GetChecksumUnitCount(StoredLength));
 
-    /// <param name="position">Where in that write's data the range begins.</param>
-    public static Extent Staged(int offset, int length, StagedId write, int position) =>
-        new(offset, length, write.Sequence, position, write.Write, storedLength: 0, 0, null);
+    /// <param name="position">The offset of the range in the write's data.</param>
+    public static Extent CreateStaged(int offset, int length, StagedWriteId write, int position) =>
+        new(offset, length, write.Sequence, position, write.WriteIndex, storedLength: 0, 0, null);
 
-    public static Extent Hole(int offset, int length) => new(offset, length, 0, 0, 0, HoleLength, 0, null);
+    public static Extent CreateHole(int offset, int length) => new(offset, length, 0, 0, 0, HoleLength, 0, null);
 
     /// <summary>Creates a stored extent that covers all of the data, and computes its checksums.</summary>
-    public static Extent Of(int offset, ReadOnlySpan<byte> data, int slot, int position) => data.Length <= ExtentLayout.UnitBytes
+    public static Extent FromData(int offset, ReadOnlySpan<byte> data, int slot, int position) => data.Length <= ExtentLayout.UnitBytes
         ? new Extent(offset, data.Length, slot, position, 0, data.Length, Crc32C.Compute(data))
-        : new Extent(offset, data.Length, slot, position, 0, data.Length, ExtentLayout.SumsOf(data));
+        : new Extent(offset, data.Length, slot, position, 0, data.Length, ExtentLayout.ComputeChecksums(data));
 
-    /// <summary>The part from <paramref name="from"/> to <paramref name="to"/>, chunk offsets inside this extent.</summary>
+    /// <summary>
+    /// Returns the part from <paramref name="from"/> to <paramref name="to"/>, which are chunk offsets within this extent.
+    /// </summary>
     public Extent Slice(int from, int to)
     {
         if (from == Offset && to == End)
@@ -111,28 +115,30 @@ internal readonly struct Extent
 
         if (IsHole)
         {
-            return Hole(from, to - from);
+            return CreateHole(from, to - from);
         }
 
         if (IsStaged)
         {
-            return Staged(from, to - from, Write, Position + from - Offset);
+            return CreateStaged(from, to - from, Write, Position + from - Offset);
         }
 
         int skip = Skip + from - Offset;
         int units = skip / ExtentLayout.UnitBytes;
         int cut = units * ExtentLayout.UnitBytes;
         skip -= cut;
-        int whole = ExtentLayout.UnitCount(skip + to - from) * ExtentLayout.UnitBytes;
-        int stored = Math.Min(whole, StoredLength - cut);
+        int unitBytes = ExtentLayout.GetChecksumUnitCount(skip + to - from) * ExtentLayout.UnitBytes;
+        int stored = Math.Min(unitBytes, StoredLength - cut);
         return new Extent(
-            from, to - from, _home, Position + cut, skip, stored, _sums is null ? _sumOrFirst : _sumOrFirst + (uint)units, _sums);
+            from, to - from, _slotOrSequence, Position + cut, skip, stored,
+            _checksums is null ? _checksumOrIndex : _checksumOrIndex + (uint)units, _checksums);
     }
 
     /// <summary>Whether this extent is a part of the other one, with the same bytes at the same offsets.</summary>
     public bool IsPartOf(in Extent other)
     {
-        if (Offset < other.Offset || End > other.End || IsStaged != other.IsStaged || IsHole || other.IsHole || _home != other._home)
+        if (Offset < other.Offset || End > other.End || IsStaged != other.IsStaged || IsHole || other.IsHole
+            || _slotOrSequence != other._slotOrSequence)
         {
             return false;
         }

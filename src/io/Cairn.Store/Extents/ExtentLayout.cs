@@ -3,36 +3,36 @@ using Cairn.Store.Devices;
 
 namespace Cairn.Store.Extents;
 
-/// <summary>How object data is divided.</summary>
+/// <summary>Defines how object data is divided into chunks and checksum units.</summary>
 internal static class ExtentLayout
 {
-    /// <summary>What one checksum covers.</summary>
+    /// <summary>The number of bytes covered by one checksum.</summary>
     public const int UnitBytes = 4096;
 
     /// <summary>
-    /// What one record of the extent map covers: a small overwrite of a large object rewrites one record. At 128 KiB a chunk overwritten
-    /// in 4 KiB pieces is 32 extents, about 600 bytes.
+    /// The number of bytes covered by one extent map record, so that a small overwrite of a large object rewrites only one record. A 128
+    /// KiB chunk that is overwritten in 4 KiB pieces has 32 extents, about 600 bytes.
     /// </summary>
     public const int ChunkBytes = 128 << 10;
 
-    /// <summary>Data gets blocks of its own if the padding is at most its length divided by this.</summary>
-    public const int UnusedFraction = 8;
+    /// <summary>Data is block-aligned if the padding is at most its length divided by this value.</summary>
+    public const int PaddingDivisor = 8;
 
-    /// <summary>Whether data wastes little in blocks of its own.</summary>
-    public static bool FillsBlocks(int length) => AlignedBuffer.RoundUp(length) - length <= length / UnusedFraction;
+    /// <summary>Whether data of this length can be block-aligned with little padding.</summary>
+    public static bool ShouldBlockAlign(int length) => AlignedBuffer.RoundUp(length) - length <= length / PaddingDivisor;
 
-    public static int UnitCount(int storedLength) => (storedLength + UnitBytes - 1) / UnitBytes;
+    public static int GetChecksumUnitCount(int storedLength) => (storedLength + UnitBytes - 1) / UnitBytes;
 
-    /// <summary>A checksum for each unit of the data, the last of which may be short.</summary>
-    public static uint[] SumsOf(ReadOnlySpan<byte> data)
+    /// <summary>Computes a checksum for each unit of the data. The last unit may be short.</summary>
+    public static uint[] ComputeChecksums(ReadOnlySpan<byte> data)
     {
-        uint[] sums = new uint[UnitCount(data.Length)];
-        for (int unit = 0; unit < sums.Length; unit++)
+        uint[] checksums = new uint[GetChecksumUnitCount(data.Length)];
+        for (int unit = 0; unit < checksums.Length; unit++)
         {
             int at = unit * UnitBytes;
-            sums[unit] = Crc32C.Compute(data[at..Math.Min(at + UnitBytes, data.Length)]);
+            checksums[unit] = Crc32C.Compute(data[at..Math.Min(at + UnitBytes, data.Length)]);
         }
 
-        return sums;
+        return checksums;
     }
 }

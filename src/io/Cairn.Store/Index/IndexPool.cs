@@ -4,27 +4,27 @@ using Cairn.Store.Devices;
 namespace Cairn.Store.Index;
 
 /// <summary>
-/// Emptied indexes for stores opened later with the same options: a new FasterKV clears 12 MiB, most of it for overflow buckets, whatever
-/// its size. For who opens small stores by the thousand, as the proof of power loss does. Thread-safe.
+/// A pool of cleared indexes for stores that are opened later with the same options. A new FasterKV zeroes 12 MiB regardless of its size,
+/// mostly for overflow buckets, which matters when thousands of small stores are opened, as in the power-loss tests. Thread-safe.
 /// </summary>
 internal sealed class IndexPool
 {
-    private readonly ConcurrentBag<IndexRecords> _spare = [];
+    private readonly ConcurrentBag<IndexTable> _spare = [];
 
-    public IndexRecords Rent(IBlockStorage storage, long memoryBytes, long recordsExpected)
+    public IndexTable Rent(IBlockStorage storage, long memoryBytes, long recordsExpected)
     {
-        if (!_spare.TryTake(out IndexRecords? spare))
+        if (!_spare.TryTake(out IndexTable? spare))
         {
-            return new IndexRecords(storage, memoryBytes, recordsExpected);
+            return new IndexTable(storage, memoryBytes, recordsExpected);
         }
 
-        spare.MoveTo(storage);
+        spare.SetStorage(storage);
         return spare;
     }
 
-    public void Return(IndexRecords records)
+    public void Return(IndexTable records)
     {
-        if (records.TryEmpty())
+        if (records.TryClear())
         {
             _spare.Add(records);
         }

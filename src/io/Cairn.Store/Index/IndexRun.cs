@@ -1,4 +1,4 @@
 namespace Cairn.Store.Index;
 
-/// <summary>One run of the checkpoint, as the manifest names it.</summary>
+/// <summary>A sorted run of the checkpoint, as listed in the manifest.</summary>
 internal readonly record struct IndexRun(ulong Id, long Bytes, long Entries);

@@ -4,29 +4,29 @@ using Cairn.Store.Devices;
 namespace Cairn.Store.Index;
 
 /// <summary>
-/// The records, and what of them changed since the last checkpoint. A checkpoint freezes the set of changed keys at one instant and
-/// writes their values as of then while work goes on: a frozen value about to change is first set aside. One caller at a time.
+/// The index records and the set of keys changed since the last checkpoint. A checkpoint freezes that set and writes the values as of that
+/// instant while updates continue: a frozen value is copied before it changes. Not thread-safe.
 /// </summary>
 /// <param name="pool">The pool for the records' memory. With null, the store uses its own.</param>
 internal sealed class IndexStore(IBlockStorage storage, long memoryBytes, long recordsExpected, IndexPool? pool) : IDisposable
 {
     /// <summary>
-    /// Sets for that many keys are used again: growing to it anew with each checkpoint leaves twice their size to the collector, in objects
-    /// that it looks at last.
+    /// Key sets up to this size are reused. Regrowing them for every checkpoint would leave twice their size as gen 2 garbage.
     /// </summary>
-    private const int KeysKept = 256 << 10;
+    private const int MaxRetainedKeys = 256 << 10;
 
-    private readonly IndexRecords _records =
-        pool?.Rent(storage, memoryBytes, recordsExpected) ?? new IndexRecords(storage, memoryBytes, recordsExpected);
-    private readonly Dictionary<IndexKey, byte[]?> _setAside = [];
+    private readonly IndexTable _records =
+        pool?.Rent(storage, memoryBytes, recordsExpected) ?? new IndexTable(storage, memoryBytes, recordsExpected);
+    private readonly Dictionary<IndexKey, byte[]?> _frozenValues = [];
 
     /// <summary>
-    /// Whether each came into being since the last checkpoint began: if it goes before the next, no run ever hears of it.
+    /// The changed keys, each with whether it was created since the last checkpoint began. If such a key is deleted before the next
+    /// checkpoint, it is never written to a run.
     /// </summary>
-    private Dictionary<IndexKey, bool> _changed = [];
+    private Dictionary<IndexKey, bool> _changedKeys = [];
     private Dictionary<IndexKey, bool>? _frozen;
     private Dictionary<IndexKey, bool> _spare = [];
-    private long _endAtFreeze;
+    private long _tailAtFreeze;
     private IndexKey[] _frozenSorted = [];
     private int _frozenCount;
     private int _written;
@@ -34,46 +34,47 @@ internal sealed class IndexStore(IBlockStorage storage, long memoryBytes, long r
     public long Count => _records.Count;
 
     /// <summary>
-    /// A checkpoint is due: soon what changed since the last would be read back from the disk, record by record, to be written to its run.
+    /// Whether a checkpoint is needed because the changed records are about to be spilled, and would have to be read back one by one to
+    /// write the run.
     /// </summary>
-    public bool ChangesOutgrowMemory => _records.IsSpilled && _records.End - _endAtFreeze > _records.GrowthBytesMax;
+    public bool ChangesExceedMemory => _records.IsSpilled && _records.TailAddress - _tailAtFreeze > _records.MaxGrowthBytes;
 
-    /// <summary>Whether a compaction is due or running. It handles one part of the log at a time.</summary>
+    /// <summary>Whether a compaction is needed or in progress. It handles one part of the log at a time.</summary>
     public bool NeedsCompaction => _records.NeedsCompaction;
 
     public bool TryGet(IndexKey key, out ReadOnlySpan<byte> value) => _records.TryGet(key, out value);
 
     public void Put(IndexKey key, ReadOnlySpan<byte> value, bool isNew)
     {
-        SetAsideIfFrozen(key);
-        _changed.TryAdd(key, isNew);
+        CopyOnWriteIfFrozen(key);
+        _changedKeys.TryAdd(key, isNew);
         _records.Put(key, value, isNew);
     }
 
     public void Delete(IndexKey key)
     {
-        SetAsideIfFrozen(key);
-        if (_changed.TryGetValue(key, out bool isBorn) && isBorn)
+        CopyOnWriteIfFrozen(key);
+        if (_changedKeys.TryGetValue(key, out bool isNewSinceCheckpoint) && isNewSinceCheckpoint)
         {
-            _changed.Remove(key);
+            _changedKeys.Remove(key);
         }
         else
         {
-            _changed[key] = false;
+            _changedKeys[key] = false;
         }
 
         _records.Delete(key);
     }
 
-    /// <summary>Puts a record that the newest checkpoint has already.</summary>
+    /// <summary>Inserts a record that is already in the latest checkpoint.</summary>
     public void Load(IndexKey key, ReadOnlySpan<byte> value) => _records.Load(key, value);
 
-    public void Compact(object gate, IsGone gone) => _records.Compact(gate, gone);
+    public void Compact(object storeLock, DeletedRecordPredicate isDeleted) => _records.Compact(storeLock, isDeleted);
 
-    public void GrowIfCrowded() => _records.GrowIfCrowded();
+    public void GrowIfNeeded() => _records.GrowIfNeeded();
 
-    /// <summary>Puts a record with its value as of the checkpoint, after the freeze. Call it before <see cref="SortFrozen"/>.</summary>
-    public void PutFrozen(IndexKey key, ReadOnlySpan<byte> value, bool isNew)
+    /// <summary>Puts a record with its value as of the checkpoint, after the freeze. Call it before <see cref="SortFrozenKeys"/>.</summary>
+    public void PutFrozenRecord(IndexKey key, ReadOnlySpan<byte> value, bool isNew)
     {
         _frozen!.TryAdd(key, isNew);
         _records.Put(key, value, isNew);
@@ -83,15 +84,15 @@ internal sealed class IndexStore(IBlockStorage storage, long memoryBytes, long r
     public void Freeze()
     {
         Invariant.Require(_frozen is null);
-        (_frozen, _changed) = (_changed, _spare);
-        _endAtFreeze = _records.End;
+        (_frozen, _changedKeys) = (_changedKeys, _spare);
+        _tailAtFreeze = _records.TailAddress;
         _written = 0;
     }
 
     /// <summary>
     /// Sorts the frozen keys once no more can be added. It may run alongside other calls, since they only read the frozen set.
     /// </summary>
-    public void SortFrozen()
+    public void SortFrozenKeys()
     {
         int count = _frozen!.Count;
         IndexKey[] sorted = _frozenSorted.Length >= count ? _frozenSorted : new IndexKey[count + count / 8];
@@ -101,21 +102,21 @@ internal sealed class IndexStore(IBlockStorage storage, long memoryBytes, long r
         _frozenCount = count;
     }
 
-    /// <summary>Adds up to <paramref name="max"/> frozen records to the run. False when there are no more.</summary>
-    public bool WriteFrozen(RunWriter run, int max)
+    /// <summary>Adds up to <paramref name="max"/> frozen records to the run. Returns false if none remain.</summary>
+    public bool WriteFrozenRecords(IndexRunWriter run, int max)
     {
         int end = Math.Min(_written + max, _frozenCount);
         for (; _written < end; _written++)
         {
             IndexKey key = _frozenSorted[_written];
-            if (_setAside.Remove(key, out byte[]? old))
+            if (_frozenValues.Remove(key, out byte[]? old))
             {
-                run.Add(key, old, removed: old is null);
+                run.Add(key, old, isTombstone: old is null);
             }
             else
             {
                 bool found = _records.TryGet(key, out ReadOnlySpan<byte> value);
-                run.Add(key, value, removed: !found);
+                run.Add(key, value, isTombstone: !found);
             }
         }
 
@@ -123,14 +124,14 @@ internal sealed class IndexStore(IBlockStorage storage, long memoryBytes, long r
     }
 
     /// <summary>Ends the freeze, once the checkpoint is durable.</summary>
-    public void Thaw()
+    public void Unfreeze()
     {
-        Invariant.Require(_setAside.Count == 0 && _written == _frozenCount);
-        bool isKept = _frozenCount <= KeysKept;
-        _spare = isKept ? _frozen! : [];
+        Invariant.Require(_frozenValues.Count == 0 && _written == _frozenCount);
+        bool reuseSets = _frozenCount <= MaxRetainedKeys;
+        _spare = reuseSets ? _frozen! : [];
         _spare.Clear();
         _frozen = null;
-        _frozenSorted = isKept ? _frozenSorted : [];
+        _frozenSorted = reuseSets ? _frozenSorted : [];
         _frozenCount = 0;
     }
 
@@ -146,12 +147,12 @@ internal sealed class IndexStore(IBlockStorage storage, long memoryBytes, long r
         }
     }
 
-    private void SetAsideIfFrozen(IndexKey key)
+    private void CopyOnWriteIfFrozen(IndexKey key)
     {
-        if (_frozen is not null && _frozen.ContainsKey(key) && !_setAside.ContainsKey(key)
+        if (_frozen is not null && _frozen.ContainsKey(key) && !_frozenValues.ContainsKey(key)
             && (_written == 0 || key.CompareTo(_frozenSorted[_written - 1]) > 0))
         {
-            _setAside.Add(key, _records.TryGet(key, out ReadOnlySpan<byte> value) ? value.ToArray() : null);
+            _frozenValues.Add(key, _records.TryGet(key, out ReadOnlySpan<byte> value) ? value.ToArray() : null);
         }
     }
 }

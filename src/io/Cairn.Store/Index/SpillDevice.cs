@@ -7,47 +7,47 @@ using FASTER.core;
 namespace Cairn.Store.Index;
 
 /// <summary>
-/// Where FASTER's older pages go: scratch files, gone at the next start, each block's CRC-32C kept in memory. FASTER itself checks
-/// nothing and goes on with whatever a failed read left, so a failure is kept here and every later call of the index throws it.
-/// FASTER is not told: for a page that failed it waits for ever, when it wants its memory and when it compacts it.
+/// The device to which FASTER spills older pages: scratch files that are deleted at the next startup, with each block's CRC-32C kept in
+/// memory. FASTER verifies nothing and would continue with the result of a failed read, so the failure is recorded here and thrown by every
+/// later index call. It is not reported to FASTER, which would wait forever for the failed page when evicting or compacting it.
 /// </summary>
 internal sealed unsafe class SpillDevice : StorageDeviceBase
 {
-    private const string Folder = "index";
+    private const string DirectoryName = "index";
     private const string Prefix = "spill.";
 
     [ThreadStatic]
-    private static bool _readsOverlap;
+    private static bool AsyncReadsEnabled;
 
     private readonly int _fileBytes;
     private readonly uint _pageBytes;
-    private readonly ConcurrentDictionary<int, (IBlockFile File, uint[] Sums)> _files = new();
+    private readonly ConcurrentDictionary<int, (IBlockFile File, uint[] Checksums)> _files = new();
     private IBlockStorage _storage;
     private Exception? _failure;
 
     /// <summary>The segments before this one are no longer needed, and have been deleted.</summary>
-    private int _firstKept;
+    private int _firstLiveSegment;
 
     public SpillDevice(IBlockStorage storage, int fileBytes, int pageBytes)
-        : base(Folder + "/" + Prefix, IBlockFile.BlockSize, -1 /* unlimited */)
+        : base(DirectoryName + "/" + Prefix, IBlockFile.BlockSize, -1 /* unlimited */)
     {
         _fileBytes = fileBytes;
         _pageBytes = (uint)pageBytes;
-        MoveTo(storage);
+        SetStorage(storage);
     }
 
     public long Bytes => (long)_files.Count * _fileBytes;
 
-    public bool IsUntouched => _files.IsEmpty && Volatile.Read(ref _failure) is null;
+    public bool IsUnused => _files.IsEmpty && Volatile.Read(ref _failure) is null;
 
     /// <summary>Spills to this storage from now on, and deletes the spill files that an earlier process left there.</summary>
     [MemberNotNull(nameof(_storage))]
-    public void MoveTo(IBlockStorage storage)
+    public void SetStorage(IBlockStorage storage)
     {
         _storage = storage;
-        foreach (string name in storage.List(Folder).Where(n => n.StartsWith(Prefix, StringComparison.Ordinal)))
+        foreach (string name in storage.List(DirectoryName).Where(n => n.StartsWith(Prefix, StringComparison.Ordinal)))
         {
-            storage.Delete(Folder + "/" + name);
+            storage.Delete(DirectoryName + "/" + name);
         }
     }
 
@@ -55,7 +55,7 @@ internal sealed unsafe class SpillDevice : StorageDeviceBase
     {
         if (Volatile.Read(ref _failure) is { } failure)
         {
-            throw new StoreFailedException($"the index's scratch file failed: {failure.Message}", failure);
+            throw new StoreFailedException($"I/O error on the index spill file: {failure.Message}", failure);
         }
     }
 
@@ -66,13 +66,14 @@ internal sealed unsafe class SpillDevice : StorageDeviceBase
         {
             try
             {
-                (IBlockFile file, uint[] sums) = _files.GetOrAdd(
+                (IBlockFile file, uint[] checksums) = _files.GetOrAdd(
                     segmentId, static (id, self) => (
-                        self._storage.Open(NameOf(id), create: true), new uint[self._fileBytes / IBlockFile.BlockSize]), this);
+                        self._storage.Open(GetFileName(id), create: true), new uint[self._fileBytes / IBlockFile.BlockSize]), this);
                 var data = new ReadOnlySpan<byte>((void*)sourceAddress, (int)numBytesToWrite);
                 for (int at = 0; at < data.Length; at += IBlockFile.BlockSize)
                 {
-                    sums[((long)destinationAddress + at) / IBlockFile.BlockSize] = Crc32C.Compute(data.Slice(at, IBlockFile.BlockSize));
+                    checksums[((long)destinationAddress + at) / IBlockFile.BlockSize] = Crc32C.Compute(
+                        data.Slice(at, IBlockFile.BlockSize));
                 }
 
                 file.Write((long)destinationAddress, data);
@@ -86,14 +87,15 @@ internal sealed unsafe class SpillDevice : StorageDeviceBase
         }, null);
 
     /// <summary>
-    /// Whether this thread's reads go on beside each other; otherwise each is done when it returns, the quickest for who waits for each.
+    /// Whether reads issued by this thread run concurrently. Otherwise each read completes synchronously, which is faster for a caller that
+    /// waits for each one.
     /// </summary>
-    public static bool ReadsOverlap { get => _readsOverlap; set => _readsOverlap = value; }
+    public static bool AsyncReads { get => AsyncReadsEnabled; set => AsyncReadsEnabled = value; }
 
     public override void ReadAsync(
         int segmentId, ulong sourceAddress, IntPtr destinationAddress, uint readLength, DeviceIOCompletionCallback callback, object context)
     {
-        if (ReadsOverlap)
+        if (AsyncReads)
         {
             ThreadPool.UnsafeQueueUserWorkItem(
                 _ => Read(segmentId, sourceAddress, destinationAddress, readLength, callback, context), null);
@@ -107,34 +109,35 @@ internal sealed unsafe class SpillDevice : StorageDeviceBase
     private void Read(
         int segmentId, ulong sourceAddress, IntPtr destinationAddress, uint readLength, DeviceIOCompletionCallback callback, object context)
     {
-        // After another key's record in a chain, FASTER asks for as many bytes as that record took. Stop at the page's end: the next page
-        // may not be written.
+        // After another key's record in a chain, FASTER requests as many bytes as that record took. Stop at the end of the page, since the
+        // next page may not have been written.
         var data = new Span<byte>((void*)destinationAddress, (int)Math.Min(readLength, _pageBytes - sourceAddress % _pageBytes));
         try
         {
             if (!_files.TryGetValue(segmentId, out var entry))
             {
-                throw new IOException($"{NameOf(segmentId)} is not there");
+                throw new IOException($"{GetFileName(segmentId)} is missing");
             }
 
             entry.File.Read((long)sourceAddress, data);
             for (int at = 0; at < data.Length; at += IBlockFile.BlockSize)
             {
-                if (Crc32C.Compute(data.Slice(at, IBlockFile.BlockSize)) != entry.Sums[((long)sourceAddress + at) / IBlockFile.BlockSize])
+                if (Crc32C.Compute(data.Slice(at, IBlockFile.BlockSize))
+                    != entry.Checksums[((long)sourceAddress + at) / IBlockFile.BlockSize])
                 {
-                    throw new IOException($"{NameOf(segmentId)} at {(long)sourceAddress + at}: checksum mismatch");
+                    throw new IOException($"checksum mismatch in {GetFileName(segmentId)} at offset {(long)sourceAddress + at}");
                 }
             }
         }
         catch (Exception e) when (e is IOException or ObjectDisposedException)
         {
-            // A segment that was deleted meanwhile is no failure. Its records were moved first, and the reader looks again.
-            if (segmentId >= Volatile.Read(ref _firstKept))
+            // A concurrently deleted segment is not a failure: its records were moved first, and the reader retries.
+            if (segmentId >= Volatile.Read(ref _firstLiveSegment))
             {
                 Fail(e);
             }
 
-            data.Clear(); // FASTER parses the buffer: zeroes are no record.
+            data.Clear(); // FASTER parses the buffer, and treats zeroes as no record.
         }
 
         callback(0, readLength, context);
@@ -142,7 +145,7 @@ internal sealed unsafe class SpillDevice : StorageDeviceBase
 
     public override void RemoveSegmentAsync(int segment, AsyncCallback callback, IAsyncResult result)
     {
-        Volatile.Write(ref _firstKept, Math.Max(_firstKept, segment + 1));
+        Volatile.Write(ref _firstLiveSegment, Math.Max(_firstLiveSegment, segment + 1));
         Remove(segment);
         callback(result);
     }
@@ -155,7 +158,7 @@ internal sealed unsafe class SpillDevice : StorageDeviceBase
         }
     }
 
-    private static string NameOf(int segment) => $"{Folder}/{Prefix}{segment}";
+    private static string GetFileName(int segment) => $"{DirectoryName}/{Prefix}{segment}";
 
     private void Fail(Exception e) => Interlocked.CompareExchange(ref _failure, e, null);
 
@@ -164,7 +167,7 @@ internal sealed unsafe class SpillDevice : StorageDeviceBase
         if (_files.TryRemove(segment, out var entry))
         {
             entry.File.Dispose();
-            _storage.Delete(NameOf(segment));
+            _storage.Delete(GetFileName(segment));
         }
     }
 }

@@ -5,18 +5,18 @@ using Cairn.Store.Index;
 
 namespace Cairn.Store.Layout;
 
-/// <summary>The newest checkpoint: which runs make up the index, and where the WAL behind it begins.</summary>
-/// <param name="Checkpoint">Counts checkpoints.</param>
-/// <param name="Sequence">The last transaction whose effects the runs hold.</param>
+/// <summary>Describes the latest checkpoint: the runs that make up the index, and where WAL replay starts.</summary>
+/// <param name="Checkpoint">The checkpoint number.</param>
+/// <param name="Sequence">The sequence number of the last transaction that the runs include.</param>
 /// <param name="WalFile">The first WAL file that is still needed.</param>
-/// <param name="WalSequence">The sequence of the first transaction in that file.</param>
+/// <param name="WalSequence">The sequence number of the first transaction in that file.</param>
 /// <param name="Runs">The runs, oldest first.</param>
 internal sealed record Manifest(
     ulong Checkpoint, ulong Sequence, ulong WalFile, ulong WalSequence, ulong NextRun, IReadOnlyList<IndexRun> Runs)
 {
     public const string Name = "manifest";
     private const ulong Magic = 0x54534546494e414d; // "MANIFEST"
-    private const int RunsMax = 1 << 16;
+    private const int MaxRuns = 1 << 16;
 
     public long RunBytes => Runs.Sum(static r => r.Bytes);
 
@@ -24,41 +24,42 @@ internal sealed record Manifest(
     {
         var content = new ArrayBufferWriter<byte>();
         var writer = new ByteWriter(content);
-        writer.VarUInt(Checkpoint);
-        writer.VarUInt(Sequence);
-        writer.VarUInt(WalFile);
-        writer.VarUInt(WalSequence);
-        writer.VarUInt(NextRun);
-        writer.VarUInt((ulong)Runs.Count);
+        writer.WriteVarUInt(Checkpoint);
+        writer.WriteVarUInt(Sequence);
+        writer.WriteVarUInt(WalFile);
+        writer.WriteVarUInt(WalSequence);
+        writer.WriteVarUInt(NextRun);
+        writer.WriteVarUInt((ulong)Runs.Count);
         foreach (IndexRun run in Runs)
         {
-            writer.VarUInt(run.Id);
-            writer.VarInt(run.Bytes);
-            writer.VarInt(run.Entries);
+            writer.WriteVarUInt(run.Id);
+            writer.WriteVarInt(run.Bytes);
+            writer.WriteVarInt(run.Entries);
         }
 
-        DoubledFile.Write(storage, Name, Magic, Superblock.FormatVersion, content.WrittenSpan);
+        MirroredFile.Write(storage, Name, Magic, Superblock.FormatVersion, content.WrittenSpan);
     }
 
     public static Manifest Read(IBlockStorage storage)
     {
-        var reader = new ByteReader(DoubledFile.Read(storage, Name, Magic, Superblock.FormatOldest, Superblock.FormatVersion).Content);
+        var reader = new ByteReader(
+            MirroredFile.Read(storage, Name, Magic, Superblock.OldestFormatVersion, Superblock.FormatVersion).Content);
         try
         {
             (ulong checkpoint, ulong sequence, ulong walFile, ulong walSequence, ulong nextRun) =
-                (reader.VarUInt(), reader.VarUInt(), reader.VarUInt(), reader.VarUInt(), reader.VarUInt());
-            var runs = new IndexRun[reader.Count(RunsMax)];
+                (reader.ReadVarUInt(), reader.ReadVarUInt(), reader.ReadVarUInt(), reader.ReadVarUInt(), reader.ReadVarUInt());
+            var runs = new IndexRun[reader.ReadCount(MaxRuns)];
             for (int i = 0; i < runs.Length; i++)
             {
-                runs[i] = new IndexRun(reader.VarUInt(), reader.VarInt(), reader.VarInt());
+                runs[i] = new IndexRun(reader.ReadVarUInt(), reader.ReadVarInt(), reader.ReadVarInt());
             }
 
-            reader.RequireEnd();
+            reader.EnsureFullyConsumed();
             return new Manifest(checkpoint, sequence, walFile, walSequence, nextRun, runs);
         }
         catch (MalformedDataException e)
         {
-            throw new StoreFailedException($"{Name} is damaged: {e.Message}", e);
+            throw new StoreFailedException($"{Name} is corrupt: {e.Message}", e);
         }
     }
 }

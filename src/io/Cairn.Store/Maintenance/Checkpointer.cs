@@ -7,24 +7,24 @@ using Cairn.Store.Layout;
 namespace Cairn.Store.Maintenance;
 
 /// <summary>
-/// Makes the index durable as it was after one transaction, so that the WAL before that is no longer needed. It freezes the changes, writes
-/// them as a sorted run, and then writes a manifest. The manifest names the run, and where the WAL begins that a start needs.
+/// Persists the index as of one transaction, so that the WAL before it can be discarded. It freezes the changes, writes them as a sorted
+/// run, and then writes a manifest that lists the run and the position at which WAL replay starts.
 /// </summary>
-internal sealed class Checkpointer(EngineContext engine, CommitQueue commits, RunNumbers numbers)
+internal sealed class Checkpointer(EngineContext engine, CommitQueue commits, IndexRunIdAllocator runIds)
 {
-    private const int RecordsPerHold = 128;
-    private const int OnodesPerHold = 16;
+    private const int RecordsPerLock = 128;
+    private const int OnodesPerLock = 16;
 
-    /// <summary>How long the checkpoint and the clients have the store's lock in turn.</summary>
-    private static readonly TimeSpan Turn = TimeSpan.FromMilliseconds(1);
+    /// <summary>The time slice for which the checkpoint and the clients alternately get the store's lock.</summary>
+    private static readonly TimeSpan TimeSlice = TimeSpan.FromMilliseconds(1);
 
-    private long _gaveWayAt;
+    private long _lastYieldAt;
 
     /// <summary>
-    /// Where the WAL begins that a start from the last checkpoint needs. That is right behind the checkpoint if no data was staged at that
-    /// time.
+    /// The sequence number at which replay from the last checkpoint starts. It immediately follows the checkpoint if no data was staged at
+    /// the time.
     /// </summary>
-    private ulong _walFrom;
+    private ulong _replayStart;
 
     public long BytesWritten { get; private set; }
 
@@ -33,85 +33,85 @@ internal sealed class Checkpointer(EngineContext engine, CommitQueue commits, Ru
         Manifest old = engine.Manifest;
         ulong checkpoint = old.Checkpoint + 1;
         ulong sequence;
-        ulong walFrom;
-        lock (engine.Gate)
+        ulong replayStart;
+        lock (engine.StoreLock)
         {
-            engine.Catalog.Freeze();
-            engine.Segments.MarkDead(checkpoint);
+            engine.Catalog.FreezeForCheckpoint();
+            engine.Segments.MarkDeadSegments(checkpoint);
             sequence = engine.Sequence;
-            walFrom = Math.Min(engine.Staging.OldestSequence ?? ulong.MaxValue, sequence + 1);
-            commits.CountWalFromHere();
+            replayStart = Math.Min(engine.Staging.OldestSequence ?? ulong.MaxValue, sequence + 1);
+            commits.ResetWalBytes();
         }
 
-        IndexRun run = WriteRun(numbers.Next());
-        WaitDurable(sequence);
-        (ulong walFile, ulong walSequence) = engine.WalFiles.StartFor(walFrom);
+        IndexRun run = WriteIndexRun(runIds.Allocate());
+        WaitUntilDurable(sequence);
+        (ulong walFile, ulong walSequence) = engine.WalFileManager.FindReplayStart(replayStart);
         IReadOnlyList<IndexRun> runs = run.Entries > 0 ? [.. old.Runs, run] : old.Runs;
-        engine.Publish(new Manifest(checkpoint, sequence, walFile, walSequence, numbers.Free, runs));
-        _walFrom = walFrom;
+        engine.PublishManifest(new Manifest(checkpoint, sequence, walFile, walSequence, runIds.NextId, runs));
+        _replayStart = replayStart;
         if (run.Entries == 0)
         {
-            engine.Storage.Delete(RunFormat.NameOf(run.Id));
+            engine.Storage.Delete(IndexRunFormat.GetFileName(run.Id));
         }
 
-        lock (engine.Gate)
+        lock (engine.StoreLock)
         {
-            engine.Index.Thaw();
-            engine.Segments.FreeDead(checkpoint);
-            Monitor.PulseAll(engine.Gate);
+            engine.Index.Unfreeze();
+            engine.Segments.FreeDeadSegments(checkpoint);
+            Monitor.PulseAll(engine.StoreLock);
         }
 
-        engine.WalFiles.Recycle(walFile, checkpoint);
+        engine.WalFileManager.Recycle(walFile, checkpoint);
     }
 
     /// <summary>
-    /// Makes the last checkpoint at a clean stop, after which the next start needs no WAL. It is not enough that no data is staged any
-    /// more: the new places of data that was moved since the last checkpoint are only in memory.
+    /// Finalizes the last checkpoint at a clean shutdown, so that the next startup needs no WAL. An empty staging table is not sufficient,
+    /// because the new locations of data destaged since the last checkpoint are only in memory.
     /// </summary>
-    public void LeaveWalBehind()
+    public void TrimWalOnShutdown()
     {
         Manifest last = engine.Manifest;
-        if (last.Sequence == engine.Sequence && _walFrom > last.Sequence)
+        if (last.Sequence == engine.Sequence && _replayStart > last.Sequence)
         {
-            ulong next = engine.WalFiles.Current.Number + 1;
-            Manifest left = last with { WalFile = next, WalSequence = last.Sequence + 1 };
-            engine.Publish(left);
-            engine.WalFiles.RecycleAll(left.Checkpoint);
+            ulong next = engine.WalFileManager.Current.Number + 1;
+            Manifest updated = last with { WalFile = next, WalSequence = last.Sequence + 1 };
+            engine.PublishManifest(updated);
+            engine.WalFileManager.RecycleAll(updated.Checkpoint);
         }
     }
 
-    private IndexRun WriteRun(ulong id)
+    private IndexRun WriteIndexRun(ulong id)
     {
         bool more = true;
         while (more)
         {
-            lock (engine.Gate)
+            lock (engine.StoreLock)
             {
-                more = engine.Catalog.WriteFrozen(OnodesPerHold);
+                more = engine.Catalog.FlushFrozenEntries(OnodesPerLock);
             }
 
-            GiveWay();
+            YieldToClients();
         }
 
-        engine.Index.SortFrozen();
-        using var writer = new RunWriter(engine.Storage, id);
+        engine.Index.SortFrozenKeys();
+        using var writer = new IndexRunWriter(engine.Storage, id);
         more = true;
         while (more)
         {
-            lock (engine.Gate)
+            lock (engine.StoreLock)
             {
-                for (more = true; more && !writer.BlockIsFull;)
+                for (more = true; more && !writer.IsBlockFull;)
                 {
-                    more = engine.Index.WriteFrozen(writer, RecordsPerHold);
+                    more = engine.Index.WriteFrozenRecords(writer, RecordsPerLock);
                     if (more)
                     {
-                        break; // Others may have the lock in between.
+                        break; // Release the lock between batches.
                     }
                 }
             }
 
-            writer.WriteFullBlocks();
-            GiveWay();
+            writer.WriteBlockIfFull();
+            YieldToClients();
         }
 
         IndexRun run = writer.Finish();
@@ -120,30 +120,31 @@ internal sealed class Checkpointer(EngineContext engine, CommitQueue commits, Ru
     }
 
     /// <summary>
-    /// Leaves the lock to clients for a moment, if they have waited for it. Without this the checkpoint takes it again and again before
-    /// they are awake, and nothing finishes until it is done. It pauses by time, not for each of them, so that it ends however many write.
+    /// Pauses briefly if clients are waiting for the lock. Otherwise the checkpoint would keep reacquiring it before they wake up, and
+    /// starve them until it finished. It pauses per time slice rather than per waiter, so it finishes under any write load.
     /// </summary>
-    private void GiveWay()
+    private void YieldToClients()
     {
-        if (engine.Gate.IsWantedByOthers && Stopwatch.GetElapsedTime(_gaveWayAt) >= Turn)
+        if (engine.StoreLock.HasWaiters && Stopwatch.GetElapsedTime(_lastYieldAt) >= TimeSlice)
         {
-            Thread.Sleep(Turn);
-            _gaveWayAt = Stopwatch.GetTimestamp();
+            Thread.Sleep(TimeSlice);
+            _lastYieldAt = Stopwatch.GetTimestamp();
         }
     }
 
     /// <summary>
-    /// Waits until the WAL has everything that the checkpoint will have. Otherwise a crash could keep a transaction and lose one before it.
+    /// Waits until every transaction in the checkpoint is durable in the WAL. Otherwise a crash could preserve a transaction but lose an
+    /// earlier one.
     /// </summary>
-    private void WaitDurable(ulong sequence)
+    private void WaitUntilDurable(ulong sequence)
     {
-        lock (engine.Gate)
+        lock (engine.StoreLock)
         {
-            using EngineContext.Wait wait = engine.BeginWait();
+            using EngineContext.WaitScope waitScope = engine.RegisterWaiter();
             while (commits.DurableSequence < sequence)
             {
                 engine.ThrowIfFailed();
-                Monitor.Wait(engine.Gate);
+                Monitor.Wait(engine.StoreLock);
             }
         }
     }

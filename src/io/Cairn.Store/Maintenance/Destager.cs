@@ -7,57 +7,61 @@ using Cairn.Store.Staging;
 namespace Cairn.Store.Maintenance;
 
 /// <summary>
-/// Gives small writes a permanent place in a segment, oldest first, so that they are no longer needed in memory and in the WAL. Most can
-/// stay where they are, since their WAL file is a segment. Others are moved. Neighbours in an object are moved as well, so that reads find
-/// them in one piece.
+/// Destages small writes to a permanent location in a segment, oldest first, so that they are no longer needed in memory or in the WAL.
+/// Most stay in place, because their WAL file is a segment; the others are copied. Writes that are adjacent in an object are also copied,
+/// so that they can be read contiguously.
 /// </summary>
 internal sealed class Destager(EngineContext engine) : IDisposable
 {
-    /// <summary>How much data is gathered before the lock is released for a moment.</summary>
-    private const int BytesPerHold = 64 << 10;
+    /// <summary>The amount of data collected per acquisition of the lock.</summary>
+    private const int BytesPerLock = 64 << 10;
 
-    /// <summary>How much is moved before the caller is asked whether to go on.</summary>
-    private const int BytesPerTurn = 1 << 20;
+    /// <summary>The amount of data destaged before the caller's stop condition is checked again.</summary>
+    private const int BytesPerBatch = 1 << 20;
 
-    /// <summary>This many neighbours are worth writing again, so that reads find them in one piece.</summary>
-    private const int NeighboursMoved = 4;
+    /// <summary>The number of adjacent writes at which rewriting them contiguously is worthwhile.</summary>
+    private const int MinWritesToCoalesce = 4;
 
-    /// <summary>How many writes are looked at before the lock is released for a moment.</summary>
-    private const int DropsPerHold = 64;
+    /// <summary>The number of writes examined per acquisition of the lock.</summary>
+    private const int DropsPerLock = 64;
 
     private readonly ExtentMover _mover = new(engine, AppendStream.Destage);
-    private readonly Settler _settler = new(engine);
+    private readonly InPlaceDestager _inPlaceDestager = new(engine);
 
-    /// <summary>The chunks that were gathered since the last flush.</summary>
-    private readonly HashSet<(ulong Uid, uint Chunk)> _taken = [];
+    /// <summary>The chunks collected since the last flush.</summary>
+    private readonly HashSet<(ulong Uid, uint Chunk)> _collectedChunks = [];
 
-    /// <summary>The neighbours in the present chunk.</summary>
+    /// <summary>The current run of adjacent writes in the chunk.</summary>
     private readonly List<StagedBlob> _run = [];
 
-    /// <summary>How many bytes were gathered since the last flush.</summary>
-    private int _gathered;
+    /// <summary>The number of bytes collected since the last flush.</summary>
+    private int _collectedBytes;
     private bool _isUrgent;
 
     public long BytesWritten => _mover.BytesWritten;
 
-    /// <summary>Moves everything staged by transactions up to <paramref name="sequence"/>, or until <paramref name="enough"/>.</summary>
-    /// <param name="isUrgent">Whether others are waiting for this to finish. If so, it does not yield the store's lock to them.</param>
+    /// <summary>
+    /// Destages the writes of all transactions up to <paramref name="sequence"/>, or until <paramref name="shouldStop"/> returns true.
+    /// </summary>
+    /// <param name="isUrgent">
+    /// Whether other threads are waiting for destaging to finish. If so, it does not yield the store's lock to them.
+    /// </param>
     /// <returns>False if no segment was free.</returns>
-    public bool Run(ulong sequence, Func<bool> enough, bool isUrgent = true)
+    public bool Run(ulong sequence, Func<bool> shouldStop, bool isUrgent = true)
     {
         _isUrgent = isUrgent;
         while (true)
         {
-            DropAllMoved();
-            lock (engine.Gate)
+            DropUnreferenced();
+            lock (engine.StoreLock)
             {
-                if (engine.Staging.Oldest is not { } oldest || oldest.Id.Sequence > sequence || enough())
+                if (engine.Staging.Oldest is not { } oldest || oldest.Id.Sequence > sequence || shouldStop())
                 {
                     return true;
                 }
             }
 
-            Gather(sequence);
+            CollectBatch(sequence);
             if (!_mover.Flush())
             {
                 return false;
@@ -67,79 +71,79 @@ internal sealed class Destager(EngineContext engine) : IDisposable
 
     public void Dispose() => _mover.Dispose();
 
-    private void LetOthersIn()
+    private void YieldToWaiters()
     {
-        if (!_isUrgent && !engine.StagedIsNearlyFull)
+        if (!_isUrgent && !engine.IsStagingNearlyFull)
         {
-            engine.Gate.LetOthersIn();
+            engine.StoreLock.YieldToWaiters();
         }
     }
 
-    private void Gather(ulong sequence)
+    private void CollectBatch(ulong sequence)
     {
-        _taken.Clear();
-        _gathered = 0;
+        _collectedChunks.Clear();
+        _collectedBytes = 0;
         StagedBlob? last = null;
         bool more = true;
         while (more)
         {
-            LetOthersIn();
-            lock (engine.Gate)
+            YieldToWaiters();
+            lock (engine.StoreLock)
             {
-                more = GatherSome(sequence, ref last);
+                more = CollectNextWrites(sequence, ref last);
             }
         }
     }
 
-    /// <returns>Whether there is more to gather and room for it.</returns>
-    private bool GatherSome(ulong sequence, ref StagedBlob? last)
+    /// <returns>Whether there is more to collect and space for it.</returns>
+    private bool CollectNextWrites(ulong sequence, ref StagedBlob? last)
     {
         for (int bytes = 0; (last is null ? engine.Staging.Oldest : last.Newer) is { } blob && blob.Id.Sequence <= sequence; last = blob)
         {
-            engine.Staging.Leave(blob); // So that it is still there after others have had the lock.
-            if (bytes >= BytesPerHold)
+            engine.Staging.DeferToDestager(blob); // Keep the blob in the list while other threads hold the lock.
+            if (bytes >= BytesPerLock)
             {
-                _gathered += bytes;
-                return _gathered < BytesPerTurn;
+                _collectedBytes += bytes;
+                return _collectedBytes < BytesPerBatch;
             }
 
-            for (int i = 0; blob.Uses > 0 && i < blob.ChunkCount; i++)
+            for (int i = 0; blob.ExtentRefs > 0 && i < blob.ChunkCount; i++)
             {
-                (ulong uid, uint number) = blob.ChunkAt(i);
-                if (!_taken.Contains((uid, number)) && engine.Catalog.TryByUid(uid) is { } onode
+                (ulong uid, uint number) = blob.GetChunk(i);
+                if (!_collectedChunks.Contains((uid, number)) && engine.Catalog.FindByUid(uid) is { } onode
                     && engine.Catalog.FindChunk(onode, number) is { } chunk)
                 {
-                    // All durable data in a chunk is taken together, including that of later transactions.
-                    if (!_mover.IsEmpty && !FitsAll(chunk))
+                    // All durable data in a chunk is destaged together, including that of later transactions.
+                    if (!_mover.IsEmpty && !CanFitChunk(chunk))
                     {
                         return false;
                     }
 
-                    bytes += GatherChunk(onode, chunk, blob);
-                    _taken.Add((uid, number));
+                    bytes += CollectChunk(onode, chunk, blob);
+                    _collectedChunks.Add((uid, number));
                 }
             }
 
-            engine.Catalog.Trim();
+            engine.Catalog.TrimCache();
         }
 
         return false;
     }
 
-    private bool FitsAll(Chunk chunk)
+    private bool CanFitChunk(Chunk chunk)
     {
         int bytes = 0;
         foreach (ref readonly Extent extent in chunk.Extents)
         {
-            bytes += extent.IsStaged ? ExtentMover.RoomFor(extent.Length) : 0;
+            bytes += extent.IsStaged ? ExtentMover.GetMaxStoredSize(extent.Length) : 0;
         }
 
-        return _mover.HasRoom(bytes);
+        return _mover.CanFit(bytes);
     }
 
-    /// <param name="due">This write has to be moved, whether it is durable or not.</param>
-    /// <returns>How many bytes are no longer staged, or won't be when the mover has written them.</returns>
-    private int GatherChunk(Onode onode, Chunk chunk, StagedBlob due)
+    /// <param name="required">The write that must be destaged, whether or not it is durable.</param>
+    /// <returns>The number of bytes that are no longer staged, or will not be once the mover has written them.</returns>
+    private int CollectChunk(Onode onode, Chunk chunk, StagedBlob required)
     {
         int bytes = 0;
         ReadOnlySpan<Extent> extents = chunk.Extents;
@@ -147,7 +151,8 @@ internal sealed class Destager(EngineContext engine) : IDisposable
         {
             int from = at;
             _run.Clear();
-            while (at < extents.Length && (at == from || extents[at].Offset == extents[at - 1].End) && BlobOf(extents[at], due) is { } blob)
+            while (at < extents.Length && (at == from || extents[at].Offset == extents[at - 1].End)
+                && GetDestageableBlob(extents[at], required) is { } blob)
             {
                 _run.Add(blob);
                 at++;
@@ -160,56 +165,58 @@ internal sealed class Destager(EngineContext engine) : IDisposable
             }
 
             bytes += extents[at - 1].End - extents[from].Offset;
-            if (_run.Count < NeighboursMoved && _run.TrueForAll(static b => b.Place is not null))
+            if (_run.Count < MinWritesToCoalesce && _run.TrueForAll(static b => b.Location is not null))
             {
                 for (int i = 0; i < _run.Count; i++)
                 {
-                    _settler.Settle(onode, chunk, from + i, _run[i]);
+                    _inPlaceDestager.DestageInPlace(onode, chunk, from + i, _run[i]);
                 }
             }
             else
             {
-                Move(chunk, extents[from..at]);
+                QueueExtentsForMove(chunk, extents[from..at]);
             }
         }
 
         return bytes;
     }
 
-    /// <returns>Null if there is nothing to do now. Data that is being committed gets its place from the WAL.</returns>
-    private StagedBlob? BlobOf(in Extent extent, StagedBlob due) =>
-        extent.IsStaged && engine.Staging.Get(extent.Write) is var blob && (!blob.AwaitsPlace || ReferenceEquals(blob, due)) ? blob : null;
+    /// <returns>Null if the extent cannot be destaged now. Data that is being committed gets its location from the WAL.</returns>
+    private StagedBlob? GetDestageableBlob(in Extent extent, StagedBlob required) =>
+        extent.IsStaged && engine.Staging.Get(extent.Write) is var blob && (!blob.IsLocationPending || ReferenceEquals(blob, required))
+            ? blob
+            : null;
 
-    private void Move(Chunk chunk, ReadOnlySpan<Extent> run)
+    private void QueueExtentsForMove(Chunk chunk, ReadOnlySpan<Extent> run)
     {
-        Span<byte> target = _mover.Add(chunk.Uid, chunk.Number, run, _run.Exists(static b => b.IsRead));
+        Span<byte> target = _mover.Add(chunk.Uid, chunk.Number, run, _run.Exists(static b => b.ShouldCache));
         for (int i = 0; i < run.Length; i++)
         {
             _run[i].Data.Slice(run[i].Position, run[i].Length).CopyTo(target[(run[i].Offset - run[0].Offset)..]);
         }
     }
 
-    /// <summary>Drops the oldest writes as far as no chunk refers to them any more.</summary>
-    private void DropAllMoved()
+    /// <summary>Drops the oldest staged writes that no chunk references.</summary>
+    private void DropUnreferenced()
     {
         bool more = true;
         while (more)
         {
-            LetOthersIn();
-            lock (engine.Gate)
+            YieldToWaiters();
+            lock (engine.StoreLock)
             {
-                more = DropMoved();
-                engine.Catalog.Trim();
-                Monitor.PulseAll(engine.Gate);
+                more = DropUnreferencedBatch();
+                engine.Catalog.TrimCache();
+                Monitor.PulseAll(engine.StoreLock);
             }
         }
     }
 
-    private bool DropMoved()
+    private bool DropUnreferencedBatch()
     {
-        for (int dropped = 0; dropped < DropsPerHold; dropped++)
+        for (int dropped = 0; dropped < DropsPerLock; dropped++)
         {
-            if (engine.Staging.Oldest is not { Uses: 0 } oldest)
+            if (engine.Staging.Oldest is not { ExtentRefs: 0 } oldest)
             {
                 return false;
             }

@@ -7,14 +7,16 @@ using Cairn.Store.Segments;
 namespace Cairn.Store.Maintenance;
 
 /// <summary>
-/// Moves data to new places. It gathers ranges of chunks, writes their bytes, and then points the chunks to the new places, unless they
-/// have changed meanwhile. The WAL does not record this. After a crash the old places count again, and nothing reuses them before the next
-/// checkpoint.
+/// Relocates data. It collects ranges of chunks, writes their data, and then remaps the chunks to the new locations unless they have
+/// changed in the meantime. This is not logged in the WAL: after a crash the old locations apply again, and they are not reused before the
+/// next checkpoint.
 /// </summary>
 internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : IDisposable
 {
-    /// <summary>The most chunks in a batch. Each takes a few microseconds under the lock, for which writers wait.</summary>
-    private const int RangesPerHold = 16;
+    /// <summary>
+    /// The maximum number of chunks remapped per acquisition of the lock. Each takes a few microseconds, during which writers wait.
+    /// </summary>
+    private const int RangesPerLock = 16;
 
     private const int BufferBytes = 2 << 20;
 
@@ -22,47 +24,47 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
     private readonly List<MovedRange> _ranges = [];
     private readonly List<Extent> _replacements = [];
 
-    /// <summary>How many bytes at the buffer's beginning are taken by ranges that have blocks of their own.</summary>
-    private int _blocks;
+    /// <summary>The number of bytes at the start of the buffer that are used by block-aligned ranges.</summary>
+    private int _alignedBytes;
 
     /// <summary>
-    /// How many bytes at the buffer's end are taken by all others. They are packed without gaps. Otherwise a store that is overwritten in
-    /// small pieces would be full long before it has that much data.
+    /// The number of bytes at the end of the buffer that are used by all other ranges. These are packed without padding; otherwise small
+    /// overwrites would fill the store long before its data reached the capacity.
     /// </summary>
-    private int _packed;
+    private int _packedBytes;
 
-    /// <summary>The size of a batch: as much as still fits into the open segment, so that no room is wasted at its end.</summary>
-    private int _room = Math.Min(BufferBytes, engine.Segments.SegmentBytes);
+    /// <summary>The size limit of a batch: the space left in the open segment, so that none is wasted at its end.</summary>
+    private int _batchLimit = Math.Min(BufferBytes, engine.Segments.SegmentBytes);
 
     public bool IsEmpty => _ranges.Count == 0;
 
-    /// <summary>How many bytes were moved since the store was opened.</summary>
+    /// <summary>The number of bytes relocated since the store was opened.</summary>
     public long BytesWritten { get; private set; }
 
-    public bool HasRoom(int bytes) => _blocks + _packed + AlignedBuffer.RoundUp(bytes) <= _room;
+    public bool CanFit(int bytes) => _alignedBytes + _packedBytes + AlignedBuffer.RoundUp(bytes) <= _batchLimit;
 
-    /// <summary>Reserves room for a range, which the caller has to fill with its bytes.</summary>
+    /// <summary>Reserves buffer space for a range, which the caller must fill.</summary>
     /// <param name="sources">The extents that the range consists of, without gaps.</param>
-    /// <param name="isRead">Whether the data should be in the cache afterwards.</param>
-    public Span<byte> Add(ulong uid, uint chunk, ReadOnlySpan<Extent> sources, bool isRead = false)
+    /// <param name="shouldCache">Whether the data should be cached afterwards.</param>
+    public Span<byte> Add(ulong uid, uint chunk, ReadOnlySpan<Extent> sources, bool shouldCache = false)
     {
         int length = sources[^1].End - sources[0].Offset;
-        int at = _blocks;
-        if (ExtentLayout.FillsBlocks(length))
+        int at = _alignedBytes;
+        if (ExtentLayout.ShouldBlockAlign(length))
         {
-            _blocks += AlignedBuffer.RoundUp(length);
+            _alignedBytes += AlignedBuffer.RoundUp(length);
         }
         else
         {
-            _packed += length;
-            at = _buffer.Capacity - _packed;
+            _packedBytes += length;
+            at = _buffer.Capacity - _packedBytes;
         }
 
-        _ranges.Add(new MovedRange(uid, chunk, [.. sources], at, isRead));
+        _ranges.Add(new MovedRange(uid, chunk, [.. sources], at, shouldCache));
         return _buffer.Span.Slice(at, length);
     }
 
-    /// <summary>Writes the gathered data, and points the chunks to it.</summary>
+    /// <summary>Writes the collected data and remaps the chunks to it.</summary>
     /// <returns>False if no segment is free, in which case nothing was moved.</returns>
     public bool Flush()
     {
@@ -73,59 +75,60 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
 
         Segment segment;
         int position;
-        lock (engine.Gate)
+        lock (engine.StoreLock)
         {
-            if (TryAllocate() is not { } place)
+            if (TryAllocate() is not { } location)
             {
                 Clear();
                 return false;
             }
 
-            (segment, position) = place;
+            (segment, position) = location;
             segment.Pins++;
         }
 
-        int padded = JoinParts();
+        int padded = CompactBuffer();
         var moved = new Extent[_ranges.Count];
         for (int i = 0; i < moved.Length; i++)
         {
             MovedRange range = _ranges[i];
-            int at = PlaceOf(range);
-            moved[i] = Extent.Of(range.Offset, _buffer.Span.Slice(at, range.Length), segment.Slot, position + at);
+            int at = GetBufferOffset(range);
+            moved[i] = Extent.FromData(range.Offset, _buffer.Span.Slice(at, range.Length), segment.Slot, position + at);
         }
 
-        if (engine.StagedIsNearlyFull)
+        if (engine.IsStagingNearlyFull)
         {
             segment.File!.Write(position, _buffer.Span[..padded]);
         }
         else
         {
-            segment.File!.WriteGently(position, _buffer.Span[..padded]);
+            segment.File!.WriteInChunks(position, _buffer.Span[..padded]);
         }
 
         segment.File!.Sync();
-        for (int first = 0; first < moved.Length; first += RangesPerHold)
+        for (int first = 0; first < moved.Length; first += RangesPerLock)
         {
-            lock (engine.Gate)
+            lock (engine.StoreLock)
             {
-                for (int i = first; i < Math.Min(first + RangesPerHold, moved.Length); i++)
+                for (int i = first; i < Math.Min(first + RangesPerLock, moved.Length); i++)
                 {
                     MovedRange range = _ranges[i];
-                    if (SwitchOver(range, moved[i]) && range.IsRead)
+                    if (RemapExtents(range, moved[i]) && range.ShouldCache)
                     {
-                        engine.Cache.Keep(moved[i], segment.Generation, _buffer.Span.Slice(PlaceOf(range), range.Length));
+                        engine.Cache.AddWrittenExtent(
+                            moved[i], segment.Generation, _buffer.Span.Slice(GetBufferOffset(range), range.Length));
                     }
                 }
 
-                engine.Catalog.Trim();
+                engine.Catalog.TrimCache();
             }
         }
 
-        lock (engine.Gate)
+        lock (engine.StoreLock)
         {
             segment.Pins--;
             BytesWritten += padded;
-            _room = Math.Min(_buffer.Capacity, engine.Segments.RoomFor(stream));
+            _batchLimit = Math.Min(_buffer.Capacity, engine.Segments.GetRemainingBytes(stream));
         }
 
         Clear();
@@ -134,37 +137,37 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
 
     public void Dispose() => _buffer.Dispose();
 
-    /// <summary>The most room that a part of a range can add.</summary>
-    public static int RoomFor(int length) => length + (length / ExtentLayout.UnusedFraction) + 1;
+    /// <summary>Returns the maximum space that data of this length can add to a batch.</summary>
+    public static int GetMaxStoredSize(int length) => length + (length / ExtentLayout.PaddingDivisor) + 1;
 
     private void Clear()
     {
         _ranges.Clear();
-        _blocks = 0;
-        _packed = 0;
+        _alignedBytes = 0;
+        _packedBytes = 0;
     }
 
-    /// <summary>Moves the packed ranges right behind the blocks.</summary>
-    /// <returns>How many bytes there are to write.</returns>
-    private int JoinParts()
+    /// <summary>Moves the packed ranges to immediately after the block-aligned ones.</summary>
+    /// <returns>The number of bytes to write.</returns>
+    private int CompactBuffer()
     {
         Span<byte> buffer = _buffer.Span;
-        buffer[^_packed..].CopyTo(buffer[_blocks..]);
-        int length = _blocks + _packed;
+        buffer[^_packedBytes..].CopyTo(buffer[_alignedBytes..]);
+        int length = _alignedBytes + _packedBytes;
         int padded = AlignedBuffer.RoundUp(length);
         buffer[length..padded].Clear();
         return padded;
     }
 
-    /// <summary>The position in the buffer, once both parts are joined.</summary>
-    private int PlaceOf(MovedRange range) =>
-        range.BufferOffset < _blocks ? range.BufferOffset : range.BufferOffset - (_buffer.Capacity - _packed - _blocks);
+    /// <summary>Returns the range's offset in the compacted buffer.</summary>
+    private int GetBufferOffset(MovedRange range) =>
+        range.BufferOffset < _alignedBytes ? range.BufferOffset : range.BufferOffset - (_buffer.Capacity - _packedBytes - _alignedBytes);
 
     private (Segment Segment, int Position)? TryAllocate()
     {
         try
         {
-            return engine.Segments.TryAllocate(stream, _blocks + _packed);
+            return engine.Segments.TryAllocate(stream, _alignedBytes + _packedBytes);
         }
         catch (DiskFullException)
         {
@@ -173,45 +176,45 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
     }
 
     /// <returns>Whether anything was moved.</returns>
-    private bool SwitchOver(MovedRange range, in Extent moved)
+    private bool RemapExtents(MovedRange range, in Extent moved)
     {
-        // The chunk was overwritten or removed meanwhile. What has changed stays as it is.
-        if (engine.Catalog.TryByUid(range.Uid) is not { } onode || engine.Catalog.FindChunk(onode, range.Chunk) is not { } chunk)
+        // The chunk may have been overwritten or removed in the meantime. Parts that have changed are not remapped.
+        if (engine.Catalog.FindByUid(range.Uid) is not { } onode || engine.Catalog.FindChunk(onode, range.Chunk) is not { } chunk)
         {
             return false;
         }
 
         _replacements.Clear();
         int replaced = 0;
-        for (int i = chunk.FirstEndingAfter(range.Offset); i < chunk.Extents.Length && chunk.Extents[i].Offset < range.End; i++)
+        for (int i = chunk.SeekExtent(range.Offset); i < chunk.Extents.Length && chunk.Extents[i].Offset < range.End; i++)
         {
-            Extent now = chunk.Extents[i];
-            if (now.Offset >= range.Offset && now.End <= range.End && IsPartOfAny(now, range.Sources))
+            Extent current = chunk.Extents[i];
+            if (current.Offset >= range.Offset && current.End <= range.End && IsContainedInAny(current, range.Sources))
             {
-                _replacements.Add(moved.Slice(now.Offset, now.End));
-                replaced += now.Length;
+                _replacements.Add(moved.Slice(current.Offset, current.End));
+                replaced += current.Length;
             }
         }
 
         if (_replacements.Count > 1 && replaced == range.Length)
         {
-            engine.Catalog.Put(onode, range.Chunk, moved); // Nothing has changed, so that the neighbours become one extent.
+            engine.Catalog.PutExtent(onode, range.Chunk, moved); // Nothing has changed, so the adjacent extents are merged into one.
             return true;
         }
 
         foreach (Extent replacement in _replacements)
         {
-            engine.Catalog.Put(onode, range.Chunk, replacement);
+            engine.Catalog.PutExtent(onode, range.Chunk, replacement);
         }
 
         return _replacements.Count > 0;
     }
 
-    private static bool IsPartOfAny(in Extent now, Extent[] sources)
+    private static bool IsContainedInAny(in Extent current, Extent[] sources)
     {
         foreach (ref readonly Extent source in sources.AsSpan())
         {
-            if (now.IsPartOf(source))
+            if (current.IsPartOf(source))
             {
                 return true;
             }
@@ -220,7 +223,7 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
         return false;
     }
 
-    private sealed record MovedRange(ulong Uid, uint Chunk, Extent[] Sources, int BufferOffset, bool IsRead)
+    private sealed record MovedRange(ulong Uid, uint Chunk, Extent[] Sources, int BufferOffset, bool ShouldCache)
     {
         public int Offset => Sources[0].Offset;
 

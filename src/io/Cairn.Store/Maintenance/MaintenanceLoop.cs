@@ -8,51 +8,51 @@ using Cairn.Store.Transactions;
 namespace Cairn.Store.Maintenance;
 
 /// <summary>
-/// The thread that keeps the store in shape: destaging, checkpoints, cleaning, and the compaction of the index. It is woken when one of
-/// them is needed.
+/// The background thread that runs destaging, checkpoints, segment cleaning and index compaction. It is woken when any of them is needed.
 /// </summary>
 internal sealed class MaintenanceLoop : IAsyncDisposable
 {
     private readonly EngineContext _engine;
     private readonly CommitQueue _commits;
     private readonly Destager _destager;
-    private readonly Cleaner _cleaner;
+    private readonly SegmentCleaner _segmentCleaner;
     private readonly Checkpointer _checkpointer;
-    private readonly RunMerge _merge;
+    private readonly IndexRunCompactor _compactor;
     private readonly object _wake = new();
-    private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource _exited = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly List<TaskCompletionSource> _checkpointWaiters = [];
 
-    /// <summary>The callers that wait for the current round's checkpoint. Only the loop uses this.</summary>
-    private readonly List<TaskCompletionSource> _underWay = [];
+    /// <summary>The callers waiting for the current iteration's checkpoint. Accessed only by the loop.</summary>
+    private readonly List<TaskCompletionSource> _currentWaiters = [];
     private volatile bool _stopping;
     private bool _isWoken;
-    private bool _hasEnded;
-    private TransactionIntake? _intake;
-    private long _garbageLeft;
+    private bool _hasExited;
+    private TransactionSubmitter? _submitter;
+    private long _unreclaimableBytes;
 
     public MaintenanceLoop(EngineContext engine, CommitQueue commits)
     {
         _engine = engine;
         _commits = commits;
         _destager = new Destager(engine);
-        _cleaner = new Cleaner(engine);
-        var numbers = new RunNumbers(engine.Manifest.NextRun);
-        _checkpointer = new Checkpointer(engine, commits, numbers);
-        _merge = new RunMerge(engine, numbers);
+        _segmentCleaner = new SegmentCleaner(engine);
+        var runIds = new IndexRunIdAllocator(engine.Manifest.NextRun);
+        _checkpointer = new Checkpointer(engine, commits, runIds);
+        _compactor = new IndexRunCompactor(engine, runIds);
     }
 
-    public long BytesWritten => _destager.BytesWritten + _cleaner.BytesWritten + _checkpointer.BytesWritten + _merge.BytesWritten;
+    public long BytesWritten =>
+        _destager.BytesWritten + _segmentCleaner.BytesWritten + _checkpointer.BytesWritten + _compactor.BytesWritten;
 
-    public Task Ended => _ended.Task;
+    public Task Completion => _exited.Task;
 
-    public void Start(TransactionIntake intake)
+    public void Start(TransactionSubmitter submitter)
     {
-        _intake = intake;
+        _submitter = submitter;
         new Thread(Run) { IsBackground = true, Name = "store-maintenance" }.Start();
     }
 
-    /// <summary>Wakes the loop if there is anything to do. This is cheap, since it is called after each commit.</summary>
+    /// <summary>Wakes the loop if there is work to do. This must be cheap, since it is called after every commit.</summary>
     public void WakeIfNeeded()
     {
         if (NeedsWork)
@@ -61,7 +61,7 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         }
     }
 
-    /// <summary>This may be called after the loop has ended, by the last commits of a store that stops.</summary>
+    /// <summary>Wakes the loop. The last commits during shutdown may call this after the loop has exited.</summary>
     public void Wake()
     {
         lock (_wake)
@@ -71,15 +71,15 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         }
     }
 
-    /// <summary>Makes a checkpoint, and completes when everything that was applied before the call is durable in it.</summary>
+    /// <summary>Requests a checkpoint, and completes when it durably includes all transactions applied before the call.</summary>
     public Task CheckpointAsync()
     {
         var waiter = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         lock (_checkpointWaiters)
         {
-            if (_hasEnded)
+            if (_hasExited)
             {
-                waiter.SetException(EndedEarly());
+                waiter.SetException(CreateStoppedException());
                 return waiter.Task;
             }
 
@@ -90,49 +90,52 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         return waiter.Task;
     }
 
-    /// <summary>Makes the last checkpoint of a clean stop, when everything else has ended.</summary>
-    public void LeaveWalBehind() => _checkpointer.LeaveWalBehind();
+    /// <summary>Finalizes the last checkpoint of a clean shutdown, after all other activity has stopped.</summary>
+    public void TrimWalOnShutdown() => _checkpointer.TrimWalOnShutdown();
 
-    /// <summary>Ends the loop after its present work, without a checkpoint.</summary>
+    /// <summary>Stops the loop after its current work, without a checkpoint.</summary>
     public async ValueTask DisposeAsync()
     {
         _stopping = true;
         Wake();
-        await _ended.Task;
+        await _exited.Task;
         _destager.Dispose();
-        _cleaner.Dispose();
-        _merge.Dispose();
+        _segmentCleaner.Dispose();
+        _compactor.Dispose();
     }
 
     /// <summary>
-    /// Whether enough is staged to begin destaging, by bytes or by number. The number counts because onodes should still be in their cache
-    /// when their data is moved. Otherwise each is encoded twice.
+    /// Whether enough is staged, by size or by count, to start destaging. The count matters because onodes should still be cached when
+    /// their data is destaged; otherwise each is encoded twice.
     /// </summary>
-    private bool StagedIsMuch => StagedIsAbove(_engine.StagedBytesMax / 2, _engine.Options.OnodesCached / 2);
+    private bool NeedsDestaging => ExceedsStagingLimit(_engine.MaxStagedBytes / 2, _engine.Options.OnodeCacheSize / 2);
 
-    private bool WalIsLong =>
-        _commits.WalBytes > _engine.WalBytesMax
-            || _commits.DurableSequence > _engine.Manifest.Sequence + (ulong)_engine.Options.WalTransactionsMax;
+    private bool IsWalOverLimit =>
+        _commits.WalBytes > _engine.MaxWalBytes
+            || _commits.DurableSequence > _engine.Manifest.Sequence + (ulong)_engine.Options.MaxWalTransactions;
 
     /// <summary>
-    /// Whether to clean now. Cleaning begins a little before only the cleaner's own slots are free, since others need room meanwhile. It
-    /// does not begin much earlier: the more is kept free, the fuller is the rest, and the more cleaning costs.
+    /// Whether cleaning should start. It starts shortly before only the cleaner's reserved slots are left, since other writers need space
+    /// in the meantime. It does not start much earlier: the more slots are kept free, the fuller the others are, and the more cleaning
+    /// costs.
     /// </summary>
-    private bool FreeIsScarce =>
+    private bool IsLowOnFreeSlots =>
         _engine.Segments.FreeSlots < Math.Max(
             4, Math.Min(_engine.Segments.SlotCount / 8, _engine.Segments.SlotsForCleaning + 2 + _engine.Segments.SlotCount / 64));
 
-    /// <summary>After a round of cleaning that has gained nothing, the next one waits until there is more to gain.</summary>
-    private bool CleaningPays =>
-        FreeIsScarce && _engine.Segments.GarbageBytes > Volatile.Read(ref _garbageLeft) + _engine.Segments.SegmentBytes;
+    /// <summary>
+    /// Whether cleaning is needed and likely to reclaim space. After a pass that reclaimed nothing, the next one waits for more garbage.
+    /// </summary>
+    private bool ShouldClean =>
+        IsLowOnFreeSlots && _engine.Segments.GarbageBytes > Volatile.Read(ref _unreclaimableBytes) + _engine.Segments.SegmentBytes;
 
-    /// <summary>Only a checkpoint shows how large the index has become, or that removals have made it smaller.</summary>
-    private bool IndexIsToBeMeasured => _engine.IndexIsCrowded && _engine.Sequence - _engine.Manifest.Sequence >= 1024;
+    /// <summary>Whether a checkpoint is needed to measure the index. Only a checkpoint shows how much it has grown or shrunk.</summary>
+    private bool NeedsIndexSizeUpdate => _engine.IsIndexNearlyFull && _engine.Sequence - _engine.Manifest.Sequence >= 1024;
 
     private bool NeedsWork =>
-        IndexIsToBeMeasured || StagedIsMuch || WalIsLong || CleaningPays || _engine.Index.ChangesOutgrowMemory
-        || _engine.Index.NeedsCompaction || !_engine.WalFiles.NextIsReady || _engine.Segments.WantsPreparing
-        || _engine.Segments.WantsCheckpoint;
+        NeedsIndexSizeUpdate || NeedsDestaging || IsWalOverLimit || ShouldClean || _engine.Index.ChangesExceedMemory
+        || _engine.Index.NeedsCompaction || !_engine.WalFileManager.IsNextReady || _engine.Segments.NeedsPreallocation
+        || _engine.Segments.NeedsCheckpoint;
 
     private void Run()
     {
@@ -140,10 +143,10 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         {
             while (!_stopping && !_engine.HasFailed)
             {
-                Round();
-                if (!_merge.IsUnderWay && !_engine.Index.NeedsCompaction)
+                RunIteration();
+                if (!_compactor.IsInProgress && !_engine.Index.NeedsCompaction)
                 {
-                    AwaitWork();
+                    WaitForWork();
                 }
             }
         }
@@ -155,45 +158,50 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         {
             lock (_checkpointWaiters)
             {
-                _hasEnded = true;
+                _hasExited = true;
             }
 
-            _underWay.AddRange(TakeWaiters());
-            _underWay.ForEach(waiter => waiter.TrySetException(EndedEarly()));
-            _ended.SetResult();
+            _currentWaiters.AddRange(DrainWaiters());
+            _currentWaiters.ForEach(waiter => waiter.TrySetException(CreateStoppedException()));
+            _exited.SetResult();
         }
     }
 
-    /// <summary>While nobody uses the disk, one segment at a time is made ready for the WAL, with pauses: somebody may come.</summary>
-    private void AwaitWork()
+    /// <summary>
+    /// Waits for work. While the disk is idle, it pre-zeroes segments for the WAL one at a time, pausing in between in case client I/O
+    /// resumes.
+    /// </summary>
+    private void WaitForWork()
     {
         ulong written = _commits.DurableSequence;
-        TimeSpan wait = _engine.Options.IdleAfter;
-        while (!IsWokenWithin(wait))
+        TimeSpan wait = _engine.Options.IdleTimeout;
+        while (!WaitForWakeup(wait))
         {
-            bool isIdle = !TakeWasRead() && written == _commits.DurableSequence;
+            bool isIdle = !TestAndClearReadActivity() && written == _commits.DurableSequence;
             written = _commits.DurableSequence;
-            wait = !isIdle ? _engine.Options.IdleAfter : WriteAhead() ? _engine.Options.IdleAfter / 10 : 10 * _engine.Options.IdleAfter;
-            lock (_engine.Gate)
+            wait = !isIdle
+                ? _engine.Options.IdleTimeout
+                : PrezeroSegment() ? _engine.Options.IdleTimeout / 10 : 10 * _engine.Options.IdleTimeout;
+            lock (_engine.StoreLock)
             {
-                // Writes notice when other programs have made room on the file system. A full store gets no writes, so it has to check by
-                // itself.
-                _engine.Segments.FollowFileSystem();
+                // Writes normally detect that other processes have freed file system space. A full store receives no writes, so it must
+                // poll.
+                _engine.Segments.RefreshAvailableSlots();
             }
         }
     }
 
-    private bool TakeWasRead()
+    private bool TestAndClearReadActivity()
     {
-        lock (_engine.Gate)
+        lock (_engine.StoreLock)
         {
-            bool wasRead = _engine.WasReadFromDisk || _engine.ReadsUnderWay > 0;
+            bool wasRead = _engine.WasReadFromDisk || _engine.ReadsInFlight > 0;
             _engine.WasReadFromDisk = false;
             return wasRead;
         }
     }
 
-    private bool IsWokenWithin(TimeSpan time)
+    private bool WaitForWakeup(TimeSpan time)
     {
         lock (_wake)
         {
@@ -207,59 +215,59 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         }
     }
 
-    private void Round()
+    private void RunIteration()
     {
-        if (!_engine.Segments.WantsCheckpoint)
+        if (!_engine.Segments.NeedsCheckpoint)
         {
-            PrepareSegment();
+            PreallocateSegment();
         }
 
         bool isReady = TryPrepareWal();
-        DestageSome();
+        DestageIfNeeded();
 
-        bool scarce = FreeIsScarce;
+        bool isLowOnSlots = IsLowOnFreeSlots;
         int freeBefore = _engine.Segments.FreeSlots;
-        if (scarce)
+        if (isLowOnSlots)
         {
-            Clean();
+            RunCleaner();
         }
 
-        _underWay.AddRange(TakeWaiters());
-        if (!isReady || WalIsLong || scarce || _engine.Segments.WantsCheckpoint
-            || _engine.Index.ChangesOutgrowMemory || IndexIsToBeMeasured || _underWay.Count > 0)
+        _currentWaiters.AddRange(DrainWaiters());
+        if (!isReady || IsWalOverLimit || isLowOnSlots || _engine.Segments.NeedsCheckpoint
+            || _engine.Index.ChangesExceedMemory || NeedsIndexSizeUpdate || _currentWaiters.Count > 0)
         {
             Checkpoint();
-            _underWay.ForEach(static w => w.TrySetResult());
-            _underWay.Clear();
+            _currentWaiters.ForEach(static w => w.TrySetResult());
+            _currentWaiters.Clear();
         }
 
         if (!isReady)
         {
-            _engine.WalFiles.PrepareNext(); // This uses what the checkpoint has set free.
+            _engine.WalFileManager.PrepareNextFile(); // This uses the space that the checkpoint has freed.
         }
 
-        _merge.Step();
+        _compactor.RunMergeStep();
         if (_engine.Index.NeedsCompaction)
         {
-            _engine.Index.Compact(_engine.Gate, IsGone);
+            _engine.Index.Compact(_engine.StoreLock, IsDeletedRecord);
         }
 
-        lock (_engine.Gate)
+        lock (_engine.StoreLock)
         {
-            bool gained = !scarce || _engine.Segments.FreeSlots > freeBefore;
-            Volatile.Write(ref _garbageLeft, gained ? 0 : _engine.Segments.GarbageBytes);
-            _engine.Index.GrowIfCrowded();
-            _intake!.MaintenanceRounds++;
-            Monitor.PulseAll(_engine.Gate);
+            bool gained = !isLowOnSlots || _engine.Segments.FreeSlots > freeBefore;
+            Volatile.Write(ref _unreclaimableBytes, gained ? 0 : _engine.Segments.GarbageBytes);
+            _engine.Index.GrowIfNeeded();
+            _submitter!.MaintenanceRounds++;
+            Monitor.PulseAll(_engine.StoreLock);
         }
     }
 
-    /// <returns>False if other programs have filled the file system.</returns>
+    /// <returns>False if other processes have filled the file system.</returns>
     private bool TryPrepareWal()
     {
         try
         {
-            _engine.WalFiles.PrepareNext();
+            _engine.WalFileManager.PrepareNextFile();
             _engine.NotifyWaiters();
             return true;
         }
@@ -269,25 +277,25 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         }
     }
 
-    private bool StagedIsAbove(long bytes, int count) => _engine.Staging.MemoryBytes > bytes || _engine.Staging.Count > count;
+    private bool ExceedsStagingLimit(long bytes, int count) => _engine.Staging.MemoryBytes > bytes || _engine.Staging.Count > count;
 
-    private bool IsGone(IndexKey key, ReadOnlySpan<byte> value)
+    private bool IsDeletedRecord(IndexKey key, ReadOnlySpan<byte> value)
     {
-        lock (_engine.Gate)
+        lock (_engine.StoreLock)
         {
-            return _engine.Catalog.IsGoneMeta(key, value);
+            return _engine.Catalog.IsDeletedMeta(key, value);
         }
     }
 
-    private void DestageSome()
+    private void DestageIfNeeded()
     {
-        if (StagedIsMuch)
+        if (NeedsDestaging)
         {
-            // Only a part is moved at a time, which delays commits less than moving everything at once. Writers may keep adding as much as
-            // is moved, so a checkpoint that is due ends the run.
+            // Destage only part of the data at a time, which delays commits less than destaging all of it. Writers may add data as fast as
+            // it is destaged, so stop when a checkpoint is needed.
             _destager.Run(
                 ulong.MaxValue,
-                () => WalIsLong || !StagedIsAbove(_engine.StagedBytesMax * 3 / 8, _engine.Options.OnodesCached * 3 / 8),
+                () => IsWalOverLimit || !ExceedsStagingLimit(_engine.MaxStagedBytes * 3 / 8, _engine.Options.OnodeCacheSize * 3 / 8),
                 isUrgent: false);
         }
     }
@@ -295,7 +303,7 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
     private void Checkpoint()
     {
         ulong sequence;
-        lock (_engine.Gate)
+        lock (_engine.StoreLock)
         {
             sequence = _engine.Sequence;
         }
@@ -305,21 +313,22 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
     }
 
     /// <summary>
-    /// Makes the file of a segment before it is needed. Making one may have to wait for the file system's journal, and so would writers.
+    /// Creates a segment's file before it is needed. Creating a file may block on the file system's journal, which would stall writers.
     /// </summary>
-    private void PrepareSegment() => Prepare(_engine.Segments.TakeForPreparing, _engine.Segments.PrepareFile);
+    private void PreallocateSegment() => TryPrepareSegmentFile(_engine.Segments.AcquireForPreallocation, _engine.Segments.PreallocateFile);
 
-    /// <summary>Makes one more segment ready for the WAL.</summary>
+    /// <summary>Pre-zeroes one more segment for the WAL.</summary>
     /// <returns>False if enough are ready, or if the WAL uses no segments.</returns>
-    private bool WriteAhead() =>
-        _engine.WalFiles.SegmentsHeld > 0 && Prepare(_engine.Segments.TakeForWritingAhead, _engine.Segments.PrepareForWal);
+    private bool PrezeroSegment() =>
+        _engine.WalFileManager.SegmentsHeld > 0
+            && TryPrepareSegmentFile(_engine.Segments.AcquireForPrezeroing, _engine.Segments.PrepareForWal);
 
-    private bool Prepare(Func<Segment?> take, Func<Segment, IBlockFile> prepare)
+    private bool TryPrepareSegmentFile(Func<Segment?> acquire, Func<Segment, IBlockFile> prepare)
     {
         Segment? segment;
-        lock (_engine.Gate)
+        lock (_engine.StoreLock)
         {
-            segment = take();
+            segment = acquire();
         }
 
         if (segment is null)
@@ -334,37 +343,37 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         }
         catch (DiskFullException)
         {
-            // There is no space for it. The table gets to know that below.
+            // There is no space for the file. The segment table is updated below.
         }
 
-        lock (_engine.Gate)
+        lock (_engine.StoreLock)
         {
-            _engine.Segments.GiveBack(segment, file);
+            _engine.Segments.ReturnSlot(segment, file);
         }
 
         return file is not null;
     }
 
     /// <summary>Runs the cleaner, unless so many segments are already dead that a checkpoint alone frees enough.</summary>
-    private void Clean()
+    private void RunCleaner()
     {
         bool enough;
-        lock (_engine.Gate)
+        lock (_engine.StoreLock)
         {
             enough = _engine.Segments.DeadCount > _engine.Segments.SlotCount / 16;
         }
 
         if (!enough)
         {
-            _cleaner.Run();
+            _segmentCleaner.Run();
         }
     }
 
-    private StoreFailedException EndedEarly() =>
+    private StoreFailedException CreateStoppedException() =>
         _engine.Failed.IsCompleted ? new StoreFailedException(_engine.Failed.Result.Message, _engine.Failed.Result)
-            : new StoreFailedException("the store was closed");
+            : new StoreFailedException("the store is closed");
 
-    private List<TaskCompletionSource> TakeWaiters()
+    private List<TaskCompletionSource> DrainWaiters()
     {
         lock (_checkpointWaiters)
         {

@@ -3,14 +3,14 @@ using Cairn.Store.Devices;
 namespace Cairn.Store.Reading;
 
 /// <summary>
-/// A part of the cache's memory, outside the heap: the collector neither counts it nor keeps it, and what the cache gives up is the
-/// machine's at once. One huge page, so that to fill it is one page fault.
+/// A slab of cache memory outside the managed heap. The GC neither counts nor retains it, so memory that the cache releases returns to the
+/// OS immediately. A slab is one huge page, so filling it costs a single page fault.
 /// </summary>
 internal sealed unsafe class CacheSlab : IDisposable
 {
     public const int Bytes = Posix.HugePageBytes;
 
-    private byte* _start = Posix.Map(Bytes);
+    private byte* _start = Posix.MapAnonymous(Bytes);
 
     ~CacheSlab() => Unmap();
 

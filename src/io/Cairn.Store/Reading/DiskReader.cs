@@ -8,66 +8,66 @@ using Cairn.Store.Extents;
 namespace Cairn.Store.Reading;
 
 /// <summary>
-/// Reads stored extents, each unit verified. Neighbours on the disk are read at once: straight into the result where whole blocks belong
-/// at a block's boundary of it, else through a buffer.
+/// Reads stored extents and verifies each unit. Extents that are adjacent on disk are read in one I/O: directly into the result if entire
+/// blocks map to block boundaries in it, and otherwise through a bounce buffer.
 /// </summary>
 internal sealed class DiskReader(AlignedBufferPool buffers)
 {
-    private const int RunBytesMax = 1 << 20;
-    private const int DirectRunBytesMax = 4 << 20;
+    private const int MaxRunBytes = 1 << 20;
+    private const int MaxDirectRunBytes = 4 << 20;
 
     /// <summary>The latency of reads that went to the disk.</summary>
     public LatencyMeter Latency { get; } = new();
 
-    public void Read(IReadOnlyList<StoredRead> pieces, Span<byte> result, string name) =>
-        Read(pieces, result, result.Length, new ReadManner(name));
+    public void Read(IReadOnlyList<ExtentRead> pieces, Span<byte> result, string name) =>
+        Read(pieces, result, result.Length, new ReadContext(name));
 
     /// <summary>Reads the pieces into <paramref name="result"/>. If that is empty, they are only read into the cache.</summary>
-    /// <param name="result">The buffer. It may be longer than the bytes asked for, and the excess may be overwritten.</param>
-    /// <param name="count">Bytes asked for.</param>
+    /// <param name="result">The result buffer. It may be longer than requested, and the excess may be overwritten.</param>
+    /// <param name="count">The number of bytes requested.</param>
     /// <returns>
-    /// Whether all of the data is in the kernel's page cache now. If not, and the manner is <see cref="PageCacheUse.Only"/>, the result
-    /// must be discarded.
+    /// Whether all of the data is now in the kernel's page cache. If not, and the mode is <see cref="PageCacheMode.CachedOnly"/>, the
+    /// result must be discarded.
     /// </returns>
     /// <exception cref="ObjectCorruptException">A unit does not match its checksum, or could not be read.</exception>
-    public unsafe bool Read(IReadOnlyList<StoredRead> pieces, Span<byte> result, int count, in ReadManner how)
+    public unsafe bool Read(IReadOnlyList<ExtentRead> pieces, Span<byte> result, int count, in ReadContext context)
     {
         // Pin the array. Otherwise the garbage collector could move it off its block boundary before the disk fills it.
         fixed (byte* pinned = result)
         {
-            return ReadPinned(pieces, new Span<byte>(pinned, result.Length), count, how);
+            return ReadPinned(pieces, new Span<byte>(pinned, result.Length), count, context);
         }
     }
 
-    /// <param name="scratch">Room for a block.</param>
-    /// <returns>Where the pieces are, if all of them seem to be in the kernel's page cache; otherwise null.</returns>
-    public static List<FileRange>? Locate(IReadOnlyList<StoredRead> pieces, Span<byte> scratch)
+    /// <param name="scratch">A scratch buffer of at least one block.</param>
+    /// <returns>The file ranges of the pieces if all of them appear to be in the kernel's page cache; otherwise null.</returns>
+    public static List<FileRange>? FindCachedRanges(IReadOnlyList<ExtentRead> pieces, Span<byte> scratch)
     {
         scratch = scratch[..IBlockFile.BlockSize];
         var ranges = new List<FileRange>(1);
-        foreach (StoredRead piece in pieces)
+        foreach (ExtentRead piece in pieces)
         {
             int before = ranges.Count;
             if (piece.Extent.Position % IBlockFile.BlockSize != 0
-                || !piece.File.TryLocate(piece.Extent.Position, piece.Extent.Length, ranges)
+                || !piece.File.TryGetPhysicalRanges(piece.Extent.Position, piece.Extent.Length, ranges)
                 || (ranges.Count > before && piece.File.ReadIfCached(piece.Extent.Position, scratch) == 0))
             {
                 return null;
             }
         }
 
-        StoredRead last = pieces[^1];
+        ExtentRead last = pieces[^1];
         return last.File.ReadIfCached(last.Extent.Position + last.Extent.Length - scratch.Length, scratch) > 0 ? ranges : null;
     }
 
     /// <summary>Verifies a piece that the caller has read, and copies it into the result.</summary>
     /// <param name="read">The bytes read, starting at the piece's first stored byte.</param>
     /// <returns>False if the piece does not match its checksums.</returns>
-    public static bool TryTake(StoredRead piece, ReadOnlySpan<byte> read, Span<byte> result, in ReadManner how)
+    public static bool TryVerifyAndCopy(ExtentRead piece, ReadOnlySpan<byte> read, Span<byte> result, in ReadContext context)
     {
         try
         {
-            Take(piece, read, result, how);
+            VerifyAndCopy(piece, read, result, context);
             return true;
         }
         catch (ObjectCorruptException)
@@ -76,40 +76,41 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
         }
     }
 
-    private static void Take(StoredRead piece, ReadOnlySpan<byte> read, Span<byte> result, in ReadManner how)
+    private static void VerifyAndCopy(ExtentRead piece, ReadOnlySpan<byte> read, Span<byte> result, in ReadContext context)
     {
-        Verify(piece, read[..piece.Extent.StoredLength], how);
+        VerifyChecksums(piece, read[..piece.Extent.StoredLength], context);
         if (!result.IsEmpty)
         {
-            read.Slice(piece.Extent.Skip, piece.Extent.Length).CopyTo(result[piece.Target..]);
+            read.Slice(piece.Extent.Skip, piece.Extent.Length).CopyTo(result[piece.ResultOffset..]);
         }
     }
 
-    private bool ReadPinned(IReadOnlyList<StoredRead> pieces, Span<byte> result, int count, in ReadManner how)
+    private bool ReadPinned(IReadOnlyList<ExtentRead> pieces, Span<byte> result, int count, in ReadContext context)
     {
         bool isCached = true;
-        for (int first = 0; first < pieces.Count && (isCached || how.PageCache != PageCacheUse.Only);)
+        for (int first = 0; first < pieces.Count && (isCached || context.PageCache != PageCacheMode.CachedOnly);)
         {
-            int last = LastOfDirect(pieces, first, result, count);
+            int last = FindLastZeroCopyExtent(pieces, first, result, count);
             if (last >= first)
             {
-                isCached &= ReadDirect(pieces, first, last, result, how);
+                isCached &= ReadIntoResult(pieces, first, last, result, context);
                 first = last + 1;
                 continue;
             }
 
             last = first;
             long from = pieces[first].Extent.Position & -IBlockFile.BlockSize;
-            long to = End(pieces[first].Extent);
-            while (last + 1 < pieces.Count && Follows(pieces[last], pieces[last + 1]) && End(pieces[last + 1].Extent) - from <= RunBytesMax)
+            long to = GetAlignedEnd(pieces[first].Extent);
+            while (last + 1 < pieces.Count && IsAdjacent(pieces[last], pieces[last + 1])
+                && GetAlignedEnd(pieces[last + 1].Extent) - from <= MaxRunBytes)
             {
-                to = End(pieces[++last].Extent);
+                to = GetAlignedEnd(pieces[++last].Extent);
             }
 
             AlignedBuffer buffer = buffers.Rent((int)(to - from));
             try
             {
-                isCached &= ReadRun(pieces, first, last, from, buffer.Span[..(int)(to - from)], result, how);
+                isCached &= ReadViaBounceBuffer(pieces, first, last, from, buffer.Span[..(int)(to - from)], result, context);
             }
             finally
             {
@@ -122,53 +123,53 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
         return isCached;
     }
 
-    private bool ReadRun(
-        IReadOnlyList<StoredRead> pieces, int first, int last, long from, Span<byte> run, Span<byte> result, in ReadManner how)
+    private bool ReadViaBounceBuffer(
+        IReadOnlyList<ExtentRead> pieces, int first, int last, long from, Span<byte> run, Span<byte> result, in ReadContext context)
     {
-        bool isCached = Read(pieces[first].File, from, run, how);
-        if (!isCached && how.PageCache == PageCacheUse.Only)
+        bool isCached = Read(pieces[first].File, from, run, context);
+        if (!isCached && context.PageCache == PageCacheMode.CachedOnly)
         {
             return false;
         }
 
         for (int i = first; i <= last; i++)
         {
-            Take(pieces[i], run[(int)(pieces[i].Extent.Position - from)..], result, how);
+            VerifyAndCopy(pieces[i], run[(int)(pieces[i].Extent.Position - from)..], result, context);
         }
 
         return isCached;
     }
 
-    private bool ReadDirect(IReadOnlyList<StoredRead> pieces, int first, int last, Span<byte> result, in ReadManner how)
+    private bool ReadIntoResult(IReadOnlyList<ExtentRead> pieces, int first, int last, Span<byte> result, in ReadContext context)
     {
-        int target = pieces[first].Target;
+        int target = pieces[first].ResultOffset;
         int from = pieces[first].Extent.Position;
-        bool isCached = Read(pieces[first].File, from, result.Slice(target, (int)(End(pieces[last].Extent) - from)), how);
-        if (!isCached && how.PageCache == PageCacheUse.Only)
+        bool isCached = Read(pieces[first].File, from, result.Slice(target, (int)(GetAlignedEnd(pieces[last].Extent) - from)), context);
+        if (!isCached && context.PageCache == PageCacheMode.CachedOnly)
         {
             return false;
         }
 
         for (int i = first; i <= last; i++)
         {
-            Verify(pieces[i], result.Slice(pieces[i].Target, pieces[i].Extent.StoredLength), how);
+            VerifyChecksums(pieces[i], result.Slice(pieces[i].ResultOffset, pieces[i].Extent.StoredLength), context);
         }
 
         return isCached;
     }
 
     /// <returns>
-    /// The last of the consecutive pieces that can be read straight into the result, because their blocks lie there as on the disk. It is
-    /// one less than the first if that piece can't.
+    /// The index of the last consecutive piece that can be read directly into the result, because its blocks have the same layout there as
+    /// on disk. If the first piece cannot, its index minus one.
     /// </returns>
-    private static int LastOfDirect(IReadOnlyList<StoredRead> pieces, int first, Span<byte> result, int count)
+    private static int FindLastZeroCopyExtent(IReadOnlyList<ExtentRead> pieces, int first, Span<byte> result, int count)
     {
         int last = first - 1;
         while (!result.IsEmpty
             && last + 1 < pieces.Count
-            && IsWhole(pieces[last + 1], result, count)
-            && (last < first || (Follows(pieces[last], pieces[last + 1]) && IsParallel(pieces[first], pieces[last + 1])
-                && End(pieces[last + 1].Extent) - pieces[first].Extent.Position <= DirectRunBytesMax)))
+            && CanReadIntoResult(pieces[last + 1], result, count)
+            && (last < first || (IsAdjacent(pieces[last], pieces[last + 1]) && HasSameLayout(pieces[first], pieces[last + 1])
+                && GetAlignedEnd(pieces[last + 1].Extent) - pieces[first].Extent.Position <= MaxDirectRunBytes)))
         {
             last++;
         }
@@ -176,71 +177,75 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
         return last;
     }
 
-    private static bool IsWhole(StoredRead piece, Span<byte> result, int count)
+    private static bool CanReadIntoResult(ExtentRead piece, Span<byte> result, int count)
     {
         Extent extent = piece.Extent;
         return extent.Skip == 0
             && extent.Length == extent.StoredLength
             && extent.Position % IBlockFile.BlockSize == 0
-            && BulkData.IsAligned(result.Slice(piece.Target, 0))
+            && BulkData.IsAligned(result.Slice(piece.ResultOffset, 0))
             && (extent.StoredLength % IBlockFile.BlockSize == 0
-                || (piece.Target + extent.Length == count && piece.Target + AlignedBuffer.RoundUp(extent.StoredLength) <= result.Length));
+                || (piece.ResultOffset + extent.Length == count
+                    && piece.ResultOffset + AlignedBuffer.RoundUp(extent.StoredLength) <= result.Length));
     }
 
-    private static bool IsParallel(StoredRead a, StoredRead b) => b.Extent.Position - a.Extent.Position == b.Target - a.Target;
+    private static bool HasSameLayout(ExtentRead a, ExtentRead b) =>
+        b.Extent.Position - a.Extent.Position == b.ResultOffset - a.ResultOffset;
 
-    private bool Read(IBlockFile file, long from, Span<byte> buffer, in ReadManner how)
+    private bool Read(IBlockFile file, long from, Span<byte> buffer, in ReadContext context)
     {
         try
         {
-            if (how.PageCache == PageCacheUse.Fill)
+            if (context.PageCache == PageCacheMode.Fill)
             {
-                file.ReadCached(from, buffer);
+                file.ReadBuffered(from, buffer);
                 return true;
             }
 
-            int cached = how.PageCache == PageCacheUse.None ? 0 : file.ReadIfCached(from, buffer);
-            if (cached < buffer.Length && how.PageCache != PageCacheUse.Only)
+            int cached = context.PageCache == PageCacheMode.Bypass ? 0 : file.ReadIfCached(from, buffer);
+            if (cached < buffer.Length && context.PageCache != PageCacheMode.CachedOnly)
             {
-                long begun = Stopwatch.GetTimestamp();
+                long startedAt = Stopwatch.GetTimestamp();
                 file.Read(from + cached, buffer[cached..]);
-                Latency.Note(begun);
+                Latency.Record(startedAt);
             }
 
             return cached == buffer.Length;
         }
         catch (IOException e)
         {
-            throw new ObjectCorruptException($"{how.Of}: cannot read {file.Name} at {from}: {e.Message}", e);
+            throw new ObjectCorruptException($"{context.Source}: cannot read {file.Name} at offset {from}: {e.Message}", e);
         }
     }
 
-    private static void Verify(StoredRead piece, ReadOnlySpan<byte> stored, in ReadManner how)
+    private static void VerifyChecksums(ExtentRead piece, ReadOnlySpan<byte> stored, in ReadContext context)
     {
         Extent extent = piece.Extent;
-        for (int unit = 0; unit < extent.Sums.Length; unit++)
+        for (int unit = 0; unit < extent.Checksums.Length; unit++)
         {
             int at = unit * ExtentLayout.UnitBytes;
             ReadOnlySpan<byte> bytes = stored[at..Math.Min(at + ExtentLayout.UnitBytes, stored.Length)];
-            if (Crc32C.Compute(bytes) != extent.Sums[unit])
+            if (Crc32C.Compute(bytes) != extent.Checksums[unit])
             {
-                throw new ObjectCorruptException($"{how.Of}: checksum mismatch in {piece.File.Name} at {extent.Position + at}");
+                throw new ObjectCorruptException(
+                    $"{context.Source}: checksum mismatch in {piece.File.Name} at offset {extent.Position + at}");
             }
 
-            how.Verified?.Invoke(piece, extent.Position + at, bytes);
+            context.OnVerified?.Invoke(piece, extent.Position + at, bytes);
         }
     }
 
-    private static long End(in Extent extent) => AlignedBuffer.RoundUp((long)extent.Position + extent.StoredLength);
+    private static long GetAlignedEnd(in Extent extent) => AlignedBuffer.RoundUp((long)extent.Position + extent.StoredLength);
 
-    private static bool Follows(StoredRead a, StoredRead b) =>
+    private static bool IsAdjacent(ExtentRead a, ExtentRead b) =>
         ReferenceEquals(a.Segment, b.Segment)
         && b.Extent.Position >= a.Extent.Position
-        && (b.Extent.Position & -IBlockFile.BlockSize) <= End(a.Extent);
+        && (b.Extent.Position & -IBlockFile.BlockSize) <= GetAlignedEnd(a.Extent);
 }
 
-/// <param name="Of">The object that the data belongs to, for error messages.</param>
-/// <param name="Verified">If not null, it is called for each unit that was read and verified.</param>
-internal readonly record struct ReadManner(object Of, PageCacheUse PageCache = PageCacheUse.None, VerifiedUnit? Verified = null);
+/// <param name="Source">The object that the data belongs to, for error messages.</param>
+/// <param name="OnVerified">An optional callback for each unit that was read and verified.</param>
+internal readonly record struct ReadContext(
+    object Source, PageCacheMode PageCache = PageCacheMode.Bypass, VerifiedUnitCallback? OnVerified = null);
 
-internal delegate void VerifiedUnit(StoredRead piece, int position, ReadOnlySpan<byte> unit);
+internal delegate void VerifiedUnitCallback(ExtentRead piece, int position, ReadOnlySpan<byte> unit);

@@ -14,76 +14,78 @@ namespace Cairn.Store.Reading;
 internal sealed class ObjectReader
 {
     /// <summary>
-    /// Smaller reads stay in the store's cache, larger ones, which would take many others' room, in the kernel's: one in
-    /// <see cref="LargeReadsPerCached"/>.
+    /// Reads up to this size are kept in the store's cache. Larger ones would evict too many entries, so one in
+    /// <see cref="LargeReadCacheInterval"/> is kept in the kernel's page cache instead.
     /// </summary>
-    private const int CachedReadBytesMax = 64 << 10;
+    private const int MaxCachedReadBytes = 64 << 10;
 
-    /// <summary>This way data that is read often is cached soon, and a large one-time scan costs little.</summary>
+    /// <summary>One in this many large reads is cached, so hot data is cached soon while a one-time scan costs little.</summary>
     /// <remarks>Source: Qureshi et al., Adaptive Insertion Policies for High Performance Caching (2007), bimodal insertion.</remarks>
-    private const int LargeReadsPerCached = 4;
+    private const int LargeReadCacheInterval = 4;
 
-    /// <summary>Larger reads get no readahead, since they are efficient by themselves.</summary>
-    private const int SequentialReadBytesMax = 256 << 10;
+    /// <summary>Larger reads get no readahead, since they are already efficient.</summary>
+    private const int MaxSequentialReadBytes = 256 << 10;
 
     /// <summary>
-    /// After so many misses the page cache is asked first only once in <see cref="MissesPerLook"/> reads. A look that fails sends its block
-    /// to the disk alone, where a ring would send many together. A ring finds cached blocks too, only a little later.
+    /// After this many consecutive misses, the page cache is probed only once every <see cref="ProbeInterval"/> reads. A failed probe sends
+    /// its block to the disk on its own, whereas a ring submits many together. A ring read also finds cached blocks, only slightly later.
     /// </summary>
-    private const int MissesTolerated = 4;
+    private const int MissThreshold = 4;
 
-    private const int MissesPerLook = 16;
+    private const int ProbeInterval = 16;
 
     private readonly EngineContext _engine;
     private readonly DiskReader _disk;
-    private readonly VerifiedUnit _cache;
-    private readonly int _windowMax;
+    private readonly VerifiedUnitCallback _cache;
+    private readonly int _maxWindow;
     private readonly TaskCompletionSource _drained = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    /// <summary>How many small reads in a row were not seen to be in the page cache. It is a hint, so threads may race for it.</summary>
-    private uint _missesInRow;
+    /// <summary>
+    /// The number of consecutive small reads that were not found in the page cache. It is only a hint, so races are harmless.
+    /// </summary>
+    private uint _consecutiveMisses;
     private bool _isStopping;
 
     public ObjectReader(EngineContext engine)
     {
         _engine = engine;
         _disk = new DiskReader(engine.Buffers);
-        _cache = Cache;
-        _windowMax = (int)Math.Min(engine.Options.ReadaheadBytesMax, engine.Options.CacheBytesMax / 16);
+        _cache = AddToCache;
+        _maxWindow = (int)Math.Min(engine.Options.MaxReadaheadBytes, engine.Options.MaxCacheBytes / 16);
     }
 
     public LatencyMeter DiskLatency => _disk.Latency;
 
     public ValueTask<StoreBuffer?> ReadAsync(
-        PgId pg, ObjectId id, ulong offset, int length, UseOfCache use, CancellationToken cancellationToken)
+        PgId pg, ObjectId id, ulong offset, int length, CacheMode mode, CancellationToken cancellationToken)
     {
         ArgumentOutOfRangeException.ThrowIfNegative(length);
         cancellationToken.ThrowIfCancellationRequested();
-        return Read(pg, id, offset, length, use, isRepeated: false);
+        return Read(pg, id, offset, length, mode, isRetry: false);
     }
 
-    /// <summary>Completes when no read uses the store's memory any more.</summary>
+    /// <summary>Completes when no read is using the store's memory.</summary>
     public Task StopAsync()
     {
-        lock (_engine.Gate)
+        lock (_engine.StoreLock)
         {
             _isStopping = true;
-            return _engine.ReadsUnderWay == 0 ? Task.CompletedTask : _drained.Task;
+            return _engine.ReadsInFlight == 0 ? Task.CompletedTask : _drained.Task;
         }
     }
 
-    /// <param name="isRepeated">Whether this is the retry after waiting for a readahead.</param>
-    private ValueTask<StoreBuffer?> Read(PgId pg, ObjectId id, ulong offset, int length, UseOfCache use, bool isRepeated)
+    /// <param name="isRetry">Whether this is the retry after waiting for a readahead.</param>
+    private ValueTask<StoreBuffer?> Read(PgId pg, ObjectId id, ulong offset, int length, CacheMode mode, bool isRetry)
     {
         StoreBuffer buffer;
-        Memory<byte> room;
-        List<StoredRead>? fromDisk;
-        Task? ahead = null;
+        Memory<byte> memory;
+        List<ExtentRead>? fromDisk;
+        Task? readahead = null;
         Onode? onode;
         int count;
-        bool isToSend = use == UseOfCache.RandomToSend;
-        use = isToSend ? UseOfCache.Random : use;
-        using (_engine.Gate.Enter())
+        bool isForSend = mode == CacheMode.RandomForSend;
+        mode = isForSend ? CacheMode.Random : mode;
+        using (_engine.StoreLock.Enter())
         {
             _engine.ThrowIfFailed();
             Collection? collection = _engine.Catalog.Find(pg);
@@ -94,14 +96,14 @@ internal sealed class ObjectReader
             }
 
             count = offset >= onode.Size ? 0 : (int)Math.Min((ulong)length, onode.Size - offset);
-            (buffer, room) = Rent(count);
-            ReadStream? stream = use == UseOfCache.None || count > SequentialReadBytesMax ? null
-                : isRepeated ? onode.Stream : Follow(onode, offset, count);
-            use = stream is not null ? UseOfCache.Sequential : use;
-            fromDisk = Gather(onode, offset, room.Span[..count], use);
-            if (fromDisk is not null && !isRepeated && stream?.IsUnderWay(offset, offset + (ulong)count) == true)
+            (buffer, memory) = RentBuffer(count);
+            ReadaheadState? stream = mode == CacheMode.Bypass || count > MaxSequentialReadBytes ? null
+                : isRetry ? onode.Readahead : TrackSequentialRead(onode, offset, count);
+            mode = stream is not null ? CacheMode.Sequential : mode;
+            fromDisk = CopyFromMemory(onode, offset, memory.Span[..count], mode);
+            if (fromDisk is not null && !isRetry && stream?.IsInFlight(offset, offset + (ulong)count) == true)
             {
-                ahead = stream.UnderWay;
+                readahead = stream.Pending;
             }
 
             if (stream is not null)
@@ -109,76 +111,79 @@ internal sealed class ObjectReader
                 ReadAhead(onode, stream);
             }
 
-            _engine.Catalog.Trim();
+            _engine.Catalog.TrimCache();
             _engine.WasReadFromDisk |= fromDisk is not null;
-            Pin(ahead is null ? fromDisk : null, +1);
+            AdjustPinCounts(readahead is null ? fromDisk : null, +1);
         }
 
-        if (ahead is not null)
+        if (readahead is not null)
         {
             buffer.Dispose();
-            return ReadBehindAsync(ahead, pg, id, offset, length, use);
+            return ReadAfterReadaheadAsync(readahead, pg, id, offset, length, mode);
         }
 
-        if (fromDisk is not null && use == UseOfCache.Random && count <= CachedReadBytesMax)
+        if (fromDisk is not null && mode == CacheMode.Random && count <= MaxCachedReadBytes)
         {
-            return FinishSmall(buffer, room, count, fromDisk, onode);
+            return ServeSmallRead(buffer, memory, count, fromDisk, onode);
         }
 
         return fromDisk is null
-            || (isToSend && count > CachedReadBytesMax && onode.IsInPageCache && TryLeave(buffer, room, count, fromDisk, onode))
+            || (isForSend && count > MaxCachedReadBytes && onode.IsInPageCache && TryDeferRead(buffer, memory, count, fromDisk, onode))
             ? new ValueTask<StoreBuffer?>(buffer)
-            : new ValueTask<StoreBuffer?>(FinishLater(buffer, room, count, fromDisk, use, onode));
+            : new ValueTask<StoreBuffer?>(ReadOnThreadPool(buffer, memory, count, fromDisk, mode, onode));
     }
 
     /// <summary>
     /// Serves a small read from the kernel's page cache, or else from the disk. It uses the caller's ring if there is one.
     /// </summary>
-    private ValueTask<StoreBuffer?> FinishSmall(StoreBuffer buffer, Memory<byte> room, int count, List<StoredRead> stored, Onode onode)
+    private ValueTask<StoreBuffer?> ServeSmallRead(
+        StoreBuffer buffer, Memory<byte> memory, int count, List<ExtentRead> stored, Onode onode)
     {
         DiskRing? ring = DiskRing.Current;
-        if (ring is null || _missesInRow < MissesTolerated || _missesInRow % MissesPerLook == 0)
+        if (ring is null || _consecutiveMisses < MissThreshold || _consecutiveMisses % ProbeInterval == 0)
         {
-            if (TryFinish(buffer, room.Span, count, stored, onode))
+            if (TryReadFromPageCache(buffer, memory.Span, count, stored, onode))
             {
-                _missesInRow = 0;
+                _consecutiveMisses = 0;
                 return new ValueTask<StoreBuffer?>(buffer);
             }
         }
 
-        _missesInRow++;
-        return new ValueTask<StoreBuffer?>(ring is not null && RingRead.Fits(ring, stored) && TryBeginOnRing()
-            ? FinishOnRing(ring, buffer, room, count, stored, onode)
-            : FinishLater(buffer, room, count, stored, UseOfCache.Random, onode));
+        _consecutiveMisses++;
+        return new ValueTask<StoreBuffer?>(ring is not null && RingRead.CanSubmit(ring, stored) && TryRegisterRingRead()
+            ? ReadViaRing(ring, buffer, memory, count, stored, onode)
+            : ReadOnThreadPool(buffer, memory, count, stored, CacheMode.Random, onode));
     }
 
-    private Task<StoreBuffer?> FinishOnRing(
-        DiskRing ring, StoreBuffer buffer, Memory<byte> room, int count, List<StoredRead> stored, Onode onode)
+    private Task<StoreBuffer?> ReadViaRing(
+        DiskRing ring, StoreBuffer buffer, Memory<byte> memory, int count, List<ExtentRead> stored, Onode onode)
     {
         var done = new TaskCompletionSource<StoreBuffer?>();
-        new RingRead(_engine.Buffers, _disk, room, new ReadManner(onode, PageCacheUse.Fill, _cache), isRead =>
+        new RingRead(_engine.Buffers, _disk, memory, new ReadContext(onode, PageCacheMode.Fill, _cache), succeeded =>
         {
-            if (isRead)
+            if (succeeded)
             {
-                TellSums(buffer, count, stored);
-                Unpin(stored);
-                Complete(done, buffer);
+                AttachChecksums(buffer, count, stored);
+                UnpinSegments(stored);
+                SetResult(done, buffer);
             }
             else
             {
-                FinishLater(buffer, room, count, stored, UseOfCache.Random, onode).ContinueWith(done.SetFromTask, TaskScheduler.Default);
+                ReadOnThreadPool(buffer, memory, count, stored, CacheMode.Random, onode).ContinueWith(
+                    done.SetFromTask, TaskScheduler.Default);
             }
 
-            Ended();
+            OnReadCompleted();
         }).Begin(ring, stored);
         return done.Task;
     }
 
-    private void Complete(TaskCompletionSource<StoreBuffer?> done, StoreBuffer buffer)
+    private void SetResult(TaskCompletionSource<StoreBuffer?> done, StoreBuffer buffer)
     {
-        if (Monitor.IsEntered(_engine.Gate))
+        if (Monitor.IsEntered(_engine.StoreLock))
         {
-            // The loop waits for room in the store, and attends to its ring meanwhile. The reader's code must not run under that lock.
+            // The loop is polling its ring while it waits for space in the store. The reader's continuation must not run under the store's
+            // lock.
             ThreadPool.UnsafeQueueUserWorkItem(static read => read.done.SetResult(read.buffer), (done, buffer), preferLocal: false);
         }
         else
@@ -187,83 +192,84 @@ internal sealed class ObjectReader
         }
     }
 
-    /// <returns>False if the store is being closed, and would not wait for the read.</returns>
-    private bool TryBeginOnRing()
+    /// <returns>False if the store is closing and would not wait for the read.</returns>
+    private bool TryRegisterRingRead()
     {
-        using (_engine.Gate.Enter())
+        using (_engine.StoreLock.Enter())
         {
-            _engine.ReadsUnderWay += _isStopping ? 0 : 1;
+            _engine.ReadsInFlight += _isStopping ? 0 : 1;
             return !_isStopping;
         }
     }
 
-    /// <returns>A buffer, and its memory including the spare room after it.</returns>
-    private (StoreBuffer Buffer, Memory<byte> Room) Rent(int count)
+    /// <returns>A buffer, and its memory including the spare space after it.</returns>
+    private (StoreBuffer Buffer, Memory<byte> Memory) RentBuffer(int count)
     {
-        if (count < ReadBuffers.BytesMin)
+        if (count < ReadBufferPool.MinBytes)
         {
             byte[] small = ArrayPool<byte>.Shared.Rent(count);
             return (new StoreBuffer(small, 0, count, static a => ArrayPool<byte>.Shared.Return(a)), small);
         }
 
-        (byte[] array, int start) = _engine.ReadArrays.Rent(count);
+        (byte[] array, int start) = _engine.ReadBufferPool.Rent(count);
         return (
-            new StoreBuffer(array, start, count, _engine.ReadArrays.Return, _engine.ReadArrays.Forget),
+            new StoreBuffer(array, start, count, _engine.ReadBufferPool.Return, _engine.ReadBufferPool.Abandon),
             array.AsMemory(start, array.Length - IBlockFile.BlockSize));
     }
 
-    private async ValueTask<StoreBuffer?> ReadBehindAsync(Task ahead, PgId pg, ObjectId id, ulong offset, int length, UseOfCache use)
+    private async ValueTask<StoreBuffer?> ReadAfterReadaheadAsync(
+        Task readahead, PgId pg, ObjectId id, ulong offset, int length, CacheMode mode)
     {
-        await ahead;
-        return await Read(pg, id, offset, length, use, isRepeated: true);
+        await readahead;
+        return await Read(pg, id, offset, length, mode, isRetry: true);
     }
 
     /// <returns>The sequential stream that the read belongs to, or null if it does not continue an earlier read.</returns>
-    private ReadStream? Follow(Onode onode, ulong offset, int count)
+    private ReadaheadState? TrackSequentialRead(Onode onode, ulong offset, int count)
     {
-        bool isSequential = offset == onode.ReadTo;
-        onode.ReadTo = offset + (ulong)count;
+        bool isSequential = offset == onode.LastReadEnd;
+        onode.LastReadEnd = offset + (ulong)count;
         if (!isSequential)
         {
-            onode.Stream = null;
+            onode.Readahead = null;
         }
-        else if (count > 0 && _windowMax >= ReadStream.WindowMin)
+        else if (count > 0 && _maxWindow >= ReadaheadState.MinWindow)
         {
-            onode.Stream ??= new ReadStream(_windowMax);
+            onode.Readahead ??= new ReadaheadState(_maxWindow);
         }
 
-        return onode.Stream;
+        return onode.Readahead;
     }
 
-    /// <summary>Starts to read what the stream will want next, if it is time to.</summary>
-    private void ReadAhead(Onode onode, ReadStream stream)
+    /// <summary>Starts reading the stream's next window, if necessary.</summary>
+    private void ReadAhead(Onode onode, ReadaheadState stream)
     {
-        (ulong from, ulong to) = _isStopping ? default : stream.Advance(onode.ReadTo, onode.Size);
-        if (to > from && Stored(onode, from, to) is { } wanted)
+        (ulong from, ulong to) = _isStopping ? default : stream.Advance(onode.LastReadEnd, onode.Size);
+        if (to > from && FindUncachedExtents(onode, from, to) is { } wanted)
         {
-            Pin(wanted, +1);
-            _engine.ReadsUnderWay++;
-            stream.UnderWay = Task.Run(() => FillCache(wanted, onode), CancellationToken.None);
+            AdjustPinCounts(wanted, +1);
+            _engine.ReadsInFlight++;
+            stream.Pending = Task.Run(() => FillCache(wanted, onode), CancellationToken.None);
         }
     }
 
-    /// <summary>The parts of a range that are only on the disk.</summary>
-    private List<StoredRead>? Stored(Onode onode, ulong from, ulong to)
+    /// <summary>Returns the parts of a range that are only on disk.</summary>
+    private List<ExtentRead>? FindUncachedExtents(Onode onode, ulong from, ulong to)
     {
-        List<StoredRead>? found = null;
+        List<ExtentRead>? found = null;
         for (ulong at = from; at < to;)
         {
             int inChunk = (int)(at % ExtentLayout.ChunkBytes);
             int end = (int)Math.Min(ExtentLayout.ChunkBytes, (ulong)inChunk + to - at);
-            Chunk? chunk = _engine.Catalog.ShowChunk(onode, (uint)(at / ExtentLayout.ChunkBytes));
-            for (int i = chunk?.FirstEndingAfter(inChunk) ?? 0;
+            Chunk? chunk = _engine.Catalog.ResolveChunk(onode, (uint)(at / ExtentLayout.ChunkBytes));
+            for (int i = chunk?.SeekExtent(inChunk) ?? 0;
                 chunk is not null && i < chunk.Extents.Length && chunk.Extents[i].Offset < end;
                 i++)
             {
                 Extent extent = chunk.Extents[i].Slice(Math.Max(chunk.Extents[i].Offset, inChunk), Math.Min(chunk.Extents[i].End, end));
                 if (extent.IsStored && !IsInMemory(extent))
                 {
-                    (found ??= []).Add(ReadOf(extent, 0));
+                    (found ??= []).Add(CreateDiskRead(extent, 0));
                 }
             }
 
@@ -273,29 +279,30 @@ internal sealed class ObjectReader
         return found;
     }
 
-    /// <summary>Copies what memory has, zeroes holes, and returns what is left to read.</summary>
-    private List<StoredRead>? Gather(Onode onode, ulong offset, Span<byte> result, UseOfCache use)
+    /// <summary>Copies the data that is in memory, zero-fills holes, and returns the pieces that must be read from disk.</summary>
+    private List<ExtentRead>? CopyFromMemory(Onode onode, ulong offset, Span<byte> result, CacheMode mode)
     {
-        List<StoredRead>? fromDisk = null;
+        List<ExtentRead>? fromDisk = null;
         int done = 0;
         while (done < result.Length)
         {
             ulong at = offset + (ulong)done;
             int inChunk = (int)(at % ExtentLayout.ChunkBytes);
             int length = Math.Min(result.Length - done, ExtentLayout.ChunkBytes - inChunk);
-            Chunk? chunk = _engine.Catalog.ShowChunk(onode, (uint)(at / ExtentLayout.ChunkBytes));
-            GatherChunk(chunk, inChunk, result.Slice(done, length), done, use, ref fromDisk);
+            Chunk? chunk = _engine.Catalog.ResolveChunk(onode, (uint)(at / ExtentLayout.ChunkBytes));
+            CopyChunkFromMemory(chunk, inChunk, result.Slice(done, length), done, mode, ref fromDisk);
             done += length;
         }
 
         return fromDisk;
     }
 
-    private void GatherChunk(Chunk? chunk, int from, Span<byte> result, int target, UseOfCache use, ref List<StoredRead>? fromDisk)
+    private void CopyChunkFromMemory(Chunk? chunk, int from, Span<byte> result, int target, CacheMode mode, ref List<ExtentRead>? fromDisk)
     {
         int at = from;
         int to = from + result.Length;
-        for (int i = chunk?.FirstEndingAfter(from) ?? 0; chunk is not null && i < chunk.Extents.Length && chunk.Extents[i].Offset < to; i++)
+        for (int i = chunk?.SeekExtent(from) ?? 0; chunk is not null && i < chunk.Extents.Length
+            && chunk.Extents[i].Offset < to; i++)
         {
             Extent extent = chunk.Extents[i].Slice(Math.Max(chunk.Extents[i].Offset, from), Math.Min(chunk.Extents[i].End, to));
             result[(at - from)..(extent.Offset - from)].Clear();
@@ -305,39 +312,39 @@ internal sealed class ObjectReader
             {
                 _engine.Staging.Get(extent.Write).Data.Slice(extent.Position, extent.Length).CopyTo(part);
             }
-            else if (!TryFromMemory(extent, part, use))
+            else if (!TryCopyFromMemory(extent, part, mode))
             {
-                (fromDisk ??= []).Add(ReadOf(extent, target + extent.Offset - from));
+                (fromDisk ??= []).Add(CreateDiskRead(extent, target + extent.Offset - from));
             }
         }
 
         result[(at - from)..].Clear();
     }
 
-    private StoredRead ReadOf(in Extent extent, int target) =>
-        new(_engine.Segments[extent.Slot], _engine.Segments.FileOf(extent.Slot), extent, target);
+    private ExtentRead CreateDiskRead(in Extent extent, int target) =>
+        new(_engine.Segments[extent.Slot], _engine.Segments.GetFile(extent.Slot), extent, target);
 
-    private bool TryFromMemory(in Extent extent, Span<byte> part, UseOfCache use)
+    private bool TryCopyFromMemory(in Extent extent, Span<byte> part, CacheMode mode)
     {
         Segment segment = _engine.Segments[extent.Slot];
-        if (PendingFor(segment, extent) is { } pending)
+        if (FindPendingAppend(segment, extent) is { } pending)
         {
             pending.Bytes.Slice(extent.Position - pending.Position + extent.Skip, extent.Length).CopyTo(part);
             return true;
         }
 
-        return use != UseOfCache.None && (extent.Length <= CachedReadBytesMax || use == UseOfCache.Sequential)
-            && TryFromCache(segment, extent, part, use);
+        return mode != CacheMode.Bypass && (extent.Length <= MaxCachedReadBytes || mode == CacheMode.Sequential)
+            && TryCopyFromCache(segment, extent, part, mode);
     }
 
-    private bool TryFromCache(Segment segment, in Extent extent, Span<byte> part, UseOfCache use)
+    private bool TryCopyFromCache(Segment segment, in Extent extent, Span<byte> part, CacheMode mode)
     {
         int skip = extent.Skip;
         int position = extent.Position;
         for (int done = 0; done < part.Length; position += ExtentLayout.UnitBytes)
         {
             if (!_engine.Cache.TryGet(
-                new UnitKey(extent.Slot, segment.Generation, position), use != UseOfCache.Sequential, out ReadOnlySpan<byte> unit))
+                new DataBlockKey(extent.Slot, segment.Generation, position), mode != CacheMode.Sequential, out ReadOnlySpan<byte> unit))
             {
                 return false;
             }
@@ -354,14 +361,14 @@ internal sealed class ObjectReader
     private bool IsInMemory(in Extent extent)
     {
         Segment segment = _engine.Segments[extent.Slot];
-        if (PendingFor(segment, extent) is not null)
+        if (FindPendingAppend(segment, extent) is not null)
         {
             return true;
         }
 
         for (int at = 0; at < extent.StoredLength; at += ExtentLayout.UnitBytes)
         {
-            if (!_engine.Cache.Contains(new UnitKey(extent.Slot, segment.Generation, extent.Position + at)))
+            if (!_engine.Cache.Contains(new DataBlockKey(extent.Slot, segment.Generation, extent.Position + at)))
             {
                 return false;
             }
@@ -370,7 +377,7 @@ internal sealed class ObjectReader
         return true;
     }
 
-    private static PendingAppend? PendingFor(Segment segment, in Extent extent)
+    private static PendingAppend? FindPendingAppend(Segment segment, in Extent extent)
     {
         foreach (PendingAppend pending in segment.Pending)
         {
@@ -384,13 +391,13 @@ internal sealed class ObjectReader
     }
 
     /// <summary>
-    /// Finishes the read at once if the kernel's page cache has the data. That is faster than handing it to another thread.
+    /// Completes the read synchronously if the data is in the kernel's page cache, which is faster than handing it to another thread.
     /// </summary>
-    private bool TryFinish(StoreBuffer buffer, Span<byte> room, int count, List<StoredRead> stored, Onode onode)
+    private bool TryReadFromPageCache(StoreBuffer buffer, Span<byte> memory, int count, List<ExtentRead> stored, Onode onode)
     {
         try
         {
-            if (!_disk.Read(stored, room, count, new ReadManner(onode, PageCacheUse.Only, _cache)))
+            if (!_disk.Read(stored, memory, count, new ReadContext(onode, PageCacheMode.CachedOnly, _cache)))
             {
                 return false;
             }
@@ -400,50 +407,54 @@ internal sealed class ObjectReader
             return false; // The copy on the disk may still be good.
         }
 
-        TellSums(buffer, count, stored);
-        Unpin(stored);
+        AttachChecksums(buffer, count, stored);
+        UnpinSegments(stored);
         return true;
     }
 
-    /// <summary>Leaves large data in the kernel's page cache. The sender then saves two copies, and need not read the bytes.</summary>
-    private bool TryLeave(StoreBuffer buffer, Memory<byte> room, int count, List<StoredRead> stored, Onode onode)
+    /// <summary>
+    /// Leaves the data of a large read in the kernel's page cache. This saves the sender two copies, and it need not touch the bytes.
+    /// </summary>
+    private bool TryDeferRead(StoreBuffer buffer, Memory<byte> memory, int count, List<ExtentRead> stored, Onode onode)
     {
-        if (StoredRead.SumsOf(stored, count) is not { } sums || count % ExtentLayout.UnitBytes != 0
-            || DiskReader.Locate(stored, room.Span) is not { } ranges)
+        if (ExtentRead.GetChecksums(stored, count) is not { } checksums || count % ExtentLayout.UnitBytes != 0
+            || DiskReader.FindCachedRanges(stored, memory.Span) is not { } ranges)
         {
             return false;
         }
 
-        buffer.KnowWhere(
-            new UnreadBytes(ranges, () => ReadStored(stored, room.Span, count, UseOfCache.Random, onode), () => Unpin(stored)), sums);
+        buffer.SetDeferredData(
+            new DeferredRead(ranges, () => ReadFromDisk(stored, memory.Span, count, CacheMode.Random, onode), () => UnpinSegments(stored)),
+            checksums);
         return true;
     }
 
     // This is a separate method because its closure is an allocation, which reads from memory should not pay for.
-    private Task<StoreBuffer?> FinishLater(
-        StoreBuffer buffer, Memory<byte> room, int count, List<StoredRead> stored, UseOfCache use, Onode onode)
+    private Task<StoreBuffer?> ReadOnThreadPool(
+        StoreBuffer buffer, Memory<byte> memory, int count, List<ExtentRead> stored, CacheMode mode, Onode onode)
     {
-        using (_engine.Gate.Enter())
+        using (_engine.StoreLock.Enter())
         {
-            // The retry of a ring's read is never refused, since that read still counts.
-            if (_isStopping && _engine.ReadsUnderWay == 0)
+            // The retry of a ring read is never rejected, since that read still counts as in flight.
+            if (_isStopping && _engine.ReadsInFlight == 0)
             {
                 buffer.Dispose();
-                return Task.FromException<StoreBuffer?>(new StoreFailedException("the store was closed"));
+                return Task.FromException<StoreBuffer?>(new StoreFailedException("the store is closed"));
             }
 
-            _engine.ReadsUnderWay++;
+            _engine.ReadsInFlight++;
         }
 
-        return Task.Run(() => Finish(buffer, room, count, stored, use, onode), CancellationToken.None);
+        return Task.Run(() => CompleteRead(buffer, memory, count, stored, mode, onode), CancellationToken.None);
     }
 
-    private StoreBuffer? Finish(StoreBuffer buffer, Memory<byte> room, int count, List<StoredRead> stored, UseOfCache use, Onode onode)
+    private StoreBuffer? CompleteRead(
+        StoreBuffer buffer, Memory<byte> memory, int count, List<ExtentRead> stored, CacheMode mode, Onode onode)
     {
         try
         {
-            ReadStored(stored, room.Span, count, use, onode);
-            TellSums(buffer, count, stored);
+            ReadFromDisk(stored, memory.Span, count, mode, onode);
+            AttachChecksums(buffer, count, stored);
             return buffer;
         }
         catch
@@ -453,50 +464,50 @@ internal sealed class ObjectReader
         }
         finally
         {
-            Unpin(stored);
-            Ended();
+            UnpinSegments(stored);
+            OnReadCompleted();
         }
     }
 
-    private static void TellSums(StoreBuffer buffer, int count, List<StoredRead> stored)
+    private static void AttachChecksums(StoreBuffer buffer, int count, List<ExtentRead> stored)
     {
-        if (count >= ReadBuffers.BytesMin && StoredRead.SumsOf(stored, count) is { } sums)
+        if (count >= ReadBufferPool.MinBytes && ExtentRead.GetChecksums(stored, count) is { } checksums)
         {
-            buffer.KnowSums(sums);
+            buffer.SetChecksums(checksums);
         }
     }
 
-    private void ReadStored(List<StoredRead> stored, Span<byte> room, int count, UseOfCache use, Onode onode)
+    private void ReadFromDisk(List<ExtentRead> stored, Span<byte> memory, int count, CacheMode mode, Onode onode)
     {
-        bool isLarge = count > CachedReadBytesMax;
-        PageCacheUse pageCache = use != UseOfCache.Random ? PageCacheUse.None
-            : !isLarge ? PageCacheUse.Fill
-            : onode.IsInPageCache ? PageCacheUse.Take
-            : Random.Shared.Next(LargeReadsPerCached) == 0 ? PageCacheUse.Fill : PageCacheUse.None;
-        VerifiedUnit? cache = use == UseOfCache.None || isLarge ? null : _cache;
-        if (pageCache != PageCacheUse.None)
+        bool isLarge = count > MaxCachedReadBytes;
+        PageCacheMode pageCache = mode != CacheMode.Random ? PageCacheMode.Bypass
+            : !isLarge ? PageCacheMode.Fill
+            : onode.IsInPageCache ? PageCacheMode.PreferCached
+            : Random.Shared.Next(LargeReadCacheInterval) == 0 ? PageCacheMode.Fill : PageCacheMode.Bypass;
+        VerifiedUnitCallback? cache = mode == CacheMode.Bypass || isLarge ? null : _cache;
+        if (pageCache != PageCacheMode.Bypass)
         {
             try
             {
-                onode.IsInPageCache = _disk.Read(stored, room, count, new ReadManner(onode, pageCache, cache));
+                onode.IsInPageCache = _disk.Read(stored, memory, count, new ReadContext(onode, pageCache, cache));
                 return;
             }
             catch (ObjectCorruptException)
             {
-                // The page cache may be wrong where the disk is right.
+                // The cached page may be corrupt while the data on disk is intact.
                 onode.IsInPageCache = false;
-                stored.ForEach(static piece => piece.File.ForgetCached(piece.Extent.Position, piece.Extent.StoredLength));
+                stored.ForEach(static piece => piece.File.InvalidateCache(piece.Extent.Position, piece.Extent.StoredLength));
             }
         }
 
-        _disk.Read(stored, room, count, new ReadManner(onode, PageCacheUse.None, cache));
+        _disk.Read(stored, memory, count, new ReadContext(onode, PageCacheMode.Bypass, cache));
     }
 
-    private void FillCache(List<StoredRead> pieces, Onode onode)
+    private void FillCache(List<ExtentRead> pieces, Onode onode)
     {
         try
         {
-            _disk.Read(pieces, default, 0, new ReadManner(onode, PageCacheUse.None, _cache));
+            _disk.Read(pieces, default, 0, new ReadContext(onode, PageCacheMode.Bypass, _cache));
         }
         catch (ObjectCorruptException)
         {
@@ -504,42 +515,42 @@ internal sealed class ObjectReader
         }
         finally
         {
-            Unpin(pieces);
-            Ended();
+            UnpinSegments(pieces);
+            OnReadCompleted();
         }
     }
 
-    private void Ended()
+    private void OnReadCompleted()
     {
-        using (_engine.Gate.Enter())
+        using (_engine.StoreLock.Enter())
         {
-            if (--_engine.ReadsUnderWay == 0 && _isStopping)
+            if (--_engine.ReadsInFlight == 0 && _isStopping)
             {
                 _drained.SetResult();
             }
         }
     }
 
-    /// <summary>The segment is pinned, so the data still matches the key.</summary>
-    private void Cache(StoredRead piece, int position, ReadOnlySpan<byte> unit)
+    /// <summary>Adds a verified unit to the cache. The segment is pinned, so the data still matches the key.</summary>
+    private void AddToCache(ExtentRead piece, int position, ReadOnlySpan<byte> unit)
     {
-        using (_engine.Gate.Enter())
+        using (_engine.StoreLock.Enter())
         {
-            _engine.Cache.Add(new UnitKey(piece.Extent.Slot, piece.Segment.Generation, position), unit);
+            _engine.Cache.Add(new DataBlockKey(piece.Extent.Slot, piece.Segment.Generation, position), unit);
         }
     }
 
-    private void Unpin(List<StoredRead> pieces)
+    private void UnpinSegments(List<ExtentRead> pieces)
     {
-        using (_engine.Gate.Enter())
+        using (_engine.StoreLock.Enter())
         {
-            Pin(pieces, -1);
+            AdjustPinCounts(pieces, -1);
         }
     }
 
-    private static void Pin(List<StoredRead>? pieces, int count)
+    private static void AdjustPinCounts(List<ExtentRead>? pieces, int count)
     {
-        foreach (StoredRead piece in pieces ?? [])
+        foreach (ExtentRead piece in pieces ?? [])
         {
             piece.Segment.Pins += count;
         }

@@ -10,70 +10,72 @@ internal sealed class RingRead
     private readonly AlignedBufferPool _buffers;
     private readonly DiskReader _disk;
     private readonly Memory<byte> _result;
-    private readonly ReadManner _how;
-    private readonly Action<bool> _ended;
-    private readonly long _begun = Stopwatch.GetTimestamp();
-    private int _left;
+    private readonly ReadContext _context;
+    private readonly Action<bool> _onCompleted;
+    private readonly long _startedAt = Stopwatch.GetTimestamp();
+    private int _remaining;
     private volatile bool _hasFailed;
 
-    /// <param name="ended">
-    /// Is told whether the result is complete and verified. If not, the caller reads again in the usual way, which finds out what is wrong.
+    /// <param name="onCompleted">
+    /// Called with whether the result is complete and verified. If not, the caller retries on the normal read path, which diagnoses the
+    /// error.
     /// </param>
-    public RingRead(AlignedBufferPool buffers, DiskReader disk, Memory<byte> result, in ReadManner how, Action<bool> ended) =>
-        (_buffers, _disk, _result, _how, _ended) = (buffers, disk, result, how, ended);
+    public RingRead(AlignedBufferPool buffers, DiskReader disk, Memory<byte> result, in ReadContext context, Action<bool> onCompleted) =>
+        (_buffers, _disk, _result, _context, _onCompleted) = (buffers, disk, result, context, onCompleted);
 
-    /// <summary>Whether the ring can take all of these pieces.</summary>
-    public static bool Fits(DiskRing ring, List<StoredRead> pieces) =>
-        ring.RoomForReads >= pieces.Count && pieces.TrueForAll(static p => PlaceOf(p) is not null);
+    /// <summary>Whether the ring can accept all of these pieces.</summary>
+    public static bool CanSubmit(DiskRing ring, List<ExtentRead> pieces) =>
+        ring.FreeReadSlots >= pieces.Count && pieces.TrueForAll(static p => FindLocation(p) is not null);
 
-    public void Begin(DiskRing ring, List<StoredRead> pieces)
+    public void Begin(DiskRing ring, List<ExtentRead> pieces)
     {
-        _left = pieces.Count;
-        foreach (StoredRead piece in pieces)
+        _remaining = pieces.Count;
+        foreach (ExtentRead piece in pieces)
         {
-            int length = BlocksOf(piece).Length;
+            int length = GetBlockRange(piece).Length;
             AlignedBuffer buffer = _buffers.Rent(length);
             try
             {
-                ring.Read(PlaceOf(piece)!.Value, buffer.Piece(length), new Part(this, piece, buffer));
+                ring.Read(FindLocation(piece)!.Value, buffer.AsIoBuffer(length), new ExtentReadWaiter(this, piece, buffer));
             }
             catch (Exception e) when (e is IOException or ObjectDisposedException)
             {
-                Ended(piece, buffer, result: 0); // The file can't be opened for the page cache.
+                OnExtentReadCompleted(piece, buffer, result: 0); // The file cannot be opened for buffered reads.
             }
         }
     }
 
-    private static (long From, int Length) BlocksOf(StoredRead piece)
+    private static (long From, int Length) GetBlockRange(ExtentRead piece)
     {
         int from = piece.Extent.Position & -IBlockFile.BlockSize;
         return (from, AlignedBuffer.RoundUp(piece.Extent.Position - from + piece.Extent.StoredLength));
     }
 
-    private static FilePlace? PlaceOf(StoredRead piece)
+    private static FileLocation? FindLocation(ExtentRead piece)
     {
-        (long from, int length) = BlocksOf(piece);
-        return piece.File.Find(from, length, isToWrite: false);
+        (long from, int length) = GetBlockRange(piece);
+        return piece.File.FindPhysicalLocation(from, length, forWrite: false);
     }
 
-    private void Ended(StoredRead piece, AlignedBuffer buffer, int result)
+    private void OnExtentReadCompleted(ExtentRead piece, AlignedBuffer buffer, int result)
     {
-        (long from, int length) = BlocksOf(piece);
-        if (result != length || !DiskReader.TryTake(piece, buffer.Span[(int)(piece.Extent.Position - from)..], _result.Span, _how))
+        (long from, int length) = GetBlockRange(piece);
+        if (result != length
+            || !DiskReader.TryVerifyAndCopy(piece, buffer.Span[(int)(piece.Extent.Position - from)..], _result.Span, _context))
         {
             _hasFailed = true;
         }
 
         _buffers.Return(buffer);
-        if (Interlocked.Decrement(ref _left) == 0)
+        if (Interlocked.Decrement(ref _remaining) == 0)
         {
-            _disk.Latency.Note(_begun);
-            _ended(!_hasFailed);
+            _disk.Latency.Record(_startedAt);
+            _onCompleted(!_hasFailed);
         }
     }
 
-    private sealed class Part(RingRead read, StoredRead piece, AlignedBuffer buffer) : IRingWaiter
+    private sealed class ExtentReadWaiter(RingRead read, ExtentRead piece, AlignedBuffer buffer) : IRingWaiter
     {
-        public void Ended(int result) => read.Ended(piece, buffer, result);
+        public void OnCompleted(int result) => read.OnExtentReadCompleted(piece, buffer, result);
     }
 }

@@ -1,8 +1,8 @@
 namespace Cairn.Store.Rings;
 
-/// <summary>Is told when an operation of a <see cref="DiskRing"/> has completed. It must not throw, or block for long.</summary>
+/// <summary>Receives the completion of a <see cref="DiskRing"/> operation. It must not throw or block for long.</summary>
 internal interface IRingWaiter
 {
-    /// <param name="result">How many bytes were read or written, which may be too few. If negative, it is the error's number.</param>
-    void Ended(int result);
+    /// <param name="result">The number of bytes transferred, which may be fewer than requested, or a negative errno.</param>
+    void OnCompleted(int result);
 }

@@ -3,15 +3,15 @@ using Cairn.Linux;
 
 namespace Cairn.Store.Rings;
 
-/// <summary>The two queues that a process shares with the kernel. One thread at a time may use them.</summary>
+/// <summary>The submission and completion queues that the process shares with the kernel. Not thread-safe.</summary>
 /// <remarks>Source: io_uring(7), io_uring_setup(2) and io_uring_enter(2). The numbers are the same on x86-64 and ARM64.</remarks>
 internal sealed unsafe class IoUring : IDisposable
 {
-    public const byte GatheredWrite = 2;
+    public const byte VectoredWrite = 2;
     public const byte Read = 22;
 
     /// <summary>RWF_DSYNC.</summary>
-    public const int Durably = 2;
+    public const int DataSync = 2;
 
     private const nint SetUp = 425;
     private const nint Enter = 426;
@@ -19,44 +19,45 @@ internal sealed unsafe class IoUring : IDisposable
     private const int TryAgain = 11;
     private const int Busy = 16;
 
-    /// <summary>IORING_SETUP_COOP_TASKRUN, since Linux 5.19: a thread that runs is not interrupted for a completion.</summary>
+    /// <summary>IORING_SETUP_COOP_TASKRUN (Linux 5.19 and later): a running thread is not interrupted for a completion.</summary>
     private const uint Cooperative = 1 << 8;
 
-    /// <summary>One mapping for both queues, no lost completions, and the workers that Linux has since 5.12.</summary>
-    private const uint NeededFeatures = (1 << 0) | (1 << 1) | (1 << 9);
+    /// <summary>A single mapping for both queues, no dropped completions, and the native workers of Linux 5.12.</summary>
+    private const uint RequiredFeatures = (1 << 0) | (1 << 1) | (1 << 9);
 
-    private const long EntriesAt = 0x10000000;
+    private const long EntriesOffset = 0x10000000;
 
     private readonly Parameters _layout;
     private readonly byte* _queues;
-    private readonly Submission* _submissions;
+    private readonly SubmissionEntry* _submissions;
     private uint _prepared;
 
     private IoUring(int descriptor, in Parameters layout)
     {
         (Descriptor, _layout) = (descriptor, layout);
         _queues = Map(QueueBytes, 0);
-        _submissions = (Submission*)Map(SubmissionBytes, EntriesAt);
+        _submissions = (SubmissionEntry*)Map(SubmissionBytes, EntriesOffset);
         for (uint i = 0; i < layout.Submissions; i++)
         {
-            ((uint*)(_queues + layout.SubmissionOrder))[i] = i;
+            ((uint*)(_queues + layout.SubmissionArray))[i] = i;
         }
     }
 
-    /// <summary>It is readable while there are completions.</summary>
+    /// <summary>The ring's file descriptor, which is readable while there are completions.</summary>
     public int Descriptor { get; }
 
-    public bool HasPrepared => _prepared != Volatile.Read(ref Word(_layout.SubmissionHead));
+    public bool HasPrepared => _prepared != Volatile.Read(ref GetRingField(_layout.SubmissionHead));
 
-    public bool HasCompletions => Volatile.Read(ref Word(_layout.CompletionHead)) != Volatile.Read(ref Word(_layout.CompletionTail));
+    public bool HasCompletions =>
+        Volatile.Read(ref GetRingField(_layout.CompletionHead)) != Volatile.Read(ref GetRingField(_layout.CompletionTail));
 
     private nint QueueBytes =>
-        (nint)Math.Max(_layout.SubmissionOrder + (_layout.Submissions * 4), _layout.CompletionEntries + (_layout.Completions * 16));
+        (nint)Math.Max(_layout.SubmissionArray + (_layout.Submissions * 4), _layout.CompletionEntries + (_layout.Completions * 16));
 
-    private nint SubmissionBytes => (nint)_layout.Submissions * sizeof(Submission);
+    private nint SubmissionBytes => (nint)_layout.Submissions * sizeof(SubmissionEntry);
 
-    /// <param name="entries">How many operations may be under way: a power of two.</param>
-    /// <exception cref="IOException">The kernel has no io_uring, one that is too old, or does not allow it.</exception>
+    /// <param name="entries">The maximum number of operations in flight, a power of two.</param>
+    /// <exception cref="IOException">The kernel's io_uring is missing, too old or disabled.</exception>
     public static IoUring Create(int entries)
     {
         Parameters layout = new() { Flags = Cooperative };
@@ -69,14 +70,14 @@ internal sealed unsafe class IoUring : IDisposable
 
         if (descriptor < 0)
         {
-            throw Failure("io_uring_setup");
+            throw CreateException("io_uring_setup");
         }
 
         try
         {
-            return (layout.Features & NeededFeatures) == NeededFeatures
+            return (layout.Features & RequiredFeatures) == RequiredFeatures
                 ? new IoUring(descriptor, layout)
-                : throw new IOException("the io_uring of Linux before 5.12 is not used");
+                : throw new IOException("io_uring requires Linux 5.12 or later");
         }
         catch (IOException)
         {
@@ -86,21 +87,21 @@ internal sealed unsafe class IoUring : IDisposable
     }
 
     /// <summary>Queues an operation. The kernel sees it with the next <see cref="Submit"/>.</summary>
-    public void Prepare(in Submission submission)
+    public void Prepare(in SubmissionEntry submissionEntry)
     {
-        _submissions[_prepared & (_layout.Submissions - 1)] = submission;
-        Volatile.Write(ref Word(_layout.SubmissionTail), ++_prepared);
+        _submissions[_prepared & (_layout.Submissions - 1)] = submissionEntry;
+        Volatile.Write(ref GetRingField(_layout.SubmissionTail), ++_prepared);
     }
 
     public void Submit()
     {
         while (HasPrepared)
         {
-            if (Libc.syscall(Enter, Descriptor, (nint)(_prepared - Word(_layout.SubmissionHead)), 0, 0, 0, 0) < 0)
+            if (Libc.syscall(Enter, Descriptor, (nint)(_prepared - GetRingField(_layout.SubmissionHead)), 0, 0, 0, 0) < 0)
             {
                 if (Marshal.GetLastPInvokeError() is not (Interrupted or TryAgain or Busy))
                 {
-                    throw Failure("io_uring_enter");
+                    throw CreateException("io_uring_enter");
                 }
 
                 Thread.Yield();
@@ -108,25 +109,25 @@ internal sealed unsafe class IoUring : IDisposable
         }
     }
 
-    public bool TryTake(out Completion completion)
+    public bool TryReap(out CompletionEntry completionEntry)
     {
-        completion = default;
+        completionEntry = default;
         if (!HasCompletions)
         {
             return false;
         }
 
-        ref uint head = ref Word(_layout.CompletionHead);
-        completion = ((Completion*)(_queues + _layout.CompletionEntries))[head & (_layout.Completions - 1)];
+        ref uint head = ref GetRingField(_layout.CompletionHead);
+        completionEntry = ((CompletionEntry*)(_queues + _layout.CompletionEntries))[head & (_layout.Completions - 1)];
         Volatile.Write(ref head, head + 1);
         return true;
     }
 
-    /// <summary>Returns when there is a completion, or after this time. Any thread may call it.</summary>
+    /// <summary>Waits for a completion or the timeout. Any thread may call this.</summary>
     public void Wait(int milliseconds)
     {
-        PollRecord asked = new(Descriptor, (short)Epoll.Readable);
-        _ = Libc.poll(ref asked, 1, milliseconds);
+        PollDescriptor pollDescriptor = new(Descriptor, (short)Epoll.Readable);
+        _ = Libc.poll(ref pollDescriptor, 1, milliseconds);
     }
 
     public void Dispose()
@@ -136,21 +137,21 @@ internal sealed unsafe class IoUring : IDisposable
         _ = Libc.close(Descriptor);
     }
 
-    private ref uint Word(uint offset) => ref *(uint*)(_queues + offset);
+    private ref uint GetRingField(uint offset) => ref *(uint*)(_queues + offset);
 
     private byte* Map(nint bytes, long offset)
     {
         const int ReadWrite = 3;
-        const int SharedAndPresent = 0x1 | 0x8000;
-        nint address = Libc.mmap(0, (nuint)bytes, ReadWrite, SharedAndPresent, Descriptor, offset);
-        return address != -1 ? (byte*)address : throw Failure("mmap of an io_uring");
+        const int SharedAndPopulate = 0x1 | 0x8000;
+        nint address = Libc.mmap(0, (nuint)bytes, ReadWrite, SharedAndPopulate, Descriptor, offset);
+        return address != -1 ? (byte*)address : throw CreateException("io_uring mmap");
     }
 
-    private static IOException Failure(string call) => new($"{call}: {Marshal.GetLastPInvokeErrorMessage()}");
+    private static IOException CreateException(string call) => new($"{call}: {Marshal.GetLastPInvokeErrorMessage()}");
 
     /// <summary><c>struct io_uring_sqe</c>.</summary>
     [StructLayout(LayoutKind.Explicit, Size = 64)]
-    internal struct Submission
+    internal struct SubmissionEntry
     {
         [FieldOffset(0)] public byte Operation;
         [FieldOffset(4)] public int File;
@@ -163,13 +164,13 @@ internal sealed unsafe class IoUring : IDisposable
 
     /// <summary><c>struct io_uring_cqe</c>.</summary>
     [StructLayout(LayoutKind.Explicit, Size = 16)]
-    internal struct Completion
+    internal struct CompletionEntry
     {
         [FieldOffset(0)] public long Tag;
         [FieldOffset(8)] public int Result;
     }
 
-    /// <summary><c>struct io_uring_params</c>. From byte 40 on it has the offsets of the queues' parts.</summary>
+    /// <summary><c>struct io_uring_params</c>. The offsets of the queues' fields start at byte 40.</summary>
     [StructLayout(LayoutKind.Explicit, Size = 120)]
     private struct Parameters
     {
@@ -179,7 +180,7 @@ internal sealed unsafe class IoUring : IDisposable
         [FieldOffset(20)] public uint Features;
         [FieldOffset(40)] public uint SubmissionHead;
         [FieldOffset(44)] public uint SubmissionTail;
-        [FieldOffset(64)] public uint SubmissionOrder;
+        [FieldOffset(64)] public uint SubmissionArray;
         [FieldOffset(80)] public uint CompletionHead;
         [FieldOffset(84)] public uint CompletionTail;
         [FieldOffset(100)] public uint CompletionEntries;

@@ -1,15 +1,15 @@
 namespace Cairn.Store.Segments;
 
 /// <summary>
-/// Who appends to a segment. Each has an open segment of its own, because data that is overwritten at the same time should lie together:
-/// then whole segments become free.
+/// The source of appends to a segment. Each stream has its own open segment, so that data with similar lifetimes is stored together and
+/// entire segments become free.
 /// </summary>
 internal enum AppendStream
 {
     /// <summary>Large writes, straight from clients.</summary>
     Bulk,
 
-    /// <summary>Small writes, which were in memory and in the WAL until now.</summary>
+    /// <summary>Small writes that are destaged from memory and the WAL.</summary>
     Destage,
 
     /// <summary>Data that the cleaner moves out of other segments.</summary>

@@ -3,8 +3,8 @@ using Cairn.Store.Devices;
 namespace Cairn.Store.Segments;
 
 /// <summary>
-/// One slot of the data area: a file of fixed length. It is appended to until it is full. When most of its data is dead, the cleaner moves
-/// the rest, and the slot is used again. The store's lock guards all of this.
+/// One slot of the data area: a fixed-length file that is appended to until it is full. When most of its data is dead, the cleaner
+/// relocates the rest and the slot is reused. Guarded by the store's lock.
 /// </summary>
 internal sealed class Segment(int slot)
 {
@@ -12,29 +12,30 @@ internal sealed class Segment(int slot)
 
     public SegmentState State { get; set; }
 
-    /// <summary>How many bytes are live: objects refer to them.</summary>
+    /// <summary>The number of bytes that objects still reference.</summary>
     public long LiveBytes { get; set; }
 
-    /// <summary>Where the next append goes.</summary>
-    public int End { get; set; }
+    /// <summary>The offset of the next append.</summary>
+    public int WriteOffset { get; set; }
 
     /// <summary>
-    /// Grows each time the slot is used again, so that blocks of its former content in the cache are not taken for the new content.
+    /// A counter that is incremented each time the slot is reused, so that cached blocks of its old content are not mistaken for the new
+    /// content.
     /// </summary>
     public uint Generation { get; set; }
 
-    /// <summary>How many reads are under way. The slot is not used again before they end.</summary>
+    /// <summary>The number of reads in flight. The slot is not reused until they complete.</summary>
     public int Pins { get; set; }
 
     /// <summary>The first checkpoint that refers to nothing in this segment.</summary>
-    public ulong DiedIn { get; set; }
+    public ulong DeadSinceCheckpoint { get; set; }
 
-    /// <summary>Whether all of the file was written before. Then the file system has no work with further writes.</summary>
-    public bool WasWritten { get; set; }
+    /// <summary>Whether the entire file has been written before, so that further writes need no file system metadata updates.</summary>
+    public bool IsPrewritten { get; set; }
 
-    /// <summary>The file, once it was used for the first time.</summary>
+    /// <summary>The file, or null until it is first used.</summary>
     public IBlockFile? File { get; set; }
 
-    /// <summary>The appends that are not on the disk yet. Reads take them from memory.</summary>
+    /// <summary>The appends that are not on disk yet. Reads are served from their memory.</summary>
     public List<PendingAppend> Pending { get; } = [];
 }

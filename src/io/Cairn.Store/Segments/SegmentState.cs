@@ -8,15 +8,15 @@ internal enum SegmentState
     /// <summary>The segment is being appended to.</summary>
     Open,
 
-    /// <summary>The WAL has borrowed the slot for one of its files. The segment is sealed when no start needs that file any more.</summary>
+    /// <summary>The slot is in use as a WAL file. The segment is sealed once replay no longer needs that file.</summary>
     Wal,
 
     /// <summary>The segment is full. The cleaner may empty it.</summary>
     Sealed,
 
     /// <summary>
-    /// Nothing refers to the segment any more, except maybe the last checkpoint. After a crash the store would go back to that, since the
-    /// WAL does not record what the cleaner moves. So the slot becomes free only with the next checkpoint.
+    /// The segment is no longer referenced, except possibly by the last checkpoint. A crash would revert to that checkpoint, since the WAL
+    /// does not record the cleaner's moves, so the slot becomes free only after the next one.
     /// </summary>
     Dead,
 }

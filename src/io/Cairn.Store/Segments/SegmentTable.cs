@@ -6,94 +6,92 @@ using Cairn.Store.Extents;
 namespace Cairn.Store.Segments;
 
 /// <summary>
-/// The data area of a store: slots of equal size, each free or with a segment in it. The table decides who may use the last free slots.
-/// Removing and overwriting data frees no slot: only cleaning does. So cleaning and destaging must still find free slots when everybody
-/// else is refused. The store's lock guards the table.
+/// The data area of a store: slots of equal size, each either free or holding a segment. The table controls access to the last free slots.
+/// Deletes and overwrites do not free slots, only cleaning does, so cleaning and destaging must still find free slots when all other writes
+/// are rejected. Guarded by the store's lock.
 /// </summary>
-/// <param name="storage">Where the segments' files are.</param>
+/// <param name="storage">The storage that holds the segment files.</param>
 /// <param name="segmentBytes">The size of a segment.</param>
-/// <param name="slotCount">How many slots are planned. There are fewer while others fill the file system.</param>
-/// <param name="otherBytes">How much space of the file system WAL and index may yet need.</param>
+/// <param name="slotCount">The planned number of slots. Fewer are available while other processes fill the file system.</param>
+/// <param name="otherBytes">The file system space that the WAL and index may still need.</param>
 internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int slotCount, long otherBytes) : IDisposable
 {
-    public const string Folder = "data";
+    public const string DirectoryName = "data";
 
-    private const int SlotsForCleaningMax = 8;
+    private const int MaxCleaningSlots = 8;
 
-    /// <summary>Slots that only destaging and the cleaner may use.</summary>
+    /// <summary>The number of slots reserved for destaging and the cleaner.</summary>
     private const int SlotsForDestaging = 1;
 
+    /// <summary>The WAL gets no slot when only this many are free in addition to the cleaner's. It then uses dedicated files.</summary>
+    private const int SlotsWithheldFromWal = 2;
+
     /// <summary>
-    /// The WAL borrows no slot when only this many are free besides the cleaner's. It has files of its own for such times.
+    /// The number of free slots whose files are preallocated while most of the store is free. Other processes may fill the file system, and
+    /// the WAL, destaging and cleaning need one slot each.
     /// </summary>
-    private const int SlotsNotForWal = 2;
+    private const int PreallocatedSlots = 3;
 
     /// <summary>
-    /// While most of the store is free, this many free slots have their files already. Other programs may fill the file system, and log,
-    /// destaging and cleaning need one each.
+    /// The minimum number of segments pre-zeroed for the WAL while the disk is idle. The WAL fills this many between two checkpoints.
     /// </summary>
-    private const int SlotsReady = 3;
+    private const int MinPrezeroedSegments = 8;
+
+    private const long MaxPrezeroedBytes = 4L << 30;
 
     /// <summary>
-    /// While the disk is idle, at least this many segments are made ready for the WAL. It fills as many between two checkpoints.
-    /// </summary>
-    private const int WrittenAheadMin = 8;
-
-    private const long WrittenAheadBytesMax = 4L << 30;
-
-    /// <summary>
-    /// This many dead segments are worth a checkpoint that frees them. At 32 MiB each they have as many bytes as the WAL writes between two
+    /// The number of dead segments that justifies a checkpoint to free them. At 32 MiB each, they equal the WAL volume between two
     /// checkpoints.
     /// </summary>
-    private const int DeadWorthCheckpoint = 8;
+    private const int DeadSegmentThreshold = 8;
 
     private readonly List<Segment> _segments = [];
     private readonly SortedSet<int> _free = [];
 
-    /// <summary>Slots whose files the file system had no space for. They are tried again before new ones.</summary>
-    private readonly SortedSet<int> _withoutSpace = [];
+    /// <summary>Slots whose files could not be allocated for lack of space. They are retried before new slots are used.</summary>
+    private readonly SortedSet<int> _unallocated = [];
     private readonly Segment?[] _open = new Segment?[3];
     private int _slotsAvailable = slotCount;
 
-    /// <summary>How many bytes the file system called free when it had no space for a segment. We can't have those.</summary>
-    private long _refusedBytes;
+    /// <summary>The free space that the file system reported when it failed to allocate a segment. That space is unusable.</summary>
+    private long _unusableBytes;
 
-    /// <summary>How many segments have died since the last checkpoint began.</summary>
-    private int _died;
+    /// <summary>The number of segments that have become dead since the last checkpoint began.</summary>
+    private int _deadSinceCheckpoint;
 
     public int SegmentBytes => segmentBytes;
 
     /// <summary>
-    /// Slots that only the cleaner may use. With a single one it could empty only one segment between two checkpoints. An eighth of all
-    /// bytes written would then be checkpoints.
+    /// The number of slots reserved for the cleaner. With a single slot it could empty only one segment between two checkpoints, and
+    /// checkpoints would account for an eighth of all bytes written.
     /// </summary>
-    public int SlotsForCleaning => Math.Clamp(_slotsAvailable / 16, 1, SlotsForCleaningMax);
+    public int SlotsForCleaning => Math.Clamp(_slotsAvailable / 16, 1, MaxCleaningSlots);
 
-    /// <summary>How many free slots the cleaner can count on.</summary>
-    public int SlotsLeftToCleaning => Math.Min(FreeSlots, SlotsForCleaning + SlotsForDestaging);
+    /// <summary>The number of free slots guaranteed to the cleaner.</summary>
+    public int SlotsAvailableToCleaner => Math.Min(FreeSlots, SlotsForCleaning + SlotsForDestaging);
 
-    /// <summary>How many slots there would be if the file system had space for all of them.</summary>
-    public int SlotsPlanned { get; } = slotCount;
+    /// <summary>The number of slots if the file system had space for all of them.</summary>
+    public int PlannedSlots { get; } = slotCount;
 
-    /// <summary>Whether other programs have taken space of the file system that was planned for this store.</summary>
-    public bool LacksSpace => _slotsAvailable < SlotsPlanned;
+    /// <summary>Whether other processes have consumed file system space that was planned for this store.</summary>
+    public bool IsLowOnSpace => _slotsAvailable < PlannedSlots;
 
     /// <summary>Whether the remaining free slots are reserved for destaging and cleaning, so that the WAL gets none.</summary>
-    public bool HasNoneForWal => FreeSlots <= SlotsForCleaning + SlotsNotForWal;
+    public bool HasNoSlotForWal => FreeSlots <= SlotsForCleaning + SlotsWithheldFromWal;
 
-    /// <summary>How many slots there can be now: fewer than planned if the file system has no space for all.</summary>
+    /// <summary>The current number of slots, which is lower than planned if the file system lacks space.</summary>
     public int SlotCount => _slotsAvailable;
 
     public long LiveBytes { get; private set; }
 
-    public int FreeSlots => _free.Count + _slotsAvailable - Existing;
+    public int FreeSlots => _free.Count + _slotsAvailable - AllocatedSlots;
 
-    /// <summary>How many bytes can still be appended, by all streams together.</summary>
-    public long FreeBytes => (long)FreeSlots * segmentBytes + _open.Sum(open => open is null ? 0L : segmentBytes - open.End);
+    /// <summary>The number of bytes that can still be appended across all streams.</summary>
+    public long FreeBytes => (long)FreeSlots * segmentBytes + _open.Sum(open => open is null ? 0L : segmentBytes - open.WriteOffset);
 
     public IReadOnlyList<Segment> All => _segments;
 
-    /// <summary>How many bytes the used slots hold that nothing refers to. Cleaning would free them.</summary>
+    /// <summary>The number of unreferenced bytes in used slots, which cleaning would reclaim.</summary>
     public long GarbageBytes => ((long)_slotsAvailable - FreeSlots) * segmentBytes - LiveBytes;
 
     public Segment this[int slot]
@@ -112,12 +110,12 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
 
     /// <summary>Reserves a range for an append.</summary>
     /// <returns>The range, or null if no slot is free for this stream.</returns>
-    /// <exception cref="DiskFullException">The file system has no space for a new segment. The table has fewer slots now.</exception>
+    /// <exception cref="DiskFullException">The file system has no space for a new segment. The slot count has been reduced.</exception>
     public (Segment Segment, int Position)? TryAllocate(AppendStream stream, int bytes)
     {
         Invariant.Require(bytes <= segmentBytes);
         Segment? open = _open[(int)stream];
-        if (open is not null && open.End + bytes > segmentBytes)
+        if (open is not null && open.WriteOffset + bytes > segmentBytes)
         {
             Seal(open);
             _open[(int)stream] = open = null;
@@ -125,7 +123,7 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
 
         if (open is null)
         {
-            open = TryOpen(stream);
+            open = TryOpenSegment(stream);
             if (open is null)
             {
                 return null;
@@ -134,46 +132,46 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
             _open[(int)stream] = open;
         }
 
-        int position = open.End;
-        open.End += AlignedBuffer.RoundUp(bytes);
+        int position = open.WriteOffset;
+        open.WriteOffset += AlignedBuffer.RoundUp(bytes);
         return (open, position);
     }
 
-    /// <summary>How large the next append of this stream may be, so that it still fits into the open segment.</summary>
-    public int RoomFor(AppendStream stream) =>
-        _open[(int)stream] is { } open && open.End < segmentBytes ? segmentBytes - open.End : segmentBytes;
+    /// <summary>Returns the size of the largest append that still fits in the stream's open segment.</summary>
+    public int GetRemainingBytes(AppendStream stream) =>
+        _open[(int)stream] is { } open && open.WriteOffset < segmentBytes ? segmentBytes - open.WriteOffset : segmentBytes;
 
     /// <summary>
-    /// Counts the bytes of an extent as live (+1), or no longer (-1). Its blocks may have more bytes than it refers to. These don't count,
-    /// since the cleaner does not move them.
+    /// Adds the bytes of an extent to the live count (+1) or subtracts them (-1). Unreferenced bytes in its blocks are not counted, since
+    /// the cleaner does not move them.
     /// </summary>
-    public void Account(in Extent extent, int sign)
+    public void AdjustLiveBytes(in Extent extent, int sign)
     {
         Segment segment = this[extent.Slot];
         segment.LiveBytes += sign * extent.Length;
         LiveBytes += sign * extent.Length;
-        _died += segment is { State: SegmentState.Sealed, LiveBytes: 0 } && sign < 0 ? 1 : 0;
-        Invariant.Require(segment.LiveBytes >= 0, "a segment cannot have less than nothing live");
+        _deadSinceCheckpoint += segment is { State: SegmentState.Sealed, LiveBytes: 0 } && sign < 0 ? 1 : 0;
+        Invariant.Require(segment.LiveBytes >= 0, "the live byte count of a segment is negative");
     }
 
     /// <summary>
-    /// Adjusts the number of slots to the free space of the file system, which other programs fill as well. A store that noticed it only by
-    /// a failed write would have accepted too much data, and have no space left for cleaning.
+    /// Adjusts the number of slots to the free space of the file system, which is shared with other processes. A store that noticed only
+    /// when a write failed would have accepted too much data and have no space left for cleaning.
     /// </summary>
-    public void FollowFileSystem()
+    public void RefreshAvailableSlots()
     {
-        long free = FreeBelow;
-        _refusedBytes = Math.Min(_refusedBytes, free);
-        _slotsAvailable = (int)Math.Min(SlotsPlanned, Existing + ((free - _refusedBytes) / segmentBytes));
+        long free = FileSystemFreeBytes;
+        _unusableBytes = Math.Min(_unusableBytes, free);
+        _slotsAvailable = (int)Math.Min(PlannedSlots, AllocatedSlots + ((free - _unusableBytes) / segmentBytes));
     }
 
-    /// <summary>At start: marks those segments as used that the index and the WAL refer to. All others are free.</summary>
-    public void SealAllInUse()
+    /// <summary>Marks the segments that the index and the WAL reference as in use, and all others as free. Called at startup.</summary>
+    public void RebuildSegmentStates()
     {
-        HashSet<int> there = [];
-        foreach (string name in storage.List(Folder))
+        HashSet<int> existingFiles = [];
+        foreach (string name in storage.List(DirectoryName))
         {
-            if (int.TryParse(name, NumberStyles.None, CultureInfo.InvariantCulture, out int slot) && there.Add(slot))
+            if (int.TryParse(name, NumberStyles.None, CultureInfo.InvariantCulture, out int slot) && existingFiles.Add(slot))
             {
                 _ = this[slot];
             }
@@ -183,57 +181,58 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
         {
             if (segment.LiveBytes > 0)
             {
-                KeepForReplay(segment.Slot);
+                RetainForReplay(segment.Slot);
             }
-            else if (!there.Contains(segment.Slot) || !HasItsSpace(segment.Slot))
+            else if (!existingFiles.Contains(segment.Slot) || !IsFullyAllocated(segment.Slot))
             {
-                LeaveWithoutSpace(segment);
+                MarkUnallocated(segment);
             }
         }
 
-        FollowFileSystem();
+        RefreshAvailableSlots();
     }
 
     /// <summary>Protects a slot until the next checkpoint, because a transaction in the WAL refers to it.</summary>
-    public void KeepForReplay(int slot)
+    public void RetainForReplay(int slot)
     {
         if (this[slot].State == SegmentState.Free)
         {
-            Segment segment = Take(slot);
+            Segment segment = Acquire(slot);
             segment.State = SegmentState.Sealed;
-            segment.End = segmentBytes;
+            segment.WriteOffset = segmentBytes;
         }
     }
 
     /// <summary>
-    /// Finds the segments that nothing refers to. They become free when a checkpoint is durable that begins after this: see
-    /// <see cref="FreeDead"/>.
+    /// Marks unreferenced segments as dead. They become free once a checkpoint that begins after this call is durable; see
+    /// <see cref="FreeDeadSegments"/>.
     /// </summary>
-    public void MarkDead(ulong checkpoint)
+    public void MarkDeadSegments(ulong checkpoint)
     {
-        _died = 0;
+        _deadSinceCheckpoint = 0;
         foreach (Segment segment in _segments)
         {
             if (segment is { State: SegmentState.Sealed, LiveBytes: 0, Pending.Count: 0 })
             {
                 segment.State = SegmentState.Dead;
-                segment.DiedIn = checkpoint;
+                segment.DeadSinceCheckpoint = checkpoint;
             }
             else if (segment is { State: SegmentState.Wal, LiveBytes: 0 })
             {
-                segment.DiedIn = checkpoint; // It is free at once if this checkpoint also ends its use by the WAL.
+                // The slot is freed immediately if this checkpoint also ends its use as a WAL file.
+                segment.DeadSinceCheckpoint = checkpoint;
             }
         }
     }
 
     public int DeadCount => _segments.Count(s => s.State == SegmentState.Dead || s is { State: SegmentState.Sealed, LiveBytes: 0 });
 
-    /// <summary>Frees the segments that had died before this checkpoint began. To be called when the checkpoint is durable.</summary>
-    public void FreeDead(ulong checkpoint)
+    /// <summary>Frees the segments that were dead before this checkpoint began. Must be called once the checkpoint is durable.</summary>
+    public void FreeDeadSegments(ulong checkpoint)
     {
         foreach (Segment segment in _segments)
         {
-            if (segment is { State: SegmentState.Dead, Pins: 0 } && segment.DiedIn <= checkpoint)
+            if (segment is { State: SegmentState.Dead, Pins: 0 } && segment.DeadSinceCheckpoint <= checkpoint)
             {
                 Free(segment);
             }
@@ -241,58 +240,59 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     }
 
     /// <summary>
-    /// Whether a checkpoint should be made for the sake of the segments that it would free. That pays when few free slots have files
-    /// already. A client that overwrites large objects all the time can then use the same files again and again, and the store does not
-    /// grow.
+    /// Whether a checkpoint is needed to free dead segments. This is worthwhile when few free slots already have files: a client that keeps
+    /// overwriting large objects then reuses the same files, and the store does not grow.
     /// </summary>
-    public bool WantsCheckpoint => _died >= DeadWorthCheckpoint && _free.Count < DeadWorthCheckpoint / 2;
+    public bool NeedsCheckpoint => _deadSinceCheckpoint >= DeadSegmentThreshold && _free.Count < DeadSegmentThreshold / 2;
 
     /// <summary>
-    /// Whether a file should be made for a free slot ahead of need. While other programs fill the file system, those for cleaning and
-    /// destaging are made early, before that space is gone, too.
+    /// Whether a file should be preallocated for a free slot. While other processes are filling the file system, the files for cleaning and
+    /// destaging are allocated early, before that space is also gone.
     /// </summary>
-    public bool WantsPreparing => (_open[0] ?? _open[1] ?? _open[2]) is not null && (LacksSpace
-        ? _free.Count < SlotsForCleaning + SlotsForDestaging && Existing < _slotsAvailable
-        : _free.Count < (FreeSlots > _slotsAvailable / 2 ? SlotsReady : 1) && FreeSlots > SlotsForCleaning + 1);
+    public bool NeedsPreallocation => (_open[0] ?? _open[1] ?? _open[2]) is not null && (IsLowOnSpace
+        ? _free.Count < SlotsForCleaning + SlotsForDestaging && AllocatedSlots < _slotsAvailable
+        : _free.Count < (FreeSlots > _slotsAvailable / 2 ? PreallocatedSlots : 1) && FreeSlots > SlotsForCleaning + 1);
 
     /// <summary>
-    /// Takes a slot out of the table whose file should be made now. The caller makes it with <see cref="PrepareFile"/>, without the lock,
-    /// and returns the slot with <see cref="GiveBack"/>.
+    /// Acquires a slot whose file should be preallocated now. The caller calls <see cref="PreallocateFile"/> without the lock, and then
+    /// returns the slot with <see cref="ReturnSlot"/>.
     /// </summary>
-    /// <returns>The slot, or null if none needs preparing.</returns>
-    public Segment? TakeForPreparing()
+    /// <returns>The slot, or null if no preallocation is needed.</returns>
+    public Segment? AcquireForPreallocation()
     {
-        FollowFileSystem();
-        if (!WantsPreparing)
+        RefreshAvailableSlots();
+        if (!NeedsPreallocation)
         {
             return null;
         }
 
-        return Take(NextNew);
+        return Acquire(NextNewSlot);
     }
 
     /// <summary>
-    /// Makes the file of such a slot. Its space is only reserved. Filling it with zeroes would make later syncs cheaper, but the disk would
-    /// have to write twice as much for large data.
+    /// Creates the file of an acquired slot, and only reserves its space. Zero-filling it would make later syncs cheaper, but would double
+    /// the disk writes for bulk data.
     /// </summary>
-    public IBlockFile PrepareFile(Segment segment)
+    public IBlockFile PreallocateFile(Segment segment)
     {
-        IBlockFile file = storage.Open(NameOf(segment.Slot), create: true);
-        segment.WasWritten = file.Length >= segmentBytes; // An earlier process made it.
+        IBlockFile file = storage.Open(GetFileName(segment.Slot), create: true);
+        segment.IsPrewritten = file.Length >= segmentBytes; // Created by an earlier process.
         file.Allocate(0, segmentBytes);
         file.Sync();
-        storage.SyncDirectory(Folder);
+        storage.SyncDirectory(DirectoryName);
         return file;
     }
 
-    /// <summary>Returns a slot that was taken out to make its file.</summary>
+    /// <summary>Returns a slot that was acquired to prepare its file.</summary>
     /// <param name="segment">The slot.</param>
-    /// <param name="file">The file. Null if there was no space for it, and the store makes do with the slots that it has.</param>
-    public void GiveBack(Segment segment, IBlockFile? file)
+    /// <param name="file">
+    /// The file, or null if there was no space for it, in which case the store continues with its existing slots.
+    /// </param>
+    public void ReturnSlot(Segment segment, IBlockFile? file)
     {
         if (file is null)
         {
-            EndBefore(segment);
+            HandleAllocationFailure(segment);
             return;
         }
 
@@ -300,103 +300,102 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
         _free.Add(segment.Slot);
     }
 
-    /// <summary>Lends a slot to the WAL, if one can be spared. One that was written before is best.</summary>
-    /// <param name="isLast">
-    /// The WAL can't get a file in any other way. So it gets any slot that has one, even if that was reserved for others.
+    /// <summary>Acquires a slot for the WAL if one can be spared, preferring one that has been written before.</summary>
+    /// <param name="isLastResort">
+    /// Whether the WAL has no other way to get a file. If so, it gets any slot that has one, even a reserved slot.
     /// </param>
     /// <returns>The slot, or null if none can be spared.</returns>
-    public Segment? TryTakeForWal(bool isLast = false)
+    public Segment? TryAcquireForWal(bool isLastResort = false)
     {
-        FollowFileSystem();
-        if (isLast ? _free.Count == 0 : HasNoneForWal)
+        RefreshAvailableSlots();
+        if (isLastResort ? _free.Count == 0 : HasNoSlotForWal)
         {
             return null;
         }
 
-        Segment segment = Take(_free.Where(slot => this[slot].WasWritten).Concat(_free).Append(NextNew).First());
+        Segment segment = Acquire(_free.Where(slot => this[slot].IsPrewritten).Concat(_free).Append(NextNewSlot).First());
         segment.State = SegmentState.Wal;
         return segment;
     }
 
     /// <summary>
-    /// Takes a slot out of the table that should be written over now, so that the WAL need not do it later. Enough are ready when there are
-    /// twice as many as are in use, or an eighth of all. The caller writes it with <see cref="PrepareForWal"/>, without the lock, and
-    /// returns the slot.
+    /// Acquires a slot that should be pre-zeroed now, so that the WAL need not do it later. The target is twice the number of slots in use,
+    /// up to an eighth of all slots. The caller calls <see cref="PrepareForWal"/> without the lock, and then returns the slot.
     /// </summary>
     /// <returns>The slot, or null if enough are ready.</returns>
-    public Segment? TakeForWritingAhead()
+    public Segment? AcquireForPrezeroing()
     {
-        FollowFileSystem();
-        int most = (int)Math.Min(_slotsAvailable / 8, WrittenAheadBytesMax / segmentBytes);
-        int wanted = Math.Min(most, Math.Max(WrittenAheadMin, 2 * (_slotsAvailable - FreeSlots)));
-        int ready = _free.Where(slot => this[slot].WasWritten).Take(wanted).Count();
-        if (ready == wanted || FreeSlots - ready <= SlotsForCleaning + SlotsNotForWal)
+        RefreshAvailableSlots();
+        int limit = (int)Math.Min(_slotsAvailable / 8, MaxPrezeroedBytes / segmentBytes);
+        int wanted = Math.Min(limit, Math.Max(MinPrezeroedSegments, 2 * (_slotsAvailable - FreeSlots)));
+        int ready = _free.Where(slot => this[slot].IsPrewritten).Take(wanted).Count();
+        if (ready == wanted || FreeSlots - ready <= SlotsForCleaning + SlotsWithheldFromWal)
         {
             return null;
         }
 
-        return Take(_free.Where(slot => !this[slot].WasWritten).Append(NextNew).First());
+        return Acquire(_free.Where(slot => !this[slot].IsPrewritten).Append(NextNewSlot).First());
     }
 
-    /// <summary>Makes the file of a slot for the WAL, and writes all of it over. To be called without the lock.</summary>
-    /// <exception cref="DiskFullException">The file system has no space for it.</exception>
+    /// <summary>Creates and zero-fills the file of a slot for the WAL. Must be called without the lock.</summary>
+    /// <exception cref="DiskFullException">The file system has no space for the file.</exception>
     public IBlockFile PrepareForWal(Segment segment)
     {
         if (segment.File is null)
         {
-            IBlockFile file = storage.Open(NameOf(segment.Slot), create: true);
-            segment.WasWritten = file.Length >= segmentBytes; // An earlier process made it.
-            if (!segment.WasWritten)
+            IBlockFile file = storage.Open(GetFileName(segment.Slot), create: true);
+            segment.IsPrewritten = file.Length >= segmentBytes; // Created by an earlier process.
+            if (!segment.IsPrewritten)
             {
-                // Bulk data may be the first to use this file. The sync that makes such data durable does not cover the file's name and
-                // place.
+                // Bulk data may be the first to use this file, and the sync that makes it durable does not cover the file's name and
+                // allocation.
                 file.Allocate(0, segmentBytes);
-                storage.SyncDirectory(Folder);
+                storage.SyncDirectory(DirectoryName);
             }
 
             segment.File = file;
         }
 
-        if (!segment.WasWritten && segment.File.NotesFirstWrites)
+        if (!segment.IsPrewritten && segment.File.HasFirstWritePenalty)
         {
             segment.File.WriteZeroes(segmentBytes);
             segment.File.Sync();
         }
 
-        segment.WasWritten = true;
+        segment.IsPrewritten = true;
         return segment.File;
     }
 
-    /// <summary>At start: notes that the WAL has borrowed this slot.</summary>
-    public void TakeForWal(int slot, IBlockFile file)
+    /// <summary>Records at startup that this slot is in use as a WAL file.</summary>
+    public void RestoreWalSlot(int slot, IBlockFile file)
     {
-        Segment segment = Take(slot);
+        Segment segment = Acquire(slot);
         segment.State = SegmentState.Wal;
         segment.File = file;
     }
 
     /// <summary>
-    /// Takes a slot back from the WAL, which does not need it since this checkpoint. The checkpoint is durable. If it refers to nothing in
-    /// the segment, the slot is free at once.
+    /// Releases a slot that the WAL no longer needs as of the given durable checkpoint. If the checkpoint references nothing in the
+    /// segment, the slot is freed immediately.
     /// </summary>
-    public void EndWal(int slot, ulong checkpoint)
+    public void ReleaseFromWal(int slot, ulong checkpoint)
     {
         Segment segment = this[slot];
-        if (segment is { LiveBytes: 0, Pins: 0 } && segment.DiedIn == checkpoint)
+        if (segment is { LiveBytes: 0, Pins: 0 } && segment.DeadSinceCheckpoint == checkpoint)
         {
             Free(segment);
             return;
         }
 
-        segment.End = segmentBytes;
+        segment.WriteOffset = segmentBytes;
         Seal(segment);
     }
 
-    /// <summary>The file of a slot, opened if need be.</summary>
-    public IBlockFile FileOf(int slot)
+    /// <summary>Returns the file of a slot, opening it if necessary.</summary>
+    public IBlockFile GetFile(int slot)
     {
         Segment segment = this[slot];
-        return segment.File ??= storage.Open(NameOf(slot), create: false);
+        return segment.File ??= storage.Open(GetFileName(slot), create: false);
     }
 
     public void Dispose()
@@ -407,13 +406,13 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
         }
     }
 
-    public static string NameOf(int slot) => string.Create(CultureInfo.InvariantCulture, $"{Folder}/{slot:d6}");
+    public static string GetFileName(int slot) => string.Create(CultureInfo.InvariantCulture, $"{DirectoryName}/{slot:d6}");
 
     private void Free(Segment segment)
     {
         segment.State = SegmentState.Free;
-        segment.WasWritten = true;
-        segment.End = 0;
+        segment.IsPrewritten = true;
+        segment.WriteOffset = 0;
         segment.Generation++;
         _free.Add(segment.Slot);
     }
@@ -421,49 +420,49 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     private void Seal(Segment segment)
     {
         segment.State = SegmentState.Sealed;
-        _died += segment.LiveBytes == 0 ? 1 : 0;
+        _deadSinceCheckpoint += segment.LiveBytes == 0 ? 1 : 0;
     }
 
     /// <summary>
-    /// Notes that there was no space for a slot's file. The store does with the files that exist, until the file system has more space.
+    /// Records that there was no space for a slot's file. The store is limited to the existing files until the file system has more space.
     /// </summary>
-    private void EndBefore(Segment segment)
+    private void HandleAllocationFailure(Segment segment)
     {
-        LeaveWithoutSpace(segment);
-        _refusedBytes = FreeBelow;
-        FollowFileSystem();
+        MarkUnallocated(segment);
+        _unusableBytes = FileSystemFreeBytes;
+        RefreshAvailableSlots();
     }
 
-    private bool HasItsSpace(int slot)
+    private bool IsFullyAllocated(int slot)
     {
-        using IBlockFile file = storage.Open(NameOf(slot), create: false);
+        using IBlockFile file = storage.Open(GetFileName(slot), create: false);
         return file.Length >= segmentBytes;
     }
 
-    private void LeaveWithoutSpace(Segment segment)
+    private void MarkUnallocated(Segment segment)
     {
         segment.State = SegmentState.Free;
         _free.Remove(segment.Slot);
-        _withoutSpace.Add(segment.Slot);
+        _unallocated.Add(segment.Slot);
     }
 
-    private Segment Take(int slot)
+    private Segment Acquire(int slot)
     {
         Segment segment = this[slot];
         _free.Remove(slot);
-        _withoutSpace.Remove(slot);
+        _unallocated.Remove(slot);
         return segment;
     }
 
-    private int Existing => _segments.Count - _withoutSpace.Count;
+    private int AllocatedSlots => _segments.Count - _unallocated.Count;
 
-    private int NextNew => _withoutSpace.Count > 0 ? _withoutSpace.Min : _segments.Count;
+    private int NextNewSlot => _unallocated.Count > 0 ? _unallocated.Min : _segments.Count;
 
-    private long FreeBelow => Math.Max(0, storage.FreeBytes - otherBytes);
+    private long FileSystemFreeBytes => Math.Max(0, storage.FreeBytes - otherBytes);
 
-    private Segment? TryOpen(AppendStream stream)
+    private Segment? TryOpenSegment(AppendStream stream)
     {
-        FollowFileSystem();
+        RefreshAvailableSlots();
         int reserved = stream switch
         {
             AppendStream.Bulk => SlotsForCleaning + SlotsForDestaging,
@@ -475,28 +474,28 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
             return null;
         }
 
-        // The lowest number comes first, so that a store with little data stays small on the disk.
-        Segment segment = this[_free.Count > 0 ? _free.Min : NextNew];
+        // Use the lowest slot first, so that a store with little data stays small on disk.
+        Segment segment = this[_free.Count > 0 ? _free.Min : NextNewSlot];
         if (segment.File is null)
         {
             segment.File = OpenFile(segment);
         }
 
-        Take(segment.Slot);
+        Acquire(segment.Slot);
         segment.State = SegmentState.Open;
-        segment.End = 0;
+        segment.WriteOffset = 0;
         return segment;
     }
 
     private IBlockFile OpenFile(Segment segment)
     {
-        IBlockFile file = storage.Open(NameOf(segment.Slot), create: true);
+        IBlockFile file = storage.Open(GetFileName(segment.Slot), create: true);
         try
         {
             if (file.Length < segmentBytes)
             {
                 file.Allocate(0, segmentBytes);
-                storage.SyncDirectory(Folder);
+                storage.SyncDirectory(DirectoryName);
             }
 
             return file;
@@ -504,7 +503,7 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
         catch (DiskFullException)
         {
             file.Dispose();
-            EndBefore(segment);
+            HandleAllocationFailure(segment);
             throw;
         }
     }

@@ -6,31 +6,31 @@ using Cairn.Store.Extents;
 namespace Cairn.Store.Staging;
 
 /// <summary>
-/// The data of one small write. It stays in memory until it is moved to a segment, and the WAL keeps it durable meanwhile.
+/// The data of one small write. It stays in memory until it is destaged to a segment, and the WAL keeps it durable in the meantime.
 /// </summary>
 /// <remarks>The staging table and the transaction's commit share it. It returns to its pool when both have released it.</remarks>
-internal sealed class StagedBlob(StagedBuffers buffers, int capacity)
+internal sealed class StagedBlob(StagedBlobPool buffers, int capacity)
 {
     private readonly byte[] _data = GC.AllocateUninitializedArray<byte>(capacity);
     private (ulong Uid, uint Chunk) _chunk;
-    private List<(ulong Uid, uint Chunk)>? _furtherChunks;
-    private int _holders;
+    private List<(ulong Uid, uint Chunk)>? _extraChunks;
+    private int _refCount;
 
-    private const long NoPlace = -1;
-    private const long PlaceToCome = -2;
+    private const long NoLocation = -1;
+    private const long LocationPending = -2;
 
     /// <summary>The slot and position, or one of the constants above. The commit thread sets it without a lock.</summary>
-    private long _place;
+    private long _location;
 
     /// <summary>
-    /// Checksum of the data, if it is one unit that may stay where the WAL has it: the data was in the processor's cache when it came, and
-    /// is not later.
+    /// The checksum of the data, if it is a single unit that may be destaged in place. It is computed on arrival, while the data is still
+    /// in the CPU cache.
     /// </summary>
-    public uint Sum { get; private set; }
+    public uint Checksum { get; private set; }
 
     public int Capacity => _data.Length;
 
-    public StagedId Id { get; set; }
+    public StagedWriteId Id { get; set; }
 
     public int Length { get; private set; }
 
@@ -39,21 +39,23 @@ internal sealed class StagedBlob(StagedBuffers buffers, int capacity)
 
     public ReadOnlySpan<byte> Data => _data.AsSpan(0, Length);
 
-    /// <summary>The length, rounded up to whole blocks.</summary>
+    /// <summary>The length, rounded up to the block size.</summary>
     public int BlockBytes => AlignedBuffer.RoundUp(Length);
 
     /// <summary>
-    /// Whether the data wastes little in blocks of its own. If so, it gets such blocks in its WAL batch, and may stay there for good.
+    /// Whether the data can be block-aligned with little padding. If so, it gets its own blocks in the WAL batch, and may stay there
+    /// permanently.
     /// </summary>
-    public bool FillsBlocks => ExtentLayout.FillsBlocks(Length);
+    public bool FillsBlocks => ExtentLayout.ShouldBlockAlign(Length);
 
     /// <summary>
-    /// How many extents refer to the data, in memory or in index records. The store's lock guards this and everything below.
+    /// The number of extents that refer to the data, in memory or in index records. This and the following members are guarded by the
+    /// store's lock.
     /// </summary>
-    public int Uses { get; set; }
+    public int ExtentRefs { get; set; }
 
-    /// <summary>Whether the data should be cached once it is moved.</summary>
-    public bool IsRead { get; set; }
+    /// <summary>Whether the data should be cached once it is destaged.</summary>
+    public bool ShouldCache { get; set; }
 
     /// <summary>The onode of the object that was written.</summary>
     public Onode? Onode { get; set; }
@@ -61,26 +63,28 @@ internal sealed class StagedBlob(StagedBuffers buffers, int capacity)
     /// <summary>The write that was staged after this one.</summary>
     public StagedBlob? Newer { get; set; }
 
-    /// <summary>How many chunks have referred to the data. It is one, except for writes across a chunk boundary and for clones.</summary>
+    /// <summary>
+    /// The number of chunks that have referred to the data. This is one, except for writes across a chunk boundary and for clones.
+    /// </summary>
     public int ChunkCount { get; private set; }
 
-    /// <summary>Called by the pool to set the blob up for a new write.</summary>
-    public void Fill(StagedId id, ReadOnlySpan<byte> data)
+    /// <summary>Initializes the blob for a new write. Called by the pool.</summary>
+    public void Initialize(StagedWriteId id, ReadOnlySpan<byte> data)
     {
         Id = id;
         Length = data.Length;
         data.CopyTo(_data);
-        Sum = FillsBlocks && Length <= ExtentLayout.UnitBytes ? Crc32C.Compute(data) : 0;
-        Uses = 0;
-        IsRead = false;
+        Checksum = FillsBlocks && Length <= ExtentLayout.UnitBytes ? Crc32C.Compute(data) : 0;
+        ExtentRefs = 0;
+        ShouldCache = false;
         Newer = null;
-        _place = FillsBlocks ? PlaceToCome : NoPlace;
+        _location = FillsBlocks ? LocationPending : NoLocation;
         ChunkCount = 0;
-        _furtherChunks = null;
-        _holders = 1;
+        _extraChunks = null;
+        _refCount = 1;
     }
 
-    public (ulong Uid, uint Chunk) ChunkAt(int index) => index == 0 ? _chunk : _furtherChunks![index - 1];
+    public (ulong Uid, uint Chunk) GetChunk(int index) => index == 0 ? _chunk : _extraChunks![index - 1];
 
     public void AddChunk(ulong uid, uint chunk)
     {
@@ -89,38 +93,40 @@ internal sealed class StagedBlob(StagedBuffers buffers, int capacity)
             _chunk = (uid, chunk);
             ChunkCount = 1;
         }
-        else if (_chunk != (uid, chunk) && _furtherChunks?.Contains((uid, chunk)) != true)
+        else if (_chunk != (uid, chunk) && _extraChunks?.Contains((uid, chunk)) != true)
         {
-            (_furtherChunks ??= []).Add((uid, chunk));
+            (_extraChunks ??= []).Add((uid, chunk));
             ChunkCount++;
         }
     }
 
-    /// <summary>Records that the data is durable in blocks of its own in a WAL file.</summary>
-    /// <param name="slot">The file's segment. Null if the file is not a segment, so that the data has to be moved to one.</param>
-    public void SetPlace(int? slot, int position) => Volatile.Write(ref _place, slot is { } s ? (long)s << 32 | (uint)position : NoPlace);
+    /// <summary>Records that the data is durable in its own blocks of a WAL file.</summary>
+    /// <param name="slot">The file's segment, or null if the file is not a segment and the data must be copied to one.</param>
+    public void SetLocation(int? slot, int position) =>
+        Volatile.Write(ref _location, slot is { } s ? (long)s << 32 | (uint)position : NoLocation);
 
-    /// <summary>Whether the write is still being committed, which may give it a place in a segment.</summary>
-    public bool AwaitsPlace => Volatile.Read(ref _place) == PlaceToCome;
+    /// <summary>Whether the write is still being committed, which may give it a location in a segment.</summary>
+    public bool IsLocationPending => Volatile.Read(ref _location) == LocationPending;
 
     /// <returns>Null if the data is not in a segment, or not yet.</returns>
-    public (int Slot, int Position)? Place => Volatile.Read(ref _place) is var place and >= 0 ? ((int)(place >> 32), (int)place) : null;
+    public (int Slot, int Position)? Location =>
+        Volatile.Read(ref _location) is var location and >= 0 ? ((int)(location >> 32), (int)location) : null;
 
-    /// <summary>An extent for all of the data at its place in the segment.</summary>
+    /// <summary>Creates an extent for all of the data at its location in the segment.</summary>
     /// <param name="offset">The first byte's offset in the chunk. It is negative if the write began in the previous chunk.</param>
-    public Extent Stored(int offset)
+    public Extent ToStoredExtent(int offset)
     {
-        (int slot, int position) = Place!.Value;
+        (int slot, int position) = Location!.Value;
         return Length <= ExtentLayout.UnitBytes
-            ? new Extent(offset, Length, slot, position, 0, Length, Sum)
-            : Extent.Of(offset, Data, slot, position);
+            ? new Extent(offset, Length, slot, position, 0, Length, Checksum)
+            : Extent.FromData(offset, Data, slot, position);
     }
 
-    public void Hold() => Interlocked.Increment(ref _holders);
+    public void AddRef() => Interlocked.Increment(ref _refCount);
 
     public void Release()
     {
-        if (Interlocked.Decrement(ref _holders) == 0)
+        if (Interlocked.Decrement(ref _refCount) == 0)
         {
             Onode = null;
             buffers.Return(this);

@@ -3,32 +3,34 @@ using Cairn.Store.Extents;
 
 namespace Cairn.Store.Staging;
 
-/// <summary>All staged writes, oldest first. The store's lock guards them.</summary>
+/// <summary>All staged writes, oldest first. Guarded by the store's lock.</summary>
 internal sealed class StagingTable
 {
-    private readonly Dictionary<StagedId, StagedBlob> _byId = [];
+    private readonly Dictionary<StagedWriteId, StagedBlob> _byId = [];
     private StagedBlob? _newest;
 
-    /// <summary>The newest write that stays until the destager has moved it.</summary>
-    private StagedBlob? _left;
+    /// <summary>The newest write that has been deferred to the destager.</summary>
+    private StagedBlob? _lastDeferred;
 
     /// <summary>The total bytes of staged data.</summary>
     public long Bytes { get; private set; }
 
-    /// <summary>How much memory they take. The limits are about this, since writes of a few bytes take far more than their data.</summary>
+    /// <summary>
+    /// The memory used by the staged writes. Limits apply to this value, since tiny writes take far more memory than their data.
+    /// </summary>
     public long MemoryBytes { get; private set; }
 
     public int Count => _byId.Count;
 
-    /// <summary>The oldest transaction whose data is only in the WAL. The WAL must be kept from here on.</summary>
+    /// <summary>The oldest transaction whose data is only in the WAL. The WAL must be retained from this point.</summary>
     public ulong? OldestSequence => Oldest?.Id.Sequence;
 
     public StagedBlob? Oldest { get; private set; }
 
-    /// <summary>The oldest write that was not left to the destager.</summary>
-    public StagedBlob? Next => _left is null ? Oldest : _left.Newer;
+    /// <summary>The oldest write that has not been deferred to the destager.</summary>
+    public StagedBlob? NextCandidate => _lastDeferred is null ? Oldest : _lastDeferred.Newer;
 
-    /// <summary>Adds a write, and takes over the caller's reference to it. Ids grow.</summary>
+    /// <summary>Adds a write and takes over the caller's reference to it. IDs must be increasing.</summary>
     public void Add(StagedBlob blob)
     {
         _byId.Add(blob.Id, blob);
@@ -46,53 +48,54 @@ internal sealed class StagingTable
         _newest = blob;
     }
 
-    public StagedBlob Get(StagedId id)
+    public StagedBlob Get(StagedWriteId id)
     {
-        Invariant.Require(_byId.TryGetValue(id, out StagedBlob? blob), $"staged write {id} is gone while an extent refers to it");
+        Invariant.Require(_byId.TryGetValue(id, out StagedBlob? blob), $"staged write {id} is missing, but an extent still refers to it");
         return blob;
     }
 
-    public bool Contains(StagedId id) => _byId.ContainsKey(id);
+    public bool Contains(StagedWriteId id) => _byId.ContainsKey(id);
 
-    /// <summary>Notes that a chunk has one more extent that refers to this data.</summary>
-    public void Refer(StagedId id, ulong uid, uint chunk)
+    /// <summary>Records a new extent in a chunk that refers to this data.</summary>
+    public void AddReference(StagedWriteId id, ulong uid, uint chunk)
     {
         StagedBlob blob = Get(id);
-        blob.Uses++;
+        blob.ExtentRefs++;
         blob.AddChunk(uid, chunk);
     }
 
-    /// <summary>Notes that a chunk has one extent less that refers to this data.</summary>
-    public void Forget(StagedId id)
+    /// <summary>Records the removal of an extent that referred to this data.</summary>
+    public void RemoveReference(StagedWriteId id)
     {
         StagedBlob blob = Get(id);
-        Invariant.Require(--blob.Uses >= 0, "a staged write cannot have less than no uses");
+        Invariant.Require(--blob.ExtentRefs >= 0, "the reference count of a staged write is negative");
     }
 
-    /// <summary>Leaves this write, and all before it, to the destager. Nobody else drops them.</summary>
-    public void Leave(StagedBlob blob)
+    /// <summary>Defers this write and all earlier ones to the destager. Only the destager drops them.</summary>
+    public void DeferToDestager(StagedBlob blob)
     {
-        if (_left is null || _left.Id.Sequence < blob.Id.Sequence
-            || (_left.Id.Sequence == blob.Id.Sequence && _left.Id.Write < blob.Id.Write))
+        if (_lastDeferred is null || _lastDeferred.Id.Sequence < blob.Id.Sequence
+            || (_lastDeferred.Id.Sequence == blob.Id.Sequence && _lastDeferred.Id.WriteIndex < blob.Id.WriteIndex))
         {
-            _left = blob;
+            _lastDeferred = blob;
         }
     }
 
-    /// <summary>Drops the oldest write, or the next one, which nothing uses any more.</summary>
+    /// <summary>Drops the oldest write or the next candidate, which must be unreferenced.</summary>
     public void Drop(StagedBlob blob)
     {
-        Invariant.Require(blob.Uses == 0, $"staged write {blob.Id} is in use");
+        Invariant.Require(blob.ExtentRefs == 0, $"staged write {blob.Id} is in use");
         StagedBlob? before = null;
         if (ReferenceEquals(blob, Oldest))
         {
             Oldest = blob.Newer;
-            _left = ReferenceEquals(blob, _left) ? null : _left;
+            _lastDeferred = ReferenceEquals(blob, _lastDeferred) ? null : _lastDeferred;
         }
         else
         {
-            Invariant.Require(ReferenceEquals(blob, Next), $"staged write {blob.Id} is neither the oldest nor the next");
-            before = _left;
+            Invariant.Require(
+                ReferenceEquals(blob, NextCandidate), $"staged write {blob.Id} is neither the oldest write nor the next candidate");
+            before = _lastDeferred;
             before!.Newer = blob.Newer;
         }
 

@@ -3,87 +3,90 @@ using Cairn.Store.Layout;
 
 namespace Cairn.Store.Tools;
 
-/// <summary>Tells what is on a disk, and wipes one.</summary>
+/// <summary>Identifies the contents of a disk, and wipes disks.</summary>
 public static class DiskTool
 {
     private const int EndBytes = 1 << 20;
 
-    /// <summary>Looks at a device without changing or locking it. Another process may be using it.</summary>
-    public static DiskContent Look(string device) => Guard(() =>
+    /// <summary>Inspects a device without modifying or locking it. Another process may be using it.</summary>
+    public static DiskContent Inspect(string device) => InspectOrReportUnreadable(() =>
     {
         using ReadOnlyDevice file = new(device);
-        return ContentOf(file);
+        return IdentifyContent(file);
     });
 
-    /// <summary>Locks a device, or the store in a folder, against all other users, so that it can be inspected and then wiped.</summary>
-    /// <exception cref="StoreInUseException">It is mounted, or another process has it.</exception>
-    /// <exception cref="StoreFormatException">It is a folder that holds no store.</exception>
-    public static ClaimedDisk Claim(string path)
+    /// <summary>Locks a device, or the store in a directory, exclusively, so that it can be inspected and then wiped.</summary>
+    /// <exception cref="StoreInUseException">The device is mounted or in use by another process.</exception>
+    /// <exception cref="StoreFormatException">The path is a directory that contains no store.</exception>
+    public static LockedDisk OpenExclusive(string path)
     {
         if (!Directory.Exists(path))
         {
             RawDevice device = new(path);
-            return new ClaimedDisk(device, Look(path), () => ZeroEnds(device));
+            return new LockedDisk(device, Inspect(path), () => ZeroHeadAndTail(device));
         }
 
-        FileInfo block = new(Path.Combine(path, StorageLocation.BlockName));
+        FileInfo block = new(Path.Combine(path, BlockStorageFactory.BlockName));
         if (block.LinkTarget is { } target)
         {
-            throw new StoreFormatException(ErrorCode.InvalidArgument, $"the store of {path} is on {target}: name that");
+            throw new StoreFormatException(
+                ErrorCode.InvalidArgument, $"the store in {path} is on device {target}; specify that device instead");
         }
 
         if (block.Exists)
         {
-            return new ClaimedDisk(new RawDevice(block.FullName), Look(block.FullName), () => DeleteStore(path));
+            return new LockedDisk(new RawDevice(block.FullName), Inspect(block.FullName), () => DeleteStore(path));
         }
 
-        IBlockStorage files = StorageLocation.Open(path);
-        return new ClaimedDisk(files, Guard(() => ContentOf(files)), () => DeleteStore(path));
+        IBlockStorage files = BlockStorageFactory.Open(path);
+        return new LockedDisk(files, InspectOrReportUnreadable(() => IdentifyContent(files)), () => DeleteStore(path));
     }
 
-    private static DiskContent Guard(Func<DiskContent> look)
+    private static DiskContent InspectOrReportUnreadable(Func<DiskContent> inspect)
     {
         try
         {
-            return look();
+            return inspect();
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            return new DiskContent(DiskKind.Unreadable, Problem: e.Message);
+            return new DiskContent(DiskContentKind.Unreadable, Problem: e.Message);
         }
     }
 
-    private static DiskContent ContentOf(IBlockFile device)
+    private static DiskContent IdentifyContent(IBlockFile device)
     {
         using AlignedBuffer end = new(EndBytes);
-        foreach ((long at, int bytes) in EndsOf(device))
+        foreach ((long at, int bytes) in GetHeadAndTailRanges(device))
         {
             device.Read(at, end.Span[..bytes]);
             if (end.Span[..bytes].ContainsAnyExcept((byte)0))
             {
-                return DeviceLayout.Read(device) is null ? new DiskContent(DiskKind.Other) : ContentOf(new DeviceStorage(device));
+                return DeviceLayout.Read(device) is null
+                    ? new DiskContent(DiskContentKind.Other)
+                    : IdentifyContent(new DeviceStorage(device));
             }
         }
 
-        return new DiskContent(DiskKind.Empty);
+        return new DiskContent(DiskContentKind.Empty);
     }
 
-    private static DiskContent ContentOf(IBlockStorage storage) => PairLabel.Read(storage) is { } half
-        ? new(half.IsFast ? DiskKind.LogAndIndex : DiskKind.Store, half.Identity)
-        : new(DiskKind.Store, Superblock.Read(storage).Identity);
+    private static DiskContent IdentifyContent(IBlockStorage storage) => DevicePairLabel.Read(storage) is { } label
+        ? new(label.IsFast ? DiskContentKind.WalAndIndex : DiskContentKind.Store, label.Identity)
+        : new(DiskContentKind.Store, Superblock.Read(storage).Identity);
 
-    private static (long At, int Bytes)[] EndsOf(IBlockFile device)
+    private static (long At, int Bytes)[] GetHeadAndTailRanges(IBlockFile device)
     {
         long length = device.Length & -IBlockFile.BlockSize;
         int bytes = (int)Math.Min(length, EndBytes);
         return [(0, bytes), (length - bytes, bytes)];
     }
 
-    private static void ZeroEnds(RawDevice device)
+    private static void ZeroHeadAndTail(RawDevice device)
     {
         using AlignedBuffer zeroes = new(EndBytes);
         zeroes.Span.Clear();
-        foreach ((long at, int bytes) in EndsOf(device))
+        foreach ((long at, int bytes) in GetHeadAndTailRanges(device))
         {
             device.Write(at, zeroes.Span[..bytes]);
         }
@@ -91,11 +94,11 @@ public static class DiskTool
         device.Sync();
     }
 
-    /// <summary>Deletes what a store and its OSD make in their folder. Whatever else somebody has put there stays.</summary>
-    private static void DeleteStore(string folder)
+    /// <summary>Deletes the files that a store and its OSD create in the data directory. Other files are left in place.</summary>
+    private static void DeleteStore(string directory)
     {
-        string[] ours = [.. StorageLocation.Names, "running", "crash", "crash.told", "admin_addr", "mon_addrs"];
-        foreach (FileSystemInfo entry in new DirectoryInfo(folder).GetFileSystemInfos().Where(e => ours.Contains(e.Name)))
+        string[] knownNames = [.. BlockStorageFactory.Names, "running", "crash", "crash.told", "admin_addr", "mon_addrs"];
+        foreach (FileSystemInfo entry in new DirectoryInfo(directory).GetFileSystemInfos().Where(e => knownNames.Contains(e.Name)))
         {
             if (entry is DirectoryInfo { LinkTarget: null } inner)
             {
@@ -107,22 +110,22 @@ public static class DiskTool
             }
         }
 
-        Posix.SyncDirectory(folder);
+        Posix.SyncDirectory(directory);
     }
 }
 
-/// <summary>A disk that nobody else can open until this is disposed.</summary>
-public sealed class ClaimedDisk : IDisposable
+/// <summary>A disk that is locked exclusively until this object is disposed.</summary>
+public sealed class LockedDisk : IDisposable
 {
     private readonly IDisposable _claim;
     private readonly Action _wipe;
 
-    internal ClaimedDisk(IDisposable claim, DiskContent content, Action wipe) => (_claim, Content, _wipe) = (claim, content, wipe);
+    internal LockedDisk(IDisposable claim, DiskContent content, Action wipe) => (_claim, Content, _wipe) = (claim, content, wipe);
 
-    /// <summary>What was on it when it was claimed.</summary>
+    /// <summary>The contents of the disk when it was claimed.</summary>
     public DiskContent Content { get; }
 
-    /// <summary>Makes the disk empty for good. The data between its ends is not overwritten, so this is not a secure erase.</summary>
+    /// <summary>Irreversibly wipes the disk. Only its two ends are overwritten, so this is not a secure erase.</summary>
     public void Wipe() => _wipe();
 
     /// <inheritdoc/>

@@ -11,7 +11,7 @@ using Cairn.Store.Wal;
 
 namespace Cairn.Store.Tools;
 
-/// <summary>Checks a whole store that is not in use: its structure, every checksum, the space accounting, and unreferenced files.</summary>
+/// <summary>Checks an entire offline store: its structure, every checksum, the space accounting, and unreferenced files.</summary>
 internal sealed class Fsck(EngineContext engine)
 {
     private readonly List<string> _errors = [];
@@ -39,7 +39,7 @@ internal sealed class Fsck(EngineContext engine)
         }
     }
 
-    /// <summary>Checks a loaded engine, which nothing else may use meanwhile.</summary>
+    /// <summary>Checks a loaded engine, which must not be used concurrently.</summary>
     public static FsckReport Run(EngineContext engine) => new Fsck(engine).Run();
 
     private FsckReport Run()
@@ -49,37 +49,37 @@ internal sealed class Fsck(EngineContext engine)
         {
             collections++;
             Check(collection, collection.Objects);
-            Check(collection, collection.Kept);
+            Check(collection, collection.Clones);
             CheckLog(collection);
         }
 
-        CheckSpace();
+        CheckSpaceAccounting();
         CheckFiles();
         return new FsckReport(_errors, _notes, collections, _objects, engine.Catalog.DataBytes, _verified);
     }
 
-    private void Check(Collection collection, PlaceList list)
+    private void Check(Collection collection, SortKeyList list)
     {
-        ObjectPlace? before = null;
-        foreach (ObjectPlace place in list.All().ToList())
+        ObjectSortKey? before = null;
+        foreach (ObjectSortKey key in list.EnumerateAll().ToList())
         {
             _objects++;
-            if (before is { } b && b.CompareTo(place) >= 0)
+            if (before is { } b && b.CompareTo(key) >= 0)
             {
-                _errors.Add($"pg {collection.Pg}: objects {b.Uid} and {place.Uid} are out of order");
+                _errors.Add($"pg {collection.Pg}: onodes {b.Uid} and {key.Uid} are out of order");
             }
 
-            before = place;
+            before = key;
             try
             {
-                Check(collection, place);
+                Check(collection, key);
             }
             catch (Exception e) when (e is StoreFailedException or FormatException or Cairn.Common.InvariantException)
             {
-                _errors.Add($"pg {collection.Pg}, object number {place.Uid}: {e.Message}");
+                _errors.Add($"pg {collection.Pg}, onode {key.Uid}: {e.Message}");
             }
 
-            engine.Catalog.Trim();
+            engine.Catalog.TrimCache();
         }
     }
 
@@ -89,46 +89,48 @@ internal sealed class Fsck(EngineContext engine)
         {
             if (earlier.Last >= later.First)
             {
-                _errors.Add($"pg {collection.Pg}: log blocks {earlier.Id} (to {earlier.Last}) and {later.Id} (from {later.First}) overlap");
+                _errors.Add($"pg {collection.Pg}: log blocks {earlier.Id} (ending at {earlier.Last}) and {later.Id} (starting at "
+                    + $"{later.First}) overlap");
             }
         }
     }
 
-    private void Check(Collection collection, ObjectPlace place)
+    private void Check(Collection collection, ObjectSortKey key)
     {
-        Onode onode = engine.Catalog.ByUid(place.Uid);
+        Onode onode = engine.Catalog.GetByUid(key.Uid);
         string name = $"{onode.Id} in pg {collection.Pg}";
-        if (ObjectPlace.Of(onode) != place || !ReferenceEquals(onode.Collection, collection))
+        if (ObjectSortKey.From(onode) != key || !ReferenceEquals(onode.Collection, collection))
         {
-            _errors.Add($"{name} is listed where it does not belong");
+            _errors.Add($"{name} is listed under the wrong sort key or collection");
         }
 
         if (onode.Id.Hash != new ObjectId(onode.Id.Pool, onode.Id.Namespace, onode.Id.Name).Hash)
         {
-            _errors.Add($"{name} has a wrong hash");
+            _errors.Add($"{name} has an incorrect hash");
         }
 
-        CheckStates(onode, name);
-        Check(onode, 0, onode.First, name);
-        foreach (uint number in onode.Further.All())
+        CheckCloneChain(onode, name);
+        Check(onode, 0, onode.FirstChunk, name);
+        foreach (uint number in onode.ExtraChunks.EnumerateAll())
         {
             Check(onode, number, engine.Catalog.FindChunk(onode, number)!, name);
         }
     }
 
     /// <summary>
-    /// The states of an object name each other, in order; an older one without the newer would lack what it shares with it.
+    /// Checks that an object's clones link to each other in order. A clone without its newer neighbor would lack the data that they share.
     /// </summary>
-    private void CheckStates(Onode onode, string name)
+    private void CheckCloneChain(Onode onode, string name)
     {
-        if (onode.Older != 0 && engine.Catalog.Find(onode.Collection, onode.OlderId)?.Newer != onode.Id.Snapshot)
+        if (onode.OlderSnapshot != 0 && engine.Catalog.Find(onode.Collection, onode.OlderId)?.NewerSnapshot != onode.Id.Snapshot)
         {
-            _errors.Add($"{name}: the older state {onode.Older:x} is not there, or goes on to another");
+            _errors.Add($"{name}: older clone {onode.OlderSnapshot:x} is missing or does not link back to this object");
         }
 
-        if (onode.Newer != 0 && engine.Catalog.Find(onode.Collection, onode.Id.At(onode.Newer))?.Older != onode.Id.Snapshot)
+        if (onode.NewerSnapshot != 0
+            && engine.Catalog.Find(onode.Collection, onode.Id.AtSnapshot(onode.NewerSnapshot))?.OlderSnapshot != onode.Id.Snapshot)
         {
-            _errors.Add($"{name}: the newer state is not there, or comes from another");
+            _errors.Add($"{name}: the newer clone or head is missing or does not link back to this clone");
         }
     }
 
@@ -141,35 +143,36 @@ internal sealed class Fsck(EngineContext engine)
             if (extent.Offset < end || extent.Length <= 0 || extent.End > ExtentLayout.ChunkBytes || start + (ulong)extent.End > onode.Size)
             {
                 _errors.Add(
-                    $"{name}: extent {extent.Offset}+{extent.Length} of chunk {number} overlaps another or lies outside the object");
+                    $"{name}: extent {extent.Offset}+{extent.Length} of chunk {number} is empty, overlaps another extent, "
+                    + "or extends beyond the chunk or the object");
             }
 
-            if (extent.IsHole && onode.Newer == 0)
+            if (extent.IsHole && onode.NewerSnapshot == 0)
             {
-                _errors.Add($"{name}: a hole at {extent.Offset} of chunk {number} is marked, and there is no newer state");
+                _errors.Add($"{name}: chunk {number} has an explicit hole at offset {extent.Offset}, but the object is not a clone");
             }
 
             end = extent.End;
             if (extent.IsStored)
             {
                 _live[extent.Slot] = _live.GetValueOrDefault(extent.Slot) + extent.Length;
-                Verify(extent, name);
+                VerifyExtent(extent, name);
             }
         }
     }
 
-    private void Verify(Extent extent, string name)
+    private void VerifyExtent(Extent extent, string name)
     {
         try
         {
             if ((long)extent.Position + extent.StoredLength > engine.Segments.SegmentBytes)
             {
-                throw new ObjectCorruptException($"{name}: extent lies outside segment {extent.Slot}");
+                throw new ObjectCorruptException($"{name}: extent extends beyond the end of segment {extent.Slot}");
             }
 
             byte[] bytes = new byte[extent.Length];
             Segment segment = engine.Segments[extent.Slot];
-            _disk.Read([new StoredRead(segment, engine.Segments.FileOf(extent.Slot), extent, 0)], bytes, name);
+            _disk.Read([new ExtentRead(segment, engine.Segments.GetFile(extent.Slot), extent, 0)], bytes, name);
             _verified += extent.StoredLength;
         }
         catch (Exception e) when (e is IOException)
@@ -178,14 +181,14 @@ internal sealed class Fsck(EngineContext engine)
         }
     }
 
-    private void CheckSpace()
+    private void CheckSpaceAccounting()
     {
         foreach (Segment segment in engine.Segments.All)
         {
             long counted = _live.GetValueOrDefault(segment.Slot);
             if (segment.LiveBytes != counted)
             {
-                _errors.Add($"segment {segment.Slot} is accounted {segment.LiveBytes} live bytes, but has {counted}");
+                _errors.Add($"segment {segment.Slot} is recorded as having {segment.LiveBytes} live bytes, but actually has {counted}");
             }
         }
     }
@@ -196,9 +199,9 @@ internal sealed class Fsck(EngineContext engine)
         foreach (string name in engine.Storage.List("data").Where(static n => n != ".keep"))
         {
             if (!int.TryParse(name, CultureInfo.InvariantCulture, out int slot)
-                || (slot >= engine.Segments.SlotsPlanned && !_live.ContainsKey(slot)))
+                || (slot >= engine.Segments.PlannedSlots && !_live.ContainsKey(slot)))
             {
-                _notes.Add($"data/{name} is none of the store's files: it may be deleted");
+                _notes.Add($"data/{name} does not belong to the store and can be deleted");
             }
             else if (!_live.ContainsKey(slot))
             {
@@ -206,15 +209,14 @@ internal sealed class Fsck(EngineContext engine)
             }
         }
 
-        _notes.Add($"{unused} segment files hold nothing live and will be reused");
-        _notes.Add($"{WalFormat.List(engine.Storage).Count} WAL files, "
-            + $"{engine.Manifest.Runs.Count} index runs of {engine.Manifest.RunBytes} bytes, "
-            + $"{engine.Staging.Count} small writes not moved to segments yet");
+        _notes.Add($"{unused} segment file(s) contain no live data and will be reused");
+        _notes.Add($"{WalFormat.List(engine.Storage).Count} WAL file(s), {engine.Manifest.Runs.Count} index run(s) totaling "
+            + $"{engine.Manifest.RunBytes} bytes, {engine.Staging.Count} small write(s) not yet moved to segments");
         foreach (IndexRun run in engine.Manifest.Runs)
         {
-            if (!engine.Storage.Exists(RunFormat.NameOf(run.Id)))
+            if (!engine.Storage.Exists(IndexRunFormat.GetFileName(run.Id)))
             {
-                _errors.Add($"{RunFormat.NameOf(run.Id)} is missing");
+                _errors.Add($"{IndexRunFormat.GetFileName(run.Id)} is missing");
             }
         }
     }

@@ -1,8 +1,8 @@
 namespace Cairn.Store.Tools;
 
-/// <summary>What fsck found.</summary>
-/// <param name="Errors">Each error is a sentence that names the object or file. There are none if the store is sound.</param>
-/// <param name="Notes">Harmless findings that are worth knowing, such as garbage or leftovers of a crash.</param>
+/// <summary>The result of an fsck run.</summary>
+/// <param name="Errors">The errors, each of which names the affected object or file. Empty if the store is consistent.</param>
+/// <param name="Notes">Informational findings, such as garbage or files left by a crash.</param>
 public sealed record FsckReport(
     IReadOnlyList<string> Errors, IReadOnlyList<string> Notes, long Collections, long Objects, long DataBytes, long BytesVerified)
 {

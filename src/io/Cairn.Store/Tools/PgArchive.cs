@@ -7,40 +7,42 @@ using Cairn.Objects.Transactions;
 namespace Cairn.Store.Tools;
 
 /// <summary>
-/// One PG as a stream, to carry it to another OSD. It has 32 bytes that name the PG, and then <see cref="ArchiveFrames"/> with the store
-/// transactions that make the PG when they are applied in order.
+/// Serializes a PG to a stream for transfer to another OSD. The stream has a 32-byte header that identifies the PG, followed by
+/// <see cref="ArchiveFrameStream"/> frames with the store transactions that recreate the PG when applied in order.
 /// </summary>
 internal static class PgArchive
 {
-    private const int DataBytesMax = 4 << 20;
-    private const int KeysMax = 256;
+    private const int MaxDataBytes = 4 << 20;
+    private const int MaxKeys = 256;
     private static ReadOnlySpan<byte> Magic => "CAIRNPG2"u8;
 
-    /// <summary>Such an archive ends with zeroes alone, as one does that was not written to its end.</summary>
-    private static ReadOnlySpan<byte> FirstMagic => "CAIRNPG1"u8;
+    /// <summary>
+    /// The magic of the legacy format, whose all-zero end frame cannot be distinguished from an incompletely written archive.
+    /// </summary>
+    private static ReadOnlySpan<byte> LegacyMagic => "CAIRNPG1"u8;
 
     public static async Task<long> ExportAsync(ObjectStore store, PgId pg, Stream stream, CancellationToken cancellationToken)
     {
         if (!store.CollectionExists(pg))
         {
-            throw new ArgumentException($"the store has no pg {pg}");
+            throw new ArgumentException($"pg {pg} does not exist in this store");
         }
 
-        var first = new ArrayBufferWriter<byte>();
-        first.Write(Magic);
-        var writer = new ByteWriter(first);
-        writer.VarInt(pg.Pool);
-        writer.VarUInt(pg.Seed);
-        first.GetSpan(32)[..(32 - first.WrittenCount)].Clear();
-        first.Advance(32 - first.WrittenCount);
-        await stream.WriteAsync(first.WrittenMemory, cancellationToken);
-        var output = new ArchiveFrames(stream, first.WrittenSpan);
+        var header = new ArrayBufferWriter<byte>();
+        header.Write(Magic);
+        var writer = new ByteWriter(header);
+        writer.WriteVarInt(pg.Pool);
+        writer.WriteVarUInt(pg.Seed);
+        header.GetSpan(32)[..(32 - header.WrittenCount)].Clear();
+        header.Advance(32 - header.WrittenCount);
+        await stream.WriteAsync(header.WrittenMemory, cancellationToken);
+        var output = new ArchiveFrameStream(stream, header.WrittenSpan);
 
         var start = new StoreTransaction().Add(new CreateCollection());
         foreach ((string key, byte[] value) in store.ListMeta(pg, "", "\uffff"))
         {
             start.Add(new SetMeta(key, value));
-            if (start.Ops.Count >= KeysMax)
+            if (start.Ops.Count >= MaxKeys)
             {
                 await output.WriteAsync(start, cancellationToken);
                 start = new StoreTransaction();
@@ -50,7 +52,7 @@ internal static class PgArchive
         foreach ((Eversion version, byte[] value) in store.ListLog(pg))
         {
             start.Add(new SetLog(version, value));
-            if (start.Ops.Count >= KeysMax)
+            if (start.Ops.Count >= MaxKeys)
             {
                 await output.WriteAsync(start, cancellationToken);
                 start = new StoreTransaction();
@@ -76,19 +78,19 @@ internal static class PgArchive
     }
 
     /// <exception cref="MalformedDataException">
-    /// The stream is not an archive, or is damaged or cut short. The partly imported PG is removed.
+    /// The stream is not an archive, or is corrupt or truncated. The partially imported PG is removed.
     /// </exception>
     public static async Task<PgId> ImportAsync(ObjectStore store, Stream input, CancellationToken cancellationToken)
     {
-        byte[] first = new byte[32];
-        await ArchiveFrames.ReadExactlyAsync(input, first, cancellationToken);
-        PgId pg = ReadPg(first);
-        var frames = new ArchiveFrames(input, first) { EndsWithZeroes = first.AsSpan().StartsWith(FirstMagic) };
+        byte[] header = new byte[32];
+        await ArchiveFrameStream.ReadExactlyAsync(input, header, cancellationToken);
+        PgId pg = ReadPgId(header);
+        var frames = new ArchiveFrameStream(input, header) { HasLegacyEndFrame = header.AsSpan().StartsWith(LegacyMagic) };
         if (store.CollectionExists(pg))
         {
             if (store.ListMeta(pg, "", "\uffff").Count > 0)
             {
-                throw new ArgumentException($"the store has pg {pg} already; remove it first");
+                throw new ArgumentException($"pg {pg} already exists in this store; remove it first");
             }
 
             // An interrupted import left this collection.
@@ -97,7 +99,8 @@ internal static class PgArchive
 
         try
         {
-            // The PG's metadata and log go last. Otherwise an incomplete copy would look like one whose other objects were removed.
+            // Write the PG's metadata and log last. Otherwise an incomplete copy would look like a PG whose missing objects had been
+            // deleted.
             var last = new StoreTransaction();
             await store.SubmitAsync(pg, new StoreTransaction().Add(new CreateCollection()), cancellationToken);
             while (await frames.ReadAsync(cancellationToken) is { } transaction)
@@ -105,7 +108,7 @@ internal static class PgArchive
                 var next = new StoreTransaction();
                 foreach (StoreOp op in transaction.Ops)
                 {
-                    RequireOf(pg, op);
+                    ValidateOp(pg, op);
                     (op is SetMeta or SetLog ? last : next).Add(op);
                 }
 
@@ -129,56 +132,62 @@ internal static class PgArchive
         }
     }
 
-    /// <summary>An archive may come from anywhere. It must not reach beyond its PG, nor ask what the store takes for a bug.</summary>
-    private static void RequireOf(PgId pg, StoreOp op)
+    /// <summary>
+    /// Validates an operation from an untrusted archive. It must not affect anything outside its PG or violate the store's invariants.
+    /// </summary>
+    private static void ValidateOp(PgId pg, StoreOp op)
     {
-        bool isExported = op switch
+        bool isValid = op switch
         {
             CreateCollection or SetMeta or SetLog => true,
-            ObjectStoreOp { Object: var id } when id.Pool != pg.Pool || id.Snapshot != ObjectId.Head => false,
-            CloneObject clone => clone.Target.Snapshot is > 0 and < ObjectId.Head && clone.Target.Family.Equals(clone.Object),
+            PerObjectStoreOp { Object: var id } when id.Pool != pg.Pool || id.Snapshot != ObjectId.Head => false,
+            CloneObject clone => clone.Target.Snapshot is > 0 and < ObjectId.Head && clone.Target.HeadId.Equals(clone.Object),
             TouchObject or ClearXattrs or ClearOmap or SetXattr or SetOmap or ZeroData or WriteData or TruncateData => true,
-            _ => op is SetVersion or SetShown,
+            _ => op is SetVersion or SetSnapshotInfo,
         };
-        if (!isExported)
+        if (!isValid)
         {
-            throw new MalformedDataException($"exported PG is damaged: its {op.GetType().Name} is no part of pg {pg}");
+            throw new MalformedDataException(
+                $"PG export is corrupt: it contains a {op.GetType().Name} operation that is not valid for pg {pg}");
         }
     }
 
-    private static PgId ReadPg(ReadOnlySpan<byte> first)
+    private static PgId ReadPgId(ReadOnlySpan<byte> header)
     {
-        if (!first.StartsWith(Magic) && !first.StartsWith(FirstMagic))
+        if (!header.StartsWith(Magic) && !header.StartsWith(LegacyMagic))
         {
-            throw new MalformedDataException("not an exported PG");
+            throw new MalformedDataException("the input is not a PG export");
         }
 
-        var reader = new ByteReader(first[Magic.Length..]);
-        return new PgId(reader.VarInt(), reader.VarUInt32());
+        var reader = new ByteReader(header[Magic.Length..]);
+        return new PgId(reader.ReadVarInt(), reader.ReadVarUInt32());
     }
 
-    /// <summary>Exports the oldest state, then each later one as a delta, so that the imported states share data as these do.</summary>
+    /// <summary>
+    /// Exports the oldest clone and then each later clone and the head as a delta, so that the imported clones share data like the
+    /// originals.
+    /// </summary>
     private static async Task ExportObjectAsync(
-        ObjectStore store, PgId pg, ObjectId id, ArchiveFrames output, CancellationToken cancellationToken)
+        ObjectStore store, PgId pg, ObjectId id, ArchiveFrameStream output, CancellationToken cancellationToken)
     {
         (ObjectId Id, ObjectStat Stat)? before = null;
-        foreach ((ObjectId Id, ObjectStat Stat) state in ObjectStates.List(store, pg, id).Reverse())
+        foreach ((ObjectId Id, ObjectStat Stat) state in ObjectCloneQuery.ListHeadAndClones(store, pg, id).Reverse())
         {
             IReadOnlyList<StoredRange> data = before is { } older
-                ? ObjectStates.ListDifferences(store, pg, older, state.Stat)
+                ? ObjectCloneQuery.ListChangesSinceClone(store, pg, older, state.Stat)
                 : [new StoredRange(0, state.Stat.Size)];
-            await ExportStateAsync(store, pg, id, state, data, output, cancellationToken);
+            await ExportHeadOrCloneAsync(store, pg, id, state, data, output, cancellationToken);
             before = state;
         }
     }
 
-    private static async Task ExportStateAsync(
+    private static async Task ExportHeadOrCloneAsync(
         ObjectStore store,
         PgId pg,
         ObjectId id,
         (ObjectId Id, ObjectStat Stat) state,
         IReadOnlyList<StoredRange> ranges,
-        ArchiveFrames output,
+        ArchiveFrameStream output,
         CancellationToken cancellationToken)
     {
         var transaction = new StoreTransaction().Add(new TouchObject(id)).Add(new ClearXattrs(id)).Add(new ClearOmap(id));
@@ -192,11 +201,11 @@ internal static class PgArchive
             transaction.Add(new ZeroData(id, range.Offset, range.Length)); // This preserves the holes.
         }
 
-        foreach (StoredRange range in ranges.SelectMany(r => store.ListData(pg, state.Id, r.Offset, r.Length)))
+        foreach (StoredRange range in ranges.SelectMany(r => store.ListAllocatedRanges(pg, state.Id, r.Offset, r.Length)))
         {
             for (ulong at = range.Offset; at < range.End;)
             {
-                int length = (int)Math.Min(DataBytesMax, range.End - at);
+                int length = (int)Math.Min(MaxDataBytes, range.End - at);
                 using StoreBuffer? data = await store.ReadAsync(pg, state.Id, at, length, cancellationToken);
                 transaction.Add(new WriteData(id, at, data!.Memory));
                 at += (ulong)data.Memory.Length;
@@ -206,7 +215,7 @@ internal static class PgArchive
         }
 
         string? after = null;
-        while (store.GetOmapRange(pg, state.Id, after, KeysMax) is { Count: > 0 } page)
+        while (store.GetOmapRange(pg, state.Id, after, MaxKeys) is { Count: > 0 } page)
         {
             foreach ((string key, byte[] value) in page)
             {
@@ -219,9 +228,9 @@ internal static class PgArchive
         }
 
         transaction.Add(new TruncateData(id, state.Stat.Size)).Add(new SetVersion(id, state.Stat.Version, state.Stat.ModifiedUnixMs));
-        if (state.Stat.Since != 0 || state.Stat.IsGone || state.Stat.Older != 0)
+        if (state.Stat.Since != 0 || state.Stat.IsWhiteout || state.Stat.OlderClone != 0)
         {
-            transaction.Add(new SetShown(id, state.Stat.Since, state.Stat.IsGone));
+            transaction.Add(new SetSnapshotInfo(id, state.Stat.Since, state.Stat.IsWhiteout));
         }
 
         if (state.Id.Snapshot != ObjectId.Head)

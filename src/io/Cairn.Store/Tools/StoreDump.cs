@@ -8,11 +8,11 @@ using Cairn.Store.Extents;
 
 namespace Cairn.Store.Tools;
 
-/// <summary>Writes what is in a closed store as JSON.</summary>
+/// <summary>Dumps the contents of an offline store as JSON.</summary>
 internal static class StoreDump
 {
     /// <returns>False if there is no such object.</returns>
-    public static bool Object(EngineContext engine, PgId pg, ObjectId id, Utf8JsonWriter json)
+    public static bool WriteObject(EngineContext engine, PgId pg, ObjectId id, Utf8JsonWriter json)
     {
         if (engine.Catalog.Find(pg) is not { } collection || engine.Catalog.Find(collection, id) is not { } onode)
         {
@@ -41,10 +41,10 @@ internal static class StoreDump
 
         json.WriteEndObject();
         json.WriteStartArray("extents");
-        Extents(0, onode.First, json);
-        foreach (uint number in onode.Further.All())
+        WriteExtents(0, onode.FirstChunk, json);
+        foreach (uint number in onode.ExtraChunks.EnumerateAll())
         {
-            Extents(number, engine.Catalog.FindChunk(onode, number)!, json);
+            WriteExtents(number, engine.Catalog.FindChunk(onode, number)!, json);
         }
 
         json.WriteEndArray();
@@ -53,7 +53,7 @@ internal static class StoreDump
     }
 
     /// <summary>Writes a PG's object count, metadata and log, both raw and as the caller decodes them.</summary>
-    public static bool Pg(IObjectCatalog catalog, PgId pg, Utf8JsonWriter json, Action<IObjectCatalog, PgId, Utf8JsonWriter> decode)
+    public static bool WritePg(IObjectCatalog catalog, PgId pg, Utf8JsonWriter json, Action<IObjectCatalog, PgId, Utf8JsonWriter> decode)
     {
         if (!catalog.CollectionExists(pg))
         {
@@ -82,7 +82,7 @@ internal static class StoreDump
         return true;
     }
 
-    public static void Transaction(ulong sequence, PgId pg, StoreTransaction transaction, Utf8JsonWriter json)
+    public static void WriteTransaction(ulong sequence, PgId pg, StoreTransaction transaction, Utf8JsonWriter json)
     {
         json.WriteStartObject();
         json.WriteNumber("sequence", sequence);
@@ -105,7 +105,7 @@ internal static class StoreDump
         json.WriteEndObject();
     }
 
-    private static void Extents(uint chunk, Chunk extents, Utf8JsonWriter json)
+    private static void WriteExtents(uint chunk, Chunk extents, Utf8JsonWriter json)
     {
         foreach (ref readonly Extent extent in extents.Extents)
         {
@@ -118,7 +118,7 @@ internal static class StoreDump
             }
             else if (extent.IsStaged)
             {
-                json.WriteString("staged", $"transaction {extent.Write.Sequence}, write {extent.Write.Write}, byte {extent.Position}");
+                json.WriteString("staged", $"transaction {extent.Write.Sequence}, write {extent.Write.WriteIndex}, byte {extent.Position}");
             }
             else
             {
@@ -126,7 +126,7 @@ internal static class StoreDump
                 json.WriteNumber("position", extent.Position);
                 json.WriteNumber("skip", extent.Skip);
                 json.WriteStartArray("crc32c");
-                foreach (uint sum in extent.Sums)
+                foreach (uint sum in extent.Checksums)
                 {
                     json.WriteStringValue(sum.ToString("x8", System.Globalization.CultureInfo.InvariantCulture));
                 }

@@ -4,62 +4,62 @@ using Cairn.Store.Wal;
 
 namespace Cairn.Store.Tools;
 
-/// <summary>Reports which transactions a damaged WAL loses, and truncates it at the damage.</summary>
-/// <param name="Damage">Null: there is none.</param>
-/// <param name="FirstLost">The first transaction that is lost; it and all up to <paramref name="LastLost"/> go.</param>
-public sealed record WalDamage(string? Damage, ulong FirstLost, ulong LastLost);
+/// <summary>Describes a corruption in the WAL and the transactions that truncating it would lose.</summary>
+/// <param name="Description">A description of the corruption, or null if there is none.</param>
+/// <param name="FirstLost">The first lost transaction. All transactions up to and including <paramref name="LastLost"/> are lost.</param>
+public sealed record WalCorruption(string? Description, ulong FirstLost, ulong LastLost);
 
 /// <summary>
-/// Cuts a damaged WAL off before the damage. Acknowledged transactions are lost: the OSD must recover them from its peers.
+/// Truncates a corrupt WAL at the point of corruption. Acknowledged transactions are lost, and the OSD must recover them from its peers.
 /// </summary>
 internal static class WalRepair
 {
-    public static WalDamage Find(IBlockStorage storage) => Find(storage, out _);
+    public static WalCorruption FindCorruption(IBlockStorage storage) => FindCorruption(storage, out _);
 
-    public static WalDamage Truncate(IBlockStorage storage)
+    public static WalCorruption Truncate(IBlockStorage storage)
     {
-        WalDamage damage = Find(storage, out WalReader reader);
-        if (damage.Damage is null)
+        WalCorruption corruption = FindCorruption(storage, out WalReader reader);
+        if (corruption.Description is null)
         {
-            return damage;
+            return corruption;
         }
 
         Manifest manifest = Manifest.Read(storage);
-        if (damage.FirstLost <= manifest.Sequence)
+        if (corruption.FirstLost <= manifest.Sequence)
         {
             throw new StoreFailedException(
-                $"{damage.Damage}. The checkpoint needs transactions up to {manifest.Sequence}, so cutting the WAL off would not help: "
-                + "rebuild this OSD from its peers");
+                $"{corruption.Description}. The checkpoint needs transactions up to {manifest.Sequence}, "
+                + "so truncating the WAL would not help; rebuild this OSD from its peers");
         }
 
-        // Everything after the damage belongs to lost transactions, even in a file that was to become a segment. Files before the
-        // checkpoint's first are segments already.
+        // Everything after the corruption belongs to lost transactions, even in a file that would have become a segment. Files before the
+        // checkpoint's first file are already segments.
         ulong firstLost = reader.End is var (end, _) ? end.Number + 1 : manifest.WalFile;
         foreach (WalFile file in WalFormat.List(storage).Where(f => f.Number >= firstLost))
         {
-            // A new file may soon reuse its number and place, and a raw device is not zeroed.
-            Clear(storage, file.Name, 0);
+            // Zero the file first: a new file may soon reuse its number and location, and a raw device does not clear freed space.
+            ZeroToEndOfFile(storage, file.Name, 0);
             storage.Delete(file.Name);
         }
 
         if (reader.End is var (last, position))
         {
-            Clear(storage, last.Name, position);
+            ZeroToEndOfFile(storage, last.Name, position);
         }
 
-        storage.SyncDirectory(WalFormat.Folder);
-        return damage;
+        storage.SyncDirectory(WalFormat.DirectoryName);
+        return corruption;
     }
 
-    private static WalDamage Find(IBlockStorage storage, out WalReader reader)
+    private static WalCorruption FindCorruption(IBlockStorage storage, out WalReader reader)
     {
         Manifest manifest = Manifest.Read(storage);
-        reader = new WalReader(storage, Superblock.Read(storage).Salt) { TolerateDamage = true };
+        reader = new WalReader(storage, Superblock.Read(storage).Salt) { TolerateCorruption = true };
         reader.Read(manifest.WalFile, manifest.WalSequence, static _ => { });
-        return new WalDamage(reader.Damage, reader.NextSequence, Math.Max(reader.LostUntil, reader.NextSequence));
+        return new WalCorruption(reader.Corruption, reader.NextSequence, Math.Max(reader.LastLostSequence, reader.NextSequence));
     }
 
-    private static void Clear(IBlockStorage storage, string name, long from)
+    private static void ZeroToEndOfFile(IBlockStorage storage, string name, long from)
     {
         using IBlockFile file = storage.Open(name, create: false);
         using var zeroes = new AlignedBuffer(1 << 20);

@@ -3,8 +3,8 @@ using Cairn.Store.Staging;
 
 namespace Cairn.Store.Transactions;
 
-/// <summary>One write with data. It is either staged, or a bulk write in pieces.</summary>
-internal readonly record struct PreparedWrite(WriteData Write, StagedBlob? Staged, IReadOnlyList<PreparedPiece> Pieces);
+/// <summary>A write with data: either a staged write, or a bulk write split into pieces.</summary>
+internal readonly record struct PreparedWrite(WriteData Write, StagedBlob? Staged, IReadOnlyList<PreparedExtent> Pieces);
 
-/// <summary>A piece of a bulk write that lies in one chunk.</summary>
-internal readonly record struct PreparedPiece(uint Chunk, int Offset, int Length, int DataOffset, uint[] Sums);
+/// <summary>The part of a bulk write that falls within one chunk.</summary>
+internal readonly record struct PreparedExtent(uint Chunk, int Offset, int Length, int DataOffset, uint[] Checksums);

@@ -8,13 +8,13 @@ using Cairn.Store.Extents;
 namespace Cairn.Store.Transactions;
 
 /// <summary>
-/// Carries out a transaction on the catalog. The same code applies what is submitted and what the WAL gives back at start, so both
-/// end in the same state. Nothing here may fail for a reason <see cref="TransactionRules"/> can see beforehand. Under the store's lock.
+/// Applies a transaction to the catalog. Submission and WAL replay use the same code, so both produce the same state. Nothing here may fail
+/// for a reason that <see cref="TransactionValidator"/> can detect in advance. The caller holds the store's lock.
 /// </summary>
 internal sealed class TransactionApplier(StoreCatalog catalog)
 {
-    /// <param name="placements">For each write with data, in order, where the data is.</param>
-    public void Apply(PgId pg, StoreTransaction transaction, IReadOnlyList<WritePlacement> placements)
+    /// <param name="placements">The location of the data of each non-empty write, in order.</param>
+    public void Apply(PgId pg, StoreTransaction transaction, IReadOnlyList<WriteDataLocation> placements)
     {
         int write = 0;
         Collection? found = catalog.Find(pg);
@@ -52,26 +52,26 @@ internal sealed class TransactionApplier(StoreCatalog catalog)
                     catalog.Log.Remove(collection, remove.Version);
                     break;
                 case TrimLog trim:
-                    catalog.Log.RemoveThrough(collection, trim.Through);
+                    catalog.Log.TrimTo(collection, trim.Through);
                     break;
                 case ClearLog:
                     catalog.Log.RemoveAll(collection);
                     break;
                 case WriteData data:
-                    Write(collection, data, data.Data.IsEmpty ? WritePlacement.Empty : placements[write++]);
+                    Write(collection, data, data.Data.IsEmpty ? WriteDataLocation.Empty : placements[write++]);
                     break;
-                case ObjectStoreOp objectOp:
+                case PerObjectStoreOp objectOp:
                     Apply(collection, objectOp);
                     break;
                 default:
-                    throw new InvariantException($"{op.GetType().Name} is not known to the store");
+                    throw new InvariantException($"unsupported store operation {op.GetType().Name}");
             }
         }
 
-        catalog.Trim();
+        catalog.TrimCache();
     }
 
-    private void Apply(Collection collection, ObjectStoreOp op)
+    private void Apply(Collection collection, PerObjectStoreOp op)
     {
         Onode? onode = catalog.Find(collection, op.Object);
         switch (op)
@@ -79,7 +79,7 @@ internal sealed class TransactionApplier(StoreCatalog catalog)
             case RemoveObject:
                 if (onode is not null)
                 {
-                    catalog.States.Remove(onode);
+                    catalog.Clones.Remove(onode);
                 }
 
                 break;
@@ -89,17 +89,17 @@ internal sealed class TransactionApplier(StoreCatalog catalog)
             case RemoveXattr or ClearXattrs or RemoveOmap or ClearOmap:
                 if (onode is not null)
                 {
-                    RemoveAttributes(onode, op);
+                    RemoveXattrsOrOmap(onode, op);
                 }
 
                 break;
             default:
-                Change(onode ?? catalog.Create(collection, op.Object), op);
+                ApplyModification(onode ?? catalog.CreateOnode(collection, op.Object), op);
                 break;
         }
     }
 
-    private void Change(Onode onode, ObjectStoreOp op)
+    private void ApplyModification(Onode onode, PerObjectStoreOp op)
     {
         switch (op)
         {
@@ -110,17 +110,17 @@ internal sealed class TransactionApplier(StoreCatalog catalog)
                 return;
         }
 
-        catalog.BeforeChange(onode);
+        catalog.MarkDirty(onode);
         switch (op)
         {
             case ZeroData zero:
-                Clear(onode, zero.Offset, zero.Offset + zero.Length);
+                PunchHole(onode, zero.Offset, zero.Offset + zero.Length);
                 onode.Size = zero.Length == 0 ? onode.Size : Math.Max(onode.Size, zero.Offset + zero.Length);
                 break;
             case TruncateData truncate:
                 if (truncate.Size < onode.Size)
                 {
-                    Clear(onode, truncate.Size, onode.Size);
+                    PunchHole(onode, truncate.Size, onode.Size);
                 }
 
                 onode.Size = truncate.Size;
@@ -129,31 +129,31 @@ internal sealed class TransactionApplier(StoreCatalog catalog)
                 onode.Version = set.Version;
                 onode.ModifiedUnixMs = set.ModifiedUnixMs;
                 break;
-            case SetShown set:
-                (onode.Since, onode.IsGone) = (set.Since, set.IsGone);
+            case SetSnapshotInfo set:
+                (onode.Since, onode.IsWhiteout) = (set.Since, set.IsWhiteout);
                 break;
             case SetXattr set:
                 onode.SetXattr(set.Name, set.Value.ToArray());
-                catalog.AfterXattrs(onode);
+                catalog.OnXattrsChanged(onode);
                 break;
             default:
-                throw new InvariantException($"{op.GetType().Name} is not known to the store");
+                throw new InvariantException($"unsupported store operation {op.GetType().Name}");
         }
     }
 
-    private void RemoveAttributes(Onode onode, ObjectStoreOp op)
+    private void RemoveXattrsOrOmap(Onode onode, PerObjectStoreOp op)
     {
         switch (op)
         {
             case RemoveXattr remove:
-                catalog.BeforeChange(onode);
+                catalog.MarkDirty(onode);
                 onode.RemoveXattr(remove.Name);
-                catalog.AfterXattrs(onode);
+                catalog.OnXattrsChanged(onode);
                 break;
             case ClearXattrs:
-                catalog.BeforeChange(onode);
+                catalog.MarkDirty(onode);
                 onode.ClearXattrs();
-                catalog.AfterXattrs(onode);
+                catalog.OnXattrsChanged(onode);
                 break;
             case RemoveOmap remove:
                 catalog.RemoveOmap(onode, remove.Key);
@@ -164,9 +164,9 @@ internal sealed class TransactionApplier(StoreCatalog catalog)
         }
     }
 
-    private void Write(Collection collection, WriteData write, WritePlacement placement)
+    private void Write(Collection collection, WriteData write, WriteDataLocation placement)
     {
-        Onode onode = catalog.Find(collection, write.Object) ?? catalog.Create(collection, write.Object);
+        Onode onode = catalog.Find(collection, write.Object) ?? catalog.CreateOnode(collection, write.Object);
         if (placement.Staged is { } blob)
         {
             blob.Onode = onode;
@@ -176,14 +176,14 @@ internal sealed class TransactionApplier(StoreCatalog catalog)
                 ulong at = write.Offset + (ulong)done;
                 int inChunk = (int)(at % ExtentLayout.ChunkBytes);
                 int length = Math.Min(blob.Length - done, ExtentLayout.ChunkBytes - inChunk);
-                Put(onode, (uint)(at / ExtentLayout.ChunkBytes), Extent.Staged(inChunk, length, blob.Id, done));
+                PutExtent(onode, (uint)(at / ExtentLayout.ChunkBytes), Extent.CreateStaged(inChunk, length, blob.Id, done));
                 done += length;
             }
         }
 
-        foreach (PlacedPiece piece in placement.Pieces)
+        foreach (AllocatedExtent piece in placement.Pieces)
         {
-            Put(onode, piece.Chunk, piece.Extent);
+            PutExtent(onode, piece.Chunk, piece.Extent);
         }
 
         if (!write.Data.IsEmpty)
@@ -191,23 +191,23 @@ internal sealed class TransactionApplier(StoreCatalog catalog)
             ulong size = Math.Max(onode.Size, write.Offset + (ulong)write.Data.Length);
             if (size != onode.Size)
             {
-                catalog.BeforeChange(onode);
+                catalog.MarkDirty(onode);
                 onode.Size = size;
             }
         }
     }
 
-    private void Put(Onode onode, uint chunk, in Extent extent)
+    private void PutExtent(Onode onode, uint chunk, in Extent extent)
     {
-        if (onode.Older != 0)
+        if (onode.OlderSnapshot != 0)
         {
-            catalog.States.Spare(onode, chunk, extent.Offset, extent.End, isWritten: true);
+            catalog.Clones.PreserveRangeForClone(onode, chunk, extent.Offset, extent.End, isWritten: true);
         }
 
-        catalog.Put(onode, chunk, extent);
+        catalog.PutExtent(onode, chunk, extent);
     }
 
-    private void Clear(Onode onode, ulong from, ulong to)
+    private void PunchHole(Onode onode, ulong from, ulong to)
     {
         if (from >= to)
         {
@@ -216,46 +216,46 @@ internal sealed class TransactionApplier(StoreCatalog catalog)
 
         uint first = (uint)(from / ExtentLayout.ChunkBytes);
         uint last = (uint)((to - 1) / ExtentLayout.ChunkBytes);
-        foreach (uint number in onode.Further.Between(first, last).ToList())
+        foreach (uint number in onode.ExtraChunks.EnumerateRange(first, last).ToList())
         {
-            ClearChunk(onode, number, from, to);
+            PunchHoleInChunk(onode, number, from, to);
         }
 
         if (first == 0)
         {
-            ClearChunk(onode, 0, from, to);
+            PunchHoleInChunk(onode, 0, from, to);
         }
     }
 
-    private void ClearChunk(Onode onode, uint number, ulong from, ulong to)
+    private void PunchHoleInChunk(Onode onode, uint number, ulong from, ulong to)
     {
         ulong start = (ulong)number * ExtentLayout.ChunkBytes;
         int begin = from <= start ? 0 : (int)(from - start);
         int end = (int)Math.Min(to - start, ExtentLayout.ChunkBytes);
-        if (onode.Older != 0)
+        if (onode.OlderSnapshot != 0)
         {
-            catalog.States.Spare(onode, number, begin, end, isWritten: false);
+            catalog.Clones.PreserveRangeForClone(onode, number, begin, end, isWritten: false);
         }
 
-        catalog.Clear(onode, number, begin, end);
+        catalog.PunchHole(onode, number, begin, end);
     }
 
     private void Clone(Collection collection, Onode? source, ObjectId target)
     {
         if (source is not null)
         {
-            catalog.States.Keep(source, target);
+            catalog.Clones.CreateClone(source, target);
         }
         else if (catalog.Find(collection, target) is { } old)
         {
-            catalog.States.Remove(old);
+            catalog.Clones.Remove(old);
         }
     }
 
     private void Split(Collection parent, SplitCollection split)
     {
         Collection child = catalog.Find(split.Child) ?? catalog.CreateCollection(split.Child);
-        uint mask = ObjectHash.MaskFor(split.PgNum);
-        catalog.Move(parent, child, id => ObjectHash.StableMod(id.Hash, split.PgNum, mask) == split.Child.Seed);
+        uint mask = ObjectHash.GetPgNumMask(split.PgNum);
+        catalog.MoveObjects(parent, child, id => ObjectHash.StableMod(id.Hash, split.PgNum, mask) == split.Child.Seed);
     }
 }

@@ -9,10 +9,11 @@ using Cairn.Store.Staging;
 namespace Cairn.Store.Transactions;
 
 /// <summary>
-/// Does those parts of a submission that need no lock. It encodes the header, copies small data, and computes the checksums of large data,
-/// which it copies only if that can't be written from its own memory.
+/// Performs the parts of a submission that need no lock: encodes the header, copies small writes, and checksums bulk data. Bulk data is
+/// copied only if it cannot be written from the submitter's memory.
 /// </summary>
-internal sealed class TransactionPreparer(StoreOptions options, int recordBytesMax, AlignedBufferPool buffers, StagedBuffers stagedBuffers)
+internal sealed class TransactionPreparer(
+    StoreOptions options, int maxRecordBytes, AlignedBufferPool buffers, StagedBlobPool stagedBlobPool)
 {
     public void Prepare(StoreTransaction transaction, PendingTransaction pending)
     {
@@ -22,22 +23,19 @@ internal sealed class TransactionPreparer(StoreOptions options, int recordBytesM
             return;
         }
 
-        Layout(transaction, BulkMin(transaction), pending);
+        ClassifyWrites(transaction, GetBulkThreshold(transaction), pending);
         if (pending.BulkBytes > 0)
         {
-            ReadOnlyMemory<byte> lent = Lent(pending);
-            pending.Bulk = lent.IsEmpty ? new BulkData(buffers.Rent(pending.BulkBytes)) : new BulkData(lent);
-            Fill(pending);
+            ReadOnlyMemory<byte> borrowed = FindZeroCopyBuffer(pending);
+            pending.Bulk = borrowed.IsEmpty ? new BulkData(buffers.Rent(pending.BulkBytes)) : new BulkData(borrowed);
+            CopyAndChecksum(pending);
         }
     }
 
-    /// <summary>
-    /// The submitter's own memory, if the large data is a single write of whole blocks that begins at a block's boundary. Otherwise
-    /// nothing.
-    /// </summary>
-    private static ReadOnlyMemory<byte> Lent(PendingTransaction pending)
+    /// <summary>Returns the submitter's memory if the bulk data is a single block-aligned write; otherwise, empty memory.</summary>
+    private static ReadOnlyMemory<byte> FindZeroCopyBuffer(PendingTransaction pending)
     {
-        ReadOnlyMemory<byte> lent = default;
+        ReadOnlyMemory<byte> borrowed = default;
         foreach (PreparedWrite prepared in pending.Writes)
         {
             if (prepared.Staged is not null)
@@ -46,33 +44,36 @@ internal sealed class TransactionPreparer(StoreOptions options, int recordBytesM
             }
 
             WriteData write = prepared.Write;
-            if (!lent.IsEmpty || write.Data.Length < IObjectStore.LentBytesMin
+            if (!borrowed.IsEmpty || write.Data.Length < IObjectStore.MinBorrowedBytes
                 || write.Offset % IBlockFile.BlockSize != 0 || !BulkData.IsAligned(write.Data.Span))
             {
                 return default;
             }
 
-            lent = write.Data;
+            borrowed = write.Data;
         }
 
-        return lent;
+        return borrowed;
     }
 
-    /// <summary>Many small writes together count as large data, too. Otherwise they would take up a whole record of the WAL.</summary>
-    private int BulkMin(StoreTransaction transaction)
+    /// <summary>
+    /// Returns the size at which a write counts as bulk data. Many small writes in one transaction also count, because they would otherwise
+    /// fill an entire WAL record.
+    /// </summary>
+    private int GetBulkThreshold(StoreTransaction transaction)
     {
-        int smallMax = Math.Min(512 << 10, recordBytesMax / 2);
-        if (transaction.DataBytes <= smallMax)
+        int maxSmall = Math.Min(512 << 10, maxRecordBytes / 2);
+        if (transaction.DataBytes <= maxSmall)
         {
-            return options.BulkBytesMin;
+            return options.MinBulkBytes;
         }
 
-        long small = transaction.Ops.OfType<WriteData>().Where(w => w.Data.Length < options.BulkBytesMin).Sum(
+        long small = transaction.Ops.OfType<WriteData>().Where(w => w.Data.Length < options.MinBulkBytes).Sum(
             static w => (long)w.Data.Length);
-        return small > smallMax ? 0 : options.BulkBytesMin;
+        return small > maxSmall ? 0 : options.MinBulkBytes;
     }
 
-    private void Layout(StoreTransaction transaction, int bulkMin, PendingTransaction pending)
+    private void ClassifyWrites(StoreTransaction transaction, int bulkThreshold, PendingTransaction pending)
     {
         foreach (StoreOp op in transaction)
         {
@@ -81,27 +82,28 @@ internal sealed class TransactionPreparer(StoreOptions options, int recordBytesM
                 continue;
             }
 
-            if (write.Data.Length < bulkMin)
+            if (write.Data.Length < bulkThreshold)
             {
-                pending.AddStaged(write, stagedBuffers.Rent(default, write.Data.Span));
+                pending.AddStagedWrite(write, stagedBlobPool.Rent(default, write.Data.Span));
             }
             else
             {
-                pending.Writes.Add(new PreparedWrite(write, null, Pieces(write, pending)));
+                pending.Writes.Add(new PreparedWrite(write, null, SplitAtChunkBoundaries(write, pending)));
             }
         }
     }
 
-    private static List<PreparedPiece> Pieces(WriteData write, PendingTransaction pending)
+    private static List<PreparedExtent> SplitAtChunkBoundaries(WriteData write, PendingTransaction pending)
     {
-        var pieces = new List<PreparedPiece>();
+        var pieces = new List<PreparedExtent>();
         for (int done = 0; done < write.Data.Length;)
         {
             ulong at = write.Offset + (ulong)done;
             int inChunk = (int)(at % ExtentLayout.ChunkBytes);
             int length = Math.Min(write.Data.Length - done, ExtentLayout.ChunkBytes - inChunk);
-            pieces.Add(new PreparedPiece(
-                (uint)(at / ExtentLayout.ChunkBytes), inChunk, length, pending.BulkBytes, new uint[ExtentLayout.UnitCount(length)]));
+            pieces.Add(new PreparedExtent(
+                (uint)(at / ExtentLayout.ChunkBytes), inChunk, length, pending.BulkBytes,
+                new uint[ExtentLayout.GetChecksumUnitCount(length)]));
             pending.BulkBytes += AlignedBuffer.RoundUp(length);
             done += length;
         }
@@ -109,13 +111,13 @@ internal sealed class TransactionPreparer(StoreOptions options, int recordBytesM
         return pieces;
     }
 
-    private static void Fill(PendingTransaction pending)
+    private static void CopyAndChecksum(PendingTransaction pending)
     {
         Span<byte> copy = pending.Bulk.Copy;
         foreach (PreparedWrite write in pending.Writes)
         {
             ReadOnlyMemory<byte> data = write.Write.Data;
-            foreach (PreparedPiece piece in write.Pieces)
+            foreach (PreparedExtent piece in write.Pieces)
             {
                 ReadOnlySpan<byte> bytes = data.Span[..piece.Length];
                 if (!copy.IsEmpty)
@@ -125,13 +127,13 @@ internal sealed class TransactionPreparer(StoreOptions options, int recordBytesM
                     target[piece.Length..].Clear();
                 }
 
-                ReadOnlySpan<uint> known = SummedMemory.SumsOf(data[..piece.Length]);
-                known.CopyTo(piece.Sums);
+                ReadOnlySpan<uint> precomputed = ChecksummedMemory.GetChecksums(data[..piece.Length]);
+                precomputed.CopyTo(piece.Checksums);
                 data = data[piece.Length..];
-                for (int unit = known.Length; unit < piece.Sums.Length; unit++)
+                for (int unit = precomputed.Length; unit < piece.Checksums.Length; unit++)
                 {
                     int at = unit * ExtentLayout.UnitBytes;
-                    piece.Sums[unit] = Crc32C.Compute(bytes[at..Math.Min(at + ExtentLayout.UnitBytes, piece.Length)]);
+                    piece.Checksums[unit] = Crc32C.Compute(bytes[at..Math.Min(at + ExtentLayout.UnitBytes, piece.Length)]);
                 }
             }
         }

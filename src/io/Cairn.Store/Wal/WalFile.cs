@@ -4,18 +4,18 @@ namespace Cairn.Store.Wal;
 
 /// <summary>One file of the WAL.</summary>
 /// <param name="Slot">
-/// The segment that the file becomes when the WAL moves on. Extents already refer to its data before that. It is null if the file belongs
-/// to the WAL alone.
+/// The segment that the file becomes when the WAL no longer needs it, or null for a dedicated WAL file. Extents may refer to its data
+/// before then.
 /// </param>
 internal sealed record WalFile(ulong Number, int? Slot)
 {
     private const int NumberDigits = 12;
 
     public string Name =>
-        string.Create(CultureInfo.InvariantCulture, $"{WalFormat.Folder}/{Number:x12}{(Slot is null ? "" : ".")}{Slot:d6}");
+        string.Create(CultureInfo.InvariantCulture, $"{WalFormat.DirectoryName}/{Number:x12}{(Slot is null ? "" : ".")}{Slot:d6}");
 
-    /// <param name="name">The file's name, without the folder.</param>
-    /// <returns>Null for a spare, or for a file that is not the WAL's.</returns>
+    /// <param name="name">The file name, without the directory.</param>
+    /// <returns>Null for a spare file or a file that does not belong to the WAL.</returns>
     public static WalFile? Parse(string name)
     {
         string[] parts = name.Split('.');

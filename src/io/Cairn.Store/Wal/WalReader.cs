@@ -6,45 +6,45 @@ using Cairn.Store.Staging;
 
 namespace Cairn.Store.Wal;
 
-/// <summary>Reads the WAL from a file on, in order, up to its end, and tells an end from damage.</summary>
+/// <summary>Reads the WAL in order from a given file to its end, and distinguishes the end of the log from corruption.</summary>
 internal sealed class WalReader(IBlockStorage storage, ulong salt)
 {
     private readonly List<(WalFile File, ulong FirstSequence)> _files = [];
 
-    /// <summary>Files read, with the sequence each begins with.</summary>
+    /// <summary>The files read, each with its first sequence number.</summary>
     public IReadOnlyList<(WalFile File, ulong FirstSequence)> Files => _files;
 
-    /// <summary>The highest file number there is, read or not.</summary>
+    /// <summary>The highest existing file number, whether or not the file was read.</summary>
     public ulong LastNumber { get; private set; }
 
-    /// <summary>The sequence that would have come next.</summary>
+    /// <summary>The next expected sequence number.</summary>
     public ulong NextSequence { get; private set; }
 
     /// <summary>The last batch read so far.</summary>
-    public WalBatch LastBatch { get; private set; }
+    public WalBatchLocation LastBatch { get; private set; }
 
     /// <summary>The file and offset where reading ended; null if there is no file.</summary>
     public (WalFile File, long Position)? End { get; private set; }
 
-    /// <summary>Whether to record damage in <see cref="Damage"/> and stop there, instead of throwing. Repair uses this.</summary>
-    public bool TolerateDamage { get; init; }
+    /// <summary>Whether to record corruption in <see cref="Corruption"/> and stop there instead of throwing. Used for repair.</summary>
+    public bool TolerateCorruption { get; init; }
 
-    public string? Damage { get; private set; }
+    public string? Corruption { get; private set; }
 
-    /// <summary>If there is damage, the highest sequence number in the intact batches after it.</summary>
-    public ulong LostUntil { get; private set; }
+    /// <summary>If the WAL is corrupt, the highest sequence number in the intact batches after the corruption.</summary>
+    public ulong LastLostSequence { get; private set; }
 
-    /// <summary>Where the data in the records is copied to.</summary>
-    public StagedBuffers Buffers { get; init; } = new(0);
+    /// <summary>The pool into which the data of the records is copied.</summary>
+    public StagedBlobPool Buffers { get; init; } = new(0);
 
-    /// <param name="each">Called for each transaction, in order.</param>
-    /// <exception cref="StoreFailedException">Transactions are missing or damaged, and later ones follow them.</exception>
-    public void Read(ulong firstFile, ulong firstSequence, Action<WalRecord> each) =>
-        ReadRaw(firstFile, firstSequence, entry => each(WalRecord.Decode(entry, Buffers)));
+    /// <param name="visitor">Called for each transaction, in order.</param>
+    /// <exception cref="StoreFailedException">Transactions are missing or corrupt, and later ones follow them.</exception>
+    public void Read(ulong firstFile, ulong firstSequence, Action<WalRecord> visitor) =>
+        ReadRaw(firstFile, firstSequence, entry => visitor(WalRecord.Decode(entry, Buffers)));
 
-    /// <param name="each">Called for each transaction. Its bytes are only valid during the call.</param>
-    /// <exception cref="StoreFailedException">Transactions are missing or damaged, and later ones follow them.</exception>
-    public void ReadRaw(ulong firstFile, ulong firstSequence, Action<WalEntry> each)
+    /// <param name="visitor">Called for each transaction. Its bytes are only valid during the call.</param>
+    /// <exception cref="StoreFailedException">Transactions are missing or corrupt, and later ones follow them.</exception>
+    public void ReadRaw(ulong firstFile, ulong firstSequence, Action<WalEntry> visitor)
     {
         NextSequence = firstSequence;
         LastNumber = firstFile - 1;
@@ -55,37 +55,37 @@ internal sealed class WalReader(IBlockStorage storage, ulong salt)
             Memory<byte> bytes = content.Memory[..((int)file.Length & -IBlockFile.BlockSize)];
             file.Read(0, bytes.Span);
             ulong first = NextSequence;
-            int end = Damage is not null ? 0 : ReadFile(bytes, wal, each);
-            RequireNothingBehind(bytes.Span, wal, end);
+            int end = Corruption is not null ? 0 : ReadFile(bytes, wal, visitor);
+            CheckForLaterBatches(bytes.Span, wal, end);
             if (end > 0)
             {
                 _files.Add((wal, first));
             }
 
             LastNumber = wal.Number;
-            if (Damage is null || end > 0)
+            if (Corruption is null || end > 0)
             {
                 End = (wal, end);
             }
         }
     }
 
-    private int ReadFile(Memory<byte> file, WalFile wal, Action<WalEntry> each)
+    private int ReadFile(Memory<byte> file, WalFile wal, Action<WalEntry> visitor)
     {
         int end = 0;
         int at = 0;
         while (at < file.Length)
         {
-            if (TryBatch(file.Span[at..], wal.Number) is { } batch && batch.FirstSequence == NextSequence)
+            if (TryParseBatch(file.Span[at..], wal.Number) is { } batch && batch.FirstSequence == NextSequence)
             {
-                LastBatch = new WalBatch(wal, at, batch.FirstSequence);
-                ReadRecords(file.Slice(at, batch.Length), batch, wal, at, each);
+                LastBatch = new WalBatchLocation(wal, at, batch.FirstSequence);
+                ReadRecords(file.Slice(at, batch.Length), batch, wal, at, visitor);
                 at += AlignedBuffer.RoundUp(batch.Length);
                 end = at;
             }
             else
             {
-                // This is the end, unless the next transaction follows. In that case the broken block was a seal.
+                // This is the end of the log, unless the next transaction follows, in which case the corrupt block was a seal.
                 at += IBlockFile.BlockSize;
             }
         }
@@ -93,7 +93,7 @@ internal sealed class WalReader(IBlockStorage storage, ulong salt)
         return end;
     }
 
-    private void ReadRecords(Memory<byte> batch, BatchHeader header, WalFile wal, int at, Action<WalEntry> each)
+    private void ReadRecords(Memory<byte> batch, BatchHeader header, WalFile wal, int at, Action<WalEntry> visitor)
     {
         try
         {
@@ -101,64 +101,66 @@ internal sealed class WalReader(IBlockStorage storage, ulong salt)
             for (uint i = 0; i < header.Count; i++)
             {
                 var reader = new ByteReader(batch.Span[next..]);
-                int firstBlock = header.IsOld ? 0 : reader.Count((batch.Length - header.BlocksFrom) / IBlockFile.BlockSize);
-                int blocks = header.BlocksFrom + firstBlock * IBlockFile.BlockSize;
-                int length = reader.Bytes().Length;
+                int firstBlock = header.IsLegacy ? 0 : reader.ReadCount((batch.Length - header.BlocksOffset) / IBlockFile.BlockSize);
+                int blocks = header.BlocksOffset + firstBlock * IBlockFile.BlockSize;
+                int length = reader.ReadBytes().Length;
                 next = batch.Length - reader.Remaining;
-                each(new WalEntry(NextSequence, batch.Slice(next - length, length), batch[blocks..], wal.Slot, at + blocks));
+                visitor(new WalEntry(NextSequence, batch.Slice(next - length, length), batch[blocks..], wal.Slot, at + blocks));
                 NextSequence++;
             }
         }
         catch (MalformedDataException e)
         {
-            throw new StoreFailedException($"{wal.Name} at {at}: record {NextSequence} cannot be decoded: {e.Message}", e);
+            throw new StoreFailedException($"cannot decode record {NextSequence} in {wal.Name} at offset {at}: {e.Message}", e);
         }
     }
 
     /// <summary>
-    /// Batches are written one after the other, each synced before the next: a whole one behind a broken one means damage.
+    /// Checks that no valid batch follows the end. Each batch is synced before the next is written, so an intact batch after an invalid one
+    /// indicates corruption.
     /// </summary>
-    private void RequireNothingBehind(ReadOnlySpan<byte> file, WalFile wal, int end)
+    private void CheckForLaterBatches(ReadOnlySpan<byte> file, WalFile wal, int end)
     {
         for (int at = end; at < file.Length; at += IBlockFile.BlockSize)
         {
-            if (TryBatch(file[at..], wal.Number) is { } batch && batch.FirstSequence >= NextSequence)
+            if (TryParseBatch(file[at..], wal.Number) is { } batch && batch.FirstSequence >= NextSequence)
             {
-                Damage ??= $"{wal.Name} is damaged at {end}: "
-                    + $"transaction {NextSequence} is missing or broken, but {batch.FirstSequence} follows at {at}";
-                LostUntil = batch.FirstSequence + batch.Count - 1;
-                if (!TolerateDamage)
+                Corruption ??= $"{wal.Name} is corrupt at offset {end}: transaction {NextSequence} is missing or invalid, "
+                    + $"but transaction {batch.FirstSequence} follows at offset {at}";
+                LastLostSequence = batch.FirstSequence + batch.Count - 1;
+                if (!TolerateCorruption)
                 {
-                    throw new StoreFailedException(Damage + ". 'cairn-osd store repair --truncate-wal' drops it and all later ones");
+                    throw new StoreFailedException(
+                        Corruption + ". Run 'cairn-osd store repair --truncate-wal' to discard the missing transaction and all later ones");
                 }
             }
         }
     }
 
-    private BatchHeader? TryBatch(ReadOnlySpan<byte> at, ulong number)
+    private BatchHeader? TryParseBatch(ReadOnlySpan<byte> at, ulong number)
     {
-        bool isOld = BinaryPrimitives.ReadUInt32LittleEndian(at) == WalFormat.OldBatchMagic;
+        bool isLegacy = BinaryPrimitives.ReadUInt32LittleEndian(at) == WalFormat.LegacyBatchMagic;
         int length = BinaryPrimitives.ReadInt32LittleEndian(at[8..]);
-        return (isOld || BinaryPrimitives.ReadUInt32LittleEndian(at) == WalFormat.BatchMagic)
+        return (isLegacy || BinaryPrimitives.ReadUInt32LittleEndian(at) == WalFormat.BatchMagic)
             && BinaryPrimitives.ReadUInt64LittleEndian(at[16..]) == number
             && BinaryPrimitives.ReadUInt64LittleEndian(at[32..]) == salt
-            && length >= (isOld ? WalFormat.OldHeaderBytes : WalFormat.HeaderBytes) && length <= at.Length
+            && length >= (isLegacy ? WalFormat.LegacyHeaderBytes : WalFormat.HeaderBytes) && length <= at.Length
             && BinaryPrimitives.ReadUInt32LittleEndian(at[4..]) == Crc32C.Compute(at[8..length])
             ? new BatchHeader(
-                isOld,
+                isLegacy,
                 length,
                 BinaryPrimitives.ReadUInt32LittleEndian(at[12..]),
                 BinaryPrimitives.ReadUInt64LittleEndian(at[24..]),
-                isOld ? 0 : BinaryPrimitives.ReadInt32LittleEndian(at[40..]))
+                isLegacy ? 0 : BinaryPrimitives.ReadInt32LittleEndian(at[40..]))
             : null;
     }
 
-    private readonly record struct BatchHeader(bool IsOld, int Length, uint Count, ulong FirstSequence, int BlocksFrom)
+    private readonly record struct BatchHeader(bool IsLegacy, int Length, uint Count, ulong FirstSequence, int BlocksOffset)
     {
-        public int Bytes => IsOld ? WalFormat.OldHeaderBytes : WalFormat.HeaderBytes;
+        public int Bytes => IsLegacy ? WalFormat.LegacyHeaderBytes : WalFormat.HeaderBytes;
     }
 }
 
-/// <summary>Where a batch is.</summary>
+/// <summary>The location of a WAL batch.</summary>
 /// <param name="FirstSequence">The sequence number of the batch's first transaction. For a seal, that of the next transaction.</param>
-internal readonly record struct WalBatch(WalFile File, long Position, ulong FirstSequence);
+internal readonly record struct WalBatchLocation(WalFile File, long Position, ulong FirstSequence);

@@ -10,52 +10,52 @@ using Cairn.Store.Transactions;
 namespace Cairn.Store.Wal;
 
 /// <summary>
-/// One transaction in the WAL: PG, for each write with data where it is (here, in blocks of the batch, or in pieces stored in segments),
-/// the transaction's header, and behind it the data that is here.
+/// One transaction in the WAL: the PG, the location of each write's data (inline, in the batch's blocks, or in pieces in segments), the
+/// transaction's header, and then the inline data.
 /// </summary>
-internal sealed record WalRecord(ulong Sequence, PgId Pg, StoreTransaction Transaction, IReadOnlyList<WritePlacement> Placements)
+internal sealed record WalRecord(ulong Sequence, PgId Pg, StoreTransaction Transaction, IReadOnlyList<WriteDataLocation> Placements)
 {
-    private const byte Here = 0;
+    private const byte Inline = 0;
     private const byte Stored = 1;
     private const byte InBlocks = 2;
-    private const int WritesMax = 1 << 20;
+    private const int MaxWrites = 1 << 20;
 
     /// <summary>Writes the part before the header, which depends on where the writes were placed.</summary>
-    public static void EncodePlacements(PgId pg, List<WritePlacement> placements, IBufferWriter<byte> output)
+    public static void EncodeDataLocations(PgId pg, List<WriteDataLocation> placements, IBufferWriter<byte> output)
     {
         var writer = new ByteWriter(output);
-        writer.VarInt(pg.Pool);
-        writer.VarUInt(pg.Seed);
-        writer.VarUInt((ulong)placements.Count);
-        foreach (WritePlacement placement in placements)
+        writer.WriteVarInt(pg.Pool);
+        writer.WriteVarUInt(pg.Seed);
+        writer.WriteVarUInt((ulong)placements.Count);
+        foreach (WriteDataLocation placement in placements)
         {
             if (placement.Staged is { } staged)
             {
-                writer.Byte(staged.FillsBlocks ? InBlocks : Here);
+                writer.WriteByte(staged.FillsBlocks ? InBlocks : Inline);
                 continue;
             }
 
-            writer.Byte(Stored);
-            writer.VarUInt((ulong)placement.Pieces.Count);
-            foreach (PlacedPiece piece in placement.Pieces)
+            writer.WriteByte(Stored);
+            writer.WriteVarUInt((ulong)placement.Pieces.Count);
+            foreach (AllocatedExtent piece in placement.Pieces)
             {
-                writer.VarUInt(piece.Chunk);
-                writer.VarUInt((ulong)piece.Extent.Offset);
-                writer.VarUInt((ulong)piece.Extent.Length);
-                ChunkCodec.EncodePlace(piece.Extent, writer);
+                writer.WriteVarUInt(piece.Chunk);
+                writer.WriteVarUInt((ulong)piece.Extent.Offset);
+                writer.WriteVarUInt((ulong)piece.Extent.Length);
+                ChunkCodec.EncodeLocation(piece.Extent, writer);
             }
         }
     }
 
-    /// <exception cref="MalformedDataException">The record is invalid, although its batch's checksum is right.</exception>
-    public static WalRecord Decode(WalEntry entry, StagedBuffers buffers)
+    /// <exception cref="MalformedDataException">The record is invalid, although its batch's checksum is correct.</exception>
+    public static WalRecord Decode(WalEntry entry, StagedBlobPool buffers)
     {
         var reader = new ByteReader(entry.Record.Span);
-        (PgId pg, (byte Kind, PlacedPiece[] Pieces)[] places) = DecodePlacements(ref reader);
-        ReadOnlySpan<byte> header = reader.Bytes();
+        (PgId pg, (byte Kind, AllocatedExtent[] Pieces)[] locations) = DecodeDataLocations(ref reader);
+        ReadOnlySpan<byte> header = reader.ReadBytes();
         ReadOnlyMemory<byte> rest = entry.Record[^reader.Remaining..];
         int inBlocks = 0;
-        var placements = new List<WritePlacement>(places.Length);
+        var placements = new List<WriteDataLocation>(locations.Length);
         StoreTransaction transaction = StoreTransactionCodec.Decode(header, length =>
         {
             if (length == 0)
@@ -64,92 +64,94 @@ internal sealed record WalRecord(ulong Sequence, PgId Pg, StoreTransaction Trans
             }
 
             int write = placements.Count;
-            if (write == places.Length)
+            if (write == locations.Length)
             {
-                throw new MalformedDataException("a write has no placement");
+                throw new MalformedDataException("a write has no data location");
             }
 
-            (byte kind, PlacedPiece[] pieces) = places[write];
+            (byte kind, AllocatedExtent[] pieces) = locations[write];
             if (kind == Stored)
             {
-                placements.Add(new WritePlacement(null, pieces));
-                return AbsentData.OfLength(length);
+                placements.Add(new WriteDataLocation(null, pieces));
+                return PlaceholderMemory.Create(length);
             }
 
-            ReadOnlyMemory<byte> source = kind == Here ? rest : entry.Blocks[Math.Min(inBlocks, entry.Blocks.Length)..];
+            ReadOnlyMemory<byte> source = kind == Inline ? rest : entry.Blocks[Math.Min(inBlocks, entry.Blocks.Length)..];
             if (length > source.Length)
             {
-                throw new MalformedDataException("data is cut short");
+                throw new MalformedDataException("write data is truncated");
             }
 
-            StagedBlob blob = buffers.Rent(new StagedId(entry.Sequence, write), source.Span[..length]);
-            placements.Add(new WritePlacement(blob, []));
-            if (kind == Here)
+            StagedBlob blob = buffers.Rent(new StagedWriteId(entry.Sequence, write), source.Span[..length]);
+            placements.Add(new WriteDataLocation(blob, []));
+            if (kind == Inline)
             {
                 rest = rest[length..];
-                blob.SetPlace(null, 0); // Up to version 3, data that fills blocks was in the record too.
+                blob.SetLocation(null, 0); // Up to format version 3, block-sized data was also stored inline.
             }
             else
             {
-                blob.SetPlace(entry.Slot, entry.Position + inBlocks);
+                blob.SetLocation(entry.Slot, entry.Position + inBlocks);
                 inBlocks += blob.BlockBytes;
             }
 
             return source[..length];
         });
-        return rest.IsEmpty && placements.Count == places.Length
+        return rest.IsEmpty && placements.Count == locations.Length
             ? new WalRecord(entry.Sequence, pg, transaction, placements)
-            : throw new MalformedDataException("record has data or placements left over");
+            : throw new MalformedDataException("record has trailing data or unused data locations");
     }
 
-    /// <summary>Where a record's bulk data is, without decoding more of it.</summary>
-    public static IEnumerable<Extent> BulkOf(ReadOnlyMemory<byte> record)
+    /// <summary>Returns the extents of a record's bulk data without decoding the rest of the record.</summary>
+    public static IEnumerable<Extent> GetBulkExtents(ReadOnlyMemory<byte> record)
     {
         var reader = new ByteReader(record.Span);
-        return DecodePlacements(ref reader).Places.SelectMany(static p => p.Pieces).Select(static p => p.Extent);
+        return DecodeDataLocations(ref reader).Places.SelectMany(static p => p.Pieces).Select(static p => p.Extent);
     }
 
-    private static (PgId Pg, (byte Kind, PlacedPiece[] Pieces)[] Places) DecodePlacements(ref ByteReader reader)
+    private static (PgId Pg, (byte Kind, AllocatedExtent[] Pieces)[] Places) DecodeDataLocations(ref ByteReader reader)
     {
-        var pg = new PgId(reader.VarInt(), reader.VarUInt32());
-        var places = new (byte Kind, PlacedPiece[] Pieces)[reader.Count(WritesMax)];
-        for (int i = 0; i < places.Length; i++)
+        var pg = new PgId(reader.ReadVarInt(), reader.ReadVarUInt32());
+        var locations = new (byte Kind, AllocatedExtent[] Pieces)[reader.ReadCount(MaxWrites)];
+        for (int i = 0; i < locations.Length; i++)
         {
-            places[i] = reader.Byte() switch
+            locations[i] = reader.ReadByte() switch
             {
-                Stored => (Stored, DecodePieces(ref reader)),
-                (Here or InBlocks) and byte kind => (kind, []),
-                byte kind => throw new MalformedDataException($"write placement {kind}"),
+                Stored => (Stored, DecodeExtents(ref reader)),
+                (Inline or InBlocks) and byte kind => (kind, []),
+                byte kind => throw new MalformedDataException($"unknown data location kind {kind}"),
             };
         }
 
-        return (pg, places);
+        return (pg, locations);
     }
 
-    private static PlacedPiece[] DecodePieces(ref ByteReader reader)
+    private static AllocatedExtent[] DecodeExtents(ref ByteReader reader)
     {
-        var pieces = new PlacedPiece[reader.Count(WritesMax)];
+        var pieces = new AllocatedExtent[reader.ReadCount(MaxWrites)];
         for (int i = 0; i < pieces.Length; i++)
         {
-            uint chunk = reader.VarUInt32();
-            int offset = reader.Count(ExtentLayout.ChunkBytes);
-            int length = reader.Count(ExtentLayout.ChunkBytes - offset);
-            pieces[i] = new PlacedPiece(chunk, ChunkCodec.DecodePlace(offset, length, ref reader));
+            uint chunk = reader.ReadVarUInt32();
+            int offset = reader.ReadCount(ExtentLayout.ChunkBytes);
+            int length = reader.ReadCount(ExtentLayout.ChunkBytes - offset);
+            pieces[i] = new AllocatedExtent(chunk, ChunkCodec.DecodeLocation(offset, length, ref reader));
         }
 
         return pieces;
     }
 
     /// <summary>A placeholder for data that is in a segment. It has a length, but reading it is a bug.</summary>
-    private sealed class AbsentData : MemoryManager<byte>
+    private sealed class PlaceholderMemory : MemoryManager<byte>
     {
-        private static readonly AbsentData Instance = new();
+        private static readonly PlaceholderMemory Instance = new();
 
-        public static ReadOnlyMemory<byte> OfLength(int length) => Instance.CreateMemory(length);
+        public static ReadOnlyMemory<byte> Create(int length) => Instance.CreateMemory(length);
 
-        public override Span<byte> GetSpan() => throw new InvariantException("this write's data is in a segment");
+        public override Span<byte> GetSpan() =>
+            throw new InvariantException("cannot access the data of this write: it is stored in a segment");
 
-        public override MemoryHandle Pin(int elementIndex = 0) => throw new InvariantException("this write's data is in a segment");
+        public override MemoryHandle Pin(int elementIndex = 0) =>
+            throw new InvariantException("cannot access the data of this write: it is stored in a segment");
 
         public override void Unpin()
         {

@@ -3,29 +3,27 @@ using Cairn.Store.Devices;
 
 namespace Cairn.Store.Wal;
 
-/// <summary>
-/// Writes batches to the WAL's files, one after the other. Only one writer may use it at a time, unless a member says otherwise.
-/// </summary>
-internal sealed class WalWriter(ulong salt, int fileBytesMin, WalFiles files) : IDisposable
+/// <summary>Writes batches sequentially to the WAL files. Not thread-safe unless a member states otherwise.</summary>
+internal sealed class WalWriter(ulong salt, int minFileBytes, WalFileManager files) : IDisposable
 {
     private IBlockFile? _file;
     private long _fileBytes;
     private int _position;
 
-    /// <summary>The largest record that an ordinary file is meant for. Any thread may read this.</summary>
-    public int RecordBytesMax => fileBytesMin / 2;
+    /// <summary>The maximum record size for a standard file. Any thread may read this.</summary>
+    public int MaxRecordBytes => minFileBytes / 2;
 
     /// <summary>Whether the current file is more than half full. Any thread may read this.</summary>
     public bool IsHalfFull => Volatile.Read(ref _position) > Volatile.Read(ref _fileBytes) / 2;
 
-    /// <summary>
-    /// Where the last batch written has its data blocks: the segment that its file is, if it is one, and the first block's byte in it.
-    /// </summary>
-    public (int? Slot, int Position) BlocksAt { get; private set; }
+    /// <summary>The location of the last batch's data blocks: the file's segment, if any, and the offset of the first block.</summary>
+    public (int? Slot, int Position) BlocksLocation { get; private set; }
 
-    /// <summary>Adds the batch to the group. It is durable once the group has ended and <see cref="Sync"/> has returned.</summary>
-    /// <returns>Bytes written.</returns>
-    public int Write(BatchBuffer batch, ulong firstSequence, WriteGroup group)
+    /// <summary>
+    /// Adds the batch to the write group. It is durable once the group has completed and <see cref="Sync"/> has returned.
+    /// </summary>
+    /// <returns>The number of bytes written.</returns>
+    public int Write(WalBatchBuffer batch, ulong firstSequence, WriteGroup group)
     {
         int bytes = AlignedBuffer.RoundUp(batch.Length);
         if (_file is null || _position + bytes > _fileBytes)
@@ -37,21 +35,25 @@ internal sealed class WalWriter(ulong salt, int fileBytesMin, WalFiles files) : 
         }
 
         int position = _position;
-        Place(batch, firstSequence);
+        Reserve(batch, firstSequence);
         batch.WriteTo(_file, position, group);
         return bytes;
     }
 
-    /// <summary>Where this batch would be written next. Null if it does not fit in the current file, or a ring can't write it.</summary>
-    public FilePlace? FindNext(BatchBuffer batch)
+    /// <summary>
+    /// Returns the location at which this batch would be written, or null if it does not fit in the current file or a ring cannot write it.
+    /// </summary>
+    public FileLocation? FindNextLocation(WalBatchBuffer batch)
     {
         int bytes = AlignedBuffer.RoundUp(batch.Length);
-        return _position + bytes <= _fileBytes ? _file?.Find(_position, bytes, isToWrite: true) : null;
+        return _position + bytes <= _fileBytes ? _file?.FindPhysicalLocation(_position, bytes, forWrite: true) : null;
     }
 
-    /// <summary>Gives the batch the next place in the present file, and its header. The caller has to write it there.</summary>
-    /// <returns>Bytes to be written.</returns>
-    public int Place(BatchBuffer batch, ulong firstSequence)
+    /// <summary>
+    /// Reserves the next position in the current file for the batch and fills in its header. The caller must write it there.
+    /// </summary>
+    /// <returns>The number of bytes to write.</returns>
+    public int Reserve(WalBatchBuffer batch, ulong firstSequence)
     {
         batch.Pad();
         Span<byte> header = batch.Header;
@@ -61,10 +63,10 @@ internal sealed class WalWriter(ulong salt, int fileBytesMin, WalFiles files) : 
         BinaryPrimitives.WriteUInt64LittleEndian(header[16..], files.Current.Number);
         BinaryPrimitives.WriteUInt64LittleEndian(header[24..], firstSequence);
         BinaryPrimitives.WriteUInt64LittleEndian(header[32..], salt);
-        BinaryPrimitives.WriteInt32LittleEndian(header[40..], batch.BlocksFrom);
+        BinaryPrimitives.WriteInt32LittleEndian(header[40..], batch.BlocksOffset);
         BinaryPrimitives.WriteInt32LittleEndian(header[44..], 0);
-        BinaryPrimitives.WriteUInt32LittleEndian(header[4..], batch.SumFrom(8));
-        BlocksAt = (files.Current.Slot, _position + batch.BlocksFrom);
+        BinaryPrimitives.WriteUInt32LittleEndian(header[4..], batch.ComputeChecksum(8));
+        BlocksLocation = (files.Current.Slot, _position + batch.BlocksOffset);
         int bytes = AlignedBuffer.RoundUp(batch.Length);
         _position += bytes;
         return bytes;

@@ -4,9 +4,9 @@ namespace Cairn.Nbd.Tests.Devices.Freezing;
 
 public sealed class MountTableTests
 {
-    /// <summary>A disk with a partition, on which there is an encrypted device, and another disk.</summary>
+    /// <summary>One disk has a partition with an encrypted device on it, and there is a second disk.</summary>
     [Fact]
-    public void File_systems_are_found_on_partitions_and_what_is_made_of_them()
+    public void File_systems_are_found_on_partitions_and_stacked_devices()
     {
         DirectoryInfo blocks = Directory.CreateTempSubdirectory("cairn-blocks-");
         try
@@ -26,9 +26,9 @@ public sealed class MountTableTests
                     "43 22 0:50 / /srv/tree rw - btrfs /dev/nbd2 rw",
                 ],
                 blocks.FullName);
-            Assert.Equal(["/srv/my disk", "/srv/safe"], table.FindMountsOf("nbd1"));
-            Assert.Equal(["/srv/tree"], table.FindMountsOf("nbd2"));
-            Assert.Empty(table.FindMountsOf("nbd3"));
+            Assert.Equal(["/srv/my disk", "/srv/safe"], table.FindMounts("nbd1"));
+            Assert.Equal(["/srv/tree"], table.FindMounts("nbd2"));
+            Assert.Empty(table.FindMounts("nbd3"));
         }
         finally
         {
@@ -37,9 +37,9 @@ public sealed class MountTableTests
 
         void Add(string device, string number, string? mark = null)
         {
-            DirectoryInfo folder = blocks.CreateSubdirectory(device);
-            File.WriteAllText(Path.Combine(folder.FullName, "dev"), number + "\n");
-            File.WriteAllText(Path.Combine(folder.FullName, mark ?? "size"), "1\n");
+            DirectoryInfo directory = blocks.CreateSubdirectory(device);
+            File.WriteAllText(Path.Combine(directory.FullName, "dev"), number + "\n");
+            File.WriteAllText(Path.Combine(directory.FullName, mark ?? "size"), "1\n");
         }
     }
 }

@@ -6,20 +6,22 @@ using Cairn.Maps.Commands;
 
 namespace Cairn.Cli.Osds.Crush;
 
-/// <summary>What edits of the hierarchy have in common.</summary>
+/// <summary>The arguments and options shared by the commands that edit the CRUSH hierarchy.</summary>
 internal static class CrushArguments
 {
-    public static Argument<string> Item { get; } = new("item") { Description = "osd.3, or a bucket's name." };
+    public static Argument<string> Item { get; } = new("item") { Description = "OSD (such as osd.3) or bucket name." };
 
-    public static Argument<string> Bucket { get; } = new("bucket") { Description = "A bucket's name." };
+    public static Argument<string> Bucket { get; } = new("bucket") { Description = "Bucket name." };
 
-    public static Argument<double> Weight { get; } = Arguments.Decimal("weight", "By convention the capacity in TiB.");
+    public static Argument<double> Weight { get; } = ArgumentFactory.CreateDecimalParameter(
+        "weight", "CRUSH weight, by convention the capacity in TiB.");
 
-    public static Option<bool> Force { get; } = new("--force") { Description = "Also when a pool could then no longer be placed." };
+    public static Option<bool> Force { get; } = new("--force")
+        { Description = "Proceed even if CRUSH could no longer map the PGs of a pool after the change." };
 
     public static Argument<CrushLocation[]> Location { get; } = new("location")
     {
-        Description = "TYPE=NAME pairs: root=default rack=r1 host=h3.",
+        Description = "CRUSH location as TYPE=NAME pairs, for example: root=default rack=r1 host=h3.",
         Arity = ArgumentArity.ZeroOrMore,
         CustomParser = static result =>
         {
@@ -27,7 +29,8 @@ internal static class CrushArguments
             {
                 return
                 [
-                    .. Settings.Parse(result.Tokens.Select(t => t.Value)).Select(p => new CrushLocation { Type = p.Key, Name = p.Value }),
+                    .. SettingParser.Parse(result.Tokens.Select(t => t.Value)).Select(
+                        p => new CrushLocation { Type = p.Key, Name = p.Value }),
                 ];
             }
             catch (CliException e)
@@ -38,13 +41,13 @@ internal static class CrushArguments
         },
     };
 
-    public static Argument<OsdId> Osd { get; } = Arguments.Osd();
+    public static Argument<OsdId> Osd { get; } = ArgumentFactory.CreateOsdArgument();
 
-    public static Argument<OsdId[]> Osds { get; } = Arguments.Osds();
+    public static Argument<OsdId[]> Osds { get; } = ArgumentFactory.CreateOsdListArgument();
 
-    /// <summary>An argument of one word.</summary>
-    public static Argument<string> Word(string name, string description) => new(name) { Description = description };
+    /// <summary>Creates an argument that takes a single string.</summary>
+    public static Argument<string> CreateArgument(string name, string description) => new(name) { Description = description };
 
-    /// <summary>A number as the map prints it.</summary>
-    public static string Text(int number) => number.ToString(CultureInfo.InvariantCulture);
+    /// <summary>Formats a number as in the text form of a map.</summary>
+    public static string FormatNumber(int number) => number.ToString(CultureInfo.InvariantCulture);
 }

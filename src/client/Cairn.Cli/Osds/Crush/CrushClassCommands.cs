@@ -9,16 +9,16 @@ using Change = Cairn.Maps.Commands.Command;
 
 namespace Cairn.Cli.Osds.Crush;
 
-/// <summary>Device classes.</summary>
+/// <summary>Commands that manage device classes.</summary>
 internal static class CrushClassCommands
 {
-    private static readonly Argument<string> ClassName = Word("class", "hdd, ssd, nvme, ...");
+    private static readonly Argument<string> ClassName = CreateArgument("class", "Device class, such as hdd, ssd or nvme.");
 
-    public static Command Set() =>
-        new Command("set-device-class", "Says what kind of device OSDs are; one that has another class must lose it first.")
+    public static Command CreateSetCommand() =>
+        new Command("set-device-class", "Set the device class of OSDs. An existing class must be removed first.")
     {
         ClassName, CrushArguments.Osds, Force,
-    }.Runs((cli, ct) => cli.ApplyAsync(
+    }.WithAction((cli, ct) => cli.ExecuteCommandAsync(
         new Change
         {
             CrushSetDeviceClass = new CrushSetDeviceClass
@@ -30,30 +30,31 @@ internal static class CrushClassCommands
         },
         ct));
 
-    public static Command Remove() => new Command("rm-device-class", "Takes the class of OSDs away.")
+    public static Command CreateRemoveCommand() => new Command("rm-device-class", "Remove the device class from OSDs.")
     {
         CrushArguments.Osds, Force,
-    }.Runs((cli, ct) => cli.ApplyAsync(
+    }.WithAction((cli, ct) => cli.ExecuteCommandAsync(
         new Change
         {
             CrushRemoveDeviceClass =
                 new CrushRemoveDeviceClass { Osds = { cli.Get(CrushArguments.Osds).Select(o => o.Value) }, Force = cli.Get(Force) },
         }, ct));
 
-    public static Command Class() => new("class", "The device classes there are.") { List(), Rename() };
+    public static Command CreateClassCommand() => new("class", "Manage device classes.") { CreateListCommand(), CreateRenameCommand() };
 
-    private static Command List() => new Command("ls", "Lists the classes.").Runs(async (cli, ct) =>
+    private static Command CreateListCommand() => new Command("ls", "List device classes.").WithAction(async (cli, ct) =>
     {
-        OsdMap map = await cli.Monitors.MapAsync(ct);
+        OsdMap map = await cli.Monitors.GetMapAsync(ct);
         IReadOnlyList<string> names = [.. map.Crush.Classes.Values];
         cli.Show(names, output => CrushShowCommands.WriteLines(output, names));
     });
 
-    private static Command Rename()
+    private static Command CreateRenameCommand()
     {
-        Argument<string> name = Word("new-name", "What it is to be called.");
-        return new Command("rename", "Gives a class another name; OSDs and rules follow.") { ClassName, name }.Runs((cli, ct) =>
-            cli.ApplyAsync(
+        Argument<string> name = CreateArgument("new-name", "New name of the device class.");
+        return new Command("rename", "Rename a device class, and update the OSDs and rules that use it.") { ClassName, name }.WithAction(
+            (cli, ct) =>
+            cli.ExecuteCommandAsync(
                 new Change { CrushRenameClass = new CrushRenameClass { DeviceClass = cli.Get(ClassName), NewName = cli.Get(name) } }, ct));
     }
 }

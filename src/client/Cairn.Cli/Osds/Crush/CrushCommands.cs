@@ -2,30 +2,32 @@ using System.CommandLine;
 
 namespace Cairn.Cli.Osds.Crush;
 
-/// <summary>`cairn osd crush`: where OSDs stand, and how pools choose among them. The words are those of `ceph osd crush`.</summary>
+/// <summary>
+/// `cairn osd crush`: manages the locations of OSDs and the rules by which pools select them. The syntax is that of `ceph osd crush`.
+/// </summary>
 internal static class CrushCommands
 {
-    public static Command Create() => new("crush", "Edits the CRUSH hierarchy, its device classes, rules and tunables.")
+    public static Command Create() => new("crush", "Manage the CRUSH hierarchy, device classes, rules and tunables.")
     {
-        CrushItemCommands.Add(),
-        CrushItemCommands.CreateOrMove(),
-        CrushItemCommands.Move(),
-        CrushItemCommands.Link(),
-        CrushItemCommands.Remove(),
-        CrushItemCommands.AddBucket(),
-        CrushItemCommands.RenameBucket(),
-        CrushItemCommands.SwapBucket(),
-        CrushWeightCommands.Reweight(),
-        CrushWeightCommands.ReweightSubtree(),
-        CrushWeightCommands.ReweightAll(),
-        CrushWeightSetCommands.WeightSet(),
-        CrushClassCommands.Set(),
-        CrushClassCommands.Remove(),
-        CrushClassCommands.Class(),
-        CrushRuleCommands.Rule(),
-        CrushTunableCommands.Profile(),
-        CrushTunableCommands.Set(),
-        CrushTunableCommands.Show(),
-        CrushShowCommands.Tree(),
+        CrushItemCommands.CreateAddCommand(),
+        CrushItemCommands.CreateAddOrMoveCommand(),
+        CrushItemCommands.CreateMoveCommand(),
+        CrushItemCommands.CreateLinkCommand(),
+        CrushItemCommands.CreateRemoveCommand(),
+        CrushItemCommands.CreateAddBucketCommand(),
+        CrushItemCommands.CreateRenameBucketCommand(),
+        CrushItemCommands.CreateSwapBucketCommand(),
+        CrushWeightCommands.CreateReweightCommand(),
+        CrushWeightCommands.CreateReweightSubtreeCommand(),
+        CrushWeightCommands.CreateReweightAllCommand(),
+        CrushWeightSetCommands.Create(),
+        CrushClassCommands.CreateSetCommand(),
+        CrushClassCommands.CreateRemoveCommand(),
+        CrushClassCommands.CreateClassCommand(),
+        CrushRuleCommands.Create(),
+        CrushTunableCommands.CreateSetProfileCommand(),
+        CrushTunableCommands.CreateSetCommand(),
+        CrushTunableCommands.CreateShowCommand(),
+        CrushShowCommands.CreateTreeCommand(),
     };
 }

@@ -7,16 +7,18 @@ using Change = Cairn.Maps.Commands.Command;
 
 namespace Cairn.Cli.Osds.Crush;
 
-/// <summary>Places: what is where in the hierarchy.</summary>
+/// <summary>Commands that add, move and remove items in the CRUSH hierarchy.</summary>
 internal static class CrushItemCommands
 {
-    public static Command Add()
+    public static Command CreateAddCommand()
     {
-        Option<string> deviceClass = new("--class") { Description = "hdd, ssd, nvme, ...", DefaultValueFactory = _ => "" };
+        Option<string> deviceClass = new("--class")
+            { Description = "Device class, such as hdd, ssd or nvme.", DefaultValueFactory = _ => "" };
         Command command =
-            new("add", "Puts an OSD at a place with a weight, or moves it there.") { Osd, Weight, Location, deviceClass, Force };
+            new("add", "Add an OSD to the CRUSH hierarchy, or update the weight and location of an existing OSD.")
+                { Osd, Weight, Location, deviceClass, Force };
         command.Aliases.Add("set");
-        return command.Runs((cli, ct) => cli.ApplyPlacingAsync(
+        return command.WithAction((cli, ct) => cli.ApplyPlacementChangeAsync(
             new Change
             {
                 CrushAdd = new CrushAdd
@@ -31,13 +33,14 @@ internal static class CrushItemCommands
             ct));
     }
 
-    public static Command CreateOrMove()
+    public static Command CreateAddOrMoveCommand()
     {
-        Command command = new("create-or-move", "Sees to it that an OSD is at a place; one that has a weight keeps it.")
+        Command command = new(
+            "create-or-move", "Add an OSD to the CRUSH hierarchy, or move an existing OSD to the location without changing its weight.")
         {
             Osd, Weight, Location, Force,
         };
-        return command.Runs((cli, ct) => cli.ApplyPlacingAsync(
+        return command.WithAction((cli, ct) => cli.ApplyPlacementChangeAsync(
             new Change
             {
                 CrushCreateOrMove = new CrushCreateOrMove
@@ -51,66 +54,69 @@ internal static class CrushItemCommands
             ct));
     }
 
-    public static Command Move() => new Command("move", "Moves an OSD or bucket, with all below it.")
+    public static Command CreateMoveCommand() =>
+        new Command("move", "Move an OSD or a bucket, with everything below it, to a new location.")
     {
         Item, Location, Force,
-    }.Runs((cli, ct) =>
+    }.WithAction((cli, ct) =>
     {
         CrushMove move = new() { Item = cli.Get(Item), Location = { cli.Get(Location) }, Force = cli.Get(Force) };
-        return cli.ApplyPlacingAsync(new Change { CrushMove = move }, ct);
+        return cli.ApplyPlacementChangeAsync(new Change { CrushMove = move }, ct);
     });
 
-    public static Command Link() => new Command("link", "Puts a bucket under one more parent, leaving it where it is.")
+    public static Command CreateLinkCommand() =>
+        new Command("link", "Link a bucket under an additional parent, keeping its current location.")
     {
         Item, Location, Force,
-    }.Runs((cli, ct) =>
-        cli.ApplyAsync(
+    }.WithAction((cli, ct) =>
+        cli.ExecuteCommandAsync(
             new Change { CrushLink = new CrushLink { Item = cli.Get(Item), Location = { cli.Get(Location) }, Force = cli.Get(Force) } },
             ct));
 
-    public static Command Remove()
+    public static Command CreateRemoveCommand()
     {
-        Argument<string> ancestor = new("ancestor") { Description = "Only out of this parent.", DefaultValueFactory = _ => "" };
-        Command command = new("rm", "Takes an OSD or an empty bucket out of the hierarchy.") { Item, ancestor, Force };
+        Argument<string> ancestor = new("ancestor")
+            { Description = "Remove the item from this parent only.", DefaultValueFactory = _ => "" };
+        Command command = new("rm", "Remove an OSD or an empty bucket from the hierarchy.") { Item, ancestor, Force };
         command.Aliases.Add("remove");
         command.Aliases.Add("unlink");
-        return command.Runs((cli, ct) => cli.ApplyAsync(
+        return command.WithAction((cli, ct) => cli.ExecuteCommandAsync(
             new Change { CrushRemove = new CrushRemove { Item = cli.Get(Item), Ancestor = cli.Get(ancestor), Force = cli.Get(Force) } },
             ct));
     }
 
-    public static Command AddBucket()
+    public static Command CreateAddBucketCommand()
     {
-        Argument<string> name = Word("name", "The bucket's name.");
-        Argument<string> type = Word("type", "host, rack, ...");
-        return new Command("add-bucket", "Makes a bucket; without a place it is a root of its own.")
+        Argument<string> name = CreateArgument("name", "Bucket name.");
+        Argument<string> type = CreateArgument("type", "Bucket type, such as host or rack.");
+        return new Command("add-bucket", "Create a bucket. Without a location, it becomes a new root.")
         {
             name, type, Location,
-        }.Runs((cli, ct) => cli.ApplyAsync(
+        }.WithAction((cli, ct) => cli.ExecuteCommandAsync(
             new Change
             {
                 CrushAddBucket = new CrushAddBucket { Name = cli.Get(name), Type = cli.Get(type), Location = { cli.Get(Location) } },
             }, ct));
     }
 
-    public static Command RenameBucket()
+    public static Command CreateRenameBucketCommand()
     {
-        Argument<string> name = Word("new-name", "What it is to be called.");
-        return new Command("rename-bucket", "Gives a bucket another name; no data moves.") { Bucket, name }.Runs((cli, ct) =>
+        Argument<string> name = CreateArgument("new-name", "New name of the bucket.");
+        return new Command("rename-bucket", "Rename a bucket. No data is moved.") { Bucket, name }.WithAction((cli, ct) =>
         {
             CrushRenameBucket rename = new() { Bucket = cli.Get(Bucket), NewName = cli.Get(name) };
-            return cli.ApplyPlacingAsync(new Change { CrushRenameBucket = rename }, ct);
+            return cli.ApplyPlacementChangeAsync(new Change { CrushRenameBucket = rename }, ct);
         });
     }
 
-    public static Command SwapBucket()
+    public static Command CreateSwapBucketCommand()
     {
-        Argument<string> source = Word("source", "A bucket, such as the new host with the disks.");
-        Argument<string> target = Word("target", "The bucket whose place it takes.");
-        return new Command("swap-bucket", "Exchanges what two buckets hold, and their names.") { source, target, Force }.Runs((cli, ct) =>
+        Argument<string> source = CreateArgument("source", "Source bucket, such as the host that the disks were moved to.");
+        Argument<string> target = CreateArgument("target", "Bucket to swap with the source bucket.");
+        return new Command("swap-bucket", "Swap the contents and names of two buckets.") { source, target, Force }.WithAction((cli, ct) =>
         {
             CrushSwapBuckets swap = new() { Source = cli.Get(source), Target = cli.Get(target), Force = cli.Get(Force) };
-            return cli.ApplyPlacingAsync(new Change { CrushSwapBuckets = swap }, ct);
+            return cli.ApplyPlacementChangeAsync(new Change { CrushSwapBuckets = swap }, ct);
         });
     }
 }

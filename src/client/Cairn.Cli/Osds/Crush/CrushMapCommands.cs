@@ -12,28 +12,30 @@ using Change = Cairn.Maps.Commands.Command;
 
 namespace Cairn.Cli.Osds.Crush;
 
-/// <summary>`cairn osd getcrushmap`, `cairn osd setcrushmap`: the whole map, out and in.</summary>
+/// <summary>`cairn osd getcrushmap` and `cairn osd setcrushmap`: export and import the entire CRUSH map.</summary>
 internal static class CrushMapCommands
 {
-    public static Command Get()
+    public static Command CreateGetCommand()
     {
-        Option<string> file = new("-o", "--output") { Description = "Where to write; standard output if not given.", HelpName = "FILE" };
-        Option<bool> binary = new("--binary") { Description = "Ceph's compiled form, as `crushtool -d` reads it, in place of text." };
-        return new Command("getcrushmap", "Writes the cluster's CRUSH map, as text that `setcrushmap` and `crushtool -c` read.")
+        Option<string> file = new("-o", "--output") { Description = "Output file. Default: standard output.", HelpName = "FILE" };
+        Option<bool> binary = new("--binary") { Description = "Write Ceph's binary format, which 'crushtool -d' reads, instead of text." };
+        return new Command("getcrushmap", "Export the cluster's CRUSH map in the text format that 'setcrushmap' and 'crushtool -c' read.")
         {
             file, binary,
-        }.Runs(async (cli, ct) =>
+        }.WithAction(async (cli, ct) =>
         {
-            OsdMap map = await cli.Monitors.MapAsync(ct);
-            await CrushFiles.WriteAsync(cli, map.Crush, cli.Get(file), cli.Get(binary), ct);
+            OsdMap map = await cli.Monitors.GetMapAsync(ct);
+            await CrushMapFile.WriteAsync(cli, map.Crush, cli.Get(file), cli.Get(binary), ct);
         });
     }
 
-    public static Command Set()
+    public static Command CreateSetCommand()
     {
-        Argument<string> file = Word("map", "The map, as text or compiled; - is standard input.");
-        return new Command("setcrushmap", "Replaces the cluster's CRUSH map.") { file, Force }.Runs((cli, ct) => cli.ApplyPlacingAsync(
-            new Change { CrushSetMap = new CrushSetMap { Text = CrushText.Write(CrushFiles.Read(cli.Get(file))), Force = cli.Get(Force) } },
+        Argument<string> file = CreateArgument("map", "CRUSH map file, text or compiled, or - for standard input.");
+        return new Command("setcrushmap", "Replace the cluster's CRUSH map.") { file, Force }.WithAction(
+            (cli, ct) => cli.ApplyPlacementChangeAsync(
+            new Change { CrushSetMap = new CrushSetMap { Text = CrushText.Write(CrushMapFile.Read(cli.Get(file))),
+                Force = cli.Get(Force) } },
             ct));
     }
 }

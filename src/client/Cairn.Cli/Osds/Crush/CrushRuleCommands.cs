@@ -12,30 +12,36 @@ namespace Cairn.Cli.Osds.Crush;
 /// <summary>`cairn osd crush rule`.</summary>
 internal static class CrushRuleCommands
 {
-    private static readonly Argument<string> Name = Word("name", "The rule's name.");
+    private static readonly Argument<string> Name = CreateArgument("name", "Rule name.");
 
-    public static Command Rule() => new("rule", "The rules by which pools choose their OSDs.")
+    public static Command Create() => new("rule", "Manage the CRUSH rules that pools use to select OSDs.")
     {
-        List(),
-        Create("create-replicated", "Makes a rule for replicated pools: copies in different failure domains.", PoolKind.Replicated),
-        Create("create-erasure", "Makes a rule for erasure-coded pools: shards keep their place.", PoolKind.Erasure),
-        Remove(),
-        Rename(),
+        CreateListCommand(),
+        CreateNewRuleCommand(
+            "create-replicated", "Create a rule for replicated pools that places each replica in a different failure domain.",
+            PoolKind.Replicated),
+        CreateNewRuleCommand(
+            "create-erasure",
+            "Create a rule of the erasure type (indep mode), for compatibility with Ceph. Cairn does not support erasure-coded pools.",
+            PoolKind.Erasure),
+        CreateRemoveCommand(),
+        CreateRenameCommand(),
     };
 
-    private static Command List() => new Command("ls", "Lists the rules.").Runs(async (cli, ct) =>
+    private static Command CreateListCommand() => new Command("ls", "List CRUSH rules.").WithAction(async (cli, ct) =>
     {
-        OsdMap map = await cli.Monitors.MapAsync(ct);
+        OsdMap map = await cli.Monitors.GetMapAsync(ct);
         IReadOnlyList<string> names = [.. map.Crush.Rules.Values.Select(r => r.Name)];
         cli.Show(names, output => CrushShowCommands.WriteLines(output, names));
     });
 
-    private static Command Create(string verb, string description, PoolKind kind)
+    private static Command CreateNewRuleCommand(string verb, string description, PoolKind kind)
     {
-        Argument<string> root = Word("root", "Where it starts: default.");
-        Argument<string> domain = Word("failure-domain", "No two share one: host, rack, osd.");
-        Argument<string> deviceClass = new("class") { Description = "Only devices of this class.", DefaultValueFactory = _ => "" };
-        return new Command(verb, description) { Name, root, domain, deviceClass }.Runs((cli, ct) => cli.ApplyAsync(
+        Argument<string> root = CreateArgument("root", "Root bucket of the rule, such as default.");
+        Argument<string> domain = CreateArgument(
+            "failure-domain", "Failure domain: the bucket type across which replicas are spread, such as host, rack or osd.");
+        Argument<string> deviceClass = new("class") { Description = "Use only devices of this class.", DefaultValueFactory = _ => "" };
+        return new Command(verb, description) { Name, root, domain, deviceClass }.WithAction((cli, ct) => cli.ExecuteCommandAsync(
             new Change
             {
                 CrushRuleCreate = new CrushRuleCreate
@@ -50,13 +56,15 @@ internal static class CrushRuleCommands
             ct));
     }
 
-    private static Command Remove() => new Command("rm", "Removes a rule that no pool uses.") { Name }.Runs((cli, ct) =>
-        cli.ApplyAsync(new Change { CrushRuleRemove = new CrushRuleRemove { Name = cli.Get(Name) } }, ct));
+    private static Command CreateRemoveCommand() =>
+        new Command("rm", "Remove a CRUSH rule that is not used by any pool.") { Name }.WithAction((cli, ct) =>
+        cli.ExecuteCommandAsync(new Change { CrushRuleRemove = new CrushRuleRemove { Name = cli.Get(Name) } }, ct));
 
-    private static Command Rename()
+    private static Command CreateRenameCommand()
     {
-        Argument<string> name = Word("new-name", "What it is to be called.");
-        return new Command("rename", "Gives a rule another name.") { Name, name }.Runs((cli, ct) =>
-            cli.ApplyAsync(new Change { CrushRuleRename = new CrushRuleRename { Name = cli.Get(Name), NewName = cli.Get(name) } }, ct));
+        Argument<string> name = CreateArgument("new-name", "New name of the rule.");
+        return new Command("rename", "Rename a CRUSH rule.") { Name, name }.WithAction((cli, ct) =>
+            cli.ExecuteCommandAsync(
+                new Change { CrushRuleRename = new CrushRuleRename { Name = cli.Get(Name), NewName = cli.Get(name) } }, ct));
     }
 }

@@ -5,12 +5,12 @@ using Command = System.CommandLine.Command;
 
 namespace Cairn.Cli.Osds.Crush;
 
-/// <summary>What the cluster's hierarchy is.</summary>
+/// <summary>Commands that display the cluster's CRUSH hierarchy.</summary>
 internal static class CrushShowCommands
 {
-    public static Command Tree() =>
-        new Command("tree", "Shows the hierarchy alone; `cairn osd tree` adds the OSDs' state.").Runs(async (cli, ct) =>
-            CrushTreeView.Show(cli, (await cli.Monitors.MapAsync(ct)).Crush));
+    public static Command CreateTreeCommand() =>
+        new Command("tree", "Show the CRUSH hierarchy. Use 'cairn osd tree' to include OSD state.").WithAction(async (cli, ct) =>
+            CrushTreeView.Show(cli, (await cli.Monitors.GetMapAsync(ct)).Crush));
 
     public static void WriteLines(TextWriter output, IEnumerable<string> lines)
     {

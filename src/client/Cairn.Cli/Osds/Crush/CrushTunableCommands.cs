@@ -11,22 +11,25 @@ using Change = Cairn.Maps.Commands.Command;
 
 namespace Cairn.Cli.Osds.Crush;
 
-/// <summary>The knobs of the mapping. Changing one may move most of the data.</summary>
+/// <summary>Commands that manage the CRUSH tunables. Changing a tunable can move most of the data.</summary>
 internal static class CrushTunableCommands
 {
-    public static Command Profile()
+    public static Command CreateSetProfileCommand()
     {
-        Argument<string> profile = Word("profile", "legacy, argonaut, bobtail, firefly, hammer, jewel, optimal or default.");
-        return new Command("tunables", "Sets all tunables to those of a release of Ceph.") { profile, Force }.Runs((cli, ct) =>
-            cli.ApplyAsync(
+        Argument<string> profile = CreateArgument(
+            "profile", "Tunables profile: legacy, argonaut, bobtail, firefly, hammer, jewel, optimal or default.");
+        return new Command("tunables", "Set all CRUSH tunables to the values of a predefined profile.") { profile, Force }.WithAction(
+            (cli, ct) =>
+            cli.ExecuteCommandAsync(
                 new Change { CrushSetTunables = new CrushSetTunables { Profile = cli.Get(profile), Force = cli.Get(Force) } }, ct));
     }
 
-    public static Command Set()
+    public static Command CreateSetCommand()
     {
-        Argument<string> name = Word("tunable", "As in the text form: choose_total_tries, chooseleaf_stable, ...");
-        Argument<int> value = new("value") { Description = "Its value." };
-        return new Command("set-tunable", "Sets one tunable.") { name, value, Force }.Runs((cli, ct) => cli.ApplyAsync(
+        Argument<string> name = CreateArgument("tunable", "Tunable name, such as choose_total_tries or chooseleaf_stable.");
+        Argument<int> value = new("value") { Description = "New value of the tunable." };
+        return new Command("set-tunable", "Set a single CRUSH tunable.") { name, value, Force }.WithAction(
+            (cli, ct) => cli.ExecuteCommandAsync(
             new Change
             {
                 CrushSetTunables = new CrushSetTunables
@@ -38,11 +41,12 @@ internal static class CrushTunableCommands
             ct));
     }
 
-    public static Command Show() => new Command("show-tunables", "Lists the tunables.").Runs(async (cli, ct) =>
+    public static Command CreateShowCommand() =>
+        new Command("show-tunables", "Show the current CRUSH tunables.").WithAction(async (cli, ct) =>
     {
-        OsdMap map = await cli.Monitors.MapAsync(ct);
-        IReadOnlyDictionary<string, string> values = CrushTunableNames.All(map.Crush.Tunables).ToDictionary(
-            t => t.Name, t => Text(t.Value));
+        OsdMap map = await cli.Monitors.GetMapAsync(ct);
+        IReadOnlyDictionary<string, string> values = CrushTunableNames.List(map.Crush.Tunables).ToDictionary(
+            t => t.Name, t => FormatNumber(t.Value));
         cli.Show(values, output => CrushShowCommands.WriteLines(output, values.Select(v => $"{v.Key} {v.Value}")));
     });
 }

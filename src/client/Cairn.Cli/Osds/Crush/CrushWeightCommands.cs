@@ -6,31 +6,35 @@ using Change = Cairn.Maps.Commands.Command;
 
 namespace Cairn.Cli.Osds.Crush;
 
-/// <summary>CRUSH weights: how much data an OSD is to hold. The in-weight is `cairn osd reweight`.</summary>
+/// <summary>
+/// Commands that set CRUSH weights, which determine how much data an OSD should store. The override weight is set by `cairn osd reweight`.
+/// </summary>
 internal static class CrushWeightCommands
 {
-    public static Command Reweight() => new Command("reweight", "Sets the CRUSH weight of an item, and the sums above it.")
+    public static Command CreateReweightCommand() =>
+        new Command("reweight", "Set the CRUSH weight of an item and update the weights of its ancestors.")
     {
         Item, Weight, Force,
-    }.Runs((cli, ct) =>
-        cli.ApplyAsync(
+    }.WithAction((cli, ct) =>
+        cli.ExecuteCommandAsync(
             new Change { CrushReweight = new CrushReweight { Item = cli.Get(Item), Weight = cli.Get(Weight), Force = cli.Get(Force) } },
             ct));
 
-    public static Command ReweightSubtree() =>
-        new Command("reweight-subtree", "Gives every OSD below a bucket one CRUSH weight.")
+    public static Command CreateReweightSubtreeCommand() =>
+        new Command("reweight-subtree", "Set the CRUSH weight of every OSD below a bucket.")
         {
             Bucket, Weight, Force,
-        }.Runs((cli, ct) => cli.ApplyAsync(
+        }.WithAction((cli, ct) => cli.ExecuteCommandAsync(
             new Change
             {
                 CrushReweightSubtree =
                     new CrushReweightSubtree { Bucket = cli.Get(Bucket), Weight = cli.Get(Weight), Force = cli.Get(Force) },
             }, ct));
 
-    public static Command ReweightAll() => new Command("reweight-all", "Makes each bucket's weight the sum of its items' again.")
+    public static Command CreateReweightAllCommand() =>
+        new Command("reweight-all", "Recalculate the weight of every bucket as the sum of its items' weights.")
     {
         Force,
-    }.Runs((cli, ct) =>
-        cli.ApplyAsync(new Change { CrushReweightAll = new CrushReweightAll { Force = cli.Get(Force) } }, ct));
+    }.WithAction((cli, ct) =>
+        cli.ExecuteCommandAsync(new Change { CrushReweightAll = new CrushReweightAll { Force = cli.Get(Force) } }, ct));
 }

@@ -9,28 +9,33 @@ using Change = Cairn.Maps.Commands.Command;
 
 namespace Cairn.Cli.Osds.Crush;
 
-/// <summary>`cairn osd crush weight-set`: weights that placement uses instead of the hierarchy's. The command names are Ceph's.</summary>
+/// <summary>
+/// `cairn osd crush weight-set`: manages alternative weights that placement uses instead of the hierarchy's. The command names match
+/// Ceph's.
+/// </summary>
 internal static class CrushWeightSetCommands
 {
-    private static readonly Argument<string> Pool = Word("pool", "Whose weight set.");
+    private static readonly Argument<string> Pool = CreateArgument("pool", "Pool name.");
 
-    public static Command WeightSet() => new(
-        "weight-set", "Weights that placement uses in the hierarchy's stead: of one pool, or compat, of all that have none of their own.")
+    public static Command Create() => new(
+        "weight-set",
+        "Manage weight sets, which override the CRUSH weights for one pool. The compat weight set applies to pools without their own.")
     {
-        List(), Dump(), Create(), CreateCompat(), Reweight(), ReweightCompat(), Remove(), RemoveCompat(),
+        CreateListCommand(), CreateDumpCommand(), CreateNewWeightSetCommand(), CreateNewCompatWeightSetCommand(), CreateReweightCommand(),
+        CreateReweightCompatCommand(), CreateRemoveCommand(), CreateRemoveCompatCommand(),
     };
 
-    private static Command List() => new Command("ls", "Lists the weight sets by pool.").Runs(async (cli, ct) =>
+    private static Command CreateListCommand() => new Command("ls", "List weight sets by pool.").WithAction(async (cli, ct) =>
     {
-        OsdMap map = await cli.Monitors.MapAsync(ct);
-        IReadOnlyList<string> names = [.. map.Crush.ChooseArgs.Keys.Select(id => WeightSetView.NameOf(map, id))];
+        OsdMap map = await cli.Monitors.GetMapAsync(ct);
+        IReadOnlyList<string> names = [.. map.Crush.ChooseArgs.Keys.Select(id => WeightSetView.GetName(map, id))];
         cli.Show(names, output => CrushShowCommands.WriteLines(output, names));
     });
 
-    private static Command Dump() =>
-        new Command("dump", "Shows the weight sets beside the hierarchy's own weights.").Runs(async (cli, ct) =>
+    private static Command CreateDumpCommand() =>
+        new Command("dump", "Show the weight sets alongside the CRUSH weights.").WithAction(async (cli, ct) =>
         {
-            IReadOnlyList<WeightSetView> sets = WeightSetView.Of(await cli.Monitors.MapAsync(ct));
+            IReadOnlyList<WeightSetView> sets = WeightSetView.From(await cli.Monitors.GetMapAsync(ct));
             cli.Show(sets, output =>
             {
                 foreach (WeightSetView set in sets)
@@ -40,31 +45,34 @@ internal static class CrushWeightSetCommands
             });
         });
 
-    private static Command Create()
+    private static Command CreateNewWeightSetCommand()
     {
-        Argument<string> mode = Word("mode", "flat: one weight for all places. positional: one for each of the pool's places.");
+        Argument<string> mode = CreateArgument(
+            "mode", "Weight set mode: flat (one weight per item) or positional (one weight per item and replica position).");
         mode.AcceptOnlyFromAmong("flat", "positional");
-        return new Command("create", "Makes a weight set of a pool; it begins as the hierarchy's weights.")
+        return new Command("create", "Create a weight set for a pool, initialized from the CRUSH weights.")
         {
             Pool, mode,
-        }.Runs((cli, ct) => cli.ApplyAsync(
+        }.WithAction((cli, ct) => cli.ExecuteCommandAsync(
             new Change
             {
                 CrushWeightSetCreate = new CrushWeightSetCreate { Pool = cli.Get(Pool), Positional = cli.Get(mode) == "positional" },
             }, ct));
     }
 
-    private static Command CreateCompat() =>
-        new Command("create-compat", "Makes the weight set of all pools that have none of their own.").Runs((cli, ct) =>
-            cli.ApplyAsync(new Change { CrushWeightSetCreate = new CrushWeightSetCreate() }, ct));
+    private static Command CreateNewCompatWeightSetCommand() =>
+        new Command("create-compat",
+            "Create the compat weight set, which applies to all pools that have no weight set of their own.").WithAction((cli, ct) =>
+            cli.ExecuteCommandAsync(new Change { CrushWeightSetCreate = new CrushWeightSetCreate() }, ct));
 
-    private static Command Reweight()
+    private static Command CreateReweightCommand()
     {
-        Argument<double[]> weights = Arguments.Decimals("weight", "One, or for a positional set one for each place.");
-        return new Command("reweight", "Sets the weight of an item in a pool's weight set, and the sums above it there.")
+        Argument<double[]> weights = ArgumentFactory.CreateDecimalListArgument(
+            "weight", "New weight. For a positional set, give one weight per replica position.");
+        return new Command("reweight", "Set the weight of an item in a pool's weight set and update its ancestors.")
         {
             Pool, Item, weights, Force,
-        }.Runs((cli, ct) => cli.ApplyAsync(
+        }.WithAction((cli, ct) => cli.ExecuteCommandAsync(
             new Change
             {
                 CrushWeightSetReweight = new CrushWeightSetReweight
@@ -78,21 +86,22 @@ internal static class CrushWeightSetCommands
             ct));
     }
 
-    private static Command ReweightCompat() =>
-        new Command("reweight-compat", "Sets the weight of an item in the compat weight set, and the sums above it there.")
+    private static Command CreateReweightCompatCommand() =>
+        new Command("reweight-compat", "Set the weight of an item in the compat weight set and update its ancestors.")
         {
             Item, Weight, Force,
-        }.Runs((cli, ct) => cli.ApplyAsync(
+        }.WithAction((cli, ct) => cli.ExecuteCommandAsync(
             new Change
             {
                 CrushWeightSetReweight =
                     new CrushWeightSetReweight { Item = cli.Get(Item), Weights = { cli.Get(Weight) }, Force = cli.Get(Force) },
             }, ct));
 
-    private static Command Remove() => new Command("rm", "Removes the weight set of a pool.") { Pool, Force }.Runs((cli, ct) =>
-        cli.ApplyAsync(
+    private static Command CreateRemoveCommand() => new Command("rm", "Remove a pool's weight set.") { Pool, Force }.WithAction((cli, ct) =>
+        cli.ExecuteCommandAsync(
             new Change { CrushWeightSetRemove = new CrushWeightSetRemove { Pool = cli.Get(Pool), Force = cli.Get(Force) } }, ct));
 
-    private static Command RemoveCompat() => new Command("rm-compat", "Removes the compat weight set.") { Force }.Runs((cli, ct) =>
-        cli.ApplyAsync(new Change { CrushWeightSetRemove = new CrushWeightSetRemove { Force = cli.Get(Force) } }, ct));
+    private static Command CreateRemoveCompatCommand() =>
+        new Command("rm-compat", "Remove the compat weight set.") { Force }.WithAction((cli, ct) =>
+        cli.ExecuteCommandAsync(new Change { CrushWeightSetRemove = new CrushWeightSetRemove { Force = cli.Get(Force) } }, ct));
 }

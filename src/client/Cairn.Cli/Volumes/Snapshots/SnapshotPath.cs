@@ -2,7 +2,7 @@ using System.CommandLine;
 
 namespace Cairn.Cli.Volumes.Snapshots;
 
-/// <summary>A volume, or what it was at a snapshot: POOL/NAME or POOL/NAME@SNAPSHOT.</summary>
+/// <summary>The name of a volume or a snapshot: POOL/NAME or POOL/NAME@SNAPSHOT.</summary>
 internal sealed record SnapshotPath(VolumePath Volume, string? Snapshot)
 {
     public static SnapshotPath? Parse(string text) => text.Split('@', 2) switch
@@ -12,15 +12,15 @@ internal sealed record SnapshotPath(VolumePath Volume, string? Snapshot)
         _ => null,
     };
 
-    /// <param name="needsSnapshot">A volume as it is now will not do.</param>
-    public static Argument<SnapshotPath> Argument(string name, string description, bool needsSnapshot = false) => new(name)
+    /// <param name="needsSnapshot">Whether the snapshot part is required.</param>
+    public static Argument<SnapshotPath> CreateArgument(string name, string description, bool needsSnapshot = false) => new(name)
     {
         Description = description,
         CustomParser = result => ParseAll(result, needsSnapshot) is [var only] ? only : null!,
     };
 
-    /// <summary>One or more.</summary>
-    public static Argument<SnapshotPath[]> Arguments(string name, string description, bool needsSnapshot = false) => new(name)
+    /// <summary>Creates an argument that takes one or more paths.</summary>
+    public static Argument<SnapshotPath[]> CreateListArgument(string name, string description, bool needsSnapshot = false) => new(name)
     {
         Description = description,
         Arity = ArgumentArity.OneOrMore,
@@ -29,7 +29,8 @@ internal sealed record SnapshotPath(VolumePath Volume, string? Snapshot)
 
     public override string ToString() => Snapshot is null ? $"{Volume}" : $"{Volume}@{Snapshot}";
 
-    private static SnapshotPath[] ParseAll(System.CommandLine.Parsing.ArgumentResult result, bool needsSnapshot)
+    /// <summary>Parses the tokens of an argument, and reports an invalid one as a usage error.</summary>
+    public static SnapshotPath[] ParseAll(System.CommandLine.Parsing.ArgumentResult result, bool needsSnapshot)
     {
         List<SnapshotPath> paths = [];
         foreach (string text in result.Tokens.Select(static t => t.Value))
@@ -37,8 +38,8 @@ internal sealed record SnapshotPath(VolumePath Volume, string? Snapshot)
             if (Parse(text) is not { } path || (needsSnapshot && path.Snapshot is null))
             {
                 result.AddError(needsSnapshot
-                    ? $"'{text}' is no snapshot: expected POOL/NAME@SNAPSHOT."
-                    : $"'{text}' is no volume: expected POOL/NAME, or POOL/NAME@SNAPSHOT.");
+                    ? $"invalid snapshot name '{text}': expected POOL/NAME@SNAPSHOT"
+                    : $"invalid volume name '{text}': expected POOL/NAME or POOL/NAME@SNAPSHOT");
                 return [];
             }
 

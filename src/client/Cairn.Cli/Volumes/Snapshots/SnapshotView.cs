@@ -5,14 +5,14 @@ using Cairn.Volumes;
 
 namespace Cairn.Cli.Volumes.Snapshots;
 
-/// <summary>A snapshot as commands show it.</summary>
-/// <param name="Name">Empty: it is called by its number.</param>
-/// <param name="Held">The bytes that only this snapshot holds, in each copy. Null if they were not counted.</param>
-/// <param name="Scheduled">The schedule will remove it.</param>
+/// <summary>A snapshot, for display.</summary>
+/// <param name="Name">The name, or empty if the snapshot is identified only by its number.</param>
+/// <param name="Held">The bytes used exclusively by this snapshot, per replica. Null if they were not counted.</param>
+/// <param name="Scheduled">Whether the snapshot schedule will remove it.</param>
 internal sealed record SnapshotView(
     string Volume, string Name, long Number, long CreatedUnixMs, long Size, long? Held, bool Scheduled, int Clones)
 {
-    public static SnapshotView Of(VolumeSnapshot snapshot, long? held = null) => new(
+    public static SnapshotView From(VolumeSnapshot snapshot, long? held = null) => new(
         $"{snapshot.Volume.Pool}/{snapshot.Volume.Name}",
         snapshot.Name,
         snapshot.Id,
@@ -26,35 +26,35 @@ internal sealed record SnapshotView(
 
     public static void WriteTable(TextWriter output, IReadOnlyList<SnapshotView> snapshots)
     {
-        TextTable table = new TextTable("SNAPSHOT", "NUMBER", "CREATED", "SIZE", "HELD", "KEPT").Right(1, 3, 4);
+        TextTable table = new TextTable("SNAPSHOT", "NUMBER", "CREATED", "SIZE", "UNIQUE", "RETENTION").AlignRight(1, 3, 4);
         foreach (SnapshotView snapshot in snapshots)
         {
-            string kept = snapshot.Scheduled ? "by the schedule"
-                : snapshot.Clones > 0 ? $"for {snapshot.Clones} clone(s)"
-                : "until it is removed";
-            table.Add(
+            string retention = snapshot.Scheduled ? "scheduled"
+                : snapshot.Clones > 0 ? $"used by {snapshot.Clones} clone(s)"
+                : "manual";
+            table.AddRow(
                 snapshot.Label,
                 $"{snapshot.Number}",
-                LocalTime(snapshot.CreatedUnixMs),
-                Units.Bytes(snapshot.Size),
-                snapshot.Held is { } held ? Units.Bytes(held) : "-",
-                kept);
+                FormatLocalTime(snapshot.CreatedUnixMs),
+                UnitFormatter.FormatBytes(snapshot.Size),
+                snapshot.Held is { } held ? UnitFormatter.FormatBytes(held) : "-",
+                retention);
         }
 
         table.Write(output);
     }
 
-    public static string LocalTime(long unixMs) =>
+    public static string FormatLocalTime(long unixMs) =>
         DateTimeOffset.FromUnixTimeMilliseconds(unixMs).ToLocalTime().ToString("yyyy-MM-dd HH:mm:ss", CultureInfo.InvariantCulture);
 }
 
-/// <summary>The rules by which a volume's snapshots are taken and kept.</summary>
-internal sealed record ScheduleView(string Volume, IReadOnlyList<string> Rules)
+/// <summary>The retention rules of a volume's scheduled snapshots.</summary>
+internal sealed record SnapshotScheduleView(string Volume, IReadOnlyList<string> Rules)
 {
-    public static ScheduleView Of(VolumePath volume, IEnumerable<SnapshotRule> rules) =>
+    public static SnapshotScheduleView From(VolumePath volume, IEnumerable<SnapshotRule> rules) =>
         new(volume.ToString(), [.. rules.Select(static r => r.ToString())]);
 
     public string Sentence => Rules.Count == 0
-        ? $"no snapshots of {Volume} are made by themselves"
-        : $"snapshots of {Volume} are kept: {string.Join(' ', Rules)}";
+        ? $"volume {Volume} has no snapshot schedule"
+        : $"snapshot schedule for {Volume}: {string.Join(' ', Rules)}";
 }

@@ -5,113 +5,121 @@ using Cairn.Volumes;
 
 namespace Cairn.Cli.Volumes.Snapshots;
 
-/// <summary>`cairn volume snapshot`: what volumes were.</summary>
+/// <summary>`cairn volume snapshot`: manages volume snapshots.</summary>
 internal static class VolumeSnapshotCommands
 {
     private const string NoRules = "none";
 
     public static Command Create() => new(
-        "snapshot", "What volumes were at an instant: it costs nothing to keep, but for what is overwritten since.")
+        "snapshot", "Manage volume snapshots. A snapshot uses space only for data that is overwritten after it is taken.")
     {
-        New(), List(), Remove(), Keep(),
+        CreateNewSnapshotCommand(), CreateListCommand(), CreateRemoveCommand(), CreateSetScheduleCommand(),
     };
 
-    private static Command New()
+    private static Command CreateNewSnapshotCommand()
     {
-        Argument<SnapshotPath[]> volumes = SnapshotPath.Arguments(
+        Argument<SnapshotPath[]> volumes = SnapshotPath.CreateListArgument(
             "volume",
-            "Volumes that are kept at one instant: POOL/NAME, and behind the first @NAME of the snapshots. Else they have a number.");
+            "Volumes to snapshot atomically, as POOL/NAME. Append @SNAPSHOT to the first volume to name the snapshots; "
+            + "otherwise they are numbered.");
         Option<bool> freeze = new("--freeze")
         {
             Description =
-                "File systems that are mounted on this host from these volumes write down all that they have, and pause for the instant.",
+                "Flush and briefly freeze the file systems that are mounted from these volumes on this host.",
         };
-        return new Command("create", "Keeps volumes as they are, also while they are in use anywhere.")
+        return new Command("create", "Create a snapshot of one or more volumes, even while they are in use.")
         {
             volumes, freeze,
-        }.Runs(async (cli, ct) =>
+        }.WithAction(async (cli, ct) =>
         {
             SnapshotPath[] all = cli.Get(volumes);
             if (all.Skip(1).FirstOrDefault(v => v.Snapshot is not null && v.Snapshot != all[0].Snapshot) is { } other)
             {
-                throw new CliException(ErrorCode.Usage, $"snapshots of one instant have one name: {other} has another");
+                throw new CliException(
+                    ErrorCode.Usage, $"snapshots that are created together must have the same name, but {other} differs");
             }
 
-            await using CairnClient client = await cli.Quorum.WatchAsync(CairnClient.ConnectAsync(cli.ClientOptions, ct));
+            await using CairnClient client = await cli.Quorum.AwaitWithQuorumWarningAsync(CairnClient.ConnectAsync(cli.ClientOptions, ct));
             Dictionary<string, VolumePool> pools = [];
             foreach (string pool in all.Select(static v => v.Volume.Pool).Distinct())
             {
                 pools.Add(pool, await VolumePool.OpenAsync(client, pool, ct));
             }
 
-            IReadOnlyList<VolumeSnapshot> made = [];
-            Task MakeAsync() => Task.Run(
-                async () => made = await VolumeSnapshots.CreateTogetherAsync(
+            IReadOnlyList<VolumeSnapshot> created = [];
+            Task TakeSnapshotsAsync() => Task.Run(
+                async () => created = await VolumeSnapshots.CreateGroupAsync(
                     [.. all.Select(v => (pools[v.Volume.Pool], v.Volume.Name))], all[0].Snapshot, ct),
                 ct);
-            await (cli.Get(freeze) ? HostFreeze.WhileAsync([.. all.Select(static v => v.Volume)], MakeAsync, ct) : MakeAsync());
-            IReadOnlyList<SnapshotView> views = [.. made.Select(static s => SnapshotView.Of(s))];
+            await (cli.Get(freeze)
+                ? FileSystemFreezer.RunWhileFrozenAsync([.. all.Select(static v => v.Volume)], TakeSnapshotsAsync, ct)
+                : TakeSnapshotsAsync());
+            IReadOnlyList<SnapshotView> views = [.. created.Select(static s => SnapshotView.From(s))];
             cli.Show(views, output =>
             {
-                foreach (VolumeSnapshot snapshot in made)
+                foreach (VolumeSnapshot snapshot in created)
                 {
-                    output.WriteLine($"made snapshot {snapshot}");
+                    output.WriteLine($"created snapshot {snapshot}");
                 }
             });
         });
     }
 
-    private static Command List()
+    private static Command CreateListCommand()
     {
-        Argument<VolumePath> path = VolumeArguments.Volume();
-        return new Command("ls", "Lists a volume's snapshots. 'cairn volume info' also finds out what each holds.")
+        Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument();
+        return new Command("ls", "List a volume's snapshots. Use 'cairn volume info' to see how much space each one uses.")
         {
             path,
-        }.Runs((cli, ct) =>
-            VolumeCommands.WithVolumesAsync(
+        }.WithAction((cli, ct) =>
+            VolumeCommands.WithVolumePoolAsync(
                 cli,
                 cli.Get(path),
                 async (volumes, name) =>
                 {
                     IReadOnlyList<VolumeSnapshot> snapshots = await volumes.Snapshots.ListAsync(name, ct);
-                    IReadOnlyList<SnapshotView> all = [.. snapshots.Select(static s => SnapshotView.Of(s))];
+                    IReadOnlyList<SnapshotView> all = [.. snapshots.Select(static s => SnapshotView.From(s))];
                     cli.Show(all, output => SnapshotView.WriteTable(output, all));
                 },
                 ct));
     }
 
-    private static Command Remove()
+    private static Command CreateRemoveCommand()
     {
-        Argument<SnapshotPath[]> paths = SnapshotPath.Arguments("snapshot", "Snapshots: POOL/NAME@SNAPSHOT.", needsSnapshot: true);
-        return new Command("rm", "Removes snapshots, at once. What only they show is freed in the background.")
+        Argument<SnapshotPath[]> paths = SnapshotPath.CreateListArgument(
+            "snapshot", "Snapshots, as POOL/NAME@SNAPSHOT.", needsSnapshot: true);
+        return new Command("rm", "Remove snapshots. Their space is freed in the background.")
         {
             paths,
-        }.Runs(async (cli, ct) =>
+        }.WithAction(async (cli, ct) =>
         {
-            foreach (IGrouping<VolumePath, SnapshotPath> of in cli.Get(paths).GroupBy(static p => p.Volume))
+            foreach (IGrouping<VolumePath, SnapshotPath> group in cli.Get(paths).GroupBy(static p => p.Volume))
             {
-                string[] going = [.. of.Select(static p => p.Snapshot!).Distinct()];
-                await VolumeCommands.WithVolumesAsync(cli, of.Key, (volumes, name) => volumes.Snapshots.RemoveAsync(name, going, ct), ct);
-                cli.Output.WriteLine($"removed {string.Join(", ", of)}");
+                string[] labels = [.. group.Select(static p => p.Snapshot!).Distinct()];
+                await VolumeCommands.WithVolumePoolAsync(
+                    cli, group.Key, (volumes, name) => volumes.Snapshots.RemoveAsync(name, labels, ct), ct);
+                cli.Output.WriteLine($"removed {string.Join(", ", group)}");
             }
         });
     }
 
-    private static Command Keep()
+    private static Command CreateSetScheduleCommand()
     {
-        Argument<VolumePath> path = VolumeArguments.Volume();
+        Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument();
         Argument<string[]> rules = new("rule")
         {
             Description =
-                "Such as hourly=24 daily=7 weekly=4 monthly=12 yearly=5, or 15m=8; by UTC. 'none': no more. Nothing: shows the rules.",
+                "Retention rules in UTC, such as hourly=24 daily=7 weekly=4 monthly=12 yearly=5 or 15m=8. "
+                + "Use 'none' to disable the schedule. If omitted, the current rules are shown.",
             Arity = ArgumentArity.ZeroOrMore,
         };
         return new Command(
-            "keep", "Has the cluster make snapshots of a volume by itself, and remove them when enough newer ones are there.")
+            "keep",
+            "Set or show a volume's snapshot schedule. The cluster creates snapshots automatically and removes them as they expire.")
         {
             path, rules,
-        }.Runs((cli, ct) =>
-            VolumeCommands.WithVolumesAsync(
+        }.WithAction((cli, ct) =>
+            VolumeCommands.WithVolumePoolAsync(
                 cli,
                 cli.Get(path),
                 async (volumes, name) =>
@@ -119,16 +127,16 @@ internal static class VolumeSnapshotCommands
                     string[] given = cli.Get(rules);
                     if (given.Length > 0)
                     {
-                        await volumes.Snapshots.SetRulesAsync(name, given is [NoRules] ? [] : [.. given.Select(Parse)], ct);
+                        await volumes.Snapshots.SetRulesAsync(name, given is [NoRules] ? [] : [.. given.Select(ParseRetentionRule)], ct);
                     }
 
-                    ScheduleView view = ScheduleView.Of(cli.Get(path), await volumes.Snapshots.GetRulesAsync(name, ct));
+                    SnapshotScheduleView view = SnapshotScheduleView.From(cli.Get(path), await volumes.Snapshots.GetRulesAsync(name, ct));
                     cli.Show(view, output => output.WriteLine(view.Sentence));
                 },
                 ct));
     }
 
-    private static SnapshotRule Parse(string text)
+    private static SnapshotRule ParseRetentionRule(string text)
     {
         try
         {

@@ -3,27 +3,27 @@ using System.Text;
 
 namespace Cairn.Cli.Volumes.Transfer;
 
-/// <summary>The header of a stream of changes.</summary>
-/// <param name="From">The snapshot that they begin at; null: nothing.</param>
-/// <param name="To">The snapshot that they lead to; null: it has no name.</param>
-/// <param name="Size">The volume's size after the changes.</param>
+/// <summary>The header of a diff.</summary>
+/// <param name="From">The base snapshot, or null for a full export.</param>
+/// <param name="To">The target snapshot, or null if the diff ends at the volume's current contents.</param>
+/// <param name="Size">The volume's size after the diff is applied.</param>
 internal sealed record DiffHeader(string? From, string? To, long Size);
 
-/// <summary>A part of a volume that changed. Without data it is zeroes.</summary>
+/// <summary>A changed range of a volume. A record without data represents zeros.</summary>
 internal readonly record struct DiffRecord(long Offset, long Length, ReadOnlyMemory<byte>? Data);
 
-/// <summary>The format "rbd diff v1": changes of a block device, one after the other, so that they go through pipes.</summary>
+/// <summary>The "rbd diff v1" format: the changes to a block device as a sequential stream, suitable for pipes.</summary>
 /// <remarks>Source: Ceph, <c>doc/dev/rbd-diff.rst</c>.</remarks>
 internal static class RbdDiff
 {
-    public const int NameBytesMax = 4096;
+    public const int MaxNameBytes = 4096;
 
-    /// <summary>The most data that is handed out at once.</summary>
-    public const int PieceBytes = 4 << 20;
+    /// <summary>The maximum amount of data returned in one record.</summary>
+    public const int ChunkBytes = 4 << 20;
 
     public static ReadOnlyMemory<byte> Magic { get; } = "rbd diff v1\n"u8.ToArray();
 
-    /// <summary>What a record begins with.</summary>
+    /// <summary>The first byte of each record.</summary>
     internal static class Tag
     {
         public const byte From = (byte)'f';
@@ -37,18 +37,18 @@ internal static class RbdDiff
     public static byte[] Encode(DiffHeader header)
     {
         List<byte> bytes = [.. Magic.Span];
-        AddName(bytes, Tag.From, header.From);
-        AddName(bytes, Tag.To, header.To);
+        AppendSnapshotName(bytes, Tag.From, header.From);
+        AppendSnapshotName(bytes, Tag.To, header.To);
         bytes.Add(Tag.Size);
-        bytes.AddRange(Number(header.Size));
+        bytes.AddRange(EncodeUInt64(header.Size));
         return [.. bytes];
     }
 
-    /// <summary>The head of a record; its data, if it has any, follows.</summary>
+    /// <summary>Encodes the header of a record. Its data, if any, follows it in the stream.</summary>
     public static byte[] Encode(DiffRecord record) =>
-        [record.Data is null ? Tag.Zero : Tag.Data, .. Number(record.Offset), .. Number(record.Length)];
+        [record.Data is null ? Tag.Zero : Tag.Data, .. EncodeUInt64(record.Offset), .. EncodeUInt64(record.Length)];
 
-    private static void AddName(List<byte> to, byte tag, string? name)
+    private static void AppendSnapshotName(List<byte> to, byte tag, string? name)
     {
         if (name is not null)
         {
@@ -61,7 +61,7 @@ internal static class RbdDiff
         }
     }
 
-    private static byte[] Number(long value)
+    private static byte[] EncodeUInt64(long value)
     {
         byte[] bytes = new byte[sizeof(ulong)];
         BinaryPrimitives.WriteUInt64LittleEndian(bytes, (ulong)value);

@@ -6,55 +6,55 @@ using Cairn.Cli.Shell;
 namespace Cairn.Cli.Volumes.Transfer;
 
 /// <summary>
-/// Reads a stream in the format of <see cref="RbdDiff"/>, which anybody may have made. <see cref="RbdDiff.Magic"/> has been read.
+/// Reads an untrusted stream in the <see cref="RbdDiff"/> format. The caller has already read <see cref="RbdDiff.Magic"/>.
 /// </summary>
 internal sealed class RbdDiffReader(Stream input)
 {
-    private readonly byte[] _small = new byte[sizeof(ulong)];
+    private readonly byte[] _scratch = new byte[sizeof(ulong)];
     private long _position = RbdDiff.Magic.Length;
     private byte _next;
 
     /// <summary>Reads the header. Call this first.</summary>
-    /// <exception cref="CliException">It is damaged; the message says where.</exception>
+    /// <exception cref="CliException">The stream is corrupted. The message gives the position.</exception>
     public async Task<DiffHeader> ReadHeaderAsync(CancellationToken cancellationToken)
     {
         (string? from, string? to, long? size) = (null, null, null);
         while (true)
         {
-            _next = (await FillAsync(1, cancellationToken)).Span[0];
+            _next = (await ReadExactlyAsync(1, cancellationToken)).Span[0];
             switch (_next)
             {
                 case RbdDiff.Tag.From:
-                    from = await ReadNameAsync(cancellationToken);
+                    from = await ReadSnapshotNameAsync(cancellationToken);
                     break;
                 case RbdDiff.Tag.To:
-                    to = await ReadNameAsync(cancellationToken);
+                    to = await ReadSnapshotNameAsync(cancellationToken);
                     break;
                 case RbdDiff.Tag.Size:
-                    size = await ReadNumberAsync(cancellationToken);
+                    size = await ReadInt64Async(cancellationToken);
                     break;
                 default:
-                    return new DiffHeader(from, to, size ?? throw Damaged("there is no size before the first change"));
+                    return new DiffHeader(from, to, size ?? throw CreateCorruptionError("the volume size is missing from the header"));
             }
         }
     }
 
-    /// <summary>The changes, in the order in which they come, large ones in pieces.</summary>
-    /// <exception cref="CliException">It is damaged, or ends early; the message says where.</exception>
+    /// <summary>Reads the records in stream order, splitting large ones into chunks.</summary>
+    /// <exception cref="CliException">The stream is corrupted or truncated. The message gives the position.</exception>
     public async IAsyncEnumerable<DiffRecord> ReadRecordsAsync([EnumeratorCancellation] CancellationToken cancellationToken)
     {
-        for (; _next != RbdDiff.Tag.End; _next = (await FillAsync(1, cancellationToken)).Span[0])
+        for (; _next != RbdDiff.Tag.End; _next = (await ReadExactlyAsync(1, cancellationToken)).Span[0])
         {
             if (_next is not (RbdDiff.Tag.Data or RbdDiff.Tag.Zero))
             {
-                throw Damaged($"no change begins with the byte {_next}");
+                throw CreateCorruptionError($"unknown record type {_next}");
             }
 
-            long offset = await ReadNumberAsync(cancellationToken);
-            long length = await ReadNumberAsync(cancellationToken);
+            long offset = await ReadInt64Async(cancellationToken);
+            long length = await ReadInt64Async(cancellationToken);
             if (offset > long.MaxValue - length)
             {
-                throw Damaged($"{length} bytes at {offset} are past all ends");
+                throw CreateCorruptionError($"a range of {length} bytes at offset {offset} is out of bounds");
             }
 
             if (_next == RbdDiff.Tag.Zero)
@@ -65,49 +65,50 @@ internal sealed class RbdDiffReader(Stream input)
 
             while (length > 0)
             {
-                byte[] data = new byte[Math.Min(length, RbdDiff.PieceBytes)];
-                await FillAsync(data, cancellationToken);
+                byte[] data = new byte[Math.Min(length, RbdDiff.ChunkBytes)];
+                await ReadExactlyAsync(data, cancellationToken);
                 yield return new DiffRecord(offset, data.Length, data);
                 (offset, length) = (offset + data.Length, length - data.Length);
             }
         }
     }
 
-    private async Task<string> ReadNameAsync(CancellationToken cancellationToken)
+    private async Task<string> ReadSnapshotNameAsync(CancellationToken cancellationToken)
     {
-        uint length = BinaryPrimitives.ReadUInt32LittleEndian((await FillAsync(sizeof(uint), cancellationToken)).Span);
-        if (length is 0 or > RbdDiff.NameBytesMax)
+        uint length = BinaryPrimitives.ReadUInt32LittleEndian((await ReadExactlyAsync(sizeof(uint), cancellationToken)).Span);
+        if (length is 0 or > RbdDiff.MaxNameBytes)
         {
-            throw Damaged($"a snapshot's name has {length} bytes");
+            throw CreateCorruptionError($"invalid snapshot name length {length}");
         }
 
         byte[] name = new byte[length];
-        await FillAsync(name, cancellationToken);
+        await ReadExactlyAsync(name, cancellationToken);
         return Encoding.UTF8.GetString(name);
     }
 
-    private async Task<long> ReadNumberAsync(CancellationToken cancellationToken)
+    private async Task<long> ReadInt64Async(CancellationToken cancellationToken)
     {
-        ulong number = BinaryPrimitives.ReadUInt64LittleEndian((await FillAsync(sizeof(ulong), cancellationToken)).Span);
-        return number <= long.MaxValue ? (long)number : throw Damaged($"no volume has {number} bytes");
+        ulong number = BinaryPrimitives.ReadUInt64LittleEndian((await ReadExactlyAsync(sizeof(ulong), cancellationToken)).Span);
+        return number <= long.MaxValue ? (long)number : throw CreateCorruptionError($"offset or size {number} is out of range");
     }
 
-    private async Task<ReadOnlyMemory<byte>> FillAsync(int bytes, CancellationToken cancellationToken)
+    private async Task<ReadOnlyMemory<byte>> ReadExactlyAsync(int bytes, CancellationToken cancellationToken)
     {
-        await FillAsync(_small.AsMemory(0, bytes), cancellationToken);
-        return _small.AsMemory(0, bytes);
+        await ReadExactlyAsync(_scratch.AsMemory(0, bytes), cancellationToken);
+        return _scratch.AsMemory(0, bytes);
     }
 
-    private async Task FillAsync(Memory<byte> bytes, CancellationToken cancellationToken)
+    private async Task ReadExactlyAsync(Memory<byte> bytes, CancellationToken cancellationToken)
     {
         int read = await input.ReadAtLeastAsync(bytes, bytes.Length, throwOnEndOfStream: false, cancellationToken);
         _position += read;
         if (read < bytes.Length)
         {
             throw new CliException(
-                ErrorCode.FileTruncated, $"the changes end early, after {_position} bytes: whoever sent them was interrupted");
+                ErrorCode.FileTruncated, $"the diff is truncated after {_position} bytes; the export or transfer was probably interrupted");
         }
     }
 
-    private CliException Damaged(string why) => new(ErrorCode.FileCorrupt, $"the changes are damaged before byte {_position}: {why}");
+    private CliException CreateCorruptionError(string reason) =>
+        new(ErrorCode.FileCorrupt, $"the diff is corrupt before byte {_position}: {reason}");
 }

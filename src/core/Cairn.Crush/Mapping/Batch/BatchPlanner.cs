@@ -1,19 +1,19 @@
 namespace Cairn.Crush.Mapping.Batch;
 
-/// <summary>Decides whether <see cref="BatchRun"/> can run a rule, and with which settings.</summary>
-internal sealed class BatchPlanner(FlatBuckets buckets, CrushTunables tunables)
+/// <summary>Decides whether <see cref="BatchMapper"/> can run a rule, and with which settings.</summary>
+internal sealed class BatchPlanner(FlatBucketTable buckets, CrushTunables tunables)
 {
     // This is more positions than any pool has. A rule that asks for more is left to the scalar code.
-    private const int CountMax = 1024;
+    private const int MaxCount = 1024;
 
-    public BatchPlan? PlanFor(CrushRule? rule)
+    public BatchPlan? CreatePlan(CrushRule? rule)
     {
         if (rule is null)
         {
             return null;
         }
 
-        var run = new RuleRun
+        var context = new RuleContext
         {
             Tries = tunables.ChooseTotalTries + 1,
             LocalTries = tunables.ChooseLocalTries,
@@ -24,12 +24,12 @@ internal sealed class BatchPlanner(FlatBuckets buckets, CrushTunables tunables)
         int at = 0;
         for (; at < rule.Steps.Length && rule.Steps[at].Op is >= CrushOp.SetChooseTries or CrushOp.Noop; at++)
         {
-            run.Set(rule.Steps[at]);
+            context.ApplySetStep(rule.Steps[at]);
         }
 
         if (rule.Steps.Length != at + 3 || rule.Steps[at].Op != CrushOp.Take || !rule.Steps[at + 1].IsChoose
             || rule.Steps[at + 2].Op != CrushOp.Emit
-                || run.Tries <= 0 || run.LocalTries > 0 || run.FallbackTries > 0)
+                || context.Tries <= 0 || context.LocalTries > 0 || context.FallbackTries > 0)
         {
             return null;
         }
@@ -45,24 +45,24 @@ internal sealed class BatchPlanner(FlatBuckets buckets, CrushTunables tunables)
         bool toLeaf = choose.Op is CrushOp.ChooseLeafFirstN or CrushOp.ChooseLeafIndep;
         if (!firstN && toLeaf && choose.Arg2 == 0)
         {
-            // "chooseleaf indep 0 type osd" leaves rejected devices in the result, as in Ceph: that oddity stays with the scalar code.
+            // As in Ceph, "chooseleaf indep 0 type osd" leaves rejected devices in the result. Only the scalar code implements that quirk.
             return null;
         }
 
-        int leafTries = run.LeafTries > 0 ? run.LeafTries : !firstN || tunables.ChooseLeafDescendOnce != 0 ? 1 : run.Tries;
-        if (choose.Arg1 > CountMax || (long)run.Tries * (toLeaf ? leafTries : 1) > CrushMapper.WorkMax / LargestBelow(start))
+        int leafTries = context.LeafTries > 0 ? context.LeafTries : !firstN || tunables.ChooseLeafDescendOnce != 0 ? 1 : context.Tries;
+        if (choose.Arg1 > MaxCount || (long)context.Tries * (toLeaf ? leafTries : 1) > CrushMapper.MaxWork / GetLargestBucketSize(start))
         {
-            return null; // The scalar code keeps count of its work.
+            return null; // Only the scalar code enforces the work limit.
         }
 
         return new BatchPlan(
-            start, choose.Arg2, choose.Arg1, firstN, toLeaf && choose.Arg2 != 0, run.Tries, leafTries, run.VaryR, run.Stable);
+            start, choose.Arg2, choose.Arg1, firstN, toLeaf && choose.Arg2 != 0, context.Tries, leafTries, context.VaryR, context.Stable);
     }
 
-    private int LargestBelow(int start)
+    private int GetLargestBucketSize(int start)
     {
         int largest = 1;
-        foreach (int node in NodesBelow(start))
+        foreach (int node in GetSubtreeNodes(start))
         {
             largest = Math.Max(largest, buckets.Nodes[node].Size);
         }
@@ -71,11 +71,11 @@ internal sealed class BatchPlanner(FlatBuckets buckets, CrushTunables tunables)
     }
 
     private bool IsAllStraw2(int start) =>
-        NodesBelow(start).All(at => buckets.Nodes[at].Algorithm == BucketAlgorithm.Straw2 && buckets.Nodes[at].Hash == 0
+        GetSubtreeNodes(start).All(at => buckets.Nodes[at].Algorithm == BucketAlgorithm.Straw2 && buckets.Nodes[at].Hash == 0
             && buckets.Nodes[at].Type != 0);
 
-    /// <summary>A node and all below it, each once.</summary>
-    private List<int> NodesBelow(int start)
+    /// <summary>Returns a node and all its descendants, each once.</summary>
+    private List<int> GetSubtreeNodes(int start)
     {
         var seen = new HashSet<int> { start };
         var nodes = new List<int> { start };

@@ -1,7 +1,7 @@
 namespace Cairn.Crush.Mapping.Batch;
 
 /// <summary>
-/// What the vector kernel gathers from: the ids the hash sees, and the reciprocal weights of all positions, one after another.
+/// The tables that the vector kernel gathers from: the ids to hash, and the reciprocal weights of all positions, concatenated.
 /// </summary>
 internal sealed class BatchTables
 {

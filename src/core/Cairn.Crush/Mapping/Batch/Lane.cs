@@ -7,13 +7,13 @@ internal struct Lane
     public int Input;
     public uint X;
 
-    /// <summary>The replica being placed (firstn), or the place (indep).</summary>
+    /// <summary>The replica being placed (firstn), or the position (indep).</summary>
     public int Replica;
 
-    /// <summary>Places filled (firstn), or not decided yet (indep).</summary>
+    /// <summary>The number of positions filled (firstn), or still undecided (indep).</summary>
     public int Count;
 
-    /// <summary>Failures of this replica (firstn), or the round (indep).</summary>
+    /// <summary>The number of failures for this replica (firstn), or the round (indep).</summary>
     public int Failures;
     public int OuterR;
 
@@ -23,8 +23,8 @@ internal struct Lane
     public int LeafFailures;
     public int Candidate;
 
-    /// <summary>The next draw: in this node, with this attempt number and position.</summary>
-    public int At;
+    /// <summary>The node of the next draw, followed by its attempt number and position.</summary>
+    public int Node;
     public int R;
     public int Position;
 }

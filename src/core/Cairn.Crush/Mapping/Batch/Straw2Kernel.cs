@@ -5,7 +5,7 @@ using System.Runtime.Intrinsics.X86;
 namespace Cairn.Crush.Mapping.Batch;
 
 /// <summary>
-/// Makes the sixteen straw2 choices of a <see cref="DrawBlock"/> side by side, in vectors of 16 (AVX-512) or 8 (AVX2) lanes.
+/// Makes the sixteen straw2 choices of a <see cref="Straw2Batch"/> in parallel, in vectors of 16 (AVX-512) or 8 (AVX2) lanes.
 /// </summary>
 /// <remarks>
 /// A draw is (2^48 - ln(u)) / weight, and the smallest wins. Here it is a float, accurate to about 2^-22. The exact integer division may
@@ -14,21 +14,21 @@ namespace Cairn.Crush.Mapping.Batch;
 /// </remarks>
 internal static unsafe class Straw2Kernel
 {
-    private static readonly float[] Distances = BuildDistances();
+    private static readonly float[] Distances = BuildLnTable();
 
     public static bool IsSupported => Avx2.IsSupported;
 
-    /// <summary>Whether the winner is certain: the runner-up is further off than rounding can reach.</summary>
+    /// <summary>Whether the winner is certain, because its margin over the runner-up exceeds any rounding error.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    public static bool IsCertain(float best, float second) => second - best > (best * 1e-6f) + 2f;
+    public static bool HasClearWinner(float best, float second) => second - best > (best * 1e-6f) + 2f;
 
-    /// <param name="block">Input and outcome.</param>
+    /// <param name="block">The inputs and results.</param>
     /// <param name="maxSize">The largest of the bucket sizes.</param>
     /// <param name="ids">The id that is hashed for each item.</param>
     /// <param name="reciprocals">1 / weight of each item.</param>
-    public static void Run(ref DrawBlock block, int maxSize, int[] ids, float[] reciprocals)
+    public static void Run(ref Straw2Batch block, int maxSize, int[] ids, float[] reciprocals)
     {
-        fixed (DrawBlock* b = &block)
+        fixed (Straw2Batch* b = &block)
         fixed (int* idTable = ids)
         fixed (float* reciprocalTable = reciprocals)
         fixed (float* distances = Distances)
@@ -45,7 +45,7 @@ internal static unsafe class Straw2Kernel
         }
     }
 
-    private static void Run512(DrawBlock* b, int maxSize, int* ids, float* reciprocals, float* distances)
+    private static void Run512(Straw2Batch* b, int maxSize, int* ids, float* reciprocals, float* distances)
     {
         Vector512<uint> x = Vector512.Load((uint*)&b->X);
         Vector512<uint> r = Vector512.Load((uint*)&b->R);
@@ -61,7 +61,7 @@ internal static unsafe class Straw2Kernel
         for (int i = 0; i < maxSize; i++)
         {
             Vector512<int> index = Vector512.Create(i);
-            Vector512<int> clamped = Vector512.Min(index, last); // Shorter buckets: any item of theirs, not counted below.
+            Vector512<int> clamped = Vector512.Min(index, last); // For smaller buckets, use any valid item; it is masked out below.
             Vector512<uint> id = Gather(ids, idOffset + clamped).AsUInt32();
             Vector512<uint> u = Hash(x, id, r, seed ^ id) & Vector512.Create(0xffffu);
             Vector512<float> draw = Gather(distances, u.AsInt32()) * Gather(reciprocals, weightOffset + clamped);
@@ -77,7 +77,7 @@ internal static unsafe class Straw2Kernel
         secondDraw.Store((float*)&b->SecondDraw);
     }
 
-    private static void Run256(DrawBlock* b, int lane, int maxSize, int* ids, float* reciprocals, float* distances)
+    private static void Run256(Straw2Batch* b, int lane, int maxSize, int* ids, float* reciprocals, float* distances)
     {
         Vector256<uint> x = Vector256.Load((uint*)&b->X + lane);
         Vector256<uint> r = Vector256.Load((uint*)&b->R + lane);
@@ -174,7 +174,7 @@ internal static unsafe class Straw2Kernel
     }
 
     // How far each 16-bit draw is from the best one: 2^48 - ln(u).
-    private static float[] BuildDistances()
+    private static float[] BuildLnTable()
     {
         ReadOnlySpan<long> negative = CrushLn.NegativeTable;
         var distances = new float[negative.Length];

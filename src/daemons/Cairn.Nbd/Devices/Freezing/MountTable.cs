@@ -1,11 +1,12 @@
 namespace Cairn.Nbd.Devices.Freezing;
 
 /// <summary>
-/// Finds where the file systems of a disk are mounted. That includes its partitions, and devices stacked on it, as with LVM or encryption.
+/// Finds the mount points of the file systems on a block device, including its partitions and devices stacked on it, such as LVM or
+/// encrypted devices.
 /// </summary>
-/// <param name="mountInfo">As in <c>/proc/self/mountinfo</c>: see <c>proc_pid_mountinfo(5)</c>.</param>
-/// <param name="blocks"><c>/sys/class/block</c></param>
-internal sealed class MountTable(IEnumerable<string> mountInfo, string blocks)
+/// <param name="mountInfo">Lines in the format of <c>/proc/self/mountinfo</c>; see <c>proc_pid_mountinfo(5)</c>.</param>
+/// <param name="sysBlockPath">The path of <c>/sys/class/block</c>.</param>
+internal sealed class MountTable(IEnumerable<string> mountInfo, string sysBlockPath)
 {
     private const int NumberField = 2;
     private const int PathField = 4;
@@ -15,13 +16,13 @@ internal sealed class MountTable(IEnumerable<string> mountInfo, string blocks)
 
     public static MountTable Read() => new(File.ReadAllLines("/proc/self/mountinfo"), "/sys/class/block");
 
-    /// <param name="disk">The disk's name, such as "nbd0".</param>
-    /// <returns>A path for each file system.</returns>
-    public IReadOnlyList<string> FindMountsOf(string disk)
+    /// <param name="disk">The device name, such as "nbd0".</param>
+    /// <returns>One mount point for each file system.</returns>
+    public IReadOnlyList<string> FindMounts(string disk)
     {
         Dictionary<string, string> mounts = [];
-        HashSet<string> names = [.. DevicesOn(disk)];
-        HashSet<string> numbers = [.. names.Select(NumberOf).Where(static n => n.Length > 0)];
+        HashSet<string> names = [.. ListStackedDevices(disk)];
+        HashSet<string> numbers = [.. names.Select(GetDeviceNumber).Where(static n => n.Length > 0)];
         foreach (string[] fields in mountInfo.Select(static line => line.Split(' ')))
         {
             int separator = Array.IndexOf(fields, "-");
@@ -37,28 +38,28 @@ internal sealed class MountTable(IEnumerable<string> mountInfo, string blocks)
         return [.. mounts.Values];
     }
 
-    private IEnumerable<string> DevicesOn(string device)
+    private IEnumerable<string> ListStackedDevices(string device)
     {
         yield return device;
-        string folder = Path.Combine(blocks, device);
-        IEnumerable<string> partitions = Directory.Exists(folder)
-            ? Directory.EnumerateDirectories(folder).Where(static f => File.Exists(Path.Combine(f, "partition")))
+        string directory = Path.Combine(sysBlockPath, device);
+        IEnumerable<string> partitions = Directory.Exists(directory)
+            ? Directory.EnumerateDirectories(directory).Where(static f => File.Exists(Path.Combine(f, "partition")))
             : [];
-        string holders = Path.Combine(folder, "holders");
-        foreach (string above in partitions.Concat(Directory.Exists(holders) ? Directory.EnumerateFileSystemEntries(holders) : [])
-            .Select(static f => Path.GetFileName(f)).SelectMany(DevicesOn))
+        string holders = Path.Combine(directory, "holders");
+        foreach (string stacked in partitions.Concat(Directory.Exists(holders) ? Directory.EnumerateFileSystemEntries(holders) : [])
+            .Select(static f => Path.GetFileName(f)).SelectMany(ListStackedDevices))
         {
-            yield return above;
+            yield return stacked;
         }
     }
 
-    private string NumberOf(string device)
+    private string GetDeviceNumber(string device)
     {
-        string file = Path.Combine(blocks, device, "dev");
+        string file = Path.Combine(sysBlockPath, device, "dev");
         return File.Exists(file) ? File.ReadAllText(file).Trim() : "";
     }
 
-    /// <summary>Spaces and the like are written as "\040".</summary>
+    /// <summary>Decodes octal escapes, such as "\040" for a space.</summary>
     private static string Unescape(string path)
     {
         string[] parts = path.Split('\\');

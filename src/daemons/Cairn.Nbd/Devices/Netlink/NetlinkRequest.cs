@@ -3,10 +3,10 @@ using System.Text;
 
 namespace Cairn.Nbd.Devices.Netlink;
 
-/// <summary>A message to a family of the kernel's generic netlink: a command with attributes, which may hold others.</summary>
+/// <summary>A generic netlink message to the kernel: a command with attributes, which may be nested.</summary>
 /// <remarks>
-/// Source: Linux, <c>Documentation/userspace-api/netlink/intro.rst</c>. Numbers are in the machine's order; everything begins at a multiple
-/// of 4.
+/// Source: Linux, <c>Documentation/userspace-api/netlink/intro.rst</c>. Integers are in host byte order, and everything is aligned to 4
+/// bytes.
 /// </remarks>
 internal sealed class NetlinkRequest
 {
@@ -15,20 +15,20 @@ internal sealed class NetlinkRequest
     public const int AttributeHeaderBytes = 4;
 
     /// <summary>NLM_F_REQUEST and NLM_F_ACK.</summary>
-    private const ushort WantsAnswer = 0x1 | 0x4;
+    private const ushort RequestWithAck = 0x1 | 0x4;
 
     private readonly MemoryStream _bytes = new();
 
     public NetlinkRequest(ushort family, byte command, uint sequence)
     {
-        Span<byte> head = stackalloc byte[HeaderBytes + CommandBytes];
-        head.Clear(); // The length is not known yet, and the kernel fills in the sender.
-        BinaryPrimitives.WriteUInt16LittleEndian(head[4..], family);
-        BinaryPrimitives.WriteUInt16LittleEndian(head[6..], WantsAnswer);
-        BinaryPrimitives.WriteUInt32LittleEndian(head[8..], sequence);
-        head[16] = command;
-        head[17] = 1; // The version of all families that are used here.
-        _bytes.Write(head);
+        Span<byte> header = stackalloc byte[HeaderBytes + CommandBytes];
+        header.Clear(); // The length is not known yet, and the kernel fills in the sender.
+        BinaryPrimitives.WriteUInt16LittleEndian(header[4..], family);
+        BinaryPrimitives.WriteUInt16LittleEndian(header[6..], RequestWithAck);
+        BinaryPrimitives.WriteUInt32LittleEndian(header[8..], sequence);
+        header[16] = command;
+        header[17] = 1; // The version of all families used here.
+        _bytes.Write(header);
     }
 
     public NetlinkRequest Add(ushort attribute, uint value)
@@ -45,10 +45,10 @@ internal sealed class NetlinkRequest
         return Add(attribute, bytes);
     }
 
-    /// <summary>A text, with the zero that ends it.</summary>
+    /// <summary>Adds a null-terminated string attribute.</summary>
     public NetlinkRequest Add(ushort attribute, string value) => Add(attribute, Encoding.UTF8.GetBytes(value + '\0'));
 
-    /// <summary>An attribute that holds others.</summary>
+    /// <summary>Adds a nested attribute.</summary>
     public NetlinkRequest Add(ushort attribute, Action<NetlinkRequest> inner)
     {
         int start = (int)_bytes.Length;
@@ -67,10 +67,10 @@ internal sealed class NetlinkRequest
 
     private NetlinkRequest Add(ushort attribute, ReadOnlySpan<byte> value)
     {
-        Span<byte> head = stackalloc byte[AttributeHeaderBytes];
-        BinaryPrimitives.WriteUInt16LittleEndian(head, (ushort)(AttributeHeaderBytes + value.Length));
-        BinaryPrimitives.WriteUInt16LittleEndian(head[2..], attribute);
-        _bytes.Write(head);
+        Span<byte> header = stackalloc byte[AttributeHeaderBytes];
+        BinaryPrimitives.WriteUInt16LittleEndian(header, (ushort)(AttributeHeaderBytes + value.Length));
+        BinaryPrimitives.WriteUInt16LittleEndian(header[2..], attribute);
+        _bytes.Write(header);
         _bytes.Write(value);
         _bytes.Write(stackalloc byte[-value.Length & 3]);
         return this;

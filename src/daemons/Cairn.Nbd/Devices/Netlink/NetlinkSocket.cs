@@ -5,8 +5,8 @@ using Microsoft.Win32.SafeHandles;
 namespace Cairn.Nbd.Devices.Netlink;
 
 /// <summary>
-/// A conversation with the kernel's generic netlink, which .NET's sockets do not know. The kernel does what it is asked before the call
-/// returns, which may take long.
+/// A generic netlink socket, which .NET sockets do not support. The kernel executes a request before the call returns, which may take a
+/// long time.
 /// </summary>
 internal sealed class NetlinkSocket : IDisposable
 {
@@ -14,33 +14,35 @@ internal sealed class NetlinkSocket : IDisposable
     private const int Raw = 3;
     private const int CloseOnExec = 0x80000;
     private const int Interrupted = 4;
-    private const int AnswerBytesMax = 64 << 10;
+    private const int MaxReplyBytes = 64 << 10;
 
     private readonly SafeFileHandle _socket;
 
-    /// <exception cref="IOException">There is no generic netlink.</exception>
+    /// <exception cref="IOException">Generic netlink is not available.</exception>
     public NetlinkSocket()
     {
         int descriptor = Libc.socket(Netlink, Raw | CloseOnExec, Netlink);
-        _socket = descriptor >= 0 ? new SafeFileHandle(descriptor, ownsHandle: true) : throw Failure("can't ask the kernel over netlink");
+        _socket = descriptor >= 0
+            ? new SafeFileHandle(descriptor, ownsHandle: true)
+            : throw CreateException("cannot open a netlink socket");
     }
 
-    /// <exception cref="IOException">The kernel did not take the message.</exception>
-    public unsafe NetlinkAnswer Ask(NetlinkRequest request, uint sequence)
+    /// <exception cref="IOException">The kernel did not accept the message.</exception>
+    public unsafe NetlinkReply SendRequest(NetlinkRequest request, uint sequence)
     {
         byte[] message = request.ToArray();
         fixed (byte* start = message)
         {
             if (Libc.send(_socket, start, message.Length, 0) != message.Length)
             {
-                throw Failure("the kernel takes no netlink message");
+                throw CreateException("cannot send a netlink message to the kernel");
             }
         }
 
         Dictionary<ushort, ReadOnlyMemory<byte>> attributes = [];
         while (true)
         {
-            byte[] buffer = new byte[AnswerBytesMax];
+            byte[] buffer = new byte[MaxReplyBytes];
             int received;
             fixed (byte* start = buffer)
             {
@@ -49,17 +51,18 @@ internal sealed class NetlinkSocket : IDisposable
 
             if (received < 0 && Marshal.GetLastPInvokeError() != Interrupted)
             {
-                throw Failure("no answer from the kernel's netlink");
+                throw CreateException("cannot receive a netlink reply from the kernel");
             }
 
-            if (NetlinkAnswer.Read(buffer.AsMemory(0, Math.Max(0, received)), sequence, attributes) is { } answer)
+            if (NetlinkReply.Read(buffer.AsMemory(0, Math.Max(0, received)), sequence, attributes) is { } reply)
             {
-                return answer;
+                return reply;
             }
         }
     }
 
     public void Dispose() => _socket.Dispose();
 
-    private static IOException Failure(string what) => new($"{what}: {Marshal.GetPInvokeErrorMessage(Marshal.GetLastPInvokeError())}");
+    private static IOException CreateException(string message) =>
+        new($"{message}: {Marshal.GetPInvokeErrorMessage(Marshal.GetLastPInvokeError())}");
 }

@@ -2,10 +2,10 @@ using Cairn.Messaging.DataPlane.Wire;
 
 namespace Cairn.Messaging.DataPlane.Frames;
 
-/// <summary>One message of the data plane. Immutable; the data it points to is lent until it is sent.</summary>
+/// <summary>A data-plane message. It is immutable, and the data it references is borrowed until it has been sent.</summary>
 public abstract class Frame
 {
-    /// <summary>Bytes of its payload.</summary>
+    /// <summary>The length of the payload in bytes.</summary>
     public abstract int PayloadLength { get; }
 
     /// <summary>Writes the header, and adds the parts of the payload in order.</summary>

@@ -4,12 +4,12 @@ using Google.Protobuf;
 
 namespace Cairn.Messaging.DataPlane.Frames;
 
-/// <summary>A frame of the handshake: rare enough for the generated classes.</summary>
+/// <summary>A handshake frame. These are rare enough to use the generated protobuf classes.</summary>
 internal sealed class HandshakeFrame(FrameHeader header) : Frame
 {
     public FrameHeader Header { get; } = header;
 
     public override int PayloadLength => 0;
 
-    internal override void Encode(ProtoWriter header, List<ReadOnlyMemory<byte>> payload) => header.Message(Header.ToByteArray());
+    internal override void Encode(ProtoWriter header, List<ReadOnlyMemory<byte>> payload) => header.WriteRawBytes(Header.ToByteArray());
 }

@@ -3,7 +3,7 @@ using Cairn.Messaging.DataPlane.Wire;
 
 namespace Cairn.Messaging.DataPlane.Frames;
 
-/// <summary>The sender has a map of this epoch.</summary>
+/// <summary>Announces that the sender has the map of this epoch.</summary>
 public sealed class MapNoticeFrame(Epoch epoch) : Frame
 {
     public Epoch Epoch { get; } = epoch;
@@ -12,8 +12,8 @@ public sealed class MapNoticeFrame(Epoch epoch) : Frame
 
     internal override void Encode(ProtoWriter header, List<ReadOnlyMemory<byte>> payload)
     {
-        int mark = header.Begin(HeaderField.MapNotice);
-        header.Varint(1, Epoch.Value);
-        header.End(mark);
+        int mark = header.BeginMessage(HeaderField.MapNotice);
+        header.WriteVarint(1, Epoch.Value);
+        header.EndMessage(mark);
     }
 }

@@ -5,15 +5,15 @@ using Cairn.Objects;
 namespace Cairn.Messaging.DataPlane.Frames;
 
 /// <summary>
-/// The OSD dropped a request. If there is no <paramref name="backoff"/>, the OSD has not been the PG's primary ever since the request's
-/// epoch. The client then resends it by a map of at least <paramref name="epoch"/>.
+/// Reports that the OSD dropped a request. If <paramref name="backoff"/> is 0, the OSD has not been the PG's primary continuously since the
+/// request's epoch, and the client resends the request once its map has reached <paramref name="epoch"/>.
 /// </summary>
-/// <param name="opEpoch">The map epoch of the request that was dropped, which tells its attempts apart.</param>
+/// <param name="opEpoch">The map epoch of the dropped request, which distinguishes its attempts.</param>
 /// <param name="backoff">
-/// If not 0, the number of an order to back off: the PG can't serve now, and the OSD has no room for waiting requests.
+/// If not 0, the ID of a backoff: the PG cannot serve requests now, and the OSD has no capacity to queue them.
 /// </param>
-/// <param name="isOfObject">Only the request's object can't be served.</param>
-public sealed class OpRejectedFrame(RequestId id, Epoch opEpoch, Epoch epoch, uint backoff = 0, bool isOfObject = false) : Frame
+/// <param name="isObjectBackoff">Whether the backoff applies only to the request's object.</param>
+public sealed class OpRejectedFrame(RequestId id, Epoch opEpoch, Epoch epoch, uint backoff = 0, bool isObjectBackoff = false) : Frame
 {
     public RequestId Id { get; } = id;
 
@@ -23,19 +23,19 @@ public sealed class OpRejectedFrame(RequestId id, Epoch opEpoch, Epoch epoch, ui
 
     public uint Backoff { get; } = backoff;
 
-    public bool IsOfObject { get; } = isOfObject;
+    public bool IsObjectBackoff { get; } = isObjectBackoff;
 
     public override int PayloadLength => 0;
 
     internal override void Encode(ProtoWriter header, List<ReadOnlyMemory<byte>> payload)
     {
-        int mark = header.Begin(HeaderField.OpRejected);
-        header.Fixed64(1, Id.Client);
-        header.Varint(2, Id.Sequence);
-        header.Varint(3, OpEpoch.Value);
-        header.Varint(4, Epoch.Value);
-        header.Varint(5, Backoff);
-        header.Flag(6, IsOfObject);
-        header.End(mark);
+        int mark = header.BeginMessage(HeaderField.OpRejected);
+        header.WriteFixed64(1, Id.Client);
+        header.WriteVarint(2, Id.Sequence);
+        header.WriteVarint(3, OpEpoch.Value);
+        header.WriteVarint(4, Epoch.Value);
+        header.WriteVarint(5, Backoff);
+        header.WriteBool(6, IsObjectBackoff);
+        header.EndMessage(mark);
     }
 }

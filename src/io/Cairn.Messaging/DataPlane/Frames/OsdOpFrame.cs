@@ -9,11 +9,12 @@ public sealed class OsdOpFrame(OsdOp op) : Frame
     public OsdOp Op { get; } = op;
 
     /// <summary>
-    /// When a resent request was first sent. Its <see cref="OsdOp.AgeMs"/> is computed when it leaves, not when it is queued.
+    /// The time at which a resent request was first sent. Its <see cref="OsdOp.AgeMs"/> is computed when the frame is sent, not when it is
+    /// queued.
     /// </summary>
-    public FirstSending? FirstSent { get; init; }
+    public FirstSendTime? FirstSent { get; init; }
 
-    /// <summary>The connection's age, by the sender's clock, when the frame left. Older programs send 0.</summary>
+    /// <summary>The connection's age, by the sender's clock, when the frame was sent. Older releases send 0.</summary>
     public long ConnectedMs { get; init; }
 
     /// <summary>The connection that the frame is sent on.</summary>
@@ -29,7 +30,7 @@ public sealed class OsdOpFrame(OsdOp op) : Frame
                 total += Op.Steps[i].PayloadBytes;
             }
 
-            return (int)total; // Within RequestLimits.
+            return (int)total; // Bounded by RequestLimits.
         }
     }
 
@@ -41,9 +42,9 @@ public sealed class OsdOpFrame(OsdOp op) : Frame
             Connection is { } connection ? Math.Max(1, connection.ConnectedMs) : ConnectedMs,
             payload);
 
-    internal OsdOpFrame HeldUp(long forMs)
+    internal OsdOpFrame WithTransitDelay(long delayMs)
     {
-        OsdOp op = Op.HeldUp(forMs);
+        OsdOp op = Op.WithDelay(delayMs);
         return ReferenceEquals(op, Op) ? this : new OsdOpFrame(op);
     }
 }

@@ -4,8 +4,8 @@ using Cairn.Messaging.DataPlane.Wire;
 namespace Cairn.Messaging.DataPlane.Frames;
 
 /// <summary>A heartbeat.</summary>
-/// <param name="stamp">The sender's monotonic clock, nanoseconds.</param>
-/// <param name="dialBack">The answer is to tell whether the receiver can connect to the sender's address in the map.</param>
+/// <param name="stamp">The sender's monotonic clock, in nanoseconds.</param>
+/// <param name="dialBack">Whether the reply should state if the receiver can connect to the sender's address in the map.</param>
 public sealed class PingFrame(OsdId from, Epoch epoch, ulong stamp, bool dialBack = false) : Frame
 {
     public OsdId From { get; } = from;
@@ -20,11 +20,11 @@ public sealed class PingFrame(OsdId from, Epoch epoch, ulong stamp, bool dialBac
 
     internal override void Encode(ProtoWriter header, List<ReadOnlyMemory<byte>> payload)
     {
-        int mark = header.Begin(HeaderField.Ping);
-        header.Varint(1, (ulong)From.Value);
-        header.Varint(2, Epoch.Value);
-        header.Varint(3, Stamp);
-        header.Flag(4, DialBack);
-        header.End(mark);
+        int mark = header.BeginMessage(HeaderField.Ping);
+        header.WriteVarint(1, (ulong)From.Value);
+        header.WriteVarint(2, Epoch.Value);
+        header.WriteVarint(3, Stamp);
+        header.WriteBool(4, DialBack);
+        header.EndMessage(mark);
     }
 }

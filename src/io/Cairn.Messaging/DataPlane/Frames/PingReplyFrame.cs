@@ -4,11 +4,12 @@ using Cairn.Messaging.Wire;
 
 namespace Cairn.Messaging.DataPlane.Frames;
 
-/// <summary>The answer to a heartbeat.</summary>
-/// <param name="stamp">The ping's stamp.</param>
-/// <param name="replyStamp">The replier's monotonic clock, nanoseconds.</param>
-/// <param name="reach">What came of dialling back.</param>
-public sealed class PingReplyFrame(OsdId from, Epoch epoch, ulong stamp, ulong replyStamp, Reach reach = Reach.NotTried) : Frame
+/// <summary>The reply to a heartbeat.</summary>
+/// <param name="stamp">The timestamp from the ping.</param>
+/// <param name="replyStamp">The responder's monotonic clock, in nanoseconds.</param>
+/// <param name="reach">The result of the dial-back attempt.</param>
+public sealed class PingReplyFrame(OsdId from, Epoch epoch, ulong stamp, ulong replyStamp, DialBackResult reach = DialBackResult.NotTried)
+    : Frame
 {
     public OsdId From { get; } = from;
 
@@ -18,18 +19,18 @@ public sealed class PingReplyFrame(OsdId from, Epoch epoch, ulong stamp, ulong r
 
     public ulong ReplyStamp { get; } = replyStamp;
 
-    public Reach Reach { get; } = reach;
+    public DialBackResult Reach { get; } = reach;
 
     public override int PayloadLength => 0;
 
     internal override void Encode(ProtoWriter header, List<ReadOnlyMemory<byte>> payload)
     {
-        int mark = header.Begin(HeaderField.PingReply);
-        header.Varint(1, (ulong)From.Value);
-        header.Varint(2, Epoch.Value);
-        header.Varint(3, Stamp);
-        header.Varint(4, ReplyStamp);
-        header.Varint(5, (ulong)Reach);
-        header.End(mark);
+        int mark = header.BeginMessage(HeaderField.PingReply);
+        header.WriteVarint(1, (ulong)From.Value);
+        header.WriteVarint(2, Epoch.Value);
+        header.WriteVarint(3, Stamp);
+        header.WriteVarint(4, ReplyStamp);
+        header.WriteVarint(5, (ulong)Reach);
+        header.EndMessage(mark);
     }
 }

@@ -5,32 +5,32 @@ using Cairn.Objects.Operations;
 namespace Cairn.Messaging.DataPlane.Frames;
 
 /// <summary>
-/// The limits that every OSD applies to a request, whatever its options say. Exceeding some would make the OSD close the connection, and
-/// the request would be resent for ever. Exceeding the others would only waste a send.
+/// The limits that every OSD applies to a request, regardless of its configuration. Exceeding some of them would make the OSD close the
+/// connection, and the request would be resent forever. Exceeding the others would only waste a round trip.
 /// </summary>
 public static class RequestLimits
 {
-    /// <summary>More than the fields of a step take in the header beside texts, and those of a key with its length.</summary>
+    /// <summary>An upper bound on the header bytes used by a step's non-text fields, or by a key's tag and length.</summary>
     private const int StepOverhead = 64;
 
-    /// <summary>For the request's other fields, the object's name among them.</summary>
+    /// <summary>The allowance for the request's other fields, including the object name.</summary>
     private const int RequestOverhead = 4096;
 
-    private static readonly UTF8Encoding s_strictUtf8 = new(encoderShouldEmitUTF8Identifier: false, throwOnInvalidBytes: true);
+    private static readonly UTF8Encoding StrictUtf8 = new(encoderShouldEmitUTF8Identifier: false, throwOnInvalidBytes: true);
 
-    /// <returns>Null if the steps can be sent; whether they make sense is the OSD's to say.</returns>
-    public static (OpStatus Status, string Message)? FindFault(IReadOnlyList<ObjectOp> steps)
+    /// <returns>The error, or null if the steps can be sent. Their semantics are validated by the OSD.</returns>
+    public static (OpStatus Status, string Message)? Validate(IReadOnlyList<ObjectOp> steps)
     {
-        if (steps.Count > ObjectLimits.StepsMax)
+        if (steps.Count > ObjectLimits.MaxSteps)
         {
-            return (OpStatus.InvalidArgument, $"{steps.Count} steps, at most {ObjectLimits.StepsMax} are allowed");
+            return (OpStatus.InvalidArgument, $"the operation has {steps.Count} steps; the maximum is {ObjectLimits.MaxSteps}");
         }
 
         long payload = 0;
         long header = RequestOverhead;
         for (int i = 0; i < steps.Count; i++)
         {
-            if (steps[i].Fault is { } fault)
+            if (steps[i].ValidationError is { } fault)
             {
                 return (OpStatus.InvalidArgument, fault);
             }
@@ -38,28 +38,28 @@ public static class RequestLimits
             payload += steps[i].PayloadBytes;
             try
             {
-                header += StepOverhead + TextBytes(steps[i].Names);
+                header += StepOverhead + GetEncodedNamesSize(steps[i].Names);
             }
             catch (EncoderFallbackException)
             {
-                return (OpStatus.InvalidArgument, "a name or key has half of a surrogate pair, for which there is no UTF-8");
+                return (OpStatus.InvalidArgument, "a name or key contains an unpaired surrogate and cannot be encoded as UTF-8");
             }
         }
 
-        return payload > ObjectLimits.OperationBytesMax
-            ? (OpStatus.TooLarge, $"the operation carries {payload} bytes, at most {ObjectLimits.OperationBytesMax} are allowed")
-            : header > ObjectLimits.MessageHeaderBytesMax ? (
+        return payload > ObjectLimits.MaxOperationBytes
+            ? (OpStatus.TooLarge, $"the operation has {payload} bytes of data; the maximum is {ObjectLimits.MaxOperationBytes}")
+            : header > ObjectLimits.MaxMessageHeaderBytes ? (
                 OpStatus.TooLarge,
-                $"the operation has {header} bytes of names and keys, at most {ObjectLimits.MessageHeaderBytesMax} can be sent")
+                $"the operation has {header} bytes of names and keys; the maximum is {ObjectLimits.MaxMessageHeaderBytes}")
             : null;
     }
 
-    private static long TextBytes(IReadOnlyList<string> texts)
+    private static long GetEncodedNamesSize(IReadOnlyList<string> texts)
     {
         long bytes = 0;
         for (int i = 0; i < texts.Count; i++)
         {
-            bytes += ObjectLimits.AttributeOverhead + s_strictUtf8.GetByteCount(texts[i]);
+            bytes += ObjectLimits.AttributeOverhead + StrictUtf8.GetByteCount(texts[i]);
         }
 
         return bytes;

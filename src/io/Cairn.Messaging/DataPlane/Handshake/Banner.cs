@@ -1,15 +1,15 @@
 namespace Cairn.Messaging.DataPlane.Handshake;
 
-/// <summary>The first 8 bytes that each end sends. A peer that sends others does not speak the protocol.</summary>
+/// <summary>The first 8 bytes that each end sends. A peer that sends anything else does not speak the protocol.</summary>
 internal static class Banner
 {
     public const int Bytes = 8;
     public const byte ProtocolVersion = 1;
 
-    public static byte[] Write(DataPlaneMode mode) => [.. "CAIRN"u8, ProtocolVersion, (byte)mode, (byte)'\n'];
+    public static byte[] Encode(DataPlaneMode mode) => [.. "CAIRN"u8, ProtocolVersion, (byte)mode, (byte)'\n'];
 
-    /// <exception cref="HandshakeException">The peer does not speak the protocol, this version, or this mode.</exception>
-    public static void Check(ReadOnlySpan<byte> banner, DataPlaneMode mode)
+    /// <exception cref="HandshakeException">The peer uses a different protocol, version or mode.</exception>
+    public static void Validate(ReadOnlySpan<byte> banner, DataPlaneMode mode)
     {
         if (!banner.StartsWith("CAIRN"u8) || banner[7] != (byte)'\n')
         {
@@ -19,21 +19,22 @@ internal static class Banner
         if (banner[5] != ProtocolVersion)
         {
             throw new HandshakeException(
-                HandshakeFailure.WrongVersion, $"the peer speaks version {banner[5]} of the protocol, we speak {ProtocolVersion}");
+                HandshakeFailure.WrongVersion,
+                $"protocol version mismatch: the peer uses version {banner[5]}, this process uses version {ProtocolVersion}");
         }
 
         if (banner[6] != (byte)mode)
         {
             throw new HandshakeException(
                 HandshakeFailure.WrongMode,
-                $"the peer uses ms_mode {Name(banner[6])}, we use {Name((byte)mode)}: they must agree");
+                $"ms_mode mismatch: the peer uses {FormatMode(banner[6])}, this process uses {FormatMode((byte)mode)}");
         }
     }
 
-    private static string Name(byte mode) => mode switch
+    private static string FormatMode(byte mode) => mode switch
     {
         (byte)DataPlaneMode.Crc => "crc",
         (byte)DataPlaneMode.Secure => "secure",
-        _ => $"number {mode}",
+        _ => $"unknown mode {mode}",
     };
 }

@@ -14,54 +14,56 @@ using Google.Protobuf;
 namespace Cairn.Messaging.DataPlane.Handshake;
 
 /// <summary>
-/// Makes an authenticated connection out of a connected socket: banner, TLS in mode secure, then Hello, HelloReply and AuthProof.
-/// In mode crc both sign what both have said, nonces included, so that a recorded handshake is worth nothing.
+/// Performs the handshake on a connected socket: the banner, TLS in secure mode, then Hello, HelloReply and AuthProof. In crc mode, both
+/// ends sign both hello messages, including their nonces, so a recorded handshake cannot be replayed.
 /// </summary>
 /// <param name="plain">The channel on the socket. The handshaker takes ownership of it.</param>
 internal sealed class Handshaker(Socket socket, IByteChannel plain, HostPort remote, DataPlaneOptions options)
 {
-    /// <summary>It fits the receive buffer that a connection begins with, so strangers can't make that grow.</summary>
-    private const int HandshakeFrameBytesMax = 15 << 10;
+    /// <summary>Fits in a connection's initial receive buffer, so unauthenticated peers cannot make that buffer grow.</summary>
+    private const int MaxHandshakeFrameBytes = 15 << 10;
 
     private const int NonceBytes = 32;
 
     /// <summary>The limit for text from an unauthenticated peer in a log line.</summary>
-    private const int TextCharsMax = 64;
-    private const int RefusalCharsMax = 500;
+    private const int MaxTextChars = 64;
+    private const int MaxRefusalChars = 500;
 
     private IByteChannel _channel = plain;
     private FrameReader? _reader;
     private X509Certificate2? _tlsPeer;
 
-    /// <summary>The certificate in the peer's Hello, in mode crc.</summary>
-    private X509Certificate2? _shown;
+    /// <summary>The certificate from the peer's Hello, in crc mode.</summary>
+    private X509Certificate2? _helloCertificate;
 
-    /// <param name="target">Whom we want to reach; null: whoever answers.</param>
+    /// <param name="target">The expected peer, or null to accept any peer.</param>
     public async Task<HandshakeResult> InitiateAsync(EntityName? target, CancellationToken cancellationToken)
     {
         _reader = new FrameReader(_channel);
-        await _channel.SendAsync(Banner.Write(options.Mode), cancellationToken).ConfigureAwait(false);
-        await CheckBannerAsync(cancellationToken).ConfigureAwait(false);
+        await _channel.SendAsync(Banner.Encode(options.Mode), cancellationToken).ConfigureAwait(false);
+        await ReadAndValidateBannerAsync(cancellationToken).ConfigureAwait(false);
         if (options.Mode == DataPlaneMode.Secure)
         {
-            await StartTlsAsync(stream => stream.AuthenticateAsClientAsync(ClientTls(), cancellationToken)).ConfigureAwait(false);
+            await StartTlsAsync(stream => stream.AuthenticateAsClientAsync(CreateClientTlsOptions(), cancellationToken)).ConfigureAwait(
+                false);
         }
 
-        LimitReader();
-        ByteString mine = MakeHello(target?.ToString() ?? "");
-        await SendAsync(new FrameHeader { Hello = mine }, cancellationToken).ConfigureAwait(false);
+        ApplyHandshakeLimits();
+        ByteString localHello = CreateHello(target?.ToString() ?? "");
+        await SendAsync(new FrameHeader { Hello = localHello }, cancellationToken).ConfigureAwait(false);
         HelloReply reply = (
             await ReceiveAsync(FrameHeader.MessageOneofCase.HelloReply, cancellationToken).ConfigureAwait(false)).HelloReply;
-        Hello theirs = ParseHello(reply.Hello);
-        Credential peer = CheckPeer(theirs, HandshakeText.Acceptor, mine.Span, reply.Hello.Span, reply.Signature.Span);
+        Hello peerHello = ParseHello(reply.Hello);
+        Credential peer = AuthenticatePeer(
+            peerHello, HandshakeTranscript.Acceptor, localHello.Span, reply.Hello.Span, reply.Signature.Span);
         if (target is { } expected && peer.Name != expected)
         {
-            throw new HandshakeException(HandshakeFailure.WrongPeer, $"{remote} is {peer.Name}, not {expected}");
+            throw new HandshakeException(HandshakeFailure.WrongPeer, $"the peer at {remote} is {peer.Name}, not {expected}");
         }
 
-        ByteString signature = Sign(HandshakeText.Initiator, mine.Span, reply.Hello.Span);
+        ByteString signature = Sign(HandshakeTranscript.Initiator, localHello.Span, reply.Hello.Span);
         await SendAsync(new FrameHeader { AuthProof = new AuthProof { Signature = signature } }, cancellationToken).ConfigureAwait(false);
-        return Result(peer, options.Time.GetTimestamp());
+        return CompleteHandshake(peer, options.Time.GetTimestamp());
     }
 
     public async Task<HandshakeResult> AcceptAsync(CancellationToken cancellationToken)
@@ -69,48 +71,52 @@ internal sealed class Handshaker(Socket socket, IByteChannel plain, HostPort rem
         _reader = new FrameReader(_channel);
         try
         {
-            await CheckBannerAsync(cancellationToken).ConfigureAwait(false);
+            await ReadAndValidateBannerAsync(cancellationToken).ConfigureAwait(false);
         }
         catch (HandshakeException e) when (e.Reason is HandshakeFailure.WrongMode or HandshakeFailure.WrongVersion)
         {
-            // The initiator finds out by our banner which of the two it is.
-            await _channel.SendAsync(Banner.Write(options.Mode), cancellationToken).ConfigureAwait(false);
+            // Send our banner so that the initiator can see whether the mode or the version differs.
+            await _channel.SendAsync(Banner.Encode(options.Mode), cancellationToken).ConfigureAwait(false);
             throw;
         }
 
-        await _channel.SendAsync(Banner.Write(options.Mode), cancellationToken).ConfigureAwait(false);
+        await _channel.SendAsync(Banner.Encode(options.Mode), cancellationToken).ConfigureAwait(false);
         if (options.Mode == DataPlaneMode.Secure)
         {
-            await StartTlsAsync(stream => stream.AuthenticateAsServerAsync(ServerTls(), cancellationToken)).ConfigureAwait(false);
+            await StartTlsAsync(stream => stream.AuthenticateAsServerAsync(CreateServerTlsOptions(), cancellationToken)).ConfigureAwait(
+                false);
         }
 
-        LimitReader();
-        // Keep the bytes as they were sent. Another encoder may write the same message differently, and signs its own bytes.
+        ApplyHandshakeLimits();
+        // Keep the bytes exactly as sent. Another encoder may serialize the same message differently, and the signature covers its bytes.
         ByteString sent = (await ReceiveAsync(FrameHeader.MessageOneofCase.Hello, cancellationToken).ConfigureAwait(false)).Hello;
-        Hello theirs = ParseHello(sent);
+        Hello peerHello = ParseHello(sent);
         try
         {
-            if (theirs.Target.Length > 0 && theirs.Target != options.Identity.Name.ToString())
+            if (peerHello.Target.Length > 0 && peerHello.Target != options.Identity.Name.ToString())
             {
                 throw new HandshakeException(
-                    HandshakeFailure.WrongPeer, $"this is {options.Identity.Name}, not {PrintableText.Cut(theirs.Target, TextCharsMax)}");
+                    HandshakeFailure.WrongPeer,
+                    $"this daemon is {options.Identity.Name}, not {PrintableText.Truncate(peerHello.Target, MaxTextChars)}");
             }
 
-            CheckHello(theirs);
-            if (Credential.TryRead(CertificateOf(theirs), out Credential claimed))
+            ValidateHello(peerHello);
+            if (Credential.TryRead(GetPeerCertificate(peerHello), out Credential claimed))
             {
-                RequireNoObjection(claimed); // Refuse now: the initiator proves its identity last, and then considers itself connected.
+                EnsureAuthorized(claimed); // Reject early: the initiator authenticates last and then considers itself connected.
             }
 
-            ByteString mine = MakeHello("");
-            ByteString signature = Sign(HandshakeText.Acceptor, sent.Span, mine.Span);
-            long since = options.Time.GetTimestamp();
+            ByteString localHello = CreateHello("");
+            ByteString signature = Sign(HandshakeTranscript.Acceptor, sent.Span, localHello.Span);
+            long startTimestamp = options.Time.GetTimestamp();
             await SendAsync(
-                new FrameHeader { HelloReply = new HelloReply { Hello = mine, Signature = signature } },
+                new FrameHeader { HelloReply = new HelloReply { Hello = localHello, Signature = signature } },
                 cancellationToken).ConfigureAwait(false);
             AuthProof proof = (
                 await ReceiveAsync(FrameHeader.MessageOneofCase.AuthProof, cancellationToken).ConfigureAwait(false)).AuthProof;
-            return Result(CheckPeer(theirs, HandshakeText.Initiator, sent.Span, mine.Span, proof.Signature.Span), since);
+            return CompleteHandshake(
+                AuthenticatePeer(peerHello, HandshakeTranscript.Initiator, sent.Span, localHello.Span, proof.Signature.Span),
+                startTimestamp);
         }
         catch (HandshakeException e)
         {
@@ -120,34 +126,34 @@ internal sealed class Handshaker(Socket socket, IByteChannel plain, HostPort rem
         }
     }
 
-    /// <summary>After a failure: closes whatever there is.</summary>
-    public void Abandon()
+    /// <summary>Releases all resources after a failed handshake.</summary>
+    public void Abort()
     {
         _reader?.Dispose();
         _channel.Dispose();
     }
 
-    private HandshakeResult Result(Credential peer, long since)
+    private HandshakeResult CompleteHandshake(Credential peer, long startTimestamp)
     {
-        _reader!.HeaderMax = FramePrelude.HeaderBytesMax;
-        _reader.PayloadMax = FramePrelude.PayloadBytesMax;
-        return new HandshakeResult(peer, _channel, _reader, since);
+        _reader!.MaxHeader = FramePreamble.MaxHeaderBytes;
+        _reader.MaxPayload = FramePreamble.MaxPayloadBytes;
+        return new HandshakeResult(peer, _channel, _reader, startTimestamp);
     }
 
-    private void LimitReader()
+    private void ApplyHandshakeLimits()
     {
-        _reader!.HeaderMax = HandshakeFrameBytesMax;
-        _reader.PayloadMax = 0;
+        _reader!.MaxHeader = MaxHandshakeFrameBytes;
+        _reader.MaxPayload = 0;
     }
 
-    private async Task CheckBannerAsync(CancellationToken cancellationToken)
+    private async Task ReadAndValidateBannerAsync(CancellationToken cancellationToken)
     {
         byte[] banner = await _reader!.ReadRawAsync(Banner.Bytes, cancellationToken).ConfigureAwait(false)
-            ?? throw new HandshakeException(HandshakeFailure.NotCairn, "the peer closed the connection before it said anything");
-        Banner.Check(banner, options.Mode);
+            ?? throw new HandshakeException(HandshakeFailure.NotCairn, "the peer closed the connection before sending its banner");
+        Banner.Validate(banner, options.Mode);
     }
 
-    private ByteString MakeHello(string target) => new Hello
+    private ByteString CreateHello(string target) => new Hello
     {
         Fsid = ByteString.CopyFrom(options.Fsid.ToByteArray(bigEndian: true)),
         Entity = options.Identity.Name.ToString(),
@@ -166,62 +172,66 @@ internal sealed class Handshaker(Socket socket, IByteChannel plain, HostPort rem
         }
         catch (InvalidProtocolBufferException e)
         {
-            throw new HandshakeException(HandshakeFailure.NotCairn, $"the peer's Hello is malformed: {e.Message}", e);
+            throw new HandshakeException(HandshakeFailure.NotCairn, $"the peer's Hello frame is malformed: {e.Message}", e);
         }
     }
 
-    /// <summary>What can be checked before any signature: same cluster, version and mode, and a nonce worth signing.</summary>
-    private void CheckHello(Hello hello)
+    /// <summary>Checks what can be validated before any signature: the cluster, version and mode, and the nonce length.</summary>
+    private void ValidateHello(Hello hello)
     {
         if (hello.Fsid.Length != 16 || new Guid(hello.Fsid.Span, bigEndian: true) != options.Fsid)
         {
-            string theirs = hello.Fsid.Length == 16 ? new Guid(hello.Fsid.Span, bigEndian: true).ToString() : "malformed";
-            throw new HandshakeException(HandshakeFailure.WrongFsid, $"the peer belongs to cluster {theirs}, we to {options.Fsid}");
+            string peerFsid = hello.Fsid.Length == 16 ? new Guid(hello.Fsid.Span, bigEndian: true).ToString() : "(malformed)";
+            throw new HandshakeException(HandshakeFailure.WrongFsid,
+                $"fsid mismatch: the peer belongs to cluster {peerFsid}, this process to cluster {options.Fsid}");
         }
 
         if (hello.Version != Banner.ProtocolVersion || hello.Mode != (uint)options.Mode || hello.Nonce.Length != NonceBytes)
         {
-            throw new HandshakeException(HandshakeFailure.WrongVersion, "the peer's Hello contradicts its banner");
+            throw new HandshakeException(HandshakeFailure.WrongVersion, "the peer's Hello frame does not match its banner");
         }
     }
 
-    private Credential CheckPeer(
+    private Credential AuthenticatePeer(
         Hello hello, ReadOnlySpan<byte> role, ReadOnlySpan<byte> initiator, ReadOnlySpan<byte> acceptor, ReadOnlySpan<byte> signature)
     {
-        CheckHello(hello);
-        X509Certificate2 certificate = CertificateOf(hello);
+        ValidateHello(hello);
+        X509Certificate2 certificate = GetPeerCertificate(hello);
         if (!options.Identity.TryVerify(certificate, out Credential peer, out string error) || peer.Name.ToString() != hello.Entity)
         {
             throw new HandshakeException(
                 HandshakeFailure.NotAuthenticated,
                 error.Length > 0
                     ? error
-                    : $"the peer calls itself '{PrintableText.Cut(hello.Entity, TextCharsMax)}', but its certificate is {peer.Name}'s");
+                    : $"the peer claims to be '{PrintableText.Truncate(hello.Entity, MaxTextChars)}', "
+                        + $"but its certificate was issued to {peer.Name}");
         }
 
-        if (_tlsPeer is null && !EntityIdentity.VerifySignature(certificate, HandshakeText.Signed(role, initiator, acceptor), signature))
+        if (_tlsPeer is null
+            && !EntityIdentity.VerifySignature(certificate, HandshakeTranscript.Build(role, initiator, acceptor), signature))
         {
-            throw new HandshakeException(HandshakeFailure.NotAuthenticated, $"the signature of {peer.Name} is wrong");
+            throw new HandshakeException(HandshakeFailure.NotAuthenticated, $"invalid handshake signature from {peer.Name}");
         }
 
-        RequireNoObjection(peer);
+        EnsureAuthorized(peer);
         return peer;
     }
 
-    private X509Certificate2 CertificateOf(Hello theirs) => _tlsPeer ?? (_shown ??= LoadCertificate(theirs.Certificate.Span));
+    private X509Certificate2 GetPeerCertificate(Hello peerHello) =>
+        _tlsPeer ?? (_helloCertificate ??= LoadCertificate(peerHello.Certificate.Span));
 
-    private void RequireNoObjection(Credential peer)
+    private void EnsureAuthorized(Credential peer)
     {
-        if ((options.Objection(peer) ?? options.Identity.ObjectionTo(peer)) is { } why)
+        if ((options.RefusalReason(peer) ?? options.Identity.GetRefusalReason(peer)) is { } reason)
         {
-            throw new HandshakeException(HandshakeFailure.NotAuthenticated, why);
+            throw new HandshakeException(HandshakeFailure.NotAuthenticated, reason);
         }
     }
 
     private ByteString Sign(ReadOnlySpan<byte> role, ReadOnlySpan<byte> initiator, ReadOnlySpan<byte> acceptor) =>
         options.Mode == DataPlaneMode.Secure
             ? ByteString.Empty
-            : ByteString.CopyFrom(options.Identity.Sign(HandshakeText.Signed(role, initiator, acceptor)));
+            : ByteString.CopyFrom(options.Identity.Sign(HandshakeTranscript.Build(role, initiator, acceptor)));
 
     private static X509Certificate2 LoadCertificate(ReadOnlySpan<byte> der)
     {
@@ -245,47 +255,47 @@ internal sealed class Handshaker(Socket socket, IByteChannel plain, HostPort rem
         }
         catch (AuthenticationException e)
         {
-            throw new HandshakeException(HandshakeFailure.NotAuthenticated, $"TLS failed: {e.Message}", e);
+            throw new HandshakeException(HandshakeFailure.NotAuthenticated, $"TLS handshake failed: {e.Message}", e);
         }
 
         _tlsPeer = stream.RemoteCertificate as X509Certificate2
-            ?? throw new HandshakeException(HandshakeFailure.NotAuthenticated, "the peer has no certificate");
+            ?? throw new HandshakeException(HandshakeFailure.NotAuthenticated, "the peer did not present a certificate");
         _reader!.Dispose();
         _reader = new FrameReader(_channel);
     }
 
-    private SslClientAuthenticationOptions ClientTls() => new()
+    private SslClientAuthenticationOptions CreateClientTlsOptions() => new()
     {
         EnabledSslProtocols = SslProtocols.Tls13,
         TargetHost = "",
         ClientCertificateContext = options.Identity.TlsContext,
-        RemoteCertificateValidationCallback = options.Identity.ValidatePeer(static _ => true),
+        RemoteCertificateValidationCallback = options.Identity.CreatePeerValidator(static _ => true),
     };
 
-    private SslServerAuthenticationOptions ServerTls() => new()
+    private SslServerAuthenticationOptions CreateServerTlsOptions() => new()
     {
         EnabledSslProtocols = SslProtocols.Tls13,
         ClientCertificateRequired = true,
         ServerCertificateContext = options.Identity.TlsContext,
-        RemoteCertificateValidationCallback = options.Identity.ValidatePeer(static _ => true),
+        RemoteCertificateValidationCallback = options.Identity.CreatePeerValidator(static _ => true),
     };
 
     private async Task SendAsync(FrameHeader header, CancellationToken cancellationToken)
     {
         FrameWriter writer = new(_channel);
-        writer.Begin();
+        writer.BeginBatch();
         try
         {
             if (!writer.TryAdd(new HandshakeFrame(header)))
             {
-                await writer.AddLargeAsync(cancellationToken).ConfigureAwait(false);
+                await writer.AddLargeFrameAsync(cancellationToken).ConfigureAwait(false);
             }
 
             await writer.FlushAsync(cancellationToken).ConfigureAwait(false);
         }
         finally
         {
-            writer.End();
+            writer.EndBatch();
         }
     }
 
@@ -298,13 +308,14 @@ internal sealed class Handshaker(Socket socket, IByteChannel plain, HostPort rem
             HandshakeFailure reason = Enum.IsDefined((HandshakeFailure)header.Refused.Reason) ? (HandshakeFailure)header.Refused.Reason
                 : HandshakeFailure.NotCairn;
             throw new HandshakeException(
-                reason, $"{remote} refused the connection: {PrintableText.Cut(header.Refused.Message, RefusalCharsMax)}");
+                reason, $"{remote} refused the connection: {PrintableText.Truncate(header.Refused.Message, MaxRefusalChars)}");
         }
 
         return header?.MessageCase == expected
             ? header
             : throw new HandshakeException(
                 HandshakeFailure.NotCairn,
-                received is null ? $"the peer closed the connection instead of sending {expected}" : $"the peer did not send {expected}");
+                received is null ? $"the peer closed the connection instead of sending {expected}"
+                    : $"unexpected frame during the handshake: expected {expected}");
     }
 }

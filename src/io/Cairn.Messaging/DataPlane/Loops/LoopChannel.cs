@@ -7,40 +7,40 @@ using Cairn.Objects;
 namespace Cairn.Messaging.DataPlane.Loops;
 
 /// <summary>
-/// A TCP or Unix socket for which an <see cref="EventLoop"/> waits. Each call is tried at once, and waits only if the socket is not ready.
-/// Whoever waits to receive continues in the loop's thread. Until <see cref="Establish"/> it is the thread pool, since a handshake computes
-/// for long.
+/// A TCP or Unix socket driven by an <see cref="EventLoop"/>. Each call is attempted immediately and waits only if the socket is not ready.
+/// A pending receive continues on the loop's thread, or on the thread pool until <see cref="MarkEstablished"/> is called, because the
+/// handshake is CPU-intensive.
 /// </summary>
-/// <remarks>The work is done by <see cref="ReceiveSide"/> and <see cref="SendSide"/>, on one <see cref="LoopSocket"/>.</remarks>
-internal sealed class LoopChannel : IByteChannel, ITurnWork
+/// <remarks>The work is done by <see cref="SocketReceiver"/> and <see cref="SocketSender"/>, on one <see cref="LoopSocket"/>.</remarks>
+internal sealed class LoopChannel : IByteChannel, ILoopWorkItem
 {
     /// <summary>
-    /// While a large payload arrives, the loop is woken for this many bytes at a time. Otherwise the kernel would wake it for every 64 KiB,
+    /// While a large payload is arriving, the loop is woken once per this many bytes. Otherwise the kernel would wake it every 64 KiB,
     /// eight times as often.
     /// </summary>
-    private const int LowWaterMax = 512 << 10;
+    private const int MaxLowWater = 512 << 10;
 
     private readonly LoopSocket _socket;
-    private readonly ReceiveSide _receiving;
-    private readonly SendSide _sending;
+    private readonly SocketReceiver _receiving;
+    private readonly SocketSender _sending;
     private EventLoop? _next;
 
-    /// <param name="socket">The socket, which the channel owns from now on.</param>
+    /// <param name="socket">The socket. The channel takes ownership of it.</param>
     public LoopChannel(Socket socket, EventLoop loop)
         : this(socket, loop, Readiness.Ready)
     {
     }
 
-    private LoopChannel(Socket socket, EventLoop loop, Readiness toSend)
+    private LoopChannel(Socket socket, EventLoop loop, Readiness sendReadiness)
     {
-        socket.Blocking = false; // For sendfile. All other calls say themselves that they must not block.
+        socket.Blocking = false; // Needed for sendfile. All other calls pass MSG_DONTWAIT.
         _socket = new LoopSocket(socket, loop, this);
-        _receiving = new ReceiveSide(_socket);
-        _sending = new SendSide(_socket, toSend);
-        _socket.Join(loop, awaitsRoom: false);
+        _receiving = new SocketReceiver(_socket);
+        _sending = new SocketSender(_socket, sendReadiness);
+        _socket.Register(loop, watchWritable: false);
     }
 
-    /// <summary>A local peer that takes no data for this long loses the connection. Over TCP the kernel sees to that.</summary>
+    /// <summary>The time after which a local peer that accepts no data is disconnected. For TCP, the kernel enforces this.</summary>
     public TimeSpan StallTimeout
     {
         set => _sending.StallTimeout = value;
@@ -48,15 +48,13 @@ internal sealed class LoopChannel : IByteChannel, ITurnWork
 
     public bool HasHungUp => _socket.HasHungUp;
 
-    /// <summary>
-    /// Only a Unix socket does. To send from a file over TCP, to a receiver on this machine, costs more than copying does.
-    /// </summary>
-    public bool TakesFiles => _socket.IsLocal;
+    /// <summary>True only for Unix sockets. Over TCP to a receiver on this host, sendfile costs more than copying.</summary>
+    public bool SupportsSendFile => _socket.IsLocal;
 
-    private bool IsEstablished => !_receiving.Caller.RunsElsewhere;
+    private bool IsEstablished => !_receiving.Waiter.ContinuesOnThreadPool;
 
     /// <param name="socket">The socket. This method takes ownership of it, even if it fails.</param>
-    /// <exception cref="SocketException">It can't be connected.</exception>
+    /// <exception cref="SocketException">The connection attempt failed.</exception>
     public static async ValueTask<LoopChannel> ConnectAsync(
         Socket socket, EndPoint endPoint, EventLoop loop, CancellationToken cancellationToken)
     {
@@ -68,17 +66,17 @@ internal sealed class LoopChannel : IByteChannel, ITurnWork
             throw Epoll.ToSocketException(error);
         }
 
-        // The channel registers with epoll only now. Before connect is called, a socket counts as ready for everything.
+        // Register with epoll only now. Before connect is called, a socket is reported as ready for everything.
         LoopChannel channel = new(socket, loop, error == 0 ? Readiness.Ready : Readiness.Unknown);
         try
         {
             using (cancellationToken.UnsafeRegister(static c => ((LoopChannel)c!).Abort(), channel))
             {
-                await channel._sending.WhenWritable(0).ConfigureAwait(false);
+                await channel._sending.WaitUntilWritableAsync(0).ConfigureAwait(false);
             }
 
             cancellationToken.ThrowIfCancellationRequested();
-            error = Epoll.PendingError(channel._socket.Descriptor);
+            error = Epoll.GetSocketError(channel._socket.Descriptor);
             return error == 0 ? channel : throw Epoll.ToSocketException(error);
         }
         catch
@@ -89,16 +87,17 @@ internal sealed class LoopChannel : IByteChannel, ITurnWork
     }
 
     /// <summary>
-    /// The handshake is done. From now on callers continue in the loop's thread, and only <see cref="Abort"/> ends their waiting.
+    /// Marks the handshake as complete. From now on, callers continue on the loop's thread, and only <see cref="Abort"/> cancels their
+    /// waits.
     /// </summary>
-    public void Establish()
+    public void MarkEstablished()
     {
-        _receiving.Caller.RunsElsewhere = false;
-        _sending.Establish();
+        _receiving.Waiter.ContinuesOnThreadPool = false;
+        _sending.MarkEstablished();
     }
 
-    /// <summary>Gives the socket to another loop, which takes over with the next receive.</summary>
-    public void MoveTo(EventLoop loop) => Volatile.Write(ref _next, loop);
+    /// <summary>Moves the socket to another loop, starting with the next receive.</summary>
+    public void MoveToEventLoop(EventLoop loop) => Volatile.Write(ref _next, loop);
 
     public ValueTask<int> ReceiveAsync(Memory<byte> buffer, CancellationToken cancellationToken) =>
         IsEstablished || !cancellationToken.CanBeCanceled
@@ -106,7 +105,7 @@ internal sealed class LoopChannel : IByteChannel, ITurnWork
             : ReceiveCancellableAsync(buffer, cancellationToken);
 
     public ValueTask<int> ReceiveBulkAsync(Memory<byte> buffer, CancellationToken cancellationToken) =>
-        IsEstablished ? ReceiveAsync(buffer, Math.Min(buffer.Length, LowWaterMax)) : ReceiveAsync(buffer, cancellationToken);
+        IsEstablished ? ReceiveAsync(buffer, Math.Min(buffer.Length, MaxLowWater)) : ReceiveAsync(buffer, cancellationToken);
 
     public ValueTask SendAsync(ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken) => _sending.SendAsync(bytes);
 
@@ -122,11 +121,11 @@ internal sealed class LoopChannel : IByteChannel, ITurnWork
         _sending.Dispose();
     }
 
-    void ITurnWork.RunInTurn() => OnReady(_socket.IsOpen ? Epoll.Readable : Epoll.Readable | Epoll.Writable | Epoll.HungUp);
+    void ILoopWorkItem.RunOnLoop() => OnReady(_socket.IsOpen ? Epoll.Readable : Epoll.Readable | Epoll.Writable | Epoll.HungUp);
 
-    void IThreadPoolWorkItem.Execute() => ((ITurnWork)this).RunInTurn();
+    void IThreadPoolWorkItem.Execute() => ((ILoopWorkItem)this).RunOnLoop();
 
-    /// <summary>Takes the events that epoll reports. The loop's thread calls this.</summary>
+    /// <summary>Handles the events reported by epoll. Called on the loop's thread.</summary>
     internal void OnReady(uint events)
     {
         bool receives, sends;
@@ -138,12 +137,12 @@ internal sealed class LoopChannel : IByteChannel, ITurnWork
 
         if (sends)
         {
-            _sending.Caller.Complete(0, null);
+            _sending.Waiter.Complete(0, null);
         }
 
         if (receives)
         {
-            _receiving.Retry();
+            _receiving.RetryPendingReceive();
         }
     }
 
@@ -151,7 +150,7 @@ internal sealed class LoopChannel : IByteChannel, ITurnWork
     {
         if (_next is not null)
         {
-            Move();
+            CompletePendingMove();
         }
 
         return _receiving.ReceiveAsync(buffer, wanted);
@@ -174,7 +173,7 @@ internal sealed class LoopChannel : IByteChannel, ITurnWork
         }
     }
 
-    private void Move()
+    private void CompletePendingMove()
     {
         lock (_socket.Lock)
         {
@@ -185,10 +184,10 @@ internal sealed class LoopChannel : IByteChannel, ITurnWork
                 return;
             }
 
-            _socket.Leave();
-            _socket.Join(next, awaitsRoom: _sending.Caller.Waits);
-            _receiving.NoteReady();
-            _sending.NoteReady();
+            _socket.Unregister();
+            _socket.Register(next, watchWritable: _sending.Waiter.IsWaiting);
+            _receiving.MarkReady();
+            _sending.MarkReady();
         }
     }
 }

@@ -4,17 +4,19 @@ using Cairn.Messaging.DataPlane.Transport;
 
 namespace Cairn.Messaging.DataPlane.Loops;
 
-/// <summary>What both sides of a <see cref="LoopChannel"/> share: the socket, its place in a loop, and how far its life has come.</summary>
+/// <summary>
+/// The state shared by both sides of a <see cref="LoopChannel"/>: the socket, its slot in a loop, and its lifecycle state.
+/// </summary>
 internal sealed class LoopSocket(Socket socket, EventLoop loop, LoopChannel channel)
 {
-    private volatile Life _life;
+    private volatile LifecycleState _lifecycleState;
     private ulong _slot;
 
-    private enum Life
+    private enum LifecycleState
     {
         Open,
 
-        /// <summary>It is shut down, and calls fail. Its descriptor is still valid.</summary>
+        /// <summary>The socket is shut down and calls fail. Its descriptor is still valid.</summary>
         Aborted,
         Closed,
     }
@@ -29,9 +31,9 @@ internal sealed class LoopSocket(Socket socket, EventLoop loop, LoopChannel chan
 
     public EventLoop Loop { get; private set; } = loop;
 
-    public bool IsOpen => _life == Life.Open;
+    public bool IsOpen => _lifecycleState == LifecycleState.Open;
 
-    public bool IsClosed => _life == Life.Closed;
+    public bool IsClosed => _lifecycleState == LifecycleState.Closed;
 
     public bool HasHungUp
     {
@@ -39,25 +41,27 @@ internal sealed class LoopSocket(Socket socket, EventLoop loop, LoopChannel chan
         {
             lock (Lock)
             {
-                return IsClosed || SocketSetup.HasHungUp(socket);
+                return IsClosed || SocketConfigurator.HasHungUp(socket);
             }
         }
     }
 
-    /// <summary>Has a loop watch the socket. That reports everything that is ready by then, so that no earlier event is lost.</summary>
-    public void Join(EventLoop next, bool awaitsRoom)
+    /// <summary>
+    /// Registers the socket with a loop. epoll then reports everything that is already ready, so no earlier event is lost.
+    /// </summary>
+    public void Register(EventLoop next, bool watchWritable)
     {
         Loop = next;
-        _slot = next.Add(channel, Descriptor, Events(awaitsRoom));
+        _slot = next.RegisterChannel(channel, Descriptor, GetEventMask(watchWritable));
     }
 
-    public void Leave() => Loop.Remove(_slot, Descriptor);
+    public void Unregister() => Loop.UnregisterChannel(_slot, Descriptor);
 
-    /// <summary>Sets whether the loop is told when there is room for sending. This is only for Unix sockets.</summary>
-    public void WatchRoom(bool awaitsRoom) => Loop.Change(_slot, Descriptor, Events(awaitsRoom));
+    /// <summary>Sets whether the loop is notified when the socket becomes writable. Used only for Unix sockets.</summary>
+    public void SetWriteInterest(bool watchWritable) => Loop.ModifyChannelEvents(_slot, Descriptor, GetEventMask(watchWritable));
 
-    /// <summary>Has the loop look at the channel in its next iteration.</summary>
-    public void LookAgain() => Loop.Queue(channel);
+    /// <summary>Schedules the channel for the loop's next iteration.</summary>
+    public void Reschedule() => Loop.Queue(channel);
 
     public void Abort()
     {
@@ -68,12 +72,12 @@ internal sealed class LoopSocket(Socket socket, EventLoop loop, LoopChannel chan
                 return;
             }
 
-            _life = Life.Aborted;
+            _lifecycleState = LifecycleState.Aborted;
             Epoll.Shutdown(Descriptor);
         }
 
-        // The loop tells those who wait. The caller can't: it may hold locks that they need.
-        LookAgain();
+        // The loop completes the waiters. The caller cannot, because it may hold locks that they need.
+        Reschedule();
     }
 
     public void Close()
@@ -85,8 +89,8 @@ internal sealed class LoopSocket(Socket socket, EventLoop loop, LoopChannel chan
                 return;
             }
 
-            _life = Life.Closed;
-            Leave();
+            _lifecycleState = LifecycleState.Closed;
+            Unregister();
             Epoll.Shutdown(Descriptor);
         }
 
@@ -94,9 +98,9 @@ internal sealed class LoopSocket(Socket socket, EventLoop loop, LoopChannel chan
     }
 
     /// <summary>
-    /// A Unix socket becomes writable each time its peer takes a piece of data, and would wake the sender for it. So it is watched for that
-    /// only while somebody waits for room.
+    /// Returns the events to monitor. A Unix socket becomes writable each time its peer reads some data, which would wake the sender
+    /// needlessly, so writability is monitored only while a sender is waiting.
     /// </summary>
-    private uint Events(bool awaitsRoom) =>
-        Epoll.Readable | Epoll.PeerHungUp | Epoll.EdgeTriggered | (IsLocal && !awaitsRoom ? 0 : Epoll.Writable);
+    private uint GetEventMask(bool watchWritable) =>
+        Epoll.Readable | Epoll.PeerHungUp | Epoll.EdgeTriggered | (IsLocal && !watchWritable ? 0 : Epoll.Writable);
 }

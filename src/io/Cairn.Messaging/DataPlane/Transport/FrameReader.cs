@@ -10,83 +10,83 @@ using Cairn.Objects.Operations;
 namespace Cairn.Messaging.DataPlane.Transport;
 
 /// <summary>
-/// Reads frames from a channel. Many small frames are parsed out of one receive buffer, so that one system call is enough for all of them.
-/// The payload of a large frame is received straight into the pooled buffer that goes to the store.
+/// Reads frames from a channel. Many small frames are parsed from one receive buffer, so a single system call serves all of them. The
+/// payload of a large frame is received directly into the pooled buffer that is passed to the store.
 /// </summary>
 internal sealed class FrameReader(IByteChannel channel) : IDisposable
 {
-    private const int FirstBufferBytes = 16 << 10;
-    private const int BufferBytesMax = 256 << 10;
+    private const int InitialBufferBytes = 16 << 10;
+    private const int MaxBufferBytes = 256 << 10;
 
-    /// <summary>Payloads from this size on don't pass the receive buffer.</summary>
-    private const int DirectFrom = 16 << 10;
+    /// <summary>Payloads of this size or larger bypass the receive buffer.</summary>
+    private const int MinDirectReceiveBytes = 16 << 10;
 
     /// <summary>
-    /// A payload is received in pieces of this size. They are still in the processor's second-level cache when their checksums are
-    /// computed.
+    /// A payload is received in chunks of this size, so that they are still in the CPU's L2 cache when they are checksummed.
     /// </summary>
-    private const int SummedAtOnce = 512 << 10;
+    private const int ChunkBytes = 512 << 10;
 
-    private const int CountedHeaderBytesMin = 4 << 10;
+    private const int MinCountedHeaderBytes = 4 << 10;
 
-    private byte[] _buffer = ArrayPool<byte>.Shared.Rent(FirstBufferBytes);
+    private byte[] _buffer = ArrayPool<byte>.Shared.Rent(InitialBufferBytes);
     private int _start;
     private int _end;
 
-    /// <summary>By how much the buffer has grown, as <see cref="Budget"/> counts it.</summary>
-    private int _grown;
-    private long _pieces;
-    private long _awaited;
+    /// <summary>The buffer growth that has been charged to <see cref="Budget"/>.</summary>
+    private int _grownBytes;
+    private long _chunkCount;
+    private long _currentChunk;
 
-    /// <summary>How many frames, payload bytes, and copied bytes there were since they were last counted.</summary>
+    /// <summary>The frames, payload bytes and copied bytes that have not yet been added to the counters.</summary>
     private (int Frames, long Payload, long Copied) _uncounted;
 
-    public int HeaderMax { get; set; } = FramePrelude.HeaderBytesMax;
+    public int MaxHeader { get; set; } = FramePreamble.MaxHeaderBytes;
 
-    public int PayloadMax { get; set; } = FramePrelude.PayloadBytesMax;
+    public int MaxPayload { get; set; } = FramePreamble.MaxPayloadBytes;
 
-    /// <summary>Limits the memory of requests and their answers. Null: there is no limit here, since the sender has one.</summary>
-    public ReceiveShare? Budget { get; set; }
+    /// <summary>The memory budget for requests and their replies, or null if the sender enforces its own limit.</summary>
+    public ClientReceiveBudget? Budget { get; set; }
 
-    /// <summary>Whether the peer has any rights. This is asked before the payload of a large request is received.</summary>
-    public Func<bool> MayAsk { get; set; } = static () => true;
+    /// <summary>Whether the peer has any capabilities. Checked before the payload of a large request is received.</summary>
+    public Func<bool> HasCapabilities { get; set; } = static () => true;
 
     /// <summary>
-    /// The number of the piece that the reader waits for, which differs each time. 0: it waits for none, or for one that takes up no room
-    /// in the budget. Any thread may ask.
+    /// The sequence number of the chunk that the reader is waiting for. It is 0 if the reader is not waiting for a chunk, or if no other
+    /// request is waiting for budget. Thread-safe.
     /// </summary>
-    public long AwaitedPiece => Budget is { IsWaitedFor: true } ? Volatile.Read(ref _awaited) : 0;
+    public long PendingChunk => Budget is { HasWaiters: true } ? Volatile.Read(ref _currentChunk) : 0;
 
-    /// <summary>Reads the next frame. Null: the peer has ended the stream in good order.</summary>
+    /// <summary>Reads the next frame. Returns null if the peer closed the stream cleanly.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<(Frame Frame, PooledBuffer Payload)?> ReadAsync(CancellationToken cancellationToken)
     {
-        if (!await FillAsync(FramePrelude.Bytes, cancellationToken).ConfigureAwait(false))
+        if (!await FillBufferAsync(FramePreamble.Bytes, cancellationToken).ConfigureAwait(false))
         {
-            return _end == _start ? null : throw new FrameFormatException("the stream ends within a frame");
+            return _end == _start ? null : throw new FrameFormatException("unexpected end of stream in the middle of a frame");
         }
 
-        FramePrelude prelude = FramePrelude.Read(_buffer.AsSpan(_start), HeaderMax, PayloadMax);
-        int inBuffer = FramePrelude.Bytes + prelude.HeaderLength + (prelude.PayloadLength < DirectFrom ? prelude.PayloadLength : 0);
-        if (!await FillAsync(inBuffer, cancellationToken).ConfigureAwait(false))
+        FramePreamble preamble = FramePreamble.Read(_buffer.AsSpan(_start), MaxHeader, MaxPayload);
+        int inBuffer = FramePreamble.Bytes + preamble.HeaderLength
+            + (preamble.PayloadLength < MinDirectReceiveBytes ? preamble.PayloadLength : 0);
+        if (!await FillBufferAsync(inBuffer, cancellationToken).ConfigureAwait(false))
         {
-            throw new FrameFormatException("the stream ends within a frame");
+            throw new FrameFormatException("unexpected end of stream in the middle of a frame");
         }
 
-        CheckHeader(prelude);
-        if (Budget is not null && prelude.PayloadLength >= DirectFrom
-            && (prelude.PayloadLength > ObjectLimits.OperationBytesMax || !MayAsk()))
+        VerifyHeader(preamble);
+        if (Budget is not null && preamble.PayloadLength >= MinDirectReceiveBytes
+            && (preamble.PayloadLength > ObjectLimits.MaxOperationBytes || !HasCapabilities()))
         {
-            // Its refusal takes a place until it has left, or a client that reads no answers could have them queued without end.
-            Frame request = await PassOverAsync(prelude, cancellationToken).ConfigureAwait(false);
+            // The rejection holds a request slot until it is sent. Otherwise a client that reads no replies could queue them without limit.
+            Frame request = await DiscardPayloadAsync(preamble, cancellationToken).ConfigureAwait(false);
             await Budget.AcquireAsync(0, 0, cancellationToken).ConfigureAwait(false);
             return (request, BufferPool.Shared.Rent(0, Budget));
         }
 
-        PooledBuffer payload = await ReceivePayloadAsync(prelude, cancellationToken).ConfigureAwait(false);
+        PooledBuffer payload = await ReceivePayloadAsync(preamble, cancellationToken).ConfigureAwait(false);
         try
         {
-            return (Decode(prelude, payload), payload);
+            return (Decode(preamble, payload), payload);
         }
         catch
         {
@@ -95,33 +95,34 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         }
     }
 
-    /// <summary>Takes the next frame if the buffer has all of it, so that nobody has to wait.</summary>
+    /// <summary>Reads the next frame without waiting, if it is completely buffered.</summary>
     public bool TryReadBuffered([NotNullWhen(true)] out Frame? frame, [NotNullWhen(true)] out PooledBuffer? payload)
     {
         frame = null;
         payload = null;
-        if (_end - _start < FramePrelude.Bytes)
+        if (_end - _start < FramePreamble.Bytes)
         {
             return false;
         }
 
-        FramePrelude prelude = FramePrelude.Read(_buffer.AsSpan(_start), HeaderMax, PayloadMax);
-        if (prelude.PayloadLength >= DirectFrom || _end - _start < FramePrelude.Bytes + prelude.HeaderLength + prelude.PayloadLength)
+        FramePreamble preamble = FramePreamble.Read(_buffer.AsSpan(_start), MaxHeader, MaxPayload);
+        if (preamble.PayloadLength >= MinDirectReceiveBytes
+            || _end - _start < FramePreamble.Bytes + preamble.HeaderLength + preamble.PayloadLength)
         {
             return false;
         }
 
-        CheckHeader(prelude);
-        if (Budget is { } budget && !budget.TryAcquire(prelude.PayloadLength))
+        VerifyHeader(preamble);
+        if (Budget is { } budget && !budget.TryAcquire(preamble.PayloadLength))
         {
             return false;
         }
 
-        payload = BufferPool.Shared.Rent(prelude.PayloadLength, Budget);
-        CopyFromBuffer(prelude, payload);
+        payload = BufferPool.Shared.Rent(preamble.PayloadLength, Budget);
+        CopyFromBuffer(preamble, payload);
         try
         {
-            frame = Decode(prelude, payload);
+            frame = Decode(preamble, payload);
             return true;
         }
         catch
@@ -137,14 +138,14 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         if (buffer.Length > 0)
         {
             ArrayPool<byte>.Shared.Return(buffer);
-            Budget?.TryResizeBuffer(-_grown, isNeeded: false);
+            Budget?.TryResizeBuffer(-_grownBytes, isNeeded: false);
         }
     }
 
     /// <summary>Reads exactly this many bytes, before the first frame.</summary>
     public async ValueTask<byte[]?> ReadRawAsync(int count, CancellationToken cancellationToken)
     {
-        if (!await FillAsync(count, cancellationToken).ConfigureAwait(false))
+        if (!await FillBufferAsync(count, cancellationToken).ConfigureAwait(false))
         {
             return null;
         }
@@ -154,81 +155,82 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         return bytes;
     }
 
-    private void CheckHeader(FramePrelude prelude) =>
-        prelude.CheckHeader(_buffer.AsSpan(_start), _buffer.AsSpan(_start + FramePrelude.Bytes, prelude.HeaderLength));
+    private void VerifyHeader(FramePreamble preamble) =>
+        preamble.VerifyHeader(_buffer.AsSpan(_start), _buffer.AsSpan(_start + FramePreamble.Bytes, preamble.HeaderLength));
 
-    private Frame Decode(FramePrelude prelude, PooledBuffer payload)
+    private Frame Decode(FramePreamble preamble, PooledBuffer payload)
     {
-        prelude.CheckPayload(payload.Memory);
-        Frame frame = FrameDecoder.Decode(_buffer.AsSpan(_start + FramePrelude.Bytes, prelude.HeaderLength), payload.Memory);
-        _start += FramePrelude.Bytes + prelude.HeaderLength + (prelude.PayloadLength < DirectFrom ? prelude.PayloadLength : 0);
+        preamble.VerifyPayload(payload.Memory);
+        Frame frame = FrameDecoder.Decode(_buffer.AsSpan(_start + FramePreamble.Bytes, preamble.HeaderLength), payload.Memory);
+        _start += FramePreamble.Bytes + preamble.HeaderLength
+            + (preamble.PayloadLength < MinDirectReceiveBytes ? preamble.PayloadLength : 0);
         if (frame is OsdOpFrame request)
         {
-            // This comes before the next request is let in. Names and keys take twice as much memory as text. For most requests that is not
-            // worth counting.
-            int text = prelude.HeaderLength > CountedHeaderBytesMin ? 2 * prelude.HeaderLength : 0;
-            payload.ReckonWithAnswer(text + AnswerSize.Guess(request.Op.Steps));
+            // Reserve before the next request is admitted. Names and keys take twice as much memory as strings, which is not worth counting
+            // for most requests.
+            int text = preamble.HeaderLength > MinCountedHeaderBytes ? 2 * preamble.HeaderLength : 0;
+            payload.ReserveForReply(text + ReplySizeEstimator.Estimate(request.Op.Steps));
         }
 
         return frame;
     }
 
-    /// <summary>Reads to the end of a request that will not be carried out, and drops its payload.</summary>
-    private async ValueTask<Frame> PassOverAsync(FramePrelude prelude, CancellationToken cancellationToken)
+    /// <summary>Reads a request that will not be executed and discards its payload.</summary>
+    private async ValueTask<Frame> DiscardPayloadAsync(FramePreamble preamble, CancellationToken cancellationToken)
     {
         (RequestId id, Epoch mapEpoch) =
-            FrameDecoder.ReadRequestId(_buffer.AsSpan(_start + FramePrelude.Bytes, prelude.HeaderLength));
-        PassedOverFrame request = new(id, mapEpoch, prelude.PayloadLength);
-        _start += FramePrelude.Bytes + prelude.HeaderLength;
-        for (int left = prelude.PayloadLength; left > 0;)
+            FrameDecoder.ReadRequestId(_buffer.AsSpan(_start + FramePreamble.Bytes, preamble.HeaderLength));
+        DiscardedOpFrame request = new(id, mapEpoch, preamble.PayloadLength);
+        _start += FramePreamble.Bytes + preamble.HeaderLength;
+        for (int left = preamble.PayloadLength; left > 0;)
         {
-            if (!await FillAsync(1, cancellationToken).ConfigureAwait(false))
+            if (!await FillBufferAsync(1, cancellationToken).ConfigureAwait(false))
             {
-                throw new FrameFormatException("the stream ends within a frame");
+                throw new FrameFormatException("unexpected end of stream in the middle of a frame");
             }
 
-            int there = Math.Min(_end - _start, left);
-            _start += there;
-            left -= there;
+            int available = Math.Min(_end - _start, left);
+            _start += available;
+            left -= available;
         }
 
         return request;
     }
 
-    private ValueTask<PooledBuffer> ReceivePayloadAsync(FramePrelude prelude, CancellationToken cancellationToken)
+    private ValueTask<PooledBuffer> ReceivePayloadAsync(FramePreamble preamble, CancellationToken cancellationToken)
     {
-        if (Budget is null && prelude.PayloadLength < DirectFrom)
+        if (Budget is null && preamble.PayloadLength < MinDirectReceiveBytes)
         {
-            PooledBuffer payload = BufferPool.Shared.Rent(prelude.PayloadLength, null);
-            CopyFromBuffer(prelude, payload);
+            PooledBuffer payload = BufferPool.Shared.Rent(preamble.PayloadLength, null);
+            CopyFromBuffer(preamble, payload);
             return ValueTask.FromResult(payload);
         }
 
-        return ReceivePayloadSlowAsync(prelude, cancellationToken);
+        return ReceivePayloadSlowAsync(preamble, cancellationToken);
     }
 
-    private async ValueTask<PooledBuffer> ReceivePayloadSlowAsync(FramePrelude prelude, CancellationToken cancellationToken)
+    private async ValueTask<PooledBuffer> ReceivePayloadSlowAsync(FramePreamble preamble, CancellationToken cancellationToken)
     {
-        int awaited = prelude.PayloadLength < DirectFrom ? 0 : prelude.PayloadLength;
-        if (Budget is { } budget && !budget.TryAcquire(prelude.PayloadLength, awaited))
+        int pendingBytes = preamble.PayloadLength < MinDirectReceiveBytes ? 0 : preamble.PayloadLength;
+        if (Budget is { } budget && !budget.TryAcquire(preamble.PayloadLength, pendingBytes))
         {
-            await budget.AcquireAsync(prelude.PayloadLength, awaited, cancellationToken).ConfigureAwait(false);
+            await budget.AcquireAsync(preamble.PayloadLength, pendingBytes, cancellationToken).ConfigureAwait(false);
             if (channel.HasHungUp)
             {
-                // The client has left meanwhile, and has sent this request again over another connection. That one may have been carried
-                // out so long ago that nobody remembers.
-                budget.Release(prelude.PayloadLength, awaited);
-                throw new IOException("the connection was closed while a request waited for room");
+                // The client disconnected in the meantime and has resent this request over another connection. That copy may have been
+                // executed so long ago that it would no longer be detected as a duplicate.
+                budget.Release(preamble.PayloadLength, pendingBytes);
+                throw new IOException("the connection was closed while a request was waiting for memory");
             }
         }
 
-        PooledBuffer payload = BufferPool.Shared.Rent(prelude.PayloadLength, Budget, awaited);
+        PooledBuffer payload = BufferPool.Shared.Rent(preamble.PayloadLength, Budget, pendingBytes);
         try
         {
-            int have = CopyFromBuffer(prelude, payload);
-            if (payload.Length >= DirectFrom)
+            int filled = CopyFromBuffer(preamble, payload);
+            if (payload.Length >= MinDirectReceiveBytes)
             {
-                await ReceiveRestAsync(payload, have, cancellationToken).ConfigureAwait(false);
+                await ReceiveRemainderAsync(payload, filled, cancellationToken).ConfigureAwait(false);
             }
 
             return payload;
@@ -240,60 +242,60 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         }
     }
 
-    private async ValueTask ReceiveRestAsync(PooledBuffer payload, int have, CancellationToken cancellationToken)
+    private async ValueTask ReceiveRemainderAsync(PooledBuffer payload, int filled, CancellationToken cancellationToken)
     {
-        BlockSummer summer = new(payload.Length);
-        summer.Take(payload.Writable.Span[..have]);
-        payload.Arrived(have);
-        for (int piece = -1; have < payload.Length;)
+        BlockChecksummer checksummer = new(payload.Length);
+        checksummer.Update(payload.Writable.Span[..filled]);
+        payload.RecordReceived(filled);
+        for (int chunk = -1; filled < payload.Length;)
         {
-            int wanted = Math.Min(payload.Length - have, SummedAtOnce);
-            if (piece != have / SummedAtOnce)
+            int wanted = Math.Min(payload.Length - filled, ChunkBytes);
+            if (chunk != filled / ChunkBytes)
             {
-                // Over TLS a receive may return with a single byte. That is no progress.
-                piece = have / SummedAtOnce;
-                Volatile.Write(ref _awaited, ++_pieces);
+                // Over TLS, a receive may return a single byte. That does not count as progress.
+                chunk = filled / ChunkBytes;
+                Volatile.Write(ref _currentChunk, ++_chunkCount);
             }
 
-            int received = await channel.ReceiveBulkAsync(payload.Writable.Slice(have, wanted), cancellationToken).ConfigureAwait(false);
-            have += received > 0 ? received : throw new FrameFormatException("the stream ends within a frame");
-            payload.Arrived(received);
-            summer.Take(payload.Writable.Span[..have]);
+            int received = await channel.ReceiveBulkAsync(payload.Writable.Slice(filled, wanted), cancellationToken).ConfigureAwait(false);
+            filled += received > 0 ? received : throw new FrameFormatException("unexpected end of stream in the middle of a frame");
+            payload.RecordReceived(received);
+            checksummer.Update(payload.Writable.Span[..filled]);
         }
 
-        Volatile.Write(ref _awaited, 0);
-        payload.KnowSums(summer.Sums);
+        Volatile.Write(ref _currentChunk, 0);
+        payload.SetChecksums(checksummer.Checksums);
     }
 
     /// <summary>Moves the part of the payload that is in the receive buffer to its own buffer.</summary>
-    private int CopyFromBuffer(FramePrelude prelude, PooledBuffer payload)
+    private int CopyFromBuffer(FramePreamble preamble, PooledBuffer payload)
     {
-        int at = _start + FramePrelude.Bytes + prelude.HeaderLength;
-        int there = Math.Min(_end - at, payload.Length);
-        _buffer.AsSpan(at, there).CopyTo(payload.Writable.Span);
-        _uncounted = (_uncounted.Frames + 1, _uncounted.Payload + payload.Length, _uncounted.Copied + there);
-        if (payload.Length >= DirectFrom)
+        int at = _start + FramePreamble.Bytes + preamble.HeaderLength;
+        int available = Math.Min(_end - at, payload.Length);
+        _buffer.AsSpan(at, available).CopyTo(payload.Writable.Span);
+        _uncounted = (_uncounted.Frames + 1, _uncounted.Payload + payload.Length, _uncounted.Copied + available);
+        if (payload.Length >= MinDirectReceiveBytes)
         {
-            // This closes the gap in the receive buffer, so that the next frame follows the header.
-            _buffer.AsSpan(at + there, _end - at - there).CopyTo(_buffer.AsSpan(at));
-            _end -= there;
+            // Close the gap in the receive buffer, so that the next frame follows the header.
+            _buffer.AsSpan(at + available, _end - at - available).CopyTo(_buffer.AsSpan(at));
+            _end -= available;
         }
 
-        return there;
+        return available;
     }
 
-    /// <summary>Receives until <paramref name="count"/> bytes are in the buffer. False: the stream ends before.</summary>
-    private ValueTask<bool> FillAsync(int count, CancellationToken cancellationToken) =>
-        _end - _start >= count ? ValueTask.FromResult(true) : FillSlowAsync(count, cancellationToken);
+    /// <summary>Receives until <paramref name="count"/> bytes are buffered. Returns false if the stream ends first.</summary>
+    private ValueTask<bool> FillBufferAsync(int count, CancellationToken cancellationToken) =>
+        _end - _start >= count ? ValueTask.FromResult(true) : FillBufferSlowAsync(count, cancellationToken);
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<bool> FillSlowAsync(int count, CancellationToken cancellationToken)
+    private async ValueTask<bool> FillBufferSlowAsync(int count, CancellationToken cancellationToken)
     {
-        DataPlaneCounters.CountReceived(_uncounted.Frames, _uncounted.Payload, _uncounted.Copied);
+        DataPlaneCounters.RecordFramesReceived(_uncounted.Frames, _uncounted.Payload, _uncounted.Copied);
         _uncounted = default;
         while (_end - _start < count)
         {
-            MakeRoom(count);
+            CompactOrResize(count);
             int received = await channel.ReceiveAsync(_buffer.AsMemory(_end), cancellationToken).ConfigureAwait(false);
             if (received == 0)
             {
@@ -306,43 +308,46 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         return true;
     }
 
-    private void MakeRoom(int count)
+    private void CompactOrResize(int count)
     {
-        // A buffer that was filled to its end is too small for the traffic, or for this frame. So it grows with the bytes that really come,
-        // and not by what a sender has announced. Idle connections keep a small one.
-        int there = _end - _start;
-        bool isFull = _end == _buffer.Length && there > 0 && (_buffer.Length < BufferBytesMax || there == _buffer.Length);
-        int size = isFull ? _buffer.Length * 2 : count <= BufferBytesMax ? Math.Min(_buffer.Length, BufferBytesMax) : _buffer.Length;
-        if (size != _buffer.Length && TryResize(size, isNeeded: there == _buffer.Length))
+        // A buffer that was filled completely is too small for the traffic or for this frame. It grows with the bytes that actually arrive,
+        // not with the length that a sender announces, so idle connections keep a small buffer.
+        int available = _end - _start;
+        bool isFull = _end == _buffer.Length && available > 0 && (_buffer.Length < MaxBufferBytes || available == _buffer.Length);
+        int size = isFull ? _buffer.Length * 2 : count <= MaxBufferBytes ? Math.Min(_buffer.Length, MaxBufferBytes) : _buffer.Length;
+        if (size != _buffer.Length && TryChargeBufferResize(size, isNeeded: available == _buffer.Length))
         {
             byte[] other = ArrayPool<byte>.Shared.Rent(size);
-            _buffer.AsSpan(_start, there).CopyTo(other);
+            _buffer.AsSpan(_start, available).CopyTo(other);
             ArrayPool<byte>.Shared.Return(_buffer);
             _buffer = other;
         }
         else
         {
-            _buffer.AsSpan(_start, there).CopyTo(_buffer);
+            _buffer.AsSpan(_start, available).CopyTo(_buffer);
         }
 
-        _end = there;
+        _end = available;
         _start = 0;
     }
 
-    /// <summary>A client could otherwise take all memory, by sending most of a large header on each of many connections.</summary>
-    private bool TryResize(int size, bool isNeeded)
+    /// <summary>
+    /// Charges a buffer resize to the client's budget. Otherwise a client could exhaust memory by sending most of a large header on each of
+    /// many connections.
+    /// </summary>
+    private bool TryChargeBufferResize(int size, bool isNeeded)
     {
         if (Budget is not { } share)
         {
             return true;
         }
 
-        if (share.TryResizeBuffer(size - FirstBufferBytes - _grown, isNeeded))
+        if (share.TryResizeBuffer(size - InitialBufferBytes - _grownBytes, isNeeded))
         {
-            _grown = size - FirstBufferBytes;
+            _grownBytes = size - InitialBufferBytes;
             return true;
         }
 
-        return isNeeded ? throw new FrameFormatException("the client's connections hold too many large headers at once") : false;
+        return isNeeded ? throw new FrameFormatException("the client has too many large headers in flight across its connections") : false;
     }
 }

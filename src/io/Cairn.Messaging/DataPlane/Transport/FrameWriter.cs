@@ -7,14 +7,13 @@ using Cairn.Objects;
 namespace Cairn.Messaging.DataPlane.Transport;
 
 /// <summary>
-/// Sends batches of frames. Small payloads are copied behind their headers into one buffer, the stage. Large ones are sent from where they
-/// are.
+/// Sends batches of frames. Small payloads are copied after their headers into one staging buffer. Large payloads are sent in place.
 /// </summary>
 internal sealed class FrameWriter(IByteChannel channel)
 {
     private const int StageBytes = 256 << 10;
-    private const int GatherFrom = 16 << 10;
-    private const int PartsMax = 64;
+    private const int MinGatherBytes = 16 << 10;
+    private const int MaxParts = 64;
 
     private readonly ProtoWriter _header = new();
     private readonly List<ReadOnlyMemory<byte>> _payload = [];
@@ -25,25 +24,25 @@ internal sealed class FrameWriter(IByteChannel channel)
     private long _payloadBytes;
     private long _stagedPayloadBytes;
 
-    /// <summary>Rents a stage for one batch. So idle connections take no memory for it.</summary>
-    public void Begin() => _stage = ArrayPool<byte>.Shared.Rent(StageBytes);
+    /// <summary>Rents a staging buffer for one batch, so that idle connections use no memory for it.</summary>
+    public void BeginBatch() => _stage = ArrayPool<byte>.Shared.Rent(StageBytes);
 
-    public void End()
+    public void EndBatch()
     {
         ArrayPool<byte>.Shared.Return(_stage);
         _stage = [];
         _payload.Clear();
-        _header.GiveBackLarge();
+        _header.TrimExcess();
     }
 
-    /// <summary>How many bytes of payload there were since the last call.</summary>
-    public long TakePayload() => Exchange(ref _payloadBytes);
+    /// <summary>Returns the number of payload bytes written since the previous call.</summary>
+    public long GetAndResetPayloadBytes() => ReadAndReset(ref _payloadBytes);
 
-    /// <summary>How many of these were copied behind their headers.</summary>
-    public long TakeStagedPayload() => Exchange(ref _stagedPayloadBytes);
+    /// <summary>Returns the number of payload bytes copied to the staging buffer since the previous call.</summary>
+    public long GetAndResetCopiedBytes() => ReadAndReset(ref _stagedPayloadBytes);
 
-    /// <summary>Encodes a frame. That is all for the common case, a small frame that fits into the stage.</summary>
-    /// <returns>False: <see cref="AddLargeAsync"/> has to do the rest.</returns>
+    /// <summary>Encodes a frame. Nothing more is needed in the common case of a small frame that fits in the staging buffer.</summary>
+    /// <returns>False if <see cref="AddLargeFrameAsync"/> must be called to finish adding the frame.</returns>
     public bool TryAdd(Frame frame)
     {
         _header.Clear();
@@ -55,26 +54,26 @@ internal sealed class FrameWriter(IByteChannel channel)
             payloadLength += part.Length;
         }
 
-        int total = FramePrelude.Bytes + _header.Length + payloadLength;
-        if (payloadLength >= GatherFrom || total > _stage.Length - _staged)
+        int total = FramePreamble.Bytes + _header.Length + payloadLength;
+        if (payloadLength >= MinGatherBytes || total > _stage.Length - _staged)
         {
             return false;
         }
 
-        WriteHead(payloadLength);
+        WriteHeader(payloadLength);
         foreach (ReadOnlyMemory<byte> part in _payload)
         {
-            Stage(part.Span);
+            CopyToStagingBuffer(part.Span);
         }
 
         return true;
     }
 
     /// <summary>Adds the last encoded frame to the batch.</summary>
-    public async ValueTask AddLargeAsync(CancellationToken cancellationToken)
+    public async ValueTask AddLargeFrameAsync(CancellationToken cancellationToken)
     {
         int payloadLength = _payload.Sum(static p => p.Length);
-        int head = FramePrelude.Bytes + _header.Length;
+        int head = FramePreamble.Bytes + _header.Length;
         if (head > _stage.Length - _staged)
         {
             await FlushAsync(cancellationToken).ConfigureAwait(false);
@@ -85,12 +84,12 @@ internal sealed class FrameWriter(IByteChannel channel)
             }
         }
 
-        WriteHead(payloadLength);
+        WriteHeader(payloadLength);
         foreach (ReadOnlyMemory<byte> part in _payload)
         {
-            if (SummedMemory.UnreadOf(part, out bool isWhole) is { } unread)
+            if (ChecksummedMemory.GetDeferredData(part, out bool isComplete) is { } unread)
             {
-                if (isWhole && channel.TakesFiles)
+                if (isComplete && channel.SupportsSendFile)
                 {
                     await SendFileAsync(unread, cancellationToken).ConfigureAwait(false);
                     continue;
@@ -99,15 +98,15 @@ internal sealed class FrameWriter(IByteChannel channel)
                 unread.Read();
             }
 
-            if (part.Length < GatherFrom || !MemoryMarshal.TryGetArray(part, out ArraySegment<byte> segment))
+            if (part.Length < MinGatherBytes || !MemoryMarshal.TryGetArray(part, out ArraySegment<byte> segment))
             {
-                await StageAllAsync(part, cancellationToken).ConfigureAwait(false);
+                await CopyToStagingBufferAsync(part, cancellationToken).ConfigureAwait(false);
                 continue;
             }
 
-            CloseStagedPart();
+            CompleteStagedSegment();
             _parts.Add(segment);
-            if (_parts.Count >= PartsMax)
+            if (_parts.Count >= MaxParts)
             {
                 await FlushAsync(cancellationToken).ConfigureAwait(false);
             }
@@ -126,7 +125,7 @@ internal sealed class FrameWriter(IByteChannel channel)
         return FlushPartsAsync(cancellationToken);
     }
 
-    private async ValueTask SendFileAsync(IUnreadBytes bytes, CancellationToken cancellationToken)
+    private async ValueTask SendFileAsync(IDeferredData bytes, CancellationToken cancellationToken)
     {
         await FlushAsync(cancellationToken).ConfigureAwait(false);
         foreach (FileRange range in bytes.Ranges)
@@ -135,7 +134,7 @@ internal sealed class FrameWriter(IByteChannel channel)
         }
     }
 
-    private async ValueTask StageAllAsync(ReadOnlyMemory<byte> part, CancellationToken cancellationToken)
+    private async ValueTask CopyToStagingBufferAsync(ReadOnlyMemory<byte> part, CancellationToken cancellationToken)
     {
         while (part.Length > 0)
         {
@@ -145,39 +144,39 @@ internal sealed class FrameWriter(IByteChannel channel)
             }
 
             int length = Math.Min(part.Length, _stage.Length - _staged);
-            Stage(part.Span[..length]);
+            CopyToStagingBuffer(part.Span[..length]);
             part = part[length..];
         }
     }
 
-    private void WriteHead(int payloadLength)
+    private void WriteHeader(int payloadLength)
     {
         uint crc = 0;
         foreach (ReadOnlyMemory<byte> part in _payload)
         {
-            crc = SummedMemory.AppendCrc(crc, part);
+            crc = ChecksummedMemory.AppendCrc(crc, part);
         }
 
         _payloadBytes += payloadLength;
-        FramePrelude.Write(_stage.AsSpan(_staged), _header.Written, payloadLength, crc);
-        _staged += FramePrelude.Bytes + _header.Length;
+        FramePreamble.Write(_stage.AsSpan(_staged), _header.Written, payloadLength, crc);
+        _staged += FramePreamble.Bytes + _header.Length;
     }
 
-    private void Stage(ReadOnlySpan<byte> bytes)
+    private void CopyToStagingBuffer(ReadOnlySpan<byte> bytes)
     {
         bytes.CopyTo(_stage.AsSpan(_staged));
         _staged += bytes.Length;
         _stagedPayloadBytes += bytes.Length;
     }
 
-    private static long Exchange(ref long count)
+    private static long ReadAndReset(ref long count)
     {
-        long was = count;
+        long previous = count;
         count = 0;
-        return was;
+        return previous;
     }
 
-    private void CloseStagedPart()
+    private void CompleteStagedSegment()
     {
         if (_staged > _from)
         {
@@ -188,7 +187,7 @@ internal sealed class FrameWriter(IByteChannel channel)
 
     private async ValueTask FlushPartsAsync(CancellationToken cancellationToken)
     {
-        CloseStagedPart();
+        CompleteStagedSegment();
         await channel.SendAsync(_parts, cancellationToken).ConfigureAwait(false);
         _parts.Clear();
         _staged = _from = 0;

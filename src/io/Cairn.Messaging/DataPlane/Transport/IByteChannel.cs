@@ -2,14 +2,14 @@ using Cairn.Objects;
 
 namespace Cairn.Messaging.DataPlane.Transport;
 
-/// <summary>A connected byte stream: a socket, or TLS on one.</summary>
+/// <summary>A connected byte stream: a socket, or TLS over a socket.</summary>
 internal interface IByteChannel : IDisposable
 {
-    /// <returns>Bytes received; 0 at the end of the stream.</returns>
+    /// <returns>The number of bytes received, or 0 at the end of the stream.</returns>
     ValueTask<int> ReceiveAsync(Memory<byte> buffer, CancellationToken cancellationToken);
 
     /// <summary>
-    /// Receives a part of a large payload. This may wait for more than the first bytes, since all of the buffer will be filled in the end.
+    /// Receives part of a large payload. It may wait for more than the first bytes, because the entire buffer will eventually be filled.
     /// </summary>
     ValueTask<int> ReceiveBulkAsync(Memory<byte> buffer, CancellationToken cancellationToken) => ReceiveAsync(buffer, cancellationToken);
 
@@ -19,15 +19,15 @@ internal interface IByteChannel : IDisposable
     /// <summary>Sends all parts in order, in as few system calls as possible.</summary>
     ValueTask SendAsync(List<ArraySegment<byte>> parts, CancellationToken cancellationToken);
 
-    /// <summary>Whether it pays to use <see cref="SendAsync(FileRange)"/>, because it spares copies.</summary>
-    bool TakesFiles => false;
+    /// <summary>Whether <see cref="SendAsync(FileRange)"/> is worth using because it avoids copies.</summary>
+    bool SupportsSendFile => false;
 
-    /// <summary>Sends bytes of a file.</summary>
+    /// <summary>Sends a range of a file.</summary>
     ValueTask SendAsync(FileRange range) => throw new NotSupportedException();
 
-    /// <summary>Whether the peer has ended the stream. Some of what it sent before may still have to be received.</summary>
+    /// <summary>Whether the peer has closed the stream. Data that it sent earlier may still be unread.</summary>
     bool HasHungUp { get; }
 
-    /// <summary>Ends both directions. Pending calls fail.</summary>
+    /// <summary>Shuts down both directions. Pending calls fail.</summary>
     void Abort();
 }

@@ -4,9 +4,9 @@ using System.Net.Sockets;
 namespace Cairn.Messaging.DataPlane.Transport;
 
 /// <summary>
-/// Peers on one machine talk through Unix sockets: the same frames cost the kernel less work than with TCP. There is one beside each TCP
-/// address in the map. Its name is in Linux's abstract namespace. It vanishes with the process, and is known in the same network namespace
-/// as the address.
+/// Unix sockets for peers on the same host, which cost the kernel less than TCP. Each TCP address in the map has a corresponding Unix
+/// socket in the Linux abstract namespace. Its name disappears with the process and is visible in the same network namespace as the
+/// address.
 /// </summary>
 internal static class LocalSocket
 {
@@ -14,20 +14,20 @@ internal static class LocalSocket
     private const int SendBufferBytes = 1 << 20;
 
     /// <param name="address">The TCP address of the process.</param>
-    public static UnixDomainSocketEndPoint Beside(IPEndPoint address) => new($"\0cairn-data/{address}");
+    public static UnixDomainSocketEndPoint GetEndPoint(IPEndPoint address) => new($"\0cairn-data/{address}");
 
     /// <summary>
-    /// Whether the address belongs to this machine, so that its own process has the name. For an address of another machine, any process
-    /// here could take the name, pass on the handshake, and read everything that follows.
+    /// Whether the address belongs to this host, which guarantees that the process listening on it owns the Unix socket name. For a remote
+    /// address, any local process could bind the name, relay the handshake, and read all subsequent traffic.
     /// </summary>
-    public static bool IsBeside(IPEndPoint address)
+    public static bool IsLocalAddress(IPEndPoint address)
     {
         using Socket probe = new(address.AddressFamily, SocketType.Dgram, ProtocolType.Udp);
         try
         {
-            // This sends nothing. The kernel chooses the way to the address. If it is local, the way begins at the same address.
+            // This sends nothing; it only makes the kernel choose a route. For a local address, the source address equals the destination.
             probe.Connect(address);
-            return LocalTraffic.IsLocal(probe);
+            return LocalCongestionControl.IsLocal(probe);
         }
         catch (SocketException)
         {
@@ -38,10 +38,10 @@ internal static class LocalSocket
     public static Socket Create()
     {
         Socket socket = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
-        SetUp(socket);
+        Configure(socket);
         return socket;
     }
 
-    /// <summary>An accepted socket needs this, too, since it inherits nothing.</summary>
-    public static void SetUp(Socket socket) => socket.SendBufferSize = SendBufferBytes;
+    /// <summary>Applies the socket options. Accepted sockets need this too, because they do not inherit them.</summary>
+    public static void Configure(Socket socket) => socket.SendBufferSize = SendBufferBytes;
 }

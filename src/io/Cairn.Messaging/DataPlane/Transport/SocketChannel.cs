@@ -2,7 +2,7 @@ using System.Net.Sockets;
 
 namespace Cairn.Messaging.DataPlane.Transport;
 
-/// <summary>Plain TCP.</summary>
+/// <summary>A byte channel over plain TCP.</summary>
 internal sealed class SocketChannel(Socket socket) : IByteChannel
 {
     public ValueTask<int> ReceiveAsync(Memory<byte> buffer, CancellationToken cancellationToken) =>
@@ -10,7 +10,8 @@ internal sealed class SocketChannel(Socket socket) : IByteChannel
 
     public async ValueTask SendAsync(ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken)
     {
-        // A stream socket's SendAsync returns early only when it was cancelled or failed; the loop is for the letter of the contract.
+        // SendAsync on a stream socket returns early only if it was canceled or failed. The loop exists only because the contract allows
+        // partial sends.
         while (bytes.Length > 0)
         {
             int sent = await socket.SendAsync(bytes, SocketFlags.None, cancellationToken).ConfigureAwait(false);
@@ -29,11 +30,11 @@ internal sealed class SocketChannel(Socket socket) : IByteChannel
         int sent = await socket.SendAsync(parts, SocketFlags.None).WaitAsync(cancellationToken).ConfigureAwait(false);
         if (sent != total)
         {
-            throw new IOException($"sent {sent} of {total} bytes");
+            throw new IOException($"incomplete socket write: sent {sent} of {total} bytes");
         }
     }
 
-    public bool HasHungUp => SocketSetup.HasHungUp(socket);
+    public bool HasHungUp => SocketConfigurator.HasHungUp(socket);
 
     public void Abort()
     {
@@ -43,7 +44,7 @@ internal sealed class SocketChannel(Socket socket) : IByteChannel
         }
         catch (Exception e) when (e is SocketException or ObjectDisposedException)
         {
-            // Gone already: that is what was wanted.
+            // The socket is already closed.
         }
 
         socket.Dispose();

@@ -3,7 +3,7 @@ using System.Net.Sockets;
 
 namespace Cairn.Messaging.DataPlane.Transport;
 
-/// <summary>TLS on a socket.</summary>
+/// <summary>A byte channel over TLS.</summary>
 internal sealed class TlsChannel(Socket socket, SslStream stream) : IByteChannel
 {
     public ValueTask<int> ReceiveAsync(Memory<byte> buffer, CancellationToken cancellationToken) =>
@@ -20,7 +20,7 @@ internal sealed class TlsChannel(Socket socket, SslStream stream) : IByteChannel
         }
     }
 
-    public bool HasHungUp => SocketSetup.HasHungUp(socket);
+    public bool HasHungUp => SocketConfigurator.HasHungUp(socket);
 
     public void Abort()
     {
@@ -30,7 +30,7 @@ internal sealed class TlsChannel(Socket socket, SslStream stream) : IByteChannel
         }
         catch (Exception e) when (e is SocketException or ObjectDisposedException)
         {
-            // Gone already: that is what was wanted.
+            // The socket is already closed.
         }
 
         socket.Dispose();

@@ -30,5 +30,5 @@ internal static class StepField
     public const int After = 13;
     public const int Since = 14;
     public const int Snapshot = 15;
-    public const int MakesRoom = 16;
+    public const int FreesSpace = 16;
 }

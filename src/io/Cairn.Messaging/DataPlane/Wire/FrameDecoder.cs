@@ -11,47 +11,47 @@ namespace Cairn.Messaging.DataPlane.Wire;
 /// <summary>Decodes a frame's header and payload into a message.</summary>
 internal static class FrameDecoder
 {
-    /// <exception cref="FrameFormatException">The header is malformed, or names data that the payload does not have.</exception>
+    /// <exception cref="FrameFormatException">The header is malformed, or refers to data that is not in the payload.</exception>
     public static Frame Decode(ReadOnlySpan<byte> header, ReadOnlyMemory<byte> payload)
     {
         ProtoReader reader = new(header);
-        if (!reader.Next())
+        if (!reader.MoveNext())
         {
-            throw new FrameFormatException("an empty header");
+            throw new FrameFormatException("empty frame header");
         }
 
         return reader.Field switch
         {
-            HeaderField.OsdOp => new OsdOpFrame(OsdOpCodec.Read(reader.Bytes(), payload, out long connectedMs))
+            HeaderField.OsdOp => new OsdOpFrame(OsdOpCodec.Read(reader.ReadBytes(), payload, out long connectedMs))
             {
                 ConnectedMs = connectedMs,
             },
-            HeaderField.OsdOpReply => new OsdOpReplyFrame(OsdOpReplyCodec.Read(reader.Bytes(), payload)),
-            HeaderField.PgMessage => ReadPgMessage(reader.Bytes(), payload),
-            HeaderField.OpRejected => WithoutPayload(ReadOpRejected(reader.Bytes()), payload),
-            HeaderField.Ping => WithoutPayload(ReadPing(reader.Bytes()), payload),
-            HeaderField.PingReply => WithoutPayload(ReadPingReply(reader.Bytes()), payload),
-            HeaderField.MapNotice => WithoutPayload(new MapNoticeFrame(ReadNumbers(reader.Bytes()).Epoch1), payload),
-            _ => WithoutPayload(ReadHandshake(header), payload),
+            HeaderField.OsdOpReply => new OsdOpReplyFrame(OsdOpReplyCodec.Read(reader.ReadBytes(), payload)),
+            HeaderField.PgMessage => ReadPgMessage(reader.ReadBytes(), payload),
+            HeaderField.OpRejected => RequireNoPayload(ReadOpRejected(reader.ReadBytes()), payload),
+            HeaderField.Ping => RequireNoPayload(ReadPing(reader.ReadBytes()), payload),
+            HeaderField.PingReply => RequireNoPayload(ReadPingReply(reader.ReadBytes()), payload),
+            HeaderField.MapNotice => RequireNoPayload(new MapNoticeFrame(ReadNumericFields(reader.ReadBytes()).Epoch1), payload),
+            _ => RequireNoPayload(ReadHandshake(header), payload),
         };
     }
 
-    /// <summary>Reads the id of a request whose payload is not available.</summary>
-    /// <exception cref="FrameFormatException">It is not a request. No other frame of a client has a payload.</exception>
+    /// <summary>Reads the ID of a request whose payload is not available.</summary>
+    /// <exception cref="FrameFormatException">The frame is not a request. No other client frame has a payload.</exception>
     public static (RequestId Id, Epoch MapEpoch) ReadRequestId(ReadOnlySpan<byte> header)
     {
         ProtoReader reader = new(header);
-        if (!reader.Next() || reader.Field != HeaderField.OsdOp)
+        if (!reader.MoveNext() || reader.Field != HeaderField.OsdOp)
         {
-            throw new FrameFormatException("a payload that no client has to send");
+            throw new FrameFormatException("unexpected payload in a client frame that is not a request");
         }
 
-        return OsdOpCodec.ReadId(reader.Bytes());
+        return OsdOpCodec.ReadRequestId(reader.ReadBytes());
     }
 
-    private static Frame WithoutPayload(Frame frame, ReadOnlyMemory<byte> payload) => payload.IsEmpty
+    private static Frame RequireNoPayload(Frame frame, ReadOnlyMemory<byte> payload) => payload.IsEmpty
         ? frame
-        : throw new FrameFormatException($"{payload.Length} bytes of payload in a frame that has none");
+        : throw new FrameFormatException($"unexpected payload of {payload.Length} bytes in a frame type that has none");
 
     private static HandshakeFrame ReadHandshake(ReadOnlySpan<byte> header)
     {
@@ -60,39 +60,39 @@ internal static class FrameDecoder
             FrameHeader message = FrameHeader.Parser.ParseFrom(header);
             return message.MessageCase != FrameHeader.MessageOneofCase.None
                 ? new HandshakeFrame(message)
-                : throw new FrameFormatException("a message of an unknown kind");
+                : throw new FrameFormatException("unknown message type");
         }
         catch (InvalidProtocolBufferException e)
         {
-            throw new FrameFormatException($"a malformed header: {e.Message}", e);
+            throw new FrameFormatException($"malformed frame header: {e.Message}", e);
         }
     }
 
     private static OpRejectedFrame ReadOpRejected(ReadOnlySpan<byte> bytes)
     {
-        Numbers n = ReadNumbers(bytes);
+        NumericFields n = ReadNumericFields(bytes);
         return new OpRejectedFrame(
             new RequestId(n.First, n.Second), new Epoch((uint)n.Third), new Epoch((uint)n.Fourth), (uint)n.Fifth, n.Sixth != 0);
     }
 
     private static PingFrame ReadPing(ReadOnlySpan<byte> bytes)
     {
-        Numbers n = ReadNumbers(bytes);
+        NumericFields n = ReadNumericFields(bytes);
         return new PingFrame(n.From, new Epoch((uint)n.Second), n.Third, dialBack: n.Fourth != 0);
     }
 
     private static PingReplyFrame ReadPingReply(ReadOnlySpan<byte> bytes)
     {
-        Numbers n = ReadNumbers(bytes);
-        return new PingReplyFrame(n.From, new Epoch((uint)n.Second), n.Third, n.Fourth, (Reach)n.Fifth);
+        NumericFields n = ReadNumericFields(bytes);
+        return new PingReplyFrame(n.From, new Epoch((uint)n.Second), n.Third, n.Fourth, (DialBackResult)n.Fifth);
     }
 
     private static PgMessageFrame ReadPgMessage(ReadOnlySpan<byte> bytes, ReadOnlyMemory<byte> payload)
     {
-        Numbers n = ReadNumbers(bytes);
+        NumericFields n = ReadNumericFields(bytes);
         if (n.Fifth > (ulong)payload.Length)
         {
-            throw new FrameFormatException($"a PG message of {n.Fifth} bytes in a payload of {payload.Length}");
+            throw new FrameFormatException($"PG message length {n.Fifth} exceeds the payload length {payload.Length}");
         }
 
         int dataLength = payload.Length - (int)n.Fifth;
@@ -103,25 +103,25 @@ internal static class FrameDecoder
             payload[dataLength..],
             dataLength == 0 ? [] : [payload[..dataLength]])
         {
-            Details = ReadDetails(bytes, out TraceParent? trace),
+            Details = ReadExtensionFields(bytes, out TraceParent? trace),
             Trace = trace,
         };
     }
 
-    private static byte[] ReadDetails(ReadOnlySpan<byte> bytes, out TraceParent? trace)
+    private static byte[] ReadExtensionFields(ReadOnlySpan<byte> bytes, out TraceParent? trace)
     {
         byte[] details = [];
         trace = null;
         ProtoReader reader = new(bytes);
-        while (reader.Next())
+        while (reader.MoveNext())
         {
             switch (reader.Field)
             {
                 case 8:
-                    details = reader.Bytes().ToArray();
+                    details = reader.ReadBytes().ToArray();
                     break;
-                case TraceContexts.Field:
-                    trace = TraceContexts.Read(reader.Bytes());
+                case TracePropagation.Field:
+                    trace = TracePropagation.Read(reader.ReadBytes());
                     break;
                 default:
                     reader.Skip();
@@ -132,32 +132,32 @@ internal static class FrameDecoder
         return details;
     }
 
-    /// <summary>The first fields of a message, which are numbers.</summary>
-    private static Numbers ReadNumbers(ReadOnlySpan<byte> bytes)
+    /// <summary>Reads the leading numeric fields of a message.</summary>
+    private static NumericFields ReadNumericFields(ReadOnlySpan<byte> bytes)
     {
-        Numbers numbers = default;
+        NumericFields numericFields = default;
         ProtoReader reader = new(bytes);
-        while (reader.Next())
+        while (reader.MoveNext())
         {
             switch (reader.Field)
             {
                 case 1:
-                    numbers.First = reader.Number();
+                    numericFields.First = reader.ReadNumber();
                     break;
                 case 2:
-                    numbers.Second = reader.Number();
+                    numericFields.Second = reader.ReadNumber();
                     break;
                 case 3:
-                    numbers.Third = reader.Number();
+                    numericFields.Third = reader.ReadNumber();
                     break;
                 case 4:
-                    numbers.Fourth = reader.Number();
+                    numericFields.Fourth = reader.ReadNumber();
                     break;
                 case 5:
-                    numbers.Fifth = reader.Number();
+                    numericFields.Fifth = reader.ReadNumber();
                     break;
                 case 6:
-                    numbers.Sixth = reader.Number();
+                    numericFields.Sixth = reader.ReadNumber();
                     break;
                 default:
                     reader.Skip();
@@ -165,10 +165,10 @@ internal static class FrameDecoder
             }
         }
 
-        return numbers;
+        return numericFields;
     }
 
-    private struct Numbers
+    private struct NumericFields
     {
         public ulong First;
         public ulong Second;

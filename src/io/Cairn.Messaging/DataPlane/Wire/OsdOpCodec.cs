@@ -5,17 +5,17 @@ using Cairn.Objects.Operations;
 
 namespace Cairn.Messaging.DataPlane.Wire;
 
-/// <summary><see cref="OsdOp"/> to and from <c>OsdOpRequest</c>.</summary>
+/// <summary>Converts between <see cref="OsdOp"/> and <c>OsdOpRequest</c>.</summary>
 internal static class OsdOpCodec
 {
     public static void Write(ProtoWriter writer, OsdOp op, uint ageMs, long connectedMs, List<ReadOnlyMemory<byte>> payload)
     {
-        int mark = writer.Begin(HeaderField.OsdOp);
-        writer.Fixed64(1, op.Id.Client);
-        writer.Varint(2, op.Id.Sequence);
-        writer.Varint(3, (ulong)op.Pg.Pool);
-        writer.Varint(4, op.Pg.Seed);
-        writer.Varint(5, op.MapEpoch.Value);
+        int mark = writer.BeginMessage(HeaderField.OsdOp);
+        writer.WriteFixed64(1, op.Id.Client);
+        writer.WriteVarint(2, op.Id.Sequence);
+        writer.WriteVarint(3, (ulong)op.Pg.Pool);
+        writer.WriteVarint(4, op.Pg.Seed);
+        writer.WriteVarint(5, op.MapEpoch.Value);
         if (op.Object is { } id)
         {
             ObjectNameCodec.Write(writer, 6, id, op.Pg.Pool);
@@ -23,20 +23,20 @@ internal static class OsdOpCodec
 
         for (int i = 0; i < op.Steps.Count; i++)
         {
-            StepCodec.ToForm(op.Steps[i]).Write(writer, 7, op.Pg.Pool, payload);
+            StepCodec.ToFields(op.Steps[i]).Write(writer, 7, op.Pg.Pool, payload);
         }
 
-        writer.Varint(8, op.Backoff);
-        writer.Varint(9, ageMs);
-        writer.Varint(10, (ulong)connectedMs);
-        writer.Varint(11, op.SnapshotEpoch.Value);
-        writer.Varint(12, op.BegunIn == op.MapEpoch ? 0 : op.BegunIn.Value);
+        writer.WriteVarint(8, op.Backoff);
+        writer.WriteVarint(9, ageMs);
+        writer.WriteVarint(10, (ulong)connectedMs);
+        writer.WriteVarint(11, op.SnapshotEpoch.Value);
+        writer.WriteVarint(12, op.StartEpoch == op.MapEpoch ? 0 : op.StartEpoch.Value);
         if (op.Trace is { } trace)
         {
-            TraceContexts.Write(writer, trace);
+            TracePropagation.Write(writer, trace);
         }
 
-        writer.End(mark);
+        writer.EndMessage(mark);
     }
 
     /// <param name="connectedMs">See <see cref="Frames.OsdOpFrame.ConnectedMs"/>.</param>
@@ -45,56 +45,56 @@ internal static class OsdOpCodec
         connectedMs = 0;
         ulong client = 0, sequence = 0;
         long pool = 0;
-        uint seed = 0, epoch = 0, backoff = 0, ageMs = 0, snapshotEpoch = 0, begunIn = 0;
+        uint seed = 0, epoch = 0, backoff = 0, ageMs = 0, snapshotEpoch = 0, startEpoch = 0;
         ReadOnlySpan<byte> name = default;
         bool hasName = false;
         TraceParent? trace = null;
         int stepCount = 0;
         ProtoReader reader = new(bytes);
-        while (reader.Next())
+        while (reader.MoveNext())
         {
             switch (reader.Field)
             {
                 case 1:
-                    client = reader.Fixed64();
+                    client = reader.ReadFixed64();
                     break;
                 case 2:
-                    sequence = reader.Varint();
+                    sequence = reader.ReadVarint();
                     break;
                 case 3:
-                    pool = (long)reader.Varint();
+                    pool = (long)reader.ReadVarint();
                     break;
                 case 4:
-                    seed = reader.UInt32();
+                    seed = reader.ReadUInt32();
                     break;
                 case 5:
-                    epoch = reader.UInt32();
+                    epoch = reader.ReadUInt32();
                     break;
                 case 6:
-                    name = reader.Bytes();
+                    name = reader.ReadBytes();
                     hasName = true;
                     break;
                 case 7:
-                    reader.Bytes();
+                    reader.ReadBytes();
                     stepCount++;
                     break;
                 case 8:
-                    backoff = reader.UInt32();
+                    backoff = reader.ReadUInt32();
                     break;
                 case 9:
-                    ageMs = reader.UInt32();
+                    ageMs = reader.ReadUInt32();
                     break;
                 case 10:
-                    connectedMs = (long)Math.Min(reader.Varint(), long.MaxValue);
+                    connectedMs = (long)Math.Min(reader.ReadVarint(), long.MaxValue);
                     break;
                 case 11:
-                    snapshotEpoch = reader.UInt32();
+                    snapshotEpoch = reader.ReadUInt32();
                     break;
                 case 12:
-                    begunIn = reader.UInt32();
+                    startEpoch = reader.ReadUInt32();
                     break;
-                case TraceContexts.Field:
-                    trace = TraceContexts.Read(reader.Bytes());
+                case TracePropagation.Field:
+                    trace = TracePropagation.Read(reader.ReadBytes());
                     break;
                 default:
                     reader.Skip();
@@ -106,28 +106,28 @@ internal static class OsdOpCodec
         return new OsdOp(
             new RequestId(client, sequence), new PgId(pool, seed), id, new Epoch(epoch), ReadSteps(bytes, stepCount, pool, payload))
         {
-            Backoff = backoff, AgeMs = ageMs, SnapshotEpoch = new Epoch(snapshotEpoch), BegunIn = new Epoch(begunIn), Trace = trace,
+            Backoff = backoff, AgeMs = ageMs, SnapshotEpoch = new Epoch(snapshotEpoch), StartEpoch = new Epoch(startEpoch), Trace = trace,
         };
     }
 
-    /// <summary>Reads only the request's id and map epoch.</summary>
-    public static (RequestId Id, Epoch MapEpoch) ReadId(ReadOnlySpan<byte> bytes)
+    /// <summary>Reads only the request's ID and map epoch.</summary>
+    public static (RequestId Id, Epoch MapEpoch) ReadRequestId(ReadOnlySpan<byte> bytes)
     {
         ulong client = 0, sequence = 0;
         uint epoch = 0;
         ProtoReader reader = new(bytes);
-        while (reader.Next())
+        while (reader.MoveNext())
         {
             switch (reader.Field)
             {
                 case 1:
-                    client = reader.Fixed64();
+                    client = reader.ReadFixed64();
                     break;
                 case 2:
-                    sequence = reader.Varint();
+                    sequence = reader.ReadVarint();
                     break;
                 case 5:
-                    epoch = reader.UInt32();
+                    epoch = reader.ReadUInt32();
                     break;
                 default:
                     reader.Skip();
@@ -138,23 +138,23 @@ internal static class OsdOpCodec
         return (new RequestId(client, sequence), new Epoch(epoch));
     }
 
-    // A second pass: the fields before the steps may come in any order, and the number of steps sizes the array.
+    // A second pass, because the other fields may appear in any order and the step count determines the array size.
     private static ObjectOp[] ReadSteps(ReadOnlySpan<byte> bytes, int count, long pool, ReadOnlyMemory<byte> payload)
     {
-        if (count > ObjectLimits.StepsMax)
+        if (count > ObjectLimits.MaxSteps)
         {
-            throw new FrameFormatException($"an operation of {count} steps, at most {ObjectLimits.StepsMax} are allowed");
+            throw new FrameFormatException($"the operation has {count} steps; the maximum is {ObjectLimits.MaxSteps}");
         }
 
         ObjectOp[] steps = new ObjectOp[count];
         PayloadCursor cursor = new(payload);
         ProtoReader reader = new(bytes);
         int next = 0;
-        while (reader.Next())
+        while (reader.MoveNext())
         {
             if (reader.Field == 7)
             {
-                steps[next++] = StepCodec.ToStep(StepForm.Read(reader.Bytes(), pool, ref cursor));
+                steps[next++] = StepCodec.ToStep(OpStepFields.Read(reader.ReadBytes(), pool, ref cursor));
             }
             else
             {

@@ -4,10 +4,10 @@ using Cairn.Objects.Operations;
 
 namespace Cairn.Messaging.DataPlane.Wire;
 
-/// <summary><see cref="OsdOpReply"/> to and from its message in <c>osd.proto</c>.</summary>
+/// <summary>Converts between <see cref="OsdOpReply"/> and its message in <c>osd.proto</c>.</summary>
 internal static class OsdOpReplyCodec
 {
-    public static int PayloadLength(OsdOpReply reply)
+    public static int GetPayloadLength(OsdOpReply reply)
     {
         int total = 0;
         for (int i = 0; i < reply.Results.Count; i++)
@@ -25,20 +25,20 @@ internal static class OsdOpReplyCodec
 
     public static void Write(ProtoWriter writer, OsdOpReply reply, List<ReadOnlyMemory<byte>> payload)
     {
-        int mark = writer.Begin(HeaderField.OsdOpReply);
-        writer.Fixed64(1, reply.Id.Client);
-        writer.Varint(2, reply.Id.Sequence);
-        writer.Varint(3, (ulong)reply.Status);
-        writer.Varint(4, reply.Version.Epoch.Value);
-        writer.Varint(5, reply.Version.Version);
-        writer.Text(6, reply.Message);
+        int mark = writer.BeginMessage(HeaderField.OsdOpReply);
+        writer.WriteFixed64(1, reply.Id.Client);
+        writer.WriteVarint(2, reply.Id.Sequence);
+        writer.WriteVarint(3, (ulong)reply.Status);
+        writer.WriteVarint(4, reply.Version.Epoch.Value);
+        writer.WriteVarint(5, reply.Version.Version);
+        writer.WriteString(6, reply.Message);
         for (int i = 0; i < reply.Results.Count; i++)
         {
             WriteResult(writer, reply.Results[i], payload);
         }
 
-        writer.Varint(8, reply.SnapshotEpoch.Value);
-        writer.End(mark);
+        writer.WriteVarint(8, reply.SnapshotEpoch.Value);
+        writer.EndMessage(mark);
     }
 
     public static OsdOpReply Read(ReadOnlySpan<byte> bytes, ReadOnlyMemory<byte> payload)
@@ -50,33 +50,33 @@ internal static class OsdOpReplyCodec
         List<StepResult> results = new(1);
         PayloadCursor cursor = new(payload);
         ProtoReader reader = new(bytes);
-        while (reader.Next())
+        while (reader.MoveNext())
         {
             switch (reader.Field)
             {
                 case 1:
-                    client = reader.Fixed64();
+                    client = reader.ReadFixed64();
                     break;
                 case 2:
-                    sequence = reader.Varint();
+                    sequence = reader.ReadVarint();
                     break;
                 case 3:
-                    status = (OpStatus)reader.Count();
+                    status = (OpStatus)reader.ReadBoundedInt32();
                     break;
                 case 4:
-                    epoch = reader.UInt32();
+                    epoch = reader.ReadUInt32();
                     break;
                 case 5:
-                    version = reader.Varint();
+                    version = reader.ReadVarint();
                     break;
                 case 6:
-                    message = reader.Text();
+                    message = reader.ReadString();
                     break;
                 case 7:
-                    results.Add(ReadResult(reader.Bytes(), ref cursor));
+                    results.Add(ReadResult(reader.ReadBytes(), ref cursor));
                     break;
                 case 8:
-                    snapshotEpoch = reader.UInt32();
+                    snapshotEpoch = reader.ReadUInt32();
                     break;
                 default:
                     reader.Skip();
@@ -93,26 +93,26 @@ internal static class OsdOpReplyCodec
 
     private static void WriteResult(ProtoWriter writer, StepResult result, List<ReadOnlyMemory<byte>> payload)
     {
-        int mark = writer.Begin(7);
-        writer.Varint(1, (ulong)result.Status);
+        int mark = writer.BeginMessage(7);
+        writer.WriteVarint(1, (ulong)result.Status);
         if (result.Values.Count > 0)
         {
-            EntryWriter.Write(writer, 2, 3, 4, result.Values, payload);
+            KeyValueCodec.Write(writer, 2, 3, 4, result.Values, payload);
         }
         else if (result.Data.Length > 0)
         {
-            writer.Varint(2, (ulong)result.Data.Length);
+            writer.WriteVarint(2, (ulong)result.Data.Length);
             payload.Add(result.Data);
         }
 
         if (result.Stat is { } stat)
         {
-            int statMark = writer.Begin(5);
-            writer.Varint(1, stat.Size);
-            writer.Varint(2, stat.Version.Epoch.Value);
-            writer.Varint(3, stat.Version.Version);
-            writer.Varint(4, (ulong)stat.ModifiedUnixMs);
-            writer.End(statMark);
+            int statMark = writer.BeginMessage(5);
+            writer.WriteVarint(1, stat.Size);
+            writer.WriteVarint(2, stat.Version.Epoch.Value);
+            writer.WriteVarint(3, stat.Version.Version);
+            writer.WriteVarint(4, (ulong)stat.ModifiedUnixMs);
+            writer.EndMessage(statMark);
         }
 
         for (int i = 0; i < result.Objects.Count; i++)
@@ -120,13 +120,13 @@ internal static class OsdOpReplyCodec
             ObjectNameCodec.Write(writer, 6, result.Objects[i], 0);
         }
 
-        writer.Flag(7, result.More);
+        writer.WriteBool(7, result.More);
         if (result.ListedTo is { } listedTo)
         {
             ObjectNameCodec.Write(writer, 8, listedTo, 0);
         }
 
-        writer.End(mark);
+        writer.EndMessage(mark);
     }
 
     private static StepResult ReadResult(ReadOnlySpan<byte> bytes, ref PayloadCursor payload)
@@ -140,33 +140,33 @@ internal static class OsdOpReplyCodec
         ObjectId? listedTo = null;
         bool more = false;
         ProtoReader reader = new(bytes);
-        while (reader.Next())
+        while (reader.MoveNext())
         {
             switch (reader.Field)
             {
                 case 1:
-                    status = (OpStatus)reader.Count();
+                    status = (OpStatus)reader.ReadBoundedInt32();
                     break;
                 case 2:
-                    dataLength = reader.Count();
+                    dataLength = reader.ReadBoundedInt32();
                     break;
                 case 3:
-                    (keys ??= []).Add(reader.Text());
+                    (keys ??= []).Add(reader.ReadString());
                     break;
                 case 4:
-                    reader.Repeated(lengths ??= []);
+                    reader.ReadRepeated(lengths ??= []);
                     break;
                 case 5:
-                    stat = ReadStat(reader.Bytes());
+                    stat = ReadStat(reader.ReadBytes());
                     break;
                 case 6:
-                    (objects ??= []).Add(ObjectNameCodec.Read(reader.Bytes(), 0));
+                    (objects ??= []).Add(ObjectNameCodec.Read(reader.ReadBytes(), 0));
                     break;
                 case 7:
-                    more = reader.Varint() != 0;
+                    more = reader.ReadVarint() != 0;
                     break;
                 case 8:
-                    listedTo = ObjectNameCodec.Read(reader.Bytes(), 0);
+                    listedTo = ObjectNameCodec.Read(reader.ReadBytes(), 0);
                     break;
                 default:
                     reader.Skip();
@@ -178,7 +178,7 @@ internal static class OsdOpReplyCodec
         {
             return new StepResult(status)
             {
-                Values = EntryWriter.Join(keys, lengths ?? [], dataLength, ref payload),
+                Values = KeyValueCodec.Read(keys, lengths ?? [], dataLength, ref payload),
                 Stat = stat,
                 More = more,
             };
@@ -205,21 +205,21 @@ internal static class OsdOpReplyCodec
         uint epoch = 0;
         long modified = 0;
         ProtoReader reader = new(bytes);
-        while (reader.Next())
+        while (reader.MoveNext())
         {
             switch (reader.Field)
             {
                 case 1:
-                    size = reader.Varint();
+                    size = reader.ReadVarint();
                     break;
                 case 2:
-                    epoch = reader.UInt32();
+                    epoch = reader.ReadUInt32();
                     break;
                 case 3:
-                    version = reader.Varint();
+                    version = reader.ReadVarint();
                     break;
                 case 4:
-                    modified = (long)reader.Varint();
+                    modified = (long)reader.ReadVarint();
                     break;
                 default:
                     reader.Skip();

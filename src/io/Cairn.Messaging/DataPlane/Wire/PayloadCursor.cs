@@ -1,6 +1,6 @@
 namespace Cairn.Messaging.DataPlane.Wire;
 
-/// <summary>Cuts a frame's payload into the parts its header names, in order, none overlapping, none left over.</summary>
+/// <summary>Splits a frame's payload into the consecutive parts that its header describes, with no overlap and no remainder.</summary>
 internal struct PayloadCursor(ReadOnlyMemory<byte> payload)
 {
     private ReadOnlyMemory<byte> _rest = payload;
@@ -9,7 +9,7 @@ internal struct PayloadCursor(ReadOnlyMemory<byte> payload)
     {
         if (length > _rest.Length)
         {
-            throw new FrameFormatException($"the header names {length} bytes of data where {_rest.Length} are left in the payload");
+            throw new FrameFormatException($"the header refers to {length} byte(s) of data, but the payload has only {_rest.Length} left");
         }
 
         ReadOnlyMemory<byte> taken = _rest[..length];
@@ -21,7 +21,7 @@ internal struct PayloadCursor(ReadOnlyMemory<byte> payload)
     {
         if (_rest.Length > 0)
         {
-            throw new FrameFormatException($"{_rest.Length} bytes of the payload belong to nothing in the header");
+            throw new FrameFormatException($"the payload has {_rest.Length} trailing byte(s) not referenced by the header");
         }
     }
 }

@@ -3,7 +3,7 @@ using System.Text;
 
 namespace Cairn.Messaging.DataPlane.Wire;
 
-/// <summary>Reads the fields of one protobuf message. Whatever breaks the format is a <see cref="FrameFormatException"/>.</summary>
+/// <summary>Reads the fields of one protobuf message. Malformed input causes a <see cref="FrameFormatException"/>.</summary>
 internal ref struct ProtoReader(ReadOnlySpan<byte> bytes)
 {
     private static readonly UTF8Encoding StrictUtf8 = new(false, throwOnInvalidBytes: true);
@@ -15,110 +15,110 @@ internal ref struct ProtoReader(ReadOnlySpan<byte> bytes)
 
     public bool IsAtEnd => _rest.IsEmpty;
 
-    /// <summary>Steps to the next field; false at the end of the message.</summary>
-    public bool Next()
+    /// <summary>Advances to the next field. Returns false at the end of the message.</summary>
+    public bool MoveNext()
     {
         if (_rest.IsEmpty)
         {
             return false;
         }
 
-        ulong tag = RawVarint();
+        ulong tag = ReadRawVarint();
         _wireType = (int)(tag & 7);
         if (tag >> 3 is 0 or > 0x1fffffff)
         {
-            throw new FrameFormatException("a field number of the header is out of range");
+            throw new FrameFormatException("a field number in the header is out of range");
         }
 
         Field = (int)(tag >> 3);
         return true;
     }
 
-    public ulong Varint()
+    public ulong ReadVarint()
     {
-        Expect(0);
-        return RawVarint();
+        ExpectWireType(0);
+        return ReadRawVarint();
     }
 
-    /// <summary>A number in either of its forms.</summary>
-    public ulong Number() => _wireType == 1 ? Fixed64() : Varint();
+    /// <summary>Reads an integer encoded as either a varint or a fixed64.</summary>
+    public ulong ReadNumber() => _wireType == 1 ? ReadFixed64() : ReadVarint();
 
-    public uint UInt32() => (uint)Varint();
+    public uint ReadUInt32() => (uint)ReadVarint();
 
-    /// <summary>A length or count, checked to be no larger than <paramref name="max"/>.</summary>
-    public int Count(int max = int.MaxValue)
+    /// <summary>Reads a length or count and checks that it does not exceed <paramref name="max"/>.</summary>
+    public int ReadBoundedInt32(int max = int.MaxValue)
     {
-        ulong value = Varint();
+        ulong value = ReadVarint();
         return value <= (ulong)max ? (int)value
-            : throw new FrameFormatException($"a length of {value} in the header, at most {max} are allowed");
+            : throw new FrameFormatException($"value {value} in the frame header exceeds the maximum of {max}");
     }
 
-    public ulong Fixed64()
+    public ulong ReadFixed64()
     {
-        Expect(1);
+        ExpectWireType(1);
         return BinaryPrimitives.ReadUInt64LittleEndian(Take(8));
     }
 
-    public ReadOnlySpan<byte> Bytes()
+    public ReadOnlySpan<byte> ReadBytes()
     {
-        Expect(2);
-        ulong length = RawVarint();
-        return length <= (ulong)_rest.Length ? Take((int)length) : throw new FrameFormatException("the header ends within a field");
+        ExpectWireType(2);
+        ulong length = ReadRawVarint();
+        return length <= (ulong)_rest.Length ? Take((int)length) : throw new FrameFormatException("truncated field in the header");
     }
 
-    public string Text()
+    public string ReadString()
     {
-        ReadOnlySpan<byte> bytes = Bytes();
+        ReadOnlySpan<byte> utf8 = ReadBytes();
         try
         {
-            return bytes.IsEmpty ? "" : StrictUtf8.GetString(bytes);
+            return utf8.IsEmpty ? "" : StrictUtf8.GetString(utf8);
         }
         catch (DecoderFallbackException e)
         {
-            throw new FrameFormatException("a text in the header is not UTF-8", e);
+            throw new FrameFormatException("a string in the header is not valid UTF-8", e);
         }
     }
 
     /// <summary>Reads a repeated integer field, packed or not, into <paramref name="values"/>.</summary>
-    public void Repeated(List<int> values)
+    public void ReadRepeated(List<int> values)
     {
         if (_wireType == 0)
         {
-            values.Add(Count());
+            values.Add(ReadBoundedInt32());
             return;
         }
 
-        ProtoReader packed = new(Bytes());
+        ProtoReader packed = new(ReadBytes());
         while (!packed.IsAtEnd)
         {
-            ulong value = packed.RawVarint();
+            ulong value = packed.ReadRawVarint();
             values.Add(value <= int.MaxValue ? (int)value : throw new FrameFormatException("a length in the header is out of range"));
         }
     }
 
-    /// <summary>Passes over a field that this version does not know.</summary>
+    /// <summary>Skips a field that this version does not recognize.</summary>
     public void Skip()
     {
         switch (_wireType)
         {
             case 0:
-                RawVarint();
+                ReadRawVarint();
                 break;
             case 1:
                 Take(8);
                 break;
             case 2:
-                Bytes();
+                ReadBytes();
                 break;
             case 5:
                 Take(4);
                 break;
             default:
-                throw new FrameFormatException($"a field of the header has the unknown wire type {_wireType}");
+                throw new FrameFormatException($"a header field has unknown wire type {_wireType}");
         }
     }
 
-    private void Expect(int wireType)
+    private void ExpectWireType(int wireType)
     {
         if (_wireType != wireType)
         {
@@ -126,7 +126,7 @@ internal ref struct ProtoReader(ReadOnlySpan<byte> bytes)
         }
     }
 
-    private ulong RawVarint()
+    private ulong ReadRawVarint()
     {
         ulong value = 0;
         for (int i = 0; i < 10 && i < _rest.Length; i++)
@@ -139,14 +139,14 @@ internal ref struct ProtoReader(ReadOnlySpan<byte> bytes)
             }
         }
 
-        throw new FrameFormatException("a number in the header does not end");
+        throw new FrameFormatException("unterminated varint in the header");
     }
 
     private ReadOnlySpan<byte> Take(int length)
     {
         if (length > _rest.Length)
         {
-            throw new FrameFormatException("the header ends within a field");
+            throw new FrameFormatException("truncated field in the header");
         }
 
         ReadOnlySpan<byte> taken = _rest[..length];

@@ -5,8 +5,8 @@ using System.Text;
 namespace Cairn.Messaging.DataPlane.Wire;
 
 /// <summary>
-/// Writes protobuf messages into one growing array that is used again for each message. The generated classes would allocate a tree
-/// of objects an operation; this writes the core's own records. Tests hold it to what the generated classes read and write.
+/// Writes protobuf messages into a single growable array that is reused for each message. The generated classes would allocate a tree of
+/// objects per operation, whereas this writes the core records directly. Tests verify that it is compatible with the generated classes.
 /// </summary>
 internal sealed class ProtoWriter
 {
@@ -14,11 +14,11 @@ internal sealed class ProtoWriter
     private const int Fixed64Type = 1;
     private const int BytesType = 2;
 
-    /// <summary>Most messages fit, with names of the usual length.</summary>
-    private const int FirstBytes = 512;
-    private const int KeptBytesMax = 64 << 10;
+    /// <summary>Large enough for most messages with names of typical length.</summary>
+    private const int InitialBytes = 512;
+    private const int MaxRetainedBytes = 64 << 10;
 
-    private byte[] _buffer = new byte[FirstBytes];
+    private byte[] _buffer = new byte[InitialBytes];
 
     public int Length { get; private set; }
 
@@ -27,107 +27,110 @@ internal sealed class ProtoWriter
     public void Clear() => Length = 0;
 
     /// <summary>Drops a buffer that has grown large. Long names and listings are rare, so it is not worth keeping.</summary>
-    public void GiveBackLarge()
+    public void TrimExcess()
     {
-        if (_buffer.Length > KeptBytesMax)
+        if (_buffer.Length > MaxRetainedBytes)
         {
-            _buffer = new byte[FirstBytes];
+            _buffer = new byte[InitialBytes];
             Length = 0;
         }
     }
 
-    /// <summary>A field of an integer or enum type. Zero is the default and not written.</summary>
-    public void Varint(int field, ulong value)
+    /// <summary>Writes an integer or enum field. Zero is the default and is omitted.</summary>
+    public void WriteVarint(int field, ulong value)
     {
         if (value != 0)
         {
-            Tag(field, VarintType);
-            Raw(value);
+            WriteTag(field, VarintType);
+            WriteRawVarint(value);
         }
     }
 
-    public void Flag(int field, bool value) => Varint(field, value ? 1UL : 0);
+    public void WriteBool(int field, bool value) => WriteVarint(field, value ? 1UL : 0);
 
-    public void Fixed64(int field, ulong value)
+    public void WriteFixed64(int field, ulong value)
     {
         if (value != 0)
         {
-            FixedAlways(field, value);
+            WriteFixed64WithPresence(field, value);
         }
     }
 
-    /// <summary>As <see cref="Fixed64"/>, for a field with presence.</summary>
-    public void FixedAlways(int field, ulong value)
+    /// <summary>Like <see cref="WriteFixed64"/>, but for a field with explicit presence.</summary>
+    public void WriteFixed64WithPresence(int field, ulong value)
     {
-        Tag(field, Fixed64Type);
+        WriteTag(field, Fixed64Type);
         BinaryPrimitives.WriteUInt64LittleEndian(Reserve(8), value);
         Length += 8;
     }
 
-    public void Text(int field, string value)
+    public void WriteString(int field, string value)
     {
         if (value.Length > 0)
         {
-            TextAlways(field, value);
+            WriteStringWithPresence(field, value);
         }
     }
 
-    /// <summary>As <see cref="Text"/>, for a field with presence or an element of a repeated one.</summary>
-    public void TextAlways(int field, string value)
+    /// <summary>Like <see cref="WriteString"/>, but for a field with explicit presence or an element of a repeated field.</summary>
+    public void WriteStringWithPresence(int field, string value)
     {
-        Tag(field, BytesType);
-        int bytes = Encoding.UTF8.GetByteCount(value);
-        Raw((ulong)bytes);
-        Length += Encoding.UTF8.GetBytes(value, Reserve(bytes));
+        WriteTag(field, BytesType);
+        int byteCount = Encoding.UTF8.GetByteCount(value);
+        WriteRawVarint((ulong)byteCount);
+        Length += Encoding.UTF8.GetBytes(value, Reserve(byteCount));
     }
 
-    /// <summary>Opens a nested message; <see cref="End"/> closes it.</summary>
-    public int Begin(int field)
+    /// <summary>Opens a nested message; <see cref="EndMessage"/> closes it.</summary>
+    public int BeginMessage(int field)
     {
-        Tag(field, BytesType);
+        WriteTag(field, BytesType);
         Reserve(1);
         return Length++;
     }
 
-    /// <summary>Closes what <see cref="Begin"/> opened. One byte was left for the length; longer ones move the contents.</summary>
-    public void End(int mark)
+    /// <summary>
+    /// Closes the message that <see cref="BeginMessage"/> opened. One byte was reserved for the length; if it needs more, the contents are
+    /// moved.
+    /// </summary>
+    public void EndMessage(int mark)
     {
-        int bytes = Length - mark - 1;
-        int extra = VarintSize((ulong)bytes) - 1;
+        int byteCount = Length - mark - 1;
+        int extra = GetVarintSize((ulong)byteCount) - 1;
         if (extra > 0)
         {
             Reserve(extra);
-            _buffer.AsSpan(mark + 1, bytes).CopyTo(_buffer.AsSpan(mark + 1 + extra));
+            _buffer.AsSpan(mark + 1, byteCount).CopyTo(_buffer.AsSpan(mark + 1 + extra));
         }
 
         Length = mark;
-        Raw((ulong)bytes);
-        Length += bytes;
+        WriteRawVarint((ulong)byteCount);
+        Length += byteCount;
     }
 
-    /// <summary>An element of a packed repeated field, between <see cref="Begin"/> and <see cref="End"/>.</summary>
-    public void Packed(ulong value) => Raw(value);
+    /// <summary>Writes an element of a packed repeated field, between <see cref="BeginMessage"/> and <see cref="EndMessage"/>.</summary>
+    public void WritePackedElement(ulong value) => WriteRawVarint(value);
 
-    public void Bytes(int field, ReadOnlySpan<byte> value)
+    public void WriteBytes(int field, ReadOnlySpan<byte> value)
     {
         if (!value.IsEmpty)
         {
-            Tag(field, 2);
-            Raw((ulong)value.Length);
-            Message(value);
+            WriteTag(field, 2);
+            WriteRawVarint((ulong)value.Length);
+            WriteRawBytes(value);
         }
     }
 
     /// <summary>Appends fields that are already encoded.</summary>
-    public void Message(ReadOnlySpan<byte> encoded)
+    public void WriteRawBytes(ReadOnlySpan<byte> encoded)
     {
         encoded.CopyTo(Reserve(encoded.Length));
         Length += encoded.Length;
     }
 
-    private void Tag(int field, int type) => Raw(((ulong)field << 3) | (uint)type);
+    private void WriteTag(int field, int type) => WriteRawVarint(((ulong)field << 3) | (uint)type);
 
-    private void Raw(ulong value)
+    private void WriteRawVarint(ulong value)
     {
         Span<byte> span = Reserve(10);
         int i = 0;
@@ -141,13 +144,13 @@ internal sealed class ProtoWriter
         Length += i;
     }
 
-    private static int VarintSize(ulong value) => ((BitOperations.Log2(value | 1) * 9) + 73) >> 6;
+    private static int GetVarintSize(ulong value) => ((BitOperations.Log2(value | 1) * 9) + 73) >> 6;
 
-    private Span<byte> Reserve(int bytes)
+    private Span<byte> Reserve(int byteCount)
     {
-        if (_buffer.Length - Length < bytes)
+        if (_buffer.Length - Length < byteCount)
         {
-            Array.Resize(ref _buffer, Math.Max(_buffer.Length * 2, Length + bytes));
+            Array.Resize(ref _buffer, Math.Max(_buffer.Length * 2, Length + byteCount));
         }
 
         return _buffer.AsSpan(Length);

@@ -5,10 +5,10 @@ using Code = Cairn.Messaging.Wire.OpStep.Types.Code;
 
 namespace Cairn.Messaging.DataPlane.Wire;
 
-/// <summary>Which fields of an <c>OpStep</c> each step uses, both ways.</summary>
+/// <summary>Maps each kind of step to and from the fields of an <c>OpStep</c>.</summary>
 internal static class StepCodec
 {
-    public static StepForm ToForm(ObjectOp step) => step switch
+    public static OpStepFields ToFields(ObjectOp step) => step switch
     {
         WriteOp s => new(Code.Write) { Offset = s.Offset, Data = s.Data },
         ReadOp s => new(Code.Read) { Offset = s.Offset, Length = s.Length },
@@ -20,7 +20,7 @@ internal static class StepCodec
         RemoveOp => new(Code.Remove),
         SetXattrOp s => new(Code.SetXattr) { Name = s.Name, Data = s.Value },
         RemoveXattrOp s => new(Code.RemoveXattr) { Name = s.Name },
-        OmapSetOp s => new(Code.OmapSet) { Entries = s.Values, MakesRoom = s.IsToMakeRoom },
+        OmapSetOp s => new(Code.OmapSet) { Entries = s.Values, FreesSpace = s.IsForReclaim },
         OmapRemoveKeysOp s => new(Code.OmapRemoveKeys) { Keys = s.Keys },
         OmapClearOp => new(Code.OmapClear),
         StatOp => new(Code.Stat),
@@ -33,67 +33,72 @@ internal static class StepCodec
         CompareXattrOp s => new(Code.CompareXattr) { Name = s.Name, Comparison = s.Comparison, Data = s.Value },
         CompareExtentOp s => new(Code.CompareExtent) { Offset = s.Offset, Data = s.Data },
         OmapCompareOp s => new(Code.OmapCompare) { Name = s.Key, Comparison = s.Comparison, Data = s.Value },
-        MapDataOp s => new(Code.MapData) { Offset = s.Offset, Length = s.Length },
-        FindObjectsOp s => new(Code.FindObjects) { Name = s.Namespace, Keys = s.Sought, Snapshot = NullIfNow(s.Snapshot) },
-        ListObjectsOp s => new(Code.ListObjects) { After = s.After, Max = s.Max, Name = s.Namespace, Snapshot = NullIfNow(s.Snapshot) },
-        ListChangedOp s => new(Code.ListChanged)
+        MapExtentsOp s => new(Code.MapData) { Offset = s.Offset, Length = s.Length },
+        FindObjectsOp s => new(Code.FindObjects) { Name = s.Namespace, Keys = s.ObjectNames, Snapshot = NullIfHead(s.Snapshot) },
+        ListObjectsOp s => new(Code.ListObjects) { After = s.After, Max = s.Max, Name = s.Namespace, Snapshot = NullIfHead(s.Snapshot) },
+        ListChangedObjectsOp s => new(Code.ListChanged)
         {
-            After = s.After, Max = s.Max, Name = s.Namespace, Since = s.Since, Snapshot = NullIfNow(s.Snapshot),
+            After = s.After, Max = s.Max, Name = s.Namespace, Since = s.Since, Snapshot = NullIfHead(s.Snapshot),
         },
-        MapChangesOp s => new(Code.MapChanges) { Since = s.Since, Offset = s.Offset, Length = s.Length },
-        RestoreOp s => new(Code.Restore) { Snapshot = s.Snapshot },
-        PauseOp s => new(Code.Pause) { Keys = s.Paused },
-        ResumeOp s => new(Code.Resume) { Keys = s.Paused, VersionEpoch = s.Pause.Epoch.Value, Version = s.Pause.Version },
-        _ => throw new NotSupportedException($"{step.GetType().Name} has no form on the wire"),
+        MapChangedExtentsOp s => new(Code.MapChanges) { Since = s.Since, Offset = s.Offset, Length = s.Length },
+        RollbackOp s => new(Code.Restore) { Snapshot = s.Snapshot },
+        PauseOp s => new(Code.Pause) { Keys = s.PausedNamespaces },
+        ResumeOp s => new(Code.Resume) { Keys = s.PausedNamespaces, VersionEpoch = s.Pause.Epoch.Value, Version = s.Pause.Version },
+        _ => throw new NotSupportedException($"{step.GetType().Name} has no wire encoding"),
     };
 
-    public static ObjectOp ToStep(in StepForm form) => form.Code switch
+    public static ObjectOp ToStep(in OpStepFields fields) => fields.Code switch
     {
-        Code.Write => new WriteOp(form.Offset, form.Data),
-        Code.Read => new ReadOp(form.Offset, form.Length),
-        Code.WriteFull => new WriteFullOp(form.Data),
-        Code.Append => new AppendOp(form.Data),
-        Code.Create => new CreateOp(form.Exclusive),
-        Code.Truncate => new TruncateOp(form.Length),
-        Code.Zero => new ZeroOp(form.Offset, form.Length),
+        Code.Write => new WriteOp(fields.Offset, fields.Data),
+        Code.Read => new ReadOp(fields.Offset, fields.Length),
+        Code.WriteFull => new WriteFullOp(fields.Data),
+        Code.Append => new AppendOp(fields.Data),
+        Code.Create => new CreateOp(fields.Exclusive),
+        Code.Truncate => new TruncateOp(fields.Length),
+        Code.Zero => new ZeroOp(fields.Offset, fields.Length),
         Code.Remove => new RemoveOp(),
-        Code.SetXattr => new SetXattrOp(NameOf(form), form.Data),
-        Code.RemoveXattr => new RemoveXattrOp(NameOf(form)),
-        Code.OmapSet => new OmapSetOp(EntriesOf(form)) { IsToMakeRoom = form.MakesRoom },
-        Code.OmapRemoveKeys => new OmapRemoveKeysOp(form.Keys ?? []),
+        Code.SetXattr => new SetXattrOp(RequireName(fields), fields.Data),
+        Code.RemoveXattr => new RemoveXattrOp(RequireName(fields)),
+        Code.OmapSet => new OmapSetOp(RequireEntries(fields)) { IsForReclaim = fields.FreesSpace },
+        Code.OmapRemoveKeys => new OmapRemoveKeysOp(fields.Keys ?? []),
         Code.OmapClear => new OmapClearOp(),
         Code.Stat => new StatOp(),
-        Code.GetXattr => new GetXattrOp(NameOf(form)),
+        Code.GetXattr => new GetXattrOp(RequireName(fields)),
         Code.GetXattrs => new GetXattrsOp(),
-        Code.OmapGetKeys => new OmapGetKeysOp(form.Keys ?? []),
-        Code.OmapGetRange => new OmapGetRangeOp(form.Name, form.Max),
+        Code.OmapGetKeys => new OmapGetKeysOp(fields.Keys ?? []),
+        Code.OmapGetRange => new OmapGetRangeOp(fields.Name, fields.Max),
         Code.AssertExists => new AssertExistsOp(),
-        Code.AssertVersion => new AssertVersionOp(new Eversion(new Epoch(form.VersionEpoch), form.Version)),
-        Code.CompareXattr => new CompareXattrOp(NameOf(form), ComparisonOf(form), form.Data),
-        Code.CompareExtent => new CompareExtentOp(form.Offset, form.Data),
-        Code.OmapCompare => new OmapCompareOp(NameOf(form), ComparisonOf(form), form.Data),
-        Code.MapData => new MapDataOp(form.Offset, form.Length),
-        Code.FindObjects => new FindObjectsOp(NameOf(form), form.Keys ?? []) { Snapshot = form.Snapshot ?? ObjectId.Head },
-        Code.ListObjects => new ListObjectsOp(form.After, form.Max, form.Name) { Snapshot = form.Snapshot ?? ObjectId.Head },
-        Code.ListChanged => new ListChangedOp(form.After, form.Max, NameOf(form), SinceOf(form), form.Snapshot ?? ObjectId.Head),
-        Code.MapChanges => new MapChangesOp(SinceOf(form), form.Offset, form.Length),
-        Code.Restore => new RestoreOp(form.Snapshot ?? throw new FrameFormatException($"{form.Code} without a snapshot")),
-        Code.Pause => new PauseOp(form.Keys ?? []),
-        Code.Resume => new ResumeOp(form.Keys ?? [], new Eversion(new Epoch(form.VersionEpoch), form.Version)),
-        _ => throw new FrameFormatException($"unknown operation code {(int)form.Code}"),
+        Code.AssertVersion => new AssertVersionOp(new Eversion(new Epoch(fields.VersionEpoch), fields.Version)),
+        Code.CompareXattr => new CompareXattrOp(RequireName(fields), RequireComparison(fields), fields.Data),
+        Code.CompareExtent => new CompareExtentOp(fields.Offset, fields.Data),
+        Code.OmapCompare => new OmapCompareOp(RequireName(fields), RequireComparison(fields), fields.Data),
+        Code.MapData => new MapExtentsOp(fields.Offset, fields.Length),
+        Code.FindObjects => new FindObjectsOp(RequireName(fields), fields.Keys ?? []) { Snapshot = fields.Snapshot ?? ObjectId.Head },
+        Code.ListObjects => new ListObjectsOp(fields.After, fields.Max, fields.Name) { Snapshot = fields.Snapshot ?? ObjectId.Head },
+        Code.ListChanged =>
+            new ListChangedObjectsOp(
+                fields.After, fields.Max, RequireName(fields), RequireStartSnapshot(fields), fields.Snapshot ?? ObjectId.Head),
+        Code.MapChanges => new MapChangedExtentsOp(RequireStartSnapshot(fields), fields.Offset, fields.Length),
+        Code.Restore => new RollbackOp(fields.Snapshot ?? throw new FrameFormatException($"{fields.Code} step has no snapshot")),
+        Code.Pause => new PauseOp(fields.Keys ?? []),
+        Code.Resume => new ResumeOp(fields.Keys ?? [], new Eversion(new Epoch(fields.VersionEpoch), fields.Version)),
+        _ => throw new FrameFormatException($"unknown operation code {(int)fields.Code}"),
     };
 
-    private static ulong? NullIfNow(ulong snapshot) => snapshot == ObjectId.Head ? null : snapshot;
+    private static ulong? NullIfHead(ulong snapshot) => snapshot == ObjectId.Head ? null : snapshot;
 
-    private static ulong SinceOf(in StepForm form) =>
-        form.Since ?? throw new FrameFormatException($"{form.Code} without a snapshot to begin at");
+    private static ulong RequireStartSnapshot(in OpStepFields fields) =>
+        fields.Since ?? throw new FrameFormatException($"{fields.Code} step has no starting snapshot");
 
-    private static string NameOf(in StepForm form) => form.Name ?? throw new FrameFormatException($"{form.Code} without a name");
+    private static string RequireName(in OpStepFields fields) =>
+        fields.Name ?? throw new FrameFormatException($"{fields.Code} step has no name");
 
-    private static IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> EntriesOf(in StepForm form) =>
-        form.Entries
-            ?? (form.Keys is null && form.Data.IsEmpty ? [] : throw new FrameFormatException($"{form.Code} without lengths of its values"));
+    private static IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> RequireEntries(in OpStepFields fields) =>
+        fields.Entries
+            ?? (fields.Keys is null && fields.Data.IsEmpty
+                ? []
+                : throw new FrameFormatException($"{fields.Code} step has no value lengths"));
 
-    private static Comparison ComparisonOf(in StepForm form) =>
-        form.Comparison != 0 ? form.Comparison : throw new FrameFormatException($"{form.Code} without a comparison");
+    private static Comparison RequireComparison(in OpStepFields fields) =>
+        fields.Comparison != 0 ? fields.Comparison : throw new FrameFormatException($"{fields.Code} step has no comparison operator");
 }

@@ -1,0 +1,194 @@
+using System.CommandLine;
+using Cairn.Cli.Objects;
+using Cairn.Cli.Shell;
+using Cairn.Client;
+using Cairn.Volumes;
+
+namespace Cairn.Cli.Volumes.Snapshots;
+
+/// <summary>`cairn volume restore`, `clone`, `flatten` and `diff`: the commands that use snapshots.</summary>
+internal static class SnapshotOperationCommands
+{
+    public static Command CreateRestoreCommand()
+    {
+        Argument<SnapshotPath> path = SnapshotPath.CreateArgument(
+            "volume", "Snapshot to restore, as POOL/NAME@SNAPSHOT, or POOL/NAME with --at.");
+        Option<string> at = new("--at")
+        {
+            Description =
+                "Use the newest snapshot taken at or before this time, for example \"yesterday 14:00\", "
+                + "\"2026-12-21 14:00\" or \"2h ago\".",
+            HelpName = "TIME",
+        };
+        return new Command(
+            "restore",
+            "Restore a volume to a snapshot. The volume must not be in use. Its current contents are saved as a new snapshot, "
+            + "so that the restore can be undone.")
+        {
+            path, at,
+        }.WithAction((cli, ct) =>
+        {
+            SnapshotPath source = cli.Get(path);
+            DateTimeOffset? time = cli.Get(at) is { } text
+                ? PastTimeParser.Parse(text, cli.Time.GetLocalNow())
+                    ?? throw new CliException(
+                        ErrorCode.Usage,
+                        $"invalid time '{text}': expected a value such as \"yesterday 14:00\", \"2026-12-21 14:00\" or \"2h ago\"")
+                : null;
+            if (time is null == source.Snapshot is null)
+            {
+                throw new CliException(ErrorCode.Usage, "specify either a snapshot (POOL/NAME@SNAPSHOT) or a time (--at)");
+            }
+
+            return VolumeCommands.WithVolumePoolAsync(
+                cli,
+                source.Volume,
+                async (volumes, name) =>
+                {
+                    VolumeSnapshot target = time is { } when
+                        ? await volumes.Snapshots.FindAsync(name, when, ct)
+                        : await volumes.Snapshots.GetAsync(name, source.Snapshot!, ct);
+                    VolumeSnapshot before = null!;
+                    await TransferProgress.RunAsync(
+                        cli, name, null, async count => before = await volumes.Snapshots.RestoreAsync(name, target.Label, count, ct));
+                    RestoreResultView view = new($"{source.Volume}", target.Label, target.Created.ToUnixTimeMilliseconds(), before.Label);
+                    cli.Show(view, output => output.WriteLine(
+                        $"restored volume {view.Volume} to snapshot {view.Snapshot} ({SnapshotView.FormatLocalTime(view.CreatedUnixMs)}); "
+                        + $"to undo, run 'cairn volume restore {before}'"));
+                },
+                ct);
+        });
+    }
+
+    public static Command CreateCloneCommand()
+    {
+        Argument<SnapshotPath> path = SnapshotPath.CreateArgument(
+            "snapshot", "Source snapshot, as POOL/NAME@SNAPSHOT.", needsSnapshot: true);
+        Argument<VolumePath> newVolume = new("new")
+        {
+            Description = "Volume to create, as POOL/NAME.",
+            CustomParser = static result =>
+            {
+                if (VolumePath.Parse(result.Tokens[0].Value) is { } parsed)
+                {
+                    return parsed;
+                }
+
+                result.AddError($"invalid volume name '{result.Tokens[0].Value}': expected POOL/NAME");
+                return null!;
+            },
+        };
+        return new Command(
+            "clone",
+            "Clone a snapshot into a new volume. The clone can be used immediately, and is flattened in the background while it is in use.")
+        {
+            path, newVolume,
+        }.WithAction(async (cli, ct) =>
+        {
+            (SnapshotPath from, VolumePath to) = (cli.Get(path), cli.Get(newVolume));
+            await using CairnClient client = await cli.Quorum.AwaitWithQuorumWarningAsync(CairnClient.ConnectAsync(cli.ClientOptions, ct));
+            VolumePool volumes = await VolumePool.OpenAsync(client, from.Volume.Pool, ct);
+            VolumePool into = to.Pool == from.Volume.Pool ? volumes : await VolumePool.OpenAsync(client, to.Pool, ct);
+            VolumeInfo clone = await volumes.Clones.CreateAsync(from.Volume.Name, from.Snapshot!, to.Name, into, ct);
+            VolumeCommands.ShowResult(cli, clone, $"created volume {clone} from {from}");
+        });
+    }
+
+    public static Command CreateFlattenCommand()
+    {
+        Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument("Cloned volume, as POOL/NAME.");
+        return new Command(
+            "flatten",
+            "Flatten a cloned volume by copying the remaining data from its parent. Only idle clones need this; "
+            + "clones that are in use are flattened automatically.")
+        {
+            path,
+        }.WithAction((cli, ct) => VolumeCommands.WithVolumePoolAsync(
+            cli,
+            cli.Get(path),
+            async (volumes, name) =>
+            {
+                await TransferProgress.RunAsync(cli, name, null, count => volumes.Clones.FlattenAsync(name, count, ct));
+                VolumeInfo flat = await volumes.GetAsync(name, ct);
+                string caveat = flat.IsClone ? "; its earlier snapshots still depend on the parent until they are removed" : "";
+                VolumeCommands.ShowResult(cli, flat, $"flattened volume {cli.Get(path)}{caveat}");
+            },
+            ct));
+    }
+
+    public static Command CreateDiffCommand()
+    {
+        Argument<SnapshotPath> from = SnapshotPath.CreateArgument("from", "Earlier snapshot, as POOL/NAME@SNAPSHOT.", needsSnapshot: true);
+        Argument<SnapshotPath?> to = new("to")
+        {
+            Description = "Later snapshot. Default: the volume's current contents.",
+            Arity = ArgumentArity.ZeroOrOne,
+            CustomParser = static result => SnapshotPath.ParseAll(result, needsSnapshot: false).FirstOrDefault(),
+        };
+        return new Command("diff", "List the ranges of a volume that changed since a snapshot, with 4 KiB granularity. No data is read.")
+        {
+            from, to,
+        }.WithAction((cli, ct) =>
+        {
+            SnapshotPath first = cli.Get(from);
+            SnapshotPath second = cli.Get(to) ?? new SnapshotPath(first.Volume, null);
+            if (first.Volume != second.Volume)
+            {
+                throw new CliException(ErrorCode.Usage, "both snapshots must belong to the same volume");
+            }
+
+            return VolumeCommands.WithVolumePoolAsync(
+                cli,
+                first.Volume,
+                async (volumes, name) =>
+                {
+                    VolumeSnapshot since = await volumes.Snapshots.GetAsync(name, first.Snapshot!, ct);
+                    VolumeSnapshot? until = second.Snapshot is { } later ? await volumes.Snapshots.GetAsync(name, later, ct) : null;
+                    if (since.Id > until?.Id)
+                    {
+                        throw new CliException(
+                            ErrorCode.Usage,
+                            $"snapshot {since} is newer than {until}; specify the earlier one first: 'cairn volume diff {until} {since}'");
+                    }
+
+                    await using Volume volume = await OpenVolumeOrSnapshotAsync(volumes, name, second.Snapshot, ct);
+                    List<DiffExtentView> all = [];
+                    await foreach (VolumeExtent extent in volume.MapChangesAsync(since.Id, 0, volume.Size, ct))
+                    {
+                        all.Add(new DiffExtentView(extent.Offset, extent.Length, extent.IsData ? "data" : "zero"));
+                    }
+
+                    IReadOnlyList<DiffExtentView> changes = all;
+                    cli.Show(changes, output => DiffExtentView.WriteTable(output, changes));
+                },
+                ct);
+        });
+    }
+
+    /// <param name="snapshot">The snapshot to open, or null for the volume's current contents.</param>
+    internal static Task<Volume> OpenVolumeOrSnapshotAsync(
+        VolumePool volumes, string name, string? snapshot, CancellationToken cancellationToken) =>
+        snapshot is null
+            ? volumes.OpenAsync(name, readOnly: true, cancellationToken)
+            : volumes.Snapshots.OpenAsync(name, snapshot, cancellationToken);
+}
+
+/// <summary>The result of a restore, and the snapshot that undoes it.</summary>
+/// <param name="Before">The snapshot of the volume's contents before the restore.</param>
+internal sealed record RestoreResultView(string Volume, string Snapshot, long CreatedUnixMs, string Before);
+
+/// <summary>A changed range of a volume.</summary>
+/// <param name="Type">"data", or "zero" if the range is no longer allocated.</param>
+internal sealed record DiffExtentView(long Offset, long Length, string Type)
+{
+    public static void WriteTable(TextWriter output, IReadOnlyList<DiffExtentView> changes)
+    {
+        TextTable table = new TextTable("OFFSET", "LENGTH", "TYPE").AlignRight(0, 1);
+        foreach (DiffExtentView change in changes)
+        {
+            table.AddRow($"{change.Offset}", $"{change.Length}", change.Type);
+        }
+
+        table.Write(output);
+    }
+}

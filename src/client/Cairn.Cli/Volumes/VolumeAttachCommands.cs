@@ -1,0 +1,84 @@
+using System.CommandLine;
+using Cairn.Cli.Shell;
+using Cairn.Hosting.Wire;
+
+namespace Cairn.Cli.Volumes;
+
+/// <summary>`cairn volume attach`, `detach` and `attached`: manage the volumes that are attached to this host as block devices.</summary>
+internal static class VolumeAttachCommands
+{
+    private const string FstabLine =
+        "/dev/cairn/vms/db /srv/db ext4 _netdev,nofail,x-systemd.device-timeout=0,x-systemd.requires=cairn-attach@vms-db.service 0 2";
+
+    private const string Shared = ":shared";
+
+    private static readonly TimeSpan NoticeDelay = TimeSpan.FromSeconds(5);
+
+    public static Command CreateAttachCommand()
+    {
+        Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument();
+        Option<bool> readOnly = new("--read-only") { Description = "Attach the volume read-only." };
+        Option<bool> takeOver = new("--take")
+        {
+            Description =
+                "Take over the exclusive lock if another client has the volume open for writing. "
+                + "That client is fenced and can no longer write.",
+        };
+        Option<bool> shared = new("--shared")
+        {
+            Description =
+                "Allow concurrent writes from other hosts that also attach the volume as shared, as cluster file systems require. "
+                + "Equivalent to POOL/NAME:shared.",
+        };
+        return new Command(
+            "attach",
+            $"Attach a volume to this host as a block device and print its path, /dev/cairn/POOL/NAME. Does nothing if it is already "
+            + $"attached. To mount it at boot, add a line like this to /etc/fstab (escape names that contain '-' with 'systemd-escape'):\n "
+            + $" {FstabLine}")
+        {
+            path, readOnly, takeOver, shared,
+        }.WithAction(async (cli, cancellationToken) =>
+        {
+            string volume = cli.Get(path).ToString();
+            string name = cli.Get(shared) && !volume.EndsWith(Shared, StringComparison.Ordinal) ? volume + Shared : volume;
+            AttachRequest request = new() { Volume = name, ReadOnly = cli.Get(readOnly), TakeOver = cli.Get(takeOver) };
+            Task<AttachedVolume> response = NbdDaemonClient.CallAsync(
+                daemon => daemon.AttachAsync(request, cancellationToken: cancellationToken), startIfNeeded: true, cancellationToken);
+            if (await Task.WhenAny(response, Task.Delay(NoticeDelay, cli.Time, cancellationToken)) != response)
+            {
+                await cli.Error.WriteLineAsync("cairn: cairn-nbd is waiting for the cluster; see its log for details");
+            }
+
+            AttachedVolume attached = await response;
+            cli.Show(AttachedVolumeView.From(attached), output => output.WriteLine(attached.Path));
+        });
+    }
+
+    public static Command CreateDetachCommand()
+    {
+        Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument();
+        Option<bool> force = new("--force")
+        {
+            Description =
+                "Detach even if the device is in use or the cluster is unreachable. Processes that are using the device get I/O errors.",
+        };
+        return new Command("detach", "Detach a volume from this host. Unmount it first.") { path, force }.WithAction(
+            (cli, cancellationToken) =>
+        {
+            DetachRequest request = new() { Volume = cli.Get(path).ToString(), Force = cli.Get(force) };
+            return NbdDaemonClient.CallAsync(
+                daemon => daemon.DetachAsync(request, cancellationToken: cancellationToken), startIfNeeded: false, cancellationToken);
+        });
+    }
+
+    public static Command CreateListAttachedCommand() =>
+        new Command("attached", "List the volumes attached to this host.").WithAction(async (cli, cancellationToken) =>
+        {
+            ListAttachedReply reply = await NbdDaemonClient.CallAsync(
+                daemon => daemon.ListAttachedAsync(new ListAttachedRequest(), cancellationToken: cancellationToken),
+                startIfNeeded: false,
+                cancellationToken);
+            IReadOnlyList<AttachedVolumeView> volumes = [.. reply.Volumes.Select(AttachedVolumeView.From)];
+            cli.Show(volumes, output => AttachedVolumeView.WriteTable(output, volumes));
+        });
+}

@@ -1,0 +1,100 @@
+using System.Collections;
+using System.Runtime.CompilerServices;
+using Cairn.Maps;
+using Cairn.Maps.Namespaces;
+using Cairn.Objects;
+using Cairn.Objects.Operations;
+
+namespace Cairn.Client.Objecter;
+
+/// <summary>Sends a query to every PG of a pool. A pool has no central index of its objects, so only the PGs know them.</summary>
+internal sealed class PoolScanner(OsdObjecter objecter, long poolId, string poolName, string nspace, ulong snapshot)
+{
+    /// <summary>Lists objects PG by PG, one page at a time.</summary>
+    /// <param name="createStep">Creates the step that requests the page after a given object.</param>
+    public async IAsyncEnumerable<ObjectId> ListAsync(
+        Func<ObjectId?, ObjectOp> createStep, [EnumeratorCancellation] CancellationToken cancellationToken)
+    {
+        // Reread the PG count on each iteration: the children of a split come after their parents.
+        for (uint seed = 0; seed < GetPgCount(); seed++)
+        {
+            ObjectId? after = null;
+            bool more;
+            do
+            {
+                StepResult page = await ListPageAsync(new PgId(poolId, seed), createStep(after), cancellationToken).ConfigureAwait(false);
+                foreach (ObjectId found in page.Objects)
+                {
+                    yield return found;
+                    after = found;
+                }
+
+                more = page.More && (page.ListedTo is not null || page.Objects.Count > 0);
+                after = page.ListedTo ?? after;
+            }
+            while (more);
+        }
+    }
+
+    /// <summary>Queries every PG for which of these objects exist in the namespace.</summary>
+    /// <remarks>
+    /// Once a PG has replied, it has completed or will reject everything that the client's map forbids at the time of the call. Its reply
+    /// is durable.
+    /// </remarks>
+    public async Task<BitArray> FindObjectsAsync(IReadOnlyList<string> names, CancellationToken cancellationToken)
+    {
+        while (true)
+        {
+            OsdMap map = objecter.Map!;
+            PgId[] pgs = [.. TakeoverProtocol.GetBarrierPgs(map, poolId)];
+            var exists = new BitArray(names.Count);
+            ILookup<PgId, int> byPg = Enumerable.Range(0, pgs.Length > 0 ? names.Count : 0)
+                .ToLookup(i => map.ObjectToPg(poolId, nspace, names[i]));
+            await Task.WhenAll(pgs.Select(pg => FindInPgAsync(pg, names, [.. byPg[pg]], exists, cancellationToken))).ConfigureAwait(false);
+            if (GetPgCount() == pgs.Length)
+            {
+                return exists;
+            }
+
+            // Some PGs split in the meantime. An object that moved may be missing from all replies.
+        }
+    }
+
+    /// <param name="indexes">Indexes into <paramref name="names"/>. The PG is queried even if there are none.</param>
+    private async Task FindInPgAsync(
+        PgId pg, IReadOnlyList<string> names, int[] indexes, BitArray exists, CancellationToken cancellationToken)
+    {
+        int at = 0;
+        do
+        {
+            int[] batch = indexes[at..Math.Min(at + FindObjectsOp.MaxObjectNames, indexes.Length)];
+            using OpResponse response = await objecter.SubmitAsync(
+                pg,
+                [new FindObjectsOp(nspace, [.. batch.Select(i => names[i])]) { Snapshot = snapshot }],
+                op => $"pg {op.FixedPg} of pool '{poolName}'",
+                cancellationToken).ConfigureAwait(false);
+            ReadOnlyMemory<byte> bits = response.Reply.Results[0].Data;
+            lock (exists)
+            {
+                for (int i = 0; i < batch.Length; i++)
+                {
+                    exists[batch[i]] = (bits.Span[i / 8] & (1 << (i % 8))) != 0;
+                }
+            }
+
+            at += batch.Length;
+        }
+        while (at < indexes.Length);
+    }
+
+    private async Task<StepResult> ListPageAsync(PgId pg, ObjectOp list, CancellationToken cancellationToken)
+    {
+        using OpResponse response = await objecter.SubmitAsync(
+            pg, [list], op => $"pg {op.FixedPg} of pool '{poolName}'", cancellationToken).ConfigureAwait(false);
+        return response.Reply.Results[0];
+    }
+
+    private uint GetPgCount() =>
+        objecter.Map!.Pools.GetValueOrDefault(poolId)?.PgNum
+            ?? throw new PoolNotFoundException($"pool '{poolName}' no longer exists");
+}

@@ -1,0 +1,31 @@
+using Cairn.Maps;
+
+namespace Cairn.Client.Objecter;
+
+/// <summary>Decides whether an operation is resent. The decision depends only on the arguments.</summary>
+/// <remarks>
+/// Within an interval a primary keeps the operations that it has received, so resending would only cost time. In a new interval the old
+/// primary drops them, and the new one does not have them.
+/// </remarks>
+internal static class ResendPolicy
+{
+    /// <summary>Decides whether to resend an operation after a new map has arrived.</summary>
+    /// <param name="before">Its target in the previous map, or null if it had none.</param>
+    /// <param name="now">Its target in the new map.</param>
+    /// <param name="isGap">
+    /// Whether maps between the two were skipped, so that the PG may have gone through intervals that neither shows.
+    /// </param>
+    /// <param name="epoch">The epoch of the new map.</param>
+    public static bool ShouldResend(PendingOp op, PgTarget? before, PgTarget now, bool isGap, Epoch epoch) => op.State switch
+    {
+        OpState.WaitingForMap or OpState.Held => true,
+        _ => isGap
+            || before is null
+            || op.Session is not { IsRetired: false }
+            || !now.IsSameIntervalAs(before)
+            || CanResendDroppedOp(op, epoch) && epoch > op.SentEpoch,
+    };
+
+    /// <summary>Whether an OSD dropped the operation, and we have since caught up with that OSD's map.</summary>
+    public static bool CanResendDroppedOp(PendingOp op, Epoch epoch) => op.State == OpState.Dropped && epoch >= op.DroppedEpoch;
+}

@@ -1,0 +1,90 @@
+using Cairn.Messaging.DataPlane;
+using Cairn.Messaging.DataPlane.Loops;
+
+namespace Cairn.Client.Objecter;
+
+/// <summary>
+/// Defers operations in order to send them in batches. Operations submitted by inlined continuations are sent once all continuations of the
+/// loop iteration have run. If <see cref="AdaptiveBatchPolicy"/> finds it beneficial, small writes wait longer: until all in-flight writes
+/// have completed, or for one millisecond.
+/// </summary>
+/// <param name="gate">The objecter's lock, which guards all state of this class.</param>
+internal sealed class SendBatcher(Lock gate, DataConnector connector, InFlightOpTable ops) : IDeferredSender
+{
+    /// <summary>A batch of this size gains nothing from growing further.</summary>
+    private const int MaxBatchSize = 64;
+
+    private readonly AdaptiveBatchPolicy _adaptiveBatchPolicy = new(connector.Time.TimestampFrequency);
+    private readonly List<OsdSession> _sessions = [];
+    private bool _isDeferring;
+    private bool _canDefer;
+    private int _deferredCount;
+
+    public bool TrySend(bool isDue)
+    {
+        LoopIteration.Begin();
+        try
+        {
+            lock (gate)
+            {
+                if (!isDue && _canDefer && _adaptiveBatchPolicy.IsEnabled && _deferredCount < MaxBatchSize
+                    && _deferredCount < ops.SmallWrites)
+                {
+                    return false;
+                }
+
+                _isDeferring = false;
+                foreach (OsdSession session in _sessions)
+                {
+                    session.HoldsOps = false;
+                    session.Connection?.Flush();
+                }
+
+                _sessions.Clear();
+                return true;
+            }
+        }
+        finally
+        {
+            LoopIteration.End();
+        }
+    }
+
+    /// <summary>Adds the operation to the batch if it should wait for <see cref="TrySend"/>, and returns whether it did.</summary>
+    public bool TryDefer(PendingOp op)
+    {
+        // Threads that were blocked on a reply submit shortly after the continuations, so their small writes also benefit from batching.
+        if (!EventLoop.IsRunningContinuation && !op.IsSmallWrite)
+        {
+            return false;
+        }
+
+        if (!_isDeferring)
+        {
+            if (!connector.TryDeferSends(this))
+            {
+                return false;
+            }
+
+            (_isDeferring, _canDefer, _deferredCount) = (true, true, 0);
+        }
+
+        _canDefer &= op.IsSmallWrite;
+        _deferredCount++;
+        if (!op.Session!.HoldsOps)
+        {
+            op.Session.HoldsOps = true;
+            _sessions.Add(op.Session);
+        }
+
+        return true;
+    }
+
+    public void OnReply(PendingOp op)
+    {
+        if (op.IsSmallWrite)
+        {
+            _adaptiveBatchPolicy.OnReply(op.SubmittedAt, connector.Time.GetTimestamp());
+        }
+    }
+}

@@ -1,0 +1,136 @@
+using Cairn.Client.Objecter;
+using Cairn.Maps;
+using Cairn.Maps.Commands;
+using Cairn.Maps.Namespaces;
+using Cairn.Maps.Snapshots;
+using Cairn.Objects;
+using Cairn.Objects.Operations;
+
+namespace Cairn.Client.Snapshots;
+
+/// <summary>Takes a snapshot that is consistent across all clients. <see cref="PauseOp"/> explains how.</summary>
+/// <remarks>
+/// If a PG did not stay paused until the snapshot was created, the snapshot may be inconsistent. It is then removed and taken again.
+/// </remarks>
+internal sealed class SnapshotCoordinator(IMonitorCommandClient monitors, OsdObjecter objecter, IReadOnlyList<NamespaceId> namespaces)
+{
+    private const int MaxAttempts = 8;
+
+    /// <summary>The maximum time that paused PGs wait for the others to pause, because their clients are blocked in the meantime.</summary>
+    private static readonly TimeSpan MaxPauseWait = TimeSpan.FromMilliseconds(PauseOp.TimeoutMs / 4);
+
+    public async Task<Snapshot> CreateSnapshotAsync(CancellationToken cancellationToken)
+    {
+        for (int attempt = 0; attempt < MaxAttempts; attempt++)
+        {
+            OsdMap before = objecter.Map!;
+            (ulong id, bool isConsistent) = attempt > 0 || SnapshotBarrier.NeedsPause(before, namespaces)
+                ? await CreateWithPgsPausedAsync(before, cancellationToken).ConfigureAwait(false)
+                : (await SubmitCreateCommandAsync(cancellationToken).ConfigureAwait(false),
+                    SnapshotBarrier.WasSafeWithoutPause(objecter.Map!, namespaces, before.Epoch));
+            if (isConsistent)
+            {
+                return GetSnapshot(id);
+            }
+
+            await RemoveSnapshotAsync(id, cancellationToken).ConfigureAwait(false);
+        }
+
+        throw new CairnException(
+            CairnStatus.TimedOut,
+            $"cannot create the snapshot: PGs or monitors did not respond in time in any of {MaxAttempts} attempts; "
+            + "run 'cairn health' for details");
+    }
+
+    /// <returns>The snapshot number, or 0 if none was created, and whether every PG stayed paused throughout.</returns>
+    private async Task<(ulong Id, bool IsComplete)> CreateWithPgsPausedAsync(OsdMap before, CancellationToken cancellationToken)
+    {
+        TaskCompletionSource finished = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        List<Task> paused = [];
+        List<Task<bool>> resumed = [];
+        foreach (IGrouping<long, string> pool in namespaces.GroupBy(static n => n.Pool, static n => n.Name))
+        {
+            string[] names = [.. pool];
+            foreach (PgId pg in TakeoverProtocol.GetBarrierPgs(before, pool.Key))
+            {
+                Task<Eversion> pause = SubmitToPgAsync(pg, new PauseOp(names), cancellationToken);
+                paused.Add(pause);
+                resumed.Add(ResumePgAsync(pg, names, pause, finished.Task));
+            }
+        }
+
+        ulong id = 0;
+        try
+        {
+            Task all = Task.WhenAll(paused);
+            await all.WaitAsync(MaxPauseWait, objecter.Time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            id = all.IsCompletedSuccessfully ? await SubmitCreateCommandAsync(cancellationToken).ConfigureAwait(false) : 0;
+        }
+        finally
+        {
+            finished.SetResult();
+        }
+
+        try
+        {
+            // This waits for any PG that is not serving, while the others resume.
+            bool[] stayedPaused = await Task.WhenAll(resumed).WaitAsync(cancellationToken).ConfigureAwait(false);
+            return (id,
+                id != 0 && stayedPaused.All(static s => s) && namespaces.All(n => GetPgCount(objecter.Map!, n) == GetPgCount(before, n)));
+        }
+        catch (CairnException)
+        {
+            await RemoveSnapshotAsync(id, cancellationToken).ConfigureAwait(false);
+            throw;
+        }
+    }
+
+    /// <returns>False if the pause had already ended.</returns>
+    private async Task<bool> ResumePgAsync(PgId pg, string[] names, Task<Eversion> pause, Task finished)
+    {
+        Eversion pauseVersion = await pause.ConfigureAwait(false);
+        await finished.ConfigureAwait(false);
+        try
+        {
+            // The request carries the snapshot's epoch, so that the PG has that map before any client continues. It is sent even if the
+            // caller has canceled, because other clients are waiting.
+            await SubmitToPgAsync(pg, new ResumeOp(names, pauseVersion), CancellationToken.None).ConfigureAwait(false);
+            return true;
+        }
+        catch (ObjectNotFoundException)
+        {
+            return false;
+        }
+    }
+
+    private async Task<Eversion> SubmitToPgAsync(PgId pg, ObjectOp step, CancellationToken cancellationToken)
+    {
+        using OpResponse response = await objecter.SubmitAsync(
+            pg, [step], static op => $"snapshot operation on pg {op.FixedPg}", cancellationToken).ConfigureAwait(false);
+        return response.Reply.Version;
+    }
+
+    private async Task<ulong> SubmitCreateCommandAsync(CancellationToken cancellationToken)
+    {
+        Command create = new() { SnapshotCreate = new SnapshotCreate { Namespaces = { namespaces.Select(ToWire) } } };
+        return (await monitors.SubmitCommandAsync(create, cancellationToken).ConfigureAwait(false)).Snapshot;
+    }
+
+    private async Task RemoveSnapshotAsync(ulong id, CancellationToken cancellationToken)
+    {
+        foreach (NamespaceId namespaceId in id == 0 ? [] : namespaces)
+        {
+            Command remove = new() { SnapshotRemove = new SnapshotRemove { Namespace = ToWire(namespaceId), Snapshots = { id } } };
+            await monitors.SubmitCommandAsync(remove, cancellationToken).ConfigureAwait(false);
+        }
+    }
+
+    private Snapshot GetSnapshot(ulong id) =>
+        objecter.Map!.GetSnapshots(namespaces[0].Pool, namespaces[0].Name).All.FirstOrDefault(s => s.Id == id) is { Id: > 0 } found
+            ? found
+            : throw new SnapshotNotFoundException($"snapshot {id} was created, but has already been removed");
+
+    private static uint? GetPgCount(OsdMap map, NamespaceId id) => map.Pools.GetValueOrDefault(id.Pool)?.PgNum;
+
+    private static NamespaceName ToWire(NamespaceId id) => new() { Pool = id.Pool, Namespace = id.Name };
+}

@@ -1,0 +1,47 @@
+using System.Buffers;
+
+namespace Cairn.Client.Striping;
+
+/// <summary>
+/// A stripe unit in a pooled buffer. The buffer must be returned, unless an abandoned operation may still be sent from it.
+/// </summary>
+internal readonly record struct StripeUnit(byte[] Buffer, int Length)
+{
+    public ReadOnlyMemory<byte> Data => Buffer.AsMemory(0, Length);
+
+    public void ReturnBuffer() => ArrayPool<byte>.Shared.Return(Buffer);
+}
+
+/// <summary>Reads a stream in stripe units of <see cref="StripedObject.ObjectSize"/>.</summary>
+internal sealed class StripeUnitReader(Stream source)
+{
+    private const int FullUnitBytes = StripedObject.ObjectSize;
+
+    /// <summary>Whether the last stripe unit was short, so that no other follows.</summary>
+    public bool HasEnded { get; private set; }
+
+    /// <summary>The number of bytes remaining if known, or 0 for a pipe.</summary>
+    public long RemainingBytes => source.CanSeek ? source.Length - source.Position : 0;
+
+    /// <summary>Reads the next stripe unit. Most inputs are small, and get a buffer smaller than 4 MiB.</summary>
+    public async Task<StripeUnit> ReadNextAsync(CancellationToken cancellationToken)
+    {
+        // Request one byte more than expected: if the buffer is not filled, the stream has ended.
+        byte[] buffer = ArrayPool<byte>.Shared.Rent(
+            (int)Math.Clamp(source.CanSeek ? RemainingBytes + 1 : FullUnitBytes, 1, FullUnitBytes));
+        int capacity = Math.Min(buffer.Length, FullUnitBytes);
+        int length = await source.ReadAtLeastAsync(buffer.AsMemory(0, capacity), capacity, false, cancellationToken).ConfigureAwait(false);
+        if (length == capacity && capacity < FullUnitBytes)
+        {
+            byte[] larger = ArrayPool<byte>.Shared.Rent(FullUnitBytes);
+            buffer.AsSpan(0, length).CopyTo(larger);
+            ArrayPool<byte>.Shared.Return(buffer);
+            buffer = larger;
+            Memory<byte> rest = buffer.AsMemory(length, FullUnitBytes - length);
+            length += await source.ReadAtLeastAsync(rest, rest.Length, false, cancellationToken).ConfigureAwait(false);
+        }
+
+        HasEnded = length < FullUnitBytes;
+        return new StripeUnit(buffer, length);
+    }
+}

@@ -1,0 +1,58 @@
+using Cairn.Objects.Operations;
+
+namespace Cairn.Client.Striping;
+
+/// <summary>
+/// The data of one version of an object, plain or striped. It never returns data of a version that has replaced this one.
+/// </summary>
+/// <param name="layout">The layout, or null for a plain object.</param>
+internal sealed class StripedObjectReader(PoolContext pool, PoolContext stripes, string name, StripedInfo info, StripeLayout? layout)
+{
+    public long Size => info.Size;
+
+    /// <summary>The size of each stripe unit except the last. A plain object is also read in units of this size.</summary>
+    public int StripeUnitBytes => layout?.ObjectSize ?? StripedObject.ObjectSize;
+
+    /// <summary>Reads a range that is within a single stripe unit.</summary>
+    /// <exception cref="CairnException">The object was changed or removed in the meantime, or is corrupted.</exception>
+    public async Task<ReadBuffer> ReadAsync(long offset, int length, CancellationToken cancellationToken)
+    {
+        ReadBuffer read;
+        try
+        {
+            read = await ReadCoreAsync(offset, length, cancellationToken).ConfigureAwait(false);
+        }
+        catch (CairnException e) when (e is ObjectNotFoundException or ConditionFailedException)
+        {
+            throw new CairnException(e.Status, $"'{name}' was changed or removed while it was being read", e)
+            {
+                ErrorCode = ErrorCode.ObjectChanged,
+            };
+        }
+
+        if (read.Memory.Length != length)
+        {
+            int found = read.Memory.Length;
+            read.Dispose();
+            throw new CairnException(
+                CairnStatus.IoError, $"short read from a stripe unit of '{name}': got {found} bytes, expected {length}");
+        }
+
+        return read;
+    }
+
+    private ValueTask<ReadBuffer> ReadCoreAsync(long offset, int length, CancellationToken cancellationToken)
+    {
+        if (layout is null)
+        {
+            return pool.ReadWithGuardAsync(name, new AssertVersionOp(info.Version.ToEversion()), offset, length, cancellationToken);
+        }
+
+        // Stripe units after the first are never rewritten. The first one gets a different layout when the object is replaced.
+        (long index, long start) = Math.DivRem(offset, StripeUnitBytes);
+        return index == 0
+            ? pool.ReadWithGuardAsync(
+                name, new CompareXattrOp(StripeLayout.Xattr, Comparison.Equal, layout.Encode()), offset, length, cancellationToken)
+            : stripes.ReadBufferAsync(layout.GetUnitObjectName(name, (int)index), start, length, cancellationToken);
+    }
+}

@@ -1,0 +1,94 @@
+namespace Cairn.Client.Striping;
+
+/// <summary>
+/// One version of a striped object as a seekable stream. During sequential reads the read-ahead grows, up to a full stripe unit. After a
+/// seek it starts small again.
+/// </summary>
+internal sealed class StripedReadStream(StripedObjectReader content) : Stream
+{
+    private const int MinReadAheadBytes = 64 << 10;
+
+    private ReadBuffer? _part;
+    private long _partStart;
+    private int _readAheadBytes = MinReadAheadBytes;
+    private long _position;
+
+    public override bool CanRead => true;
+
+    public override bool CanSeek => true;
+
+    public override bool CanWrite => false;
+
+    public override long Length => content.Size;
+
+    public override long Position
+    {
+        get => _position;
+        set
+        {
+            ArgumentOutOfRangeException.ThrowIfNegative(value);
+            _position = value;
+        }
+    }
+
+    private long PartEnd => _partStart + (_part?.Memory.Length ?? 0);
+
+    public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
+    {
+        if (buffer.IsEmpty || _position >= Length)
+        {
+            return 0;
+        }
+
+        if (_position < _partStart || _position >= PartEnd)
+        {
+            await FetchAsync(buffer.Length, cancellationToken).ConfigureAwait(false);
+        }
+
+        ReadOnlyMemory<byte> available = _part!.Memory[(int)(_position - _partStart)..];
+        available = available[..Math.Min(available.Length, buffer.Length)];
+        available.CopyTo(buffer);
+        _position += available.Length;
+        return available.Length;
+    }
+
+    public override Task<int> ReadAsync(byte[] buffer, int offset, int count, CancellationToken cancellationToken) =>
+        ReadAsync(buffer.AsMemory(offset, count), cancellationToken).AsTask();
+
+    public override int Read(byte[] buffer, int offset, int count) => ReadAsync(buffer.AsMemory(offset, count)).WaitForResult();
+
+    public override long Seek(long offset, SeekOrigin origin) => Position = offset + origin switch
+    {
+        SeekOrigin.Begin => 0,
+        SeekOrigin.Current => _position,
+        SeekOrigin.End => Length,
+        _ => throw new ArgumentOutOfRangeException(nameof(origin)),
+    };
+
+    public override void Flush()
+    {
+        // Nothing is ever written.
+    }
+
+    public override void SetLength(long value) => throw new NotSupportedException("the stream is read-only");
+
+    public override void Write(byte[] buffer, int offset, int count) => throw new NotSupportedException("the stream is read-only");
+
+    protected override void Dispose(bool disposing)
+    {
+        _part?.Dispose();
+        _part = null;
+        base.Dispose(disposing);
+    }
+
+    private async Task FetchAsync(int requested, CancellationToken cancellationToken)
+    {
+        bool isSequential = _part is not null && _position == PartEnd;
+        _readAheadBytes = isSequential ? Math.Min(_readAheadBytes * 2, content.StripeUnitBytes) : MinReadAheadBytes;
+        long remainingInUnit = content.StripeUnitBytes - (_position % content.StripeUnitBytes);
+        int length = (int)Math.Min(Math.Max(_readAheadBytes, requested), Math.Min(remainingInUnit, Length - _position));
+        ReadBuffer part = await content.ReadAsync(_position, length, cancellationToken).ConfigureAwait(false);
+        _part?.Dispose();
+        (_part, _partStart) = (part, _position);
+    }
+}

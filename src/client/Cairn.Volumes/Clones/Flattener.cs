@@ -1,0 +1,83 @@
+using Cairn.Client;
+
+namespace Cairn.Volumes.Clones;
+
+/// <summary>
+/// Flattens a cloned volume while it is in use. It copies up one object at a time and then pauses four times as long as the copy took, so
+/// the busier the cluster is, the more it yields to other clients.
+/// </summary>
+/// <param name="detachParent">Called when the clone no longer needs anything from its parent.</param>
+internal sealed class Flattener(TimeProvider time, Func<CancellationToken, Task> detachParent)
+{
+    private const int PauseFactor = 4;
+
+    private static readonly TimeSpan MinPause = TimeSpan.FromMilliseconds(10);
+    private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(10);
+
+    private readonly CancellationTokenSource _stopping = new();
+    private readonly TaskCompletionSource _stopped = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private int _hasStarted;
+
+    /// <summary>Starts flattening, unless it has already started. This process must own the volume's exclusive lock.</summary>
+    public void Start(Volume volume)
+    {
+        if (Volatile.Read(ref _hasStarted) == 0 && Interlocked.Exchange(ref _hasStarted, 1) == 0)
+        {
+            _ = RunAsync(volume);
+        }
+    }
+
+    /// <summary>Stops flattening and waits until it has stopped. Flattening resumes the next time the volume is opened.</summary>
+    public async Task StopAsync()
+    {
+        await _stopping.CancelAsync().ConfigureAwait(false);
+        if (Interlocked.Exchange(ref _hasStarted, 1) == 1)
+        {
+            await _stopped.Task.ConfigureAwait(false);
+        }
+    }
+
+    private async Task RunAsync(Volume volume)
+    {
+        await Task.Yield();
+        try
+        {
+            while (!await TryFlattenAsync(volume).ConfigureAwait(false))
+            {
+                await Task.Delay(RetryDelay, time, _stopping.Token).ConfigureAwait(false);
+            }
+        }
+        catch (Exception e) when (e is OperationCanceledException or ObjectDisposedException or VolumeException)
+        {
+            // The volume was closed, or another process has taken it over.
+        }
+        finally
+        {
+            _stopped.SetResult();
+        }
+    }
+
+    /// <returns>False if the cluster is currently unable to complete it.</returns>
+    private async Task<bool> TryFlattenAsync(Volume volume)
+    {
+        try
+        {
+            await foreach (long number in volume.Parent!.ListObjectsAsync(0, long.MaxValue, _stopping.Token).ConfigureAwait(false))
+            {
+                long start = time.GetTimestamp();
+                if (await volume.CloneLayer.CopyUpAsync(number).ConfigureAwait(false))
+                {
+                    TimeSpan pause = time.GetElapsedTime(start) * PauseFactor;
+                    await Task.Delay(pause > MinPause ? pause : MinPause, time, _stopping.Token).ConfigureAwait(false);
+                }
+            }
+
+            await detachParent(_stopping.Token).ConfigureAwait(false);
+            return true;
+        }
+        catch (CairnException)
+        {
+            return false;
+        }
+    }
+}

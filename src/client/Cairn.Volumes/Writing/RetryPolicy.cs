@@ -1,0 +1,52 @@
+using Cairn.Client;
+using Cairn.Objects.Operations;
+
+namespace Cairn.Volumes.Writing;
+
+/// <summary>
+/// Retries volume operations that the cluster has rejected. The user of a block device cannot handle "no space left", so the operation
+/// waits and is retried, and the volume reports what it is waiting for.
+/// </summary>
+internal sealed class RetryPolicy(TimeProvider time)
+{
+    private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(500);
+
+    private readonly CancellationTokenSource _closing = new();
+    private int _waiting;
+    private string? _reason;
+
+    /// <summary>The reason why operations are waiting, or null if none are.</summary>
+    public string? Reason => Volatile.Read(ref _waiting) > 0 ? Volatile.Read(ref _reason) : null;
+
+    /// <summary>Whether a retry can succeed. It cannot if another process owns the lock, access was revoked, or data is lost.</summary>
+    /// <remarks>
+    /// When a PG reports an unknown outcome, it guarantees that the first attempt will not be applied later. If only the client library
+    /// gave up, that attempt may still be applied and overwrite newer data.
+    /// </remarks>
+    public static bool IsRetryable(CairnException error) =>
+        error.Status is CairnStatus.NoSpace or CairnStatus.QuotaExceeded or CairnStatus.Unreachable
+        || (error.Status is CairnStatus.OutcomeUnknown && error.InnerException is null);
+
+    /// <summary>Waits until it is time to retry.</summary>
+    /// <exception cref="OperationCanceledException">The volume was closed.</exception>
+    public async Task WaitAsync(CairnException error)
+    {
+        if (error.Status == CairnStatus.OutcomeUnknown)
+        {
+            return;
+        }
+
+        Volatile.Write(ref _reason, error.Message);
+        Interlocked.Increment(ref _waiting);
+        try
+        {
+            await Task.Delay(RetryDelay, time, _closing.Token).ConfigureAwait(false);
+        }
+        finally
+        {
+            Interlocked.Decrement(ref _waiting);
+        }
+    }
+
+    public void Cancel() => _closing.Cancel();
+}

@@ -1,0 +1,117 @@
+using System.Threading.Tasks.Sources;
+
+namespace Cairn.Volumes.Writing;
+
+/// <summary>
+/// Orders the in-flight writes of a volume. A write that overlaps an earlier one starts only after that one has completed, including its
+/// retries, so the last write wins, as on a disk that executes requests serially. Thread-safe.
+/// </summary>
+internal sealed class WriteSequencer
+{
+    private readonly Lock _lock = new();
+    private readonly LinkedList<Ticket> _tickets = new();
+    private TaskCompletionSource? _idle;
+    private int _waiting;
+
+    /// <summary>Queues a write after all earlier writes.</summary>
+    /// <returns>A ticket. Await its <see cref="Ticket.Ready"/>, perform the write, and then pass it to <see cref="Exit"/>.</returns>
+    public Ticket Enter(long offset, long length)
+    {
+        Ticket ticket = new(offset, offset + length);
+        lock (_lock)
+        {
+            for (LinkedListNode<Ticket>? earlier = _tickets.First; earlier is not null; earlier = earlier.Next)
+            {
+                ticket.Blockers += earlier.Value.Overlaps(ticket) ? 1 : 0;
+            }
+
+            _waiting += ticket.Blockers > 0 ? 1 : 0;
+            _tickets.AddLast(ticket.Node);
+        }
+
+        return ticket;
+    }
+
+    public void Exit(Ticket ticket)
+    {
+        List<Ticket>? next = null;
+        TaskCompletionSource? idle = null;
+        lock (_lock)
+        {
+            LinkedListNode<Ticket>? later = _waiting > 0 ? ticket.Node.Next : null;
+            _tickets.Remove(ticket.Node);
+            for (; later is not null; later = later.Next)
+            {
+                if (later.Value.Overlaps(ticket) && --later.Value.Blockers == 0)
+                {
+                    _waiting--;
+                    (next ??= []).Add(later.Value);
+                }
+            }
+
+            if (_tickets.Count == 0)
+            {
+                (idle, _idle) = (_idle, null);
+            }
+        }
+
+        next?.ForEach(static t => t.Start());
+        idle?.SetResult();
+    }
+
+    /// <summary>Completes when no write is in flight.</summary>
+    public Task WhenIdleAsync()
+    {
+        lock (_lock)
+        {
+            return _tickets.Count == 0
+                ? Task.CompletedTask
+                : (_idle ??= new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously)).Task;
+        }
+    }
+
+    /// <summary>A write's position in the order.</summary>
+    internal sealed class Ticket : IValueTaskSource
+    {
+        private readonly long _start;
+        private readonly long _end;
+        private ManualResetValueTaskSourceCore<bool> _source;
+        private bool _mustWait;
+
+        public Ticket(long start, long end)
+        {
+            _start = start;
+            _end = end;
+            _source.RunContinuationsAsynchronously = true;
+            Node = new LinkedListNode<Ticket>(this);
+        }
+
+        public LinkedListNode<Ticket> Node { get; }
+
+        /// <summary>The number of earlier writes that it is waiting for. Guarded by the sequencer's lock.</summary>
+        public int Blockers
+        {
+            get;
+            set
+            {
+                field = value;
+                _mustWait |= value > 0;
+            }
+        }
+
+        /// <summary>Completes when the write may start.</summary>
+        public ValueTask Ready => _mustWait ? new ValueTask(this, _source.Version) : ValueTask.CompletedTask;
+
+        public bool Overlaps(Ticket other) => _start < other._end && other._start < _end;
+
+        public void Start() => _source.SetResult(true);
+
+        void IValueTaskSource.GetResult(short token) => _source.GetResult(token);
+
+        ValueTaskSourceStatus IValueTaskSource.GetStatus(short token) => _source.GetStatus(token);
+
+        void IValueTaskSource.OnCompleted(
+            Action<object?> continuation, object? state, short token, ValueTaskSourceOnCompletedFlags flags) =>
+            _source.OnCompleted(continuation, state, token, flags);
+    }
+}

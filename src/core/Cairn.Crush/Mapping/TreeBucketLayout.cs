@@ -1,0 +1,53 @@
+namespace Cairn.Crush.Mapping;
+
+/// <summary>
+/// The layout of a tree bucket: a binary tree in an array, where item i is at node 2i + 1 and a node's height is its number of trailing
+/// zeros.
+/// </summary>
+internal static class TreeBucketLayout
+{
+    public static int GetLeaf(int index) => (index << 1) + 1;
+
+    public static int GetItemIndex(int leaf) => leaf >> 1;
+
+    public static bool IsLeaf(int node) => (node & 1) != 0;
+
+    public static int GetLeft(int node) => node - (1 << (GetHeight(node) - 1));
+
+    public static int GetRight(int node) => node + (1 << (GetHeight(node) - 1));
+
+    /// <summary>Returns the weights of all nodes. An inner node's weight is the sum of the weights below it.</summary>
+    public static uint[] ComputeWeights(ReadOnlySpan<CrushItem> items)
+    {
+        if (items.IsEmpty)
+        {
+            return [];
+        }
+
+        int depth = 1 + GetBitLength(items.Length - 1);
+        var nodes = new uint[1 << depth];
+        for (int i = 0; i < items.Length; i++)
+        {
+            int node = GetLeaf(i);
+            nodes[node] = items[i].Weight;
+            for (int level = 1; level < depth; level++)
+            {
+                node = GetParent(node);
+                nodes[node] += items[i].Weight;
+            }
+        }
+
+        return nodes;
+    }
+
+    private static int GetParent(int node)
+    {
+        int height = GetHeight(node);
+        bool onRight = (node & (1 << (height + 1))) != 0;
+        return onRight ? node - (1 << height) : node + (1 << height);
+    }
+
+    private static int GetHeight(int node) => int.TrailingZeroCount(node);
+
+    private static int GetBitLength(int value) => 32 - int.LeadingZeroCount(value);
+}

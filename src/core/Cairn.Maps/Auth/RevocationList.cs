@@ -1,0 +1,54 @@
+using System.Collections.Immutable;
+using Cairn.Maps.Wire;
+
+namespace Cairn.Maps.Auth;
+
+/// <summary>
+/// Records which certificates are valid. Each certificate carries a generation, and the list holds the oldest valid generation of every
+/// entity whose keys have been revoked. Revocation does not depend on clocks: it takes effect at an epoch, like a capability change.
+/// </summary>
+/// <remarks>
+/// A certificate is never issued with a higher generation than <see cref="OsdMap.GetNextCertGeneration"/> returns. A revocation raises the
+/// entity's entry above that value, which revokes all existing certificates without having to enumerate them.
+/// </remarks>
+public sealed record RevocationList
+{
+    /// <summary>The list of a cluster in which every certificate issued by the CA is valid.</summary>
+    public static RevocationList Empty { get; } = new();
+
+    /// <summary>The oldest valid generation of each entity. Entries are never removed, because a name may be reused.</summary>
+    public ImmutableSortedDictionary<string, uint> Generations { get; init; } =
+        ImmutableSortedDictionary.Create<string, uint>(StringComparer.Ordinal);
+
+    /// <summary>The cluster's trusted CAs, or null if the CA has never been rotated.</summary>
+    public TrustedCaList? TrustedCas { get; init; }
+
+    /// <summary>The join tokens that have not been used yet.</summary>
+    public ImmutableArray<JoinTokenEntry> JoinTokens { get; init; } = [];
+
+    /// <summary>Whether the list is empty, in which case older releases that do not support it can still run.</summary>
+    public bool IsEmpty => Generations.IsEmpty && TrustedCas is null && JoinTokens.IsEmpty;
+
+    /// <summary>Whether the entity's certificate of that generation was revoked.</summary>
+    public bool IsRevoked(string entity, uint generation) => generation < Generations.GetValueOrDefault(entity);
+
+    /// <summary>Returns a message that explains why a certificate is invalid and what to do about it, or null if it is valid.</summary>
+    public string? GetRevocationMessage(string entity, uint generation) => IsRevoked(entity, generation)
+        ? $"this certificate for {entity} has been revoked; run 'cairn auth issue {entity}' to issue a new one"
+        : null;
+
+    internal static RevocationList FromWire(Wire.TrustState? wire) => wire is null ? Empty : new RevocationList
+    {
+        Generations = wire.Generations.ToImmutableSortedDictionary(
+            static g => g.Entity, static g => g.MinGeneration, StringComparer.Ordinal),
+        TrustedCas = wire.TrustedCas,
+        JoinTokens = [.. wire.JoinTokens],
+    };
+
+    internal Wire.TrustState ToWire() => new()
+    {
+        Generations = { Generations.Select(static g => new KeyGeneration { Entity = g.Key, MinGeneration = g.Value }) },
+        TrustedCas = TrustedCas,
+        JoinTokens = { JoinTokens },
+    };
+}

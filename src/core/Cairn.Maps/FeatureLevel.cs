@@ -1,0 +1,27 @@
+namespace Cairn.Maps;
+
+/// <summary>
+/// The feature levels that releases support. Each daemon announces its level, and a new feature is enabled once all daemons that need it
+/// support it, so a cluster can be upgraded one daemon at a time. <c>FeatureGates</c> in <c>Cairn.Monitor.State</c> defines what each level
+/// means.
+/// </summary>
+public static class FeatureLevel
+{
+    /// <summary>The level that is assumed for releases that do not announce one.</summary>
+    public const uint Unannounced = 3;
+
+    /// <summary>Pools have their own scrub intervals: see <see cref="PoolOption.MinFeatureLevel"/>.</summary>
+    public const uint ScrubIntervals = 4;
+
+    /// <summary>Namespaces have snapshots.</summary>
+    public const uint Snapshots = 6;
+
+    /// <summary>The monitors store the cluster log.</summary>
+    public const uint ClusterLog = 7;
+
+    /// <summary>The map records which certificates are valid, which OSDs are in maintenance, and which pools are autoscaled.</summary>
+    public const uint Operations = 8;
+
+    /// <summary>The level that this release supports.</summary>
+    public const uint Latest = Operations;
+}

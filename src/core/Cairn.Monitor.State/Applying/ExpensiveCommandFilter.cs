@@ -1,0 +1,32 @@
+using Cairn.Maps.Commands;
+using Cairn.Monitor.State.Wire;
+
+namespace Cairn.Monitor.State.Applying;
+
+/// <summary>
+/// Keeps commands that were expensive to refuse out of the Raft log, such as a CRUSH map of many megabytes or one with slow rules.
+/// Otherwise every monitor would evaluate them again, and again on each restart. The log records the result instead, so that a retry gets
+/// the same reply.
+/// </summary>
+public static class ExpensiveCommandFilter
+{
+    /// <summary>Replaces such commands in an entry that the leader has applied in a trial run.</summary>
+    /// <param name="entry">The entry, which is modified in place.</param>
+    /// <param name="trialResults">The result of each of its changes in the trial run.</param>
+    /// <returns>Whether any command was replaced.</returns>
+    public static bool ReplaceRefusedCommands(LogEntry entry, IReadOnlyList<ChangeResult> trialResults)
+    {
+        bool hasAny = false;
+        for (int i = 0; i < trialResults.Count && entry.FeatureLevel >= FeatureGates.Operations; i++)
+        {
+            if (entry.Changes[i].Command is { } command && trialResults[i].Status != CommandStatus.Ok
+                && (trialResults[i].WasExpensive || command.CrushSetMap is not null))
+            {
+                entry.Changes[i] = new Change { Refused = new RememberedCommand { Id = command.Id, Result = trialResults[i].ToWire() } };
+                hasAny = true;
+            }
+        }
+
+        return hasAny;
+    }
+}

@@ -1,0 +1,76 @@
+using Cairn.Maps;
+using Cairn.Monitor.State.Stats;
+
+namespace Cairn.Monitor.State.Balancing;
+
+/// <summary>Decides whether the balancer can move data, and which. It does not run while the cluster is recovering.</summary>
+public static class BalancerPolicy
+{
+    private const OsdMapFlags BlockingFlags = OsdMapFlags.NoRebalance | OsdMapFlags.NoBackfill
+        | OsdMapFlags.NoRecover | OsdMapFlags.Pause | OsdMapFlags.Full;
+
+    private const PgStates UnhealthyStates = PgStates.Peering | PgStates.Down | PgStates.Incomplete
+        | PgStates.Degraded | PgStates.Undersized | PgStates.Stale
+        | PgStates.Inconsistent | PgStates.RecoveryUnfound | PgStates.BackfillTooFull | PgStates.RecoveryTooFull | PgStates.Unknown;
+
+    /// <summary>Plans the next moves. The plan is empty if none are needed or allowed.</summary>
+    /// <param name="map">The newest map.</param>
+    /// <param name="pgs">Every PG of the map, as the leader sees it.</param>
+    public static BalancerPlan CreatePlan(OsdMap map, IReadOnlyCollection<PgView> pgs, BalancerOptions options)
+    {
+        int moves = GetIdleReason(map, pgs, options) is null ? GetMaxMoves(map, pgs, options.MaxMisplacedRatio) : 0;
+        return moves == 0 ? BalancerPlan.Empty : UpmapBalancer.ComputePlan(map, map.Pools.Keys, moves, options.MaxDeviation);
+    }
+
+    /// <summary>Returns the reason why no data can be moved now, or null.</summary>
+    public static string? GetIdleReason(OsdMap map, IReadOnlyCollection<PgView> pgs, BalancerOptions options)
+    {
+        if (!options.Enabled)
+        {
+            return "the balancer is off";
+        }
+
+        if ((map.Flags & BlockingFlags) is not OsdMapFlags.None and var blocking)
+        {
+            return $"{OsdMapFlagNames.Format(blocking)} flag(s) set";
+        }
+
+        for (int i = 0; i < map.Osds.Length; i++)
+        {
+            if (map.Osds[i] is { In: true, Up: false })
+            {
+                return $"osd.{i} is down but still in, so its data may still be remapped";
+            }
+        }
+
+        foreach (PgView view in pgs)
+        {
+            if (!view.States.HasFlag(PgStates.Active) || (view.States & UnhealthyStates) != PgStates.None)
+            {
+                return $"pg {view.Pg} is {view.State}";
+            }
+        }
+
+        double ratio = GetMisplacedRatio(pgs);
+        return ratio >= options.MaxMisplacedRatio
+            ? FormattableString.Invariant(
+                $"{ratio:P1} of the data is misplaced, and target_max_misplaced_ratio is {options.MaxMisplacedRatio:P1}")
+            : null;
+    }
+
+    /// <summary>
+    /// Returns the number of replicas that can start moving in addition to those already moving. It is at least one; otherwise a small
+    /// cluster would never be balanced.
+    /// </summary>
+    public static int GetMaxMoves(OsdMap map, IReadOnlyCollection<PgView> pgs, double maxMisplacedRatio)
+    {
+        long replicas = map.Pools.Values.Sum(p => (long)p.PgNum * p.Size);
+        return (int)Math.Clamp((maxMisplacedRatio - GetMisplacedRatio(pgs)) * replicas, 1, int.MaxValue);
+    }
+
+    private static double GetMisplacedRatio(IEnumerable<PgView> pgs)
+    {
+        PgSummary summary = PgSummary.Compute(pgs);
+        return summary.Copies == 0 ? 0 : (double)summary.Misplaced / summary.Copies;
+    }
+}

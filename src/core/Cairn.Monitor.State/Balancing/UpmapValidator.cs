@@ -1,0 +1,61 @@
+using Cairn.Crush;
+using Cairn.Maps;
+
+namespace Cairn.Monitor.State.Balancing;
+
+/// <summary>Finds upmap items that place a replica in violation of the pool's CRUSH rule.</summary>
+/// <remarks>
+/// An item is valid for the OSDs that CRUSH chose when it was created. CRUSH may later place another replica on the host of the item's
+/// target. The target may also be drained or moved to another rule. Source: Ceph, <c>OSDMap::clean_pg_upmaps</c>.
+/// </remarks>
+public static class UpmapValidator
+{
+    /// <summary>Returns the PGs whose items must be removed, now that <paramref name="map"/> follows <paramref name="before"/>.</summary>
+    public static IReadOnlyList<PgId> FindInvalid(OsdMap before, OsdMap map)
+    {
+        List<PgId> invalid = [];
+        if (map.PgUpmapItems.IsEmpty || HasSamePlacement(before, map))
+        {
+            return invalid;
+        }
+
+        foreach (IGrouping<long, PgId> pgs in map.PgUpmapItems.Keys.GroupBy(pg => pg.Pool))
+        {
+            Pool pool = map.Pools[pgs.Key];
+            if (map.Crush.Rules.TryGetValue(pool.CrushRule, out CrushRule? rule))
+            {
+                RuleTopology topology = new(map.Crush, rule, map);
+                invalid.AddRange(pgs.Where(pg => !IsValid(map, pool, topology, pg)));
+            }
+        }
+
+        return invalid;
+    }
+
+    // Fast path: OSDs go down and come up far more often than the inputs of CRUSH change.
+    private static bool HasSamePlacement(OsdMap before, OsdMap map) =>
+        ReferenceEquals(before.PgUpmapItems, map.PgUpmapItems) && map.HasSameCrushInputs(before);
+
+    private static bool IsValid(OsdMap map, Pool pool, RuleTopology topology, PgId pg)
+    {
+        if (map.PgUpmap.ContainsKey(pg))
+        {
+            return true; // A pg_upmap entry for the entire PG was set by an administrator.
+        }
+
+        Span<int> set = stackalloc int[map.GetMaxSetSize(pool)];
+        set = set[..map.ComputeRawSet(pool, pg, set)];
+        Span<int> raw = stackalloc int[set.Length];
+        set.CopyTo(raw);
+        map.ApplyUpmap(pg, set, set.Length);
+        for (int i = 0; i < set.Length; i++)
+        {
+            if (set[i] != raw[i] && !topology.IsValidSubstitute(set, i, raw[i]))
+            {
+                return false;
+            }
+        }
+
+        return true;
+    }
+}

@@ -1,0 +1,98 @@
+using System.Text.RegularExpressions;
+using Cairn.Maps;
+using Cairn.Maps.Commands;
+using Cairn.Monitor.State.Applying;
+
+namespace Cairn.Monitor.State.Commands;
+
+/// <summary>Handles the commands for flags, full ratios, the blocklist and muted health checks.</summary>
+internal static partial class ClusterSettingsHandler
+{
+    private const long DefaultBlocklistMs = 3_600_000;
+
+    public static ChangeResult ChangeFlags(Draft draft, ChangeFlags command)
+    {
+        OsdMapFlags flags = draft.Map.Flags;
+        foreach (string name in command.Set.Concat(command.Unset))
+        {
+            if (OsdMapFlagNames.Find(name) is null)
+            {
+                return ChangeResult.Invalid($"unknown flag '{name}'; valid flags: {OsdMapFlagNames.List}");
+            }
+        }
+
+        flags = command.Set.Aggregate(flags, (f, name) => f | OsdMapFlagNames.Find(name)!.Value);
+        flags = command.Unset.Aggregate(flags, (f, name) => f & ~OsdMapFlagNames.Find(name)!.Value);
+        draft.Map = draft.Map with { Flags = flags };
+        return ChangeResult.Ok(flags == OsdMapFlags.None ? "no flags are set" : $"flags set: {OsdMapFlagNames.Format(flags)}");
+    }
+
+    public static ChangeResult SetFullRatios(Draft draft, SetFullRatios command)
+    {
+        double nearfull = command.HasNearfull ? command.Nearfull : draft.Map.NearfullRatio;
+        double backfillfull = command.HasBackfillfull ? command.Backfillfull : draft.Map.BackfillfullRatio;
+        double full = command.HasFull ? command.Full : draft.Map.FullRatio;
+        if (!(nearfull > 0 && nearfull <= backfillfull && backfillfull <= full && full <= 1))
+        {
+            return ChangeResult.Invalid("invalid ratios: they must satisfy 0 < nearfull <= backfillfull <= full <= 1");
+        }
+
+        draft.Map = draft.Map with { NearfullRatio = nearfull, BackfillfullRatio = backfillfull, FullRatio = full };
+        return ChangeResult.Ok("updated the full ratios");
+    }
+
+    public static ChangeResult AddToBlocklist(Draft draft, BlocklistAdd command)
+    {
+        // OSDs match the name exactly, so any other form would silently block nothing. A caller that is fencing a client must get an error
+        // instead.
+        if (draft.FeatureLevel >= FeatureGates.SafePlacement
+            ? !BlocklistEntryPattern().IsMatch(command.Entity)
+            : command.Entity.Length is 0 or > 200)
+        {
+            return ChangeResult.Invalid(
+                ErrorCode.InvalidName,
+                $"invalid client name '{command.Entity}': expected client.NAME, or client.NAME:NUMBER for a single instance");
+        }
+
+        long until = draft.ClockMs + (command.DurationMs == 0 ? DefaultBlocklistMs : (long)Math.Min(command.DurationMs, long.MaxValue / 4));
+        draft.Map = draft.Map with { Blocklist = draft.Map.Blocklist.SetItem(command.Entity, until) };
+        return ChangeResult.Ok($"added {command.Entity} to the blocklist");
+    }
+
+    public static ChangeResult RemoveFromBlocklist(Draft draft, BlocklistRemove command)
+    {
+        if (!draft.Map.Blocklist.ContainsKey(command.Entity))
+        {
+            return ChangeResult.NotFound(ErrorCode.NotFound, $"{command.Entity} is not blocklisted");
+        }
+
+        draft.Map = draft.Map with { Blocklist = draft.Map.Blocklist.Remove(command.Entity) };
+        return ChangeResult.Ok($"removed {command.Entity} from the blocklist");
+    }
+
+    public static ChangeResult MuteHealthCheck(Draft draft, Maps.Commands.HealthMute command)
+    {
+        if (command.Code.Length is 0 or > 64)
+        {
+            return ChangeResult.Invalid("specify the health check to mute, such as OSD_DOWN");
+        }
+
+        long until = command.DurationMs == 0 ? 0 : draft.ClockMs + (long)Math.Min(command.DurationMs, long.MaxValue / 4);
+        draft.Mutes = draft.Mutes.SetItem(command.Code, new State.HealthMute(until, command.Sticky));
+        return ChangeResult.Ok($"muted {command.Code}");
+    }
+
+    public static ChangeResult UnmuteHealthCheck(Draft draft, HealthUnmute command)
+    {
+        if (!draft.Mutes.ContainsKey(command.Code))
+        {
+            return ChangeResult.NotFound(ErrorCode.NotFound, $"{command.Code} is not muted");
+        }
+
+        draft.Mutes = draft.Mutes.Remove(command.Code);
+        return ChangeResult.Ok($"unmuted {command.Code}");
+    }
+
+    [GeneratedRegex("^client\\.[A-Za-z0-9_-]{1,64}(:[0-9]{1,20})?\\z")]
+    private static partial Regex BlocklistEntryPattern();
+}

@@ -1,0 +1,85 @@
+using Cairn.Crush;
+using Cairn.Maps;
+using Cairn.Maps.Commands;
+using Cairn.Monitor.State.Applying;
+
+namespace Cairn.Monitor.State.Commands;
+
+/// <summary>Creates a new pool, if the cluster can accommodate it.</summary>
+internal static class PoolCreateHandler
+{
+    private const int MaxNameLength = 128;
+
+    public static ChangeResult Create(Draft draft, PoolCreate command)
+    {
+        OsdMap map = draft.Map;
+        if (!IsValidName(command.Name))
+        {
+            return ChangeResult.Invalid(
+                ErrorCode.InvalidName,
+                $"invalid pool name '{command.Name}': use 1 to {MaxNameLength} letters, digits, '.', '_' or '-', "
+                + "and do not start with '-'");
+        }
+
+        if (map.FindPool(command.Name) is not null)
+        {
+            return ChangeResult.Exists(ErrorCode.PoolExists, $"pool '{command.Name}' already exists");
+        }
+
+        if (command.Kind != PoolKind.Replicated)
+        {
+            return ChangeResult.Invalid(ErrorCode.NotSupported, "erasure-coded pools are not supported by this release");
+        }
+
+        uint pgNum = command.PgNum;
+        uint pgpNum = command.PgpNum == 0 ? pgNum : command.PgpNum;
+        int minSize = command.MinSize == 0 ? command.Size - (command.Size / 2) : command.MinSize;
+        if ((PoolLimits.ValidateSize(command.Size, minSize) ?? PoolLimits.ValidatePgCounts(pgNum, pgpNum)) is { } error)
+        {
+            return ChangeResult.Invalid(error);
+        }
+
+        if (FindRule(map, command.CrushRule) is not { } rule)
+        {
+            return ChangeResult.NotFound(
+                ErrorCode.CrushRuleNotFound,
+                command.CrushRule.Length == 0
+                    ? "the CRUSH map has no rule for replicated pools"
+                    : $"CRUSH rule '{command.CrushRule}' does not exist");
+        }
+
+        if (!command.Force && PoolLimits.ValidatePlacement(draft, command.Name, command.Size, pgNum, rule) is { } tooLarge)
+        {
+            return ChangeResult.Refused(ErrorCode.PlacementImpossible, tooLarge);
+        }
+
+        long id = map.MaxPoolId + 1;
+        Pool pool = new()
+        {
+            Id = id,
+            Name = command.Name,
+            Size = command.Size,
+            MinSize = minSize,
+            PgNum = pgNum,
+            PgpNum = pgpNum,
+            CrushRule = rule.Id,
+            CreatedIn = draft.NextEpoch,
+            LastChange = draft.NextEpoch,
+        };
+        if (command.Autoscale && draft.FeatureLevel >= FeatureGates.Operations)
+        {
+            pool = PoolOptions.WithAutoscale(pool, isOn: true);
+        }
+
+        draft.Map = map with { MaxPoolId = id, Pools = map.Pools.SetItem(id, pool) };
+        return ChangeResult.Ok($"created pool '{pool.Name}'") with { Pool = id };
+    }
+
+    public static bool IsValidName(string name) =>
+        name.Length is > 0 and <= MaxNameLength && name[0] != '-'
+            && name.All(static c => char.IsAsciiLetterOrDigit(c) || c is '.' or '_' or '-');
+
+    public static CrushRule? FindRule(OsdMap map, string name) => name.Length == 0
+        ? map.Crush.Rules.Values.FirstOrDefault(r => r.Type == CrushRuleType.Replicated)
+        : map.Crush.FindRule(name);
+}

@@ -1,0 +1,68 @@
+using System.Collections.Immutable;
+using Cairn.Maps.Records;
+
+namespace Cairn.Monitor.State.Crashes;
+
+/// <summary>
+/// The crash reports of daemons. When the store is full, the oldest report of the daemon with the most reports is evicted, so that a daemon
+/// in a crash loop does not displace the others.
+/// </summary>
+public sealed record CrashReportStore
+{
+    private const int MaxReports = 50;
+    private const int MaxReasonLength = 500;
+    private const int MaxStackLength = 8000;
+    private const int MaxLines = 50;
+    private const int MaxLineLength = 300;
+
+    public static CrashReportStore Empty { get; } = new();
+
+    /// <summary>The reports, oldest first.</summary>
+    public ImmutableList<CrashReport> Reports { get; private init; } = [];
+
+    /// <summary>Returns a copy of the report, truncated to the size limits.</summary>
+    public static CrashReport ApplyLimits(CrashReport report)
+    {
+        CrashReport limited = report.Clone();
+        limited.Id = Truncate(report.Id, MaxReasonLength);
+        limited.Version = Truncate(report.Version, MaxReasonLength);
+        limited.Reason = Truncate(report.Reason, MaxReasonLength);
+        limited.Stack = Truncate(report.Stack, MaxStackLength);
+        limited.Log.Clear();
+        limited.Log.AddRange(report.Log.TakeLast(MaxLines).Select(static line => Truncate(line, MaxLineLength)));
+        return limited;
+    }
+
+    internal static CrashReportStore Create(IEnumerable<CrashReport> reports) => new() { Reports = [.. reports] };
+
+    internal CrashReportStore WithReport(CrashReport report)
+    {
+        if (Reports.Exists(r => r.Id == report.Id))
+        {
+            return this; // The daemon missed the acknowledgment and resent the report.
+        }
+
+        ImmutableList<CrashReport> reports = Reports.Add(report);
+        if (reports.Count > MaxReports)
+        {
+            reports = reports.Remove(reports.GroupBy(static r => r.Daemon, StringComparer.Ordinal).MaxBy(static g => g.Count())!.First());
+        }
+
+        return new CrashReportStore { Reports = reports };
+    }
+
+    internal CrashReportStore WithArchived(Func<CrashReport, bool> predicate) => new()
+    {
+        Reports = [.. Reports.Select(r => r.Archived || !predicate(r) ? r : Archive(r))],
+    };
+
+    private static CrashReport Archive(CrashReport report)
+    {
+        CrashReport archived = report.Clone();
+        archived.Archived = true;
+        return archived;
+    }
+
+    private static string Truncate(string text, int maxLength) =>
+        text.Length <= maxLength ? text : text[..(char.IsHighSurrogate(text[maxLength - 1]) ? maxLength - 1 : maxLength)];
+}

@@ -1,0 +1,32 @@
+using Cairn.Maps;
+using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Wire;
+
+namespace Cairn.Monitor.State.Daemons;
+
+/// <summary>
+/// Records in the map that an OSD was alive at an epoch (<c>up_thru</c>). An OSD requests this before one of its PGs goes active.
+/// </summary>
+internal static class OsdAliveHandler
+{
+    public static ChangeResult Apply(Draft draft, OsdAlive alive)
+    {
+        OsdId osd = new(alive.Osd);
+        if (draft.GetOsd(osd) is not { Up: true } state || state.UpFrom.Value != alive.UpFrom)
+        {
+            return ChangeResult.Refused(ErrorCode.OsdDown, $"{osd} is down or has restarted since it sent this request");
+        }
+
+        if (alive.UpThru > draft.PreviousMap.Epoch.Value)
+        {
+            return ChangeResult.Invalid($"{osd} requested up_thru e{alive.UpThru}, but the latest epoch is {draft.PreviousMap.Epoch}");
+        }
+
+        if (alive.UpThru > state.UpThru.Value)
+        {
+            draft.SetOsd(osd, state with { UpThru = new Epoch(alive.UpThru) });
+        }
+
+        return ChangeResult.Ok();
+    }
+}

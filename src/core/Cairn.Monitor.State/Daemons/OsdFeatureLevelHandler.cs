@@ -1,0 +1,24 @@
+using Cairn.Maps;
+using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Wire;
+
+namespace Cairn.Monitor.State.Daemons;
+
+/// <summary>
+/// Records the feature level that a running OSD sent in its reports. It was not recorded at boot because some monitors still ran an older
+/// release.
+/// </summary>
+internal static class OsdFeatureLevelHandler
+{
+    public static ChangeResult Apply(Draft draft, OsdFeatureLevel report)
+    {
+        OsdId osd = new(report.Osd);
+        if (draft.Map.GetOsd(osd) is not { Up: true } state || state.UpFrom.Value != report.UpFrom)
+        {
+            return ChangeResult.Refused(ErrorCode.OsdDown, $"{osd} is down or has restarted since it sent this request");
+        }
+
+        draft.SetOsdRecord(osd, draft.GetOsdRecord(osd) with { FeatureLevel = report.FeatureLevel });
+        return ChangeResult.Ok();
+    }
+}

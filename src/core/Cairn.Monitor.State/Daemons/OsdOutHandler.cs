@@ -1,0 +1,25 @@
+using Cairn.Maps;
+using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Wire;
+
+namespace Cairn.Monitor.State.Daemons;
+
+/// <summary>
+/// Marks an OSD out after it has been down for too long, so that its data is recovered elsewhere. It is marked in again when it boots.
+/// </summary>
+internal static class OsdOutHandler
+{
+    public static ChangeResult Apply(Draft draft, OsdMarkOut change)
+    {
+        OsdId osd = new(change.Osd);
+        if (draft.GetOsd(osd) is not { Up: false, In: true } state || state.DownAt.Value != change.DownAt)
+        {
+            return ChangeResult.Ok($"{osd} is already out, or is up again");
+        }
+
+        draft.SetOsd(osd, state with { Weight = 0, AutoOut = true });
+        draft.SetOsdRecord(osd, draft.GetOsdRecord(osd) with { WeightBeforeOut = state.Weight });
+        draft.SetChangeReason(osd, change.Reason);
+        return ChangeResult.Ok($"marked {osd} out");
+    }
+}

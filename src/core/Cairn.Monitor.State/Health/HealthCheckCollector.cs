@@ -1,0 +1,37 @@
+using Cairn.Maps.Stats;
+
+namespace Cairn.Monitor.State.Health;
+
+/// <summary>Collects the health checks that have been raised so far.</summary>
+internal sealed class HealthCheckCollector
+{
+    private const int MaxDetailLines = 50;
+
+    private readonly List<HealthCheck> _all = [];
+
+    public IReadOnlyList<HealthCheck> All => _all;
+
+    /// <summary>Adds a check if it has any detail lines.</summary>
+    public void AddIfAny(string code, HealthSeverity severity, IReadOnlyList<string> detail, Func<int, string> summary)
+    {
+        if (detail.Count > 0)
+        {
+            Add(code, severity, summary(detail.Count), (ulong)detail.Count, detail);
+        }
+    }
+
+    /// <param name="sinceUnixMs">
+    /// When the problem began, if the check can determine that. If 0, the time at which it was first seen is used.
+    /// </param>
+    public void Add(string code, HealthSeverity severity, string summary, ulong count, IReadOnlyList<string> detail, long sinceUnixMs = 0)
+    {
+        HealthCheck check = new() { Code = code, Severity = severity, Summary = summary, Count = count, SinceUnixMs = sinceUnixMs };
+        check.Detail.AddRange(detail.Take(MaxDetailLines));
+        if (detail.Count > MaxDetailLines)
+        {
+            check.Detail.Add($"... and {detail.Count - MaxDetailLines} more");
+        }
+
+        _all.Add(check);
+    }
+}

@@ -1,0 +1,45 @@
+using Cairn.Maps.Stats;
+
+namespace Cairn.Monitor.State.Health;
+
+/// <summary>Runs the health checks. Their codes are stable and follow Ceph's, so that alerts can rely on them.</summary>
+/// <remarks>Source: Ceph documentation, "Health checks".</remarks>
+public static class HealthEvaluator
+{
+    public static HealthReport Evaluate(HealthInput input)
+    {
+        HealthCheckCollector checks = new();
+        MonitorHealth.Check(input, checks);
+        ClockHealth.Check(input, checks);
+        UpgradeHealth.Check(input, checks);
+        OsdHealth.Check(input, checks);
+        MaintenanceHealth.Check(input, checks);
+        DiskHealth.Check(input, checks);
+        NetworkHealth.Check(input, checks);
+        FailedDaemonHealth.Check(input, checks);
+        CrashHealth.Check(input, checks);
+        CertificateHealth.Check(input, checks);
+        CertificateHealth.CheckCaRotation(input, checks);
+        CertificateHealth.CheckClientCertificate(input, checks);
+        RejectedClientHealth.Check(input, checks);
+        MetricsHealth.Check(input, checks);
+        PoolHealth.Check(input, checks);
+        SnapshotHealth.Check(input, checks);
+        PgHealth.Check(input, checks);
+        OverdueScrubHealth.Check(input, checks);
+        MapHistoryHealth.Check(input, checks);
+
+        HealthReport report = new();
+        foreach (HealthCheck check in checks.All.OrderByDescending(c => c.Severity).ThenBy(c => c.Code, StringComparer.Ordinal))
+        {
+            check.Muted = input.State.Mutes.ContainsKey(check.Code);
+            report.Checks.Add(check);
+            if (!check.Muted && check.Severity > report.Status)
+            {
+                report.Status = check.Severity;
+            }
+        }
+
+        return report;
+    }
+}

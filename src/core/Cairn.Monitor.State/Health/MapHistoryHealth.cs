@@ -1,0 +1,56 @@
+using Cairn.Maps.Stats;
+using Cairn.Monitor.State.History;
+
+namespace Cairn.Monitor.State.Health;
+
+/// <summary>Reports divergent map histories between monitors and OSDs.</summary>
+internal static class MapHistoryHealth
+{
+    public static void Check(HealthInput input, HealthCheckCollector checks)
+    {
+        if (input.LostHistory is { } lost)
+        {
+            CheckLostHistory(lost, checks);
+        }
+
+        checks.AddIfAny(
+            "PG_ORPHANED",
+            HealthSeverity.HealthErr,
+            [.. input.Stats.Osds.Where(static s => s.OrphanedPgs > 0).Select(static s =>
+                $"osd.{s.Osd} stores {s.OrphanedPgs} PG(s) of pools that are neither in the map nor recorded as removed; see its log")],
+            n => $"{n} OSD(s) store PGs of unknown pools");
+    }
+
+    private static void CheckLostHistory(LostHistory lost, HealthCheckCollector checks)
+    {
+        IEnumerable<string> mapDetails = lost.Reporters.Select(
+            w => $"{w.Osd} has map {w.Newest}, but the monitors' latest map is {lost.Newest}");
+        if (lost.IsConfirmed)
+        {
+            checks.Add(
+                "MON_HISTORY_LOST",
+                HealthSeverity.HealthErr,
+                $"the monitors' map history was lost or rolled back: their latest map is {lost.Newest.Epoch}, but {lost.ReporterSummary}",
+                (ulong)lost.Reporters.Length,
+                [
+                    "all changes are refused, and OSDs and clients continue with their current maps; do not restart any OSD, "
+                    + "because it would not come back up until this is resolved",
+                    "to recover, stop all monitors, restore their most recent data directories, and start them again",
+                    "if those directories are lost, run 'cairn-mon promote --id NAME' to rebuild one monitor from the OSDs' maps",
+                    "alternatively, to discard the data on these OSDs (for example, after disaster recovery), stop them, "
+                    + "run 'cairn osd down N' and 'cairn osd destroy N --yes-i-really-mean-it' for each, and recreate their stores",
+                    .. mapDetails,
+                ]);
+        }
+        else
+        {
+            checks.Add(
+                "OSD_FOREIGN_HISTORY",
+                HealthSeverity.HealthErr,
+                $"divergent map history: {lost.ReporterSummary}, which is unknown to the monitors and not confirmed by other OSDs",
+                (ulong)lost.Reporters.Length,
+                ["the listed OSDs reject the monitors' maps; if the monitors' data is up to date, "
+                    + "run 'cairn osd destroy' for each OSD and recreate its store", .. mapDetails]);
+        }
+    }
+}

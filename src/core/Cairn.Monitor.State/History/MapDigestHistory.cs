@@ -1,0 +1,76 @@
+using System.Collections.Immutable;
+using Cairn.Maps;
+using Cairn.Maps.History;
+
+namespace Cairn.Monitor.State.History;
+
+/// <summary>
+/// The digests of past maps. Even at one epoch per second, it retains every digest for three days, and one per
+/// <see cref="OsdMap.MilestoneInterval"/> epochs for half a year.
+/// </summary>
+public sealed class MapDigestHistory
+{
+    /// <summary>The number of blocks that retain the digest of every epoch.</summary>
+    private const int MaxFullBlocks = 256;
+
+    /// <summary>The maximum total number of blocks. Older blocks retain only their first digest.</summary>
+    private const int MaxMilestones = 1 << 14;
+
+    private MapDigestHistory(ImmutableSortedDictionary<uint, ImmutableArray<ulong>> blocks) => Blocks = blocks;
+
+    public static MapDigestHistory None { get; } = new(ImmutableSortedDictionary<uint, ImmutableArray<ulong>>.Empty);
+
+    /// <summary>The blocks, keyed by epoch / <see cref="OsdMap.MilestoneInterval"/>. An unknown digest is 0.</summary>
+    internal ImmutableSortedDictionary<uint, ImmutableArray<ulong>> Blocks { get; }
+
+    internal static MapDigestHistory Restore(IEnumerable<KeyValuePair<uint, ImmutableArray<ulong>>> blocks) =>
+        new(blocks.ToImmutableSortedDictionary());
+
+    /// <summary>Adds a map's digest, if the map is newer than all known ones.</summary>
+    public MapDigestHistory WithMap(OsdMap map)
+    {
+        (uint number, uint offset) = GetBlockPosition(map.Epoch);
+        ImmutableArray<ulong> block = Blocks.GetValueOrDefault(number, []);
+        if (offset < block.Length)
+        {
+            return this;
+        }
+
+        block = [.. block, .. Enumerable.Repeat(0UL, (int)offset - block.Length), map.Digest];
+        return new MapDigestHistory(Trim(Blocks.SetItem(number, block), number));
+    }
+
+    /// <summary>Returns the digest of an epoch's map, or 0 if it is unknown or has been trimmed.</summary>
+    public ulong Find(Epoch epoch)
+    {
+        (uint number, uint offset) = GetBlockPosition(epoch);
+        ImmutableArray<ulong> block = Blocks.GetValueOrDefault(number, []);
+        return offset < block.Length ? block[(int)offset] : 0;
+    }
+
+    /// <summary>
+    /// Returns the point against which a map of that epoch can be verified: its own digest, or that of the preceding milestone. Returns
+    /// null if neither is known.
+    /// </summary>
+    public MapVersion? FindNearest(Epoch epoch)
+    {
+        Epoch milestone = new(epoch.Value / OsdMap.MilestoneInterval * OsdMap.MilestoneInterval);
+        return Find(epoch) is not 0 and ulong exact ? new MapVersion(epoch, exact)
+            : Find(milestone) is not 0 and ulong nearest ? new MapVersion(milestone, nearest)
+            : null;
+    }
+
+    private static (uint Number, uint Offset) GetBlockPosition(Epoch epoch) =>
+        (epoch.Value / OsdMap.MilestoneInterval, epoch.Value % OsdMap.MilestoneInterval);
+
+    private static ImmutableSortedDictionary<uint, ImmutableArray<ulong>> Trim(
+        ImmutableSortedDictionary<uint, ImmutableArray<ulong>> blocks, uint newest)
+    {
+        if (newest >= MaxFullBlocks && blocks.GetValueOrDefault(newest - MaxFullBlocks, []) is { Length: > 1 } old)
+        {
+            blocks = blocks.SetItem(newest - MaxFullBlocks, [old[0]]);
+        }
+
+        return newest >= MaxMilestones ? blocks.Remove(newest - MaxMilestones) : blocks;
+    }
+}

@@ -1,0 +1,53 @@
+using Cairn.Maps.Commands;
+using Cairn.Monitor.State.Applying;
+using TrustedCaList = Cairn.Maps.Wire.TrustedCaList;
+
+namespace Cairn.Monitor.State.Keys;
+
+/// <summary>
+/// Rotates the cluster's CA in three steps, so that any two processes trust each other throughout: the new CA is trusted, then it starts
+/// issuing certificates, and finally the old CA is no longer trusted.
+/// </summary>
+internal static class CaRotationHandler
+{
+    private const int MaxCertificateBytes = 4096;
+
+    public static ChangeResult SetTrustedCas(Draft draft, AuthSetTrustedCas command)
+    {
+        if (command.TrustedCas is not { Current.Length: > 0 and <= MaxCertificateBytes, Next.Length: <= MaxCertificateBytes } requested)
+        {
+            return ChangeResult.Invalid(
+                $"an issuing CA is required, and its certificate must not be larger than {MaxCertificateBytes} bytes");
+        }
+
+        if (KeyRevocationHandler.CheckFeatureSupport(draft) is { } refusal)
+        {
+            return refusal;
+        }
+
+        TrustedCaList existing = draft.Map.Revocations.TrustedCas ?? new TrustedCaList();
+        if (requested.Version != existing.Version + 1)
+        {
+            return ChangeResult.Refused(ErrorCode.ConcurrentChange, "the list of trusted CAs was changed concurrently by another client");
+        }
+
+        (bool isNextStep, string message) = existing switch
+        {
+            { Next.IsEmpty: false } => (
+                requested.Current == existing.Next && requested.Previous == existing.Current && requested.Next.IsEmpty,
+                "the new CA now issues certificates"),
+            { Previous.IsEmpty: false } => (
+                requested.Current == existing.Current && requested.Previous.IsEmpty && requested.Next.IsEmpty,
+                "the old CA is no longer trusted"),
+            _ => (!requested.Next.IsEmpty && requested.Previous.IsEmpty, "the new CA is now trusted in addition to the old one"),
+        };
+        if (!isNextStep)
+        {
+            return ChangeResult.Refused(
+                ErrorCode.Refused, "this CA rotation step is out of order; run 'cairn auth rotate-ca' to continue the rotation");
+        }
+
+        draft.Map = draft.Map with { Revocations = draft.Map.Revocations with { TrustedCas = requested.Clone() } };
+        return ChangeResult.Ok(message);
+    }
+}

@@ -1,0 +1,126 @@
+using Cairn.Maps;
+using Cairn.Maps.Auth;
+using Cairn.Maps.Commands;
+using Cairn.Monitor.State.Applying;
+using JoinTokenEntry = Cairn.Maps.Wire.JoinTokenEntry;
+
+namespace Cairn.Monitor.State.Keys;
+
+/// <summary>
+/// Handles one-time join tokens, in exchange for which the monitors issue a certificate. Redeeming a token is a log entry, so if two hosts
+/// present the same token, only one gets a certificate, regardless of which monitors they contact.
+/// </summary>
+internal static class JoinTokenHandler
+{
+    private const int MaxUnusedTokens = 1000;
+    private const int HashBytes = 32;
+    private const int MaxHosts = 16;
+    private const int MaxHostLength = 253;
+    private const ulong MaxDurationMs = 30L * 86_400_000;
+
+    public static ChangeResult Create(Draft draft, AuthCreateToken command)
+    {
+        if (command.Token is not { TokenHash.Length: HashBytes } requested)
+        {
+            return ChangeResult.Invalid($"the join token hash must be {HashBytes} bytes long");
+        }
+
+        if (command.DurationMs is 0 or > MaxDurationMs)
+        {
+            return ChangeResult.Invalid("the lifetime of a join token must be greater than 0 and at most 30 days");
+        }
+
+        if (requested.Hosts.Count > MaxHosts || !requested.Hosts.All(IsValidHost))
+        {
+            return ChangeResult.Invalid($"a certificate can list at most {MaxHosts} hosts, and each must be a DNS name or an IP address");
+        }
+
+        ChangeResult? refusal = KeyRevocationHandler.ValidateEntityName(requested.Entity) ?? KeyRevocationHandler.CheckFeatureSupport(draft)
+            ?? (requested.KeepExisting ? null : KeyRevocationHandler.ValidateRevocation(draft, requested.Entity, command.Confirm));
+        if (refusal is not null)
+        {
+            return refusal;
+        }
+
+        if (draft.Map.Revocations.JoinTokens.Length >= MaxUnusedTokens)
+        {
+            return ChangeResult.Refused(
+                ErrorCode.LimitExceeded,
+                $"cannot create another join token: the limit of {MaxUnusedTokens} unused tokens has been reached; "
+                + "wait until some are used or expire");
+        }
+
+        if (draft.Map.Revocations.JoinTokens.Any(i => i.TokenHash == requested.TokenHash))
+        {
+            return ChangeResult.Exists("this join token already exists");
+        }
+
+        JoinTokenEntry token = new()
+        {
+            TokenHash = requested.TokenHash,
+            Entity = requested.Entity,
+            Hosts = { requested.Hosts },
+            KeepExisting = requested.KeepExisting,
+            CreatedBy = requested.CreatedBy,
+            UntilMs = draft.ClockMs + (long)command.DurationMs,
+        };
+        draft.Map =
+            draft.Map with { Revocations = draft.Map.Revocations with { JoinTokens = draft.Map.Revocations.JoinTokens.Add(token) } };
+        return ChangeResult.Ok($"created a join token for {requested.Entity}");
+    }
+
+    public static ChangeResult Redeem(Draft draft, AuthRedeemToken command)
+    {
+        JoinTokenEntry? found = draft.Map.Revocations.JoinTokens.FirstOrDefault(i =>
+            i.TokenHash == command.TokenHash && i.Entity == command.Entity && i.Hosts.Equals(command.Hosts) && i.UntilMs > draft.ClockMs);
+        if (found is null || !IsCreatorAuthorized(draft.Map, found))
+        {
+            return ChangeResult.NotFound(
+                ErrorCode.TokenInvalid,
+                "the join token is unknown, has already been used, has expired, or was revoked; create a new one with 'cairn auth token'");
+        }
+
+        draft.Map =
+            draft.Map with { Revocations = draft.Map.Revocations with { JoinTokens = draft.Map.Revocations.JoinTokens.Remove(found) } };
+        return ChangeResult.Ok($"redeemed the join token for {found.Entity}") with
+        {
+            Generation = found.KeepExisting
+                ? draft.Map.GetNextCertGeneration(found.Entity)
+                : KeyRevocationHandler.RevokeCertificates(draft, found.Entity),
+            RedeemedEntity = found.Entity,
+        };
+    }
+
+    /// <summary>Removes expired tokens. They are rejected after their expiry anyway, so no log entry is proposed just for this.</summary>
+    public static void RemoveExpired(Draft draft)
+    {
+        if (draft.Map.Revocations.JoinTokens.Any(i => i.UntilMs <= draft.ClockMs))
+        {
+            draft.Map = draft.Map with
+            {
+                Revocations =
+                    draft.Map.Revocations with { JoinTokens = draft.Map.Revocations.JoinTokens.RemoveAll(i => i.UntilMs <= draft.ClockMs) },
+            };
+        }
+    }
+
+    /// <summary>
+    /// Whether the client that created the token would still be allowed to create it. A host's token for a new OSD becomes invalid once
+    /// that OSD has been up.
+    /// </summary>
+    private static bool IsCreatorAuthorized(OsdMap map, JoinTokenEntry token)
+    {
+        if (!token.CreatedBy.StartsWith("client.", StringComparison.Ordinal))
+        {
+            return true;
+        }
+
+        MonCaps caps = MonCaps.Parse(ClientCaps.Get(map, token.CreatedBy).Mon);
+        return caps.Allows(Access.All)
+            || (caps.CanAddOsds && KeyRevocationHandler.ParseOsdEntity(token.Entity) is { } id && map.GetOsd(id) is { } osd
+                && osd.UpFrom < osd.CreatedIn);
+    }
+
+    private static bool IsValidHost(string host) => host.Length is > 0 and <= MaxHostLength
+        && host.All(static c => char.IsAsciiLetterOrDigit(c) || c is '-' or '.' or ':' or '_' or '*');
+}

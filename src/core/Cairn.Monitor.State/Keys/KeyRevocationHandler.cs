@@ -1,0 +1,127 @@
+using System.Globalization;
+using System.Text.RegularExpressions;
+using Cairn.Maps;
+using Cairn.Maps.Commands;
+using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Daemons;
+using Cairn.Monitor.State.Namespaces;
+using Cairn.Monitor.State.Wire;
+
+namespace Cairn.Monitor.State.Keys;
+
+/// <summary>Revokes keys, on command and whenever an OSD, a monitor or a client is removed.</summary>
+internal static partial class KeyRevocationHandler
+{
+    /// <summary>Every full map carries these entries. Removals may exceed the limit, because they must not fail.</summary>
+    private const int MaxEntities = 30_000;
+
+    public static ChangeResult Revoke(Draft draft, AuthRevoke command) =>
+        ValidateEntityName(command.Entity) ?? CheckFeatureSupport(draft) ?? ValidateRevocation(draft, command.Entity, command.Confirm)
+        ?? ChangeResult.Ok(
+            $"revoked all certificates for {command.Entity}") with { Generation = RevokeCertificates(draft, command.Entity) };
+
+    /// <summary>Revokes the certificates of an entity that leaves the cluster.</summary>
+    /// <returns>A note to append to the command's message; usually empty.</returns>
+    public static string RevokeOnRemoval(Draft draft, string entity)
+    {
+        if (draft.FeatureLevel < FeatureGates.Operations)
+        {
+            return "";
+        }
+
+        if (CheckFeatureSupport(draft) is not null)
+        {
+            return $"; its certificates were not revoked because some OSDs run an older release; after the upgrade, "
+                + $"run 'cairn auth revoke {entity}'";
+        }
+
+        RevokeCertificates(draft, entity);
+        return "";
+    }
+
+    /// <returns>The oldest generation of the entity's certificates that is still valid.</returns>
+    public static uint RevokeCertificates(Draft draft, string entity)
+    {
+        uint oldest = draft.Map.GetNextCertGeneration(entity) + 1;
+        draft.Map = draft.Map with
+        {
+            Revocations = draft.Map.Revocations with
+            {
+                Generations = draft.Map.Revocations.Generations.SetItem(entity, oldest),
+                // A token can be exchanged for a key, so it is revoked too.
+                JoinTokens = draft.Map.Revocations.JoinTokens.RemoveAll(i => i.Entity == entity || i.CreatedBy == entity),
+            },
+        };
+        if (ParseOsdEntity(entity) is { } osd && draft.Map.GetOsd(osd) is { Up: true } state)
+        {
+            if (state.UpFrom == draft.NextEpoch)
+            {
+                // The OSD booted in this same entry, so no map has shown it as up.
+                draft.SetOsd(osd, state with { Up = false, UpFrom = draft.PreviousMap.GetOsd(osd)?.UpFrom ?? Epoch.None });
+            }
+            else
+            {
+                OsdDownHandler.MarkDown(draft, osd, state, DownCause.Stopped, "its certificate was revoked");
+            }
+        }
+
+        return oldest;
+    }
+
+    public static ChangeResult? ValidateEntityName(string entity) => EntityNamePattern().IsMatch(entity)
+        ? null
+        : ChangeResult.Invalid(ErrorCode.InvalidName, $"invalid entity name '{entity}': expected mon.NAME, osd.NUMBER or client.NAME");
+
+    public static ChangeResult? CheckFeatureSupport(Draft draft) =>
+        NamespaceValidator.CheckFeatureSupport(
+            draft, FeatureGates.Operations, "certificate revocation", "accept revoked certificates") is { } refusal
+            ? ChangeResult.Invalid(ErrorCode.UpgradeRequired, refusal.Message)
+            : null;
+
+    /// <summary>
+    /// Checks that a revocation is allowed. A daemon is disconnected when its certificate is revoked, and an administrator who only wants
+    /// to renew it must not stop the cluster by mistake.
+    /// </summary>
+    public static ChangeResult? ValidateRevocation(Draft draft, string entity, bool isConfirmed)
+    {
+        if (draft.Map.Revocations.Generations.Count >= MaxEntities && !draft.Map.Revocations.Generations.ContainsKey(entity))
+        {
+            return ChangeResult.Refused(ErrorCode.LimitExceeded, $"the revocation list is full ({MaxEntities} entities)");
+        }
+
+        bool isInService = ParseOsdEntity(entity) is { } osd
+            ? draft.Map.IsUp(osd)
+            : draft.Map.Monitors.Members.Any(m => $"mon.{m.Name}" == entity);
+        return isInService && !isConfirmed
+            ? ChangeResult.Refused(
+                ErrorCode.ConfirmationRequired,
+                $"{entity} would be disconnected immediately and stay down until it is restarted with a new certificate; pass "
+                + $"--yes-i-really-mean-it to confirm, or keep the old certificate valid with 'cairn auth issue {entity} --keep-old'")
+            : null;
+    }
+
+    /// <summary>Returns the reason why an OSD cannot boot, or null. An OSD that would accept revoked certificates must not serve.</summary>
+    public static string? GetBootRefusal(Draft draft, OsdId osd, uint featureLevel) =>
+        !draft.Map.Revocations.IsEmpty && featureLevel < FeatureGates.Operations
+        ? $"{osd} runs an older release that does not support certificate revocation; upgrade it"
+        : null;
+
+    /// <summary>
+    /// Forces the revocation list into the next incremental when an OSD first boots with a release that supports it. The OSD's previous
+    /// release may have stored maps without the list.
+    /// </summary>
+    public static void ResendRevocationList(Draft draft, OsdRecord before)
+    {
+        if (!draft.Map.Revocations.IsEmpty && before.FeatureLevel < FeatureGates.Operations)
+        {
+            draft.Map = draft.Map with { Revocations = draft.Map.Revocations with { } };
+        }
+    }
+
+    public static OsdId? ParseOsdEntity(string entity) => entity.StartsWith("osd.", StringComparison.Ordinal)
+        ? new OsdId(int.Parse(entity.AsSpan("osd.".Length), CultureInfo.InvariantCulture))
+        : null;
+
+    [GeneratedRegex("^((client|mon)\\.[A-Za-z0-9_-]{1,64}|osd\\.(0|[1-9][0-9]{0,8}))\\z")]
+    private static partial Regex EntityNamePattern();
+}

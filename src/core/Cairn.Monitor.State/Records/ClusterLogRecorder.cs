@@ -1,0 +1,65 @@
+using Cairn.Maps.Commands;
+using Cairn.Maps.Records;
+using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Wire;
+
+namespace Cairn.Monitor.State.Records;
+
+/// <summary>
+/// Adds cluster log records for a Raft log entry. Their content comes only from the entry and the resulting epoch, because result messages
+/// can differ between the monitors' releases.
+/// </summary>
+internal static class ClusterLogRecorder
+{
+    private const int MaxTextLength = 500;
+
+    /// <summary>Logs a command that succeeded, if the entry identifies its sender.</summary>
+    public static void RecordCommand(Draft draft, Change change, ChangeResult result)
+    {
+        if (draft.FeatureLevel < FeatureGates.ClusterLog || change.Sender is not { } sender || result.Status != CommandStatus.Ok)
+        {
+            return;
+        }
+
+        Add(draft, new ClusterRecord
+        {
+            Command = new CommandRecord
+            {
+                Entity = Truncate(sender.Entity),
+                Address = Truncate(sender.Address),
+                CommandLine = Truncate(sender.CommandLine),
+                Epoch = result.Epoch,
+                Action = (uint)change.Command.ActionCase,
+            },
+        });
+    }
+
+    public static ChangeResult RecordHealth(Draft draft, HealthUpdate update)
+    {
+        if (draft.FeatureLevel < FeatureGates.ClusterLog)
+        {
+            return ChangeResult.Refused(ErrorCode.UpgradeRequired, "a monitor runs an older release that does not support the cluster log");
+        }
+
+        foreach (HealthRecord change in update.Changes)
+        {
+            HealthRecord health = change.Clone();
+            health.Summary = Truncate(health.Summary);
+            Add(draft, new ClusterRecord { Health = health });
+        }
+
+        return ChangeResult.Ok();
+    }
+
+    private static void Add(Draft draft, ClusterRecord record)
+    {
+        record.UnixMs = draft.StampUnixMs;
+        record.ClockMs = draft.ClockMs;
+        draft.Log = draft.Log.Append(record);
+    }
+
+    /// <summary>Truncates a string to the maximum length of a record field.</summary>
+    // Never split a surrogate pair, because half of one has no UTF-8 encoding.
+    internal static string Truncate(string text) =>
+        text.Length <= MaxTextLength ? text : text[..(char.IsHighSurrogate(text[MaxTextLength - 1]) ? MaxTextLength - 1 : MaxTextLength)];
+}

@@ -1,0 +1,136 @@
+using System.Globalization;
+using Cairn.Maps;
+using Cairn.Maps.Commands;
+using Cairn.Maps.Namespaces;
+using Cairn.Monitor.State.Namespaces;
+using Action = Cairn.Maps.Commands.Command.ActionOneofCase;
+
+namespace Cairn.Monitor.State.Records;
+
+/// <summary>
+/// Formats commands approximately as an administrator types them, for reading and searching the cluster log. Every command can be
+/// formatted, whatever it contains; long values are omitted.
+/// </summary>
+public static class CommandFormatter
+{
+    private const int MaxListed = 10;
+
+    /// <param name="map">The map, which is used to show pools by name.</param>
+    public static string Format(Command command, OsdMap? map) => ClusterLogRecorder.Truncate(FormatUntruncated(command, map));
+
+    private static string FormatUntruncated(Command command, OsdMap? map) => command.ActionCase switch
+    {
+        Action.OsdCreate => $"osd new{(command.OsdCreate.HasId ? $" --id {command.OsdCreate.Id}" : "")}",
+        Action.OsdDestroy => $"osd destroy {command.OsdDestroy.Osd}{FormatConfirmFlag(command.OsdDestroy.Confirm)}",
+        Action.OsdRemove => $"osd rm {command.OsdRemove.Osd}{FormatConfirmFlag(command.OsdRemove.Confirm)}",
+        Action.OsdLost => $"osd lost {command.OsdLost.Osd}{FormatConfirmFlag(command.OsdLost.Confirm)}",
+        Action.OsdIn => $"osd in {FormatList(command.OsdIn.Osds)}",
+        Action.OsdOut => $"osd out {FormatList(command.OsdOut.Osds)}",
+        Action.OsdDown => $"osd down {FormatList(command.OsdDown.Osds)}",
+        Action.OsdReweight => $"osd reweight {command.OsdReweight.Osd} {FormatNumber(command.OsdReweight.Weight)}",
+        Action.OsdPrimaryAffinity =>
+            $"osd primary-affinity {command.OsdPrimaryAffinity.Osd} {FormatNumber(command.OsdPrimaryAffinity.Affinity)}",
+        Action.ChangeFlags => FormatFlags(command.ChangeFlags),
+        Action.OsdMaintenance => FormatMaintenance(command.OsdMaintenance),
+        Action.SetFullRatios => FormatRatios(command.SetFullRatios),
+
+        Action.PoolCreate when command.PoolCreate is { Autoscale: true } pool => $"pool create {pool.Name} --size {pool.Size}",
+        Action.PoolCreate => $"pool create {command.PoolCreate.Name} --size {command.PoolCreate.Size} --pg-num {command.PoolCreate.PgNum}",
+        Action.PoolRemove => $"pool rm {command.PoolRemove.Name} {command.PoolRemove.ConfirmName}",
+        Action.PoolRename => $"pool rename {command.PoolRename.Name} {command.PoolRename.NewName}",
+        Action.PoolSet when command.PoolSet is { AutoscalerReason.Length: > 0 } step =>
+            $"pool set {step.Pool} {step.Variable} {step.Value} (autoscaler: {step.AutoscalerReason})",
+        Action.PoolSet when command.PoolSet is var set => $"pool set {set.Pool} {set.Variable} {set.Value}{FormatForceFlag(set.Force)}",
+
+        Action.PgTempSet => $"pg temp {command.PgTempSet.Pg} {FormatList(command.PgTempSet.Acting)}",
+        Action.PrimaryTempSet => $"pg primary-temp {command.PrimaryTempSet.Pg} {command.PrimaryTempSet.Primary}",
+        Action.UpmapSet => $"pg upmap {command.UpmapSet.Pg} {FormatList(command.UpmapSet.Osds)}",
+        Action.UpmapRemove => $"pg rm-upmap {command.UpmapRemove.Pg}",
+        Action.UpmapItemsSet when command.UpmapItemsSet is var set =>
+            $"pg upmap-items {set.Pg} {FormatList(set.Items.Select(static i => $"{i.From}>{i.To}"))}",
+        Action.UpmapItemsRemove => $"pg rm-upmap-items {command.UpmapItemsRemove.Pg}",
+        Action.UpmapPlan => $"osd balance --apply ({command.UpmapPlan.Changes.Count} PG(s))",
+
+        Action.BlocklistAdd => $"osd blocklist add {command.BlocklistAdd.Entity}{FormatDuration(command.BlocklistAdd.DurationMs)}",
+        Action.BlocklistRemove => $"osd blocklist rm {command.BlocklistRemove.Entity}",
+        Action.HealthMute =>
+            $"health mute "
+            + $"{command.HealthMute.Code}{FormatDuration(command.HealthMute.DurationMs)}{(command.HealthMute.Sticky ? " --sticky" : "")}",
+        Action.HealthUnmute => $"health unmute {command.HealthUnmute.Code}",
+        Action.CrashArchive => $"crash archive {(command.CrashArchive.Ids.Count == 0 ? "--all" : FormatList(command.CrashArchive.Ids))}",
+        Action.ConfigSet => $"config set {command.ConfigSet.Section} {command.ConfigSet.Name} {command.ConfigSet.Value}",
+        Action.ConfigRemove => $"config rm {command.ConfigRemove.Section} {command.ConfigRemove.Name}",
+        Action.AuthAdd => $"auth add {command.AuthAdd.Entity}{FormatCaps(command.AuthAdd.Caps)}",
+        Action.AuthCaps => $"auth caps {command.AuthCaps.Entity}{FormatCaps(command.AuthCaps.Caps)}",
+        Action.AuthRemove => $"auth rm {command.AuthRemove.Entity}",
+        Action.AuthRevoke => $"auth revoke {command.AuthRevoke.Entity}{FormatConfirmFlag(command.AuthRevoke.Confirm)}",
+        Action.AuthCreateToken => $"auth token {command.AuthCreateToken.Token?.Entity}{FormatDuration(command.AuthCreateToken.DurationMs)}",
+        Action.AuthRedeemToken => $"auth join (as {command.AuthRedeemToken.Entity})",
+        Action.AuthSetTrustedCas => "auth rotate-ca",
+        Action.MonAdd => $"mon {(command.MonAdd.IsMove ? "replace" : "add")} {command.MonAdd.Name} {command.MonAdd.Address}",
+        Action.MonRemove => $"mon rm {command.MonRemove.Name}",
+        _ => FormatNamespaceCommand(command, map) ?? CrushCommandFormatter.Format(command) ?? $"{command.ActionCase}",
+    };
+
+    /// <returns>The formatted command, or null if it is not a namespace command.</returns>
+    private static string? FormatNamespaceCommand(Command command, OsdMap? map) => command.ActionCase switch
+    {
+        Action.NamespaceAcquire when command.NamespaceAcquire is var acquire =>
+            $"namespace lock {FormatNamespace(map, acquire.Pool, acquire.Namespace)} for {acquire.Entity} on {acquire.Host}",
+        Action.NamespaceRelease when command.NamespaceRelease is var release =>
+            $"namespace unlock {FormatNamespace(map, release.Pool, release.Namespace)} (held by {release.Entity})",
+        Action.NamespaceTrash when command.NamespaceTrash is var trash =>
+            $"namespace trash {FormatNamespace(map, trash.Pool, trash.Namespace)} ({trash.Label})",
+        Action.NamespaceRestore =>
+            $"namespace restore {FormatNamespace(map, command.NamespaceRestore.Pool, command.NamespaceRestore.Namespace)}",
+        Action.SnapshotCreate => $"snapshot create {FormatList(command.SnapshotCreate.Namespaces.Select(n => FormatNamespace(map, n)))}",
+        Action.SnapshotRemove =>
+            $"snapshot rm {FormatNamespace(map, command.SnapshotRemove.Namespace)} {FormatList(command.SnapshotRemove.Snapshots)}",
+        Action.SnapshotScheduleSet =>
+            $"snapshot schedule set {FormatNamespace(map, command.SnapshotScheduleSet.Namespace)} "
+                + $"({command.SnapshotScheduleSet.Rules.Count} retention rule(s))",
+        Action.SnapshotDetach =>
+            $"snapshot schedule detach {FormatNamespace(map, command.SnapshotDetach.Namespace)} {command.SnapshotDetach.Snapshot}",
+        _ => null,
+    };
+
+    private static string FormatFlags(ChangeFlags flags) =>
+        (flags.Set.Count > 0 ? $"osd set {FormatList(flags.Set)}" : "")
+        + (flags.Set.Count > 0 && flags.Unset.Count > 0 ? ", " : "")
+        + (flags.Unset.Count > 0 ? $"osd unset {FormatList(flags.Unset)}" : "");
+
+    private static string FormatMaintenance(OsdMaintenance command) =>
+        (command.Maintenance
+            ? $"host maintenance {(command.Release ? "exit" : "enter")}"
+            : $"osd {(command.Release ? "un" : "")}set-group noout")
+        + $" {(command.DisplayName.Length > 0 ? command.DisplayName : FormatList(command.Osds))}{FormatForceFlag(command.Force)}";
+
+    private static string FormatRatios(SetFullRatios ratios) =>
+        "osd set-ratios"
+        + (ratios.HasNearfull ? $" --nearfull {FormatNumber(ratios.Nearfull)}" : "")
+        + (ratios.HasBackfillfull ? $" --backfillfull {FormatNumber(ratios.Backfillfull)}" : "")
+        + (ratios.HasFull ? $" --full {FormatNumber(ratios.Full)}" : "");
+
+    private static string FormatCaps(Capabilities? caps) => $" mon '{caps?.Mon}' osd '{caps?.Osd}'";
+
+    private static string FormatNamespace(OsdMap? map, NamespaceName? ns) => ns is null ? "" : FormatNamespace(map, ns.Pool, ns.Namespace);
+
+    private static string FormatNamespace(OsdMap? map, long pool, string ns) =>
+        map is null ? $"pool {pool}/{ns}" : NamespaceValidator.FormatName(map, new NamespaceId(pool, ns));
+
+    private static string FormatConfirmFlag(bool isConfirmed) => isConfirmed ? " --yes-i-really-mean-it" : "";
+
+    private static string FormatDuration(ulong durationMs) =>
+        durationMs == 0 ? "" : string.Create(CultureInfo.InvariantCulture, $" --for {durationMs / 1000.0}s");
+
+    /// <summary>Returns " --force" if the command was forced.</summary>
+    internal static string FormatForceFlag(bool isForced) => isForced ? " --force" : "";
+
+    internal static string FormatNumber(double number) => number.ToString("0.#####", CultureInfo.InvariantCulture);
+
+    internal static string FormatList<T>(IEnumerable<T> items)
+    {
+        T[] all = [.. items];
+        return string.Join(' ', all.Take(MaxListed)) + (all.Length > MaxListed ? $" and {all.Length - MaxListed} more" : "");
+    }
+}

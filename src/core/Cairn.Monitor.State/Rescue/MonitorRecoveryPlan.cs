@@ -1,0 +1,149 @@
+using System.Collections.Immutable;
+using Cairn.Maps;
+using Cairn.Maps.History;
+using Cairn.Maps.Monitors;
+using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.History;
+
+namespace Cairn.Monitor.State.Rescue;
+
+/// <summary>
+/// The starting state of a monitor that replaces lost ones: what remains of their state, and the newest map that any OSD has. The map takes
+/// precedence, because OSDs and clients have acted on it. They therefore continue without a restart, and nothing that was created in the
+/// meantime is deleted.
+/// </summary>
+public sealed class MonitorRecoveryPlan
+{
+    /// <summary>
+    /// An upper bound on the membership changes that the lost monitors may have made. The new monitor map must have a higher version than
+    /// theirs.
+    /// </summary>
+    private const uint MaxMembershipChanges = 1000;
+
+    /// <summary>
+    /// An upper bound on the snapshots that the lost monitors may have created after this map. Clones and snapshot names refer to snapshot
+    /// IDs, so a reused ID would expose data from another point in time.
+    /// </summary>
+    private const ulong MaxUnknownSnapshots = 1_000_000;
+
+    /// <summary>
+    /// Cluster time lags behind Unix time by all periods in which no monitor was running, plus any clock errors. If it is unknown, it
+    /// restarts this long before the earliest expiry in the map. A blocklist entry may then last longer, but it must not expire early, and
+    /// the trash must not be purged early.
+    /// </summary>
+    private const long MaxClockLagMs = 30L * 86_400_000;
+
+    private readonly MonitorState _saved;
+    private readonly RecoveredMaps? _maps;
+
+    private MonitorRecoveryPlan(MonitorState saved, RecoveredMaps? maps, bool isDivergent)
+    {
+        _saved = saved;
+        _maps = maps;
+        IsDivergent = isDivergent;
+    }
+
+    /// <summary>Whether the OSDs' maps belong to a different history than the saved state.</summary>
+    public bool IsDivergent { get; }
+
+    /// <summary>The map to continue from.</summary>
+    public OsdMap Map => _maps?.Newest ?? _saved.Map!;
+
+    /// <param name="saved">The state from a backup or a surviving monitor, or <see cref="MonitorState.Empty"/> if none is left.</param>
+    /// <param name="newest">The newest maps that any OSD has, or null if no OSD was reached.</param>
+    /// <param name="others">The newest map of each OSD that was reached.</param>
+    /// <returns>The plan, or null if neither the saved state nor any OSD has a map.</returns>
+    /// <exception cref="DivergentMapException">
+    /// The OSDs' maps belong to different histories, and only an administrator can decide which is correct.
+    /// </exception>
+    public static MonitorRecoveryPlan? Create(MonitorState saved, RecoveredMaps? newest, IEnumerable<(string Where, MapVersion Map)> others)
+    {
+        if (newest is null)
+        {
+            return saved.Map is null ? null : new MonitorRecoveryPlan(saved, null, isDivergent: false);
+        }
+
+        bool isSavedNewer = saved.Epoch > newest.Newest.Epoch && IsConsistentWith(saved, newest.Newest.Version);
+        foreach ((string where, MapVersion map) in others)
+        {
+            if (!(isSavedNewer ? IsConsistentWith(saved, map) : newest.DescendsFrom(map)))
+            {
+                throw new DivergentMapException(
+                    $"{where} has map {map}, which is not in the history of {newest.Source} (latest map {newest.Newest.Version})");
+            }
+        }
+
+        return isSavedNewer
+            ? new MonitorRecoveryPlan(saved, null, isDivergent: false)
+            : new MonitorRecoveryPlan(saved, newest, isDivergent: saved.Map is not null && !newest.DescendsFrom(saved.Map.Version));
+    }
+
+    /// <summary>Builds the state for a single monitor, with a new epoch that lists it as the only member.</summary>
+    public MonitorState BuildState(MonitorEntry monitor)
+    {
+        OsdMap map = Map;
+        long clock = _saved.Map is null || IsDivergent
+            ? Math.Max(1, Math.Min(map.ModifiedUnixMs, GetEarliestExpiry(map)) - MaxClockLagMs)
+            : _saved.ClockMs;
+        OsdMap next = (map with
+        {
+            Monitors = MonitorMap.Create([monitor], map.Monitors.Version + MaxMembershipChanges),
+            NewestSnapshot = CanHaveSnapshots(map) ? map.NewestSnapshot + MaxUnknownSnapshots : 0,
+        }).AsSuccessorOf(map);
+        return _saved with
+        {
+            Map = next,
+            History = BuildHistory().Append(map, next).TrimToLimit(),
+            Digests = (_maps?.Maps ?? [map]).Append(next).Aggregate(
+                IsDivergent ? MapDigestHistory.None : _saved.Digests, static (digests, m) => digests.WithMap(m)),
+            Osds = Enumerable.Range(0, map.Osds.Length)
+                .Where(i => map.Osds[i] is not null)
+                .ToImmutableSortedDictionary(static i => new OsdId(i), i => BuildOsdRecord(new OsdId(i), map.Osds[i]!, clock)),
+            StampUnixMs = map.ModifiedUnixMs,
+            ClockMs = clock,
+            ActiveFeatureLevel = Math.Max(_saved.ActiveFeatureLevel, FeatureGates.LinearHistory),
+        };
+    }
+
+    /// <summary>
+    /// Whether snapshots may have existed. If not, the map must not claim so, because OSDs without snapshot support could then no longer
+    /// come up.
+    /// </summary>
+    private bool CanHaveSnapshots(OsdMap map) =>
+        map.NewestSnapshot > 0
+            || (_saved.ActiveFeatureLevel >= FeatureGates.Snapshots && _saved.MinOsdFeatureLevel >= FeatureGates.Snapshots);
+
+    private static long GetEarliestExpiry(OsdMap map) =>
+        map.Blocklist.Values.Concat(map.Namespaces.Select(static n => n.Value.Removal?.PurgeAtMs ?? long.MaxValue))
+            .DefaultIfEmpty(long.MaxValue).Min();
+
+    private static bool IsConsistentWith(MonitorState saved, MapVersion map) =>
+        saved.Digests.Find(map.Epoch) is var digest && (digest == 0 || digest == map.Digest);
+
+    /// <summary>Builds the map history. OSDs that are behind and PGs that are not clean need the earlier maps too.</summary>
+    private MapHistory BuildHistory()
+    {
+        if (_maps is not { } found)
+        {
+            return _saved.History;
+        }
+
+        bool continuesSaved = !IsDivergent && _saved.Map is not null
+            && _saved.History.Oldest <= found.Oldest.Epoch && _saved.Epoch.Next >= found.Oldest.Epoch;
+        OsdMap at = continuesSaved ? _saved.Map! : found.Oldest;
+        MapHistory result = continuesSaved ? _saved.History : MapHistory.Create(at);
+        foreach (OsdMap next in found.Maps.SkipWhile(m => m.Epoch <= result.Newest).ToArray())
+        {
+            result = result.Append(at, next);
+            at = next;
+        }
+
+        return result;
+    }
+
+    /// <summary>Builds an OSD's record. The saved record is valid only if the OSD's state has not changed since.</summary>
+    private OsdRecord BuildOsdRecord(OsdId osd, OsdState state, long clock) =>
+        !IsDivergent && state.Equals(_saved.Map?.GetOsd(osd)) && _saved.Osds.TryGetValue(osd, out OsdRecord? record)
+            ? record
+            : new OsdRecord { DownSinceUnixMs = state.Up ? 0 : clock, WeightBeforeOut = state.AutoOut ? OsdState.FullWeight : 0 };
+}

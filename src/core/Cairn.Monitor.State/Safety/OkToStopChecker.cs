@@ -1,0 +1,56 @@
+using System.Collections.Immutable;
+using Cairn.Maps;
+using Cairn.Monitor.State.Stats;
+
+namespace Cairn.Monitor.State.Safety;
+
+/// <summary>
+/// Checks whether a set of OSDs can be stopped temporarily, at the same time, with every PG staying active. At least min_size replicas must
+/// remain, and they must have every object. If a PG is already inactive, it may need any up OSD to recover, so no OSD can be stopped.
+/// </summary>
+/// <remarks>Source: Ceph, <c>osd ok-to-stop</c>.</remarks>
+public static class OkToStopChecker
+{
+    public static SafetyVerdict Check(OsdMap map, IReadOnlyCollection<OsdId> osds, IEnumerable<PgView> pgs)
+    {
+        OsdId[] stopping = [.. osds.Where(map.IsUp)];
+        if (stopping.Length == 0)
+        {
+            return SafetyVerdict.Safe; // They are already down.
+        }
+
+        List<string> inactive = [], affected = [];
+        foreach (PgView view in pgs)
+        {
+            if (!view.States.HasFlag(PgStates.Active) || view.States.HasFlag(PgStates.Stale))
+            {
+                inactive.Add($"pg {view.Pg} is {view.State}");
+            }
+            else if (CountRemainingReplicas(view, stopping) is { } remaining && map.Pools[view.Pg.Pool].MinSize is var min
+                && remaining < min)
+            {
+                string replicas = remaining == 1 ? "replica" : "replicas";
+                affected.Add(
+                    $"pg {view.Pg} ({view.State}) would have {remaining} complete {replicas} left, but its pool's min_size is {min}");
+            }
+        }
+
+        return affected.Count > 0
+            ? SafetyVerdict.CreateUnsafe(ErrorCode.UnsafeToStop,
+                $"{affected.Count} PG(s) would become inactive; for example, pg {FormatFirstExample(affected)}", [.. affected, .. inactive])
+            : inactive.Count > 0
+            ? SafetyVerdict.CreateUnsafe(
+                ErrorCode.PgUnavailable,
+                $"{inactive.Count} PG(s) are already inactive and may need any OSD to recover; for example, "
+                + $"pg {FormatFirstExample(inactive)}",
+                [.. inactive])
+            : SafetyVerdict.Safe;
+    }
+
+    /// <returns>The number of complete replicas that would remain, or null if none of this PG's OSDs is stopping.</returns>
+    private static int? CountRemainingReplicas(PgView view, OsdId[] stopping) => view.Mapping.Acting.Any(stopping.Contains)
+        ? view.CompleteReplicas.Count(o => !stopping.Contains(o))
+        : null;
+
+    private static string FormatFirstExample(List<string> lines) => lines[0]["pg ".Length..];
+}

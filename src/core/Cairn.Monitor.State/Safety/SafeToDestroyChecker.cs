@@ -1,0 +1,44 @@
+using Cairn.Maps;
+using Cairn.Monitor.State.Stats;
+
+namespace Cairn.Monitor.State.Safety;
+
+/// <summary>
+/// Checks whether OSDs can be destroyed without risking data. PGs do not wait for an OSD that is no longer in the map, so any data that
+/// only it stores would be lost. An OSD that is out may still store such data.
+/// </summary>
+/// <remarks>As with Ceph's <c>osd safe-to-destroy</c>, an OSD is safe to destroy only when all PGs are clean without it.</remarks>
+public static class SafeToDestroyChecker
+{
+    public static SafetyVerdict Check(OsdMap map, IEnumerable<OsdId> osds, IEnumerable<PgView> pgs)
+    {
+        // An OSD that never served, or was already destroyed, holds no data.
+        OsdId[] withData = [.. osds.Where(o => map.GetOsd(o) is { Destroyed: false } state && state.UpFrom != Epoch.None)];
+        if (withData.Length == 0)
+        {
+            return SafetyVerdict.Safe;
+        }
+
+        const PgStates Settled = PgStates.Active | PgStates.Clean;
+        PgView[] all = [.. pgs];
+        PgView[] mapped = [.. all.Where(v => v.Mapping.Acting.Concat(v.Mapping.Up).Any(withData.Contains))];
+        if (mapped.Length > 0)
+        {
+            OsdId[] inUse = [.. withData.Where(o => mapped.Any(v => v.Mapping.Acting.Contains(o) || v.Mapping.Up.Contains(o)))];
+            return SafetyVerdict.CreateUnsafe(
+                ErrorCode.OsdHasPgs,
+                $"{mapped.Length} PG(s) are still mapped to {string.Join(", ", inUse)}: "
+                + $"run 'cairn osd out {string.Join(' ', inUse.Select(o => o.Value))}' to migrate them to other OSDs",
+                [.. mapped.Select(v => $"pg {v.Pg} is {v.State}, acting [{string.Join(",", v.Mapping.Acting.Select(o => o.Value))}]")]);
+        }
+
+        PgView[] unclean = [.. all.Where(v => (v.States & (Settled | PgStates.Stale)) != Settled)];
+        return unclean.Length == 0
+            ? SafetyVerdict.Safe
+            : SafetyVerdict.CreateUnsafe(
+                ErrorCode.UnsafeToDestroy,
+                $"{unclean.Length} PG(s) are not clean, including {unclean[0].Pg} ({unclean[0].State}), "
+                + $"and may need data that is stored only on {string.Join(", ", withData)}",
+                [.. unclean.Select(v => $"pg {v.Pg} is {v.State}")]);
+    }
+}

@@ -1,0 +1,58 @@
+namespace Cairn.Monitor.State.Stats;
+
+/// <summary>
+/// Parses states such as <c>active+undersized+degraded</c>. The same few strings arrive very often, so each is parsed only once.
+/// </summary>
+internal sealed class PgStateParser
+{
+    private const int MaxCached = 4096;
+
+    private readonly Dictionary<string, PgStates> _known = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, string> _stale = new(StringComparer.Ordinal);
+
+    /// <summary>Interns the text, so that many PGs can share one string.</summary>
+    public string Intern(string text) =>
+        _known.GetAlternateLookup<ReadOnlySpan<char>>().TryGetValue(text, out string? interned, out _) ? interned : text;
+
+    /// <summary>Returns the state to show for a PG whose primary is silent or down.</summary>
+    public string AddStalePrefix(string text) =>
+        _stale.TryGetValue(text, out string? cached) ? cached : _stale.Count < MaxCached ? _stale[text] = $"stale+{text}" : $"stale+{text}";
+
+    public PgStates Parse(string text)
+    {
+        if (_known.TryGetValue(text, out PgStates states))
+        {
+            return states;
+        }
+
+        foreach (string name in text.Split('+'))
+        {
+            states |= ParseStateName(name);
+        }
+
+        if (_known.Count < MaxCached)
+        {
+            _known[text] = states;
+        }
+
+        return states;
+    }
+
+    private static PgStates ParseStateName(string name) => name switch
+    {
+        "active" => PgStates.Active,
+        "clean" => PgStates.Clean,
+        "peering" => PgStates.Peering,
+        "down" => PgStates.Down,
+        "incomplete" => PgStates.Incomplete,
+        "degraded" => PgStates.Degraded,
+        "undersized" => PgStates.Undersized,
+        "stale" => PgStates.Stale,
+        "inconsistent" => PgStates.Inconsistent,
+        "recovery_unfound" or "backfill_unfound" => PgStates.RecoveryUnfound,
+        "backfill_toofull" => PgStates.BackfillTooFull,
+        "recovery_toofull" => PgStates.RecoveryTooFull,
+        "unknown" => PgStates.Unknown,
+        _ => PgStates.None, // No check needs the other states: remapped, backfilling, scrubbing, ...
+    };
+}

@@ -1,0 +1,76 @@
+namespace Cairn.Objects.Operations;
+
+public sealed record OmapSetOp(IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> Values) : ObjectOp
+{
+    /// <summary>The maximum size that a full cluster accepts in a step whose purpose is to free space.</summary>
+    private const int MaxReclaimBytes = 4096;
+
+    /// <summary>Whether the step helps to free space, by recording what is to be removed next.</summary>
+    public bool IsForReclaim { get; init; }
+
+    public override string Kind => "omap-set";
+
+    public override StepTraits Traits => StepTraits.Writes
+        | (IsForReclaim && PayloadBytes + Values.Sum(static v => (long)v.Key.Length) <= MaxReclaimBytes ? StepTraits.EnablesReclaim : 0);
+
+    public override long PayloadBytes => Values.Sum(static v => (long)v.Value.Length);
+
+    public override IReadOnlyList<string> OmapKeys => [.. Values.Select(static v => v.Key)];
+}
+
+public sealed record OmapRemoveKeysOp(IReadOnlyList<string> Keys) : ObjectOp
+{
+    public override string Kind => "omap-remove-keys";
+
+    public override StepTraits Traits => StepTraits.Writes | StepTraits.EnablesReclaim;
+
+    public override IReadOnlyList<string> OmapKeys => Keys;
+}
+
+public sealed record OmapClearOp : ObjectOp
+{
+    public override string Kind => "omap-clear";
+
+    public override StepTraits Traits => StepTraits.Writes | StepTraits.EnablesReclaim;
+}
+
+public sealed record OmapGetKeysOp(IReadOnlyList<string> Keys) : ObjectOp
+{
+    public override string Kind => "omap-get-keys";
+
+    public override StepTraits Traits => StepTraits.ReturnsResult;
+
+    public override long ReplyBytes => ReplySizeEstimator.OmapEntries;
+
+    public override IReadOnlyList<string> OmapKeys => Keys;
+}
+
+/// <summary>
+/// Returns up to <paramref name="Max"/> omap entries in <see cref="Utf8Order"/>, starting after the key <paramref name="After"/>, or from
+/// the first key if it is null.
+/// </summary>
+public sealed record OmapGetRangeOp(string? After, int Max) : ObjectOp
+{
+    public override string Kind => "omap-get-range";
+
+    public override StepTraits Traits => StepTraits.ReturnsResult;
+
+    public override long ReplyBytes => ReplySizeEstimator.OmapEntries;
+
+    public override IReadOnlyList<string> Names => After is { } key ? [key] : [];
+
+    public override string? ValidationError => Max > 0 ? null : $"the maximum number of entries must be positive, but is {Max}";
+}
+
+public sealed record OmapCompareOp(string Key, Comparison Comparison, ReadOnlyMemory<byte> Value) : ObjectOp
+{
+    public override string Kind => "omap-compare";
+
+    public override StepTraits Traits => StepTraits.None;
+
+    public override long PayloadBytes => Value.Length;
+
+    public override IReadOnlyList<string> OmapKeys => [Key];
+
+    public override string? ValidationError => Comparison.Validate();
+}

@@ -1,0 +1,78 @@
+using Cairn.Maps;
+using Cairn.Maps.Auth;
+using Cairn.Objects.Operations;
+
+namespace Cairn.Pg.Clients;
+
+/// <summary>
+/// Checks whether a client is allowed to perform an operation, based on the blocklist, certificate revocations, capabilities and namespace
+/// writers in the OSD map. The shell checks when an operation arrives, and the PG checks again when it executes it, because access may have
+/// been revoked while it was waiting. Volume takeover relies on this.
+/// </summary>
+public static class ClientAuthorizer
+{
+    /// <returns>The error reply, or null if the operation is allowed.</returns>
+    public static OsdOpReply? Authorize(OsdMap map, ClientPermissions client, OsdOp op)
+    {
+        if (client.IsBlocklisted(map, op.Id.Client))
+        {
+            return CreateRejection(op, OpStatus.Blocklisted, $"{client.Entity} is blocklisted");
+        }
+
+        if (client.GetRevocationMessage(map) is { } revocation)
+        {
+            return CreateRejection(op, OpStatus.PermissionDenied, revocation);
+        }
+
+        Access needed = GetRequiredAccess(op);
+        return CheckCapabilities(map, client, op, needed)
+            ?? (needed.HasFlag(Access.Write) && op.Object is { } written
+                && map.GetFenceReason(op.Pg.Pool, written.Namespace, client.Entity, op.Id.Client, op.StartEpoch) is { } fence
+                ? CreateRejection(op, OpStatus.Fenced, fence)
+                : null);
+    }
+
+    private static OsdOpReply? CheckCapabilities(OsdMap map, ClientPermissions client, OsdOp op, Access needed)
+    {
+        OsdCaps caps = client.GetCaps(map);
+        if (caps.AllowsAllObjects(needed) || !map.Pools.TryGetValue(op.Pg.Pool, out Pool? pool))
+        {
+            return null;
+        }
+
+        // A request can specify an object in a different pool than its PG. No single-pool capability allows that.
+        bool isAllowed = op.Object is { } target
+            ? target.Pool == op.Pg.Pool && caps.Allows(needed, pool.Name, target.Namespace, target.Name)
+            : IsPgOpAllowed(caps, needed, pool.Name, op.Steps.Count > 0 ? op.Steps[0].Namespaces : []);
+        return isAllowed
+            ? null
+            : CreateRejection(
+                op,
+                OpStatus.PermissionDenied,
+                $"{client.Entity} does not have {FormatAccess(needed)} permission for this operation; "
+                + $"its OSD capabilities are '{ClientCaps.Get(map, client.Entity).Osd}'");
+    }
+
+    private static bool IsPgOpAllowed(OsdCaps caps, Access needed, string pool, IReadOnlyList<string> namespaces) =>
+        namespaces.Count == 0 ? caps.Allows(needed, pool, null, null) : namespaces.All(ns => caps.Allows(needed, pool, ns, null));
+
+    private static Access GetRequiredAccess(OsdOp op)
+    {
+        Access needed = Access.None;
+        for (int i = 0; i < op.Steps.Count; i++)
+        {
+            needed |= op.Steps[i].RequiredAccess;
+        }
+
+        return needed;
+    }
+
+    private static string FormatAccess(Access needed) => needed switch
+    {
+        Access.Read => "read",
+        Access.Write => "write",
+        _ => "read and write",
+    };
+
+    private static OsdOpReply CreateRejection(OsdOp op, OpStatus status, string message) => new(op.Id, status, default, [], message);
+}

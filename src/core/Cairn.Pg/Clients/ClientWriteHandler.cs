@@ -1,0 +1,149 @@
+using Cairn.Maps;
+using Cairn.Maps.Snapshots;
+using Cairn.Objects;
+using Cairn.Objects.Operations;
+using Cairn.Objects.Transactions;
+using Cairn.Pg.Inputs;
+using Cairn.Pg.Locking;
+using Cairn.Pg.Log;
+using Cairn.Pg.Ops;
+using Cairn.Pg.Writes;
+
+namespace Cairn.Pg.Clients;
+
+/// <summary>
+/// Executes operations that modify an object. Each operation is detected as a resend, rejected, or turned into a log entry and a
+/// transaction for every replica.
+/// </summary>
+internal sealed class ClientWriteHandler(
+    PgContext pg,
+    WriteReplicator writeReplicator,
+    ClientIoCounters counters,
+    OpExecutor executor,
+    ObjectLockTable locks,
+    OpReplySender replies,
+    ObjectDataFetcher fetcher)
+{
+    /// <returns>False if the operation must wait.</returns>
+    public bool TryWrite(WaitingOp op, ObjectId id, ObjectLockState lockState, FetchedData? fetched)
+    {
+        if (op.Duplicate is { } before || pg.Log.TryFindRequest(op.Id, out before))
+        {
+            replies.ReplyToDuplicate(op, before);
+            return true;
+        }
+
+        if (op.InDoubtSinceMs is not null)
+        {
+            Reject(
+                op, id, lockState, OpStatus.OutcomeUnknown,
+                "outcome unknown: the request was resent too late for duplicate detection, so it was not executed again");
+            return true;
+        }
+
+        if (ClientAuthorizer.Authorize(pg.Map, op.Client, op.Op) is { } forbidden)
+        {
+            Reject(op, id, lockState, forbidden.Status, forbidden.Message);
+            return true;
+        }
+
+        if (GetFullStatus(op.Op) is { } full)
+        {
+            Reject(
+                op, id, lockState, full,
+                full == OpStatus.QuotaExceeded
+                    ? "remove objects, or raise quota_max_bytes or quota_max_objects with 'cairn pool set'"
+                    : "the cluster, the pool or an OSD is full; objects can still be removed");
+            return true;
+        }
+
+        Eversion version = writeReplicator.NextVersion;
+        var changes = new StoreTransaction();
+        SnapshotSet snapshots = pg.Map.GetSnapshots(id.Pool, id.Namespace);
+        if (op.Op.Steps is [RollbackOp restore] && !snapshots.Contains(restore.Snapshot))
+        {
+            Reject(op, id, lockState, OpStatus.NoSuchSnapshot, $"snapshot {restore.Snapshot} does not exist");
+            return true;
+        }
+
+        OpOutcome outcome = executor.Execute(id, op.Op.Steps, version, pg.Now.UnixMs, changes, fetched, snapshots.Newest);
+        if (outcome.NeedsData)
+        {
+            lockState.Exclusive = op;
+            fetcher.Fetch(id, outcome, (error, data) => OnFetched(op, id, lockState, error, data));
+            return true;
+        }
+
+        Submit(op, id, lockState, outcome, version, changes);
+        return true;
+    }
+
+    private void Submit(WaitingOp op, ObjectId id, ObjectLockState lockState, OpOutcome outcome, Eversion version, StoreTransaction changes)
+    {
+        var reply = new OsdOpReply(op.Op.Id, outcome.Status, outcome.Version, outcome.Results, outcome.Message)
+        {
+            SnapshotEpoch = replies.GetSnapshotEpoch(op.Op),
+        };
+        LogEntryKind kind = !outcome.Mutated ? LogEntryKind.Noop : outcome.IsFullyRemoved ? LogEntryKind.Delete : LogEntryKind.Modify;
+        var entry = new LogEntry(kind, id, version, outcome.Prior, op.Id, pg.Now.UnixMs, outcome.Status)
+        {
+            Changes = kind == LogEntryKind.Modify ? ObjectChanges.FromTransaction(changes) : ObjectChanges.All,
+        };
+        DataRange written = kind == LogEntryKind.Modify ? OpRange.ExpandForSizeChange(op.Range, outcome.Before) : DataRange.All;
+        locks.RecordWrite(lockState, written, outcome.Before?.Version ?? Eversion.Zero);
+        InFlightWrite write = writeReplicator.Submit(
+            entry, changes,
+            (outcome.After is null ? 0 : 1) - (outcome.Before is null ? 0 : 1),
+            (long)(outcome.After?.Size ?? 0) - (long)(outcome.Before?.Size ?? 0));
+        write.Replies.Add((op.ConnectionToken, outcome is { Mutated: true, After: null } ? reply with { Version = version } : reply));
+        write.Ops.Add(op);
+        counters.RecordWrite(changes.DataBytes);
+    }
+
+    /// <summary>
+    /// Rejects the operation and logs the result, so that a duplicate of the request that is still in transit is not executed later.
+    /// </summary>
+    private void Reject(WaitingOp op, ObjectId id, ObjectLockState lockState, OpStatus status, string message) =>
+        Submit(op, id, lockState, OpOutcome.CreateRejected(status, message), writeReplicator.NextVersion, new StoreTransaction());
+
+    private void OnFetched(WaitingOp op, ObjectId id, ObjectLockState lockState, string? error, FetchedData fetched)
+    {
+        lockState.Exclusive = null;
+        if (error is null)
+        {
+            if (!TryWrite(op, id, lockState, fetched))
+            {
+                ObjectLockTable.RequeueAtFront(op, lockState);
+            }
+        }
+        else if (lockState.WritesInFlight > 0)
+        {
+            op.NeedsQuiesce = true;
+            ObjectLockTable.RequeueAtFront(op, lockState);
+        }
+        else if (fetcher.TryRepair(id, error))
+        {
+            ObjectLockTable.RequeueAtFront(op, lockState);
+        }
+        else
+        {
+            Reject(op, id, lockState, OpStatus.IoError, $"no readable replica of {id}: {error}");
+        }
+
+        locks.Drain(id, lockState);
+    }
+
+    /// <returns>The status to reject the write with, or null if it is not prevented by a full OSD, pool or cluster.</returns>
+    public OpStatus? GetFullStatus(OsdOp op)
+    {
+        bool poolFull = pg.Pool.Flags.HasFlag(PoolFlags.Full);
+        bool isOsdFull = pg.Fullness == StoreFullness.Full || writeReplicator.IsReplicaFull;
+        if ((!poolFull && !isOsdFull && !pg.Map.Flags.HasFlag(OsdMapFlags.Full))
+            || op.Steps.All(static s => (s.Traits & (StepTraits.FreesSpace | StepTraits.EnablesReclaim)) != 0 || !s.IsWrite))
+        {
+            return null;
+        }
+
+        return poolFull && (pg.Pool.QuotaMaxBytes > 0 || pg.Pool.QuotaMaxObjects > 0) ? OpStatus.QuotaExceeded : OpStatus.NoSpace;
+    }
+}

@@ -1,0 +1,118 @@
+using Cairn.Maps;
+using Cairn.Objects;
+using Cairn.Objects.Operations;
+using Cairn.Pg.Locking;
+
+namespace Cairn.Pg.Clients;
+
+/// <summary>Holds operations while a snapshot is created of namespaces that have several writers (see <see cref="PauseOp"/>).</summary>
+/// <remarks>
+/// An operation waits only for the pauses that were active when it arrived, so overlapping pauses cannot starve it. Reads wait too, which
+/// keeps the operations on an object in order. Pauses are not persisted: they end with the interval, and the client finds out from the
+/// reply to its <see cref="ResumeOp"/>.
+/// </remarks>
+internal sealed class PauseTracker(PgContext pg, ObjectLockTable locks, OpReplySender replies)
+{
+    private const int MaxPerEntity = 64;
+
+    /// <summary>The active pauses, oldest first.</summary>
+    private readonly List<Pause> _active = [];
+
+    /// <summary>The held operations in order of arrival, each with the number of the newest pause at that time.</summary>
+    private List<(WaitingOp Op, ulong Newest)> _held = [];
+
+    private ulong _newest;
+
+    public int HeldCount => _held.Count;
+
+    public IEnumerable<WaitingOp> Held => _held.Select(static h => h.Op);
+
+    public void HandlePause(WaitingOp op, PauseOp step)
+    {
+        if (replies.TryReject(op))
+        {
+            return;
+        }
+
+        if (_active.Find(p => p.Request == op.Id) is { } duplicate)
+        {
+            replies.Send(op, OpStatus.Ok, duplicate.Name, [StepResult.Done], "");
+            return;
+        }
+
+        if (_active.Count(p => p.Entity == op.Client.Entity) >= MaxPerEntity)
+        {
+            replies.Send(op, OpStatus.TooLarge, Eversion.Zero, [],
+                $"{op.Client.Entity} has reached the limit of {MaxPerEntity} concurrent snapshot operations");
+            return;
+        }
+
+        // The id is unique: no other primary uses this epoch, and neither does this OSD after a restart.
+        var name = new Eversion(pg.Map.Epoch, ++_newest);
+        _active.Add(new Pause(name, op.Id, op.Client.Entity, [.. step.PausedNamespaces], pg.NowMs + PauseOp.TimeoutMs));
+        replies.Send(op, OpStatus.Ok, name, [StepResult.Done], "");
+    }
+
+    public void HandleResume(WaitingOp op, ResumeOp step)
+    {
+        if (_active.RemoveAll(p => p.Name == step.Pause && p.Entity == op.Client.Entity) == 0)
+        {
+            replies.Send(op, OpStatus.NotFound, Eversion.Zero, [], "the write pause for the snapshot has already ended");
+            return;
+        }
+
+        replies.Send(op, OpStatus.Ok, step.Pause, [StepResult.Done], "");
+        ReleaseUnpausedOps();
+    }
+
+    /// <returns>False if no pause applies to the operation.</returns>
+    public bool TryHold(WaitingOp op)
+    {
+        if (_active.Count == 0 || !IsPaused(op, _newest))
+        {
+            return false;
+        }
+
+        _held.Add((op, _newest));
+        return true;
+    }
+
+    public void OnTick()
+    {
+        if (_active.Count > 0 && _active.RemoveAll(p => p.UntilMs <= pg.NowMs) > 0)
+        {
+            ReleaseUnpausedOps();
+        }
+    }
+
+    public void Clear()
+    {
+        _active.Clear();
+        _held.Clear();
+    }
+
+    private bool IsPaused(WaitingOp op, ulong newest)
+    {
+        string ns = StripesNamespace.GetParentNamespace(op.Op.Object!.Namespace);
+        return _active.Exists(p => p.Name.Version <= newest && p.Namespaces.Contains(ns));
+    }
+
+    private void ReleaseUnpausedOps()
+    {
+        List<(WaitingOp Op, ulong Newest)> held = _held;
+        _held = [];
+        foreach ((WaitingOp op, ulong newest) in held)
+        {
+            if (IsPaused(op, newest))
+            {
+                _held.Add((op, newest));
+            }
+            else
+            {
+                locks.RunOrEnqueue(op, op.Op.Object!.HeadId);
+            }
+        }
+    }
+
+    private sealed record Pause(Eversion Name, RequestId Request, string Entity, HashSet<string> Namespaces, long UntilMs);
+}

@@ -1,0 +1,97 @@
+using Cairn.Common;
+using Cairn.Maps;
+using Cairn.Pg.Effects;
+using Cairn.Pg.Inputs;
+
+namespace Cairn.Pg.Hosting;
+
+/// <summary>
+/// Advances the PGs of a shard to the current map. The procedure is the same however a PG was created: it receives each epoch that it has
+/// not seen, then the store's fullness, then <c>ActMap</c>.
+/// </summary>
+/// <param name="findMap">Returns the cached map of an epoch, or null if the OSD does not have it.</param>
+internal sealed class PgMapAdvancer<THost>(OsdId whoami, Func<Epoch, OsdMap?> findMap)
+    where THost : HostedPg
+{
+    private static readonly ActMap ActMapInput = new();
+
+    private readonly Queue<THost> _laggingPgs = new();
+
+    /// <summary>The newest map; null until the first one arrives.</summary>
+    public OsdMap? Map { get; set; }
+
+    public StoreFullness Fullness { get; set; }
+
+    /// <summary>The newest epoch when the process started.</summary>
+    public Epoch StartEpoch { get; set; }
+
+    /// <summary>
+    /// Whether PGs may act on the map. Until the OSD has booted, the map may still show its previous process as up, and this process must
+    /// not continue that one's intervals.
+    /// </summary>
+    public bool CanAct => Map!.GetOsd(whoami) is not { Up: true } self || self.UpFrom > StartEpoch;
+
+    /// <summary>Queues a PG that may be behind.</summary>
+    public void Enqueue(THost pg)
+    {
+        if (!pg.IsBehind)
+        {
+            pg.IsBehind = true;
+            _laggingPgs.Enqueue(pg);
+        }
+    }
+
+    /// <returns>The PG that was given an input, or null if all PGs are up to date.</returns>
+    public THost? AdvanceNextPg(PgTime now, EffectList effects)
+    {
+        while (Map is not null && _laggingPgs.TryPeek(out THost? pg))
+        {
+            if (!pg.IsRemoved && TryAdvancePg(pg, now, effects))
+            {
+                return pg;
+            }
+
+            pg.IsBehind = false;
+            _laggingPgs.Dequeue();
+        }
+
+        return null;
+    }
+
+    /// <returns>False if the PG is up to date.</returns>
+    public bool TryAdvancePg(THost pg, PgTime now, EffectList effects)
+    {
+        if (Map is null || GetNextInput(pg, Map) is not { } input)
+        {
+            return false;
+        }
+
+        pg.Group.Handle(input, now, effects);
+        return true;
+    }
+
+    private PgInput? GetNextInput(THost pg, OsdMap map)
+    {
+        if (pg.DeliveredEpoch < map.Epoch)
+        {
+            OsdMap? next = findMap(pg.DeliveredEpoch.Next);
+            Invariant.Require(next is not null, $"the maps after {pg.DeliveredEpoch} must be cached for pg {pg.Group.Id}");
+            pg.DeliveredEpoch = next.Epoch;
+            return new MapAdvanced(next);
+        }
+
+        if (pg.Fullness != Fullness)
+        {
+            pg.Fullness = Fullness;
+            return new StoreFullnessChanged(Fullness);
+        }
+
+        if (pg.ActMapEpoch == map.Epoch || !CanAct)
+        {
+            return null;
+        }
+
+        pg.ActMapEpoch = map.Epoch;
+        return ActMapInput;
+    }
+}

@@ -1,0 +1,383 @@
+using Cairn.Common;
+using Cairn.Maps;
+using Cairn.Maps.Auth;
+using Cairn.Objects.Operations;
+using Cairn.Pg.Clients;
+using Cairn.Pg.Effects;
+using Cairn.Pg.Inputs;
+using Cairn.Pg.Messages;
+
+namespace Cairn.Pg.Hosting;
+
+/// <summary>The result of routing a message or operation to a PG.</summary>
+public enum RoutingResult
+{
+    /// <summary>The PG exists on this shard, and the caller can deliver the item.</summary>
+    Deliverable,
+
+    /// <summary>The item was queued and will be returned with <see cref="RedeliverItem"/>.</summary>
+    Queued,
+
+    /// <summary>The item will not be delivered: the PG does not exist here, or the item was rejected or dropped.</summary>
+    Undeliverable,
+}
+
+/// <summary>
+/// Manages the PGs of one shard. It decides when and at which map a PG is created, and replies on behalf of PGs that do not exist here.
+/// After each input, the shell calls <see cref="ProcessNextPg"/> and <see cref="TryDequeueEffect"/> until <see cref="IsIdle"/> is true.
+/// </summary>
+/// <param name="findMap">Returns the cached map of an epoch, or null if the OSD does not have it.</param>
+/// <param name="host">Creates the shell's wrapper for a new PG.</param>
+public sealed class PgRegistry<THost>(
+    PgEnvironment environment, PgShardTracker shards, int shard, Func<Epoch, OsdMap?> findMap, Func<PlacementGroup, THost> host)
+    where THost : HostedPg
+{
+    private readonly Dictionary<PgId, THost> _pgs = [];
+    private readonly PgFactory _factory = new(environment, findMap);
+    private readonly Queue<(PgId Pg, PgConstructor Create)> _toCreate = new();
+    private readonly PgMapAdvancer<THost> _advancer = new(environment.Whoami, findMap);
+    private readonly Queue<HostingEffect> _effects = new();
+    private readonly PendingItemQueue _pending = new();
+    private readonly AbsentPgTracker _absent = new();
+    private LocalPgMapping? _view;
+    private OsdMap? _map;
+    private int _adoptedCount;
+    private bool _isMapNew;
+    private bool _needsAbsentCheck;
+    private bool _needsRedelivery;
+    private bool _isWaitingForShards;
+
+    /// <summary>The newest map, to which the shard's PGs are advanced.</summary>
+    public OsdMap? Map => _map;
+
+    public IReadOnlyCollection<THost> All => _pgs.Values;
+
+    /// <summary>The items that are waiting for a newer map or for their PG to be created.</summary>
+    public IReadOnlyList<IPendingItem> Waiting => _pending.Waiting;
+
+    /// <summary>Whether there is nothing to do until the next input.</summary>
+    public bool IsIdle { get; private set; } = true;
+
+    public THost? Find(PgId pg) => _pgs.GetValueOrDefault(pg);
+
+    /// <summary>Loads a stored PG when the OSD starts, at the map that <see cref="StoredPgIndex.GetLoadEpochs"/> chose.</summary>
+    public void Load(PgId pg, OsdMap map) => EnqueueCreate(pg, _factory.FromStore(pg, map));
+
+    /// <summary>Sets the process's first map, which is the newest at the time it starts.</summary>
+    public void Start(LocalPgMapping view)
+    {
+        _advancer.StartEpoch = view.Map.Epoch;
+        AdvanceMap(view);
+    }
+
+    /// <summary>Advances to a newer map. The maps in between are looked up automatically.</summary>
+    public void AdvanceMap(LocalPgMapping view)
+    {
+        Invariant.Require(_map is null || view.Map.Epoch > _map.Epoch, "map epochs must increase");
+        (_view, _map, _advancer.Map) = (view, view.Map, view.Map);
+        _isMapNew = _needsAbsentCheck = _needsRedelivery = true;
+        ScheduleAdvanceForAll();
+    }
+
+    /// <summary>Sets the store's fullness, which is passed on to every PG.</summary>
+    public void SetFullness(StoreFullness fullness)
+    {
+        if (_advancer.Fullness != fullness)
+        {
+            _advancer.Fullness = fullness;
+            ScheduleAdvanceForAll();
+        }
+    }
+
+    /// <summary>Adds a PG that belongs to this shard but was split from a parent on another shard.</summary>
+    public void AdoptSplitChild(PlacementGroup child)
+    {
+        _adoptedCount++;
+        Add(child);
+    }
+
+    /// <summary>Hosts the children of a local PG that split, or transfers them to their shards.</summary>
+    public void OnSplit(PgsSplit split)
+    {
+        foreach (PlacementGroup child in split.Children)
+        {
+            if (shards.GetShard(child.Id) == shard)
+            {
+                Add(child);
+            }
+            else
+            {
+                shards.RecordTransfer(shard);
+                Emit(new TransferSplitChild(child));
+            }
+        }
+    }
+
+    /// <summary>Unregisters a PG that has been removed from disk.</summary>
+    public void OnRemoved(THost removed)
+    {
+        removed.IsRemoved = true;
+        _pgs.Remove(removed.Group.Id);
+        _needsAbsentCheck = true; // This OSD may have become its primary, and then needs to recreate it.
+        IsIdle = false;
+    }
+
+    /// <param name="maps">The maps from the requested epoch to the newest; empty if the first has been trimmed.</param>
+    public void OnMapHistoryFetched(PgId pg, IReadOnlyList<OsdMap> maps, long nowMs)
+    {
+        _absent.OnMapHistoryFetched(pg, maps, nowMs);
+        IsIdle = false;
+    }
+
+    /// <summary>The shell calls this once a second.</summary>
+    public void OnTick(long nowMs)
+    {
+        foreach (FetchMapHistory fetch in _absent.OnTick(nowMs))
+        {
+            Emit(fetch);
+        }
+    }
+
+    /// <summary>
+    /// Retries the waiting items. Called after <see cref="ScheduleRecheck"/>, and after the monitors have sent all their maps, so that
+    /// items that are still waiting request their maps again.
+    /// </summary>
+    public void RetryWaiting()
+    {
+        _isWaitingForShards = false;
+        _needsRedelivery = true;
+        IsIdle = false;
+    }
+
+    /// <summary>Removes waiting items, so that the shell can reply to or drop them.</summary>
+    public IReadOnlyList<IPendingItem> RemoveWaiting(Predicate<IPendingItem> match) => _pending.RemoveMatching(match);
+
+    /// <summary>Routes a message from a peer.</summary>
+    public RoutingResult Route(OsdId from, PgMessage message, IPendingItem item, out THost? found)
+    {
+        found = null;
+        return _map is null || message.Epoch > _map.Epoch ? DeferUntilMap(message.Epoch, item)
+            : _pgs.TryGetValue(message.Pg, out found) ? RoutingResult.Deliverable
+            : RouteToAbsentPg(from, message, item);
+    }
+
+    /// <summary>Routes a client's operation.</summary>
+    /// <param name="refusal">The reply to send if the client is not authorized.</param>
+    public RoutingResult Route(OsdOp op, ClientPermissions client, IPendingItem item, out THost? found, out OsdOpReply? refusal)
+    {
+        (found, refusal) = (null, null);
+        if (_map is null || op.RequiredEpoch > _map.Epoch)
+        {
+            // The client has a newer map, which may change its permissions or contain a new snapshot.
+            return DeferUntilMap(op.RequiredEpoch, item);
+        }
+
+        refusal = ClientAuthorizer.Authorize(_map, client, op);
+        return refusal is not null ? RoutingResult.Undeliverable
+            : _pgs.TryGetValue(op.Pg, out found) ? RoutingResult.Deliverable
+            : environment.Mapper(_map, op.Pg).ActingPrimary == environment.Whoami ? Defer(item) // The local PG is still being created.
+            : RoutingResult.Undeliverable;
+    }
+
+    /// <summary>Performs the next piece of work for one PG. The shell must execute the effects before doing anything else.</summary>
+    /// <returns>The PG that the effects belong to, or null if no PG needs anything.</returns>
+    public THost? ProcessNextPg(PgTime now, EffectList effects)
+    {
+        while (_toCreate.TryDequeue(out (PgId Pg, PgConstructor Create) next))
+        {
+            if (!_pgs.ContainsKey(next.Pg))
+            {
+                return Add(next.Create(now, effects));
+            }
+        }
+
+        if (_advancer.AdvanceNextPg(now, effects) is { } advanced)
+        {
+            return advanced;
+        }
+
+        if (_map is not null)
+        {
+            ProcessDeferredWork();
+        }
+
+        IsIdle = _toCreate.Count + _effects.Count == 0 && !_needsAbsentCheck;
+        return null;
+    }
+
+    /// <summary>
+    /// Like <see cref="ProcessNextPg"/>, for one PG that <see cref="HostedPg.IsBehind"/>. Call it before giving that PG any other input.
+    /// </summary>
+    /// <returns>False if the PG is up to date.</returns>
+    public bool TryAdvancePg(THost pg, PgTime now, EffectList effects) => _advancer.TryAdvancePg(pg, now, effects);
+
+    /// <summary>Dequeues the registry's next effect. Call it when <see cref="ProcessNextPg"/> has no work for any PG.</summary>
+    public bool TryDequeueEffect([System.Diagnostics.CodeAnalysis.NotNullWhen(true)] out HostingEffect? effect) =>
+        _effects.TryDequeue(out effect);
+
+    /// <summary>Runs once all local PGs are up to date, because only then is it clear which PGs are absent.</summary>
+    private void ProcessDeferredWork()
+    {
+        if (_isMapNew)
+        {
+            _isMapNew = false;
+            CreateNewPoolPgs();
+            if (_toCreate.Count > 0)
+            {
+                return;
+            }
+        }
+
+        shards.RecordProgress(shard, _map!.Epoch, _adoptedCount);
+        _adoptedCount = 0;
+        UpdateAbsentPgs();
+        CreateAbsentPgs();
+        if (_needsRedelivery)
+        {
+            _needsRedelivery = false;
+            foreach (IPendingItem item in _pending.RemoveMatching(static _ => true))
+            {
+                Emit(new RedeliverItem(item));
+            }
+        }
+    }
+
+    /// <summary>
+    /// Creates the PGs of a new pool on every OSD of their acting sets, in the epoch that creates the pool. This is skipped when that epoch
+    /// is replayed after a restart: the PG may have moved away since, and its split children may have stayed.
+    /// </summary>
+    private void CreateNewPoolPgs()
+    {
+        foreach ((PgId pg, PgMapping mapping) in _view!.LocalPgs)
+        {
+            if (_map!.Pools[pg.Pool].CreatedIn == _map.Epoch && _advancer.CanAct && IsAbsent(pg)
+                && mapping.Acting.Contains(environment.Whoami))
+            {
+                EnqueueCreate(pg, _factory.FromNewPool(pg, _map));
+            }
+        }
+    }
+
+    private void UpdateAbsentPgs()
+    {
+        if (!_needsAbsentCheck)
+        {
+            return;
+        }
+
+        _needsAbsentCheck = false;
+        PgId[] absent = _advancer.CanAct
+            ? [.. _view!.LocalPgs.Where(m => m.Mapping.ActingPrimary == environment.Whoami && IsAbsent(m.Pg)).Select(static m => m.Pg)]
+            : [];
+        foreach (FetchMapHistory fetch in _absent.Update(_map!, absent))
+        {
+            Emit(fetch);
+        }
+    }
+
+    private void CreateAbsentPgs()
+    {
+        foreach ((PgId pg, IReadOnlyList<OsdMap> maps) in _absent.WithHistory.ToList())
+        {
+            if (!AreAllShardsCurrent())
+            {
+                return; // Another shard may be creating this PG by a split.
+            }
+
+            _absent.Remove(pg);
+            if (_factory.FromMaps(pg, maps, _map!) is { } constructor)
+            {
+                EnqueueCreate(pg, constructor);
+            }
+            else
+            {
+                _needsAbsentCheck = true; // The maps will be fetched again.
+            }
+        }
+    }
+
+    private RoutingResult RouteToAbsentPg(OsdId from, PgMessage message, IPendingItem item)
+    {
+        if (!AreAllShardsCurrent())
+        {
+            // Another shard may be creating this PG by a split. Replying that it does not exist would be wrong, and could lose data.
+            return Defer(item);
+        }
+
+        if (_factory.FromMessage(message, _map!) is { } constructor)
+        {
+            EnqueueCreate(message.Pg, constructor);
+            return Defer(item);
+        }
+
+        if (PlacementGroup.CreateReplyForAbsentPg(message, _map!) is { } answer)
+        {
+            Emit(new ReplyForAbsentPg(from, answer));
+        }
+
+        return RoutingResult.Undeliverable;
+    }
+
+    private bool IsAbsent(PgId pg) => shards.GetShard(pg) == shard && !_pgs.ContainsKey(pg);
+
+    private bool AreAllShardsCurrent()
+    {
+        if (shards.HaveAllShardsReached(_map!.Epoch))
+        {
+            return true;
+        }
+
+        if (!_isWaitingForShards)
+        {
+            _isWaitingForShards = true;
+            Emit(new ScheduleRecheck());
+        }
+
+        return false;
+    }
+
+    private RoutingResult DeferUntilMap(Epoch epoch, IPendingItem item)
+    {
+        Emit(new FetchMap(epoch));
+        return Defer(item);
+    }
+
+    private RoutingResult Defer(IPendingItem item) => _pending.TryAdd(item) ? RoutingResult.Queued : RoutingResult.Undeliverable;
+
+    private void Emit(HostingEffect effect)
+    {
+        _effects.Enqueue(effect);
+        IsIdle = false;
+    }
+
+    private void EnqueueCreate(PgId pg, PgConstructor constructor)
+    {
+        _toCreate.Enqueue((pg, constructor));
+        IsIdle = false;
+    }
+
+    private THost Add(PlacementGroup group)
+    {
+        THost pg = host(group);
+        Invariant.Require(_pgs.TryAdd(group.Id, pg), $"pg {group.Id} must be registered only once");
+        _needsRedelivery = true;
+        ScheduleAdvance(pg);
+        return pg;
+    }
+
+    private void ScheduleAdvanceForAll()
+    {
+        foreach (THost pg in _pgs.Values)
+        {
+            ScheduleAdvance(pg);
+        }
+
+        IsIdle = false;
+    }
+
+    private void ScheduleAdvance(THost pg)
+    {
+        IsIdle = false;
+        _advancer.Enqueue(pg);
+    }
+}

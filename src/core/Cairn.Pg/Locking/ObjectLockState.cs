@@ -1,0 +1,99 @@
+using Cairn.Common;
+using Cairn.Objects;
+using Cairn.Pg.Log;
+
+namespace Cairn.Pg.Locking;
+
+/// <summary>
+/// Tracks the operations on one object and the data ranges that they use. Writes may be pipelined. Reads wait until overlapping writes are
+/// committed, and writes wait for overlapping reads, so that no read sees data that might still be rolled back.
+/// </summary>
+internal sealed class ObjectLockState
+{
+    private readonly Queue<(DataRange Range, Eversion Prior)> _writes = [];
+    private readonly List<DataRange> _readers = [];
+
+    /// <summary>The number of writes that are not committed yet.</summary>
+    public int WritesInFlight => _writes.Count;
+
+    /// <summary>The number of running reads. Their data must not change until they finish.</summary>
+    public int Readers => _readers.Count;
+
+    /// <summary>The write that is reading data it depends on, if any. All other operations wait for it.</summary>
+    public WaitingOp? Exclusive { get; set; }
+
+    /// <summary>The waiting operations, in order of arrival.</summary>
+    public List<WaitingOp> Waiting { get; } = [];
+
+    /// <summary>
+    /// Whether the waiting operations are being retried. If the object is unblocked in the meantime, they are retried again afterwards.
+    /// </summary>
+    public bool IsDraining { get; set; }
+
+    public bool NeedsRedrain { get; set; }
+
+    /// <summary>
+    /// The number of times that the local copy was found to be corrupt. A read that spans such an event may have seen partially replaced
+    /// data.
+    /// </summary>
+    public uint LocalCopyFailures { get; set; }
+
+    /// <summary>The input that last wrote the object. The write is visible in the catalog from the next input on.</summary>
+    public ulong LastWriteInput { get; set; }
+
+    public bool IsIdle => _writes.Count == 0 && _readers.Count == 0 && Exclusive is null && Waiting.Count == 0 && !IsDraining;
+
+    /// <summary>Returns the newest version that can no longer be rolled back.</summary>
+    /// <param name="newest">The object's version, including all writes in flight.</param>
+    public Eversion GetCommittedVersion(Eversion newest) => _writes.TryPeek(out var oldest) ? oldest.Prior : newest;
+
+    /// <summary>Whether an earlier waiting operation conflicts with this one.</summary>
+    public bool ConflictsWithWaiter(WaitingOp other)
+    {
+        foreach (WaitingOp op in Waiting)
+        {
+            if ((op.IsWrite || other.IsWrite) && op.Range.Overlaps(other.Range))
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    public bool OverlapsWrite(DataRange range)
+    {
+        foreach ((DataRange written, _) in _writes)
+        {
+            if (written.Overlaps(range))
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    public bool OverlapsRead(DataRange range)
+    {
+        foreach (DataRange read in _readers)
+        {
+            if (read.Overlaps(range))
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    /// <param name="prior">The object's version before the write.</param>
+    public void BeginWrite(DataRange range, Eversion prior) => _writes.Enqueue((range, prior));
+
+    /// <summary>Removes the oldest write, since writes commit in order.</summary>
+    public void EndWrite() => _writes.Dequeue();
+
+    public void BeginRead(DataRange range) => _readers.Add(range);
+
+    public void EndRead(DataRange range) => Invariant.Require(_readers.Remove(range), "EndRead must match an earlier BeginRead");
+}

@@ -1,0 +1,44 @@
+using Cairn.Maps.Auth;
+using Cairn.Objects;
+using Cairn.Objects.Operations;
+using Cairn.Pg.Log;
+
+namespace Cairn.Pg.Locking;
+
+/// <summary>A client operation that is waiting or running in the PG.</summary>
+internal sealed class WaitingOp(OsdOp op, long connectionToken, ClientPermissions client)
+{
+    private readonly DataRange _range = OpRange.GetRange(op.Steps);
+
+    public OsdOp Op { get; } = op;
+
+    /// <summary>The request id as the log records it, with the sender.</summary>
+    public RequestId Id { get; } = op.Id with { Sender = client.EntityHash };
+
+    public ClientPermissions Client { get; } = client;
+
+    public long ConnectionToken { get; } = connectionToken;
+
+    public bool IsWrite { get; } = op.IsWrite;
+
+    /// <summary>The part of the object's data that it reads or writes.</summary>
+    public DataRange Range => NeedsQuiesce ? DataRange.All : _range;
+
+    /// <summary>
+    /// Whether a local read failed while writes were in flight. No other replica is known to be up to date until they commit, so the
+    /// operation is retried after that, with exclusive access to the object.
+    /// </summary>
+    public bool NeedsQuiesce { get; set; }
+
+    /// <summary>
+    /// The time when the request was first sent, on the local monotonic clock, if it may already have been applied although it is not in
+    /// the log; otherwise null.
+    /// </summary>
+    public long? InDoubtSinceMs { get; set; }
+
+    /// <summary>For a listing, the head of the log when it arrived.</summary>
+    public Eversion? LogHeadAtArrival { get; set; }
+
+    /// <summary>The request's dup entry, if it was found to be already applied on arrival or at the start of the interval.</summary>
+    public DupEntry? Duplicate { get; set; }
+}

@@ -1,0 +1,97 @@
+using Cairn.Maps;
+using Cairn.Objects;
+using Cairn.Objects.Transactions;
+using Cairn.Pg.Backends;
+using Cairn.Pg.Locking;
+using Cairn.Pg.Messages;
+using Cairn.Pg.Peering;
+using Cairn.Pg.Storage;
+
+namespace Cairn.Pg.Missing;
+
+/// <summary>
+/// Tracks which peers have the objects that are missing on the primary. An object whose newest version no known peer has is unfound, and
+/// stays so until a peer that has it appears or an administrator marks it lost.
+/// </summary>
+/// <remarks>Source: Ceph, <c>MissingLoc</c>.</remarks>
+internal sealed class MissingLocator(PgContext pg, ObjectLockTable locks)
+{
+    /// <summary>The missing objects whose newest version no known peer has.</summary>
+    public IEnumerable<MissingItem> Unfound => pg.Missing.Items.Where(m => FindSource(m.Object, m.Need) is null);
+
+    /// <summary>Finds a peer that has or might have the object, preferring the acting set. Returns null if there is none.</summary>
+    public OsdId? FindSource(ObjectId id, Eversion need) =>
+        ReplicatedBackend.FindRecoverySource(pg, id, need) ?? pg.Peers.All.FirstOrDefault(p => MightHaveObject(p, id, need))?.Osd;
+
+    /// <summary>Queries the peers outside the acting set for their missing sets, if any objects are unfound.</summary>
+    public void DiscoverUnfound()
+    {
+        if (pg.Missing.IsEmpty || !Unfound.Any())
+        {
+            return;
+        }
+
+        foreach (Peer peer in pg.Peers.All.Where(NeedsMissingQuery))
+        {
+            pg.QueryMissing(peer);
+        }
+    }
+
+    /// <returns>Whether the reply provided the peer's missing set.</returns>
+    public bool TryAddSource(OsdId from, PgLogReply message)
+    {
+        if (!pg.Peers.TryGet(from, out Peer? peer) || peer.Missing is not null || !pg.CanRecoverFromLog(peer)
+            || message.Info.LastUpdate < pg.Log.Tail)
+        {
+            return false;
+        }
+
+        pg.ComputePeerMissing(peer, message);
+        return true;
+    }
+
+    /// <summary>Records that a peer does not have an object that it was believed to have.</summary>
+    public void RecordMissingOnPeer(OsdId osd, ObjectId id, Eversion version)
+    {
+        if (!pg.Peers.TryGet(osd, out Peer? peer))
+        {
+            return;
+        }
+
+        if (peer.Missing is { } missing && peer.Info.LastBackfill.Covers(id))
+        {
+            missing.Set(new MissingItem(id, version, Eversion.Zero));
+        }
+        else
+        {
+            peer.RecordAbsent(id, version);
+        }
+    }
+
+    /// <summary>
+    /// Whether another OSD may have the object. That includes peers outside the acting set that have not been queried yet.
+    /// </summary>
+    public bool MightExistOnPeer(ObjectId id, Eversion version) =>
+        ReplicatedBackend.FindRecoverySource(pg, id, version) is not null || pg.Peers.All.Any(NeedsMissingQuery);
+
+    /// <summary>Marks the local copy as missing, regardless of what the store contains.</summary>
+    public void MarkMissing(ObjectId id, Eversion need)
+    {
+        pg.Missing.Set(new MissingItem(id, need, Eversion.Zero));
+        var transaction = new StoreTransaction();
+        PgStorage.AddMissingUpdate(transaction, pg.Missing, id);
+        pg.Save(transaction);
+        locks.OnLocalCopyFailed(id);
+    }
+
+    /// <summary>
+    /// Whether a peer might have the object although its log does not show it. A peer that is too far behind for our log, or is about to be
+    /// backfilled again, still has its old objects, possibly the only copy of a version written by a primary that then failed. Versions are
+    /// unique, so a copy with the right version is the right one.
+    /// </summary>
+    private bool MightHaveObject(Peer peer, ObjectId id, Eversion need) =>
+        !peer.IsKnownAbsent(id, need)
+        && (peer.Missing is null ? !peer.Info.IsEmpty && !pg.CanRecoverFromLog(peer) : !peer.Info.LastBackfill.Covers(id));
+
+    private bool NeedsMissingQuery(Peer peer) => peer.Missing is null && pg.CanRecoverFromLog(peer);
+}

@@ -1,0 +1,113 @@
+using Cairn.Objects;
+using Cairn.Objects.Operations;
+
+namespace Cairn.Pg.Ops;
+
+/// <summary>The state of one execution of an operation: its object, time and data, and the data that it still needs.</summary>
+/// <param name="isUnchanged">Returns whether two versions of an object look the same to clients. The older version comes first.</param>
+internal sealed class OpContext(WorkingObject target, Func<OpLimits> limits, Func<ObjectId, Eversion, Eversion, bool>? isUnchanged)
+{
+    private readonly List<DataExtent> _requiredExtents = [];
+    private FetchedData? _fetched;
+    private int _consumedExtents;
+    private long _replyBytes;
+    private long _replyNameBytes;
+
+    public WorkingObject Object => target;
+
+    public OpLimits Limits => limits();
+
+    public Eversion Version { get; private set; }
+
+    public long NowUnixMs { get; private set; }
+
+    /// <summary>The object's stat: the stored one until a step changes the object, and this operation's after that.</summary>
+    public ObjectStat Stat => target.Mutations.Count == 0 && target.Before is { } before
+        ? before
+        : new(target.Size, Version, NowUnixMs);
+
+    public IReadOnlyList<DataExtent> RequiredExtents => _requiredExtents;
+
+    /// <inheritdoc cref="OpOutcome.RequiredObject"/>
+    public ObjectId? RequiredObject { get; private set; }
+
+    /// <summary>Whether a comparison is waiting for data, so that it is not known yet whether the later steps apply.</summary>
+    public bool NeedsData { get; set; }
+
+    public void Start(ObjectId id, Eversion version, long nowUnixMs, FetchedData? fetched, ulong newestSnapshot = 0)
+    {
+        target.Load(id, newestSnapshot);
+        Version = version;
+        NowUnixMs = nowUnixMs;
+        // If the object has changed since the fetch, the data is stale and must be fetched again.
+        _fetched = fetched is not null && (fetched.IsRangeLocked || fetched.Base == target.Before) ? fetched : null;
+        _consumedExtents = 0;
+        _replyBytes = 0;
+        _replyNameBytes = 0;
+        _requiredExtents.Clear();
+        RequiredObject = null;
+        NeedsData = false;
+    }
+
+    /// <summary>Whether the stored object has a newer version, but no client has changed it since the older one.</summary>
+    public bool IsUnchangedSince(Eversion older) =>
+        target.Mutations.Count == 0 && target.Before is { } before && isUnchanged?.Invoke(target.Id.HeadId, older, before.Version) == true;
+
+    /// <summary>Adds the size of a step's result to the size of the reply.</summary>
+    /// <returns>Null if this step's results and all earlier ones fit in one reply.</returns>
+    public OpError? ReserveReplyBytes(long bytes, long names = 0)
+    {
+        _replyBytes += bytes;
+        _replyNameBytes += names;
+        return _replyBytes > Limits.MaxReplyBytes || _replyNameBytes > Limits.MaxReplyNamesBytes
+            ? new(
+                OpStatus.TooLarge,
+                $"the reply would exceed the limit of {Limits.MaxReplyBytes} bytes of data or {Limits.MaxReplyNamesBytes} bytes of "
+                + "names and keys")
+            : null;
+    }
+
+    /// <summary>Returns the data of a clone.</summary>
+    /// <returns>Null if the store must be read first. The ranges to read are recorded.</returns>
+    public IReadOnlyList<ReadOnlyMemory<byte>>? ReadClone(ObjectId clone, IEnumerable<StoredRange> ranges)
+    {
+        if (_fetched is not null)
+        {
+            return _fetched.Extents;
+        }
+
+        _requiredExtents.AddRange(ranges.Select(static r => new DataExtent(r.Offset, r.Length)));
+        RequiredObject = clone;
+        return null;
+    }
+
+    /// <summary>Gets the data of a range with this operation's changes applied, clipped to the object's size.</summary>
+    /// <returns>False if the store must be read first. The range to read is recorded.</returns>
+    public bool TryRead(ulong offset, ulong length, out ReadOnlyMemory<byte> bytes)
+    {
+        bytes = default;
+        if (offset >= target.Size)
+        {
+            return true;
+        }
+
+        length = Math.Min(length, target.Size - offset);
+        DataExtent stored = target.Data.GetStoredPart(offset, length);
+        ReadOnlyMemory<byte> storedBytes = default;
+        if (stored.Length > 0)
+        {
+            if (_fetched is null)
+            {
+                _requiredExtents.Add(stored);
+                return false;
+            }
+
+            storedBytes = _fetched.Extents[_consumedExtents++];
+            Common.Invariant.Require(
+                (ulong)storedBytes.Length == stored.Length, "short read: the store returned fewer bytes than the object size");
+        }
+
+        bytes = target.Data.ApplyChanges(offset, (int)length, storedBytes);
+        return true;
+    }
+}

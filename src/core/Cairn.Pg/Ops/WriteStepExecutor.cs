@@ -1,0 +1,241 @@
+using Cairn.Objects;
+using Cairn.Objects.Operations;
+
+namespace Cairn.Pg.Ops;
+
+/// <summary>Executes the steps that modify an object, with one method for each.</summary>
+/// <remarks>
+/// Source of the semantics: Ceph, librados <c>ObjectWriteOperation</c> and the behavior of <c>do_osd_ops</c> that it documents.
+/// </remarks>
+internal static class WriteStepExecutor
+{
+    /// <returns>Null if the step succeeded.</returns>
+    public static OpError? Apply(ObjectOp step, OpContext context)
+    {
+        switch (step)
+        {
+            case CreateOp s:
+                return Create(s, context);
+            case WriteOp s:
+                return Write(s.Offset, s.Data, context);
+            case WriteFullOp s:
+                return WriteFull(s, context);
+            case AppendOp s:
+                return Write(context.Object.Size, s.Data, context);
+            case TruncateOp s:
+                Truncate(s, context);
+                return null;
+            case ZeroOp s:
+                Zero(s, context);
+                return null;
+            case RemoveOp:
+                return Remove(context);
+            case RollbackOp s:
+                return Restore(s, context);
+            case SetXattrOp s:
+                context.Object.SetXattr(s.Name, s.Value);
+                return null;
+            case RemoveXattrOp s:
+                return RemoveXattr(s, context);
+            case OmapSetOp s:
+                return OmapSet(s, context);
+            case OmapRemoveKeysOp s:
+                return OmapRemoveKeys(s, context);
+            case OmapClearOp:
+                return OmapClear(context);
+            default:
+                return new(OpStatus.NotSupported, "this OSD does not support this type of step");
+        }
+    }
+
+    private static OpError? Create(CreateOp step, OpContext context)
+    {
+        if (step.Exclusive && context.Object.Exists)
+        {
+            return new(OpStatus.Exists, "the object already exists");
+        }
+
+        context.Object.Touch();
+        return null;
+    }
+
+    private static OpError? Write(ulong offset, ReadOnlyMemory<byte> data, OpContext context)
+    {
+        if (offset > context.Limits.MaxObjectBytes - (ulong)data.Length)
+        {
+            return new(
+                OpStatus.TooLarge,
+                $"{data.Length} bytes at offset {offset} extend beyond the maximum object size of {context.Limits.MaxObjectBytes} bytes "
+                + "(osd_max_object_size)");
+        }
+
+        if (!data.IsEmpty)
+        {
+            context.Object.Write(offset, data);
+        }
+        else if (offset > context.Object.Size)
+        {
+            context.Object.Truncate(offset); // As in Ceph, a zero-length write past the end still grows the object.
+        }
+        else
+        {
+            context.Object.Touch();
+        }
+
+        return null;
+    }
+
+    private static OpError? WriteFull(WriteFullOp step, OpContext context)
+    {
+        if (context.Object.Size > (ulong)step.Data.Length)
+        {
+            context.Object.Truncate((ulong)step.Data.Length);
+        }
+
+        return Write(0, step.Data, context);
+    }
+
+    private static void Truncate(TruncateOp step, OpContext context)
+    {
+        // As in Ceph, truncating does not create an object.
+        if (context.Object.Exists && context.Object.Size != step.Size)
+        {
+            context.Object.Truncate(step.Size);
+        }
+    }
+
+    private static void Zero(ZeroOp step, OpContext context)
+    {
+        // As in Ceph, zeroing neither grows nor creates an object.
+        if (step.Offset < context.Object.Size && step.Length > 0)
+        {
+            context.Object.Zero(step.Offset, Math.Min(step.Length, context.Object.Size - step.Offset));
+        }
+    }
+
+    private static OpError? Remove(OpContext context)
+    {
+        if (!context.Object.Exists)
+        {
+            return ReadStepExecutor.NotFoundError;
+        }
+
+        context.Object.Remove();
+        return null;
+    }
+
+    private static OpError? Restore(RollbackOp step, OpContext context)
+    {
+        if (context.Object.FindClone(step.Snapshot) is not { } then)
+        {
+            if (context.Object.Exists)
+            {
+                context.Object.Remove();
+            }
+
+            return null;
+        }
+
+        if (then.Id.Equals(context.Object.Id))
+        {
+            return null; // The object has not changed since the snapshot.
+        }
+
+        ulong now = context.Object.Size;
+        StoredRange[] changed =
+        [
+            .. context.Object.ListChangedRanges(step.Snapshot).Where(r => r.Offset < then.Stat.Size)
+                .Select(r => new StoredRange(r.Offset, Math.Min(r.End, then.Stat.Size) - r.Offset)),
+            .. now < then.Stat.Size ? [new StoredRange(now, then.Stat.Size - now)] : Array.Empty<StoredRange>(),
+        ];
+        IReadOnlyList<KeyValuePair<string, byte[]>> omap = context.Object.GetStoredOmap(then.Id, context.Limits.MaxOmapEntries + 1);
+        if (changed.Sum(static r => (long)r.Length) > context.Limits.MaxOperationBytes || omap.Count > context.Limits.MaxOmapEntries
+            || omap.Sum(static e => StepValidator.GetAttributeBytes(e.Key, e.Value.Length)) > context.Limits.MaxAttributeBytes)
+        {
+            return new(
+                OpStatus.TooLarge,
+                "the object has changed too much since the snapshot to be restored in one operation; "
+                + "read it from the snapshot and write it back instead");
+        }
+
+        StoredRange[] stored = [.. changed.SelectMany(r => context.Object.ListCloneAllocatedRanges(then.Id, r))];
+        IReadOnlyList<ReadOnlyMemory<byte>>? data = stored.Length > 0 ? context.ReadClone(then.Id, stored) : [];
+        if (data is null)
+        {
+            return null;
+        }
+
+        context.Object.Truncate(then.Stat.Size);
+        foreach (StoredRange range in changed)
+        {
+            context.Object.Zero(range.Offset, range.Length); // This restores the holes.
+        }
+
+        for (int i = 0; i < stored.Length; i++)
+        {
+            context.Object.Write(stored[i].Offset, data[i].ToArray()); // Copy it: the read buffer is only borrowed.
+        }
+
+        context.Object.ClearXattrs();
+        foreach (var (name, value) in context.Object.GetStoredXattrs(then.Id))
+        {
+            context.Object.SetXattr(name, value);
+        }
+
+        context.Object.ClearOmap();
+        foreach (var (key, value) in omap)
+        {
+            context.Object.SetOmap(key, value);
+        }
+
+        return null;
+    }
+
+    private static OpError? RemoveXattr(RemoveXattrOp step, OpContext context)
+    {
+        if (!context.Object.Exists)
+        {
+            return ReadStepExecutor.NotFoundError;
+        }
+
+        context.Object.RemoveXattr(step.Name);
+        return null;
+    }
+
+    private static OpError? OmapSet(OmapSetOp step, OpContext context)
+    {
+        context.Object.Touch();
+        foreach (var (key, value) in step.Values)
+        {
+            context.Object.SetOmap(key, value);
+        }
+
+        return null;
+    }
+
+    private static OpError? OmapRemoveKeys(OmapRemoveKeysOp step, OpContext context)
+    {
+        if (!context.Object.Exists)
+        {
+            return ReadStepExecutor.NotFoundError;
+        }
+
+        foreach (string key in step.Keys)
+        {
+            context.Object.RemoveOmap(key);
+        }
+
+        return null;
+    }
+
+    private static OpError? OmapClear(OpContext context)
+    {
+        if (!context.Object.Exists)
+        {
+            return ReadStepExecutor.NotFoundError;
+        }
+
+        context.Object.ClearOmap();
+        return null;
+    }
+}

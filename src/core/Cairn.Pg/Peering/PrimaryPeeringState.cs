@@ -1,0 +1,71 @@
+using Cairn.Maps;
+using Cairn.Pg.Intervals;
+using Cairn.Pg.Messages;
+
+namespace Cairn.Pg.Peering;
+
+/// <summary>
+/// The base class of the primary's states before it is active. They collect infos, and restart peering when the OSDs that they depend on
+/// change.
+/// </summary>
+internal abstract class PrimaryPeeringState(PgCore pg, PriorSet prior) : PeeringState(pg)
+{
+    private long _resendAtMs;
+
+    protected PriorSet Prior { get; set; } = prior;
+
+    public override void OnActMap()
+    {
+        PriorSet now = Pg.BuildPriorSet();
+        if (!now.IsSameAs(Prior) || now.Probe.Any(o => o != Pg.Whoami && IsInfoStale(o)))
+        {
+            RestartPeering();
+            return;
+        }
+
+        OnPriorSetUnchanged();
+    }
+
+    public override void OnNotify(OsdId from, PgNotify message)
+    {
+        if (Pg.Peers.Contains(from))
+        {
+            return; // This is a duplicate, and nothing can have changed since.
+        }
+
+        Pg.ProcessNotify(from, message);
+        if (!message.Info.IsEmpty)
+        {
+            RestartPeering(); // Another replica has appeared, and it may have a better log.
+        }
+    }
+
+    public override void OnTick()
+    {
+        if (Pg.NowMs >= _resendAtMs)
+        {
+            SendRequests();
+        }
+    }
+
+    /// <summary>Restarts peering within the same interval.</summary>
+    protected virtual void RestartPeering() => Pg.TransitionTo(new GetInfo(Pg));
+
+    /// <summary>Sends the requests that this state is waiting on. They are resent after a while, since they may be lost.</summary>
+    protected void SendRequests()
+    {
+        _resendAtMs = Pg.NowMs + Pg.Options.ResendMs;
+        SendPendingRequests();
+    }
+
+    protected virtual void SendPendingRequests()
+    {
+    }
+
+    protected virtual void OnPriorSetUnchanged()
+    {
+    }
+
+    /// <summary>Whether a member has restarted since it replied.</summary>
+    protected virtual bool IsInfoStale(OsdId osd) => !Pg.Peers.Contains(osd);
+}

@@ -1,0 +1,60 @@
+using Cairn.Maps;
+using Cairn.Objects;
+using Cairn.Pg.Messages;
+
+namespace Cairn.Pg.Recovery;
+
+/// <summary>The transfer of one object to the primary (a pull) or from it to replicas (a push).</summary>
+internal sealed class RecoveryOp(ObjectId id, Eversion version)
+{
+    public ObjectId Object { get; } = id;
+
+    /// <summary>The version that is being transferred. The contents of a push are determined when it is sent.</summary>
+    public Eversion Version { get; set; } = version;
+
+    /// <summary>The version that the receivers have, so that only later changes are sent. If zero, they need everything.</summary>
+    public Eversion Since { get; set; }
+
+    /// <summary>If set, only the clones up to this one are sent. If null, the head is sent.</summary>
+    public ulong? NewestClone { get; init; }
+
+    /// <summary>Whether writes to the object are blocked, because the final part of the push is being read or sent.</summary>
+    public bool IsBlockingWrites { get; set; }
+
+    public bool IsWaitingForQuiesce => IsBlockingWrites && Version == Eversion.Zero;
+
+    /// <summary>The data that was read before writes were blocked, with the object's version at that time.</summary>
+    public ReadAhead? ReadAhead { get; set; }
+
+    /// <summary>The OSD that the object is pulled from; null for a push.</summary>
+    public OsdId? Source { get; init; }
+
+    public SortedSet<OsdId> Targets { get; init; } = [];
+
+    /// <summary>The targets that have acknowledged the last chunk. They are skipped if the transfer restarts for the others.</summary>
+    public SortedSet<OsdId> Finished { get; } = [];
+
+    /// <summary>The targets that have not acknowledged the current chunk yet.</summary>
+    public SortedSet<OsdId> AwaitingAck { get; } = [];
+
+    /// <summary>Where the current chunk starts.</summary>
+    public TransferCursor From { get; set; } = TransferCursor.Start;
+
+    /// <summary>Where the next chunk starts, or null if the current one is the last.</summary>
+    public TransferCursor? Next { get; set; }
+
+    public long SentAtMs { get; set; }
+
+    /// <summary>How many times the current chunk has been resent.</summary>
+    public int Resends { get; set; }
+
+    /// <summary>Whether a client is waiting for the object.</summary>
+    public bool IsUrgent { get; set; }
+
+    /// <summary>Called when the transfer ends, with false if the source does not have the object or the local copy is unreadable.</summary>
+    public required Action<bool> OnComplete { get; init; }
+}
+
+/// <param name="Version">The object's version when reading began. The data may or may not include later writes.</param>
+/// <param name="Size">The object's size at that time.</param>
+internal sealed record ReadAhead(Eversion Version, ulong Size, IReadOnlyList<DataPart> Data);

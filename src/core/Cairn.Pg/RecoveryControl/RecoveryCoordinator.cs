@@ -1,0 +1,279 @@
+using Cairn.Maps;
+using Cairn.Objects;
+using Cairn.Pg.Backends;
+using Cairn.Pg.Backfill;
+using Cairn.Pg.Inputs;
+using Cairn.Pg.Leases;
+using Cairn.Pg.Messages;
+using Cairn.Pg.Missing;
+using Cairn.Pg.Recovery;
+using Cairn.Pg.Reservations;
+using Cairn.Pg.Scrub;
+using Cairn.Pg.Writes;
+
+namespace Cairn.Pg.RecoveryControl;
+
+/// <summary>
+/// Drives an active PG to clean. Log-based recovery comes first (<see cref="RecoveryScheduler"/>), then backfill
+/// (<see cref="BackfillManager"/>). Then the up set becomes the acting set (<see cref="PgTempReleaser"/>), and strays are removed
+/// (<see cref="CleanStateTracker"/>). Work that moves data waits for its reservations.
+/// </summary>
+/// <remarks>Source: Ceph documentation, "Recovery" and "Backfill".</remarks>
+internal sealed class RecoveryCoordinator
+{
+    private readonly PgContext _pg;
+    private readonly WriteReplicator _writeReplicator;
+    private readonly MissingLocator _missingLocator;
+    private readonly RecoveryManager _recoveryManager;
+    private readonly RecoveryScheduler _scheduler;
+    private readonly BackfillManager _backfills;
+    private readonly Scrubber _scrub;
+    private readonly PgTempReleaser _pgTempReleaser;
+    private readonly CleanStateTracker _cleanStateTracker;
+    private readonly PrimaryReservation _reservations;
+    private long _retryAtMs = long.MaxValue;
+
+    public RecoveryCoordinator(
+        PgContext pg,
+        ReadLease lease,
+        WriteReplicator writeReplicator,
+        MissingLocator missingLocator,
+        RecoveryManager recoveryManager,
+        RecoveryScheduler scheduler,
+        BackfillManager backfills,
+        Scrubber scrub)
+    {
+        _pg = pg;
+        _writeReplicator = writeReplicator;
+        _missingLocator = missingLocator;
+        _recoveryManager = recoveryManager;
+        _scheduler = scheduler;
+        _backfills = backfills;
+        _scrub = scrub;
+        _pgTempReleaser = new PgTempReleaser(pg);
+        _cleanStateTracker = new CleanStateTracker(pg, lease, writeReplicator, backfills, scrub);
+        _reservations = new PrimaryReservation(pg, OnReserved, OnReservationLost);
+    }
+
+    public RecoveryPhase Work { get; private set; }
+
+    public bool IsReserved => _reservations.IsGranted;
+
+    /// <summary>Whether backfill may start on more objects. False while backfill is paused.</summary>
+    public bool CanBackfill => Work == RecoveryPhase.Backfill && IsReserved;
+
+    /// <summary>Whether a target is too full. The work is retried later.</summary>
+    public bool IsTooFull { get; private set; }
+
+    public bool IsForced { get; set; }
+
+    public bool IsWaitingForUnfound { get; private set; }
+
+    public void Start()
+    {
+        _missingLocator.DiscoverUnfound();
+        ScheduleWork();
+    }
+
+    public void EndInterval()
+    {
+        _reservations.EndInterval();
+        _scheduler.EndInterval();
+        _backfills.EndInterval();
+        _pg.IsClean = false;
+        Work = RecoveryPhase.None;
+        IsTooFull = false;
+        IsWaitingForUnfound = false;
+        _retryAtMs = long.MaxValue;
+    }
+
+    public void OnActMap()
+    {
+        if (_recoveryManager.CancelPullsFromDownOsds())
+        {
+            _missingLocator.DiscoverUnfound();
+            _scheduler.RecoverUrgentObjects();
+        }
+
+        ScheduleWork();
+    }
+
+    public void OnTick()
+    {
+        _reservations.OnTick();
+        _backfills.OnTick();
+        if (_pg.NowMs >= _retryAtMs)
+        {
+            _retryAtMs = long.MaxValue;
+            IsTooFull = false;
+        }
+
+        if (IsWaitingForUnfound)
+        {
+            _missingLocator.DiscoverUnfound();
+        }
+
+        ScheduleWork();
+    }
+
+    public void OnLocalGranted() => _reservations.OnLocalGranted();
+
+    public void OnLocalRevoked() => _reservations.OnRevoked();
+
+    public void OnRemoteGranted(OsdId from) => _reservations.OnRemoteGranted(from);
+
+    public void OnRemoteRevoked() => _reservations.OnRevoked();
+
+    public void OnRemoteRejected() => DeferUntilNotFull();
+
+    public void OnFullnessChanged() => ScheduleWork();
+
+    /// <summary>Called when a stray reports to the primary. It may have unfound objects, but it is removed once the PG is clean.</summary>
+    public void OnStrayNotify(OsdId osd)
+    {
+        if (_pg.IsClean)
+        {
+            _cleanStateTracker.RemoveStray(osd);
+        }
+        else
+        {
+            _missingLocator.DiscoverUnfound();
+        }
+    }
+
+    public void OnLogReply(OsdId from, PgLogReply message)
+    {
+        if (_missingLocator.TryAddSource(from, message))
+        {
+            _scheduler.RecoverUrgentObjects();
+            ScheduleWork();
+        }
+    }
+
+    /// <summary>
+    /// Whether the object may be written now: it is not being recovered, backfilled or scrubbed, and enough replicas have it.
+    /// </summary>
+    public bool CanWrite(ObjectId id)
+    {
+        return !_recoveryManager.BlocksWrites(id) && ReplicatedBackend.CanWriteDegraded(_pg, id) && !_backfills.IsBackfilling(id)
+            && !_scrub.BlocksWrite(id);
+    }
+
+    /// <summary>
+    /// Whether snapshot trimming or a namespace purge may delete the object or one of its clones. That is not allowed while they are being
+    /// pushed.
+    /// </summary>
+    public bool CanTrim(ObjectId id) => CanWrite(id) && !_recoveryManager.IsPushingClones(id);
+
+    /// <summary>Selects the next kind of work and starts as much of it as may run concurrently.</summary>
+    public void ScheduleWork()
+    {
+        if (!_pg.IsActive)
+        {
+            return;
+        }
+
+        RecoveryPhase work = SelectNextWork();
+        if (work != Work)
+        {
+            _pg.MarkStatsDirty();
+            _reservations.Release();
+            Work = work;
+            _backfills.Pause();
+        }
+
+        switch (Work)
+        {
+            // If a replica is full, running recoveries may be stuck, so do not wait for them.
+            case RecoveryPhase.Recovery when !IsTooFull && !_scheduler.HasCandidates && (_recoveryManager.Count == 0 || IsAnyFull):
+                DeferUntilNotFull();
+                break;
+            case RecoveryPhase.Recovery or RecoveryPhase.Backfill when !_reservations.IsWanted && !IsTooFull:
+                RequestReservations();
+                break;
+            case RecoveryPhase.Recovery when _reservations.IsGranted:
+                _scheduler.StartRecoveryOps();
+                break;
+            case RecoveryPhase.Backfill when _reservations.IsGranted:
+                _backfills.Advance();
+                break;
+            case RecoveryPhase.WaitPgTemp:
+                _pgTempReleaser.SendRequest();
+                break;
+            case RecoveryPhase.None when _cleanStateTracker.TryMarkClean():
+                _scheduler.EndInterval();
+                break;
+            default:
+                break;
+        }
+    }
+
+    private bool IsAnyFull => _pg.Fullness == StoreFullness.Full || _writeReplicator.IsReplicaFull;
+
+    private void DeferUntilNotFull()
+    {
+        IsTooFull = true;
+        _retryAtMs = _pg.NowMs + _pg.Options.BackfillRetryMs;
+        _reservations.OnRevoked();
+        _pg.MarkStatsDirty();
+    }
+
+    private RecoveryPhase SelectNextWork()
+    {
+        bool paused = _pg.Map.Flags.HasFlag(OsdMapFlags.NoRecover);
+        IsWaitingForUnfound = false;
+        if (!_pg.Missing.IsEmpty || _pg.Replicas.Any(o => _pg.Peers[o].Missing is { IsEmpty: false }))
+        {
+            _pg.IsClean = false;
+            if (!_scheduler.HasCandidates && _recoveryManager.Count == 0)
+            {
+                IsWaitingForUnfound = _missingLocator.Unfound.Any();
+                // Recovery is still needed for replicas that are full.
+                return IsWaitingForUnfound || paused ? RecoveryPhase.None : RecoveryPhase.Recovery;
+            }
+
+            return paused ? RecoveryPhase.None : RecoveryPhase.Recovery;
+        }
+
+        if (_backfills.IsNeeded)
+        {
+            bool held = paused || _pg.Map.Flags.HasFlag(OsdMapFlags.NoBackfill)
+                || (_pg.Map.Flags.HasFlag(OsdMapFlags.NoRebalance) && _pg.Interval.Acting.Length >= _pg.Pool.Size);
+            return held ? RecoveryPhase.None : RecoveryPhase.Backfill;
+        }
+
+        return _pgTempReleaser.IsNeeded ? RecoveryPhase.WaitPgTemp : RecoveryPhase.None;
+    }
+
+    private void RequestReservations()
+    {
+        bool isBackfill = Work == RecoveryPhase.Backfill;
+        int priority = IsForced ? ReservationPriority.Forced
+            : !_pg.HasMinSize ? ReservationPriority.Inactive
+            : !isBackfill ? ReservationPriority.Recovery
+            : _pg.Interval.Acting.Length < _pg.Pool.Size ? ReservationPriority.DegradedBackfill : ReservationPriority.Backfill;
+        _reservations.Request(
+            priority,
+            isBackfill,
+            isBackfill
+                ? _backfills.IncompleteTargets
+                : _pg.Replicas.Where(o => _pg.Peers[o].Missing is { IsEmpty: false } && !_writeReplicator.IsFull(o)));
+    }
+
+    private void OnReserved()
+    {
+        _pg.MarkStatsDirty();
+        if (Work == RecoveryPhase.Backfill)
+        {
+            _backfills.Start();
+        }
+
+        ScheduleWork();
+    }
+
+    private void OnReservationLost()
+    {
+        _pg.MarkStatsDirty();
+        _backfills.Pause();
+    }
+}

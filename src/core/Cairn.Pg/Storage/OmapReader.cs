@@ -1,0 +1,33 @@
+using Cairn.Objects;
+
+namespace Cairn.Pg.Storage;
+
+/// <summary>Reads an object's omap lazily. Values may be so large that a thousand of them would exhaust memory.</summary>
+internal static class OmapReader
+{
+    private const int MaxBatch = 1024;
+
+    /// <summary>The target size of one batch's values. The next values may be larger, so the next batch is at most twice as long.</summary>
+    private const long BatchBytes = 64 << 10;
+
+    /// <param name="after">The key to start after; null to start at the first.</param>
+    public static IEnumerable<KeyValuePair<string, byte[]>> Read(PgContext pg, ObjectId id, string? after)
+    {
+        for (int max = 1; ;)
+        {
+            var batch = pg.Catalog.GetOmapRange(pg.Id, id, after, max);
+            foreach (KeyValuePair<string, byte[]> entry in batch)
+            {
+                yield return entry;
+            }
+
+            if (batch.Count < max)
+            {
+                yield break;
+            }
+
+            after = batch[^1].Key;
+            max = batch.Sum(static e => (long)e.Value.Length) < BatchBytes ? Math.Min(2 * max, MaxBatch) : Math.Max(1, max / 2);
+        }
+    }
+}

@@ -1,0 +1,40 @@
+using Cairn.Objects;
+using Cairn.Pg.Log;
+
+namespace Cairn.Pg.Storage;
+
+/// <summary>Rebuilds a PG's log from the entries that are read from the store, in order.</summary>
+internal sealed class StoredLogBuilder(Eversion head, FastInfo info)
+{
+    private readonly List<LogEntry> _entries = [];
+    private readonly List<DupEntry> _dups = [];
+
+    public Eversion Head { get; private set; } = head;
+
+    public FastInfo Info { get; private set; } = info;
+
+    public void Add(DupEntry dup) => _dups.Add(dup);
+
+    public void Add(LogEntry entry) => _entries.Add(entry);
+
+    public void AddWriteEntry(LogEntry entry, in FastInfo info)
+    {
+        Add(entry);
+        if (entry.Version > Head)
+        {
+            Head = entry.Version;
+            Info = info;
+        }
+    }
+
+    /// <summary>Builds the segment. Call it after all entries have been added.</summary>
+    public LogSegment ToSegment()
+    {
+        // A trimmed entry stays in the store unchanged, and serves as a dup until that is trimmed too.
+        int trimmed = _entries.FindIndex(e => e.Version > Info.Tail);
+        trimmed = trimmed < 0 ? _entries.Count : trimmed;
+        _dups.AddRange(_entries.Take(trimmed).Select(static e => new DupEntry(e.Version, e.Request, e.Status)));
+        _dups.Sort(static (a, b) => a.Version.CompareTo(b.Version));
+        return new LogSegment(Info.Tail, Head, _entries.GetRange(trimmed, _entries.Count - trimmed), _dups);
+    }
+}

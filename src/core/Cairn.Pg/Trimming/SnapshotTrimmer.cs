@@ -1,0 +1,277 @@
+using Cairn.Maps;
+using Cairn.Maps.Snapshots;
+using Cairn.Objects;
+using Cairn.Objects.Transactions;
+using Cairn.Pg.Effects;
+using Cairn.Pg.Locking;
+using Cairn.Pg.Log;
+using Cairn.Pg.RecoveryControl;
+using Cairn.Pg.Reservations;
+using Cairn.Pg.Writes;
+
+namespace Cairn.Pg.Trimming;
+
+/// <summary>
+/// Trims clones that no live snapshot refers to, and purges the objects of deleted namespaces, as directed by the map. It works in small
+/// batches of ordinary writes, with pauses that leave disk time for other work. One scan of the PG covers all pending removals. A new
+/// interval or primary restarts the scan, but completed removals are not repeated.
+/// </summary>
+/// <remarks>Modeled on Ceph's snapshot trimming, which also limits how many PGs trim concurrently (<c>osd_max_trimming_pgs</c>).</remarks>
+internal sealed class SnapshotTrimmer(PgContext pg, ObjectLockTable locks, WriteReplicator writeReplicator, RecoveryCoordinator coordinator)
+{
+    /// <summary>The maximum number of objects examined in one input, so that other PGs are not starved.</summary>
+    private const int MaxScanned = 256;
+
+    /// <summary>The maximum number of objects removed in one batch.</summary>
+    private const int MaxRemoved = 16;
+
+    /// <summary>The pause after a batch is this many times as long as the batch took.</summary>
+    private const int PauseFactor = 3;
+
+    /// <summary>The maximum number of clones that one input examines and removes. An object may have a hundred thousand.</summary>
+    private const int MaxClones = 1024;
+
+    /// <summary>
+    /// The number of clones removed at a time. Client I/O queues behind the removal on every replica, so it must be short.
+    /// </summary>
+    private const int TrimBatchSize = 64;
+
+    /// <summary>
+    /// Each removal starts by listing all clones of its object. If there are very many, it therefore removes their number divided by this,
+    /// up to <see cref="MaxClones"/>.
+    /// </summary>
+    private const int TrimDivisor = 16;
+
+    private const long RetryMs = 1000;
+
+    /// <summary>
+    /// The retry delay as a multiple of the scan time. An unfound object may block removal for days, so rescanning must be cheap.
+    /// </summary>
+    private const int RetryFactor = 20;
+
+    /// <summary>The epoch of the newest removal that the current scan covers; none if no scan is running.</summary>
+    private Epoch _scanEpoch;
+
+    private ObjectId? _cursor;
+    private bool _isAtEnd;
+
+    /// <summary>Whether the scan skipped objects because they were being recovered or read.</summary>
+    private bool _hasSkipped;
+
+    private Eversion _awaited;
+    private long _batchStartedAtMs;
+    private long _scanStartedAtMs;
+    private long _resumeAtMs;
+    private bool _isReserving;
+    private bool _isReserved;
+
+    /// <summary>The epoch up to which everything marked for removal has been removed from every replica of the PG.</summary>
+    public Epoch TrimmedThrough { get; private set; }
+
+    private bool IsBatchCommitted => writeReplicator.InFlightCount == 0 || writeReplicator.Committed >= _awaited;
+
+    public void EndInterval()
+    {
+        _scanEpoch = Epoch.None;
+        _awaited = default;
+        _resumeAtMs = 0;
+        CancelReservation();
+    }
+
+    public void OnReserved()
+    {
+        if (_isReserving)
+        {
+            _isReserved = true;
+            RunNextBatch();
+        }
+    }
+
+    /// <summary>Continues the work. It is called on a new map, on a tick, and at the end of a pause.</summary>
+    public void RunNextBatch()
+    {
+        Epoch newest = pg.Map.GetLastTrimEpoch(pg.Id.Pool);
+        if (newest <= TrimmedThrough || !pg.IsActive || !pg.HasMinSize || pg.NowMs < _resumeAtMs || !IsBatchCommitted)
+        {
+            return;
+        }
+
+        if (!_isReserved)
+        {
+            Reserve();
+            return;
+        }
+
+        // A write of this input is not visible in the catalog yet.
+        if (writeReplicator.LastWriteInput == pg.InputSerial)
+        {
+            pg.WakeAt(pg.NowMs);
+            return;
+        }
+
+        if (_scanEpoch == Epoch.None)
+        {
+            (_scanEpoch, _cursor, _isAtEnd, _hasSkipped, _scanStartedAtMs) = (newest, null, false, false, pg.NowMs);
+        }
+
+        if (_isAtEnd)
+        {
+            FinishScan();
+            return;
+        }
+
+        _batchStartedAtMs = pg.NowMs;
+        if (RemoveBatch() == 0)
+        {
+            _awaited = _isAtEnd ? pg.Log.Head : _awaited; // Removals by other writers must be committed too.
+            pg.WakeAt(pg.NowMs);
+        }
+    }
+
+    private int RemoveBatch()
+    {
+        IReadOnlyList<(ObjectId Id, ObjectStat Stat)> objects = pg.Catalog.ListObjects(pg.Id, _cursor, MaxScanned);
+        _isAtEnd = objects.Count < MaxScanned;
+        // The catalog does not list missing objects, and they may have been recovered by the end of the scan.
+        bool hasSnapshotTrims = pg.Map.SnapshotTrims.ContainsKey(pg.Id.Pool);
+        _hasSkipped |= pg.Missing.Items.Any(m => hasSnapshotTrims || pg.Map.IsNamespacePurging(m.Object.Pool, m.Object.Namespace));
+        int removed = 0;
+        int clones = 0;
+        int trimmed = 0;
+        foreach ((ObjectId id, ObjectStat stat) in objects)
+        {
+            if (removed == MaxRemoved || clones >= MaxClones || trimmed >= TrimBatchSize)
+            {
+                _isAtEnd = false;
+                break;
+            }
+
+            ObjectId? before = _cursor;
+            _cursor = id;
+            bool isBeingDeleted = pg.Map.IsNamespacePurging(id.Pool, id.Namespace);
+            ObjectId[] obsolete = isBeingDeleted || stat.OlderClone == 0 ? [] : FindObsoleteClones(id, ref clones);
+            if (!isBeingDeleted && obsolete.Length == 0)
+            {
+                continue;
+            }
+
+            // No client can see the trimmed clones, so trimming need not wait for the object to be idle. Some objects are never idle.
+            bool isFree = isBeingDeleted ? locks.IsIdle(id) : locks.CanStartInternalWrite(id);
+            if (isFree && !pg.Missing.Contains(id) && coordinator.CanTrim(id))
+            {
+                int taken = Math.Min(obsolete.Length, Math.Clamp(obsolete.Length / TrimDivisor, TrimBatchSize, MaxClones));
+                if (isBeingDeleted)
+                {
+                    Remove(id, stat);
+                }
+                else
+                {
+                    TrimClones(id, stat, obsolete[^taken..]);
+                }
+
+                removed++;
+                trimmed += taken;
+                if (taken < obsolete.Length)
+                {
+                    (_cursor, _isAtEnd) = (before, false); // The next batch continues with this object.
+                    break;
+                }
+            }
+            else
+            {
+                _hasSkipped = true;
+            }
+        }
+
+        return removed;
+    }
+
+    /// <summary>Finds the clones of an object that no live snapshot refers to.</summary>
+    /// <param name="examined">Incremented by the number of clones examined.</param>
+    private ObjectId[] FindObsoleteClones(ObjectId id, ref int examined)
+    {
+        SnapshotSet live = pg.Map.GetSnapshots(id.Pool, id.Namespace);
+        (ObjectId Id, ObjectStat Stat)[] older = [.. ObjectCloneQuery.ListHeadAndClones(pg.Catalog, pg.Id, id).Skip(1)];
+        examined += older.Length;
+        return [.. older.Where(s => !live.HasAnyInRange(s.Stat.Since, s.Id.Snapshot)).Select(static s => s.Id)];
+    }
+
+    private void Remove(ObjectId id, ObjectStat stat) => Submit(
+        new LogEntry(LogEntryKind.Delete, id, writeReplicator.NextVersion, stat.Version, default, pg.Now.UnixMs),
+        new StoreTransaction().Add(new RemoveObject(id)),
+        stat.IsWhiteout ? 0 : -1,
+        -(long)stat.Size);
+
+    /// <summary>Removes the clones with a single log entry. A whiteout is removed together with its last clone.</summary>
+    private void TrimClones(ObjectId id, ObjectStat stat, ObjectId[] obsolete)
+    {
+        if (stat.IsWhiteout && ObjectCloneQuery.ListHeadAndClones(pg.Catalog, pg.Id, id).Count() == obsolete.Length + 1)
+        {
+            Remove(id, stat);
+            return;
+        }
+
+        var entry = new LogEntry(LogEntryKind.Modify, id, writeReplicator.NextVersion, stat.Version, default, pg.Now.UnixMs)
+        {
+            Changes = new ObjectChanges([], hasXattrs: false, hasOmap: false),
+        };
+        var changes = new StoreTransaction();
+        for (int i = obsolete.Length - 1; i >= 0; i--)
+        {
+            changes.Add(new RemoveObject(obsolete[i])); // Oldest first: each clone passes the data that it shares on to the next newer one.
+        }
+
+        Submit(entry, changes.Add(new SetVersion(id, entry.Version, stat.ModifiedUnixMs)), 0, 0);
+    }
+
+    private void Submit(LogEntry entry, StoreTransaction changes, long objectDelta, long byteDelta)
+    {
+        InFlightWrite write = writeReplicator.SubmitInternal(entry, changes, objectDelta, byteDelta);
+        write.OnCommitted = OnRemoved;
+        _awaited = entry.Version;
+    }
+
+    private void OnRemoved()
+    {
+        if (IsBatchCommitted)
+        {
+            _resumeAtMs = pg.NowMs + (PauseFactor * (pg.NowMs - _batchStartedAtMs));
+            pg.WakeAt(_resumeAtMs);
+        }
+    }
+
+    private void FinishScan()
+    {
+        CancelReservation(); // The remaining objects may be unfound and waiting for an administrator. That must not block other PGs.
+        if (!_hasSkipped)
+        {
+            TrimmedThrough = _scanEpoch;
+            pg.MarkStatsDirty();
+        }
+        else
+        {
+            _resumeAtMs = pg.NowMs + Math.Max(RetryMs, RetryFactor * (pg.NowMs - _scanStartedAtMs));
+        }
+
+        _scanEpoch = Epoch.None;
+        pg.WakeAt(Math.Max(pg.NowMs, _resumeAtMs));
+    }
+
+    private void Reserve()
+    {
+        if (!_isReserving)
+        {
+            _isReserving = true;
+            pg.Effects.Add(new RequestReservation(ReservationKind.Removal, 0));
+        }
+    }
+
+    private void CancelReservation()
+    {
+        if (_isReserving)
+        {
+            _isReserving = _isReserved = false;
+            pg.Effects.Add(new ReleaseReservation(ReservationKind.Removal));
+        }
+    }
+}

@@ -1,0 +1,144 @@
+using Cairn.Common;
+using Cairn.Maps;
+using Cairn.Objects;
+using Cairn.Objects.Transactions;
+using Cairn.Pg.Inputs;
+using Cairn.Pg.Log;
+using Cairn.Pg.Messages;
+using Cairn.Pg.Missing;
+using Cairn.Pg.Peering;
+using Cairn.Pg.Storage;
+
+namespace Cairn.Pg.Writes;
+
+/// <summary>
+/// Handles writes on a replica: logs and applies them in the primary's order, and acknowledges them when they are durable.
+/// </summary>
+internal sealed class ReplicaWriteHandler(PgContext pg)
+{
+    /// <summary>
+    /// How many times a change of fullness is resent to the primary. The connection may break at that moment, and no other message may
+    /// follow.
+    /// </summary>
+    private const int FullnessRepeats = 5;
+
+    private Eversion _durable;
+    private int _fullnessRepeats;
+    private long _reportedAtMs;
+
+    public void OnRepOp(OsdId from, RepOp message)
+    {
+        if (pg.State is not ReplicaActive || from != pg.Interval.Primary)
+        {
+            return;
+        }
+
+        if (message.Entry.Version <= pg.Log.Head)
+        {
+            if (message.Entry.Version <= _durable)
+            {
+                Reply(); // The write was resent because our reply was lost. If it is not durable yet, the reply follows later.
+            }
+
+            return;
+        }
+
+        if (message.Previous != pg.Log.Head)
+        {
+            return; // An earlier write was lost. The primary will resend all of them in order.
+        }
+
+        LogEntry entry = message.Entry;
+        bool isDeferred = message.Have is not null || !pg.LastBackfill.Covers(entry.Object);
+        Invariant.Require(!message.LogOnly || isDeferred,
+            $"pg {pg.Id} must not receive a log-only write for an object that is up to date on this replica");
+        var transaction = new StoreTransaction();
+        if (entry.Kind != LogEntryKind.LostRevert)
+        {
+            transaction.Append(message.Transaction); // A revert refers to the primary's copy, which may differ from the local one.
+        }
+
+        if (pg.LastBackfill.IsComplete)
+        {
+            pg.ObjectCount = message.ObjectCount;
+            pg.Bytes = message.Bytes;
+        }
+
+        Eversion? trimmedDup = pg.Log.TrimTo(message.TrimTo, pg.Options.DupsTracked);
+        pg.Log.Append(entry);
+        UpdateMissing(entry, message, transaction);
+        WriteReplicator.AddLogUpdate(pg, transaction, entry, trimmedDup);
+        pg.Durability.PersistWrite(transaction, entry.Version);
+    }
+
+    public void EndInterval()
+    {
+        _durable = default;
+        _fullnessRepeats = 0;
+    }
+
+    public void OnDurable(Eversion version)
+    {
+        _durable = version;
+        Reply();
+    }
+
+    /// <summary>Notifies the primary immediately that the store's fullness has changed, even without a write to acknowledge.</summary>
+    public void OnFullnessChanged()
+    {
+        _fullnessRepeats = FullnessRepeats;
+        _reportedAtMs = pg.NowMs;
+        Reply();
+    }
+
+    public void OnTick()
+    {
+        if (_fullnessRepeats > 0 && pg.NowMs - _reportedAtMs >= pg.Options.ResendMs)
+        {
+            _fullnessRepeats--;
+            _reportedAtMs = pg.NowMs;
+            Reply();
+        }
+    }
+
+    /// <summary>
+    /// Updates the missing set for a write. A change to a missing object arrives later with its recovery, unless an administrator marks the
+    /// object lost.
+    /// </summary>
+    private void UpdateMissing(LogEntry entry, RepOp message, StoreTransaction transaction)
+    {
+        if (!entry.ChangesObject)
+        {
+            return;
+        }
+
+        if (message.Have is not null && pg.Missing.TryGet(entry.Object, out MissingItem known))
+        {
+            message = message with { Have = known.Have }; // Recovery may be further along than the primary knows.
+        }
+
+        if (message.Have is { } have)
+        {
+            pg.Missing.Set(new MissingItem(entry.Object, entry.Version, have));
+            PgStorage.AddMissingUpdate(transaction, pg.Missing, entry.Object);
+        }
+        else if (entry.Kind == LogEntryKind.LostRevert && !message.LogOnly)
+        {
+            pg.Missing.AddNextEvent(entry);
+            PgStorage.AddMissingUpdate(transaction, pg.Missing, entry.Object);
+        }
+        else if (pg.Missing.Remove(entry.Object))
+        {
+            Invariant.Require(entry.IsDelete, "a missing object must not be written, only deleted");
+            PgStorage.AddMissingUpdate(transaction, pg.Missing, entry.Object);
+        }
+    }
+
+    private void Reply()
+    {
+        if (pg.State is ReplicaActive)
+        {
+            pg.Send(pg.Interval.Primary, new RepOpReply(_durable, pg.Fullness == StoreFullness.Full) { Pg = pg.Id, Epoch = pg.Map.Epoch });
+        }
+    }
+}

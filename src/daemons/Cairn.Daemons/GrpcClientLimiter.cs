@@ -1,0 +1,177 @@
+using System.Collections.Concurrent;
+using Cairn.Common;
+using Cairn.Configuration;
+using Cairn.Hosting.Listening;
+using Cairn.Linux;
+using Cairn.Messaging.DataPlane;
+using Cairn.Security;
+using Microsoft.AspNetCore.Connections;
+using Microsoft.AspNetCore.Http;
+
+namespace Cairn.Daemons;
+
+/// <summary>
+/// Limits clients' use of a daemon's gRPC port: connections, calls in flight, and streams. Each of these uses memory before any method can
+/// authorize the caller. The cluster's daemons are exempt, so clients cannot lock them out.
+/// </summary>
+public sealed class GrpcClientLimiter
+{
+    /// <summary>Each call can hold a partially received request of up to 256 KiB.</summary>
+    private const int MaxCalls = 256;
+
+    /// <summary>A client with more calls in flight than this is throttled if <see cref="IsThrottled"/> is set.</summary>
+    private const int MaxUnthrottledCalls = 16;
+
+    /// <summary>A stream keeps its request in memory for as long as it lasts.</summary>
+    private const int MaxStreamRequestBytes = 4 << 10;
+
+    /// <summary>After an expensive call, the client's next one waits this many times as long as the call took.</summary>
+    private const int CooldownFactor = 3;
+
+    /// <summary>The delay for each additional call in flight. It limits a client to about 500 calls per second.</summary>
+    private static readonly TimeSpan ThrottleDelay = TimeSpan.FromMilliseconds(2);
+
+    private static readonly TimeSpan MaxCooldown = TimeSpan.FromSeconds(2);
+
+    private readonly ClientSlotPool<HttpContext> _calls;
+    private readonly ClientSlotPool<HttpContext> _streams;
+    private readonly RequestSizeLimiter _sizes;
+    private readonly TimeProvider _time;
+    private readonly AnonymousCallLimiter _anonymousCallLimiter;
+    private readonly ConcurrentDictionary<Credential, SemaphoreSlim> _expensiveMethods = [];
+
+    /// <summary>Creates limits based on the configuration and the process's open file limit.</summary>
+    public GrpcClientLimiter(CairnConfig config, TimeProvider time)
+    {
+        _time = time;
+        _anonymousCallLimiter = new(time);
+        RejectionLog = new(time);
+        int connections = Math.Min(config.GetInt("ms_max_control_connections"), OpenFileLimit.Max / 8);
+        Connections = new(connections, "gRPC connections", c => HasCapabilities(c), RejectionLog);
+        _calls = new(MaxCalls, "gRPC calls", c => HasCapabilities(c), RejectionLog);
+        _streams = new(2 * connections, "gRPC streams", c => HasCapabilities(c), RejectionLog);
+        _sizes = new(RejectionLog);
+    }
+
+    /// <summary>The reasons why clients were recently rejected, on this port and on the daemon's other ports.</summary>
+    public RejectionLog RejectionLog { get; }
+
+    /// <summary>Whether a peer has any capabilities on this daemon.</summary>
+    public Func<Credential, bool> HasCapabilities { get; set; } = static _ => true;
+
+    /// <summary>Whether a peer may send large requests. Checked for each call before any of the message is read.</summary>
+    public Func<Credential, bool> AllowsLargeRequests { get; set; } = static _ => false;
+
+    /// <summary>Whether calls share the CPU with latency-sensitive work, such as Raft heartbeats.</summary>
+    public bool IsThrottled { get; init; }
+
+    /// <summary>The names of the methods that return an unbounded stream.</summary>
+    public IReadOnlyList<string> Streams { get; init; } = [];
+
+    /// <summary>The names of the CPU-intensive methods. A client may run one of these at a time, with a cooldown in between.</summary>
+    public IReadOnlyList<string> ExpensiveMethods { get; init; } = [];
+
+    internal ClientSlotPool<ConnectionContext> Connections { get; }
+
+    /// <summary>Serves a call if a slot is available for its client. Otherwise the client is asked to retry.</summary>
+    public async Task ServeAsync(HttpContext call, RequestDelegate serve)
+    {
+        if (call.Features.Get<PeerFeature>()?.Credential is not { } peer)
+        {
+            await _anonymousCallLimiter.ServeAsync(call, serve);
+        }
+        else if (IsLimited(peer))
+        {
+            await ServeClientAsync(peer, call, serve);
+        }
+        else
+        {
+            RequestSizeLimiter.SetRequestSizeLimit(call, RequestSizeLimiter.MaxLargeBytes);
+            await serve(call);
+        }
+    }
+
+    /// <summary>
+    /// Whether the limits apply to a peer. A daemon that was removed or whose key was revoked is treated as a client without capabilities.
+    /// </summary>
+    internal bool IsLimited(Credential peer) => peer.Name.Type == EntityType.Client || !HasCapabilities(peer);
+
+    /// <summary>Rejects a call with a status that gRPC maps to Unavailable.</summary>
+    internal static void Reject(HttpContext call) => call.Response.StatusCode = StatusCodes.Status429TooManyRequests;
+
+    private static bool MatchesMethod(IReadOnlyList<string> methods, HttpContext call) =>
+        methods.Any(name => call.Request.Path.Value!.TrimEnd('/').EndsWith($"/{name}", StringComparison.OrdinalIgnoreCase));
+
+    private static bool TryAcquireSlot(ClientSlotPool<HttpContext> slots, Credential client, HttpContext call) =>
+        slots.TryAcquire(client, call, static victim => victim.Abort());
+
+    private async Task ServeClientAsync(Credential client, HttpContext call, RequestDelegate serve)
+    {
+        try
+        {
+            if (!TryAcquireSlot(_calls, client, call))
+            {
+                Reject(call);
+                return;
+            }
+
+            if (IsThrottled && _calls.GetCount(client) - MaxUnthrottledCalls is > 0 and int excess)
+            {
+                await Task.Delay(excess * ThrottleDelay, _time, CancellationToken.None);
+            }
+
+            if (MatchesMethod(Streams, call))
+            {
+                RequestSizeLimiter.SetRequestSizeLimit(call, MaxStreamRequestBytes);
+                call.Response.OnStarting(() => PromoteToStream(client, call));
+                await serve(call);
+            }
+            else if (MatchesMethod(ExpensiveMethods, call))
+            {
+                await ServeExpensiveAsync(client, call, serve);
+            }
+            else
+            {
+                await (AllowsLargeRequests(client) ? _sizes.ServeLargeAsync(client, call, serve) : serve(call));
+            }
+        }
+        finally
+        {
+            _calls.Release(client, call);
+            _streams.Release(client, call);
+        }
+    }
+
+    private async Task ServeExpensiveAsync(Credential client, HttpContext call, RequestDelegate serve)
+    {
+        SemaphoreSlim gate = _expensiveMethods.GetOrAdd(client, static _ => new SemaphoreSlim(1));
+        await gate.WaitAsync(call.RequestAborted);
+        long start = _time.GetTimestamp();
+        try
+        {
+            await serve(call);
+        }
+        finally
+        {
+            _ = CoolDownAsync(_time.GetElapsedTime(start) * CooldownFactor);
+        }
+
+        async Task CoolDownAsync(TimeSpan cooldown)
+        {
+            await Task.Delay(cooldown < MaxCooldown ? cooldown : MaxCooldown, _time);
+            gate.Release();
+        }
+    }
+
+    /// <summary>Counts a call as a stream from now on, because its request has been read and it is mostly idle.</summary>
+    private Task PromoteToStream(Credential client, HttpContext call)
+    {
+        // A failed call starts its response only after it has released its slot.
+        if (_calls.Release(client, call) && !TryAcquireSlot(_streams, client, call))
+        {
+            call.Abort();
+        }
+
+        return Task.CompletedTask;
+    }
+}

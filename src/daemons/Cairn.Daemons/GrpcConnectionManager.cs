@@ -1,0 +1,99 @@
+using System.Net;
+using Cairn.Hosting.Listening;
+using Cairn.Linux;
+using Cairn.Security;
+using Microsoft.AspNetCore.Connections;
+using Microsoft.AspNetCore.Http.Features;
+
+namespace Cairn.Daemons;
+
+/// <summary>
+/// Manages a daemon's gRPC connections once TLS has identified the peer. Peers without a certificate get only a few slots, for a short
+/// time. When these are all in use, the host with the most connections loses its oldest, so that no host can hold them all.
+/// </summary>
+/// <param name="limiter">The client limits, or null to allow as many connections as Kestrel does.</param>
+internal sealed class GrpcConnectionManager(GrpcClientLimiter? limiter, TimeProvider time)
+{
+    /// <summary>With this many handshakes in progress, each new connection closes one that has taken too long.</summary>
+    private static readonly int MaxHandshakes = Math.Min(1024, OpenFileLimit.Max / 16);
+
+    public const int MaxAnonymousConnections = 32;
+
+    /// <summary>Longer than it takes to get a certificate while the monitors elect a leader.</summary>
+    private static readonly TimeSpan AnonymousLifetime = TimeSpan.FromSeconds(20);
+
+    private readonly Lock _gate = new();
+    private readonly LinkedList<ConnectionContext> _anonymous = new();
+    private readonly HandshakeTracker _handshakeTracker = new(time);
+
+    /// <summary>Serves a connection from its first byte, before the TLS handshake.</summary>
+    public async Task TrackHandshakeAsync(ConnectionContext connection, ConnectionDelegate serve)
+    {
+        if (_handshakeTracker.Count >= MaxHandshakes)
+        {
+            _handshakeTracker.TryCloseOldest();
+        }
+
+        using IDisposable handshake = _handshakeTracker.Begin(connection.Abort);
+        connection.Items[_handshakeTracker] = handshake;
+        await serve(connection);
+    }
+
+    /// <summary>Serves a connection after the TLS handshake.</summary>
+    public async Task ServeAsync(ConnectionContext connection, ConnectionDelegate serve)
+    {
+        ((IDisposable)connection.Items[_handshakeTracker]!).Dispose();
+        if (connection.Features.Get<ITlsConnectionFeature>()?.ClientCertificate is { } certificate
+            && Credential.TryRead(certificate, out Credential credential))
+        {
+            connection.Features.Set(new PeerFeature(credential));
+            await (limiter is not null && limiter.IsLimited(credential)
+                ? ServeClientAsync(limiter.Connections, credential, connection, serve)
+                : serve(connection));
+            return;
+        }
+
+        LinkedListNode<ConnectionContext> node;
+        lock (_gate)
+        {
+            node = _anonymous.AddLast(connection);
+            if (_anonymous.Count > MaxAnonymousConnections)
+            {
+                ConnectionContext victim = _anonymous.GroupBy(static c => (c.RemoteEndPoint as IPEndPoint)?.Address)
+                    .MaxBy(static hostConnections => hostConnections.Count())!.First();
+                victim.Abort();
+                _anonymous.Remove(victim);
+            }
+        }
+
+        try
+        {
+            using CancellationTokenSource timeout = new(AnonymousLifetime, time);
+            await using CancellationTokenRegistration abortRegistration = timeout.Token.Register(connection.Abort);
+            await serve(connection);
+        }
+        finally
+        {
+            lock (_gate)
+            {
+                node.List?.Remove(node);
+            }
+        }
+    }
+
+    private static async Task ServeClientAsync(
+        ClientSlotPool<ConnectionContext> slots, Credential client, ConnectionContext connection, ConnectionDelegate serve)
+    {
+        try
+        {
+            if (slots.TryAcquire(client, connection, static victim => victim.Abort()))
+            {
+                await serve(connection);
+            }
+        }
+        finally
+        {
+            slots.Release(client, connection);
+        }
+    }
+}

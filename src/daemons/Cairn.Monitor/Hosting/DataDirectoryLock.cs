@@ -1,0 +1,27 @@
+namespace Cairn.Monitor.Hosting;
+
+/// <summary>Prevents a second process from using the data directory. Two Raft logs in one directory would corrupt each other.</summary>
+internal sealed class DataDirectoryLock : IDisposable
+{
+    public const string Name = "lock";
+
+    private readonly FileStream _file;
+
+    private DataDirectoryLock(FileStream file) => _file = file;
+
+    /// <exception cref="DataDirectoryInUseException">Another process holds the lock.</exception>
+    public static DataDirectoryLock Acquire(string directory)
+    {
+        try
+        {
+            string path = Path.Combine(directory, Name);
+            return new DataDirectoryLock(new FileStream(path, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None));
+        }
+        catch (IOException e)
+        {
+            throw new DataDirectoryInUseException($"{directory} is in use by another process: {e.Message}");
+        }
+    }
+
+    public void Dispose() => _file.Dispose();
+}

@@ -1,0 +1,70 @@
+using Cairn.Daemons;
+
+namespace Cairn.Monitor.Hosting;
+
+/// <summary>
+/// Stops a monitor whose disk is hung or full. With a hung disk, it would still respond to its peers: as the leader it would stay in office
+/// but commit nothing, and elections would wait for a vote that it cannot persist.
+/// </summary>
+internal sealed class MonitorDiskWatchdog(MonitorSettings settings, Func<string, Task> reportExit, TimeProvider time)
+{
+    private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(2);
+
+    // EMFILE and ENFILE.
+    private const int TooManyFiles = 24;
+    private const int TooManyFilesInSystem = 23;
+
+    /// <summary>The space on the monitor's file system at the last check.</summary>
+    public DiskSpace Space { get; private set; } = new(0, 0);
+
+    public async Task RunAsync(CancellationToken stop)
+    {
+        while (true)
+        {
+            await Task.Delay(CheckInterval, time, stop);
+            try
+            {
+                Space = await Task.Run(() => CheckDisk(settings), stop).WaitAsync(settings.DiskTimeout, time, stop);
+            }
+            catch (TimeoutException)
+            {
+                HungDiskHandler.KillProcess(
+                    "cairn-mon",
+                    $"the disk that holds {settings.DataDirectory} has not responded for {settings.DiskTimeout.TotalSeconds:0.#} s; "
+                    + "exiting so that another monitor can become the leader",
+                    reportExit);
+            }
+            catch (IOException e) when (e.HResult is TooManyFiles or TooManyFilesInSystem)
+            {
+                // Running out of file descriptors does not indicate a disk problem.
+            }
+        }
+    }
+
+    /// <exception cref="IOException">There is too little free space, or the disk has failed.</exception>
+    public static DiskSpace CheckDisk(MonitorSettings settings)
+    {
+        DriveInfo disk = new(settings.DataDirectory);
+        long avail = disk.AvailableFreeSpace;
+        if (avail < settings.MinAvailableBytes)
+        {
+            // The log is memory-mapped, so the kernel kills the process if it runs out of space.
+            throw new LowDiskSpaceException(
+                $"only {avail >> 20} MiB available in {settings.DataDirectory}, "
+                + $"which is below mon_data_avail_min ({settings.MinAvailableBytes >> 20} MiB)");
+        }
+
+        using FileStream probe = new(Path.Combine(settings.DataDirectory, "probe"), FileMode.Create, FileAccess.Write);
+        probe.WriteByte(0);
+        probe.Flush(flushToDisk: true);
+        return new DiskSpace(avail, disk.TotalSize);
+    }
+}
+
+/// <summary>The available and total bytes of a file system.</summary>
+internal sealed record DiskSpace(long Available, long Total);
+
+internal sealed class LowDiskSpaceException(string message) : IOException(message), IHasErrorCode
+{
+    public ErrorCode Code => ErrorCode.NoSpace;
+}

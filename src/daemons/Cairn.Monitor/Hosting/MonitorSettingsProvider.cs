@@ -1,0 +1,65 @@
+using System.Collections.Immutable;
+using Cairn.Configuration;
+using Cairn.Daemons;
+using Cairn.Hosting.Options;
+using Cairn.Monitor.Feeds;
+using Cairn.Monitor.State;
+using Microsoft.Extensions.Logging;
+
+namespace Cairn.Monitor.Hosting;
+
+/// <summary>
+/// This monitor's settings with the current central configuration applied. Its addresses and data directory keep their startup values.
+/// </summary>
+internal sealed class MonitorSettingsProvider(
+    CairnConfig config, MonitorSettings initial, StateFeed feed, ILogger<MonitorSettingsProvider> logger)
+{
+    private volatile CachedSettings _cachedSettings = new(
+        ImmutableSortedDictionary<ConfigKey, string>.Empty, new EffectiveConfig(config), initial);
+
+    public MonitorSettings Current => Latest.Settings;
+
+    /// <summary>The effective configuration.</summary>
+    public EffectiveConfig Options => Latest.Options;
+
+    private CachedSettings Latest
+    {
+        get
+        {
+            CachedSettings cachedSettings = _cachedSettings;
+            ImmutableSortedDictionary<ConfigKey, string> central = feed.State.Config;
+            if (!ReferenceEquals(central, cachedSettings.Central))
+            {
+                _cachedSettings = cachedSettings = ApplyCentralConfig(cachedSettings, central) ?? cachedSettings with { Central = central };
+            }
+
+            return cachedSettings;
+        }
+    }
+
+    private CachedSettings? ApplyCentralConfig(CachedSettings before, ImmutableSortedDictionary<ConfigKey, string> central)
+    {
+        try
+        {
+            EffectiveConfig options = before.Options.WithUpdatedOptions(
+                CentralOptionResolver.GetOptionsForEntity(central, config.Entity.ToString()).Select(
+                    static o => KeyValuePair.Create(o.Key.Name, o.Value)));
+            DaemonHost.SetMinimumLevel(options.Config);
+            foreach (string name in options.UnknownOptions)
+            {
+                MonitorLog.CentralOptionUnknown(logger, name);
+            }
+
+            return new CachedSettings(central, options, MonitorSettings.From(options.Config));
+        }
+        catch (ConfigException e)
+        {
+            // Options are validated before they are stored, so these were set by another release.
+            MonitorLog.CentralOptionsIgnored(logger, e.Message);
+            return null;
+        }
+    }
+
+    private sealed record CachedSettings(
+        ImmutableSortedDictionary<ConfigKey, string> Central, EffectiveConfig Options, MonitorSettings Settings);
+}

@@ -1,0 +1,43 @@
+using System.Collections.Immutable;
+using Cairn.Maps;
+using Cairn.Maps.Commands;
+using Cairn.Monitor.Feeds;
+using Cairn.Monitor.Hosting;
+using Cairn.Monitor.Raft;
+using Cairn.Monitor.State;
+using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Autoscaling;
+using Cairn.Monitor.State.Wire;
+using Microsoft.Extensions.Logging;
+
+namespace Cairn.Monitor.Leadership;
+
+/// <summary>The leader's PG autoscaler. It runs periodically and takes the step that <see cref="PgAutoscaler"/> finds due.</summary>
+internal sealed class AutoscalerTask(
+    RaftNode node, Proposer proposer, StateFeed feed, LeaderState leaderState, MonitorSettingsProvider settingsProvider, TimeProvider time,
+    ILogger logger)
+{
+    /// <summary>Returns what the autoscaler would currently do with each pool.</summary>
+    public static ImmutableArray<PoolScalingPlan> GetPlans(OsdMap map, LeaderState leaderState, MonitorSettings settings) =>
+        PgAutoscaler.CreatePlans(
+        map, leaderState.GetPgViews(map, settings.PgStaleAfterMs), leaderState.ReadStats((stats, _) => stats.GetFullestOsd(map)),
+        settings.Autoscale.Options);
+
+    public Task RunAsync(CancellationToken stop) =>
+        LeaderTaskLoop.RunAsync(() => settingsProvider.Current.Autoscale.Interval, ProposeNextStepAsync, time, logger, stop);
+
+    private async Task ProposeNextStepAsync(CancellationToken stop)
+    {
+        if (!node.IsLeader || leaderState.Term != node.Term
+            || feed.State is not { ActiveFeatureLevel: >= FeatureGates.Operations, Map: { } map }
+            || !map.Pools.Values.Any(PoolOptions.IsAutoscaled)
+            || GetPlans(map, leaderState, settingsProvider.Current).FirstOrDefault(static p => p.IsDue) is not { } duePlan)
+        {
+            return;
+        }
+
+        Command step = new() { Id = WireGuid.Write(Guid.NewGuid()), PoolSet = PgAutoscaler.CreateStepCommand(duePlan) };
+        ChangeResult result = await proposer.ProposeAsync(new Change { Command = step }, stop);
+        MonitorLog.AutoscalerStepProposed(logger, result.Message, step.PoolSet.AutoscalerReason);
+    }
+}

@@ -1,0 +1,48 @@
+using Cairn.Maps.Commands;
+using Cairn.Monitor.Feeds;
+using Cairn.Monitor.Hosting;
+using Cairn.Monitor.Raft;
+using Cairn.Monitor.State;
+using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Balancing;
+using Cairn.Monitor.State.Stats;
+using Cairn.Monitor.State.Wire;
+using Microsoft.Extensions.Logging;
+
+namespace Cairn.Monitor.Leadership;
+
+/// <summary>
+/// The leader's balancer. It runs periodically and moves a few PGs each time. It has its own loop because evaluating a large map takes
+/// seconds.
+/// </summary>
+internal sealed class BalancerTask(
+    RaftNode node, Proposer proposer, StateFeed feed, LeaderState leaderState, MonitorSettingsProvider settingsProvider, TimeProvider time,
+    ILogger logger)
+{
+    public Task RunAsync(CancellationToken stop) =>
+        LeaderTaskLoop.RunAsync(() => settingsProvider.Current.Balancer.Interval, BalanceAsync, time, logger, stop);
+
+    private async Task BalanceAsync(CancellationToken stop)
+    {
+        MonitorSettings settings = settingsProvider.Current;
+        BalancerOptions options = settings.Balancer.Options;
+        if (!node.IsLeader || leaderState.Term != node.Term || !options.Enabled || feed.State.Map is not { } map)
+        {
+            return;
+        }
+
+        PgView[] pgs = leaderState.GetPgViews(map, settings.PgStaleAfterMs);
+        BalancerPlan plan = await Task.Run(() => BalancerPolicy.CreatePlan(map, pgs, options), stop);
+        if (plan.IsEmpty)
+        {
+            return;
+        }
+
+        Change change = new() { Command = new Command { Id = WireGuid.Write(Guid.NewGuid()), UpmapPlan = plan.ToCommand(map) } };
+        ChangeResult result = await proposer.ProposeAsync(change, stop);
+        if (result.Status == CommandStatus.Ok)
+        {
+            MonitorLog.BalancerPlanApplied(logger, plan.Moves, plan.DeviationBefore, plan.DeviationAfter);
+        }
+    }
+}

@@ -1,0 +1,152 @@
+using System.Collections.Immutable;
+using Cairn.Maps;
+using Cairn.Maps.Stats;
+using Cairn.Monitor.State.Liveness;
+using Cairn.Monitor.State.Stats;
+using Cairn.Monitor.State.Wire;
+
+namespace Cairn.Monitor.Leadership;
+
+/// <summary>
+/// The statistics and failure reports that only the leader has, and that are lost on a leader change. A lock protects them, because calls
+/// come from many threads.
+/// </summary>
+internal sealed class LeaderState(TimeProvider time)
+{
+    /// <summary>The leader checks twice a second, so a longer gap means that it stalled.</summary>
+    private const long MaxStallMs = 2_000;
+
+    private readonly Lock _gate = new();
+    private readonly ClusterStats _stats = new();
+    private readonly OsdFailureDetector _failures = new();
+    private readonly ReportTimeoutDetector _reportTimeouts = new();
+    private readonly Lock _mappingGate = new();
+    private ClusterMapping? _cachedMapping;
+    private long _leaderSinceMs;
+    private long _activeMs;
+    private long _sampledAtMs;
+
+    /// <summary>The term that this state belongs to, or 0 while another monitor is the leader.</summary>
+    public long Term { get; private set; }
+
+    /// <summary>
+    /// Identifies this period of leadership. It changes after each restart, even in the same term, so that OSDs report everything again.
+    /// </summary>
+    public ulong LeadershipId { get; private set; }
+
+    public void BeginTerm(long term)
+    {
+        lock (_gate)
+        {
+            LeadershipId = (ulong)Random.Shared.NextInt64(1, long.MaxValue);
+            _stats.Clear();
+            _failures.Clear();
+            _reportTimeouts.Clear();
+            _leaderSinceMs = NowMs;
+            Term = term;
+        }
+    }
+
+    public void EndTerm()
+    {
+        lock (_gate)
+        {
+            Term = 0;
+        }
+    }
+
+    public long LeaderForMs
+    {
+        get
+        {
+            lock (_gate)
+            {
+                return NowMs - _leaderSinceMs;
+            }
+        }
+    }
+
+    /// <summary>
+    /// A clock that counts only the time during which this monitor could receive reports. The wall clock may jump by hours, and a monitor
+    /// may stall because it is suspended or its host is overloaded. OSDs whose reports are merely waiting to be read would then all appear
+    /// silent.
+    /// </summary>
+    private long NowMs
+    {
+        get
+        {
+            long elapsedMs = (long)time.GetElapsedTime(0).TotalMilliseconds;
+            _activeMs += Math.Min(elapsedMs - _sampledAtMs, MaxStallMs);
+            _sampledAtMs = elapsedMs;
+            return _activeMs;
+        }
+    }
+
+    public void RecordStats(OsdMap map, OsdStat osd, IReadOnlyList<PgStat> pgStats, IReadOnlyList<ClientLoad>? load = null)
+    {
+        lock (_gate)
+        {
+            _stats.Record(map, osd, pgStats, NowMs, load);
+        }
+    }
+
+    public void AddFailureReport(OsdMap map, FailureReport failure)
+    {
+        lock (_gate)
+        {
+            _failures.Add(map, failure, NowMs);
+        }
+    }
+
+    public ImmutableArray<OsdMarkDown> EvaluateFailures(OsdMap map, LivenessOptions options)
+    {
+        lock (_gate)
+        {
+            return
+            [
+                .. _failures.Evaluate(map, options, NowMs),
+                .. _reportTimeouts.Evaluate(map, _stats, _failures, options, NowMs),
+            ];
+        }
+    }
+
+    /// <summary>
+    /// Reads the statistics under the lock. The function's second argument is the current time, by the clock that they use.
+    /// </summary>
+    public T ReadStats<T>(Func<ClusterStats, long, T> read)
+    {
+        lock (_gate)
+        {
+            return read(_stats, NowMs);
+        }
+    }
+
+    /// <summary>Returns a view of every PG in the map.</summary>
+    public PgView[] GetPgViews(OsdMap map, long staleAfterMs)
+    {
+        ClusterMapping cachedMapping = GetMapping(map);
+        return ReadStats((stats, now) => stats.GetPgViews(cachedMapping, now, staleAfterMs));
+    }
+
+    public void PruneStats(OsdMap map)
+    {
+        lock (_gate)
+        {
+            _stats.Prune(map);
+        }
+    }
+
+    // Maps all PGs, under a separate lock. With many PGs this takes seconds after a CRUSH change, and reports must not wait for it.
+    private ClusterMapping GetMapping(OsdMap map)
+    {
+        lock (_mappingGate)
+        {
+            if (_cachedMapping is { } cached && cached.Map.Epoch >= map.Epoch)
+            {
+                return ReferenceEquals(cached.Map, map) ? cached : ClusterMapping.Compute(map, cached);
+            }
+
+            return _cachedMapping = ClusterMapping.Compute(map, _cachedMapping);
+        }
+    }
+}

@@ -1,0 +1,48 @@
+using System.Collections.Concurrent;
+using System.Net.Sockets;
+using Cairn.Configuration;
+using Cairn.Maps;
+using Cairn.Monitor.State.Liveness;
+
+namespace Cairn.Monitor.Leadership;
+
+/// <summary>
+/// Verifies an OSD's report that another OSD's process has exited. A host refuses a connection within one round trip, so this confirmation
+/// barely delays failover. If the leader cannot reach the host, reports from two hosts are required instead.
+/// </summary>
+internal sealed class OsdExitVerifier(LeaderState leaderState, Action wake, TimeProvider time)
+{
+    private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(1);
+
+    /// <summary>The OSDs that are being probed. Each gets one connection at a time, no matter how many reports arrive.</summary>
+    private readonly ConcurrentDictionary<OsdId, bool> _inProgress = new();
+
+    public async Task VerifyAsync(OsdMap map, FailureReport report)
+    {
+        if (!map.IsUp(report.Reporter) || map.GetOsd(report.Osd) is not { Up: true } osd || osd.UpFrom != report.UpFrom
+            || !HostPort.TryParse(osd.HeartbeatAddress, out HostPort address) || !_inProgress.TryAdd(report.Osd, true))
+        {
+            return;
+        }
+
+        try
+        {
+            using CancellationTokenSource limit = new(ConnectTimeout, time);
+            using Socket socket = new(SocketType.Stream, ProtocolType.Tcp);
+            await socket.ConnectAsync(address.Host, address.Port, limit.Token);
+        }
+        catch (SocketException e) when (e.SocketErrorCode == SocketError.ConnectionRefused)
+        {
+            leaderState.AddFailureReport(map, report with { Kind = FailureKind.ExitConfirmed });
+            wake();
+        }
+        catch (Exception e) when (e is SocketException or OperationCanceledException)
+        {
+            // This does not show whether the process is running.
+        }
+        finally
+        {
+            _inProgress.TryRemove(report.Osd, out _);
+        }
+    }
+}

@@ -1,0 +1,67 @@
+using Cairn.Daemons;
+using Cairn.Linux;
+using Cairn.Messaging.ControlPlane;
+using Cairn.Messaging.Wire;
+using Cairn.Monitor.Feeds;
+using Cairn.Monitor.Hosting;
+using Cairn.Monitor.Raft;
+using Cairn.Monitor.Service;
+using Cairn.Monitor.State.History;
+using Microsoft.Extensions.Logging;
+
+namespace Cairn.Monitor.Membership;
+
+/// <summary>
+/// Handles a leader whose log conflicts with acknowledged entries. This happens when monitors resumed from an older backup and the newest
+/// data later returns, so that the two logs have diverged. The history that the OSDs have wins. If they have a map of the leader's that
+/// this monitor lacks, this monitor resets its state, as if it had lost its disk. Otherwise it keeps its data and does not follow that
+/// leader.
+/// </summary>
+internal sealed class DivergentLogHandler(
+    RaftNode node,
+    StateFeed feed,
+    LeaderGateway gateway,
+    LeaderTracker leaders,
+    MonitorSettings settings,
+    TimeProvider time,
+    ILogger logger)
+{
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(500);
+
+    private readonly LogThrottle _logThrottle = new();
+
+    public async Task RunAsync(CancellationToken stop)
+    {
+        using PeriodicTimer timer = new(PollInterval, time);
+        while (await timer.WaitForNextTickAsync(stop))
+        {
+            if (node.HasDiverged && node.Leader is { } leader && leader.Name != settings.Name)
+            {
+                node.DenyVotesTo(leader);
+                leaders.DisconnectSubscribers();
+                ResolveDivergence(leader, await gateway.TryProbeAsync(leader, confirm: true, stop));
+            }
+        }
+    }
+
+    private void ResolveDivergence(MonitorPeer leader, ProbeReply? reply)
+    {
+        // Check which monitor replied: the request is forwarded to the current leader, which by now may be another monitor, or this one.
+        if (reply?.Name == leader.Name
+            && HistoryLossDetector.HasDiverged(feed.State, reply.HistoryLoss, reply.LatestConfirmedMap.ToMapVersion()))
+        {
+            string old = MonitorDirectory.Reset(settings.DataDirectory, settings.Fsid, settings.Name, time.GetUtcNow());
+            MonitorLog.StateReset(logger, leader.Name, old);
+            CurrentProcess.Reexecute();
+            throw new IOException("cannot restart the monitor process");
+        }
+
+        if (_logThrottle.ShouldLog(time))
+        {
+            MonitorLog.RaftLogDiverged(logger, leader.Name, reply?.HistoryLoss is { Length: > 0 } lost
+                ? $"Keeping this monitor's state, because the leader has lost map history: {lost}"
+                : "Cannot determine from the OSDs' maps which history is correct. To add this monitor again as a new member, stop it, "
+                    + "remove its data directory, and run 'cairn-bootstrap-mon'");
+        }
+    }
+}

@@ -1,0 +1,83 @@
+using System.Buffers.Binary;
+using Microsoft.Win32.SafeHandles;
+
+namespace Cairn.Monitor.Raft;
+
+/// <summary>
+/// Records on disk which log entries are being overwritten. The library overwrites in place, and at startup trusts everything up to the
+/// last entry in its checkpoint. If a monitor stopped midway, the library would reject the log, or mistake old entries for successors of
+/// the new ones.
+/// </summary>
+internal sealed class WalOverwriteMarker(string directory)
+{
+    private const int CheckpointBytes = 20; // u32 version, i64 committed, i64 last; little endian.
+    private const int CheckpointVersion = 1;
+    private const int LastIndexOffset = 12;
+
+    private readonly string _path = Path.Combine(directory, "overwriting");
+
+    /// <summary>The first index that is being overwritten, or 0 if there is none.</summary>
+    public long First { get; private set; }
+
+    /// <summary>
+    /// Truncates the log before the entries that were being overwritten. That is safe: a newer leader had rejected the old entries, and has
+    /// not counted the new ones yet. Call this before the log is opened.
+    /// </summary>
+    /// <exception cref="IOException">The checkpoint has a format that this release does not support.</exception>
+    public static void TruncateIfInterrupted(string directory)
+    {
+        WalOverwriteMarker marker = new(directory);
+        if (!File.Exists(marker._path))
+        {
+            return;
+        }
+
+        byte[] found = File.ReadAllBytes(marker._path);
+        long first = found.Length == sizeof(long) ? BinaryPrimitives.ReadInt64LittleEndian(found) : 0;
+        if (first == 0)
+        {
+            return;
+        }
+
+        string path = Path.Combine(directory, "checkpoint");
+        byte[] checkpoint = File.ReadAllBytes(path);
+        if (checkpoint.Length != CheckpointBytes || BinaryPrimitives.ReadInt32LittleEndian(checkpoint) != CheckpointVersion)
+        {
+            throw new IOException(
+                $"cannot recover from an interrupted overwrite of the log at entry {first}: "
+                + $"{path} is corrupt or has an unsupported format version (expected {CheckpointVersion})");
+        }
+
+        long committed = BinaryPrimitives.ReadInt64LittleEndian(checkpoint.AsSpan(4));
+        long last = BinaryPrimitives.ReadInt64LittleEndian(checkpoint.AsSpan(LastIndexOffset));
+        if (committed < first && first <= last)
+        {
+            WriteDurably(path, LastIndexOffset, first - 1);
+        }
+
+        marker.Clear();
+    }
+
+    /// <summary>Durably sets the marker.</summary>
+    public void Set(long first)
+    {
+        First = First == 0 ? first : Math.Min(First, first);
+        WriteDurably(_path, 0, First);
+    }
+
+    /// <summary>Durably clears the marker. Otherwise a restart would truncate entries that have since been acknowledged.</summary>
+    public void Clear()
+    {
+        WriteDurably(_path, 0, 0);
+        First = 0;
+    }
+
+    private static void WriteDurably(string path, long offset, long value)
+    {
+        byte[] bytes = new byte[sizeof(long)];
+        BinaryPrimitives.WriteInt64LittleEndian(bytes, value);
+        using SafeFileHandle file = File.OpenHandle(path, FileMode.OpenOrCreate, FileAccess.Write);
+        RandomAccess.Write(file, bytes, offset);
+        RandomAccess.FlushToDisk(file);
+    }
+}

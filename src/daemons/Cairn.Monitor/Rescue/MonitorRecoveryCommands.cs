@@ -1,0 +1,92 @@
+using System.CommandLine;
+using Cairn.Configuration;
+using Cairn.Monitor.Hosting;
+using Cairn.Monitor.State;
+
+namespace Cairn.Monitor.Rescue;
+
+/// <summary>
+/// The commands that recover from the loss of monitors. Each creates the data directory of a monitor that forms a quorum on its own and
+/// continues from the newest map that any OSD has. They differ in what else has survived.
+/// </summary>
+internal static class MonitorRecoveryCommands
+{
+    private static readonly Option<string[]> Osds = new("--osd")
+    {
+        Description =
+            "Address of an OSD to query, as HOST:PORT (see osd_admin_addr). Use this if no OSD runs on this host. Can be repeated.",
+    };
+
+    private static readonly Option<string[]> Maps = new("--map")
+    {
+        Description = "File with the output of 'cairn-osd store get-osdmap' for a stopped OSD. Can be repeated.",
+    };
+
+    private static readonly Option<string[]> Skipped = new("--skip")
+    {
+        Description = "OSD to ignore, such as osd.3. Can be repeated.",
+    };
+
+    private static readonly Option<bool> WithoutOsds = new("--without-osds")
+    {
+        Description = "Continue from the saved map without querying any OSD for a newer one.",
+    };
+
+    /// <param name="load">Loads the configuration that a command line specifies.</param>
+    /// <param name="guard">Runs a command, and converts its exceptions into a message and an exit code.</param>
+    public static IEnumerable<Command> Create(Func<ParseResult, CairnConfig> load, Func<Func<Task>, Task<int>> guard)
+    {
+        Argument<string> file = new("file") { Description = "Backup file created by 'cairn mon backup', or - for standard input." };
+        Option<bool> confirm = new("--yes-i-really-mean-it") { Description = "Confirm that recent changes may be lost." };
+        yield return Configure(
+            new Command("restore", "Restore a monitor from a backup after all monitors have been lost.") { file },
+            async (recovery, parsed, stop) =>
+            {
+                string name = parsed.GetRequiredValue(file);
+                await recovery.RestoreAsync(BackupFile.Decode(await ReadFileOrStdinAsync(name, stop), name), stop);
+            });
+        yield return Configure(
+            new Command("promote", "Make a surviving monitor the only monitor after all others have been lost.") { confirm },
+            (recovery, parsed, stop) => recovery.PromoteAsync(parsed.GetValue(confirm), stop));
+        yield return Configure(
+            new Command("rebuild", "Rebuild a monitor from the OSDs' maps after all monitors have been lost."),
+            (recovery, _, stop) => recovery.RestoreAsync(MonitorState.Empty, stop));
+
+        Command Configure(Command command, Func<MonitorRecovery, ParseResult, CancellationToken, Task> run)
+        {
+            foreach (Option option in new Option[] { Osds, Maps, Skipped, WithoutOsds })
+            {
+                command.Options.Add(option);
+            }
+
+            command.SetAction((parsed, stop) => guard(async () =>
+            {
+                RecoverySources sources = new(
+                    parsed.GetValue(Osds) ?? [], parsed.GetValue(Maps) ?? [], [.. parsed.GetValue(Skipped) ?? []],
+                    parsed.GetValue(WithoutOsds));
+                await run(new MonitorRecovery(load(parsed), sources, TimeProvider.System, Console.Out), parsed, stop);
+            }));
+            return command;
+        }
+    }
+
+    private static async Task<byte[]> ReadFileOrStdinAsync(string file, CancellationToken cancellationToken)
+    {
+        if (file != "-")
+        {
+            return await File.ReadAllBytesAsync(file, cancellationToken);
+        }
+
+        await using Stream input = Console.OpenStandardInput();
+        using MemoryStream bytes = new();
+        await input.CopyToAsync(bytes, cancellationToken);
+        return bytes.ToArray();
+    }
+}
+
+/// <summary>The sources to search for maps.</summary>
+/// <param name="Osds">The addresses of running OSDs.</param>
+/// <param name="Files">The files that contain the maps of stopped OSDs.</param>
+/// <param name="Skipped">The names of OSDs to ignore.</param>
+/// <param name="AllowWithoutOsds">Whether to continue without a map from any OSD.</param>
+internal sealed record RecoverySources(string[] Osds, string[] Files, HashSet<string> Skipped, bool AllowWithoutOsds);

@@ -1,0 +1,73 @@
+using Cairn.Monitor.Hosting;
+using Cairn.Monitor.Raft;
+using Cairn.Monitor.State;
+using DotNext.Net.Cluster.Consensus.Raft;
+
+namespace Cairn.Monitor.Rescue;
+
+/// <summary>The state in the data directory of a stopped monitor.</summary>
+/// <param name="Index">The index of the log's last entry.</param>
+/// <param name="Term">The highest term that the monitor has seen.</param>
+internal sealed record OfflineMonitorStore(MonitorState State, long Index, long Term)
+{
+    /// <summary>The state of a monitor that has lost everything.</summary>
+    public static OfflineMonitorStore Empty { get; } = new(MonitorState.Empty, 0, 0);
+
+    // No log has this many entries per epoch, so a monitor that returns with an old data directory cannot have a longer log than the new
+    // one.
+    private const long MaxEntriesPerEpoch = 1000;
+
+    /// <summary>Reads a copy of the directory, so that the monitor can start unchanged if the recovery is abandoned.</summary>
+    /// <remarks>
+    /// The entire log is applied, because the last entries may have been acknowledged, and the monitors that could confirm that are lost.
+    /// </remarks>
+    public static async Task<OfflineMonitorStore> ReadAsync(string directory, CancellationToken cancellationToken)
+    {
+        string copy = DataDirectoryReplacer.GetScratchPath(directory, "read");
+        try
+        {
+            foreach (string file in DataDirectoryReplacer.GetEntries(directory).SelectMany(static e => File.Exists(e)
+                ? [e]
+                : Directory.EnumerateFiles(e, "*", SearchOption.AllDirectories)))
+            {
+                string target = Path.Combine(copy, Path.GetRelativePath(directory, file));
+                Directory.CreateDirectory(Path.GetDirectoryName(target)!);
+                File.Copy(file, target);
+            }
+
+            await using MonitorStateMachine machine = await MonitorStateMachine.OpenAsync(copy, cancellationToken);
+            await using DurableRaftLog log = await DurableRaftLog.OpenAsync(copy, machine, cancellationToken);
+            long last = log.LastEntryIndex;
+            await log.CommitAsync(last, cancellationToken);
+            await log.WaitForApplyAsync(last, cancellationToken);
+            return new OfflineMonitorStore(machine.State, last, ((IPersistentState)log).Term);
+        }
+        finally
+        {
+            DataDirectoryReplacer.DeleteDirectoryIfExists(copy);
+        }
+    }
+
+    /// <summary>
+    /// Rebuilds a monitor's data directory from a state. The old contents are moved to a subdirectory, because the directory may be a mount
+    /// point.
+    /// </summary>
+    /// <returns>The path of that subdirectory, or null if the directory contained no state.</returns>
+    public async Task<string?> ReplaceAsync(
+        string directory, MonitorState state, string name, DateTimeOffset now, CancellationToken cancellationToken)
+    {
+        string staged = DataDirectoryReplacer.GetScratchPath(directory, "made");
+        long index = Math.Max(Index + 1, state.Epoch.Value * MaxEntriesPerEpoch);
+        // No old monitor's term is this high, because elections do not happen every second.
+        long term = Math.Max(Term + 1, now.ToUnixTimeSeconds());
+        await MonitorStateMachine.WriteSnapshotAsync(staged, state, index, term, cancellationToken);
+        await using (MonitorStateMachine machine = await MonitorStateMachine.OpenAsync(staged, cancellationToken))
+        await using (DurableRaftLog log = await DurableRaftLog.OpenAsync(staged, machine, cancellationToken))
+        {
+            await ((IPersistentState)log).UpdateTermAsync(term, resetLastVote: true, cancellationToken);
+        }
+
+        MonitorDirectory.WriteIdentity(staged, state.Map!.Fsid, name);
+        return DataDirectoryReplacer.Replace(directory, staged, State.Map is null ? null : now);
+    }
+}

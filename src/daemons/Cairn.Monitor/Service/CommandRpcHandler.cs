@@ -1,0 +1,163 @@
+using Cairn.Common;
+using Cairn.Configuration;
+using Cairn.Hosting.Options;
+using Cairn.Maps;
+using Cairn.Maps.Commands;
+using Cairn.Monitor.Certificates;
+using Cairn.Monitor.Feeds;
+using Cairn.Monitor.Hosting;
+using Cairn.Monitor.Raft;
+using Cairn.Monitor.State;
+using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Wire;
+using Cairn.Security;
+using Microsoft.Extensions.Logging;
+
+namespace Cairn.Monitor.Service;
+
+/// <summary>Handles administrative commands on the leader.</summary>
+internal sealed class CommandRpcHandler(
+    Proposer proposer,
+    StateFeed feed,
+    MonitorSettingsProvider settings,
+    StatusRpcHandler status,
+    SafetyRpcHandler safety,
+    MembershipRpcHandler members,
+    EntityIdentity identity,
+    ILogger logger)
+{
+    /// <param name="caller">The sender, for the daemon log and the cluster log.</param>
+    /// <param name="address">The sender's address, or empty if it is unknown.</param>
+    public async Task<CommandResult> SubmitAsync(Command command, EntityName caller, string address, CancellationToken cancellationToken)
+    {
+        if (command.ConfigSet is { } set)
+        {
+            if (ValidateOption(set) is { } error)
+            {
+                return ChangeResult.Invalid(error.Code, error.Message).ToWire();
+            }
+
+            set.Name = OptionCatalog.NormalizeName(set.Name); // Otherwise one option could be stored under two names.
+        }
+        else if (command.ConfigRemove is { } remove)
+        {
+            remove.Name = OptionCatalog.NormalizeName(remove.Name);
+        }
+
+        RecordCaller(command, caller);
+
+        // The first leader creates the cluster immediately. An earlier caller waits for that.
+        await feed.WaitForEpochAsync(new Epoch(1), cancellationToken);
+        // A retried command skips the checks and gets its earlier result again.
+        bool isRetry = command.Id.Length == 16 && feed.State.Commands.Find(WireGuid.Read(command.Id)) is not null;
+        if (!isRetry && command.HealthMute is { Sticky: false } mute && !await IsHealthCheckActiveAsync(mute.Code, cancellationToken))
+        {
+            return ChangeResult.Refused(
+                ErrorCode.Refused,
+                $"cannot mute {mute.Code}: the health check is not active; use --sticky to mute it in advance").ToWire();
+        }
+
+        int? removedOsd = command.OsdRemove is { Confirm: false } removed ? removed.Osd
+            : command.OsdDestroy is { Confirm: false } destroyed ? destroyed.Osd
+            : null;
+        if (!isRetry && removedOsd is { } osd && await safety.CheckSafeToDestroyAsync(new OsdId(osd), cancellationToken) is { } stillNeeded)
+        {
+            return ChangeResult.Refused(
+                ErrorCode.UnsafeToDestroy, $"{stillNeeded}; wait until the OSD is safe to destroy, or pass --yes-i-really-mean-it")
+                    .ToWire();
+        }
+
+        if (!isRetry && command.OsdMaintenance is { Maintenance: true, Release: false, Force: false } maintenance
+            && await safety.CheckMaintenanceAsync(maintenance, cancellationToken) is { } unsafeReason)
+        {
+            return ChangeResult.Refused(
+                ErrorCode.UnsafeToStop, $"{unsafeReason}. Nothing was changed; use --force to enter maintenance mode anyway").ToWire();
+        }
+
+        if (!isRetry && await members.PrepareCommandAsync(command, cancellationToken) is { } membershipError)
+        {
+            return ChangeResult.Refused(membershipError.Code, membershipError.Message).ToWire();
+        }
+
+        if (!isRetry && command.AuthSetTrustedCas?.TrustedCas is { } cas
+            && CertificateIssuer.ValidateTrustedCas(cas, identity) is { } caError)
+        {
+            return ChangeResult.Refused(ErrorCode.CertificateInvalid, caError).ToWire();
+        }
+
+        Sender sender = new() { Entity = caller.ToString(), Address = address };
+        ChangeResult result = await proposer.ProposeAsync(
+            new Change { Command = settings.Current.Pools.ApplyTo(command), Sender = sender }, cancellationToken);
+        if (result.Status == CommandStatus.Ok && !isRetry)
+        {
+            MonitorLog.CommandCompleted(logger, caller, command.ActionCase, result.Message);
+        }
+
+        return result.ToWire();
+    }
+
+    private static void RecordCaller(Command command, EntityName caller)
+    {
+        if (command.NamespaceAcquire is { } acquire && caller.Type == EntityType.Client)
+        {
+            acquire.Entity = caller.ToString(); // Its writes are identified by the name in its certificate.
+        }
+
+        if (command.AuthCreateToken?.Token is { } token)
+        {
+            token.CreatedBy = caller.ToString();
+        }
+    }
+
+    private async Task<bool> IsHealthCheckActiveAsync(string code, CancellationToken cancellationToken) =>
+        (await status.GetHealthAsync(detail: false, cancellationToken)).Checks.Any(c => c.Code == code);
+
+    // Validates an option before it enters the log. The state machine cannot do that, because the option table belongs to the daemons.
+    private static (ErrorCode Code, string Message)? ValidateOption(ConfigSet set)
+    {
+        if (set.Section.Split('.')[0] == "client")
+        {
+            return (
+                ErrorCode.OptionMisplaced,
+                "clients do not read the central configuration; set the option in the [client] section of the configuration file on the "
+                + "client's host");
+        }
+
+        if (set.Section is not ("global" or "mon" or "osd") && !EntityName.TryParse(set.Section, out _))
+        {
+            return (ErrorCode.InvalidArgument,
+                $"invalid section '{set.Section}': expected global, mon, osd, or a daemon name such as osd.0");
+        }
+
+        if (KnownOptions.Find(set.Name) is not { } option)
+        {
+            return (ErrorCode.OptionUnknown, $"unknown option '{set.Name}'");
+        }
+
+        if (option.RequiresRestart && option.Name.StartsWith("mon_", StringComparison.Ordinal))
+        {
+            return (
+                ErrorCode.OptionMisplaced,
+                $"{option.Name} cannot be set centrally, because monitors need it before they load the central configuration; "
+                + "set it in the configuration file on each monitor host");
+        }
+
+        if (option.IsLocal)
+        {
+            return (
+                ErrorCode.OptionMisplaced,
+                $"{option.Name} cannot be set centrally, because a wrong value could disconnect daemons from the cluster; "
+                + "set it in the configuration file on each host");
+        }
+
+        try
+        {
+            OptionValueParser.Validate(option, set.Value);
+            return null;
+        }
+        catch (FormatException e)
+        {
+            return (ErrorCode.OptionInvalid, $"invalid value '{set.Value}' for {option.Name}: {e.Message}");
+        }
+    }
+}

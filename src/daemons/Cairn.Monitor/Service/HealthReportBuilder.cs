@@ -1,0 +1,72 @@
+using Cairn.Maps;
+using Cairn.Maps.Stats;
+using Cairn.Metrics;
+using Cairn.Monitor.Hosting;
+using Cairn.Monitor.Leadership;
+using Cairn.Monitor.Membership;
+using Cairn.Monitor.Raft;
+using Cairn.Monitor.State;
+using Cairn.Monitor.State.Health;
+using Cairn.Monitor.State.Metrics;
+using Cairn.Monitor.State.Stats;
+
+namespace Cairn.Monitor.Service;
+
+/// <summary>Collects the leader's data on cluster health, and builds health reports and metrics from it.</summary>
+internal sealed class HealthReportBuilder(
+    RaftNode node,
+    LeaderState leaderState,
+    MapHistoryGuard historyGuard,
+    MonitorSettingsProvider settings,
+    MonitorMembership members,
+    FeatureLevelNegotiator featureLevels,
+    MonitorJoinTask joins,
+    MonitorStatPoller statPoller,
+    ClockSkewTracker clocks,
+    ExitReportRegistry exitReports,
+    HealthHistory history,
+    TimeProvider time)
+{
+    /// <param name="isProvisional">Whether this monitor has not received all reports yet.</param>
+    /// <param name="caller">The caller and the expiry of its certificate, or 0 if it did not send one.</param>
+    public HealthReport Build(
+        MonitorState state, OsdMap map, IReadOnlyList<PgView> pgs, bool isProvisional, (string Name, long EndsUnixMs) caller)
+    {
+        long now = time.GetUtcNow().ToUnixTimeMilliseconds();
+        HealthReport report = leaderState.ReadStats((stats, _) =>
+            HealthEvaluator.Evaluate(
+                BuildHealthInput(state, map, pgs, stats, now) with { Caller = caller.EndsUnixMs > 0 ? caller : null }));
+        report.IsProvisional = isProvisional;
+        history.SetStartTimes(report, now, state.Log);
+        return report;
+    }
+
+    /// <returns>The cluster metrics, or null if this monitor has not received all reports yet.</returns>
+    public MetricPage? BuildMetrics(MonitorState state, OsdMap map, IReadOnlyList<PgView> pgs) => leaderState.ReadStats((stats, now) =>
+    {
+        HealthInput input = BuildHealthInput(state, map, pgs, stats, time.GetUtcNow().ToUnixTimeMilliseconds());
+        return ClusterMetrics.Collect(input, HealthEvaluator.Evaluate(input), settings.Current.Name, now);
+    });
+
+    private HealthInput BuildHealthInput(MonitorState state, OsdMap map, IReadOnlyList<PgView> pgs, ClusterStats stats, long nowUnixMs) =>
+        new(
+        state,
+        map,
+        pgs,
+        stats,
+        [.. members.Members.Select(m => m.Name)],
+        [.. node.InQuorum.Select(m => m.Name).Order(StringComparer.Ordinal)],
+        settings.Current.Pools.Size,
+        leaderState.LeaderForMs)
+    {
+        NowUnixMs = nowUnixMs,
+        MaxPgsPerOsd = settings.Current.MaxPgsPerOsd,
+        MonitorClockSkewMs = clocks.SkewMs,
+        ClockDriftAllowedMs = settings.Current.ClockDriftAllowedMs,
+        MonitorStats = statPoller.Stats,
+        ExitReports = exitReports.Reports,
+        JoinPendingReasons = joins.PendingReasons,
+        Versions = featureLevels.GetMixedVersions(stats),
+        LostHistory = historyGuard.LostHistory,
+    };
+}

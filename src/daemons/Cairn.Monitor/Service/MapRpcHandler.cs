@@ -1,0 +1,122 @@
+using Cairn.Common;
+using Cairn.Maps;
+using Cairn.Messaging.ControlPlane;
+using Cairn.Messaging.Wire;
+using Cairn.Monitor.Feeds;
+using Cairn.Monitor.Hosting;
+using Cairn.Monitor.State;
+using Cairn.Security;
+using Google.Protobuf;
+using Grpc.Core;
+
+namespace Cairn.Monitor.Service;
+
+/// <summary>Serves maps from this monitor's applied state, with or without a leader.</summary>
+internal sealed class MapRpcHandler(StateFeed feed, MonitorSettings settings)
+{
+    private const int MaxIncrementalsPerMessage = 500;
+
+    // An incremental that changes the CRUSH map carries all of it. With thousands of OSDs, 500 of those would not fit into a message.
+    private const int IncrementalBytesPerMessage = GrpcChannelFactory.MaxMessageBytes / 8;
+
+    public async Task SubscribeAsync(
+        SubscribeMapsRequest request, Credential caller, IServerStreamWriter<MapUpdate> stream, CancellationToken cancellationToken)
+    {
+        RpcAuthorizer.RequireFsid(settings.Fsid, request.Fsid);
+        Epoch have = new(request.HaveEpoch);
+        while (true)
+        {
+            // A subscriber may be ahead of this monitor while it catches up, so wait for an epoch that is new to both.
+            MonitorState state = await feed.WaitForEpochAsync(have.Next, cancellationToken);
+            MapUpdate update = BuildNextUpdate(state, have, request.Newest);
+            await stream.WriteAsync(update, cancellationToken);
+            have = new Epoch(update.LastEpoch);
+            if (have == state.Epoch)
+            {
+                // End the stream only after the caller has the map with the revocation, which makes an OSD stop.
+                RpcAuthorizer.Reauthorize(caller, state.Map, isMapStream: true);
+            }
+        }
+    }
+
+    public MapUpdate GetMaps(GetMapsRequest request)
+    {
+        MonitorState state = feed.State;
+        Epoch first = request.FirstEpoch == 0 ? state.Epoch : new Epoch(request.FirstEpoch);
+        Epoch oldest = state.History.Oldest;
+        if (first > state.Epoch)
+        {
+            // The caller has seen this epoch, so another monitor has it. If the reply were NotFound, the caller would continue without it.
+            throw new RpcException(new Status(
+                StatusCode.Unavailable, $"this monitor does not have map epoch {first} yet; its latest epoch is {state.Epoch}"));
+        }
+
+        if (state.Map is null || first < oldest || (request.IncrementalsOnly && first == oldest))
+        {
+            throw new RpcException(new Status(
+                StatusCode.NotFound,
+                $"map epoch {first} is no longer available: mon.{settings.Name} has epochs {oldest} to {state.Epoch}"));
+        }
+
+        MapUpdate update = CreateUpdate(state);
+        if (!request.IncrementalsOnly)
+        {
+            AddFullMap(update, state, first, request.Newest);
+        }
+
+        Epoch from = request.IncrementalsOnly ? first : first.Next;
+        Epoch last = new(Math.Min(request.LastEpoch, state.Epoch.Value));
+        AddIncrementals(update, state, from, last);
+        return update;
+    }
+
+    private MapUpdate BuildNextUpdate(MonitorState state, Epoch have, MapId? newest)
+    {
+        MapUpdate update = CreateUpdate(state);
+        if (have < state.History.Oldest)
+        {
+            AddFullMap(update, state, state.Epoch, newest);
+        }
+        else
+        {
+            AddIncrementals(update, state, have.Next, state.Epoch);
+        }
+
+        return update;
+    }
+
+    private static MapUpdate CreateUpdate(MonitorState state) => new()
+    {
+        OldestEpoch = state.History.Oldest.Value,
+        NewestEpoch = state.Epoch.Value,
+    };
+
+    /// <param name="newest">
+    /// The receiver's newest map. The reply includes a nearby digest with which the receiver can verify this history.
+    /// </param>
+    private void AddFullMap(MapUpdate update, MonitorState state, Epoch epoch, MapId? newest)
+    {
+        update.Ancestor = newest is not null && state.Digests.FindNearest(new Epoch(newest.Epoch)) is { } ancestor
+            ? new MapId { Epoch = ancestor.Epoch.Value, Digest = ancestor.Digest }
+            : null;
+        ReadOnlyMemory<byte> bytes = epoch == state.Epoch ? feed.GetEncodedMap(state.Map!) : state.History.RebuildMap(epoch)!.Encode();
+        update.Full = UnsafeByteOperations.UnsafeWrap(bytes);
+        update.FullEpoch = epoch.Value;
+        update.LastEpoch = epoch.Value;
+    }
+
+    private static void AddIncrementals(MapUpdate update, MonitorState state, Epoch from, Epoch to)
+    {
+        int bytes = 0;
+        for (Epoch epoch = from;
+            epoch <= to && update.Incrementals.Count < MaxIncrementalsPerMessage && bytes < IncrementalBytesPerMessage;
+            epoch = epoch.Next)
+        {
+            bool kept = state.History.TryGetDelta(epoch, out ReadOnlyMemory<byte> delta);
+            Invariant.Require(kept, $"the incremental for {epoch} must be within the retained history");
+            update.Incrementals.Add(UnsafeByteOperations.UnsafeWrap(delta));
+            update.LastEpoch = epoch.Value;
+            bytes += delta.Length;
+        }
+    }
+}

@@ -1,0 +1,112 @@
+using Cairn.Hosting;
+using Cairn.Maps.Monitors;
+using Cairn.Messaging.ControlPlane;
+using Cairn.Messaging.Wire;
+using Cairn.Monitor.Feeds;
+using Cairn.Monitor.Hosting;
+using Cairn.Monitor.Leadership;
+using Cairn.Monitor.Membership;
+using Cairn.Monitor.Raft;
+using Cairn.Monitor.State;
+
+namespace Cairn.Monitor.Service;
+
+/// <summary>Handles queries about the monitors themselves, even without a leader.</summary>
+internal sealed class MonStatRpcHandler(
+    RaftNode node,
+    StateFeed feed,
+    MonitorSettings settings,
+    MonitorMembership members,
+    LeaderTracker leaders,
+    ClusterClock clock,
+    MonitorStatCollector statCollector,
+    MapHistoryGuard historyGuard)
+{
+    public MonStatReply GetMonStat()
+    {
+        MonitorState state = feed.State;
+        MonitorPeer? leader = node.Leader;
+        MonStatReply reply = new()
+        {
+            Leader = leader?.Name ?? "",
+            Term = (ulong)node.Term,
+            AnsweredBy = settings.Name,
+            CommitIndex = (ulong)node.StateMachine.AppliedIndex,
+            Epoch = state.Epoch.Value,
+            OldestEpoch = state.History.Oldest.Value,
+            ClockMs = clock.NowMs,
+            LeaderSinceUnixMs = leader is null ? 0 : leaders.SinceUnixMs,
+        };
+        // Only the leader communicates with all monitors. Any other monitor can only confirm itself and the leader.
+        HashSet<string> inQuorum = leader is null ? []
+            : node.IsLeader ? [.. node.InQuorum.Select(m => m.Name)]
+            : [leader.Name, settings.Name];
+        reply.Monitors.AddRange(members.Members.Select(m => new MonitorInfo
+        {
+            Name = m.Name,
+            Address = m.Address.ToString(),
+            RaftAddress = m.RaftAddress.ToString(),
+            InQuorum = inQuorum.Contains(m.Name),
+        }));
+        reply.Monitors.AddRange(members.Newest.Joining.Select(static m => new MonitorInfo
+        {
+            Name = m.Name,
+            Address = m.Address,
+            RaftAddress = m.RaftAddress,
+            Joining = true,
+        }));
+        return reply;
+    }
+
+    /// <summary>Returns the leader's reply, marked as answered by this monitor.</summary>
+    public MonStatReply SetResponderName(MonStatReply leaderReply)
+    {
+        leaderReply.AnsweredBy = settings.Name;
+        return leaderReply;
+    }
+
+    /// <summary>
+    /// Like <see cref="BuildProbeReply"/>, but first confirms that this monitor is the leader, so that its epoch is the latest.
+    /// </summary>
+    public async Task<ProbeReply> HandleLeaderProbeAsync(CancellationToken cancellationToken)
+    {
+        await node.ConfirmLeadershipAsync(cancellationToken);
+        ProbeReply reply = BuildProbeReply();
+        reply.HistoryLoss = await historyGuard.GetRefusalReasonAsync(cancellationToken) ?? "";
+        reply.LatestConfirmedMap = historyGuard.LatestConfirmedMap is { } map
+            ? new MapId { Epoch = map.Epoch.Value, Digest = map.Digest }
+            : null;
+        return reply;
+    }
+
+    /// <summary>Like <see cref="BuildProbeReply"/>, but includes the term of the last log entry.</summary>
+    public async Task<ProbeReply> HandleProbeAsync(CancellationToken cancellationToken)
+    {
+        (long term, long index) = await node.ReadLastTermAndIndexAsync(cancellationToken);
+        ProbeReply reply = BuildProbeReply();
+        reply.LastEntry = (ulong)index;
+        reply.LastTerm = (ulong)term;
+        reply.IsNew = node.IsNew;
+        return reply;
+    }
+
+    private ProbeReply BuildProbeReply() => new()
+    {
+        Fsid = WireGuid.Write(settings.Fsid),
+        Name = settings.Name,
+        HasLeader = node.Leader is not null,
+        IsLeader = node.IsLeader,
+        Epoch = feed.State.Epoch.Value,
+        LastEntry = (ulong)node.LastEntryIndex,
+        Committed = (ulong)node.CommitIndex,
+        Usage = ProcessUsageSampler.Sample(),
+        FeatureLevel = settings.SupportedFeatureLevel,
+        Version = ReleaseVersion.Text,
+        UnixMs = clock.WallMs,
+        Stat = statCollector.Collect(),
+        Monitors = (members.Newest.Version > 0
+            ? members.Newest
+            : MonitorMap.Create(settings.Members.Select(static m => m.ToEntry()), version: 0)).ToWire(),
+        CanBootstrap = MonitorDirectory.CanBootstrap(settings.DataDirectory),
+    };
+}

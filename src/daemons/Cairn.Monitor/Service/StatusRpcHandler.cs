@@ -1,0 +1,198 @@
+using Cairn.Maps;
+using Cairn.Maps.Stats;
+using Cairn.Messaging.Wire;
+using Cairn.Monitor.Feeds;
+using Cairn.Monitor.Hosting;
+using Cairn.Monitor.Leadership;
+using Cairn.Monitor.Membership;
+using Cairn.Monitor.Raft;
+using Cairn.Monitor.State;
+using Cairn.Monitor.State.Health;
+using Cairn.Monitor.State.Stats;
+
+namespace Cairn.Monitor.Service;
+
+/// <summary>Handles cluster status queries on the leader.</summary>
+internal sealed class StatusRpcHandler(
+    RaftNode node, StateFeed feed, LeaderState leaderState, MonitorSettingsProvider settings, MonStatRpcHandler monitors,
+    HealthReportBuilder health)
+{
+    // OSDs send full reports to a new leader within one or two report intervals.
+    private const long ReportGraceMs = 10_000;
+
+    /// <summary>Whether this monitor became the leader too recently to have received all reports.</summary>
+    public bool IsProvisional => leaderState.LeaderForMs < ReportGraceMs;
+
+    /// <param name="caller">The caller and the expiry of its certificate, or 0 if it did not send one. Used for a health check.</param>
+    public async Task<StatusReply> GetStatusAsync((string Name, long EndsUnixMs) caller, CancellationToken cancellationToken)
+    {
+        await ConfirmLeadershipAsync(cancellationToken);
+        (MonitorState state, OsdMap map) = GetCurrentState();
+        PgView[] views = GetPgViews(map);
+        PgSummary summary = PgSummary.Compute(views);
+        StatusReply reply = new()
+        {
+            Fsid = WireGuid.Write(map.Fsid),
+            Health = health.Build(state, map, views, IsProvisional, caller),
+            Monitors = monitors.GetMonStat(),
+            Epoch = map.Epoch.Value,
+            Osds = (uint)map.Osds.Count(o => o is not null),
+            OsdsUp = (uint)map.Osds.Count(o => o is { Up: true }),
+            OsdsIn = (uint)map.Osds.Count(o => o is { In: true }),
+            MapModifiedUnixMs = map.ModifiedUnixMs,
+            Pools = (uint)map.Pools.Count,
+            Pgs = summary.Pgs,
+            Objects = summary.Objects,
+            Bytes = summary.Bytes,
+            ObjectsDegraded = summary.Degraded,
+            ObjectsMisplaced = summary.Misplaced,
+            ObjectsUnfound = summary.Unfound,
+            ObjectCopies = summary.Copies,
+        };
+        reply.Flags.AddRange(OsdMapFlagNames.GetNames(map.Flags));
+        reply.PgStates.AddRange(summary.States.Select(s => new StatusReply.Types.StateCount { State = s.Key, Pgs = s.Value }));
+        foreach (HealthCheck check in reply.Health.Checks)
+        {
+            check.Detail.Clear();
+        }
+
+        leaderState.ReadStats((stats, now) => AddUsage(reply, map, stats, now));
+        return reply;
+    }
+
+    /// <inheritdoc cref="GetStatusAsync"/>
+    public async Task<HealthReport> GetHealthAsync(
+        bool detail, CancellationToken cancellationToken, (string Name, long EndsUnixMs) caller = default)
+    {
+        await ConfirmLeadershipAsync(cancellationToken);
+        (MonitorState state, OsdMap map) = GetCurrentState();
+        HealthReport report = health.Build(state, map, GetPgViews(map), IsProvisional, caller);
+        if (!detail)
+        {
+            foreach (HealthCheck check in report.Checks)
+            {
+                check.Detail.Clear();
+            }
+        }
+
+        return report;
+    }
+
+    public async Task<DfReply> GetUsageAsync(CancellationToken cancellationToken)
+    {
+        await ConfirmLeadershipAsync(cancellationToken);
+        (MonitorState state, OsdMap map) = GetCurrentState();
+        PgView[] views = GetPgViews(map);
+        DfReply reply = leaderState.ReadStats((stats, now) => DfReplyBuilder.Build(map, stats, views, now));
+        foreach (DfReply.Types.Osd osd in reply.Osds)
+        {
+            OsdRecord record = state.GetOsdRecord(new OsdId(osd.Osd_));
+            (osd.NoOut, osd.InMaintenance) = (record.NoOut, record.InMaintenance);
+        }
+
+        return reply;
+    }
+
+    public async Task<LoadReply> GetLoadAsync(uint rows, CancellationToken cancellationToken)
+    {
+        await ConfirmLeadershipAsync(cancellationToken);
+        (_, OsdMap map) = GetCurrentState();
+        return LoadReplyBuilder.Build(map, leaderState.ReadStats((stats, now) => stats.GetClientLoads(map, now).ToArray()), rows);
+    }
+
+    public async Task<AutoscaleStatusReply> GetAutoscaleStatusAsync(CancellationToken cancellationToken)
+    {
+        await ConfirmLeadershipAsync(cancellationToken);
+        (_, OsdMap map) = GetCurrentState();
+        AutoscaleStatusReply reply = new();
+        reply.Pools.AddRange(
+            AutoscalerTask.GetPlans(map, leaderState, settings.Current).Select(static plan => new AutoscaleStatusReply.Types.Pool
+        {
+            Name = plan.Pool.Name,
+            Enabled = PoolOptions.IsAutoscaled(plan.Pool),
+            Bytes = plan.Bytes,
+            PgNum = plan.Pool.PgNum,
+            TargetPgNum = plan.TargetPgNum,
+            Reason = plan.Reason,
+            NextPgNum = plan.NextPgNum,
+            WaitReason = plan.WaitReason ?? "",
+        }));
+        return reply;
+    }
+
+    /// <summary>Returns the configuration that this monitor uses.</summary>
+    public ShowConfigReply ShowConfig(bool all) => settings.Options.Describe(all);
+
+    public async Task<GetConfigReply> GetConfigAsync(string entity, CancellationToken cancellationToken)
+    {
+        await node.ConfirmLeadershipAsync(cancellationToken);
+        GetConfigReply reply = new();
+        foreach ((ConfigKey key, string value) in CentralOptionResolver.GetOptionsForEntity(feed.State.Config, entity))
+        {
+            reply.Options.Add(new GetConfigReply.Types.Option { Section = key.Section, Name = key.Name, Value = value });
+        }
+
+        reply.Digest = CentralOptionResolver.ComputeDigest(feed.State.Config, entity);
+        return reply;
+    }
+
+    public async Task<IReadOnlyList<PgStat>> DumpPgsAsync(PgDumpRequest request, CancellationToken cancellationToken)
+    {
+        await ConfirmLeadershipAsync(cancellationToken);
+        (_, OsdMap map) = GetCurrentState();
+        return [.. GetPgViews(map).Where(v => MatchesFilter(request, v)).Select(v => v.ToStat())];
+    }
+
+    /// <summary>Returns the latest map and all of its PGs.</summary>
+    public async Task<(OsdMap Map, PgView[] Pgs)> GetPgsAsync(CancellationToken cancellationToken)
+    {
+        await ConfirmLeadershipAsync(cancellationToken);
+        (_, OsdMap map) = GetCurrentState();
+        return (map, GetPgViews(map));
+    }
+
+    /// <summary>Confirms leadership, and that the statistics belong to the current term.</summary>
+    private async Task ConfirmLeadershipAsync(CancellationToken cancellationToken)
+    {
+        await node.ConfirmLeadershipAsync(cancellationToken);
+        if (leaderState.Term != node.Term)
+        {
+            throw new NotRaftLeaderException("the new leader is not ready yet");
+        }
+    }
+
+    private static bool MatchesFilter(PgDumpRequest request, PgView view) =>
+        (!request.HasPool || request.Pool == view.Pg.Pool)
+        && (!request.HasOsd || view.Mapping.Acting.Contains(new OsdId(request.Osd)) || view.Mapping.Up.Contains(new OsdId(request.Osd)))
+        && request.States.All(view.State.Split('+').Contains)
+        && (request.Pgs.Count == 0 || request.Pgs.Contains(view.Pg.ToString()));
+
+    private PgView[] GetPgViews(OsdMap map) => leaderState.GetPgViews(map, settings.Current.PgStaleAfterMs);
+
+    private static bool AddUsage(StatusReply reply, OsdMap map, ClusterStats stats, long now)
+    {
+        foreach (OsdStat osd in stats.Osds.Where(o => map.GetOsd(new OsdId(o.Osd)) is { In: true }))
+        {
+            reply.CapacityBytes += osd.CapacityBytes;
+            reply.UsedBytes += osd.UsedBytes;
+            reply.AvailableBytes += osd.AvailableBytes;
+        }
+
+        reply.ReadOpsPerSecond = stats.Rates.ReadOps.GetRate(now);
+        reply.WriteOpsPerSecond = stats.Rates.WriteOps.GetRate(now);
+        reply.ReadBytesPerSecond = stats.Rates.ReadBytes.GetRate(now);
+        reply.WriteBytesPerSecond = stats.Rates.WriteBytes.GetRate(now);
+        reply.RecoveredObjectsPerSecond = stats.Rates.RecoveredObjects.GetRate(now);
+        reply.RecoveredBytesPerSecond = stats.Rates.RecoveredBytes.GetRate(now);
+        reply.Recovery = stats.Recovery.Estimate(now) is { } estimate
+            ? new StatusReply.Types.Recovery { BytesLeft = estimate.Bytes, MsLeft = (ulong)(estimate.RemainingMs ?? 0) }
+            : null;
+        return true;
+    }
+
+    private (MonitorState State, OsdMap Map) GetCurrentState()
+    {
+        MonitorState state = feed.State;
+        return (state, state.Map ?? throw new NotRaftLeaderException("the cluster has no map yet"));
+    }
+}

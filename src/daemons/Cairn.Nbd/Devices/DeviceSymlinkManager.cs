@@ -1,0 +1,68 @@
+namespace Cairn.Nbd.Devices;
+
+/// <summary>
+/// Manages the <c>/dev/cairn/POOL/VOLUME</c> symlinks. Normally udev creates them, so that systemd knows the devices by these paths. If it
+/// does not, they are created here.
+/// </summary>
+/// <param name="directory">The directory of the symlinks, normally /dev/cairn.</param>
+/// <param name="udev">A path that exists while udev is running.</param>
+internal sealed class DeviceSymlinkManager(DeviceContext context, string directory, string udev)
+{
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(20);
+    private static readonly TimeSpan UdevTimeout = TimeSpan.FromSeconds(5);
+
+    public string GetLinkPath(DeviceBackendId backend) => Path.Combine(directory, backend.Volume);
+
+    public static string GetDevicePath(int device) => $"/dev/nbd{device}";
+
+    /// <summary>Returns when the symlink points to the device.</summary>
+    public async Task AddAsync(int device, DeviceBackendId backend)
+    {
+        context.Driver.TriggerUevent(device);
+        using CancellationTokenSource timeout = new(File.Exists(udev) ? UdevTimeout : TimeSpan.Zero, context.Time);
+        while (!LinkPointsToDevice(device, backend) && !timeout.IsCancellationRequested)
+        {
+            await Task.Delay(PollInterval, context.Time, timeout.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+
+        string path = GetLinkPath(backend);
+        if (LinkPointsToDevice(device, backend))
+        {
+            return;
+        }
+
+        try
+        {
+            Directory.CreateDirectory(Path.GetDirectoryName(path)!);
+            File.Delete(path);
+            File.CreateSymbolicLink(path, GetDevicePath(device));
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            context.Logger.DeviceError(device, backend.Volume, e.Message);
+        }
+    }
+
+    public void Remove(int device, DeviceBackendId backend)
+    {
+        context.Driver.TriggerUevent(device);
+        try
+        {
+            if (LinkPointsToDevice(device, backend))
+            {
+                File.Delete(GetLinkPath(backend));
+            }
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            context.Logger.DeviceError(device, backend.Volume, e.Message);
+        }
+    }
+
+    private bool LinkPointsToDevice(int device, DeviceBackendId backend)
+    {
+        string path = GetLinkPath(backend);
+        return new FileInfo(path).LinkTarget is { } target
+            && Path.GetFullPath(target, Path.GetDirectoryName(path)!) == GetDevicePath(device);
+    }
+}

@@ -1,0 +1,62 @@
+using Cairn.Maps.Namespaces;
+using Cairn.Nbd.Serving;
+using Cairn.Volumes;
+using Cairn.Volumes.Writing;
+
+namespace Cairn.Nbd.Devices;
+
+/// <inheritdoc/>
+internal sealed class DeviceVolumeProvider(ExportManager exportManager, LocalClientIdSet localClientIds) : IDeviceVolumeProvider
+{
+    /// <exception cref="AttachException">The name refers to a snapshot, which the kernel's backend string cannot describe.</exception>
+    public Task<Export> OpenAsync(string volume, CancellationToken cancellationToken) => volume.Contains('@')
+        ? throw new AttachException(
+            ErrorCode.InvalidArgument,
+            $"cannot attach {volume} because it is a snapshot; create a volume from it with 'cairn volume clone'")
+        : exportManager.OpenAsync(volume, caller: null, cancellationToken);
+
+    public Task<Export> OpenAsync(DeviceBackendId backend, CancellationToken cancellationToken) =>
+        exportManager.OpenAsync(backend.Pool, backend.Id, backend.IsShared, cancellationToken);
+
+    public Task CloseAsync(Export export) => exportManager.CloseAsync(export);
+
+    public Task<string?> AcquireLockOrGetConflictAsync(Export export, bool force, CancellationToken cancellationToken) =>
+        AcquireLockOrGetConflictAsync(
+            export, state => force ? null : FindAcquireConflict(state, export.Volume.IsShared, localClientIds), cancellationToken);
+
+    public Task<string?> ReacquireLockOrGetConflictAsync(Export export, CancellationToken cancellationToken) =>
+        AcquireLockOrGetConflictAsync(
+            export, state => FindResumeConflict(state, export.Volume.IsShared, localClientIds), cancellationToken);
+
+    /// <summary>
+    /// Describes the other lock owners that may still be alive and do not share the volume with this host. Returns null if there are none.
+    /// </summary>
+    public static string? FindAcquireConflict(NamespaceState state, bool isShared, LocalClientIdSet localClientIds) =>
+        state.Writers.Where(w => !localClientIds.Contains(w.Incarnation) && !(isShared && w.IsShared)).ToArray() is [_, ..] others
+            ? $"is locked by {ClusterLockProvider.FormatWriters(others)}"
+            : null;
+
+    /// <summary>
+    /// A device may resume only if this host owned the lock the entire time. If the volume is now unlocked, another client may have written
+    /// to it in between, and the kernel's cached data would be stale.
+    /// </summary>
+    public static string? FindResumeConflict(NamespaceState state, bool isShared, LocalClientIdSet localClientIds) =>
+        FindAcquireConflict(state, isShared, localClientIds)
+            ?? (state.Writers.Any(w => localClientIds.Contains(w.Incarnation)) ? null : "was taken over by another process");
+
+    private static async Task<string?> AcquireLockOrGetConflictAsync(
+        Export export, Func<NamespaceState, string?> findConflict, CancellationToken cancellationToken)
+    {
+        string? conflict = null;
+        try
+        {
+            await export.Volume.AcquireLockAsync(state => conflict = findConflict(state)).WaitAsync(cancellationToken).ConfigureAwait(
+                false);
+            return null;
+        }
+        catch (VolumeLockException) when (conflict is not null)
+        {
+            return conflict;
+        }
+    }
+}

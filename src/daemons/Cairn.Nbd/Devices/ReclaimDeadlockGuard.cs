@@ -1,0 +1,34 @@
+using System.Runtime.InteropServices;
+using Cairn.Linux;
+
+namespace Cairn.Nbd.Devices;
+
+/// <summary>
+/// Keeps this process from deadlocking during memory reclaim. Under memory pressure, the kernel writes dirty pages to the attached devices.
+/// Serving those writes needs memory, which the kernel must not try to reclaim by writing to the same devices.
+/// </summary>
+internal static class ReclaimDeadlockGuard
+{
+    private const int SetIoFlusher = 57; // PR_SET_IO_FLUSHER
+    private const int GetIoFlusher = 58;
+    private const int LockAllOnFault = 1 | 2 | 4; // MCL_CURRENT, MCL_FUTURE and MCL_ONFAULT.
+
+    /// <summary>
+    /// Call this at startup. It re-executes the process, because threads inherit the flag only from the thread that creates them.
+    /// </summary>
+    /// <returns>A warning if the protection could not be enabled, and otherwise null.</returns>
+    public static string? Enable()
+    {
+        if (Libc.prctl(GetIoFlusher, 0, 0, 0, 0) == 0 && Libc.prctl(SetIoFlusher, 1, 0, 0, 0) == 0)
+        {
+            CurrentProcess.Reexecute();
+        }
+
+        bool isSafe = Libc.prctl(GetIoFlusher, 0, 0, 0, 0) == 1 && Libc.mlockall(LockAllOnFault) == 0;
+        string reason = Marshal.GetPInvokeErrorMessage(Marshal.GetLastPInvokeError());
+        return isSafe
+            ? null
+            : $"cannot enable protection against memory reclaim deadlocks: {reason}; "
+                + "attached devices may hang if this host runs low on memory";
+    }
+}

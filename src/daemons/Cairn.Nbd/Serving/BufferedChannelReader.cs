@@ -1,0 +1,79 @@
+using Cairn.Messaging.DataPlane.Transport;
+
+namespace Cairn.Nbd.Serving;
+
+/// <summary>
+/// Reads data from a client. Small reads are served from a buffer, and large ones are received directly into their destination.
+/// </summary>
+internal sealed class BufferedChannelReader(IByteChannel channel)
+{
+    private const int BufferBytes = 64 << 10;
+
+    private readonly byte[] _buffer = new byte[BufferBytes];
+    private int _start;
+    private int _end;
+
+    public bool IsEmpty => _start == _end;
+
+    /// <returns>The requested bytes, valid until the next call, or null at the end of the stream.</returns>
+    public async ValueTask<ReadOnlyMemory<byte>?> ReadAsync(int count, CancellationToken cancellationToken)
+    {
+        while (_end - _start < count)
+        {
+            if (_buffer.Length - _start < count || _start == _end)
+            {
+                _buffer.AsSpan(_start.._end).CopyTo(_buffer);
+                (_start, _end) = (0, _end - _start);
+            }
+
+            int received = await channel.ReceiveAsync(_buffer.AsMemory(_end), cancellationToken).ConfigureAwait(false);
+            if (received == 0)
+            {
+                return null;
+            }
+
+            _end += received;
+        }
+
+        _start += count;
+        return _buffer.AsMemory(_start - count, count);
+    }
+
+    /// <returns>False at the end of the stream.</returns>
+    public async ValueTask<bool> ReadAsync(Memory<byte> destination, CancellationToken cancellationToken)
+    {
+        int buffered = Math.Min(destination.Length, _end - _start);
+        _buffer.AsSpan(_start, buffered).CopyTo(destination.Span);
+        _start += buffered;
+        destination = destination[buffered..];
+        while (!destination.IsEmpty)
+        {
+            int received = await channel.ReceiveBulkAsync(destination, cancellationToken).ConfigureAwait(false);
+            if (received == 0)
+            {
+                return false;
+            }
+
+            destination = destination[received..];
+        }
+
+        return true;
+    }
+
+    /// <returns>False at the end of the stream.</returns>
+    public async ValueTask<bool> SkipAsync(long count, CancellationToken cancellationToken)
+    {
+        while (count > 0)
+        {
+            int chunkLength = (int)Math.Min(count, BufferBytes);
+            if (await ReadAsync(chunkLength, cancellationToken).ConfigureAwait(false) is null)
+            {
+                return false;
+            }
+
+            count -= chunkLength;
+        }
+
+        return true;
+    }
+}

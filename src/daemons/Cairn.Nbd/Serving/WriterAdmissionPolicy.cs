@@ -1,0 +1,115 @@
+using Cairn.Maps.Namespaces;
+using Cairn.Volumes;
+using Cairn.Volumes.Writing;
+
+namespace Cairn.Nbd.Serving;
+
+/// <summary>
+/// Determines which clients may write. Opening a volume does not acquire its lock; a new client's first write does. However, a client that
+/// reconnects after it hung or lost this server for a while must not reclaim the lock from a newer writer, because its view of the volume
+/// is stale.
+/// </summary>
+/// <param name="endpointId">
+/// The identifier of the endpoint at which clients reach this server and reached its predecessor. See
+/// <see cref="NamespaceWriter.Endpoint"/>.
+/// </param>
+internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegistry writers)
+{
+    private readonly Lock _lock = new();
+    private readonly HashSet<VolumeClient> _clients = [];
+
+    /// <summary>
+    /// The processes that had a volume open when its lock was lost, and whose connection has since ended without a clean disconnect. Each
+    /// is identified by the volume ID and its own start time.
+    /// </summary>
+    private readonly HashSet<(string Volume, TimeSpan Start)> _stale = [];
+
+    /// <summary>Registers a client of a volume. Pass the result to <see cref="Unregister"/> when it is done.</summary>
+    /// <param name="findStartTime">Returns the start time of the client's process, or null if it is unknown.</param>
+    public VolumeClient Register(Volume volume, Func<TimeSpan?> findStartTime)
+    {
+        VolumeClient client = new(volume, findStartTime);
+        lock (_lock)
+        {
+            _clients.Add(client);
+        }
+
+        return client;
+    }
+
+    /// <summary>Acquires the lock for a client. Await this before the client's first write.</summary>
+    /// <exception cref="VolumeLockException">The client is not allowed to write.</exception>
+    public async Task AdmitAsync(VolumeClient client)
+    {
+        if (!writers.TryAddClient(client))
+        {
+            throw new VolumeLockException(
+                $"volume {client.Volume.Info} is attached to this host; run 'cairn volume detach' first", code: ErrorCode.VolumeAttached);
+        }
+
+        await client.Volume.AcquireLockAsync(state => GetRefusalReason(client, state)).ConfigureAwait(false);
+    }
+
+    /// <param name="disconnectedCleanly">
+    /// Whether the client disconnected cleanly, in which case it opens the volume from scratch if it returns.
+    /// </param>
+    public void Unregister(VolumeClient client, bool disconnectedCleanly)
+    {
+        writers.RemoveClient(client);
+        string volume = client.Volume.Info.Id;
+        bool isStale = client.Volume.Lost.IsCompleted;
+        // There is almost never anything to add or remove, and then the process need not be identified.
+        TimeSpan? start = isStale || FindStaleProcesses(volume).Length > 0 ? client.StartTime : null;
+        lock (_lock)
+        {
+            _clients.Remove(client);
+            if (start is { } startTime && disconnectedCleanly)
+            {
+                _stale.Remove((volume, startTime));
+            }
+            else if (start is { } process && isStale)
+            {
+                _stale.Add((volume, process));
+            }
+        }
+    }
+
+    private string? GetRefusalReason(VolumeClient client, NamespaceState state)
+    {
+        Volume volume = client.Volume;
+        bool wasTakenOver = state.WasTakenOverFrom(endpointId);
+        if (wasTakenOver && state.Writers.Any(w => !w.HasEndpoint(endpointId) && !(w.IsShared && volume.IsShared)))
+        {
+            return $"the volume was taken over by {ClusterLockProvider.FormatWriters(state.Writers)}; "
+                + "run 'cairn volume release' to break the lock";
+        }
+
+        TimeSpan[] stale = FindStaleProcesses(volume.Info.Id);
+        if (stale.Length > 0 && client.StartTime is { } start && stale.Contains(start))
+        {
+            return "another client has written to the volume since this client opened it; restart this client";
+        }
+
+        // A client that is older than this server may have had the volume open through the previous server.
+        return wasTakenOver && !(client.StartTime > ClientProcess.OwnStartTime)
+            ? "another client has written to the volume, so this client's cached data may be stale; restart this client, "
+                + "and if the error persists, run 'cairn volume release'"
+            : null;
+    }
+
+    /// <summary>
+    /// Returns the start times of the processes that had this volume open when its lock was lost and have not disconnected cleanly.
+    /// </summary>
+    private TimeSpan[] FindStaleProcesses(string volume)
+    {
+        VolumeClient[] connected;
+        TimeSpan[] disconnected;
+        lock (_lock)
+        {
+            connected = [.. _clients.Where(c => c.Volume.Info.Id == volume && c.Volume.Lost.IsCompleted)];
+            disconnected = [.. _stale.Where(o => o.Volume == volume).Select(static o => o.Start)];
+        }
+
+        return [.. disconnected, .. connected.Select(static c => c.StartTime).OfType<TimeSpan>()];
+    }
+}

@@ -1,0 +1,112 @@
+using Cairn.Configuration;
+using Cairn.Daemons;
+using Cairn.Hosting.Options;
+using Cairn.Messaging.ControlPlane;
+using Cairn.Messaging.Wire;
+using Grpc.Core;
+using Microsoft.Extensions.Logging;
+
+namespace Cairn.Osd.Commands;
+
+/// <summary>Tracks the OSD's effective configuration: the monitors' central configuration merged with the local one.</summary>
+internal sealed class OsdConfigTracker(CairnConfig local, MonitorSession monitors, ILogger logger)
+{
+    private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan WaitNoticeDelay = TimeSpan.FromSeconds(5);
+
+    private volatile EffectiveConfig _options = new(local);
+    private ulong _digest;
+
+    public EffectiveConfig Options => _options;
+
+    /// <summary>
+    /// Waits for a monitor quorum, without which the OSD could not boot anyway. It also keeps waiting if the monitors do not know this OSD:
+    /// they may have been restored from an old backup, and the correct monitors may return.
+    /// </summary>
+    /// <exception cref="ConfigException">An option has a value that this release does not accept.</exception>
+    public async Task StartAsync(CancellationToken stopping)
+    {
+        var logThrottle = new LogThrottle();
+        while (true)
+        {
+            try
+            {
+                Task<GetConfigReply> fetch = FetchAsync(stopping);
+                if (await Task.WhenAny(fetch, Task.Delay(WaitNoticeDelay, monitors.Time, CancellationToken.None)) != fetch)
+                {
+                    ReportWaiting("no monitor in quorum has responded yet");
+                }
+
+                GetConfigReply reply = await fetch;
+                _options = _options.WithStartupOptions(ToKeyValuePairs(reply));
+                _digest = reply.Digest;
+                WarnAboutUnknownOptions();
+                return;
+            }
+            catch (MonitorException e) when (e.Status is StatusCode.Unavailable or StatusCode.PermissionDenied)
+            {
+                if (logThrottle.ShouldLog(monitors.Time))
+                {
+                    ReportWaiting(e.Message);
+                }
+
+                await Task.Delay(RetryDelay, monitors.Time, stopping);
+            }
+        }
+
+        void ReportWaiting(string reason)
+        {
+            logger.WaitingForMonitors(reason);
+            SystemdIntegration.NotifyReady(); // The host's boot must not wait for a quorum.
+        }
+    }
+
+    /// <summary>Fetches and applies the options if they have changed.</summary>
+    /// <param name="digest">The digest from the monitors' reply to a report, or 0 if they run an older release.</param>
+    /// <returns>Whether anything has changed.</returns>
+    public async Task<bool> RefreshAsync(ulong digest, CancellationToken stopping)
+    {
+        if (digest == 0 || digest == _digest)
+        {
+            return false;
+        }
+
+        try
+        {
+            GetConfigReply reply = await FetchAsync(stopping);
+            _digest = reply.Digest;
+            _options = _options.WithUpdatedOptions(ToKeyValuePairs(reply));
+            WarnAboutUnknownOptions();
+            logger.OptionsApplied(string.Join(", ", reply.Options.Select(static o => $"{o.Name} = {o.Value}")));
+            return true;
+        }
+        catch (MonitorException e)
+        {
+            logger.ReportFailed(e.Message); // The reply to the next report announces the change again.
+            return false;
+        }
+        catch (ConfigException e)
+        {
+            // The monitors validate options before accepting them, so these must come from a different release.
+            logger.OptionsIgnored(e.Message);
+            return false;
+        }
+    }
+
+    private void WarnAboutUnknownOptions()
+    {
+        foreach (string name in _options.UnknownOptions)
+        {
+            logger.OptionUnknown(name);
+        }
+    }
+
+    private Task<GetConfigReply> FetchAsync(CancellationToken stopping)
+    {
+        var request = new GetConfigRequest { Entity = local.Entity.ToString() };
+        return monitors.CallAsync((client, options) => client.GetConfigAsync(request, options), stopping);
+    }
+
+    private static IEnumerable<KeyValuePair<string, string>> ToKeyValuePairs(GetConfigReply reply) =>
+        reply.Options.Select(static o => KeyValuePair.Create(o.Name, o.Value));
+}

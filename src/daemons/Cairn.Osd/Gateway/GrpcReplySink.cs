@@ -1,0 +1,44 @@
+using Cairn.Common;
+using Cairn.Hosting;
+using Cairn.Hosting.Wire;
+using Cairn.Messaging.DataPlane;
+using Cairn.Messaging.DataPlane.Frames;
+using Cairn.Security;
+
+namespace Cairn.Osd.Gateway;
+
+/// <summary>
+/// Receives the reply to one operation that arrived as a gRPC call. It is disposed when the reply has been sent or the call has ended.
+/// </summary>
+/// <param name="callEnded">Canceled when the call ends.</param>
+internal sealed class GrpcReplySink(Credential peer, string host, CancellationToken callEnded) : IFrameSink, IDisposable
+{
+    /// <summary>The reply's reservation in the OSD's memory budget, held until this object is disposed.</summary>
+    private IDisposable? _reservation;
+
+    private readonly TaskCompletionSource<OperateReply?> _result = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    public EntityName Peer => peer.Name;
+
+    public Credential Credential => peer;
+
+    public string Host => host;
+
+    public bool IsClosed => callEnded.IsCancellationRequested;
+
+    /// <summary>The reply, or null if the PG dropped the operation because another OSD is now its primary.</summary>
+    public Task<OperateReply?> Result => _result.Task;
+
+    public bool Send(Frame frame, IDisposable? release = null)
+    {
+        OperateReply? result = frame is OsdOpReplyFrame reply ? OperationMessageCodec.EncodeReply(reply.Reply) : null;
+        if (release is not null && (result is null || Interlocked.CompareExchange(ref _reservation, release, null) is not null))
+        {
+            release.Dispose(); // Either the gateway will retry and needs the memory for that, or the call has ended.
+        }
+
+        return _result.TrySetResult(result);
+    }
+
+    public void Dispose() => Interlocked.Exchange(ref _reservation, PooledBuffer.Empty)?.Dispose();
+}

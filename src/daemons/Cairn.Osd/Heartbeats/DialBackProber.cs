@@ -1,0 +1,50 @@
+using Cairn.Common;
+using Cairn.Configuration;
+using Cairn.Maps;
+using Cairn.Messaging.DataPlane;
+using Cairn.Messaging.DataPlane.Frames;
+using Cairn.Messaging.Wire;
+using Cairn.Osd.Maps;
+using Cairn.Osd.Peers;
+
+namespace Cairn.Osd.Heartbeats;
+
+/// <summary>Checks, on behalf of another OSD, whether that OSD is reachable at all of its addresses in the map.</summary>
+internal sealed class DialBackProber(DataConnector connector, SharedMapCache maps, PeerAddressSelector addressSelector = default)
+    : IFrameHandler
+{
+    public static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(2);
+
+    public async Task<DialBackResult> ProbeAsync(OsdId osd)
+    {
+        HostPort[] addresses = maps.Newest.GetOsd(osd) is { } state
+            ? [.. addressSelector.GetHeartbeatAddresses(state).Select(static r => r.Address)]
+            : [];
+        if (addresses.Length == 0)
+        {
+            return DialBackResult.NotTried;
+        }
+
+        try
+        {
+            using var limit = new CancellationTokenSource(ConnectTimeout, connector.Time);
+            foreach (HostPort address in addresses)
+            {
+                (await connector.ConnectAsync(address, EntityName.Osd(osd.Value), this, limit.Token)).Close();
+            }
+
+            return DialBackResult.Reachable;
+        }
+        catch (Exception e) when (e is IOException or TimeoutException or OperationCanceledException)
+        {
+            return DialBackResult.Unreachable;
+        }
+    }
+
+    void IFrameHandler.OnFrame(DataConnection connection, Frame frame, PooledBuffer payload) => payload.Dispose();
+
+    void IFrameHandler.OnClosed(DataConnection connection, Exception? reason)
+    {
+        // The connection was opened only to test reachability.
+    }
+}

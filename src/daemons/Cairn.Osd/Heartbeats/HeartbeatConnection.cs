@@ -1,0 +1,107 @@
+using System.Net.Sockets;
+using Cairn.Common;
+using Cairn.Configuration;
+using Cairn.Maps;
+using Cairn.Messaging.DataPlane;
+using Cairn.Messaging.DataPlane.Frames;
+using Cairn.Messaging.Wire;
+using Cairn.Osd.Peers;
+
+namespace Cairn.Osd.Heartbeats;
+
+/// <summary>
+/// A heartbeat connection to one incarnation of a peer. It stays open, so that a disconnect is detected immediately. It then reconnects; if
+/// the peer's host refuses the connection, the process has exited.
+/// </summary>
+internal sealed class HeartbeatConnection(
+    OsdId peer, Epoch upFrom, PeerNetwork network, HostPort address, DataConnector connector, HeartbeatService service) : IFrameHandler
+{
+    private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(200);
+    private readonly CancellationTokenSource _stopping = new();
+    private volatile DataConnection? _connection;
+
+    public Epoch UpFrom => upFrom;
+
+    public bool IsConnected => _connection is not null;
+
+    public void Start() => _ = ConnectAsync();
+
+    public void Send(PingFrame ping) => _connection?.Send(ping);
+
+    public void Close()
+    {
+        _stopping.Cancel();
+        _connection?.Close();
+    }
+
+    void IFrameHandler.OnFrame(DataConnection connection, Frame frame, PooledBuffer payload)
+    {
+        payload.Dispose();
+        if (frame is PingReplyFrame reply && reply.From == peer)
+        {
+            if (reply.Reach == DialBackResult.NotTried)
+            {
+                service.OnPingReply(peer, upFrom, network, reply.Stamp);
+            }
+            else
+            {
+                service.OnDialBackResult(reply.Reach);
+            }
+        }
+    }
+
+    void IFrameHandler.OnClosed(DataConnection connection, Exception? reason)
+    {
+        ClearConnection(connection);
+        if (!_stopping.IsCancellationRequested)
+        {
+            _ = ConnectAsync();
+        }
+    }
+
+    private void ClearConnection(DataConnection connection) => Interlocked.CompareExchange(ref _connection, null, connection);
+
+    private async Task ConnectAsync()
+    {
+        while (!_stopping.IsCancellationRequested)
+        {
+            try
+            {
+                DataConnection connection = await connector.ConnectAsync(address, EntityName.Osd(peer.Value), this, _stopping.Token);
+                _connection = connection;
+                if (_stopping.IsCancellationRequested)
+                {
+                    connection.Close(); // Close was called before the connection was established.
+                }
+
+                if (connection.IsClosed)
+                {
+                    ClearConnection(connection); // OnClosed will reconnect, or has already started to.
+                }
+
+                return;
+            }
+            catch (IOException e) when (e.InnerException is SocketException { SocketErrorCode: SocketError.ConnectionRefused })
+            {
+                service.OnConnectionRefused(peer, upFrom, network);
+            }
+            catch (Exception e) when (e is IOException or TimeoutException)
+            {
+                // The peer may just be slow. If it has failed, the heartbeat grace period will expire.
+            }
+            catch (OperationCanceledException)
+            {
+                return;
+            }
+
+            try
+            {
+                await Task.Delay(RetryDelay, connector.Time, _stopping.Token);
+            }
+            catch (OperationCanceledException)
+            {
+                return;
+            }
+        }
+    }
+}

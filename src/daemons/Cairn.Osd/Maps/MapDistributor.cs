@@ -1,0 +1,202 @@
+using Cairn.Maps;
+using Cairn.Maps.History;
+using Cairn.Messaging.ControlPlane;
+using Cairn.Osd.Shards;
+using Cairn.Pg.Hosting;
+using Grpc.Core;
+using Microsoft.Extensions.Logging;
+
+namespace Cairn.Osd.Maps;
+
+/// <summary>Distributes each new map to all components of the OSD in epoch order, regardless of how it arrived.</summary>
+/// <param name="mapStore">Persists each map before it is acted on.</param>
+/// <param name="onGap">
+/// Called when the monitors have trimmed the map that follows the local one. PGs can skip such a gap only while being loaded, so the OSD
+/// must restart.
+/// </param>
+internal sealed class MapDistributor(
+    OsdId whoami,
+    SharedMapCache mapCache,
+    PersistentMapStore mapStore,
+    ShardSet shards,
+    MapFetcher fetcher,
+    Action<LocalPgMapping> onMap,
+    Action<string> onGap,
+    TimeProvider time,
+    ILogger logger) : IMapSink
+{
+    /// <summary>How long to wait for the subscription to deliver a map. Maps are fetched from another monitor only if it stalls.</summary>
+    private static readonly TimeSpan SubscriptionTimeout = TimeSpan.FromSeconds(1);
+
+    private readonly Lock _lock = new();
+    private readonly Dictionary<Epoch, Task<IReadOnlyList<OsdMap>>> _histories = [];
+    private readonly LogThrottle _failureLogThrottle = new();
+    private LocalPgMapping? _view;
+    private Epoch _requested;
+    private bool _fetching;
+
+    public void OnMap(OsdMap map)
+    {
+        lock (_lock)
+        {
+            OsdMap newest = mapCache.Newest;
+            if (map.Epoch <= newest.Epoch || !MapLineage.IsDescendant(newest, map, ancestor: null))
+            {
+                return;
+            }
+
+            if (map.Epoch != newest.Epoch.Next)
+            {
+                onGap($"the monitors have trimmed the maps between {newest.Epoch} and {map.Epoch}");
+                return;
+            }
+
+            mapStore.Save(map);
+            mapCache.Add(map, areDelivered: shards.Progress.HaveAllShardsReached(newest.Epoch));
+            LocalPgMapping view = _view = LocalPgMapping.Create(map, whoami, _view);
+            onMap(view);
+            shards.PostToAllShards(new NewMapWorkItem(view));
+        }
+    }
+
+    /// <summary>
+    /// Requests the map of an epoch that a peer or client already has. If the OSD has no map yet, the waiter repeats the request when the
+    /// first one arrives.
+    /// </summary>
+    public void RequestMap(Epoch epoch)
+    {
+        if (!mapCache.IsEmpty && epoch <= mapCache.Newest.Epoch)
+        {
+            return; // The map is already being delivered to the shards, which must not block on the lock here.
+        }
+
+        lock (_lock)
+        {
+            _requested = epoch > _requested ? epoch : _requested;
+            if (_fetching || mapCache.IsEmpty || _requested <= mapCache.Newest.Epoch)
+            {
+                return;
+            }
+
+            _fetching = true;
+        }
+
+        _ = FetchRequestedMapsAsync();
+    }
+
+    /// <summary>
+    /// Fetches the maps since an epoch for a PG that is new to this OSD. The result is empty if the monitors have trimmed them.
+    /// </summary>
+    /// <param name="from">The first epoch, or <see cref="Epoch.None"/> for the oldest available.</param>
+    public async Task FetchHistoryAsync(PgId pg, Epoch from)
+    {
+        IReadOnlyList<OsdMap>? maps = null;
+        while (maps is null)
+        {
+            try
+            {
+                Epoch newest = mapCache.Newest.Epoch;
+                maps = (from > Epoch.None ? mapCache.GetRange(from, newest) : null) ?? await FetchCoalescedAsync(from, newest);
+            }
+            catch (MonitorException e) when (e.Status == StatusCode.NotFound && from > Epoch.None)
+            {
+                maps = [];
+            }
+            catch (Exception e) when (e is MonitorException or DivergentMapException)
+            {
+                LogFetchFailure(e);
+                await Task.Delay(SubscriptionTimeout, time);
+            }
+        }
+
+        shards.GetShard(pg).Post(new MapHistoryWorkItem(pg, maps));
+    }
+
+    /// <summary>
+    /// Shares an in-flight fetch between callers, since a new OSD may become the primary of many PGs of a pool, which all need the same
+    /// maps.
+    /// </summary>
+    private async Task<IReadOnlyList<OsdMap>> FetchCoalescedAsync(Epoch from, Epoch newest)
+    {
+        Task<IReadOnlyList<OsdMap>>? fetch;
+        lock (_lock)
+        {
+            if (!_histories.TryGetValue(from, out fetch))
+            {
+                _histories[from] = fetch = FetchAsync(from, newest);
+            }
+        }
+
+        try
+        {
+            return await fetch;
+        }
+        finally
+        {
+            lock (_lock)
+            {
+                _histories.Remove(from);
+            }
+        }
+    }
+
+    private async Task<IReadOnlyList<OsdMap>> FetchAsync(Epoch from, Epoch newest)
+    {
+        OsdMap local = mapCache.Newest;
+        Epoch first = from > Epoch.None ? from : (await fetcher.FetchNewestAsync(local, CancellationToken.None)).Oldest;
+        return await fetcher.FetchRangeAsync(first, newest, local, CancellationToken.None);
+    }
+
+    private async Task FetchRequestedMapsAsync()
+    {
+        while (true)
+        {
+            await Task.Delay(SubscriptionTimeout, time);
+            OsdMap newest = mapCache.Newest;
+            lock (_lock)
+            {
+                if (_requested <= newest.Epoch)
+                {
+                    _fetching = false;
+                    return;
+                }
+            }
+
+            try
+            {
+                foreach (OsdMap map in await fetcher.FetchRangeAsync(newest.Epoch, _requested, newest, CancellationToken.None))
+                {
+                    OnMap(map);
+                }
+
+                CompleteMapRequest();
+            }
+            catch (Exception e) when (e is MonitorException or DivergentMapException)
+            {
+                LogFetchFailure(e);
+            }
+        }
+    }
+
+    private void LogFetchFailure(Exception failure)
+    {
+        if (_failureLogThrottle.ShouldLog(time))
+        {
+            logger.MapFetchFailed(failure.Message);
+        }
+    }
+
+    /// <summary>
+    /// Notifies the shards that the monitors have no newer map. Remaining waiters request it again or give up, since a client may have sent
+    /// an epoch that will never exist.
+    /// </summary>
+    private void CompleteMapRequest()
+    {
+        lock (_lock)
+        {
+            _requested = Epoch.None;
+        }
+
+        shards.PostToAllShards(new MapFetchCompletedWorkItem());
+    }
+}

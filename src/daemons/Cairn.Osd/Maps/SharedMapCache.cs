@@ -1,0 +1,85 @@
+using Cairn.Maps;
+using Cairn.Messaging.ControlPlane;
+using Cairn.Messaging.Wire;
+using Cairn.Pg.Hosting;
+using Google.Protobuf;
+
+namespace Cairn.Osd.Maps;
+
+/// <summary>A thread-safe cache of the most recent maps.</summary>
+internal sealed class SharedMapCache
+{
+    /// <summary>Consecutive maps share nearly all of their memory, so caching many is cheap.</summary>
+    private const int MaxMaps = 1000;
+
+    private const int MaxUpdateBytes = GrpcChannelFactory.MaxMessageBytes / 4;
+
+    private readonly Lock _lock = new();
+    private readonly OsdMapWindow _maps = new(MaxMaps);
+    private volatile OsdMap? _newest;
+
+    public bool IsEmpty => _newest is null;
+
+    /// <exception cref="InvalidOperationException">No map has been received yet.</exception>
+    public OsdMap Newest => _newest ?? throw new InvalidOperationException("no OSD map has been received yet");
+
+    /// <inheritdoc cref="OsdMapWindow.Initialize"/>
+    public void Initialize(IReadOnlyList<OsdMap> maps)
+    {
+        lock (_lock)
+        {
+            _maps.Initialize(maps);
+            _newest = _maps.Newest;
+        }
+    }
+
+    /// <inheritdoc cref="OsdMapWindow.Add"/>
+    public void Add(OsdMap map, bool areDelivered)
+    {
+        lock (_lock)
+        {
+            _maps.Add(map, areDelivered);
+            _newest = map;
+        }
+    }
+
+    /// <inheritdoc cref="OsdMapWindow.Find"/>
+    public OsdMap? Find(Epoch epoch)
+    {
+        lock (_lock)
+        {
+            return _maps.Find(epoch);
+        }
+    }
+
+    /// <inheritdoc cref="OsdMapWindow.GetRange"/>
+    public IReadOnlyList<OsdMap>? GetRange(Epoch first, Epoch last)
+    {
+        lock (_lock)
+        {
+            return _maps.GetRange(first, last);
+        }
+    }
+
+    /// <summary>Encodes the cached maps, omitting the oldest ones if they do not all fit in a message.</summary>
+    public MapUpdate ToMapUpdate()
+    {
+        OsdMap at = Newest;
+        List<ByteString> incrementals = [];
+        for (long bytes = 0; bytes < MaxUpdateBytes && Find(new Epoch(at.Epoch.Value - 1)) is { } before; at = before)
+        {
+            ReadOnlyMemory<byte> incremental = OsdMapIncremental.FromDiff(before, at).Encode();
+            incrementals.Add(UnsafeByteOperations.UnsafeWrap(incremental));
+            bytes += incremental.Length;
+        }
+
+        incrementals.Reverse();
+        return new MapUpdate
+        {
+            Full = UnsafeByteOperations.UnsafeWrap(at.Encode()),
+            FullEpoch = at.Epoch.Value,
+            LastEpoch = at.Epoch.Value + (uint)incrementals.Count,
+            Incrementals = { incrementals },
+        };
+    }
+}

@@ -1,0 +1,54 @@
+using Cairn.Maps.Stats;
+using Cairn.Pg;
+using Cairn.Pg.Info;
+
+namespace Cairn.Osd.Reports;
+
+/// <summary>Converts PG statistics to the monitors' wire format.</summary>
+internal static class PgStatsExtensions
+{
+    public static PgStat ToWire(this PgStats stats, int poolSize)
+    {
+        var wire = new PgStat
+        {
+            Pool = stats.Pg.Pool,
+            Seed = stats.Pg.Seed,
+            State = stats.State,
+            ReportedEpoch = stats.ReportedEpoch.Value,
+            ReportedSequence = stats.ReportedSequence,
+            UpPrimary = stats.Up.IsEmpty ? -1 : stats.Up[0].Value,
+            ActingPrimary = stats.ActingPrimary.Value,
+            LastUpdateEpoch = stats.LastUpdate.Epoch.Value,
+            LastUpdateVersion = stats.LastUpdate.Version,
+            LastEpochClean = stats.LastEpochClean.Value,
+            LogEntries = (ulong)stats.LogSize,
+            CreatedEpoch = stats.Created.Value,
+            Objects = (ulong)stats.Objects,
+            Bytes = (ulong)stats.Bytes,
+            ObjectsDegraded = (ulong)stats.Degraded,
+            ObjectsMisplaced = (ulong)stats.Misplaced,
+            ObjectsUnfound = (ulong)stats.Unfound,
+            ObjectCopies = (ulong)(stats.Objects * poolSize),
+            ScrubErrors = (ulong)stats.ScrubErrors,
+            LastScrubUnixMs = stats.LastScrubUnixMs,
+            LastDeepScrubUnixMs = stats.LastDeepScrubUnixMs,
+            ReadOps = (ulong)stats.ReadOps,
+            ReadBytes = (ulong)stats.ReadBytes,
+            WriteOps = (ulong)stats.WriteOps,
+            WriteBytes = (ulong)stats.WriteBytes,
+            RecoveredObjects = (ulong)stats.RecoveredObjects,
+            RecoveredBytes = (ulong)stats.RecoveredBytes,
+            LastActiveUnixMs = stats.LastActiveUnixMs,
+            LastCleanUnixMs = stats.LastCleanUnixMs,
+            NamespacesRemovedThrough = stats.TrimmedThrough.Value,
+            SnapshotsTrimmedThrough = stats.TrimmedThrough.Value,
+        };
+        wire.Up.AddRange(stats.Up.Select(static o => o.Value));
+        wire.Acting.AddRange(stats.Acting.Select(static o => o.Value));
+        wire.ScrubErrorsByOsd.AddRange(
+            stats.ScrubErrorsByOsd.Select(static c => new ScrubErrorCount { Osd = c.Key.Value, Errors = (uint)c.Value }));
+        wire.CompleteReplicas.AddRange(stats.CompleteReplicas.Select(static o => o.Value));
+        wire.BlockedBy.AddRange(stats.BlockedBy.Select(static o => o.Value));
+        return wire;
+    }
+}

@@ -1,0 +1,53 @@
+using Cairn.Store;
+
+namespace Cairn.Osd.Scheduling;
+
+/// <summary>
+/// Decides whether to delay the commit of client writes until the shard's next iteration. By then, other primaries have often sent replica
+/// writes to this OSD, and one commit covers both. A client write has to wait for its replicas anyway.
+/// </summary>
+/// <remarks>
+/// If no other work arrives, the next iteration starts only with the first replica acknowledgment. That is too late, so each time it
+/// happens, the delay is tried half as often.
+/// </remarks>
+internal sealed class CommitDelayPolicy
+{
+    /// <summary>
+    /// The minimum number of writes in one iteration for a delay. They indicate that the client has more writes in flight to other
+    /// primaries.
+    /// </summary>
+    private const int MinWrites = 2;
+
+    /// <summary>The maximum number of eligible iterations between two delays.</summary>
+    private const int MaxInterval = 1024;
+
+    private int _submitted;
+    private int _delayable;
+    private int _interval = 1;
+    private int _untilNext = 1;
+    private bool _isDelaying;
+
+    /// <summary>Records that a transaction was submitted to the store.</summary>
+    public void OnSubmitted() => _submitted++;
+
+    /// <summary>Records that the last transaction was a client write.</summary>
+    /// <param name="replicas">The number of OSDs that must acknowledge the write, including this one.</param>
+    /// <param name="bytes">The size of the write. Large writes should start immediately.</param>
+    public void OnWrite(int replicas, int bytes) => _delayable += replicas > 1 && bytes < IObjectStore.MinBorrowedBytes ? 1 : 0;
+
+    /// <summary>Decides whether to delay the commit. The shard calls this at the end of each iteration.</summary>
+    public bool ShouldDelay()
+    {
+        (int submitted, int delayable) = (_submitted, _delayable);
+        (_submitted, _delayable) = (0, 0);
+        if (_isDelaying)
+        {
+            _isDelaying = false;
+            _untilNext = _interval = submitted > 0 ? 1 : Math.Min(_interval * 2, MaxInterval);
+            return false;
+        }
+
+        _isDelaying = submitted >= MinWrites && submitted == delayable && --_untilNext <= 0;
+        return _isDelaying;
+    }
+}

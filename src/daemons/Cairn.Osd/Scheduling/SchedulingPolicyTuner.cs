@@ -1,0 +1,87 @@
+using System.Globalization;
+using Cairn.Linux;
+
+namespace Cairn.Osd.Scheduling;
+
+/// <summary>
+/// Switches the OSD's threads between two scheduling policies. Under Linux's default policy, a waking thread may preempt a running one. On
+/// a host with idle CPU time this is harmful: the preempted thread is usually also on the data path, and then replies later, in more and
+/// smaller batches. The threads therefore use SCHED_BATCH. On a busy host they would wait for milliseconds behind other processes, so they
+/// revert to the default policy.
+/// </summary>
+internal sealed class SchedulingPolicyTuner
+{
+    // The values are from sched(7).
+    private const int SchedOther = 0;
+    private const int SchedBatch = 3;
+
+    /// <summary>The idle fraction at or above which the threads switch to SCHED_BATCH.</summary>
+    private const double BatchEnterThreshold = 0.15;
+
+    /// <summary>
+    /// The idle fraction below which the threads revert to the default policy. The gap between the two thresholds prevents flapping.
+    /// </summary>
+    private const double BatchExitThreshold = 0.1;
+
+    private long _idle;
+    private long _all;
+    private bool _isBatch;
+
+    /// <summary>Measures CPU idle time since the last call, and sets the policy accordingly. Called every second.</summary>
+    public void Tick()
+    {
+        try
+        {
+            using var stat = new StreamReader("/proc/stat");
+            (long idle, long all) = ParseCpuTimes(stat.ReadLine()!);
+            bool wasBatch = _isBatch;
+            _isBatch = ShouldUseSchedBatch(wasBatch, (double)(idle - _idle) / Math.Max(1, all - _all));
+            (_idle, _all) = (idle, all);
+            if (_isBatch != wasBatch)
+            {
+                SetPolicy(_isBatch);
+            }
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            // A container may hide this file, in which case the policy is left unchanged.
+        }
+    }
+
+    /// <summary>Decides whether to use SCHED_BATCH.</summary>
+    /// <param name="wasBatch">Whether it is currently in use.</param>
+    /// <param name="idle">The fraction of idle time.</param>
+    internal static bool ShouldUseSchedBatch(bool wasBatch, double idle) => idle >= (wasBatch ? BatchExitThreshold : BatchEnterThreshold);
+
+    /// <summary>Parses the idle and total time of all CPUs since boot.</summary>
+    /// <param name="line">The first line of /proc/stat, see proc(5).</param>
+    internal static (long Idle, long All) ParseCpuTimes(string line)
+    {
+        // user, nice, system, idle, iowait, irq, softirq, steal. The last two columns, for virtual machines, are contained in user.
+        long[] times =
+        [
+            .. line.Split(' ', StringSplitOptions.RemoveEmptyEntries).Skip(1).Take(8)
+                .Select(static t => long.Parse(t, CultureInfo.InvariantCulture)),
+        ];
+        return (times[3] + times[4], times.Sum());
+    }
+
+    /// <summary>
+    /// Sets the policy of all threads of this process, except those for which an administrator has set a different one. New threads inherit
+    /// the policy of the thread that starts them.
+    /// </summary>
+    internal static unsafe void SetPolicy(bool useBatch)
+    {
+        (int from, int to) = useBatch ? (SchedOther, SchedBatch) : (SchedBatch, SchedOther);
+        int priority = 0;
+        foreach (string thread in Directory.EnumerateDirectories("/proc/self/task"))
+        {
+            int id = int.Parse(Path.GetFileName(thread), CultureInfo.InvariantCulture);
+            if (Libc.sched_getscheduler(id) == from)
+            {
+                // This fails for a thread that has just exited, or without permission. Both are harmless.
+                _ = Libc.sched_setscheduler(id, to, &priority);
+            }
+        }
+    }
+}

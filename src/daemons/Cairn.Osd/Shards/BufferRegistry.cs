@@ -1,0 +1,166 @@
+using System.Runtime.InteropServices;
+using Cairn.Messaging.DataPlane;
+using Cairn.Store;
+
+namespace Cairn.Osd.Shards;
+
+/// <summary>
+/// Tracks the owner of each pooled array that a PG holds slices of. The PG core passes slices around without knowing their owners. When a
+/// slice leaves the shard in a frame, its owner is looked up here, and the array is retained until the frame is sent.
+/// </summary>
+internal sealed class BufferRegistry
+{
+    private readonly Dictionary<byte[], RefCountedBuffer> _byArray = [];
+
+    // The newest buffer is not in the dictionary yet, because a read buffer is usually released before the next one is registered.
+    private RefCountedBuffer? _newest;
+
+    public int Count => _byArray.Count + (_newest is null ? 0 : 1);
+
+    /// <summary>Registers a buffer with one reference, which the caller owns. An empty buffer is disposed immediately.</summary>
+    public RefCountedBuffer? Register(ReadOnlyMemory<byte> memory, IDisposable owner)
+    {
+        if (!MemoryMarshal.TryGetArray(memory, out ArraySegment<byte> segment) || segment.Count == 0)
+        {
+            owner.Dispose();
+            return null;
+        }
+
+        if (_newest is { } older)
+        {
+            _byArray[older.Array] = older;
+        }
+
+        return _newest = new RefCountedBuffer(segment.Array!, owner);
+    }
+
+    /// <summary>Adds a reference to the buffer that contains a slice. Returns null if no buffer does.</summary>
+    public RefCountedBuffer? Retain(ReadOnlyMemory<byte> slice) =>
+        MemoryMarshal.TryGetArray(slice, out ArraySegment<byte> segment) && segment.Array is { } array
+        && Find(array) is { } buffer && buffer.TryRetain() ? buffer : null;
+
+    /// <summary>Retains the buffers that contain the slices until the returned object is disposed.</summary>
+    /// <param name="slices">The slices. Those that belong to no buffer are ignored.</param>
+    /// <param name="forSend">Whether the slices are sent in a frame.</param>
+    public IDisposable? Retain(IReadOnlyList<ReadOnlyMemory<byte>> slices, bool forSend)
+    {
+        RefCountedBuffer? first = null;
+        RefCountedBufferGroup? all = null;
+        for (int i = 0; i < slices.Count; i++)
+        {
+            if (slices[i].Length == 0 || Retain(slices[i]) is not { } owner)
+            {
+                continue;
+            }
+
+            owner.IsSent |= forSend;
+            if (first is null)
+            {
+                first = owner;
+            }
+            else
+            {
+                (all ??= new RefCountedBufferGroup(first)).Add(owner);
+            }
+        }
+
+        return all is null ? first : all;
+    }
+
+    /// <summary>
+    /// Drops the shard's own reference once the core no longer holds slices of this buffer. Frames being sent may still hold some.
+    /// </summary>
+    public void Unregister(RefCountedBuffer? buffer)
+    {
+        if (buffer is not null)
+        {
+            Remove(buffer);
+            buffer.Dispose();
+        }
+    }
+
+    /// <summary>Leaves the array to the garbage collector, because it is unknown how long the core will hold slices of it.</summary>
+    public void Abandon(RefCountedBuffer? buffer)
+    {
+        if (buffer is not null)
+        {
+            Remove(buffer);
+            buffer.Abandon();
+        }
+    }
+
+    private RefCountedBuffer? Find(byte[] array) => _newest?.Array == array ? _newest : _byArray.GetValueOrDefault(array);
+
+    private void Remove(RefCountedBuffer buffer)
+    {
+        if (_newest == buffer)
+        {
+            _newest = null;
+        }
+        else if (_byArray.TryGetValue(buffer.Array, out RefCountedBuffer? registered) && registered == buffer)
+        {
+            _byArray.Remove(buffer.Array);
+        }
+    }
+}
+
+/// <summary>A reference-counted pooled array, which is returned to its pool when the last reference is released.</summary>
+internal sealed class RefCountedBuffer(byte[] array, IDisposable owner) : IDisposable
+{
+    private int _references = 1;
+
+    public byte[] Array { get; } = array;
+
+    /// <summary>Whether any frame contains data from this buffer. Accessed only on the shard's thread.</summary>
+    public bool IsSent { get; set; }
+
+    public bool TryRetain()
+    {
+        for (int seen = Volatile.Read(ref _references); seen > 0; seen = Volatile.Read(ref _references))
+        {
+            if (Interlocked.CompareExchange(ref _references, seen + 1, seen) == seen)
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    /// <summary>Abandons the array: the first reference is never released, so it never returns to its pool.</summary>
+    public void Abandon()
+    {
+        switch (owner)
+        {
+            case PooledBuffer received:
+                received.Abandon();
+                break;
+            case StoreBuffer read:
+                read.Abandon();
+                break;
+        }
+    }
+
+    public void Dispose()
+    {
+        if (Interlocked.Decrement(ref _references) == 0)
+        {
+            owner.Dispose();
+        }
+    }
+}
+
+internal sealed class RefCountedBufferGroup(RefCountedBuffer first) : IDisposable
+{
+    private readonly List<RefCountedBuffer> _buffers = [first];
+
+    public void Add(RefCountedBuffer buffer) => _buffers.Add(buffer);
+
+    public void Dispose()
+    {
+        foreach (RefCountedBuffer buffer in _buffers)
+        {
+            buffer.Dispose();
+        }
+    }
+}

@@ -1,0 +1,42 @@
+using System.Diagnostics.CodeAnalysis;
+using Cairn.Maps;
+using Cairn.Objects;
+
+namespace Cairn.Osd.Shards;
+
+/// <summary>
+/// The client requests that a shard's PGs are processing. Each has a token, which the PG uses to identify it in the reply.
+/// </summary>
+internal sealed class InFlightRequestTable(BufferRegistry buffers)
+{
+    private readonly Dictionary<long, ClientRequest> _requests = [];
+    private long _lastToken;
+
+    public IEnumerable<ClientRequest> All => _requests.Values;
+
+    /// <returns>The token.</returns>
+    public long Add(ClientRequest request)
+    {
+        request.Buffer = request.Payload.Length > 0 ? buffers.Register(request.Payload.Memory, request.Payload) : null;
+        _requests.Add(++_lastToken, request);
+        return _lastToken;
+    }
+
+    public bool TryRemove(long token, [NotNullWhen(true)] out ClientRequest? request) => _requests.Remove(token, out request);
+
+    /// <summary>Releases the data of a request whose reply has been sent.</summary>
+    public void Release(ClientRequest request)
+    {
+        if (request.Buffer is { } buffer)
+        {
+            buffers.Unregister(buffer);
+        }
+        else
+        {
+            request.Payload.Dispose();
+        }
+    }
+
+    /// <summary>Whether any client has a pending write to the object, which may be waiting for the object to be recovered.</summary>
+    public bool HasPendingWrite(PgId pg, ObjectId id) => _requests.Values.Any(r => r.Op.IsWrite && r.Op.Pg == pg && id.Equals(r.Op.Object));
+}

@@ -1,0 +1,65 @@
+using Cairn.Pg;
+using Cairn.Pg.Hosting;
+using Cairn.Pg.Inputs;
+using Cairn.Pg.Log;
+using Cairn.Pg.Messages;
+
+namespace Cairn.Osd.Shards;
+
+/// <summary>Notifies a shard's PGs of the store's fullness, and drops messages whose data does not fit.</summary>
+internal sealed class ShardSpaceTracker(ShardServices services, PgRegistry<PgHost> pgs)
+{
+    // In the second between two checks, other OSDs may send more than the store's headroom, so also check after this many bytes.
+    private const long CheckBytes = 8 << 20;
+    private const int PerWriteOverheadBytes = 4096;
+
+    private StoreFullness _fullness;
+    private long _bytesSinceCheck;
+
+    public bool IsLowOnSpace => _fullness != StoreFullness.Normal;
+
+    /// <summary>Queries the store's fullness and notifies the PGs.</summary>
+    /// <returns>Whether the fullness has changed.</returns>
+    public bool RefreshFullness()
+    {
+        _bytesSinceCheck = 0;
+        StoreFullness fullness = services.Space.Fullness;
+        bool hasChanged = fullness != _fullness;
+        _fullness = fullness;
+        pgs.SetFullness(fullness);
+        return hasChanged;
+    }
+
+    /// <summary>
+    /// Accounts for data that is about to be stored. If this fills the store, all PGs notify their primaries immediately.
+    /// </summary>
+    public void AccountForWrite(long bytes)
+    {
+        services.Space.AddPendingBytes(bytes);
+        _bytesSinceCheck += bytes + PerWriteOverheadBytes;
+        if (_bytesSinceCheck >= CheckBytes && RefreshFullness())
+        {
+            services.Shards.PostToAllShards(TickWorkItem.AllPgs);
+        }
+    }
+
+    /// <summary>
+    /// Whether a message carries more data than fits, because its primary does not know yet that this store is full. Dropping it is safe,
+    /// since the primary resends unacknowledged messages.
+    /// </summary>
+    public bool ShouldDropForLackOfSpace(PeerMessageWorkItem work)
+    {
+        if (work.Message is not (Push or RepOp { Entry.Kind: LogEntryKind.Modify }))
+        {
+            return false;
+        }
+
+        if (!services.Space.HasSpaceFor(work.Data.Length + PerWriteOverheadBytes, isLogged: work.Message is RepOp))
+        {
+            return true; // The message will be resent repeatedly, and must not be charged each time.
+        }
+
+        AccountForWrite(work.Data.Length);
+        return false;
+    }
+}

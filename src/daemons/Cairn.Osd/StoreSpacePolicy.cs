@@ -1,0 +1,105 @@
+using Cairn.Maps;
+using Cairn.Messaging;
+using Cairn.Osd.Maps;
+using Cairn.Pg.Inputs;
+using Cairn.Store;
+using Microsoft.Extensions.Logging;
+
+namespace Cairn.Osd;
+
+/// <summary>Decides what this OSD's store still has space for: client writes, data from other replicas, and backfill.</summary>
+internal sealed class StoreSpacePolicy(IObjectStore store, SharedMapCache maps, TimeProvider time, ILogger logger)
+{
+    /// <summary>
+    /// The space kept free in addition to the full ratio. Writes in flight on this and other primaries started while there was space, and
+    /// must still fit on every replica.
+    /// </summary>
+    private const long HeadroomBytes = 256L << 20;
+
+    /// <summary>
+    /// Backfill resumes only when usage is this fraction of the capacity below the limit. It stops exactly at the limit, so without this
+    /// hysteresis every write would stop it again.
+    /// </summary>
+    private const double BackfillMargin = 0.01;
+
+    /// <summary>The maximum delay until accepted data appears in the store's usage.</summary>
+    private const long AccountingDelayMs = 500;
+
+    private long _windowStartMs;
+    private long _currentWindowBytes;
+    private long _previousWindowBytes;
+    private volatile bool _wasFull;
+    private volatile bool _wasBackfillFull;
+
+    public bool IsFull => Fullness == StoreFullness.Full;
+
+    public StoreFullness Fullness
+    {
+        get
+        {
+            StoreUsage usage = store.Usage;
+            OsdMap map = maps.Newest;
+            long headroom = GetHeadroom(usage);
+            double limit = Math.Min(usage.TotalBytes * map.FullRatio, usage.TotalBytes - headroom);
+            // A full store stays full until there is space for more than the next write. Otherwise the state would flap, and all PGs would
+            // have to be notified each time.
+            bool full = usage.UsedBytes + Math.Min(PendingBytes, headroom) >= limit - (_wasFull ? headroom / 16 : 0);
+            if (full && !_wasFull)
+            {
+                logger.StoreFull((int)(usage.UsedRatio * 100));
+            }
+
+            _wasFull = full;
+            _wasBackfillFull = usage.UsedRatio >= map.BackfillfullRatio - (_wasBackfillFull ? BackfillMargin : 0);
+            return full ? StoreFullness.Full : _wasBackfillFull ? StoreFullness.BackfillFull : StoreFullness.Normal;
+        }
+    }
+
+    /// <summary>The bytes accepted most recently, some of which may not be counted as used yet.</summary>
+    private long PendingBytes
+    {
+        get
+        {
+            RotateWindow();
+            return Interlocked.Read(ref _currentWindowBytes) + Interlocked.Read(ref _previousWindowBytes);
+        }
+    }
+
+    /// <summary>
+    /// Accounts for data that has been accepted but not stored yet. Other OSDs keep sending, so they must learn immediately when the store
+    /// is full.
+    /// </summary>
+    public void AddPendingBytes(long bytes)
+    {
+        RotateWindow();
+        Interlocked.Add(ref _currentWindowBytes, bytes);
+    }
+
+    /// <summary>
+    /// Whether the store can accept data from another OSD, using its headroom. If it accepted more, it could fail to store a write that its
+    /// PG has logged, and the OSD would stop.
+    /// </summary>
+    /// <param name="bytes">The size of the data.</param>
+    /// <param name="isLogged">
+    /// Whether the data is a logged write. Dropping one blocks all later writes, including removals, so recovery must leave half of the
+    /// headroom to writes.
+    /// </param>
+    public bool HasSpaceFor(long bytes, bool isLogged)
+    {
+        StoreUsage usage = store.Usage;
+        return usage.UsedBytes + bytes <= usage.TotalBytes - (GetHeadroom(usage) / (isLogged ? 8 : 2));
+    }
+
+    private void RotateWindow()
+    {
+        long since = Interlocked.Read(ref _windowStartMs);
+        long now = time.GetMonotonicMs();
+        if (now - since >= AccountingDelayMs && Interlocked.CompareExchange(ref _windowStartMs, now, since) == since)
+        {
+            long recent = Interlocked.Exchange(ref _currentWindowBytes, 0);
+            Interlocked.Exchange(ref _previousWindowBytes, now - since < 2 * AccountingDelayMs ? recent : 0);
+        }
+    }
+
+    private static long GetHeadroom(StoreUsage usage) => Math.Min(HeadroomBytes, usage.TotalBytes / 4);
+}

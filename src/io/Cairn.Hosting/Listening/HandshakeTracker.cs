@@ -1,0 +1,71 @@
+using Cairn.Messaging;
+
+namespace Cairn.Hosting.Listening;
+
+/// <summary>
+/// Tracks connections whose peers have not authenticated yet. When slots run out, the oldest is closed. Otherwise anyone could lock out
+/// even the daemons by connecting and sending nothing.
+/// </summary>
+public sealed class HandshakeTracker(TimeProvider time)
+{
+    /// <summary>A handshake takes milliseconds. One that is younger than this may only be waiting for a busy CPU.</summary>
+    private const long GracePeriodMs = 1000;
+
+    private readonly Lock _gate = new();
+    private readonly LinkedList<PendingHandshake> _open = new();
+
+    /// <summary>The number of handshakes in progress.</summary>
+    public int Count => _open.Count;
+
+    /// <summary>Registers a new connection.</summary>
+    /// <param name="close">Closes the connection. It is not called after the result has been disposed.</param>
+    /// <returns>A registration to dispose when the handshake succeeds or fails.</returns>
+    public IDisposable Begin(Action close)
+    {
+        PendingHandshake pendingHandshake = new(this, close) { StartedMs = time.GetMonotonicMs() };
+        lock (_gate)
+        {
+            _open.AddLast(pendingHandshake.Node);
+        }
+
+        return pendingHandshake;
+    }
+
+    /// <summary>Closes the oldest connection, if its handshake has taken too long.</summary>
+    public bool TryCloseOldest()
+    {
+        lock (_gate)
+        {
+            if (_open.First?.Value is not { } oldest || time.GetMonotonicMs() - oldest.StartedMs < GracePeriodMs)
+            {
+                return false;
+            }
+
+            _open.RemoveFirst();
+            oldest.Close();
+            return true;
+        }
+    }
+
+    private sealed class PendingHandshake : IDisposable
+    {
+        private readonly HandshakeTracker _tracker;
+
+        public PendingHandshake(HandshakeTracker tracker, Action close) =>
+            (_tracker, Close, Node) = (tracker, close, new LinkedListNode<PendingHandshake>(this));
+
+        public Action Close { get; }
+
+        public LinkedListNode<PendingHandshake> Node { get; }
+
+        public long StartedMs { get; init; }
+
+        public void Dispose()
+        {
+            lock (_tracker._gate)
+            {
+                Node.List?.Remove(Node);
+            }
+        }
+    }
+}

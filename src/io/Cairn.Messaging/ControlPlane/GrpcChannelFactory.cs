@@ -1,0 +1,108 @@
+using System.Net.Security;
+using System.Net.Sockets;
+using System.Security.Authentication;
+using System.Security.Cryptography.X509Certificates;
+using Cairn.Common;
+using Cairn.Configuration;
+using Cairn.Security;
+using Grpc.Net.Client;
+
+namespace Cairn.Messaging.ControlPlane;
+
+/// <summary>Creates mutually authenticated gRPC channels to the cluster's daemons.</summary>
+public static class GrpcChannelFactory
+{
+    /// <summary>The maximum message size in either direction. It is large enough for the full map of a large cluster.</summary>
+    public const int MaxMessageBytes = 64 << 20;
+
+    /// <param name="address">The daemon's address.</param>
+    /// <param name="peerType">The required type of the peer, so that a client cannot mistake an OSD's reply for a monitor's.</param>
+    public static GrpcChannel Create(HostPort address, EntityIdentity identity, EntityType peerType, TimeSpan? connectTimeout = null) =>
+        Create(address, connectTimeout, new SslClientAuthenticationOptions
+        {
+            EnabledSslProtocols = SslProtocols.Tls13,
+            // No host name is verified, because certificates are issued to entities.
+            ClientCertificates = new X509CertificateCollection { identity.Certificate },
+            LocalCertificateSelectionCallback = (_, _, _, _, _) => identity.Certificate,
+            RemoteCertificateValidationCallback =
+                identity.CreatePeerValidator(peer => peer.Name.Type == peerType && identity.GetRefusalReason(peer) is null),
+        });
+
+    /// <summary>Creates a channel on which only the monitor authenticates. It is used to obtain certificates.</summary>
+    /// <param name="identity">
+    /// The caller's identity, if it already has a certificate. It is used to check whether the monitor's certificate has been revoked.
+    /// </param>
+    public static GrpcChannel CreateAnonymous(HostPort monitor, TrustedCas trusted, EntityIdentity? identity = null) =>
+        Create(monitor, null, new SslClientAuthenticationOptions
+        {
+            EnabledSslProtocols = SslProtocols.Tls13,
+            RemoteCertificateValidationCallback = (_, certificate, _, _) => certificate is X509Certificate2 peer
+                && EntityIdentity.TryVerify(trusted, peer, out Credential credential, out _) && credential.Name.Type == EntityType.Monitor
+                && identity?.GetRefusalReason(credential) is null,
+        });
+
+    private static GrpcChannel Create(HostPort address, TimeSpan? connectTimeout, SslClientAuthenticationOptions tls)
+    {
+        SocketsHttpHandler handler = new()
+        {
+            ConnectTimeout = connectTimeout ?? TimeSpan.FromSeconds(2),
+            // With a custom callback, the channel does not connect before the first call. This avoids a hang in Grpc.Net.Client 2.85: once
+            // connecting has failed for the duration of ConnectTimeout, it sometimes waits forever for an attempt that is never started.
+            ConnectCallback = ConnectAsync,
+            // If a monitor disappears silently, its subscribers must notice quickly and fail over.
+            KeepAlivePingDelay = TimeSpan.FromSeconds(3),
+            KeepAlivePingTimeout = TimeSpan.FromSeconds(3),
+            KeepAlivePingPolicy = HttpKeepAlivePingPolicy.WithActiveRequests,
+            EnableMultipleHttp2Connections = true,
+            InitialHttp2StreamWindowSize = 2 << 20,
+            UseProxy = false,
+            SslOptions = tls,
+        };
+        return GrpcChannel.ForAddress($"https://{address}", new GrpcChannelOptions
+        {
+            HttpHandler = handler,
+            DisposeHttpClient = true,
+            MaxReceiveMessageSize = MaxMessageBytes,
+            MaxSendMessageSize = MaxMessageBytes,
+        });
+    }
+
+    /// <summary>Creates a channel to a process on this host over its Unix socket.</summary>
+    public static GrpcChannel CreateLocal(string socketPath)
+    {
+        SocketsHttpHandler handler = new()
+        {
+            ConnectCallback = async (_, cancellationToken) =>
+            {
+                Socket socket = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
+                try
+                {
+                    await socket.ConnectAsync(new UnixDomainSocketEndPoint(socketPath), cancellationToken).ConfigureAwait(false);
+                    return new NetworkStream(socket, ownsSocket: true);
+                }
+                catch
+                {
+                    socket.Dispose();
+                    throw;
+                }
+            },
+            UseProxy = false,
+        };
+        return GrpcChannel.ForAddress("http://localhost", new GrpcChannelOptions { HttpHandler = handler, DisposeHttpClient = true });
+    }
+
+    private static async ValueTask<Stream> ConnectAsync(SocketsHttpConnectionContext context, CancellationToken cancellationToken)
+    {
+        Socket socket = new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
+        try
+        {
+            await socket.ConnectAsync(context.DnsEndPoint, cancellationToken).ConfigureAwait(false);
+            return new NetworkStream(socket, ownsSocket: true);
+        }
+        catch
+        {
+            socket.Dispose();
+            throw;
+        }
+    }
+}

@@ -1,0 +1,97 @@
+namespace Cairn.Messaging.DataPlane;
+
+/// <summary>Work that a thread can run at the end of its loop iteration instead of waking another thread.</summary>
+public interface ILoopWorkItem : IThreadPoolWorkItem
+{
+    /// <summary>Runs the work. If it has grown too large for this thread, it may be handed off to another.</summary>
+    void RunOnLoop();
+}
+
+/// <summary>
+/// One iteration of an event loop, from the return of epoll to the next wait. Work that arises during the iteration, such as a connection's
+/// sends or a shard's tasks, is deferred to its end. The same thread then runs it in one batch, which avoids waking another thread, a cost
+/// greater than that of most such work. Sends run last.
+/// </summary>
+/// <remarks>Code that runs in an iteration must not wait for work that it has deferred, because that work would never start.</remarks>
+public static class LoopIteration
+{
+    [ThreadStatic]
+    private static State? ThreadState;
+
+    /// <summary>Begins an iteration on this thread. Nothing may be awaited until <see cref="End"/>.</summary>
+    public static void Begin() => (ThreadState ??= new State()).Depth++;
+
+    /// <summary>Ends the iteration by running the deferred work, including any work that it defers in turn.</summary>
+    public static void End()
+    {
+        State state = ThreadState!;
+        if (state.Depth > 1)
+        {
+            state.Depth--;
+            return;
+        }
+
+        try
+        {
+            // The iteration lasts until the work is done, so a shard's sends are also deferred and go out when the shard finishes.
+            for (int sent = 0; state.Work.Count > 0 || sent < state.Sends.Count; sent++)
+            {
+                RunDeferredWork();
+                if (sent < state.Sends.Count)
+                {
+                    state.Sends[sent].RunOnLoop();
+                }
+            }
+        }
+        finally
+        {
+            state.Sends.Clear();
+            state.Depth = 0;
+        }
+    }
+
+    /// <summary>Defers work to the end of this thread's iteration.</summary>
+    /// <returns>False if the thread is not in an iteration, in which case the caller must schedule the work elsewhere.</returns>
+    public static bool TryDefer(ILoopWorkItem work) => TryAdd(work, isSend: false);
+
+    /// <summary>Defers a send to the end of this thread's iteration, after all other work.</summary>
+    /// <returns>False if the thread is not in an iteration, in which case the caller must send.</returns>
+    internal static bool TryDeferSend(ILoopWorkItem send) => TryAdd(send, isSend: true);
+
+    /// <summary>Runs the deferred work, but not the deferred sends.</summary>
+    internal static void RunDeferredWork()
+    {
+        List<ILoopWorkItem> work = ThreadState!.Work;
+        try
+        {
+            for (int i = 0; i < work.Count; i++)
+            {
+                work[i].RunOnLoop();
+            }
+        }
+        finally
+        {
+            work.Clear();
+        }
+    }
+
+    private static bool TryAdd(ILoopWorkItem work, bool isSend)
+    {
+        if (ThreadState is not { Depth: > 0 } state)
+        {
+            return false;
+        }
+
+        (isSend ? state.Sends : state.Work).Add(work);
+        return true;
+    }
+
+    private sealed class State
+    {
+        public int Depth { get; set; }
+
+        public List<ILoopWorkItem> Work { get; } = [];
+
+        public List<ILoopWorkItem> Sends { get; } = [];
+    }
+}

@@ -1,0 +1,72 @@
+namespace Cairn.Messaging.DataPlane.Loops;
+
+/// <summary>
+/// A thread that detects when a continuation blocks its event loop's thread. It sleeps while no loop is running continuations.
+/// </summary>
+/// <remarks>
+/// A timer would not work: timers need the thread pool, and all pool threads may be waiting for data that the blocked loop should receive.
+/// </remarks>
+internal static class ContinuationWatchdog
+{
+    private const int PeriodMs = 10;
+    private const int MaxIdleChecks = 20;
+
+    private static readonly Lock Lock = new();
+    private static readonly AutoResetEvent WakeEvent = new(false);
+    private static InlineContinuationRunner[] Watched = [];
+    private static int IsSleeping;
+
+    public static void Add(InlineContinuationRunner continuations)
+    {
+        lock (Lock)
+        {
+            if (Watched.Length == 0)
+            {
+                new Thread(Run) { IsBackground = true, Name = "data-watch" }.Start();
+            }
+
+            Watched = [.. Watched, continuations];
+        }
+    }
+
+    /// <summary>Wakes the watchdog. Call it after incrementing <see cref="InlineContinuationRunner.Runs"/>.</summary>
+    public static void Wake()
+    {
+        if (Volatile.Read(ref IsSleeping) != 0 && Interlocked.Exchange(ref IsSleeping, 0) != 0)
+        {
+            WakeEvent.Set();
+        }
+    }
+
+    private static void Run()
+    {
+        long seen = 0;
+        for (int idleChecks = 0; ; idleChecks++)
+        {
+            Thread.Sleep(PeriodMs);
+            foreach (InlineContinuationRunner continuations in Volatile.Read(ref Watched))
+            {
+                continuations.CheckForStall();
+            }
+
+            if (InlineContinuationRunner.Runs != seen)
+            {
+                seen = InlineContinuationRunner.Runs;
+                idleChecks = 0;
+            }
+            else if (idleChecks > MaxIdleChecks)
+            {
+                Interlocked.Exchange(ref IsSleeping, 1);
+                // A loop increments the run count before it checks whether this thread is sleeping, so at least one of the two sees the
+                // other.
+                if (InlineContinuationRunner.Runs == seen)
+                {
+                    WakeEvent.WaitOne();
+                }
+
+                Interlocked.Exchange(ref IsSleeping, 0);
+                idleChecks = 0;
+            }
+        }
+    }
+}

@@ -1,0 +1,226 @@
+using System.Diagnostics;
+
+namespace Cairn.Messaging.DataPlane.Loops;
+
+/// <summary>
+/// Runs <c>await</c> continuations on the loop's own thread at the end of an iteration. Most take less time than waking another thread.
+/// They are application code, however, and may block or run for a long time. If one does, another thread takes over the loop, and
+/// continuations run on the thread pool for a while.
+/// </summary>
+internal sealed class InlineContinuationRunner
+{
+    /// <summary>The maximum time for which a continuation's sends are deferred for batching.</summary>
+    public const int MaxDeferMs = 1;
+
+    /// <summary>How long continuations run on the thread pool after they were found to be slow.</summary>
+    private const int PoolFallbackMs = 2000;
+
+    /// <summary>
+    /// The watchdog checks every 10 ms. After it has seen the same run this many more times, that is, after 20 to 30 ms, it moves the loop
+    /// to another thread.
+    /// </summary>
+    private const int MaxChecks = 2;
+
+    /// <summary>
+    /// A single blocked continuation may be an application's main code waiting for everything else, which happens only once. Two within
+    /// this window mean that the application's continuations block regularly and should run on the thread pool.
+    /// </summary>
+    private const int BlockedWindowMs = 1000;
+
+    /// <summary>
+    /// A slow iteration adds this to the weight and a fast one subtracts 1, so the weight grows if more than one in four is slow. On a busy
+    /// host, any iteration may occasionally be preempted.
+    /// </summary>
+    private const int SlowWeight = 3;
+    private const int MaxWeight = 48;
+
+    /// <summary>50 us, in <see cref="Stopwatch"/> ticks. Continuations that take longer on average are considered slow.</summary>
+    private static readonly long SlowThreshold = Stopwatch.Frequency / 20_000;
+
+    private static long TotalRuns;
+
+    [ThreadStatic]
+    private static long CurrentRun;
+
+    private readonly EventLoop _loop;
+    private readonly TimeProvider? _testClock;
+    private readonly Lock _lock = new();
+    private readonly Queue<IThreadPoolWorkItem> _waiting = new();
+    private readonly List<IDeferredSender> _deferred = [];
+    private long _deferredSince;
+    private long _run; // The number of the current run, or 0 if the loop's thread is not running continuations.
+    private bool _isWatched;
+    private long _seenRun;
+    private int _checks;
+    private int _weight;
+    private long _blockedMs = -BlockedWindowMs;
+    private long _useThreadPoolUntilMs;
+
+    /// <param name="testClock">
+    /// If set, it replaces the system clock, and the test calls <see cref="CheckForStall"/> instead of the watch.
+    /// </param>
+    public InlineContinuationRunner(EventLoop loop, TimeProvider? testClock)
+    {
+        _loop = loop;
+        _testClock = testClock;
+        _isWatched = testClock is not null;
+    }
+
+    /// <summary>Incremented whenever a loop in this process starts running continuations.</summary>
+    public static long Runs => Interlocked.Read(ref TotalRuns);
+
+    /// <summary>Whether this thread is running a continuation.</summary>
+    public static bool IsRunning => CurrentRun != 0;
+
+    /// <summary>Whether any continuations are waiting to run. Only the loop's thread may read this.</summary>
+    public bool HasPending => _waiting.Count > 0;
+
+    public bool HasDeferredSends => _deferred.Count > 0;
+
+    private long Timestamp => _testClock?.GetTimestamp() ?? Stopwatch.GetTimestamp();
+
+    private long NowMs => _testClock?.GetMonotonicMs() ?? Environment.TickCount64;
+
+    /// <summary>Adds a continuation, to be run at the end of the iteration. Only the loop's thread may call this.</summary>
+    /// <returns>False if continuations have recently been slow on this loop, in which case the caller must use the thread pool.</returns>
+    public bool TryAdd(IThreadPoolWorkItem continuation)
+    {
+        if (_useThreadPoolUntilMs != 0)
+        {
+            if (NowMs < _useThreadPoolUntilMs)
+            {
+                return false;
+            }
+
+            _useThreadPoolUntilMs = 0;
+        }
+
+        _waiting.Enqueue(continuation);
+        return true;
+    }
+
+    /// <summary>Runs all pending continuations. The loop's thread calls this between iterations.</summary>
+    /// <returns>
+    /// False if this took so long that another thread has taken over the loop, in which case the calling thread must exit.
+    /// </returns>
+    public bool Run()
+    {
+        if (!HasPending)
+        {
+            return true;
+        }
+
+        if (!_isWatched)
+        {
+            _isWatched = true;
+            ContinuationWatchdog.Add(this);
+        }
+
+        long run = Interlocked.Increment(ref TotalRuns);
+        lock (_lock)
+        {
+            _run = CurrentRun = run;
+        }
+
+        ContinuationWatchdog.Wake();
+        long start = Timestamp;
+        int count = 0;
+        while (DequeueContinuation(run) is { } continuation)
+        {
+            continuation.Execute();
+            count++;
+        }
+
+        CurrentRun = 0;
+        lock (_lock)
+        {
+            if (_run != run)
+            {
+                return false;
+            }
+
+            _run = 0;
+        }
+
+        _weight = Timestamp - start > SlowThreshold * count ? _weight + SlowWeight : Math.Max(0, _weight - 1);
+        if (_weight > MaxWeight)
+        {
+            _weight = 0;
+            _useThreadPoolUntilMs = NowMs + PoolFallbackMs;
+        }
+
+        return true;
+    }
+
+    /// <summary>
+    /// Defers sends until the running continuations have returned. After that, the loop offers to send after each iteration. Thread-safe.
+    /// </summary>
+    /// <returns>False if no continuation is running, so the loop may sleep for a long time.</returns>
+    public bool TryDeferSends(IDeferredSender sends)
+    {
+        lock (_lock)
+        {
+            if (_run == 0)
+            {
+                return false;
+            }
+
+            if (_deferred.Count == 0)
+            {
+                _deferredSince = Timestamp;
+            }
+
+            _deferred.Add(sends);
+            return true;
+        }
+    }
+
+    /// <summary>Gives the owners of deferred sends an opportunity to send. The loop's thread calls this between iterations.</summary>
+    public void FlushDeferredSends()
+    {
+        bool isDue = Stopwatch.GetElapsedTime(_deferredSince, Timestamp).TotalMilliseconds >= MaxDeferMs;
+        for (int i = _deferred.Count - 1; i >= 0; i--)
+        {
+            if (_deferred[i].TrySend(isDue))
+            {
+                _deferred.RemoveAt(i);
+            }
+        }
+    }
+
+    /// <summary>
+    /// Moves the loop to another thread if a continuation does not return. <see cref="ContinuationWatchdog"/> calls this every 10 ms.
+    /// </summary>
+    public void CheckForStall()
+    {
+        lock (_lock)
+        {
+            _checks = _run != 0 && _run == _seenRun ? _checks + 1 : 0;
+            _seenRun = _run;
+            if (_checks < MaxChecks)
+            {
+                return;
+            }
+
+            _run = 0;
+            _checks = 0;
+            long nowMs = NowMs;
+            _useThreadPoolUntilMs = nowMs - _blockedMs < BlockedWindowMs ? nowMs + PoolFallbackMs : 0;
+            _blockedMs = nowMs;
+            while (_waiting.TryDequeue(out IThreadPoolWorkItem? continuation))
+            {
+                ThreadPool.UnsafeQueueUserWorkItem(continuation, preferLocal: false);
+            }
+        }
+
+        _loop.StartThread();
+    }
+
+    private IThreadPoolWorkItem? DequeueContinuation(long run)
+    {
+        lock (_lock)
+        {
+            return _run == run && _waiting.TryDequeue(out IThreadPoolWorkItem? continuation) ? continuation : null;
+        }
+    }
+}

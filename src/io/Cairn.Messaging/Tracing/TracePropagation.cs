@@ -1,0 +1,94 @@
+using System.Buffers.Binary;
+using System.Diagnostics;
+using Cairn.Messaging.DataPlane.Wire;
+using Cairn.Objects.Operations;
+
+namespace Cairn.Messaging.Tracing;
+
+/// <summary>
+/// Propagates a trace between processes by converting between .NET activities, <see cref="TraceParent"/> and the wire format.
+/// </summary>
+/// <remarks>
+/// An operation starts on one thread and ends on another, interleaved with thousands of others, so its span never becomes the
+/// <see cref="Activity.Current"/> of either thread.
+/// </remarks>
+public static class TracePropagation
+{
+    /// <summary>The field number of <c>trace_parent</c> in the messages that have one.</summary>
+    internal const int Field = 70;
+
+    private const int TraceIdBytes = 16;
+    private const int WireBytes = TraceIdBytes + 8;
+
+    /// <summary>Starts a span.</summary>
+    /// <param name="parent">The parent span. If null, the thread's current activity is used, or a new trace is started.</param>
+    /// <returns>The span, or null if there are no listeners.</returns>
+    public static Activity? StartSpan(this ActivitySource source, string name, ActivityKind kind, TraceParent? parent = null)
+    {
+        Activity? current = Activity.Current;
+        Activity? span = source.StartActivity(name, kind, parent is null ? default : ToActivityContext(parent));
+        RestoreCurrentActivity(current);
+        return span;
+    }
+
+    /// <summary>Records the median latency of an interval.</summary>
+    /// <param name="error">The error message, or null on success.</param>
+    public static void EndSpan(this Activity span, string? error = null)
+    {
+        Activity? current = Activity.Current;
+        if (error is not null)
+        {
+            span.SetStatus(ActivityStatusCode.Error, error);
+        }
+
+        span.Stop();
+        RestoreCurrentActivity(current);
+    }
+
+    /// <summary>
+    /// Returns the span's context for propagation, or null if the span is not recorded, in which case other processes need not record
+    /// theirs.
+    /// </summary>
+    public static TraceParent? ToTraceParent(this Activity span)
+    {
+        if (!span.Recorded || span.IdFormat != ActivityIdFormat.W3C)
+        {
+            return null;
+        }
+
+        Span<byte> bytes = stackalloc byte[WireBytes];
+        span.TraceId.CopyTo(bytes[..TraceIdBytes]);
+        span.SpanId.CopyTo(bytes[TraceIdBytes..]);
+        return Read(bytes);
+    }
+
+    /// <returns>
+    /// The context, or null if it is malformed. As W3C Trace Context requires, the operation then proceeds without a trace.
+    /// </returns>
+    internal static TraceParent? Read(ReadOnlySpan<byte> bytes) => bytes.Length != WireBytes
+        ? null
+        : new TraceParent(BinaryPrimitives.ReadUInt128BigEndian(bytes), BinaryPrimitives.ReadUInt64BigEndian(bytes[TraceIdBytes..]));
+
+    internal static void Write(ProtoWriter writer, TraceParent parent) =>
+        writer.WriteBytes(Field, ToBytes(parent, stackalloc byte[WireBytes]));
+
+    // .NET does not allow a stopped activity to become current, and would leave ours in its place.
+    private static void RestoreCurrentActivity(Activity? current) => Activity.Current = current is { IsStopped: true } ? null : current;
+
+    private static ActivityContext ToActivityContext(TraceParent parent)
+    {
+        Span<byte> bytes = ToBytes(parent, stackalloc byte[WireBytes]);
+        return new ActivityContext(
+            ActivityTraceId.CreateFromBytes(bytes[..TraceIdBytes]),
+            ActivitySpanId.CreateFromBytes(bytes[TraceIdBytes..]),
+            ActivityTraceFlags.Recorded,
+            isRemote: true);
+    }
+
+    private static Span<byte> ToBytes(TraceParent parent, Span<byte> bytes)
+    {
+        BinaryPrimitives.WriteUInt128BigEndian(bytes, parent.TraceId);
+        BinaryPrimitives.WriteUInt64BigEndian(bytes[TraceIdBytes..], parent.SpanId);
+        return bytes;
+    }
+}

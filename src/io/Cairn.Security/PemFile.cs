@@ -1,0 +1,86 @@
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
+using System.Text;
+using Cairn.Common;
+using Cairn.Linux;
+
+namespace Cairn.Security;
+
+/// <summary>Reads and writes key and certificate files.</summary>
+public static class PemFile
+{
+    private const UnixFileMode OwnerOnly = UnixFileMode.UserRead | UnixFileMode.UserWrite;
+    private const UnixFileMode WorldReadable = OwnerOnly | UnixFileMode.GroupRead | UnixFileMode.OtherRead;
+
+    /// <summary>Writes NAME.key and NAME.crt to the directory, replacing any existing files.</summary>
+    public static void WriteIdentity(string tlsDirectory, EntityName entity, ECDsa key, X509Certificate2 certificate)
+    {
+        Directory.CreateDirectory(tlsDirectory);
+        Replace(Path.Combine(tlsDirectory, $"{entity}.key"), key.ExportPkcs8PrivateKeyPem() + "\n", isSecret: true);
+        Replace(Path.Combine(tlsDirectory, $"{entity}.crt"), certificate.ExportCertificatePem() + "\n", isSecret: false);
+    }
+
+    /// <summary>Writes ca.crt to the directory, unless the existing file is at least as up to date.</summary>
+    public static void WriteTrustedCas(string tlsDirectory, TrustedCas trustedCas)
+    {
+        string path = Path.Combine(tlsDirectory, TrustedCas.FileName);
+        TrustedCas? existing = File.Exists(path) ? TrustedCas.Read(tlsDirectory) : null;
+        TrustedCas merged = existing?.Merge(trustedCas) ?? trustedCas;
+        if (!ReferenceEquals(merged, existing))
+        {
+            Replace(path, merged.ToPem(), isSecret: false);
+        }
+    }
+
+    /// <summary>
+    /// Replaces a file atomically, so that either the old or the complete new contents are visible, even after a power failure.
+    /// </summary>
+    /// <param name="isSecret">Whether to restrict read access to the owner, or to those who could read the file being replaced.</param>
+    public static void Replace(string path, string text, bool isSecret)
+    {
+        string temporaryPath = $"{path}.{RandomNumberGenerator.GetHexString(8, lowercase: true)}";
+        try
+        {
+            Write(temporaryPath, FileMode.CreateNew, text, isSecret);
+            if (isSecret)
+            {
+                FileOwnership.Copy(from: path, to: temporaryPath);
+            }
+
+            File.Move(temporaryPath, path, overwrite: true);
+        }
+        catch (IOException) when (File.Exists(temporaryPath))
+        {
+            File.Delete(temporaryPath);
+            throw;
+        }
+    }
+
+    internal static void Write(string path, FileMode mode, string text, bool isSecret)
+    {
+        using FileStream file = new(path, new FileStreamOptions { Mode = mode, Access = FileAccess.Write, UnixCreateMode = OwnerOnly });
+        if (!isSecret)
+        {
+            // This overrides the umask, because daemons have to read what root writes.
+            File.SetUnixFileMode(file.SafeFileHandle, WorldReadable);
+        }
+
+        file.Write(Encoding.UTF8.GetBytes(text));
+        file.Flush(flushToDisk: true);
+    }
+
+    /// <exception cref="IdentityException">The file is missing or invalid.</exception>
+    internal static T Read<T>(string path, Func<string, T> load)
+    {
+        try
+        {
+            return load(path);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException or CryptographicException or ArgumentException)
+        {
+            throw new IdentityException(ErrorCode.CertificateInvalid, $"cannot load identity file {path}: {e.Message}", e);
+        }
+    }
+
+    internal static bool HaveSameKey(X509Certificate2 a, X509Certificate2 b) => a.GetPublicKey().AsSpan().SequenceEqual(b.GetPublicKey());
+}

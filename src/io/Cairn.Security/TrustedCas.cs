@@ -1,0 +1,95 @@
+using System.Globalization;
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
+using Cairn.Maps.Wire;
+using Google.Protobuf;
+
+namespace Cairn.Security;
+
+/// <summary>The CAs that a process trusts. There is only one, except during a CA rotation.</summary>
+/// <param name="Version">The version of the CA list in the map, or 0 if the CA has never been rotated.</param>
+/// <param name="All">The CA certificates. The first is the issuing CA.</param>
+public sealed record TrustedCas(uint Version, IReadOnlyList<X509Certificate2> All)
+{
+    /// <summary>The name of the CA bundle in the TLS directory.</summary>
+    public const string FileName = "ca.crt";
+
+    /// <summary>The prefix of a line that follows the certificates. PEM parsers ignore such text.</summary>
+    private const string VersionLine = "# version ";
+
+    /// <summary>The issuing CA.</summary>
+    public X509Certificate2 Current => All[0];
+
+    /// <summary>Reads ca.crt from the directory.</summary>
+    /// <exception cref="IdentityException">The file is missing or contains no certificate.</exception>
+    public static TrustedCas Read(string tlsDirectory) =>
+        PemFile.Read(Path.Combine(tlsDirectory, FileName), static path => Parse(File.ReadAllText(path)));
+
+    /// <summary>Decodes the CA list of a map.</summary>
+    /// <exception cref="CryptographicException">An entry is not a valid certificate.</exception>
+    public static TrustedCas From(TrustedCaList list) =>
+        From(list.Version, new[] { list.Current, list.Next, list.Previous }.Where(static c => !c.IsEmpty));
+
+    /// <summary>Decodes CA certificates. The first is that of the current CA.</summary>
+    /// <exception cref="CryptographicException">An entry is not a valid certificate, or the list is empty.</exception>
+    public static TrustedCas From(uint version, IEnumerable<ByteString> encoded) =>
+        CreateNonEmpty(version, [.. encoded.Select(static c => X509CertificateLoader.LoadCertificate(c.Span))]);
+
+    /// <summary>Encodes the certificates in the form that <see cref="From(uint, IEnumerable{ByteString})"/> accepts.</summary>
+    public IEnumerable<ByteString> Encode() => All.Select(static c => ByteString.CopyFrom(c.RawData));
+
+    /// <summary>
+    /// Returns the newer of two lists. If both have a certificate for the same CA, the one that expires later is used, because renewing a
+    /// CA certificate does not create a new version.
+    /// </summary>
+    public TrustedCas Merge(TrustedCas other)
+    {
+        TrustedCas newer = other.Version > Version ? other : this;
+        X509Certificate2[] longest =
+            [.. newer.All.Select(c => All.Concat(other.All).Where(t => PemFile.HaveSameKey(t, c)).MaxBy(static t => t.NotAfter)!)];
+        return newer.Version == Version && longest.SequenceEqual(All) ? this : new TrustedCas(newer.Version, longest);
+    }
+
+    /// <summary>Checks whether one of these CAs issued the certificate.</summary>
+    /// <param name="ignoreValidityPeriod">Whether to ignore the certificate's validity period.</param>
+    /// <param name="error">The reason why validation failed.</param>
+    public bool IsIssuerOf(X509Certificate2 certificate, bool ignoreValidityPeriod, out string error)
+    {
+        using X509Chain chain = new();
+        chain.ChainPolicy.TrustMode = X509ChainTrustMode.CustomRootTrust;
+        chain.ChainPolicy.CustomTrustStore.AddRange(All.ToArray());
+        chain.ChainPolicy.RevocationMode = X509RevocationMode.NoCheck;
+        chain.ChainPolicy.DisableCertificateDownloads = true;
+        chain.ChainPolicy.VerificationFlags = ignoreValidityPeriod
+            ? X509VerificationFlags.IgnoreNotTimeValid
+            : X509VerificationFlags.NoFlag;
+        try
+        {
+            bool isIssued = chain.Build(certificate);
+            error = isIssued ? "" : string.Join(", ", chain.ChainStatus.Select(static s => s.StatusInformation.Trim()));
+            return isIssued;
+        }
+        catch (CryptographicException e)
+        {
+            // An untrusted certificate can be loaded even if its key or extensions are malformed.
+            error = e.Message;
+            return false;
+        }
+    }
+
+    /// <exception cref="CryptographicException">The text contains no certificate.</exception>
+    internal static TrustedCas Parse(string pem)
+    {
+        X509Certificate2Collection all = [];
+        all.ImportFromPem(pem);
+        string? line = pem.Split('\n').LastOrDefault(static l => l.StartsWith(VersionLine, StringComparison.Ordinal));
+        _ = uint.TryParse(line?[VersionLine.Length..], CultureInfo.InvariantCulture, out uint version);
+        return CreateNonEmpty(version, [.. all]);
+    }
+
+    internal string ToPem() => string.Concat(All.Select(static c => c.ExportCertificatePem() + "\n"))
+        + (Version == 0 ? "" : string.Create(CultureInfo.InvariantCulture, $"{VersionLine}{Version}\n"));
+
+    private static TrustedCas CreateNonEmpty(uint version, X509Certificate2[] all) =>
+        all.Length > 0 ? new TrustedCas(version, all) : throw new CryptographicException("no CA certificate found");
+}

@@ -1,0 +1,74 @@
+using Cairn.Objects;
+using Cairn.Store.Extents;
+
+namespace Cairn.Store.Catalog;
+
+/// <summary>Lists the ranges in which an object has data, from its extents. The caller holds the store's lock.</summary>
+internal static class DataRangeLister
+{
+    public static IReadOnlyList<StoredRange> List(StoreCatalog catalog, Onode onode, ulong offset, ulong length)
+    {
+        ulong end = length < onode.Size - Math.Min(offset, onode.Size) ? offset + length : onode.Size;
+        List<StoredRange> found = [];
+        if (offset >= end)
+        {
+            return found;
+        }
+
+        uint first = (uint)(offset / ExtentLayout.ChunkBytes);
+        uint last = (uint)((end - 1) / ExtentLayout.ChunkBytes);
+        if (onode.NewerSnapshot != 0)
+        {
+            for (uint number = first; number <= last; number++)
+            {
+                if (catalog.ResolveChunk(onode, number) is { } chunk)
+                {
+                    AddChunkRanges(found, chunk, offset, end);
+                }
+            }
+
+            return found;
+        }
+
+        if (first == 0)
+        {
+            AddChunkRanges(found, onode.FirstChunk, offset, end);
+        }
+
+        foreach (uint number in onode.ExtraChunks.EnumerateRange(Math.Max(first, 1), last))
+        {
+            AddChunkRanges(found, catalog.FindChunk(onode, number)!, offset, end);
+        }
+
+        return found;
+    }
+
+    /// <summary>
+    /// Lists the ranges that a clone owns. These are the only ranges in which it can differ from the next newer clone or the head.
+    /// </summary>
+    public static IReadOnlyList<StoredRange> ListCloneOwnedRanges(StoreCatalog catalog, Onode clone)
+    {
+        List<StoredRange> found = [];
+        AddChunkRanges(found, clone.FirstChunk, 0, clone.Size);
+        foreach (uint number in clone.ExtraChunks.EnumerateAll())
+        {
+            AddChunkRanges(found, catalog.FindChunk(clone, number)!, 0, clone.Size);
+        }
+
+        return found;
+    }
+
+    private static void AddChunkRanges(List<StoredRange> found, Chunk chunk, ulong offset, ulong end)
+    {
+        ulong start = (ulong)chunk.Number * ExtentLayout.ChunkBytes;
+        foreach (ref readonly Extent extent in chunk.Extents)
+        {
+            ulong from = Math.Max(offset, start + (ulong)extent.Offset);
+            ulong to = Math.Min(end, start + (ulong)extent.End);
+            if (from < to)
+            {
+                StoredRange.Append(found, from, to);
+            }
+        }
+    }
+}

@@ -1,0 +1,192 @@
+using System.Diagnostics;
+using Cairn.Store.Devices;
+using Cairn.Store.Engine;
+using Cairn.Store.Rings;
+using Cairn.Store.Segments;
+using Cairn.Store.Wal;
+
+namespace Cairn.Store.Commit;
+
+/// <summary>
+/// Makes one batch at a time durable and maintains the commit counters. Only the current writer of the <see cref="CommitQueue"/> may call
+/// its methods, but any thread may read the counters.
+/// </summary>
+internal sealed class WalCommitter : IDisposable
+{
+    private readonly EngineContext _engine;
+    private readonly BulkWriter _bulk;
+    private readonly Action _waitForBulk;
+    private readonly WriteGroup _writes = new();
+    private long _startedAt;
+    private int _written;
+    private int _inFlight;
+    private long _inFlightBytes;
+    private long _walBytes;
+    private long _bytesWritten;
+    private ulong _durableSequence;
+
+    /// <param name="waitForBulk">
+    /// Waits until the bulk data of <see cref="Batch"/> has been written, so that the next sync covers it.
+    /// </param>
+    public WalCommitter(EngineContext engine, WalWriter wal, BulkWriter bulk, Action waitForBulk)
+    {
+        (_engine, Wal, _bulk, _waitForBulk) = (engine, wal, bulk, waitForBulk);
+        _durableSequence = engine.Sequence;
+        _walBytes = engine.WalFileManager.InUseBytes;
+        UnsealedSince = _walBytes > 0 ? Stopwatch.GetTimestamp() : null;
+    }
+
+    public WalWriter Wal { get; }
+
+    /// <summary>The batch that is being written.</summary>
+    public CommitBatch Batch { get; set; } = new();
+
+    /// <summary>The time at which the last batch became durable, if no batch has followed it. See <see cref="WriteSealBatch"/>.</summary>
+    public long? UnsealedSince { get; private set; }
+
+    public LatencyMeter Latency { get; } = new();
+
+    public int InFlight => Volatile.Read(ref _inFlight);
+
+    public long InFlightBytes => Volatile.Read(ref _inFlightBytes);
+
+    public ulong DurableSequence => Volatile.Read(ref _durableSequence);
+
+    public long WalBytes => Volatile.Read(ref _walBytes);
+
+    public long BytesWritten => Volatile.Read(ref _bytesWritten);
+
+    /// <summary>Resets the WAL byte count. Thread-safe.</summary>
+    public void ResetWalBytes() => Volatile.Write(ref _walBytes, 0);
+
+    /// <summary>Adds a transaction to the in-flight counters. Thread-safe.</summary>
+    public void RecordSubmitted(PendingTransaction transaction)
+    {
+        Interlocked.Add(ref _inFlightBytes, transaction.Bytes);
+        Interlocked.Increment(ref _inFlight);
+    }
+
+    /// <summary>Writes the batch and waits until it is durable.</summary>
+    public void Write()
+    {
+        _startedAt = Stopwatch.GetTimestamp();
+        if (Batch.HasBulk)
+        {
+            _bulk.BeginInlineWrite(_writes);
+        }
+
+        _written = Wal.Write(Batch.Buffer, Batch.Transactions[0].Sequence, _writes);
+        _writes.SubmitAndWait();
+        if (Batch.HasBulk)
+        {
+            _bulk.EndInlineWrite();
+            _waitForBulk();
+        }
+
+        Wal.Sync();
+        MarkDurable();
+    }
+
+    /// <summary>
+    /// Returns the location at which a ring can write the batch, or null if one write is not enough because the batch has bulk data or
+    /// needs a new WAL file.
+    /// </summary>
+    public FileLocation? FindRingWriteLocation(CommitBatch batch) => batch.HasBulk ? null : Wal.FindNextLocation(batch.Buffer);
+
+    /// <summary>Starts writing the batch. The waiter must call <see cref="EndRingWrite"/>.</summary>
+    public void BeginRingWrite(DiskRing ring, FileLocation location, IRingWaiter waiter)
+    {
+        _startedAt = Stopwatch.GetTimestamp();
+        _written = Wal.Reserve(Batch.Buffer, Batch.Transactions[0].Sequence);
+        Batch.Buffer.WriteTo(ring, location, waiter);
+    }
+
+    /// <summary>Completes a ring write and ensures that the batch is durable, which it usually already is.</summary>
+    /// <exception cref="IOException">The disk has failed.</exception>
+    public void EndRingWrite(FileLocation location, int result)
+    {
+        if (result < 0 && -result is not (Posix.Interrupted or Posix.WouldBlock or Posix.Cancelled))
+        {
+            throw Posix.CreateException("write", location.File.Name, -result);
+        }
+
+        if (result != _written)
+        {
+            // Short or interrupted write: write the same bytes to the same location again.
+            Batch.Buffer.WriteTo(location.File, location.Offset, _writes);
+            _writes.SubmitAndWait();
+            location.File.Sync();
+        }
+
+        MarkDurable();
+    }
+
+    /// <summary>
+    /// Writes an empty batch after the last one, as proof that the last one was written completely. If that batch is later corrupted,
+    /// replay reports the corruption instead of treating it as a torn write. A busy WAL needs no seals, since each batch serves as proof
+    /// for the previous one.
+    /// </summary>
+    public void WriteSealBatch()
+    {
+        _written = Wal.Write(Batch.Buffer, DurableSequence + 1, _writes);
+        _writes.SubmitAndWait();
+        Wal.Sync();
+        UnsealedSince = null;
+        RecordBytesWritten();
+    }
+
+    public void Dispose()
+    {
+        Wal.Dispose();
+        _writes.Dispose();
+        Batch.Dispose();
+    }
+
+    private void MarkDurable()
+    {
+        Latency.Record(_startedAt);
+        long bytes = 0;
+        (int? slot, int position) = Wal.BlocksLocation;
+        foreach (PendingTransaction transaction in Batch.Transactions)
+        {
+            // If the WAL file is a segment, this may be the permanent location of small writes.
+            transaction.SetBlobLocations(slot, position);
+            position += transaction.BlockBytes;
+            bytes += transaction.Bytes;
+        }
+
+        UnsealedSince = Stopwatch.GetTimestamp();
+        RecordBytesWritten();
+        Volatile.Write(ref _durableSequence, Batch.Transactions[^1].Sequence);
+        if (Batch.HasBulk)
+        {
+            using (_engine.StoreLock.Enter())
+            {
+                RemovePendingAppends();
+            }
+        }
+
+        Interlocked.Add(ref _inFlightBytes, -bytes);
+        Interlocked.Add(ref _inFlight, -Batch.Count);
+        _engine.NotifyWaiters();
+    }
+
+    private void RecordBytesWritten()
+    {
+        Interlocked.Add(ref _walBytes, _written);
+        Interlocked.Add(ref _bytesWritten, _written);
+    }
+
+    /// <summary>Removes the pending appends, so that reads get the bulk data from disk instead of from memory.</summary>
+    private void RemovePendingAppends()
+    {
+        foreach (PendingTransaction transaction in Batch.Transactions)
+        {
+            foreach (PendingAppend append in transaction.Appends)
+            {
+                append.Segment.Pending.Remove(append);
+                Interlocked.Add(ref _bytesWritten, AlignedBuffer.RoundUp(append.Length));
+            }
+        }
+    }
+}

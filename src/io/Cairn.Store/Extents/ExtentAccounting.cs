@@ -1,0 +1,52 @@
+using Cairn.Store.Reading;
+using Cairn.Store.Segments;
+using Cairn.Store.Staging;
+
+namespace Cairn.Store.Extents;
+
+/// <summary>
+/// Accounts for extents as they are added and removed: data bytes, live bytes per segment, references to staged writes, and cached units.
+/// Guarded by the store's lock.
+/// </summary>
+internal sealed class ExtentAccounting(SegmentTable segments, StagingTable staging, DataBlockCache cache)
+{
+    public long DataBytes { get; private set; }
+
+    public void Add(Chunk chunk, in Extent extent)
+    {
+        if (extent.IsHole)
+        {
+            return;
+        }
+
+        DataBytes += extent.Length;
+        if (extent.IsStored)
+        {
+            segments.AdjustLiveBytes(extent, +1);
+        }
+        else
+        {
+            staging.AddReference(extent.Write, chunk.Uid, chunk.Number);
+        }
+    }
+
+    /// <param name="released">The part of the extent that is no longer referenced.</param>
+    public void Remove(in Extent extent, in Extent released)
+    {
+        if (extent.IsHole)
+        {
+            return;
+        }
+
+        DataBytes -= extent.Length;
+        if (extent.IsStored)
+        {
+            segments.AdjustLiveBytes(extent, -1);
+            cache.Invalidate(released, segments[released.Slot].Generation);
+        }
+        else
+        {
+            staging.RemoveReference(extent.Write);
+        }
+    }
+}

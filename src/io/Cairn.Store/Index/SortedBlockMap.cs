@@ -1,0 +1,269 @@
+namespace Cairn.Store.Index;
+
+/// <summary>
+/// A sorted map stored in array blocks. It provides the ordering and range scans that FASTER's hash table lacks, with little memory
+/// overhead. An insert costs a binary search and moving half a block; appending at the end and removing from the front are nearly free.
+/// </summary>
+/// <typeparam name="TOrder">The comparer. It is a struct, so that comparisons need no interface call.</typeparam>
+internal sealed class SortedBlockMap<TKey, TValue, TOrder>
+    where TOrder : struct, IComparer<TKey>
+{
+    private const int MaxBlockEntries = 256;
+    private readonly List<Block> _blocks = [];
+
+    public int Count { get; private set; }
+
+    public bool TryGet(TKey key, out TValue value)
+    {
+        if (_blocks.Count > 0)
+        {
+            Block block = _blocks[FindBlock(key)];
+            int at = block.Find(key);
+            if (at >= 0)
+            {
+                value = block.GetValueRef(at);
+                return true;
+            }
+        }
+
+        value = default!;
+        return false;
+    }
+
+    /// <summary>Adds the key or replaces its value.</summary>
+    public void Set(TKey key, TValue value) => GetOrAddRef(key, out _) = value;
+
+    /// <summary>Returns a reference to the key's value, adding the key if needed. The reference is invalid once the map changes.</summary>
+    public ref TValue GetOrAddRef(TKey key, out bool isNew)
+    {
+        if (_blocks.Count == 0)
+        {
+            _blocks.Add(new Block());
+        }
+
+        int index = FindBlock(key);
+        Block block = _blocks[index];
+        int at = block.Find(key);
+        isNew = at < 0;
+        if (!isNew)
+        {
+            return ref block.GetValueRef(at);
+        }
+
+        at = ~at;
+        if (block.Count == MaxBlockEntries)
+        {
+            // An insert at the end of the full last block means that keys arrive in order, so start a new block instead of halving this
+            // one.
+            int keep = index == _blocks.Count - 1 && at == MaxBlockEntries ? MaxBlockEntries : MaxBlockEntries / 2;
+            Block right = block.SplitAt(keep);
+            _blocks.Insert(index + 1, right);
+            if (at > keep || at == keep && keep == MaxBlockEntries)
+            {
+                block = right;
+                at -= keep;
+            }
+        }
+
+        block.Insert(at, key, default!);
+        Count++;
+        return ref block.GetValueRef(at);
+    }
+
+    public bool Remove(TKey key, out TValue value)
+    {
+        if (_blocks.Count > 0)
+        {
+            int index = FindBlock(key);
+            int at = _blocks[index].Find(key);
+            if (at >= 0)
+            {
+                value = RemoveAt(index, at);
+                return true;
+            }
+        }
+
+        value = default!;
+        return false;
+    }
+
+    /// <summary>Removes the first key at or after <paramref name="from"/>, if it is before <paramref name="to"/>.</summary>
+    public bool TryRemoveFirstInRange(TKey from, TKey to, out TValue value)
+    {
+        if (TryFindLowerBoundIndex(from, out int index, out int at) && default(TOrder).Compare(_blocks[index].GetKey(at), to) < 0)
+        {
+            value = RemoveAt(index, at);
+            return true;
+        }
+
+        value = default!;
+        return false;
+    }
+
+    /// <summary>Gets the first key at or after <paramref name="key"/>.</summary>
+    public bool TryGetLowerBound(TKey key, out TKey first)
+    {
+        bool found = TryFindLowerBoundIndex(key, out int index, out int at);
+        first = found ? _blocks[index].GetKey(at) : default!;
+        return found;
+    }
+
+    /// <summary>Enumerates the entries starting at <paramref name="key"/>. The map must not change during the enumeration.</summary>
+    public IEnumerable<KeyValuePair<TKey, TValue>> EnumerateFrom(TKey key) =>
+        TryFindLowerBoundIndex(key, out int index, out int at) ? EnumerateFrom(index, at) : [];
+
+    public IEnumerable<KeyValuePair<TKey, TValue>> EnumerateAll() => EnumerateFrom(0, 0);
+
+    private IEnumerable<KeyValuePair<TKey, TValue>> EnumerateFrom(int index, int at)
+    {
+        for (; index < _blocks.Count; index++, at = 0)
+        {
+            Block block = _blocks[index];
+            for (; at < block.Count; at++)
+            {
+                yield return new(block.GetKey(at), block.GetValueRef(at));
+            }
+        }
+    }
+
+    private bool TryFindLowerBoundIndex(TKey key, out int index, out int at)
+    {
+        index = at = 0;
+        if (_blocks.Count == 0)
+        {
+            return false;
+        }
+
+        index = FindBlock(key);
+        at = _blocks[index].Find(key);
+        at = at < 0 ? ~at : at;
+        if (at == _blocks[index].Count)
+        {
+            index++;
+            at = 0;
+        }
+
+        return index < _blocks.Count;
+    }
+
+    private TValue RemoveAt(int index, int at)
+    {
+        Block block = _blocks[index];
+        TValue value = block.GetValueRef(at);
+        block.RemoveAt(at);
+        if (block.Count == 0)
+        {
+            _blocks.RemoveAt(index);
+        }
+
+        Count--;
+        return value;
+    }
+
+    /// <summary>Returns the index of the last block that starts at or before the key, or 0 if there is none.</summary>
+    private int FindBlock(TKey key)
+    {
+        int low = 0;
+        int high = _blocks.Count - 1;
+        if (high > 0 && default(TOrder).Compare(_blocks[high].GetKey(0), key) <= 0)
+        {
+            return high; // Fast path for appends.
+        }
+
+        while (low < high)
+        {
+            int middle = (low + high + 1) / 2;
+            if (default(TOrder).Compare(_blocks[middle].GetKey(0), key) <= 0)
+            {
+                low = middle;
+            }
+            else
+            {
+                high = middle - 1;
+            }
+        }
+
+        return low;
+    }
+
+    /// <summary>A sorted array of entries, starting at <see cref="_start"/>.</summary>
+    private sealed class Block
+    {
+        private TKey[] _keys = new TKey[4];
+        private TValue[] _values = new TValue[4];
+        private int _start;
+
+        public int Count { get; private set; }
+
+        public TKey GetKey(int at) => _keys[_start + at];
+
+        public ref TValue GetValueRef(int at) => ref _values[_start + at];
+
+        /// <returns>The index of the key, or the bitwise complement of its insertion point.</returns>
+        public int Find(TKey key)
+        {
+            ReadOnlySpan<TKey> keys = _keys.AsSpan(_start, Count);
+            return keys.Length > 0 && default(TOrder).Compare(keys[^1], key) < 0
+                ? ~keys.Length // Fast path for appends.
+                : keys.BinarySearch(key, default(TOrder));
+        }
+
+        public void Insert(int at, TKey key, TValue value)
+        {
+            if (_start + Count == _keys.Length)
+            {
+                Reallocate(Count < _keys.Length * 3 / 4 ? _keys.Length : Math.Min(Count * 2, MaxBlockEntries));
+            }
+
+            at += _start;
+            int tailCount = _start + Count - at;
+            Array.Copy(_keys, at, _keys, at + 1, tailCount);
+            Array.Copy(_values, at, _values, at + 1, tailCount);
+            _keys[at] = key;
+            _values[at] = value;
+            Count++;
+        }
+
+        public void RemoveAt(int at)
+        {
+            Count--;
+            int gap = _start;
+            if (at == 0)
+            {
+                _start++;
+            }
+            else
+            {
+                Array.Copy(_keys, _start + at + 1, _keys, _start + at, Count - at);
+                Array.Copy(_values, _start + at + 1, _values, _start + at, Count - at);
+                gap = _start + Count;
+            }
+
+            _keys[gap] = default!;
+            _values[gap] = default!;
+        }
+
+        public Block SplitAt(int keep)
+        {
+            var right = new Block { _keys = new TKey[_keys.Length], _values = new TValue[_keys.Length], Count = Count - keep };
+            Array.Copy(_keys, _start + keep, right._keys, 0, right.Count);
+            Array.Copy(_values, _start + keep, right._values, 0, right.Count);
+            Array.Clear(_keys, _start + keep, right.Count);
+            Array.Clear(_values, _start + keep, right.Count);
+            Count = keep;
+            return right;
+        }
+
+        /// <summary>Moves the entries to the start of new arrays of this size, which may be the same as the current size.</summary>
+        private void Reallocate(int capacity)
+        {
+            TKey[] keys = new TKey[capacity];
+            TValue[] values = new TValue[capacity];
+            Array.Copy(_keys, _start, keys, 0, Count);
+            Array.Copy(_values, _start, values, 0, Count);
+            _keys = keys;
+            _values = values;
+            _start = 0;
+        }
+    }
+}

@@ -1,0 +1,40 @@
+namespace Cairn.Store.Reading;
+
+/// <summary>
+/// The readahead state of an object that is being read sequentially. The window starts small and doubles, so a false positive costs little.
+/// The next window is requested when half of the previous one remains. Guarded by the store's lock.
+/// </summary>
+/// <remarks>
+/// Source: Linux, on-demand readahead (<c>mm/readahead.c</c>). The window doubles, and the next one is read before it is used up.
+/// </remarks>
+internal sealed class ReadaheadState(int maxWindow)
+{
+    public const int MinWindow = 128 << 10;
+
+    private int _window = MinWindow;
+    private ulong _from;
+    private ulong _to;
+
+    /// <summary>The readahead in progress. It completes when the window is in the cache.</summary>
+    public Task Pending { get; set; } = Task.CompletedTask;
+
+    /// <summary>Whether the range is already being read ahead. Reading it again would only be slower.</summary>
+    public bool IsInFlight(ulong from, ulong to) => !Pending.IsCompleted && from < _to && to > _from;
+
+    /// <summary>Records that the reader has reached <paramref name="readEnd"/>.</summary>
+    /// <returns>The range to read ahead now, which may be empty.</returns>
+    public (ulong From, ulong To) Advance(ulong readEnd, ulong size)
+    {
+        ulong from = Math.Max(_to, readEnd);
+        ulong to = Math.Min(size, readEnd + (ulong)_window);
+        // A reader that is past the window has consumed all of it, so the task is about to complete.
+        bool isStillReading = !Pending.IsCompleted && readEnd < _to;
+        if (isStillReading || from >= to || from - readEnd > (ulong)_window / 2)
+        {
+            return default;
+        }
+
+        _window = Math.Min(2 * _window, maxWindow);
+        return (_from, _to) = (from, to);
+    }
+}

@@ -1,0 +1,117 @@
+using System.Runtime.CompilerServices;
+using System.Text;
+using Cairn.Common;
+using Cairn.Maps;
+using Cairn.Objects;
+using Cairn.Objects.Transactions;
+using Cairn.Store.Catalog;
+using Cairn.Store.Index;
+
+namespace Cairn.Store.Transactions;
+
+/// <summary>Validates a transaction before any of it is applied. The caller holds the store's lock.</summary>
+internal static class TransactionValidator
+{
+    /// <summary>This is far above <c>osd_max_object_size</c>, and only keeps offsets from overflowing.</summary>
+    private const ulong MaxObjectBytes = 1UL << 40;
+
+    /// <summary>An onode and its xattrs must fit in one index record.</summary>
+    private const int MaxXattrBytes = IndexTable.MaxValueBytes - (256 << 10);
+
+    private const int MaxEntryBytes = IndexTable.MaxValueBytes - (64 << 10);
+
+    /// <exception cref="ArgumentException">The transaction exceeds a limit of the store.</exception>
+    /// <exception cref="InvariantException">
+    /// The transaction refers to a missing collection or an object in another pool, which is a bug in the caller.
+    /// </exception>
+    public static void Validate(PgId pg, StoreTransaction transaction, StoreCatalog catalog)
+    {
+        Collection? collection = catalog.Find(pg);
+        bool exists = collection is not null;
+        Dictionary<ObjectId, long>? xattrSizes = null;
+        foreach (StoreOp op in transaction)
+        {
+            if (op is CreateCollection)
+            {
+                exists = true;
+                continue;
+            }
+
+            Invariant.Require(exists, $"pg {pg} has no collection for {op.GetType().Name}");
+            if (op is PerObjectStoreOp objectOp)
+            {
+                Invariant.Require(objectOp.Object.Pool == pg.Pool, $"{objectOp.Object} does not belong to the pool of pg {pg}");
+                Invariant.Require(objectOp.Object.Snapshot == ObjectId.Head || op is RemoveObject,
+                    $"{objectOp.Object} is a snapshot clone and cannot be modified");
+            }
+
+            switch (op)
+            {
+                case RemoveObject or ClearXattrs:
+                    (xattrSizes ??= [])[((PerObjectStoreOp)op).Object] = 0;
+                    break;
+                case CloneObject clone:
+                    bool isValidClone = clone.Target.Snapshot is > 0 and < ObjectId.Head && clone.Target.HeadId.Equals(clone.Object);
+                    Invariant.Require(isValidClone, $"{clone.Target} is not a valid clone of {clone.Object}");
+                    break;
+                case RemoveCollection:
+                    exists = false;
+                    break;
+                case WriteData write:
+                    ValidateRange(write.Object, write.Offset, (ulong)write.Data.Length);
+                    break;
+                case ZeroData zero:
+                    ValidateRange(zero.Object, zero.Offset, zero.Length);
+                    break;
+                case TruncateData truncate:
+                    ValidateRange(truncate.Object, truncate.Size, 0);
+                    break;
+                case SetXattr set:
+                    long after = XattrSizes(set.Object) + OnodeCodec.GetXattrSize(set.Name, set.Value.Length);
+                    RequireArgument(after <= MaxXattrBytes,
+                        $"{set.Object} would have {after} bytes of xattrs, which exceeds the limit of {MaxXattrBytes}");
+                    (xattrSizes ??= [])[set.Object] = after;
+                    break;
+                case SetOmap set:
+                    RequireArgument(
+                        set.Value.Length + Encoding.UTF8.GetByteCount(set.Key) <= MaxEntryBytes,
+                        $"omap entry '{set.Key}' in object {set.Object} exceeds the limit of {MaxEntryBytes} bytes");
+                    break;
+                case SetMeta set:
+                    RequireArgument(
+                        set.Value.Length + Encoding.UTF8.GetByteCount(set.Key) <= MaxEntryBytes,
+                        $"metadata entry '{set.Key}' in pg {pg} exceeds the limit of {MaxEntryBytes} bytes");
+                    break;
+                case SetLog set:
+                    RequireArgument(set.Value.Length <= MaxEntryBytes,
+                        $"log entry {set.Version} in pg {pg} exceeds the limit of {MaxEntryBytes} bytes");
+                    break;
+            }
+        }
+
+        long XattrSizes(ObjectId id) =>
+            xattrSizes is not null && xattrSizes.TryGetValue(id, out long bytes) ? bytes
+            : collection is null ? 0 : catalog.Find(collection, id)?.XattrBytes ?? 0;
+    }
+
+    /// <summary>Whether the transaction may consume space for more than metadata.</summary>
+    public static bool NeedsSpace(StoreTransaction transaction) =>
+        transaction.DataBytes > 0
+        || transaction.Ops.Any(static op => op is SetOmap or SetXattr)
+            && !transaction.Ops.Any(
+                static op => op is RemoveObject or RemoveCollection or RemoveOmap or ClearOmap or TruncateData or ZeroData);
+
+    private static void ValidateRange(ObjectId id, ulong offset, ulong length) =>
+        RequireArgument(
+            offset <= MaxObjectBytes && length <= MaxObjectBytes - offset,
+            $"{id}: range {offset}+{length} exceeds the maximum object size of {MaxObjectBytes} bytes");
+
+    private static void RequireArgument(
+        bool condition, [InterpolatedStringHandlerArgument(nameof(condition))] ref AssertionMessageHandler message)
+    {
+        if (!condition)
+        {
+            throw new ArgumentException(message.ToStringAndClear());
+        }
+    }
+}

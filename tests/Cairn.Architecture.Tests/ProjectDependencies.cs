@@ -1,0 +1,51 @@
+namespace Cairn.Architecture.Tests;
+
+/// <summary>
+/// The allowed dependencies between projects. A project can reference its direct and transitive dependencies, and cycles are not allowed.
+/// </summary>
+internal static class ProjectDependencies
+{
+    public static readonly SortedDictionary<string, string[]> Direct = new(StringComparer.Ordinal)
+    {
+        ["Cairn.Common"] = [],
+        ["Cairn.Crush"] = ["Cairn.Common"],
+        ["Cairn.Maps"] = ["Cairn.Common", "Cairn.Crush"],
+        ["Cairn.Metrics"] = [],
+        ["Cairn.Objects"] = ["Cairn.Maps"],
+        ["Cairn.Pg"] = ["Cairn.Objects"],
+        ["Cairn.Monitor.State"] = ["Cairn.Maps", "Cairn.Metrics"],
+        ["Cairn.Linux"] = [],
+        ["Cairn.Configuration"] = ["Cairn.Common"],
+        ["Cairn.Security"] = ["Cairn.Maps", "Cairn.Linux"],
+        ["Cairn.Store"] = ["Cairn.Objects", "Cairn.Linux"],
+        ["Cairn.Messaging"] = ["Cairn.Objects", "Cairn.Configuration", "Cairn.Security"],
+        ["Cairn.Hosting"] = ["Cairn.Messaging"],
+        ["Cairn.Daemons"] = ["Cairn.Hosting", "Cairn.Metrics"],
+        ["Cairn.Osd"] = ["Cairn.Pg", "Cairn.Store", "Cairn.Messaging", "Cairn.Daemons"],
+        ["Cairn.Monitor"] = ["Cairn.Monitor.State", "Cairn.Messaging", "Cairn.Daemons"],
+        ["Cairn.Client"] = ["Cairn.Messaging"],
+        ["Cairn.Volumes"] = ["Cairn.Client"],
+        ["Cairn.Nbd"] = ["Cairn.Volumes", "Cairn.Daemons"],
+        ["Cairn.Cli"] = ["Cairn.Client", "Cairn.Volumes", "Cairn.Hosting", "Cairn.Monitor.State"],
+        ["Cairn.App"] = ["Cairn.Cli", "Cairn.Monitor", "Cairn.Nbd", "Cairn.Osd"],
+    };
+
+    /// <summary>The pure projects: all of <c>src/core</c>.</summary>
+    public static readonly string[] Core =
+        ["Cairn.Common", "Cairn.Crush", "Cairn.Maps", "Cairn.Metrics", "Cairn.Objects", "Cairn.Pg", "Cairn.Monitor.State"];
+
+    /// <summary>Returns every project that <paramref name="project"/> is allowed to reference.</summary>
+    public static SortedSet<string> GetAllowedReferences(string project)
+    {
+        var reached = new SortedSet<string>(StringComparer.Ordinal);
+        foreach (string next in Direct[project])
+        {
+            reached.Add(next);
+            reached.UnionWith(GetAllowedReferences(next));
+        }
+
+        return reached;
+    }
+
+    public static string GetAssemblyName(string project) => project == "Cairn.App" ? "cairn" : project;
+}

@@ -1,0 +1,54 @@
+using Cairn.Cli.Shell;
+
+namespace Cairn.Cli.Tests.Shell;
+
+/// <summary>Mistyped input is reported in the user's own terms, before the cluster is contacted.</summary>
+public sealed class InputErrorTests : IAsyncDisposable
+{
+    private readonly CliFixture _world = new();
+
+    public ValueTask DisposeAsync() => _world.DisposeAsync();
+
+    [Theory]
+    [InlineData("999.1.1.1", false)]
+    [InlineData("10.0.0.1.5:3300", false)]
+    [InlineData("10.0.1", false)]
+    [InlineData("10.0.0.1", true)]
+    [InlineData("[fd00::1]:3300", true)]
+    [InlineData("1.example", true)]
+    public async Task A_malformed_IP_address_is_rejected_as_a_monitor_address(string address, bool isAddress)
+    {
+        (int code, _, string error) = await _world.RunAsync("mon", "add", "x", address);
+        Assert.Equal(isAddress ? (ExitCode.Success, 1) : (ExitCode.Usage, 0), (code, _world.Monitor.Commands.Count));
+        Assert.Equal(!isAddress, error.Contains($"'{address}'", StringComparison.Ordinal));
+    }
+
+    [Fact]
+    public async Task A_directory_is_rejected_as_a_volume_image()
+    {
+        (int code, _, string error) = await _world.RunAsync("volume", "import", _world.TempDir.Path, "data/v");
+        Assert.Equal(ExitCode.Usage, code);
+        ErrorAssert.Printed(ErrorCode.Usage, error, _world.TempDir.Path);
+    }
+
+    [Theory]
+    [InlineData("tuesday")]
+    [InlineData("data/v@")]
+    public async Task An_invalid_end_of_a_volume_diff_is_rejected(string to)
+    {
+        (int code, _, string error) = await _world.RunAsync("volume", "diff", "data/v@monday", to);
+        Assert.Equal(ExitCode.Usage, code);
+        ErrorAssert.Printed(ErrorCode.Usage, error, $"'{to}'");
+    }
+
+    [Theory]
+    [InlineData("", ErrorCode.Usage)]
+    [InlineData("new/", ErrorCode.Usage)]
+    [InlineData("missing/backup", ErrorCode.FileNotFound)]
+    public async Task A_backup_requires_a_file_name_in_an_existing_directory(string path, ErrorCode expected)
+    {
+        (int code, _, string error) = await _world.RunAsync("mon", "backup", Path.Combine(_world.TempDir.Path, path));
+        Assert.NotEqual(ExitCode.Success, code);
+        ErrorAssert.Printed(expected, error);
+    }
+}

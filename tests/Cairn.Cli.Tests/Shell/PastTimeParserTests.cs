@@ -1,0 +1,52 @@
+using System.Globalization;
+using Cairn.Cli.Shell;
+
+namespace Cairn.Cli.Tests.Shell;
+
+public sealed class PastTimeParserTests
+{
+    /// <summary>A Wednesday.</summary>
+    private static readonly DateTime Now = new(2026, 1, 7, 10, 20, 30);
+
+    [Theory]
+    [InlineData("yesterday 14:00", "2026-01-06 14:00:00")]
+    [InlineData("today 9:05", "2026-01-07 09:05:00")]
+    [InlineData("Monday 08:00:01", "2026-01-05 08:00:01")]
+    [InlineData("wednesday 08:00", "2025-12-31 08:00:00")]
+    [InlineData("2025-12-24 18:00", "2025-12-24 18:00:00")]
+    [InlineData("2025-12-24T18:00:05", "2025-12-24 18:00:05")]
+    [InlineData("10:00", "2026-01-07 10:00:00")]
+    [InlineData("10:30", "2026-01-06 10:30:00")]
+    [InlineData("2h ago", "2026-01-07 08:20:30")]
+    [InlineData("3 days ago", "2026-01-04 10:20:30")]
+    [InlineData("1 week ago", "2025-12-31 10:20:30")]
+    [InlineData("90 min ago", "2026-01-07 08:50:30")]
+    [InlineData("now", "2026-01-07 10:20:30")]
+    public void Informal_times_are_parsed(string text, string expected) => Assert.Equal(
+        expected,
+        PastTimeParser.Parse(text, new DateTimeOffset(Now, TimeZoneInfo.Local.GetUtcOffset(Now)))
+            ?.ToString("yyyy-MM-dd HH:mm:ss", CultureInfo.InvariantCulture));
+
+    [Theory]
+    [InlineData("yesterday", "2026-01-06 00:00:00")]
+    [InlineData("2026-01-05", "2026-01-05 00:00:00")]
+    [InlineData("2 days", "2026-01-05 10:20:30")]
+    [InlineData("2h ago", "2026-01-07 08:20:30")]
+    [InlineData("someday", null)]
+    public void Lenient_parsing_accepts_a_bare_day_or_duration(string text, string? expected) => Assert.Equal(
+        expected,
+        PastTimeParser.ParseLenient(text, new DateTimeOffset(Now, TimeZoneInfo.Local.GetUtcOffset(Now)))
+            ?.ToString("yyyy-MM-dd HH:mm:ss", CultureInfo.InvariantCulture));
+
+    [Theory]
+    [InlineData("")]
+    [InlineData("yesterday")]
+    [InlineData("2026-01-05")]
+    [InlineData("someday 14:00")]
+    [InlineData("yesterday 25:00")]
+    [InlineData("ago")]
+    [InlineData("2 parsecs ago")]
+    [InlineData("tuesday")]
+    public void Text_without_a_valid_time_is_rejected(string text) =>
+        Assert.Null(PastTimeParser.Parse(text, new DateTimeOffset(Now, TimeSpan.Zero)));
+}

@@ -1,0 +1,147 @@
+using System.Diagnostics.Metrics;
+using System.Security.Cryptography.X509Certificates;
+using Cairn.Maps;
+using Cairn.Maps.Commands;
+using Cairn.Maps.Namespaces;
+
+namespace Cairn.Client.Tests.PublicApi;
+
+public sealed class CairnClientTests
+{
+    private static readonly TimeSpan WaitTimeout = Hang.Limit;
+
+    /// <summary>A web server must start even while its cluster is down, and its container disposes singletons in either case.</summary>
+    [Fact]
+    public async Task A_client_can_be_created_without_a_cluster_and_connects_on_first_use()
+    {
+        await using ClientFixture world = new();
+        await world.StopMonitorAsync();
+        using CairnClient client = new(world.Options with { ConnectTimeout = TimeSpan.FromMilliseconds(300) });
+        CairnException e = await Assert.ThrowsAsync<CairnException>(() => client.OpenPoolAsync("data"));
+        Assert.Equal((CairnStatus.Unreachable, true, false), (e.Status, e.IsTransient, e.MayBeApplied));
+        world.StartMonitor();
+        PoolContext pool = await OpenAsync(client).WaitAsync(WaitTimeout);
+        await pool.WriteFullAsync("o", new byte[] { 1 }).WaitAsync(WaitTimeout);
+        Assert.Equal([1], await pool.ReadAsync("o").WaitAsync(WaitTimeout));
+    }
+
+    [Fact]
+    public void Invalid_options_throw_a_CairnException_that_names_the_problem()
+    {
+        CairnException none = Assert.Throws<CairnException>(
+            () => new CairnClient(new CairnClientOptions { Entity = "client.web", Monitors = ["10.0.0.1:3300"] }));
+        Assert.Equal(CairnStatus.Misconfigured, none.Status);
+        Assert.Contains("fsid", none.Message, StringComparison.Ordinal);
+        CairnException unknown = Assert.Throws<CairnException>(
+            () => new CairnClient(new CairnClientOptions
+            {
+                Entity = "client.web", Settings = new Dictionary<string, string> { ["objecter_inflight_op"] = "7" },
+            }));
+        ErrorAssert.Is(
+            ErrorCode.OptionUnknown,
+            unknown.ErrorCode,
+            unknown.Message,
+            "CairnClientOptions",
+            "'objecter_inflight_op'",
+            "'objecter_inflight_ops'");
+        Assert.Throws<CairnException>(() => new CairnClient(CairnClientOptions.FromFile("/nowhere/cairn.conf", "client.web")));
+    }
+
+    [Fact]
+    public async Task Certificates_can_be_supplied_in_memory()
+    {
+        await using ClientFixture world = new();
+        string directory = world.Cluster.TlsDirectory;
+        using X509Certificate2 own = X509Certificate2.CreateFromPemFile(
+            Path.Combine(directory, "client.admin.crt"), Path.Combine(directory, "client.admin.key"));
+        using X509Certificate2 authority = X509CertificateLoader.LoadCertificateFromFile(Path.Combine(directory, "ca.crt"));
+        CairnClientOptions options = world.Options with { TlsDirectory = null, Certificate = own, Authority = authority };
+        await using (CairnClient client = await CairnClient.ConnectAsync(options).WaitAsync(WaitTimeout))
+        {
+            await (await client.OpenPoolAsync("data")).WriteFullAsync("o", new byte[] { 1 }).WaitAsync(WaitTimeout);
+        }
+
+        Assert.True(own.HasPrivateKey); // The caller still owns the certificate.
+    }
+
+    [Fact]
+    public async Task A_command_rejected_by_the_monitors_throws_a_CairnException()
+    {
+        await using ClientFixture world = new();
+        await using CairnClient client = new(world.Options);
+        world.Monitor.CreateResult = static () => new CommandResult { Status = CommandStatus.Exists, Message = "there is a pool 'data'" };
+        CairnException e = await Assert.ThrowsAsync<CommandRefusedException>(() => client.CreatePoolAsync("data").WaitAsync(WaitTimeout));
+        Assert.Equal((CairnStatus.Exists, "there is a pool 'data'", false), (e.Status, e.Message, e.MayBeApplied));
+        Assert.Equal("ALREADY_EXISTS", e.Code); // The reply has no code, like that of an older monitor.
+        Assert.Equal("data", Assert.Single(world.Monitor.Commands).Command.PoolCreate.Name);
+    }
+
+    /// <summary>Volumes rely on this status to wait instead of failing.</summary>
+    [Fact]
+    public async Task Changing_the_writers_without_monitors_fails_as_unreachable()
+    {
+        await using ClientFixture world = new();
+        Dictionary<string, string> settings = new(world.Options.Settings) { ["rados_mon_op_timeout"] = "300ms" };
+        await using CairnClient client = new(world.Options with { Settings = settings });
+        PoolContext pool = await OpenAsync(client).WaitAsync(WaitTimeout);
+        await world.StopMonitorAsync();
+        CairnException e = await Assert.ThrowsAsync<CairnException>(
+            () => client.GetNamespaceManager(pool).ReleaseAsync(CancellationToken.None).WaitAsync(WaitTimeout));
+        Assert.Equal(CairnStatus.Unreachable, e.Status);
+    }
+
+    /// <summary>Forgetting the previous servers readmits their clients, which may not know what was written since.</summary>
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task Release_fences_the_writer_or_else_forgets_the_previous_servers(bool isWritten)
+    {
+        await using ClientFixture world = new();
+        OsdMap map = world.Cluster.Map;
+        NamespaceState state = new(new NamespaceId(map.FindPool("data")!.Id, ""))
+        {
+            Generation = map.Epoch, // On the wire, generation 0 means that the state was removed.
+            Writers = isWritten ? [new NamespaceWriter("client.b", 7, "b", 0, new Epoch(1)) { Endpoint = "there" }] : [],
+            PreviousServers = [new PreviousServer("here", IsShared: false, IsTakenOver: true)],
+        };
+        world.Monitor.Map = map with { Namespaces = map.Namespaces.SetItem(state.Id, state) };
+        await using CairnClient client = new(world.Options);
+        PoolContext pool = await OpenAsync(client).WaitAsync(WaitTimeout);
+        await client.GetNamespaceManager(pool).FenceAllAsync(CancellationToken.None).WaitAsync(WaitTimeout);
+        NamespaceRelease release = Assert.Single(world.Monitor.Commands).Command.NamespaceRelease;
+        Assert.Equal(isWritten ? (7UL, true, "") : (0UL, false, "here"), (release.Incarnation, release.IsForced, release.LeftEndpoint));
+    }
+
+    [Fact]
+    public async Task A_meter_listener_sees_the_operations_in_flight()
+    {
+        await using ClientFixture world = new();
+        await using CairnClient client = new(world.Options);
+        PoolContext pool = await OpenAsync(client).WaitAsync(WaitTimeout);
+        world.Cluster.Osds[world.Cluster.GetPrimary("o")].ChooseAction = static _ => Fakes.FakeOsdAction.Ignore;
+        Task unanswered = pool.WriteFullAsync("o", new byte[] { 1 });
+        List<(string Name, int Value)> measurements = [];
+        using MeterListener listener = new() { InstrumentPublished = static (instrument, l) => l.EnableMeasurementEvents(instrument) };
+        listener.SetMeasurementEventCallback<int>((instrument, value, _, _) => measurements.Add((instrument.Name, value)));
+        listener.Start();
+        listener.RecordObservableInstruments();
+        Assert.Contains(("cairn.client.operations.active", 1), measurements);
+        Assert.False(unanswered.IsCompleted);
+    }
+
+    /// <summary>Retries on transient errors, as an application would.</summary>
+    private static async Task<PoolContext> OpenAsync(CairnClient client)
+    {
+        while (true)
+        {
+            try
+            {
+                return await client.OpenPoolAsync("data");
+            }
+            catch (CairnException e) when (e.IsTransient)
+            {
+                // The monitor has only just started.
+            }
+        }
+    }
+}

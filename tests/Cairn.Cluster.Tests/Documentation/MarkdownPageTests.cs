@@ -1,0 +1,73 @@
+using Cairn.Cluster.Tests.Harness;
+
+namespace Cairn.Cluster.Tests.Documentation;
+
+/// <summary>Checks that the commands in the documentation work when run from top to bottom on a fresh host.</summary>
+public sealed class MarkdownPageTests
+{
+    // Shell commands that run after the last page, and check what its commands have left behind.
+    private const string ReadmeResults = """
+        [[ $(cairn mon stat) == "3 daemons"* ]]
+        [[ $(findmnt -no FSTYPE /mnt) == ext4 ]]
+        (( $(cairn volume info disks/db --format json | sed -nE 's/.*"written": *([0-9]+).*/\1/p') > 0 ))
+        """;
+
+    private const string OperationsResults = """
+        cairn get -p data hostname - | cmp - /etc/hostname
+        [[ $(cairn mon stat) == "3 daemons"* ]]
+        [[ $(cairn osd tree) != *osd.4* && $(cairn osd tree) == *osd.5* ]]
+        [[ $(cairn auth ls) != *client.backup* && $(cairn auth ls) == *client.host1* ]]
+        [[ $(findmnt -no FSTYPE /srv/files) == ext4 ]]
+        [[ $(cairn volume snapshot ls vms/db) == *monday* && $(cairn volume ls vms) == *test* ]]
+        """;
+
+    private const string KeysResults = """
+        cairn get -p data hostname - | cmp - /etc/hostname
+        [[ $(cairn auth ls) == *client.web* && $(cairn osd tree) == *osd.5* ]]
+        [[ $(grep -c 'BEGIN CERTIFICATE' /etc/cairn/tls/ca.crt) == 1 ]]
+        [[ $(cairn health detail) != *OSDMAP_FLAGS* ]]
+        """;
+
+    [Theory]
+    [InlineData("README.md")]
+    [InlineData("docs/operations.md until Check cluster status", "docs/health.md", "docs/keys.md", "docs/linked.md")]
+    public Task The_commands_in_the_documentation_work(params string[] pages) => RunAsync(pages);
+
+    internal static async Task RunAsync(params string[] pages)
+    {
+        Assert.SkipUnless(Environment.IsPrivilegedProcess, "creating an isolated host requires root");
+        string root = AppContext.BaseDirectory;
+        while (!File.Exists(Path.Combine(root, "Cluster.sln")))
+        {
+            root = Path.GetDirectoryName(root)!;
+        }
+
+        DirectoryInfo work = Directory.CreateTempSubdirectory("cairn-pages-");
+        try
+        {
+            string script = Path.Combine(work.FullName, "script");
+            string results = pages.Length == 1 ? ReadmeResults : pages.Contains("docs/keys.md") ? KeysResults : OperationsResults;
+            await File.WriteAllTextAsync(script, $"{PageScript.Generate(root, pages)}at=results\n{results}\n");
+            ProcessResult run = await CairnExecutable.RunAsync(
+                Path.Combine(AppContext.BaseDirectory, "Documentation/host"),
+                [Path.GetDirectoryName(CairnExecutable.GetPath("cairn"))!, root, work.FullName, script],
+                Timers.With([]).Select(static s => s.Split('='))
+                    .ToDictionary(static s => $"CAIRN_{s[0].ToUpperInvariant()}", static s => s[1]),
+                limit: 2 * Hang.Limit); // A script has dozens of steps.
+            TestContext.Current.TestOutputHelper?.WriteLine(run.Output);
+            Assert.True(run.ExitCode == 0, run.Error);
+        }
+        finally
+        {
+            work.Delete(recursive: true);
+        }
+    }
+}
+
+/// <summary>The longest script has its own class, so that it runs in parallel with the others.</summary>
+public sealed class OperationsPageTests
+{
+    [Fact]
+    public Task The_commands_in_the_operations_and_volumes_guides_work() =>
+        MarkdownPageTests.RunAsync("docs/operations.md", "docs/volumes.md");
+}

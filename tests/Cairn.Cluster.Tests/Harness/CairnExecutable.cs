@@ -1,0 +1,59 @@
+using System.Diagnostics;
+
+namespace Cairn.Cluster.Tests.Harness;
+
+/// <summary>The output and exit code of a process.</summary>
+public sealed record ProcessResult(int ExitCode, string Output, string Error)
+{
+    /// <summary>Fails the test unless the process succeeded.</summary>
+    public ProcessResult EnsureSuccess()
+    {
+        Assert.True(ExitCode == 0, $"exit code {ExitCode}\n{Output}\n{Error}");
+        return this;
+    }
+}
+
+/// <summary>
+/// Runs <c>cairn</c>, <c>cairn-mon</c> and <c>cairn-osd</c>. Uses the executables from <c>scripts/build</c> if CAIRN_PROGRAMS names their
+/// directory, as in <c>scripts/test</c>, and otherwise those next to the tests.
+/// </summary>
+public static class CairnExecutable
+{
+    private static readonly string BinDirectory = Environment.GetEnvironmentVariable("CAIRN_PROGRAMS") is { Length: > 0 } built ? built
+        : AppContext.BaseDirectory;
+
+    public static string GetPath(string executable) => Path.Combine(BinDirectory, executable);
+
+    public static async Task<ProcessResult> RunAsync(
+        string executable, IEnumerable<string> arguments, IReadOnlyDictionary<string, string>? environment = null, TimeSpan? limit = null)
+    {
+        var start = new ProcessStartInfo(GetPath(executable), arguments)
+        {
+            RedirectStandardOutput = true,
+            RedirectStandardError = true,
+            RedirectStandardInput = true,
+        };
+        foreach ((string name, string value) in environment ?? new Dictionary<string, string>())
+        {
+            start.Environment[name] = value;
+        }
+
+        using Process process = Process.Start(start)!;
+        process.StandardInput.Close();
+        Task<string> output = process.StandardOutput.ReadToEndAsync();
+        Task<string> error = process.StandardError.ReadToEndAsync();
+        limit ??= Hang.Limit;
+        using var timeout = new CancellationTokenSource(limit.Value);
+        try
+        {
+            await process.WaitForExitAsync(timeout.Token);
+        }
+        catch (OperationCanceledException)
+        {
+            process.Kill(entireProcessTree: true);
+            Assert.Fail($"{executable} {string.Join(' ', arguments)} did not end within {limit}");
+        }
+
+        return new ProcessResult(process.ExitCode, await output, await error);
+    }
+}

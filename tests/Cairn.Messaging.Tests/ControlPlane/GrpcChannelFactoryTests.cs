@@ -1,0 +1,72 @@
+using System.Net;
+using System.Net.Sockets;
+using Cairn.Common;
+using Cairn.Configuration;
+using Cairn.Maps.Commands;
+using Cairn.Messaging.ControlPlane;
+using Cairn.Messaging.Wire;
+using Cairn.Security;
+using Grpc.Core;
+using Grpc.Net.Client;
+
+namespace Cairn.Messaging.Tests.ControlPlane;
+
+public sealed class GrpcChannelFactoryTests : IDisposable
+{
+    private readonly TestCluster _cluster = new();
+
+    public void Dispose() => _cluster.Dispose();
+
+    [Fact]
+    public async Task Every_channel_reconnects_to_a_monitor_that_was_down()
+    {
+        // The socket is bound but not listening, so connections are refused.
+        using Socket unreachable = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
+        unreachable.Bind(new IPEndPoint(IPAddress.Loopback, 0));
+        int port = ((IPEndPoint)unreachable.LocalEndPoint!).Port;
+        EntityIdentity client = _cluster.IssueIdentity(EntityName.Client("admin"));
+        GrpcChannel[] channels =
+            [
+                .. Enumerable.Range(0, 20).Select(
+                    _ => GrpcChannelFactory.Create(
+                        new HostPort("127.0.0.1", port), client, EntityType.Monitor, TimeSpan.FromMilliseconds(200))),
+            ];
+        using CancellationTokenSource outage = new(TimeSpan.FromSeconds(2));
+        Task<bool>[] callers = [.. channels.Select(channel => Task.Run(() => CallUntilAnsweredAsync(channel, outage.Token)))];
+
+        await Task.WhenAny([Task.Delay(Timeout.Infinite, outage.Token), .. callers]);
+        unreachable.Dispose();
+        await using FakeMonitor restarted = new(_cluster.IssueIdentity(EntityName.Monitor("a")), port);
+
+        // One at a time: on a slow machine, concurrent handshakes could all miss the connect timeout indefinitely.
+        using CancellationTokenSource limit = new(Hang.Limit);
+        foreach ((GrpcChannel channel, bool isAnswered) in channels.Zip(await Task.WhenAll(callers)))
+        {
+            Assert.True(isAnswered || await CallUntilAnsweredAsync(channel, limit.Token));
+        }
+
+        Assert.Equal(channels.Length, restarted.Commands.Count);
+        Array.ForEach(channels, static channel => channel.Dispose());
+    }
+
+    private static async Task<bool> CallUntilAnsweredAsync(GrpcChannel channel, CancellationToken stop)
+    {
+        MonitorService.MonitorServiceClient monitor = new(channel);
+        while (!stop.IsCancellationRequested)
+        {
+            try
+            {
+                // A wait-for-ready call makes the channel reconnect immediately after an attempt fails, which is when it could hang.
+                await monitor.SubmitCommandAsync(
+                    new Command(), new CallOptions(deadline: DateTime.UtcNow + Hang.Limit).WithWaitForReady());
+                return true;
+            }
+            catch (RpcException e) when (e.StatusCode is StatusCode.Unavailable or StatusCode.Cancelled)
+            {
+                // The connection was refused or timed out; retry.
+            }
+        }
+
+        return false;
+    }
+}

@@ -1,0 +1,37 @@
+using Cairn.Hosting;
+
+namespace Cairn.Messaging.Tests.ControlPlane;
+
+public sealed class QuorumProbeResultTests
+{
+    private static readonly MonitorProbeResult A = new("10.0.0.1:3300") { Name = "a", IsReachable = true };
+    private static readonly MonitorProbeResult B = new("10.0.0.2:3300") { Name = "b", Problem = "Connection refused" };
+    private static readonly MonitorProbeResult C = new("10.0.0.3:3300") { Name = "c" };
+
+    [Fact]
+    public void Monitors_too_old_to_be_probed_are_assumed_to_have_a_quorum_if_enough_are_running()
+    {
+        MonitorProbeResult old = A with { IsProbeUnsupported = true };
+        Assert.Null(new QuorumProbeResult([old, old, B]).GetNoQuorumReason());
+        Assert.NotNull(new QuorumProbeResult([old, B, B]).GetNoQuorumReason());
+    }
+
+    [Fact]
+    public void Without_a_quorum_the_unreachable_monitors_are_listed_with_their_addresses()
+    {
+        Assert.Equal(
+            "no quorum: mon.a is running; no response from mon.b (10.0.0.2:3300, Connection refused), mon.c (10.0.0.3:3300); "
+            + "start one of them",
+            new QuorumProbeResult([A, B, C]).GetNoQuorumReason());
+        Assert.Equal(
+            "no quorum: no response from 10.0.0.2:3300 (Connection refused); start it",
+            new QuorumProbeResult([B with { Name = "" }]).GetNoQuorumReason());
+        Assert.StartsWith(
+            "no quorum: mon.a, mon.a are running; there is no leader", new QuorumProbeResult([A, A]).GetNoQuorumReason(),
+            StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void There_is_a_quorum_if_any_monitor_knows_a_leader() =>
+        Assert.Null(new QuorumProbeResult([A with { HasLeader = true }, B, C]).GetNoQuorumReason());
+}

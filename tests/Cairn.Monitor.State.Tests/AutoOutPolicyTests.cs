@@ -1,0 +1,93 @@
+using Cairn.Maps.Commands;
+using Cairn.Monitor.State.Liveness;
+using Cairn.Monitor.State.Wire;
+
+namespace Cairn.Monitor.State.Tests;
+
+public sealed class AutoOutPolicyTests
+{
+    private static readonly LivenessOptions Options = new();
+
+    [Fact]
+    public void An_OSD_is_marked_out_exactly_when_the_interval_has_passed()
+    {
+        World world = World.WithOsds(4);
+        world.MarkDown(1);
+        world.NowMs += Options.DownOutIntervalMs - 1;
+        Assert.Empty(GetOsdsToMarkOut(world));
+        world.NowMs++;
+        Assert.Equal([1], GetOsdsToMarkOut(world));
+    }
+
+    [Fact]
+    public void After_a_monitor_outage_OSDs_get_the_full_interval_to_return()
+    {
+        World world = World.WithOsds(4);
+        world.MarkDown(1);
+        world.NowMs += 10 * Options.DownOutIntervalMs;
+        Assert.Empty(GetOsdsToMarkOut(world, Options.DownOutIntervalMs - 1));
+        Assert.Equal([1], GetOsdsToMarkOut(world, Options.DownOutIntervalMs));
+    }
+
+    [Fact]
+    public void The_noout_flag_prevents_marking_OSDs_out()
+    {
+        World world = World.WithOsds(4);
+        world.Command(new Command { ChangeFlags = new ChangeFlags { Set = { "noout" } } });
+        world.MarkDown(1);
+        world.NowMs += Options.DownOutIntervalMs;
+        Assert.Empty(GetOsdsToMarkOut(world));
+    }
+
+    [Fact]
+    public void At_least_three_quarters_of_the_OSDs_stay_in()
+    {
+        World world = World.WithOsds(8);
+        for (int i = 0; i < 4; i++)
+        {
+            world.MarkDown(i);
+        }
+
+        world.NowMs += Options.DownOutIntervalMs;
+        Assert.Equal([0, 1], GetOsdsToMarkOut(world));
+    }
+
+    [Fact]
+    public void A_rack_that_is_completely_down_is_not_marked_out()
+    {
+        World world = World.WithOsds(8);
+        foreach (int host in new[] { 0, 1 })
+        {
+            world.Command(new Command
+            {
+                CrushMove = new CrushMove
+                {
+                    Item = $"host{host}",
+                    Location = { new CrushLocation { Type = "rack", Name = "r1" }, new CrushLocation { Type = "root", Name = "default" } },
+                },
+            });
+        }
+
+        world.MarkDown(0);
+        world.NowMs += Options.DownOutIntervalMs;
+        Assert.Equal([0], GetOsdsToMarkOut(world));
+        world.MarkDown(1);
+        Assert.Empty(GetOsdsToMarkOut(world));
+    }
+
+    [Fact]
+    public void A_mark_out_decision_is_ignored_if_the_OSD_has_restarted_in_the_meantime()
+    {
+        World world = World.WithOsds(4);
+        world.MarkDown(1);
+        world.NowMs += Options.DownOutIntervalMs;
+        OsdMarkOut decision = AutoOutPolicy.Evaluate(world.State, Options, world.NowMs, long.MaxValue)[0];
+        world.Reboot(1);
+        world.MarkDown(1);
+        world.Apply(new Change { OsdMarkOut = decision });
+        Assert.True(world.Osd(1).In);
+    }
+
+    private static IEnumerable<int> GetOsdsToMarkOut(World world, long leaderForMs = long.MaxValue) =>
+        AutoOutPolicy.Evaluate(world.State, Options, world.NowMs, leaderForMs).Select(v => v.Osd);
+}

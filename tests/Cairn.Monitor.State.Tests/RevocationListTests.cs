@@ -1,0 +1,184 @@
+using Cairn.Maps;
+using Cairn.Maps.Commands;
+using Cairn.Maps.Monitors;
+using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Wire;
+using Google.Protobuf;
+using TrustedCaList = Cairn.Maps.Wire.TrustedCaList;
+using JoinTokenEntry = Cairn.Maps.Wire.JoinTokenEntry;
+
+namespace Cairn.Monitor.State.Tests;
+
+/// <summary>Tests how commands change which certificates are valid.</summary>
+public sealed class RevocationListTests
+{
+    private const string Web = "client.web";
+
+    private static readonly ByteString Hash = ByteString.CopyFrom(new byte[32]);
+
+    private readonly World _world = World.WithOsds(3, featureLevel: FeatureGates.Latest);
+
+    [Theory]
+    [InlineData("osd.1", false)]
+    [InlineData("osd.1", true)]
+    [InlineData("mon.b", false)]
+    [InlineData(Web, false)]
+    public void Removing_an_entity_revokes_all_certificates_issued_to_it_so_far(string entity, bool isDestroyed)
+    {
+        MonitorMap monitors = MonitorMap.Create([new MonitorEntry("a", "a:1", "a:2"), new MonitorEntry("b", "b:1", "b:2")]);
+        _world.Apply(new Change { MonitorMapInit = new MonitorMapInit { Monitors = monitors.ToWire() } });
+        _world.Command(new Command { AuthAdd = new AuthAdd { Entity = Web } });
+        _world.MarkDown(1);
+        uint issued = _world.Map.GetNextCertGeneration(entity);
+        Assert.False(_world.Map.Revocations.IsRevoked(entity, 0));
+
+        _world.Command(entity switch
+        {
+            Web => new Command { AuthRemove = new AuthRemove { Entity = Web } },
+            "mon.b" => new Command { MonRemove = new MonRemove { Name = "b", Version = 1 } },
+            _ when isDestroyed => new Command { OsdDestroy = new OsdDestroy { Osd = 1, Confirm = true } },
+            _ => new Command { OsdRemove = new OsdRemove { Osd = 1, Confirm = true } },
+        });
+        OsdMap map = MonitorStateCodec.Decode(MonitorStateCodec.Encode(_world.State)).Map!;
+        Assert.True(map.Revocations.IsRevoked(entity, issued));
+        Assert.False(map.Revocations.IsRevoked(entity, map.GetNextCertGeneration(entity)));
+        Assert.False(map.Revocations.IsRevoked("osd.0", 0));
+        Assert.Equal(_world.Map.Digest, OsdMap.Decode(map.Encode()).Digest);
+    }
+
+    [Fact]
+    public void A_removed_OSD_leaves_no_options_to_the_next_OSD_with_its_ID()
+    {
+        foreach (string section in (string[])["osd", "osd.1", "osd.10"])
+        {
+            _world.Command(new Command { ConfigSet = new ConfigSet { Section = section, Name = "crush_location", Value = "host=a" } });
+        }
+
+        _world.MarkDown(1);
+        _world.Command(new Command { OsdRemove = new OsdRemove { Osd = 1, Confirm = true } });
+        Assert.Equal(["osd", "osd.10"], _world.State.Config.Keys.Select(static key => key.Section));
+    }
+
+    [Fact]
+    public void A_second_revocation_in_the_same_epoch_revokes_what_the_first_allowed()
+    {
+        IReadOnlyList<ChangeResult> results = _world.Apply(_world.Change(Revoke(Web)), _world.Change(Revoke(Web)));
+        Assert.True(_world.Map.Revocations.IsRevoked(Web, results[0].Generation));
+        Assert.False(_world.Map.Revocations.IsRevoked(Web, results[1].Generation));
+    }
+
+    [Fact]
+    public void Revoking_the_key_of_an_up_OSD_requires_confirmation_and_it_needs_a_new_key_to_boot()
+    {
+        Assert.Equal(CommandStatus.Refused, _world.Command(Revoke("osd.1")).Status);
+        uint generation = _world.Command(Revoke("osd.1", confirm: true)).Generation;
+        Assert.False(_world.Osd(1).Up);
+        ResultAssert.Is(ErrorCode.CertificateRejected, Boot(1, FeatureGates.Latest, generation - 1));
+        Assert.Equal(CommandStatus.Ok, Boot(1, FeatureGates.Latest, generation).Status);
+    }
+
+    [Fact]
+    public void Revocation_is_refused_while_older_releases_run_and_they_cannot_boot_afterward()
+    {
+        World older = World.WithOsds(1, featureLevel: FeatureGates.Latest, logFeatureLevel: FeatureGates.Operations - 1);
+        Assert.Equal(CommandStatus.Invalid, older.Command(Revoke(Web)).Status);
+        _world.MarkDown(1);
+        Boot(1, FeatureGates.Operations - 1);
+        ResultAssert.Is(ErrorCode.UpgradeRequired, _world.Command(Revoke(Web)), "osd.1");
+
+        _world.MarkDown(1);
+        Assert.Equal(CommandStatus.Ok, _world.Command(Revoke(Web)).Status);
+        ResultAssert.Is(ErrorCode.UpgradeRequired, Boot(1, FeatureGates.Operations - 1));
+
+        // In the meantime, its older release has followed the maps and stored them without the fields that it does not know.
+        OsdMap before = _world.Map;
+        Boot(1, FeatureGates.Latest);
+        OsdMap stored = OsdMap.Decode((before with { Revocations = Maps.Auth.RevocationList.Empty }).Encode(), before.Digest);
+        Assert.True(stored.Apply(OsdMapIncremental.FromDiff(before, _world.Map)).Revocations.IsRevoked(Web, 0));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_token_can_be_redeemed_once_and_only_for_its_own_entity(bool keepsOld)
+    {
+        CreateToken(keepsOld);
+        Assert.False(_world.Map.Revocations.IsRevoked(Web, 0));
+        Assert.Equal(CommandStatus.NotFound, Redeem("client.admin").Status);
+        ChangeResult used = Redeem(Web);
+        Assert.Equal(Web, used.RedeemedEntity);
+        Assert.False(_world.Map.Revocations.IsRevoked(Web, used.Generation));
+        Assert.Equal(!keepsOld, _world.Map.Revocations.IsRevoked(Web, 0));
+        Assert.Equal(CommandStatus.NotFound, Redeem(Web).Status);
+    }
+
+    [Fact]
+    public void A_token_is_invalid_after_it_expires_or_the_keys_of_its_entity_are_revoked()
+    {
+        CreateToken(keepsOld: true);
+        _world.Command(Revoke(Web));
+        Assert.Equal(CommandStatus.NotFound, Redeem(Web).Status);
+        CreateToken(keepsOld: true);
+        _world.NowMs += 1000;
+        Assert.Equal(CommandStatus.NotFound, Redeem(Web).Status);
+        Assert.Empty(_world.Map.Revocations.JoinTokens);
+    }
+
+    [Theory]
+    [InlineData("nothing", true)]
+    [InlineData("key", false)]
+    [InlineData("capability", false)]
+    public void A_token_is_invalid_after_its_creator_loses_its_key_or_capability(string revoked, bool isValid)
+    {
+        const string Deputy = "client.deputy";
+        _world.Command(new Command { AuthAdd = new AuthAdd { Entity = Deputy, Caps = new() { Mon = "allow *" } } });
+        CreateToken(keepsOld: true, by: Deputy);
+        if (revoked != "nothing")
+        {
+            _world.Command(
+                revoked == "key" ? Revoke(Deputy) : new() { AuthCaps = new() { Entity = Deputy, Caps = new() { Mon = "allow rw" } } });
+        }
+
+        Assert.Equal(isValid, Redeem(Web).Status == CommandStatus.Ok);
+    }
+
+    [Fact]
+    public void CA_rotation_steps_must_be_taken_in_order()
+    {
+        (ByteString old, ByteString next) = (ByteString.CopyFromUtf8("old"), ByteString.CopyFromUtf8("next"));
+        TrustedCaList[] steps =
+        [
+            new() { Current = old, Next = next }, new() { Current = next, Previous = old }, new() { Current = next },
+        ];
+        for (uint expected = 0; expected < steps.Length; expected++)
+        {
+            foreach (TrustedCaList step in steps.OrderBy(s => s == steps[expected]))
+            {
+                TrustedCaList requested = new(step) { Version = expected + 1 };
+                ChangeResult result = _world.Command(new Command { AuthSetTrustedCas = new AuthSetTrustedCas { TrustedCas = requested } });
+                Assert.Equal(step == steps[expected], result.Status == CommandStatus.Ok);
+            }
+        }
+    }
+
+    private static Command Revoke(string entity, bool confirm = false) =>
+        new() { AuthRevoke = new AuthRevoke { Entity = entity, Confirm = confirm } };
+
+    private ChangeResult Boot(int osd, uint featureLevel, uint generation = 0)
+    {
+        OsdBooted boot = World.CreateBoot(osd, incarnation: (ulong)_world.Log.Count, featureLevel: featureLevel);
+        boot.Generation = generation;
+        return _world.Apply(new Change { OsdBooted = boot })[0];
+    }
+
+    private void CreateToken(bool keepsOld, string by = "") => _world.Command(new Command
+    {
+        AuthCreateToken = new()
+        {
+            Token = new JoinTokenEntry { TokenHash = Hash, Entity = Web, KeepExisting = keepsOld, CreatedBy = by }, DurationMs = 1000,
+        },
+    });
+
+    private ChangeResult Redeem(string entity) =>
+        _world.Command(new Command { AuthRedeemToken = new AuthRedeemToken { TokenHash = Hash, Entity = entity } });
+}

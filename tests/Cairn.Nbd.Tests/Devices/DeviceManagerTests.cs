@@ -1,0 +1,234 @@
+using Cairn.Client;
+using Cairn.Nbd.Devices;
+using Cairn.Nbd.Protocol;
+using Cairn.Nbd.Serving;
+using Cairn.Volumes;
+using Cairn.Volumes.Tests;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace Cairn.Nbd.Tests.Devices;
+
+public sealed class DeviceManagerTests : IAsyncLifetime
+{
+    private const string Name = "data/v";
+
+    private static readonly TimeSpan Limit = VolumeTestContext.Limit;
+
+    private readonly string _directory = Directory.CreateTempSubdirectory("cairn-nbd-").FullName;
+    private readonly VolumeTestContext _world = new();
+    private readonly FakeDriver _driver = new();
+    private readonly CancellationTokenSource _stopping = new();
+    private readonly LocalWriterRegistry _writers = new();
+    private Volume? _volume;
+    private FakeDeviceVolumeProvider? _cluster;
+
+    public async ValueTask InitializeAsync()
+    {
+        _volume = await _world.CreateAsync(1 << 20);
+        _cluster = new FakeDeviceVolumeProvider(_world.Pool, _volume);
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        await _stopping.CancelAsync();
+        _driver.Dispose();
+        await _volume!.DisposeAsync();
+        await _world.DisposeAsync();
+        Directory.Delete(_directory, recursive: true);
+    }
+
+    [Fact]
+    public async Task Attaching_a_volume_repeatedly_creates_only_one_device()
+    {
+        DeviceManager devices = Start(_cluster!);
+        DeviceStatus first = await AttachAsync(devices);
+        Assert.Equal((Path.Combine(_directory, Name), 1 << 20, ""), (first.Path, first.Size, first.Problem));
+        Assert.Equal(first, await AttachAsync(devices));
+        Assert.Equal([first], devices.List());
+        Assert.Equal(1, _driver.SocketsOffered);
+        AttachException error = await Assert.ThrowsAsync<AttachException>(() => AttachAsync(devices, isReadOnly: true));
+        ErrorAssert.Is(ErrorCode.VolumeAttached, error);
+        Assert.Equal(2, _cluster!.CloseCount); // It was opened three times, and the device keeps one reference.
+    }
+
+    [Fact]
+    public async Task A_volume_locked_by_another_host_is_attached_only_with_take()
+    {
+        DeviceManager devices = Start(_cluster!);
+        _cluster!.LockConflict = "is locked by client.b on b";
+        AttachException error = await Assert.ThrowsAsync<AttachException>(() => AttachAsync(devices));
+        ErrorAssert.Is(ErrorCode.VolumeInUse, error, $"{Name}", "client.b", "--take");
+        Assert.Equal((0, 1), (_driver.SocketsOffered, _cluster.CloseCount));
+        await AttachAsync(devices, take: true);
+        Assert.Equal(1, _driver.SocketsOffered);
+    }
+
+    [Fact]
+    public async Task A_device_in_use_is_detached_only_by_force_and_stays_detached()
+    {
+        DeviceManager devices = Start(_cluster!);
+        await AttachAsync(devices);
+        _driver.IsInUse = true;
+        AttachException error = await Assert.ThrowsAsync<AttachException>(() => devices.DetachAsync(Name, force: false).WaitAsync(Limit));
+        ErrorAssert.Is(ErrorCode.VolumeMounted, error);
+        Assert.False(_driver.IsDisconnected);
+
+        await devices.DetachAsync(Name, force: true).WaitAsync(Limit);
+        Assert.True(_driver.IsDisconnected);
+        Assert.Equal(ErrorCode.VolumeMounted, Assert.Single(devices.List()).Code);
+        await Assert.ThrowsAsync<AttachException>(() => devices.DetachAsync(Name, force: true).WaitAsync(Limit));
+
+        // The next process does not revive it.
+        DeviceManager next = Start(_cluster!);
+        Assert.Equal(ErrorCode.VolumeMounted, Assert.Single(next.List()).Code);
+        Assert.Equal(1, _driver.SocketsOffered);
+    }
+
+    [Fact]
+    public async Task A_device_can_be_detached_while_the_cluster_is_down()
+    {
+        _driver.SimulateExistingDevice(CreateBackend().ToString(), staleSocket: null);
+        DeviceManager devices = Start(cluster: null);
+        Assert.Equal(ErrorCode.Unavailable, Assert.Single(devices.List()).Code);
+        await devices.DetachAsync(Name, force: true).WaitAsync(Limit);
+        Assert.True(_driver.IsDisconnected);
+        Assert.Empty(devices.List());
+    }
+
+    /// <summary>Each would run its own file system, and the cluster would admit both as the same process.</summary>
+    [Fact]
+    public async Task An_attached_device_and_NBD_clients_cannot_write_to_the_same_volume()
+    {
+        DeviceManager devices = Start(_cluster!);
+        VolumeClient client = new(_volume!, static () => null);
+        Assert.True(_writers.TryAddClient(client));
+        AttachException error = await Assert.ThrowsAsync<AttachException>(() => AttachAsync(devices, take: true));
+        ErrorAssert.Is(ErrorCode.VolumeInUse, error, "NBD");
+        await AttachAsync(devices, isReadOnly: true);
+        await devices.DetachAsync(Name, force: false).WaitAsync(Limit);
+
+        _writers.RemoveClient(client);
+        await AttachAsync(devices);
+        await AttachAsync(devices); // Attaching again changes nothing.
+        Assert.False(_writers.TryAddClient(client));
+        await devices.DetachAsync(Name, force: false).WaitAsync(Limit);
+        Assert.True(_writers.TryAddClient(client));
+    }
+
+    [Fact]
+    public void Devices_of_the_previous_process_exclude_NBD_clients_before_the_cluster_responds()
+    {
+        _driver.SimulateExistingDevice(CreateBackend().ToString(), staleSocket: null);
+        Start(cluster: null);
+        Assert.False(_writers.TryAddClient(new VolumeClient(_volume!, static () => null)));
+    }
+
+    [Fact]
+    public async Task Detach_returns_only_after_the_lock_is_released()
+    {
+        DeviceManager devices = Start(_cluster!);
+        await AttachAsync(devices);
+        TaskCompletionSource released = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        _cluster!.ReleaseGate = released.Task;
+        Task detached = devices.DetachAsync(Name, force: false);
+        await _cluster.Closing.WaitAsync(Limit);
+        Assert.False(detached.IsCompleted);
+        released.SetResult();
+        await detached.WaitAsync(Limit);
+        Assert.Equal(1, _cluster.CloseCount);
+    }
+
+    [Fact]
+    public async Task The_next_process_disconnects_a_device_whose_volume_was_removed()
+    {
+        _driver.SimulateExistingDevice(CreateBackend().ToString(), staleSocket: null);
+        _driver.IsInUse = true;
+        _cluster!.IsRemoved = true;
+        DeviceManager devices = Start(_cluster);
+        using CancellationTokenSource limit = new(Limit);
+        while (!_driver.IsDisconnected)
+        {
+            limit.Token.ThrowIfCancellationRequested();
+            await Task.Yield();
+        }
+
+        Assert.Equal(ErrorCode.VolumeMounted, Assert.Single(devices.List()).Code);
+    }
+
+    [Fact]
+    public async Task The_next_process_resumes_existing_devices()
+    {
+        _driver.SimulateExistingDevice(CreateBackend().ToString(), staleSocket: null);
+        DeviceManager devices = Start(_cluster!);
+        Assert.Equal(NbdError.None, (await _driver.SendRequestAsync(CommandCode.Read, 0, 4096).WaitAsync(Limit)).Error);
+        Assert.Equal(FakeDriver.Device, (await AttachAsync(devices)).Number);
+    }
+
+    /// <summary>The attempt is retried, and an export left open each time would never release the volume.</summary>
+    [Fact]
+    public void The_export_is_closed_if_the_lock_cannot_be_acquired_yet()
+    {
+        _driver.SimulateExistingDevice(CreateBackend().ToString(), staleSocket: null);
+        _cluster!.Outage = new CairnException(CairnStatus.Unreachable, "no monitor is reachable");
+        Start(_cluster);
+        Assert.Equal((1, 0), (_cluster.CloseCount, _driver.SocketsOffered));
+    }
+
+    [Fact]
+    public async Task A_device_fails_if_its_volume_was_taken_over_between_processes()
+    {
+        _driver.SimulateExistingDevice(CreateBackend().ToString(), staleSocket: null);
+        _cluster!.LockConflict = "is locked by client.b on b";
+        DeviceManager devices = Start(_cluster);
+        Assert.Equal(NbdError.NotPermitted, (await _driver.SendRequestAsync(CommandCode.Read, 0, 4096).WaitAsync(Limit)).Error);
+        DeviceStatus state = Assert.Single(devices.List());
+        ErrorAssert.Is(ErrorCode.VolumeFenced, state.Code, state.Problem, "client.b");
+        AttachException error = await Assert.ThrowsAsync<AttachException>(() => AttachAsync(devices, take: true));
+        ErrorAssert.Is(ErrorCode.VolumeFenced, error);
+        Assert.NotNull(_cluster.LockConflict); // The lock was not reclaimed.
+    }
+
+    /// <summary>By then the volume may be unlocked, or this same host may have locked it for another user.</summary>
+    [Fact]
+    public async Task A_device_that_lost_its_lock_stays_lost_in_the_next_process()
+    {
+        DeviceManager devices = Start(_cluster!);
+        await AttachAsync(devices);
+        await _volume!.AcquireLockAsync().WaitAsync(Limit);
+        _world.Writers.SimulateTakeover();
+        string mark = Path.Combine(_directory, "lost", $"nbd{FakeDriver.Device}");
+        using (CancellationTokenSource limit = new(Limit))
+        {
+            while (!File.Exists(mark))
+            {
+                limit.Token.ThrowIfCancellationRequested();
+                await Task.Yield();
+            }
+        }
+
+        Volume reopened = await _world.Pool.OpenAsync("v").WaitAsync(Limit);
+        DeviceManager next = Start(new FakeDeviceVolumeProvider(_world.Pool, reopened));
+        Assert.Equal(ErrorCode.VolumeFenced, Assert.Single(next.List()).Code);
+        await reopened.DisposeAsync();
+    }
+
+    private static Task<DeviceStatus> AttachAsync(DeviceManager devices, bool isReadOnly = false, bool take = false) =>
+        devices.AttachAsync(Name, isReadOnly, take, CancellationToken.None).WaitAsync(Limit);
+
+    private DeviceBackendId CreateBackend() => new(Name, _world.Pool.Id, _volume!.Info.Id, IsReadOnly: false);
+
+    /// <summary>Simulates starting a process that serves devices.</summary>
+    /// <param name="cluster">The cluster, or null if it does not respond.</param>
+    private DeviceManager Start(IDeviceVolumeProvider? cluster)
+    {
+        DeviceContext host = new(_driver, new RequestBudget(1 << 20), _writers, TimeProvider.System, NullLogger.Instance, _stopping.Token);
+        Task<IDeviceVolumeProvider> answer = cluster is null
+            ? new TaskCompletionSource<IDeviceVolumeProvider>().Task
+            : Task.FromResult(cluster);
+        DeviceMarkerSet detached = new(Path.Combine(_directory, "ended"));
+        DeviceMarkerSet lost = new(Path.Combine(_directory, "lost"));
+        DeviceManager devices = new(host, new DeviceSymlinkManager(host, _directory, "/no-udev"), detached, lost, answer);
+        devices.Start();
+        return devices;
+    }
+}

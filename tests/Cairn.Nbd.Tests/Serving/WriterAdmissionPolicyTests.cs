@@ -1,0 +1,105 @@
+using Cairn.Maps;
+using Cairn.Maps.Namespaces;
+using Cairn.Nbd.Serving;
+using Cairn.Volumes;
+using Cairn.Volumes.Tests;
+
+namespace Cairn.Nbd.Tests.Serving;
+
+public sealed class WriterAdmissionPolicyTests
+{
+    private static readonly TimeSpan Limit = VolumeTestContext.Limit;
+    private static readonly TimeSpan? Old = ClientProcess.OwnStartTime;
+    private static readonly TimeSpan? New = ClientProcess.OwnStartTime + TimeSpan.FromDays(1);
+
+    /// <param name="wasTakenOver">Whether other clients have written since a client of this server did.</param>
+    /// <param name="isLocked">Whether they still own the lock.</param>
+    /// <param name="client">-1 if the client is older than this server, 1 if it is newer, and 0 if that is unknown.</param>
+    [Theory]
+    [InlineData(false, true, -1, true)] // It never had the volume through this server, so its first write acquires the lock.
+    [InlineData(true, true, -1, false)]
+    [InlineData(true, true, 1, false)]
+    [InlineData(true, true, 0, false)]
+    [InlineData(true, false, -1, false)] // Its view is stale, even though no other client is writing now.
+    [InlineData(true, false, 1, true)]
+    [InlineData(true, false, 0, false)] // It may be a client that hung.
+    [InlineData(false, false, 0, true)]
+    public async Task A_reconnecting_client_cannot_reclaim_the_lock_after_a_takeover(
+        bool wasTakenOver, bool isLocked, int client, bool mayWrite)
+    {
+        await using VolumeTestContext world = new();
+        await using Volume volume = await world.CreateAsync(1 << 20);
+        world.Writers.State = world.Writers.State with
+        {
+            Writers = isLocked ? [new NamespaceWriter("client.b", 7, "b", 0, new Epoch(3)) { Endpoint = "there" }] : [],
+            PreviousServers = wasTakenOver ? [new PreviousServer("here", IsShared: false, IsTakenOver: true)] : [],
+        };
+        WriterAdmissionPolicy writerAdmissionPolicy = new("here", new LocalWriterRegistry());
+        VolumeClient volumeClient = writerAdmissionPolicy.Register(volume, () => client < 0 ? Old : client > 0 ? New : null);
+        Assert.Equal(mayWrite,
+            await Record.ExceptionAsync(() => writerAdmissionPolicy.AdmitAsync(volumeClient).WaitAsync(Limit)) is not VolumeLockException);
+        Assert.Equal(mayWrite ? 1 : 0, world.Writers.AcquireCount);
+    }
+
+    /// <param name="isStillConnected">Whether its old connection is still open when it reconnects.</param>
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_client_that_had_the_volume_open_when_the_lock_was_lost_is_rejected_but_others_may_write(bool isStillConnected)
+    {
+        await using VolumeTestContext world = new();
+        WriterAdmissionPolicy writerAdmissionPolicy = new("here", new LocalWriterRegistry());
+        await using Volume lost = await world.CreateAsync(1 << 20);
+        VolumeClient staleClient = writerAdmissionPolicy.Register(lost, static () => New);
+        VolumeClient cleanClient = writerAdmissionPolicy.Register(lost, static () => New + TimeSpan.FromHours(1));
+        await writerAdmissionPolicy.AdmitAsync(staleClient).WaitAsync(Limit);
+        world.Writers.SimulateTakeover();
+        await lost.Lost.WaitAsync(Limit);
+        writerAdmissionPolicy.Unregister(cleanClient, disconnectedCleanly: true);
+        if (!isStillConnected)
+        {
+            writerAdmissionPolicy.Unregister(staleClient, disconnectedCleanly: false);
+        }
+
+        await using Volume volume = await world.Pool.OpenAsync("v").WaitAsync(Limit);
+        VolumeClient again = writerAdmissionPolicy.Register(volume, static () => New);
+        await Assert.ThrowsAsync<VolumeLockException>(() => writerAdmissionPolicy.AdmitAsync(again).WaitAsync(Limit));
+        // One client predates the loss but never had the volume open, and the other disconnected cleanly.
+        await writerAdmissionPolicy.AdmitAsync(writerAdmissionPolicy.Register(volume, static () => New - TimeSpan.FromHours(1))).WaitAsync(
+            Limit);
+        await writerAdmissionPolicy.AdmitAsync(writerAdmissionPolicy.Register(volume, static () => New + TimeSpan.FromHours(1))).WaitAsync(
+            Limit);
+    }
+
+    [Fact]
+    public async Task A_volume_is_written_either_by_NBD_clients_or_by_an_attached_device()
+    {
+        await using VolumeTestContext world = new();
+        await using Volume volume = await world.CreateAsync(1 << 20);
+        LocalWriterRegistry writers = new();
+        WriterAdmissionPolicy writerAdmissionPolicy = new("here", writers);
+        VolumeClient client = writerAdmissionPolicy.Register(volume, static () => New);
+        object device = new();
+        Assert.True(writers.TryAddDevice(device, volume.Info.Id));
+        VolumeLockException error = await Assert.ThrowsAsync<VolumeLockException>(
+            () => writerAdmissionPolicy.AdmitAsync(client).WaitAsync(Limit));
+        ErrorAssert.Is(ErrorCode.VolumeAttached, error, "cairn volume detach");
+        writers.RemoveDevice(device);
+        await writerAdmissionPolicy.AdmitAsync(client).WaitAsync(Limit);
+        Assert.False(writers.TryAddDevice(device, volume.Info.Id));
+        writerAdmissionPolicy.Unregister(client, disconnectedCleanly: true);
+        Assert.True(writers.TryAddDevice(device, volume.Info.Id));
+    }
+
+    [Theory]
+    [InlineData("vms/db", "vms/db", false)]
+    [InlineData("vms/db:shared", "vms/db", true)]
+    [InlineData("vms", null, false)]
+    [InlineData("/db", null, false)]
+    [InlineData(":shared", null, false)]
+    public void An_export_name_is_a_volume_with_an_optional_shared_suffix(string name, string? volume, bool isShared)
+    {
+        ExportName? parsed = ExportName.Parse(name);
+        Assert.Equal((volume, isShared), (parsed?.ToString(), parsed?.IsShared ?? false));
+    }
+}

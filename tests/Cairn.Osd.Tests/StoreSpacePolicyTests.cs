@@ -1,0 +1,51 @@
+using System.Reflection;
+using Cairn.Crush;
+using Cairn.Maps;
+using Cairn.Osd.Maps;
+using Cairn.Pg.Inputs;
+using Cairn.Store;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace Cairn.Osd.Tests;
+
+public sealed class StoreSpacePolicyTests
+{
+    private const long Total = 100L << 30;
+
+    /// <summary>Each change notifies all PGs on the OSD, as well as their primaries on other OSDs.</summary>
+    [Theory]
+    [InlineData(0.90, StoreFullness.BackfillFull)]
+    [InlineData(0.95, StoreFullness.Full)]
+    public void Usage_that_oscillates_around_a_limit_changes_the_state_only_once(double ratio, StoreFullness beyond)
+    {
+        IObjectStore store = DispatchProxy.Create<IObjectStore, UsageStub>();
+        SharedMapCache maps = new();
+        maps.Initialize(
+            [new OsdMap
+            {
+                Fsid = Guid.Empty,
+                Crush = CrushMap.CreateDefault(),
+                Epoch = new Epoch(1),
+                FullRatio = 0.95,
+                BackfillfullRatio = 0.90,
+            }]);
+        StoreSpacePolicy space = new(store, maps, TimeProvider.System, NullLogger.Instance);
+        List<StoreFullness> seen = [];
+        for (int i = 0; i < 10; i++)
+        {
+            ((UsageStub)(object)store).Used = (long)(Total * ratio) + (i % 2 == 0 ? -4096 : 4096);
+            seen.Add(space.Fullness);
+        }
+
+        Assert.NotEqual(beyond, seen[0]);
+        Assert.All(seen.Skip(1), fullness => Assert.Equal(beyond, fullness));
+    }
+
+    public class UsageStub : DispatchProxy
+    {
+        public long Used { get; set; }
+
+        protected override object? Invoke(MethodInfo? targetMethod, object?[]? args) =>
+            targetMethod!.Name == "get_Usage" ? new StoreUsage(Total, Used, Used, 1) : throw new NotSupportedException(targetMethod.Name);
+    }
+}

@@ -1,0 +1,47 @@
+namespace Cairn.Simulation.Mutants;
+
+/// <summary>Searches for one mutant's bug, seed by seed.</summary>
+/// <param name="Found">The first line of the violation, or null if the mutant survived.</param>
+public sealed record MutantSearch(SourcePatch Patch, long Histories, ulong Seed, string? Found)
+{
+    public static string GetPatchDirectory(string root) => Path.Combine(root, "tests", "Cairn.Simulation.Mutants", "Patches");
+
+    public static IReadOnlyList<SourcePatch> ReadAll(string root) =>
+        [.. Directory.EnumerateFiles(GetPatchDirectory(root), "*.patch").Order(StringComparer.Ordinal).Select(SourcePatch.Read)];
+
+    public static MutantSearch Run(string root, SourcePatch patch, ulong firstSeed, long histories, int threads)
+    {
+        MutantCore core = MutantCore.Compile(root, patch);
+        object gate = new();
+        long started = 0, done = 0;
+        (ulong Seed, string What)? found = null;
+        void Work()
+        {
+            while (true)
+            {
+                ulong seed;
+                lock (gate)
+                {
+                    if (found is not null || started == histories)
+                    {
+                        return;
+                    }
+
+                    seed = firstSeed + (ulong)started++;
+                }
+
+                string? violation = core.Run(seed);
+                lock (gate)
+                {
+                    done++;
+                    found ??= violation is null ? null : (seed, violation.Split('\n')[0]);
+                }
+            }
+        }
+
+        var workers = Enumerable.Range(0, threads).Select(_ => new Thread(Work, 16 << 20)).ToList();
+        workers.ForEach(static w => w.Start());
+        workers.ForEach(static w => w.Join());
+        return new MutantSearch(patch, done, found?.Seed ?? 0, found?.What);
+    }
+}

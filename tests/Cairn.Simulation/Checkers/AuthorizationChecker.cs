@@ -1,0 +1,74 @@
+using Cairn.Maps;
+using Cairn.Maps.Auth;
+using Cairn.Objects;
+using Cairn.Objects.Operations;
+using Cairn.Pg;
+using Cairn.Pg.Log;
+using Cairn.Simulation.Cluster;
+
+namespace Cairn.Simulation.Checkers;
+
+/// <summary>
+/// Checks that once an OSD has a map in which a key is revoked or a capability is removed, it no longer reads or writes for that client,
+/// however long the operation has been queued. Permissions are computed here independently of the product code.
+/// </summary>
+public sealed class AuthorizationChecker : IChecker
+{
+    public const string ReadAndWrite = "allow rw pool=sim";
+    public const string ReadOnly = "allow r pool=sim";
+
+    private readonly List<Violation> _violations = [];
+
+    public IEnumerable<Violation> Check(SimCluster simCluster) => _violations;
+
+    /// <param name="map">The map of the PG's shard.</param>
+    /// <param name="head">The log head before the PG handled its input as the primary.</param>
+    internal void OnHandled(SimCluster simCluster, OsdMap map, PgCore pg, Eversion head)
+    {
+        if (map.Auth.IsEmpty || !pg.IsPrimary || !pg.IsActive || pg.Log.Head == head)
+        {
+            return;
+        }
+
+        foreach (LogEntry entry in pg.Log.GetEntriesAfter(head).Where(static e => e.ChangesObject && e.Request != default))
+        {
+            SimClient client = simCluster.Clients.First(c => c.Identity == entry.Request.Client);
+            if (FindViolatedProperty(map, client, isWrite: true) is { } property)
+            {
+                _violations.Add(
+                    new Violation(property, $"{pg.Whoami} pg {pg.Id} has map {map.Epoch}, but wrote {entry} for client.{client.Number}"));
+            }
+        }
+    }
+
+    /// <summary>Checks the replies to reads. The reply to a write may reflect a decision made under an earlier map.</summary>
+    internal void OnReply(OsdId osd, OsdMap map, SimClient client, OsdOpReply reply)
+    {
+        if (client.Entity == ClientCaps.Administrator || !client.IsReadPending(reply.Id))
+        {
+            return;
+        }
+
+        string? property = FindViolatedProperty(map, client, isWrite: false);
+        if (property is null ? reply.Status == OpStatus.PermissionDenied : reply.Status is OpStatus.Ok or OpStatus.NotFound)
+        {
+            _violations.Add(new Violation(
+                property ?? "authorized reads are not rejected",
+                $"{osd} has map {map.Epoch}, but replied to read {reply.Id} of client.{client.Number} with {reply.Status}"));
+        }
+    }
+
+    /// <returns>The property that an OSD would violate by serving the client, or null if the client is authorized.</returns>
+    private static string? FindViolatedProperty(OsdMap map, SimClient client, bool isWrite)
+    {
+        if (client.Generation < map.Revocations.Generations.GetValueOrDefault(client.Entity))
+        {
+            return "a revoked key grants no access";
+        }
+
+        string? capability = map.Auth.GetValueOrDefault(client.Entity)?.Osd;
+        return client.Entity == ClientCaps.Administrator || capability == ReadAndWrite || (capability == ReadOnly && !isWrite)
+            ? null
+            : "a removed capability grants no access";
+    }
+}

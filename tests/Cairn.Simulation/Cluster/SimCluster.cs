@@ -1,0 +1,101 @@
+using Cairn.Maps;
+using Cairn.Maps.Auth;
+using Cairn.Pg;
+using Cairn.Pg.Info;
+using Cairn.Simulation.Checkers;
+using Cairn.Simulation.Coverage;
+using Cairn.Simulation.History;
+using Cairn.Simulation.Network;
+using Cairn.Simulation.Randomness;
+using Cairn.Simulation.Time;
+
+namespace Cairn.Simulation.Cluster;
+
+/// <summary>A complete simulated cluster, which runs on one thread from one seed.</summary>
+public sealed class SimCluster
+{
+    private readonly List<SimClient> _clients = [];
+
+    public SimCluster(ulong seed, ClusterOptions options, EventTrace trace)
+    {
+        Options = options;
+        Random = new SeededRandom(seed);
+        Log = trace;
+        Network = new SimNetwork(Events, Random.Fork(), options.Network);
+        Operations = new OperationHistory(Events);
+        Monitor = new SimMonitor(this);
+        Osds = [.. Enumerable.Range(0, options.OsdCount).Select(i => new SimOsd(this, new OsdId(i)))];
+        foreach (SimOsd osd in Osds)
+        {
+            osd.Start();
+        }
+    }
+
+    public ClusterOptions Options { get; }
+
+    public EventQueue Events { get; } = new();
+
+    public SeededRandom Random { get; }
+
+    public SimNetwork Network { get; }
+
+    public SimMonitor Monitor { get; }
+
+    public IReadOnlyList<SimOsd> Osds { get; }
+
+    public IReadOnlyList<SimClient> Clients => _clients;
+
+    public PlacementCache PlacementCache { get; } = new();
+
+    public OperationHistory Operations { get; }
+
+    public CoverageCounts Coverage { get; } = new();
+
+    public EventTrace Log { get; }
+
+    public PeeringChecker Peering { get; } = new();
+
+    public FencingChecker Fences { get; } = new();
+
+    public AuthorizationChecker Authorization { get; } = new();
+
+    public TakeoverChecker Takeovers { get; } = new();
+
+    /// <summary>The newest report for each PG, as the monitor would have it.</summary>
+    public SortedDictionary<PgId, PgStats> Stats { get; } = [];
+
+    public IEnumerable<Address> Subscribers => Osds.Select(static o => o.Address).Concat(_clients.Select(static c => c.Address));
+
+    public SimClient AddClient(string entity = ClientCaps.Administrator, uint generation = 0)
+    {
+        var client = new SimClient(this, _clients.Count, entity, generation);
+        _clients.Add(client);
+        return client;
+    }
+
+    public IMapSubscriber GetSubscriber(Address address) => address.Role == Role.Osd ? Osds[address.Number] : _clients[address.Number];
+
+    public void Report(PgStats stats)
+    {
+        Coverage.Count("state", stats.State);
+        if (!Stats.TryGetValue(stats.Pg, out PgStats? known)
+            || (stats.ReportedEpoch, stats.ReportedSequence).CompareTo((known.ReportedEpoch, known.ReportedSequence)) >= 0
+            || stats.ReportedEpoch > known.ReportedEpoch)
+        {
+            Stats[stats.Pg] = stats;
+        }
+    }
+
+    /// <summary>Whether every PG of every pool is active and clean according to its current primary.</summary>
+    public bool IsClean => GetUncleanPgs().Count == 0;
+
+    public IReadOnlyList<PgId> GetUncleanPgs()
+    {
+        OsdMap map = Monitor.Map;
+        return [.. map.Pools.Values.SelectMany(static p => Enumerable.Range(0, (int)p.PgNum).Select(s => new PgId(p.Id, (uint)s)))
+            .Where(pg => !Stats.TryGetValue(pg, out PgStats? stats) || !stats.State.Contains("active+clean", StringComparison.Ordinal)
+                || stats.ReportedBy != PlacementCache.Map(map, pg).ActingPrimary)];
+    }
+
+    public void Trace(string text) => Log.Add(Events.NowUs, text);
+}

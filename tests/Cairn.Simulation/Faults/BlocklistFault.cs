@@ -1,0 +1,24 @@
+using Cairn.Simulation.Cluster;
+using Cairn.Simulation.Randomness;
+
+namespace Cairn.Simulation.Faults;
+
+/// <summary>Permanently blocklists a client in the middle of its work, as when another client takes over its volume.</summary>
+public sealed class BlocklistFault(long meanGapUs) : RepeatedFault(meanGapUs)
+{
+    public override void Heal(SimCluster simCluster)
+    {
+        // Blocklisting is permanent.
+    }
+
+    protected override void Inject(SimCluster simCluster, SeededRandom random, long untilUs)
+    {
+        SimClient[] others = [.. simCluster.Clients.Where(static c => !c.IsBlocklisted)];
+        if (others.Length > 1)
+        {
+            SimClient client = others[random.NextBelow(others.Length)];
+            client.IsBlocklisted = true;
+            simCluster.Monitor.Submit(SimCommands.Blocklist(client.BlocklistKey));
+        }
+    }
+}

@@ -1,0 +1,23 @@
+using Cairn.Simulation.Cluster;
+using Cairn.Simulation.Randomness;
+
+namespace Cairn.Simulation.Faults;
+
+/// <summary>Pauses an OSD as SIGSTOP does. It resumes later with old maps, old messages, and leases that it must not trust.</summary>
+public sealed class OsdPauseFault(long meanGapUs, long lengthMaxUs) : RepeatedFault(meanGapUs)
+{
+    public override void Heal(SimCluster simCluster)
+    {
+        foreach (SimOsd osd in simCluster.Osds)
+        {
+            osd.Resume();
+        }
+    }
+
+    protected override void Inject(SimCluster simCluster, SeededRandom random, long untilUs)
+    {
+        SimOsd victim = random.Pick(simCluster.Osds);
+        victim.Pause();
+        simCluster.Events.Schedule(random.NextInRange(10_000, lengthMaxUs), victim.Resume);
+    }
+}

@@ -1,0 +1,17 @@
+using Cairn.Simulation.Cluster;
+using Cairn.Simulation.Randomness;
+
+namespace Cairn.Simulation.Faults;
+
+/// <summary>The monitors lose their quorum for a while, so the map does not change.</summary>
+public sealed class QuorumLossFault(long meanGapUs, long lengthMaxUs) : RepeatedFault(meanGapUs)
+{
+    public override void Heal(SimCluster simCluster) => simCluster.Monitor.HasQuorum = true;
+
+    protected override void Inject(SimCluster simCluster, SeededRandom random, long untilUs)
+    {
+        simCluster.Trace("mon: no quorum");
+        simCluster.Monitor.HasQuorum = false;
+        simCluster.Events.Schedule(random.NextInRange(100_000, lengthMaxUs), () => simCluster.Monitor.HasQuorum = true);
+    }
+}

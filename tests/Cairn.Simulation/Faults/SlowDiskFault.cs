@@ -1,0 +1,23 @@
+using Cairn.Simulation.Cluster;
+using Cairn.Simulation.Randomness;
+
+namespace Cairn.Simulation.Faults;
+
+/// <summary>Slows down a disk by a large factor for a while.</summary>
+public sealed class SlowDiskFault(long meanGapUs, long lengthMaxUs) : RepeatedFault(meanGapUs)
+{
+    public override void Heal(SimCluster simCluster)
+    {
+        foreach (SimOsd osd in simCluster.Osds)
+        {
+            osd.Disk.SlowdownFactor = 1;
+        }
+    }
+
+    protected override void Inject(SimCluster simCluster, SeededRandom random, long untilUs)
+    {
+        SimOsd osd = random.Pick(simCluster.Osds);
+        osd.Disk.SlowdownFactor = (int)random.NextInRange(5, 100);
+        simCluster.Events.Schedule(random.NextInRange(100_000, lengthMaxUs), () => osd.Disk.SlowdownFactor = 1);
+    }
+}

@@ -1,0 +1,10 @@
+namespace Cairn.Simulation;
+
+/// <summary>
+/// The entry point of a simulator that was loaded with a mutated core. Only runtime types cross the load context boundary.
+/// </summary>
+public static class MutantEntryPoint
+{
+    /// <returns>The first violation, or null if there is none.</returns>
+    public static string? Run(ulong seed) => Simulation.Run(seed, Scenario.FromSeed(seed)).Violations.FirstOrDefault()?.ToString();
+}

@@ -1,0 +1,29 @@
+namespace Cairn.Simulation;
+
+/// <summary>The parts of a scenario that are specified instead of derived from the seed, for soak runs with a different mix.</summary>
+public sealed record ScenarioOverrides
+{
+    public static ScenarioOverrides None { get; } = new();
+
+    public int? Osds { get; init; }
+
+    /// <summary>The type names of the faults to inject, to the exclusion of all others. If empty, they are derived from the seed.</summary>
+    public IReadOnlyList<string> Faults { get; init; } = [];
+
+    /// <summary>Whether all scenarios are disasters or none is.</summary>
+    public bool? Disaster { get; init; }
+
+    /// <summary>Whether all scenarios except disasters have clones or none has.</summary>
+    public bool? Clones { get; init; }
+
+    /// <summary>The simulated duration of the fault phase, in seconds.</summary>
+    public int? Seconds { get; init; }
+
+    /// <summary>Formats the overrides as arguments of <c>scripts/soak sim</c>.</summary>
+    public override string ToString() => string.Concat(
+        Osds is { } osds ? FormattableString.Invariant($" --osds {osds}") : "",
+        Faults.Count > 0 ? $" --faults {string.Join(',', Faults)}" : "",
+        Disaster is { } disaster ? $" --disasters {(disaster ? "all" : "none")}" : "",
+        Clones is { } clones ? $" --clones {(clones ? "all" : "none")}" : "",
+        Seconds is { } seconds ? FormattableString.Invariant($" --seconds {seconds}") : "");
+}
