@@ -56,6 +56,16 @@ need_promtool() {
     export PATH=$PATH:$tools
 }
 
+# The tests start their own server, so Debian's package is kept from creating and starting one.
+need_postgresql() {
+    compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null && return
+    local setting=/etc/postgresql-common/createcluster.d/cairn-tests.conf sudo=()
+    [ "$(id -u)" = 0 ] || sudo=(sudo)
+    echo 'create_main_cluster = false' | "${sudo[@]}" install -D -m 0644 /dev/stdin "$setting"
+    install_packages postgresql
+    "${sudo[@]}" rm "$setting"
+}
+
 # Linking a native executable requires gcc (or clang), the C library's development files and objcopy.
 need_linker() {
     local compiler

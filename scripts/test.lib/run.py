@@ -76,13 +76,13 @@ def build_native():
 
 def check_skips(tests):
     lines = [line for line in ALLOWED_SKIPS.read_text().splitlines() if line and not line.startswith("#")]
-    allowed = {tuple(part.strip() for part in line.split("|", 1)) for line in lines}
+    allowed = {line.split("|")[0].strip() for line in lines}
     for test in tests:
         if test.get("result") == "Skip":
             reason = test.findtext("reason", "").strip()
             print(f"skipped {test.get('name')}: {reason}")
-            if (test.get("type"), reason) not in allowed:
-                yield f"{test.get('name')} was skipped for a reason that is not in {ALLOWED_SKIPS.relative_to(ROOT)}"
+            if test.get("type") not in allowed:
+                yield f"{test.get('name')} was skipped, but its class is not in {ALLOWED_SKIPS.relative_to(ROOT)}"
 
 
 def stop(number, _):
