@@ -1,8 +1,8 @@
+using System.Collections.Concurrent;
 using System.Reflection;
 using System.Runtime.Loader;
 using Microsoft.CodeAnalysis;
 using Microsoft.CodeAnalysis.CSharp;
-using Microsoft.CodeAnalysis.Text;
 
 namespace Cairn.Simulation.Mutants;
 
@@ -23,6 +23,14 @@ public sealed class MutantCore
         [assembly: System.Runtime.CompilerServices.InternalsVisibleTo("Cairn.Simulation")]
         """;
 
+    private static readonly ConcurrentDictionary<(string File, string Text), SyntaxTree> Trees = new();
+
+    private static readonly PortableExecutableReference[] References =
+    [
+        .. ((string)AppContext.GetData("TRUSTED_PLATFORM_ASSEMBLIES")!).Split(Path.PathSeparator)
+            .Select(static path => MetadataReference.CreateFromFile(path)),
+    ];
+
     private readonly MethodInfo _run;
 
     private MutantCore(string project, byte[] core)
@@ -36,24 +44,36 @@ public sealed class MutantCore
     /// <exception cref="InvalidOperationException">The patch no longer applies, or the result does not compile.</exception>
     public static MutantCore Compile(string root, SourcePatch patch)
     {
-        var options = CSharpParseOptions.Default.WithLanguageVersion(LanguageVersion.Latest);
-        var trees = new List<SyntaxTree> { CSharpSyntaxTree.ParseText(SourceText.From(Generated), options) };
-        trees.AddRange(ReadSources(root, patch).Select(s => CSharpSyntaxTree.ParseText(SourceText.From(s.Text), options, s.File)));
-        string project = Path.GetFileName(GetProjectPath(patch));
-        string platform = (string)AppContext.GetData("TRUSTED_PLATFORM_ASSEMBLIES")!;
-        var compilation = CSharpCompilation.Create(
-            project, trees,
-            platform.Split(Path.PathSeparator).Where(p => Path.GetFileNameWithoutExtension(p) != project)
-                .Select(static p => MetadataReference.CreateFromFile(p)),
-            new CSharpCompilationOptions(
-                OutputKind.DynamicallyLinkedLibrary, optimizationLevel: OptimizationLevel.Release, allowUnsafe: true,
-                nullableContextOptions: NullableContextOptions.Enable));
+        CSharpCompilation compilation = CreateCompilation(root, patch);
         using var stream = new MemoryStream();
         var result = compilation.Emit(stream);
         return result.Success
-            ? new MutantCore(project, stream.ToArray())
+            ? new MutantCore(compilation.AssemblyName!, stream.ToArray())
             : throw new InvalidOperationException(
                 $"mutant {patch.Name} does not compile: {result.Diagnostics.First(static d => d.Severity == DiagnosticSeverity.Error)}");
+    }
+
+    /// <summary>Returns the compiler's errors in the patched files. This is much faster than compiling the project.</summary>
+    /// <exception cref="InvalidOperationException">The patch no longer applies.</exception>
+    public static IEnumerable<string> FindErrors(string root, SourcePatch patch)
+    {
+        CSharpCompilation compilation = CreateCompilation(root, patch);
+        return compilation.SyntaxTrees.Where(tree => patch.Files.Contains(tree.FilePath))
+            .SelectMany(tree => compilation.GetSemanticModel(tree).GetDiagnostics())
+            .Where(static d => d.Severity == DiagnosticSeverity.Error).Select(d => $"{patch.Name}: {d}");
+    }
+
+    private static CSharpCompilation CreateCompilation(string root, SourcePatch patch)
+    {
+        string project = Path.GetFileName(GetProjectPath(patch));
+        return CSharpCompilation.Create(
+            project,
+            ReadSources(root, patch).Prepend((File: "", Text: Generated)).Select(static source => Trees.GetOrAdd(
+                source, static s => CSharpSyntaxTree.ParseText(s.Text, new CSharpParseOptions(LanguageVersion.Latest), s.File))),
+            References.Where(r => Path.GetFileNameWithoutExtension(r.FilePath) != project),
+            new CSharpCompilationOptions(
+                OutputKind.DynamicallyLinkedLibrary, optimizationLevel: OptimizationLevel.Release, allowUnsafe: true,
+                nullableContextOptions: NullableContextOptions.Enable));
     }
 
     /// <summary>Returns the patched project's path, such as "src/core/Cairn.Pg".</summary>
@@ -61,7 +81,7 @@ public sealed class MutantCore
 
     /// <summary>Returns the project's source files with the bug applied, and the files generated from its protocol definitions.</summary>
     /// <exception cref="InvalidOperationException">The patch no longer applies.</exception>
-    public static IReadOnlyList<(string File, string Text)> ReadSources(string root, SourcePatch patch)
+    private static List<(string File, string Text)> ReadSources(string root, SourcePatch patch)
     {
         var unused = patch.Files.ToHashSet(StringComparer.Ordinal);
         var sources = new List<(string, string)>();

@@ -6,9 +6,8 @@ namespace Cairn.Simulation.Tests;
 public sealed class MutantTests
 {
     [Fact]
-    public void Every_mutant_still_applies_to_the_core() =>
-        Assert.All(
-            MutantSearch.ReadAll(FindRepositoryRoot()), static p => Assert.NotEmpty(MutantCore.ReadSources(FindRepositoryRoot(), p)));
+    public void Every_mutant_still_applies_to_the_core_and_compiles() =>
+        Assert.Empty(MutantSearch.ReadAll(FindRepositoryRoot()).SelectMany(static p => MutantCore.FindErrors(FindRepositoryRoot(), p)));
 
     [Theory]
     [InlineData("02-ack-before-replicas")]
