@@ -32,7 +32,7 @@ public sealed partial class OptionCatalog
             "Serve Prometheus metrics at /metrics. The endpoint uses plain HTTP and requires no authentication."),
         new("metrics_addr", OptionKind.Address, null,
             "Address on which a daemon serves metrics. If not set, the daemon uses the IP address of its gRPC service with port 9283 "
-            + "(monitors) or 26800 + N (osd.N), or any free port if that is a loopback address."),
+            + "(monitors) or 26800 + N (osd.N). On a loopback address, any free port is used."),
         new("ms_connect_timeout", OptionKind.Duration, "5s",
             "Time allowed to establish and authenticate a data-plane connection.")
         {

@@ -129,13 +129,25 @@ public static class OptionValueParser
     /// <summary>Describes the allowed range, such as "between 1 and 64". Returns an empty string if the option is unbounded.</summary>
     public static string FormatRange(ConfigOption option)
     {
-        string unit = option.Kind switch { OptionKind.Duration => " seconds", OptionKind.Bytes => " bytes", _ => "" };
         return option switch
         {
             { Max: double.PositiveInfinity, Min: double.NegativeInfinity } => "",
-            { Max: double.PositiveInfinity } => string.Create(CultureInfo.InvariantCulture, $"at least {option.Min}{unit}"),
-            { Min: double.NegativeInfinity } => string.Create(CultureInfo.InvariantCulture, $"at most {option.Max}{unit}"),
-            _ => string.Create(CultureInfo.InvariantCulture, $"between {option.Min} and {option.Max}{unit}"),
+            { Max: double.PositiveInfinity } => $"at least {FormatLimit(option.Kind, option.Min)}",
+            { Min: double.NegativeInfinity } => $"at most {FormatLimit(option.Kind, option.Max)}",
+            _ => $"between {FormatLimit(option.Kind, option.Min)} and {FormatLimit(option.Kind, option.Max)}",
         };
+    }
+
+    /// <summary>Formats a limit as it would be written in the configuration file, in the largest unit that divides it.</summary>
+    private static string FormatLimit(OptionKind kind, double value)
+    {
+        (string Name, double Size)[] units = kind switch
+        {
+            OptionKind.Duration => [("d", 86400), ("h", 3600), ("s", 1)],
+            OptionKind.Bytes => [("TiB", 1L << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10), ("", 1)],
+            _ => [("", 1)],
+        };
+        (string name, double size) = units.FirstOrDefault(u => value >= u.Size && value % u.Size == 0, units[^1]);
+        return string.Create(CultureInfo.InvariantCulture, $"{value / size}{name}");
     }
 }

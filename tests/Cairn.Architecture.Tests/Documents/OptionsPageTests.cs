@@ -15,7 +15,7 @@ public sealed class OptionsPageTests
 
         Set options in `/etc/cairn/cairn.conf`, in the section to which they apply: `[global]`, `[mon]`, `[osd]`, `[client]`, or the
         section of a single daemon, such as `[osd.3]`. The most specific section takes precedence. Environment variables
-        (`CAIRN_LOG_LEVEL`) override the file, and the command line (`--set`) overrides both.
+        (such as `CAIRN_LOG_LEVEL`) override the file, and the command line (`--set`) overrides both.
 
         The central configuration, which the monitors store, overrides all other sources. It applies to daemons but not to clients. To
         change it, use a command such as `cairn config set osd osd_max_backfills 2`. Running daemons apply the change within seconds,

@@ -58,7 +58,7 @@ public class CairnConfigTests
     [Theory]
     [InlineData("[global]\nosd_hartbeat_grace = 3s", ErrorCode.OptionUnknown, ":2:", "'osd_hartbeat_grace'", "'osd_heartbeat_grace'")]
     [InlineData("[global]\n\nosd_heartbeat_grace = 3 parsecs", ErrorCode.OptionInvalid, ":3:", "osd_heartbeat_grace", "3 parsecs")]
-    [InlineData("[osd.9]\nosd_heartbeat_grace = 0s", ErrorCode.OptionInvalid, ":2:", "osd_heartbeat_grace", "0s", "0.2", "3600")]
+    [InlineData("[osd.9]\nosd_heartbeat_grace = 0s", ErrorCode.OptionInvalid, ":2:", "osd_heartbeat_grace", "0s", "0.2", "1h")]
     [InlineData("[osd]\nosd_store_size = 10 apples", ErrorCode.OptionInvalid, "osd_store_size", "10 apples")]
     [InlineData("[osd]\nosd_max_backfills = many", ErrorCode.OptionInvalid, "osd_max_backfills", "many")]
     [InlineData("[global]\nms_mode = none", ErrorCode.OptionInvalid, "crc, secure")]

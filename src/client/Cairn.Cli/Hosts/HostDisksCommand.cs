@@ -69,7 +69,9 @@ internal static class HostDisksCommand
         }
         catch (RpcException e) when (!cancellationToken.IsCancellationRequested)
         {
-            string reason = e.StatusCode == StatusCode.Unimplemented ? "the OSD runs an older release" : ErrorPrinter.FormatMessage(e);
+            string reason = e.StatusCode == StatusCode.Unimplemented
+                ? "the OSD is running an older release"
+                : ErrorPrinter.FormatMessage(e);
             return ([], $"cannot list the disks of {host.Key} through {osd}: {reason}");
         }
     }

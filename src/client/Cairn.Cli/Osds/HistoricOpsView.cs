@@ -13,7 +13,7 @@ internal sealed record HistoricOpsView(ulong ThresholdMs, IReadOnlyList<Historic
 
     /// <exception cref="CliException">The OSD does not keep an operation history.</exception>
     public static HistoricOpsView From(ListOpsReply reply) => reply.HistoryThresholdMs == 0
-        ? throw new CliException(ErrorCode.UpgradeRequired, "this OSD runs an older release that does not keep an operation history")
+        ? throw new CliException(ErrorCode.UpgradeRequired, "this OSD is running an older release that does not keep an operation history")
         : new(
             reply.HistoryThresholdMs,
             [

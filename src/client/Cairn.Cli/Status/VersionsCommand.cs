@@ -68,7 +68,7 @@ internal static class VersionsCommand
         throw new CliException(
             last?.StatusCode == StatusCode.Unimplemented ? ErrorCode.UpgradeRequired : ErrorCode.MonitorUnreachable,
             last?.StatusCode == StatusCode.Unimplemented
-                ? "the monitors run an older release that does not report versions; upgrade at least one monitor first"
+                ? "the monitors are running an older release that does not report versions; upgrade at least one monitor first"
                 : $"no monitor responded: {last?.Status.Detail}");
     }
 }

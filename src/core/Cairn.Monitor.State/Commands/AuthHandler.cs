@@ -88,7 +88,7 @@ internal static partial class AuthHandler
         {
             return ChangeResult.Invalid(
                 ErrorCode.UpgradeRequired,
-                "cannot use capability profiles: a monitor runs an older release that does not support them; "
+                "cannot use capability profiles: a monitor is running an older release that does not support them; "
                 + "finish the upgrade first (see 'cairn versions')");
         }
 
@@ -96,7 +96,7 @@ internal static partial class AuthHandler
         {
             return ChangeResult.Invalid(
                 ErrorCode.UpgradeRequired,
-                "cannot use profile osd-host: a monitor runs an older release that does not support it; "
+                "cannot use profile osd-host: a monitor is running an older release that does not support it; "
                 + "finish the upgrade first (see 'cairn versions')");
         }
 

@@ -48,7 +48,7 @@ internal static class OsdMaintenanceHandler
         {
             return ChangeResult.Refused(
                 ErrorCode.UpgradeRequired,
-                "cannot set noout or maintenance mode on individual OSDs: a monitor runs an older release that supports only the "
+                "cannot set noout or maintenance mode on individual OSDs: a monitor is running an older release that supports only the "
                 + "cluster-wide noout flag; use 'cairn osd set noout'");
         }
 

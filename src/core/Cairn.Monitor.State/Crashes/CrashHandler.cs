@@ -8,7 +8,7 @@ namespace Cairn.Monitor.State.Crashes;
 internal static class CrashHandler
 {
     private static ChangeResult Unsupported => ChangeResult.Refused(
-        ErrorCode.UpgradeRequired, "crash reports are not available: a monitor runs an older release that does not support them");
+        ErrorCode.UpgradeRequired, "crash reports are not available: a monitor is running an older release that does not support them");
 
     public static ChangeResult Record(Draft draft, CrashReport report)
     {

@@ -31,7 +31,7 @@ internal static partial class KeyRevocationHandler
 
         if (CheckFeatureSupport(draft) is not null)
         {
-            return $"; its certificates were not revoked because some OSDs run an older release; after the upgrade, "
+            return $"; its certificates were not revoked because some OSDs are running an older release; after the upgrade, "
                 + $"run 'cairn auth revoke {entity}'";
         }
 
@@ -103,7 +103,7 @@ internal static partial class KeyRevocationHandler
     /// <summary>Returns the reason why an OSD cannot boot, or null. An OSD that would accept revoked certificates must not serve.</summary>
     public static string? GetBootRefusal(Draft draft, OsdId osd, uint featureLevel) =>
         !draft.Map.Revocations.IsEmpty && featureLevel < FeatureGates.Operations
-        ? $"{osd} runs an older release that does not support certificate revocation; upgrade it"
+        ? $"{osd} is running an older release that does not support certificate revocation; upgrade it"
         : null;
 
     /// <summary>

@@ -128,7 +128,7 @@ internal static class MonitorMembershipHandler
         : ChangeResult.Refused(
             ErrorCode.UpgradeRequired,
             "cannot change monitor membership: it is still defined by the configuration files, "
-            + "because some monitors run an older release or their configured monitor lists differ; see 'cairn versions'");
+            + "because some monitors are running an older release or their configured monitor lists differ; see 'cairn versions'");
 
     private static bool HasAddressConflict(MonitorEntry a, MonitorEntry b) =>
         a.Address == b.Address || a.RaftAddress == b.RaftAddress || a.Address == b.RaftAddress || a.RaftAddress == b.Address;

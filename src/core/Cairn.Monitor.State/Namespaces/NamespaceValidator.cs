@@ -46,7 +46,7 @@ internal static class NamespaceValidator
         {
             return ChangeResult.Refused(
                 ErrorCode.UpgradeRequired,
-                $"a monitor runs an older release that does not support {feature}; finish the upgrade first (see 'cairn versions')");
+                $"a monitor is running an older release that does not support {feature}; finish the upgrade first (see 'cairn versions')");
         }
 
         // This runs for each OSD that is removed. One pass over the records is much faster than looking up each of them.
@@ -84,9 +84,9 @@ internal static class NamespaceValidator
     /// </summary>
     public static string? GetBootRefusal(Draft draft, OsdId osd, uint level) =>
         !draft.Map.Namespaces.IsEmpty && !SupportsFeatureLevel(level, FeatureGates.NamespaceWriters)
-            ? $"{osd} runs an older release that does not enforce volume locks; upgrade it"
+            ? $"{osd} is running an older release that does not enforce volume locks; upgrade it"
         : draft.Map.NewestSnapshot > 0 && !SupportsFeatureLevel(level, FeatureGates.Snapshots)
-            ? $"{osd} runs an older release that does not support snapshots; upgrade it"
+            ? $"{osd} is running an older release that does not support snapshots; upgrade it"
         : null;
 
     /// <summary>Refuses a command if the namespace has changed since the caller saw it, and reports its current state.</summary>

@@ -59,7 +59,8 @@ internal static class SnapshotHandler
     {
         if (command.Namespace is not { } name || command.Snapshots.Count > MaxRemovalsPerCommand)
         {
-            return ChangeResult.Invalid($"specify a namespace and at most {MaxRemovalsPerCommand} of its snapshots");
+            return ChangeResult.Invalid(
+                command.Namespace is null ? "a namespace is required" : $"too many snapshots (maximum {MaxRemovalsPerCommand})");
         }
 
         var id = new NamespaceId(name.Pool, name.Namespace);

@@ -20,7 +20,8 @@ internal static class SnapshotScheduleHandler
     {
         if (command.Namespace is not { } name || command.Rules.Count > MaxRules)
         {
-            return ChangeResult.Invalid($"specify a namespace and at most {MaxRules} retention rules");
+            return ChangeResult.Invalid(
+                command.Namespace is null ? "a namespace is required" : $"too many retention rules (maximum {MaxRules})");
         }
 
         var id = new NamespaceId(name.Pool, name.Namespace);

@@ -23,8 +23,9 @@ internal static class TrashHandler
 
         if (command.Label.Length > MaxLabelLength || command.RestoreData.Length > MaxRestoreDataBytes)
         {
-            return ChangeResult.Invalid(
-                $"the label is limited to {MaxLabelLength} characters, and the restore data to {MaxRestoreDataBytes} bytes");
+            return ChangeResult.Invalid(command.Label.Length > MaxLabelLength
+                ? $"the trash label is too long (maximum {MaxLabelLength} characters)"
+                : $"the trash entry's metadata is too large (maximum {MaxRestoreDataBytes} bytes)");
         }
 
         var id = new NamespaceId(command.Pool, command.Namespace);

@@ -38,7 +38,8 @@ internal static class ClusterLogRecorder
     {
         if (draft.FeatureLevel < FeatureGates.ClusterLog)
         {
-            return ChangeResult.Refused(ErrorCode.UpgradeRequired, "a monitor runs an older release that does not support the cluster log");
+            return ChangeResult.Refused(
+                ErrorCode.UpgradeRequired, "a monitor is running an older release that does not support the cluster log");
         }
 
         foreach (HealthRecord change in update.Changes)

@@ -34,7 +34,7 @@ internal sealed class CrashRpcHandler(RaftNode node, Proposer proposer, LeaderGa
         {
             // Refuse early: the daemon keeps retrying, and each log entry would cost a sync on all monitors.
             throw new RpcException(
-                new Status(StatusCode.FailedPrecondition, "a monitor runs an older release that does not support crash reports"),
+                new Status(StatusCode.FailedPrecondition, "a monitor is running an older release that does not support crash reports"),
                 ErrorCode.UpgradeRequired.ToTrailers());
         }
 
