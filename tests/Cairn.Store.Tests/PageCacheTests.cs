@@ -1,10 +1,13 @@
+using System.Runtime.InteropServices;
+using Cairn.Linux;
 using Cairn.Store.Devices;
 
 namespace Cairn.Store.Tests;
 
 /// <summary>Tests direct writes combined with buffered reads on a real file system.</summary>
-public sealed class PageCacheTests : IDisposable
+public sealed partial class PageCacheTests : IDisposable
 {
+    private const int ProtectionRead = 1, MapShared = 1;
     private const int Blocks = 64;
     private const int Length = Blocks * IBlockFile.BlockSize;
     private readonly string _path = Path.Combine(DiskDirectory.Create(), "device");
@@ -102,9 +105,25 @@ public sealed class PageCacheTests : IDisposable
         _device.Write(0, memory.Span[..Length]); // A hole would be readable without I/O.
         _device.ReadBuffered(0, memory.Span[..Length]);
         Assert.Equal(Length, _device.ReadIfCached(0, memory.Span[..Length]));
+        Assert.True(IsCached(IBlockFile.BlockSize));
         _device.InvalidateCache(IBlockFile.BlockSize, IBlockFile.BlockSize);
-        Assert.Equal(0, _device.ReadIfCached(0, memory.Span[..Length]));
+        Assert.False(IsCached(IBlockFile.BlockSize));
     }
+
+    /// <summary>Uses mincore, because ReadIfCached starts readahead, which may complete before it returns.</summary>
+    private unsafe bool IsCached(int offset)
+    {
+        int file = Libc.open(_path, 0, 0); // A FileStream would respect the device's lock.
+        nint address = Libc.mmap(0, Length, ProtectionRead, MapShared, file, 0);
+        Assert.Equal(0, Libc.close(file));
+        byte* pages = stackalloc byte[Blocks];
+        Assert.Equal(0, mincore(address, Length, pages));
+        Assert.Equal(0, Libc.munmap((void*)address, Length));
+        return (pages[offset / Environment.SystemPageSize] & 1) != 0;
+    }
+
+    [LibraryImport("libc")]
+    private static unsafe partial int mincore(nint address, nuint length, byte* pages);
 
     public void Dispose()
     {

@@ -118,15 +118,22 @@ public sealed class RingTests
         await using (ObjectStore store = await FillAsync(await directory.OpenAsync(Options)))
         {
             List<(int Offset, Task<StoreBuffer?> Read)> reads = [];
-            DiskRing.Current = ring;
             try
             {
-                for (int offset = 1; offset < Data.Length - 5000; offset += 20_000)
+                // Only a read that misses the page cache reaches the ring, but the check for a hit starts readahead, which may complete
+                // before the check returns. So new data is written and read until there is a miss.
+                for (int round = 0; !ring.IsBusy; round++)
                 {
-                    reads.Add((offset, store.ReadAsync(Pg, Id, (ulong)offset, 5000, CancellationToken.None).AsTask()));
+                    Assert.True(round < 1000, "no read was submitted to the ring");
+                    DiskRing.Current = null;
+                    await store.SubmitAsync(Pg, CreateSmallTransaction(0).Add(new WriteData(Id, 0, Data)), CancellationToken.None);
+                    DiskRing.Current = ring;
+                    for (int offset = 1; offset < Data.Length - 5000; offset += 20_000)
+                    {
+                        reads.Add((offset, store.ReadAsync(Pg, Id, (ulong)offset, 5000, CancellationToken.None).AsTask()));
+                    }
                 }
 
-                Assert.True(ring.IsBusy);
                 for (int commits = 0; commits < 20 || ring.IsBusy; ring.Poll(waitMs: 10))
                 {
                     if (!ring.IsBusy)
