@@ -35,7 +35,7 @@ internal static class VolumeTrashCommands
         Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument();
         return new Command(
             "release",
-            "Break a volume's exclusive lock, for example after its host has failed. The lock owner is fenced, and the next writer "
+            "Break a volume's exclusive lock, for example after the owner's host has failed. The owner is fenced, and the next writer "
             + "acquires the lock. If the volume is not locked, this command instead readmits clients that were rejected because "
             + "another client wrote to the volume.")
         {

@@ -57,7 +57,7 @@ public sealed record ListObjectsOp(ObjectId? After, int Max, string? Namespace) 
     public override IReadOnlyList<string> Names => Namespaces;
 
     public override string? ValidationError => Max <= 0 ? $"the maximum number of entries must be positive, but is {Max}"
-        : Snapshot != ObjectId.Head && Namespace is null ? "listing a snapshot requires a namespace"
+        : Snapshot != ObjectId.Head && Namespace is null ? "listing the objects in a snapshot requires a namespace"
         : null;
 }
 
