@@ -72,6 +72,8 @@ public sealed class HostileClientTests(SharedCluster shared)
         await pool.WriteFullAsync("before", "data"u8.ToArray());
         await cluster.DevAsync("kill", "osd.1", "osd.2");
         await cluster.WaitForAsync("two OSDs down", static s => s.OsdsUp == 1);
+        // With an older map the write would go to a failed primary first. The outcome of a resend is in doubt, so it is not rejected.
+        await old.RefreshAsync(CancellationToken.None);
         Task late = pool.WriteFullAsync("late", "data"u8.ToArray());
         await Hang.UntilAsync(
             () => cluster.CairnAsync("osd", "ops", "0"), ops => late.IsCompleted || ops.Contains("late", StringComparison.Ordinal));

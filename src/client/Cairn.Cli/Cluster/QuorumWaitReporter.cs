@@ -77,11 +77,15 @@ internal sealed class QuorumWaitReporter(CairnConfig config, TextWriter error, T
     {
         try
         {
-            await Task.Delay(NoticeDelay, time, responded);
-            if (_missing is null && (await ProbeWithRetryAsync(responded)).GetNoQuorumReason() is { } missing)
+            // One probe is not enough: a leader reports a quorum until it notices that the others have failed.
+            while (_missing is null)
             {
-                _missing = missing;
-                await error.WriteLineAsync($"cairn: {missing}; waiting for a quorum".AsMemory(), responded);
+                await Task.Delay(NoticeDelay, time, responded);
+                if ((await ProbeWithRetryAsync(responded)).GetNoQuorumReason() is { } missing)
+                {
+                    _missing = missing;
+                    await error.WriteLineAsync($"cairn: {missing}; waiting for a quorum".AsMemory(), responded);
+                }
             }
         }
         catch (OperationCanceledException)
