@@ -124,7 +124,11 @@ public sealed class BadInputTests
                 await cluster.CairnAsync("rm", "-p", "data", $"file{i}");
             }
 
-            await cluster.CairnAsync("put", "-p", "data", file, "again");
+            // A primary learns asynchronously that its replicas have free space again.
+            ProcessResult again = await Hang.UntilAsync(
+                () => cluster.TryCairnAsync("put", "-p", "data", file, "again"),
+                static put => !put.Error.Contains(ErrorCode.NoSpace.GetName(), StringComparison.Ordinal));
+            again.EnsureSuccess();
         }
         finally
         {

@@ -24,8 +24,9 @@ public sealed class ClusterLogTests
         await cluster.CairnAsync("osd", "unset", "noout");
         await WaitForLogAsync(cluster, "OSDMAP_FLAGS", "OK  OSDMAP_FLAGS cleared after ");
 
-        // The new leader has the same log.
+        // The new leader has the same log. Until it is elected, a follower that is still catching up may answer.
         await cluster.DevAsync("kill", await cluster.GetLeaderAsync());
+        await cluster.WaitForAsync("a new leader", static _ => true);
         Assert.StartsWith(before, await cluster.CairnAsync("log", "--format", "json"), StringComparison.Ordinal);
     }
 

@@ -13,6 +13,7 @@ public sealed class HealthTests
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 3, osds: 3);
         string tls = Path.Combine(cluster.DataDirectory, "tls");
         await cluster.DevAsync("stop", "osd.1", "osd.2");
+        await cluster.WaitForAsync("two OSDs down", static s => s.OsdsUp == 1); // The key of an OSD that is up cannot simply be replaced.
         using (ClusterCa ca = ClusterCa.Open(tls))
         {
             // The CA expires in ten days, and so does everything that it issues.
@@ -51,7 +52,11 @@ public sealed class HealthTests
     private static async Task WaitForCheckAsync(TestCluster cluster, string code, string detail)
     {
         await cluster.WaitForAsync(code, s => s.Health.Checks.Any(c => c.Code == code));
-        using JsonDocument health = JsonDocument.Parse(await cluster.CairnAsync("health", "detail", "--format", "json"));
+        // After an election, the check is missing until the OSDs have reported to the new leader.
+        using JsonDocument health = JsonDocument.Parse(await Hang.UntilAsync(
+            () => cluster.CairnAsync("health", "detail", "--format", "json"),
+            json => json.Contains($"\"{code}\"", StringComparison.Ordinal),
+            code));
         JsonElement check = health.RootElement.GetProperty("checks").EnumerateArray()
             .Single(c => c.GetProperty("code").GetString() == code);
         Assert.Contains(detail, check.GetProperty("detail").ToString(), StringComparison.Ordinal);

@@ -63,7 +63,7 @@ public sealed class HostTests
         (await CairnExecutable.RunAsync("cairn-osd", ["mkfs", "--id", "2", "--uuid", uuid, "--conf", cluster.ConfPath])).EnsureSuccess();
         ErrorAssert.Printed(ErrorCode.UnsafeToDestroy, (await ZapAsync(cluster, 2)).Error, "osd.2");
         await cluster.DevAsync("start", "osd.2");
-        await cluster.CairnAsync("wait", "clean");
+        await cluster.CairnAsync("wait", "clean", "--timeout", $"{Hang.Limit.TotalSeconds}s");
     }
 
     private static Task<ProcessResult> ZapAsync(TestCluster cluster, int osd) =>

@@ -33,6 +33,16 @@ public sealed class HostileClientTests(SharedCluster shared)
         await cluster.CairnAsync("osd", "destroy", "1", "--yes-i-really-mean-it");
         await cluster.CairnAsync("auth", "issue", "osd.7");
         await cluster.CairnAsync("auth", "issue", "mon.z");
+        await using (CairnClient admin = await cluster.ConnectAsync())
+        {
+            // osd.0 accepts osd.1 until it has the map in which that OSD is destroyed.
+            using GrpcChannel channel = GrpcChannelFactory.Create(
+                HostPort.Parse(map.Osds[0]!.AdminAddress), admin.Identity, EntityType.Osd);
+            OsdAdmin.OsdAdminClient osd = new(channel);
+            await Hang.UntilAsync(
+                async () => (await osd.OsdStatusAsync(new OsdStatusRequest(), deadline: Deadline)).Epoch >= admin.Map.Epoch.Value);
+        }
+
         CairnConfig config = CairnConfig.Load(cluster.ConfPath, "client.admin");
         foreach ((EntityName entity, string expected) in new[]
         {

@@ -156,6 +156,17 @@ public sealed class KeyTests
         {
             await cluster.CairnAsync("auth", "rotate-ca");
             await pool.WriteFullAsync("o", new[] { (byte)step });
+            if (step == 2)
+            {
+                // The last step waits only for daemons, and would lock out a client that has not renewed its certificate yet.
+                await Hang.UntilAsync(() => Task.FromResult(client.Identity.Certificate.Issuer != old.Subject));
+            }
+        }
+
+        await using (CairnClient fresh = await cluster.ConnectAsync())
+        {
+            // A follower that has not applied the last step would still renew a certificate from the old CA.
+            await Hang.UntilAsync(() => HaveAllMonitorsCaughtUpAsync(fresh));
         }
 
         Assert.NotEqual(old.Subject, Assert.Single(TrustedCas.Read(tls).All).Subject);
@@ -171,6 +182,21 @@ public sealed class KeyTests
         await cluster.DevAsync("kill", "all");
         await cluster.DevAsync("start", "all");
         Assert.Equal([3], await pool.ReadAsync("o").WaitAsync(Hang.Limit));
+    }
+
+    private static async Task<bool> HaveAllMonitorsCaughtUpAsync(CairnClient client)
+    {
+        try
+        {
+            await Task.WhenAll(
+                client.Monitors.Clients.Select(static m => m.GetMapsAsync(new GetMapsRequest { Confirm = true }).ResponseAsync));
+            return true;
+        }
+        catch (RpcException e) when (e.StatusCode == StatusCode.Unavailable)
+        {
+            // An election is in progress.
+            return false;
+        }
     }
 
     private static Task<RpcException> WaitForStreamErrorAsync(AsyncServerStreamingCall<MapUpdate> maps) =>

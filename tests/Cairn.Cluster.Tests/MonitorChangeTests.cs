@@ -80,6 +80,8 @@ public sealed class MonitorChangeTests
 
         cluster.Rejoin(0, 1);
         await cluster.CairnAsync("osd", "set", "noout");
-        Assert.StartsWith("2 daemons, quorum b,c", await cluster.CairnAsync("mon", "stat"), StringComparison.Ordinal);
+        // The removed monitor is reachable again, and may respond with stale information until it exits.
+        await Hang.UntilAsync(
+            () => cluster.CairnAsync("mon", "stat"), static s => s.StartsWith("2 daemons, quorum b,c", StringComparison.Ordinal));
     }
 }

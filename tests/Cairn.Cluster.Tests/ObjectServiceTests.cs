@@ -104,6 +104,8 @@ public sealed class ObjectServiceTests(SharedCluster shared)
         using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, config.Entity);
         using var osds = new ObjectServiceClients(identity, cairn.Map.GetOsd(new OsdId(0))!.AdminAddress);
 
+        // This write makes osd.0 catch up with the map. With an older one, it could redirect the calls to the dead OSD.
+        await fine.WriteFullAsync("first", new byte[] { 1 }).WaitAsync(Hang.Limit);
         Task<OperateReply>[] waiting =
             [.. Enumerable.Range(1, 64).Select(i => osds.OperateAsync(CreateRequest(stuck, "o", (ulong)i, OpStep.Types.Code.Append, [1])))];
         // Wait until they have arrived and occupy half of the request budget.

@@ -73,12 +73,14 @@ public sealed class PartitionTests
         SkipUnlessSupported();
         await using NetworkCluster cluster = await NetworkCluster.StartAsync(hosts: 3, Timers.FailureDetection);
         await using CairnClient client = await cluster.ConnectAsync();
+        await client.RefreshAsync(CancellationToken.None); // The first map may come from a follower that is behind.
         OsdState before = client.Map.GetOsd(new OsdId(2))!;
         int port = HostPort.Parse(before.DataAddress).Port;
 
         cluster.Mute(2, port);
         await client.WaitForAsync("osd.2 down", static s => s.OsdsUp == 2);
         await cluster.WaitForLogAsync(2, "not booting", lines: 3);
+        await client.RefreshAsync(CancellationToken.None);
         OsdState meanwhile = client.Map.GetOsd(new OsdId(2))!;
         Assert.Equal((false, before.UpFrom), (meanwhile.Up, meanwhile.UpFrom));
 
@@ -93,6 +95,7 @@ public sealed class PartitionTests
         await using NetworkCluster cluster = await NetworkCluster.StartAsync(
             hosts: 3, [$"cluster_network = {NetworkCluster.ClusterNetwork}", .. Timers.FailureDetection]);
         await cluster.CairnAsync("pool", "create", "data", "--pg-num", "4", "--size", "3");
+        await cluster.CairnAsync("wait", "clean"); // An undersized PG would send the data to only one replica.
         await using CairnClient client = await cluster.ConnectAsync();
         PoolContext pool = await client.OpenPoolAsync("data");
         await pool.WriteFullAsync("large", new byte[4 << 20]);
@@ -103,6 +106,7 @@ public sealed class PartitionTests
         await pool.WriteFullAsync("large", "new"u8.ToArray());
         await cluster.WaitForLogAsync(0, "no heartbeat from osd.2 on the cluster network", lines: 1);
         await cluster.WaitForLogAsync(2, "not booting", lines: 1);
+        await client.RefreshAsync(CancellationToken.None);
         Assert.Equal([true, true, false], client.Map.Osds.Select(static o => o!.Up));
         Assert.Equal(upFrom, client.Map.GetOsd(new OsdId(2))!.UpFrom);
 

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Text.RegularExpressions;
 using Cairn.Cluster.Tests.Harness;
 
 namespace Cairn.Cluster.Tests;
@@ -23,7 +24,8 @@ public sealed class QuorumTests
             @"^cairn: .*quorum.*mon\.a.*mon\.b \(127[.\d]+:\d+, .*\), mon\.c \(.*\)",
             notice);
 
-        Assert.Matches(@"(?m)^a .* alive$", await cluster.CairnAsync("mon", "stat"));
+        // Without a leader the command probes each monitor for only a second.
+        await Hang.UntilAsync(() => cluster.CairnAsync("mon", "stat"), static table => Regex.IsMatch(table, "(?m)^a .* alive$"));
         await cluster.DevAsync("start", "mon.b", "--no-wait");
         Assert.Contains("quorum a,b", await output, StringComparison.Ordinal);
         await status.WaitForExitAsync();

@@ -25,6 +25,8 @@ public sealed class SafetyTests
 
         Assert.Equal((0, "safe to stop mon.a\n"), await RunCheckAsync(cluster, "mon", "ok-to-stop", "a"));
         await cluster.DevAsync("stop", "mon.a");
+        await cluster.WaitForAsync(
+            "a quorum without mon.a", static s => s.Monitors.Monitors.All(static m => m.InQuorum == (m.Name != "a")));
         ErrorAssert.Mentions(
             (await RunCheckAsync(cluster, "mon", "ok-to-stop", "mon.b", "-f", "json")).Output, ErrorCode.QuorumAtRisk.GetName());
     }

@@ -59,8 +59,7 @@ public sealed class ScrubTests
         int primary = map.RootElement.GetProperty("acting_primary").GetInt32();
         await CorruptAsync(Path.Combine(cluster.DataDirectory, $"osd.{primary}"), data[..4096]);
         await ReadAsync(times: 10);
-        Assert.Contains("checksum mismatch", await File.ReadAllTextAsync(
-            Path.Combine(cluster.DataDirectory, "log", $"osd.{primary}.log")), StringComparison.Ordinal);
+        await ClusterWaits.WaitForLogAsync(Path.Combine(cluster.DataDirectory, "log", $"osd.{primary}.log"), "checksum mismatch");
 
         await cluster.WaitForCleanAsync();
         await cluster.CairnAsync("scrub", "--deep", "data");

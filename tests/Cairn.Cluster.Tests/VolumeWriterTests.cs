@@ -36,10 +36,7 @@ public sealed class VolumeWriterTests(SharedCluster shared)
         await control.RestoreAsync(TestCancellation);
         Assert.Equal(Names.Length, Count(await volume.FindObjectsAsync(Names, TestCancellation)));
         await control.MoveToTrashAsync(two.Map.Epoch, TimeSpan.Zero, "db", default, TestCancellation);
-        while (two.Map.Namespaces.Count > 0)
-        {
-            await two.WaitForMapAsync(two.Map.Epoch.Next, TestCancellation).WaitAsync(Hang.Limit, TestCancellation);
-        }
+        await Hang.UntilAsync(() => Task.FromResult(two.Map.Namespaces.Count == 0));
 
         Assert.Equal(0, Count(await volume.FindObjectsAsync(Names, TestCancellation)));
         await Assert.ThrowsAsync<FencedException>(() => volume.WriteFullAsync(Names[0], "late"u8.ToArray()));

@@ -66,12 +66,15 @@ public sealed class TestCluster : IAsyncDisposable
         WaitForAsync("all PGs active+clean", static s => s.PgStates.All(
             static p => p.State.StartsWith("active+clean", StringComparison.Ordinal)));
 
-    /// <summary>Returns the name of the monitor leader, such as <c>mon.a</c>.</summary>
-    public async Task<string> GetLeaderAsync()
-    {
-        using JsonDocument stat = JsonDocument.Parse(await CairnAsync("mon", "stat", "--format", "json"));
-        return "mon." + stat.RootElement.GetProperty("leader").GetString();
-    }
+    /// <summary>Returns the name of the monitor leader, such as <c>mon.a</c>. Waits if an election is in progress.</summary>
+    public Task<string> GetLeaderAsync() => Hang.UntilAsync(
+        async () =>
+        {
+            using JsonDocument stat = JsonDocument.Parse(await CairnAsync("mon", "stat", "--format", "json"));
+            return "mon." + stat.RootElement.GetProperty("leader").GetString();
+        },
+        static leader => leader != "mon.",
+        "a monitor leader");
 
     public async ValueTask DisposeAsync()
     {

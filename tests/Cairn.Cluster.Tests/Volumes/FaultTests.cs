@@ -71,6 +71,7 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
         await newOwner.WaitForExitAsync();
 
         // Once the lock is free, a restarted virtual machine may write here.
+        await volumes.WaitUntilReleasedAsync(volume);
         await VolumeCluster.RunAsync("nbdsh", "-u", uri, "-c", "h.pwrite(b'o' * 4096, 0)");
     }
 
@@ -164,6 +165,7 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
         int rounds = int.Parse(Environment.GetEnvironmentVariable("CAIRN_TAKE_OVERS") ?? "2", CultureInfo.InvariantCulture);
         for (int round = 1; round <= rounds; round++)
         {
+            await volumes.WaitUntilReleasedAsync("taken");
             Task<ProcessResult> writing = VolumeCluster.TryRunAsync("nbdsh", "-u", uri, "-c", "while True: h.pwrite(b'o' * 4096, 0)");
             using (PeriodicTimer timer = new(TimeSpan.FromMilliseconds(20)))
             {

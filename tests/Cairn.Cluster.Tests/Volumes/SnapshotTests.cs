@@ -121,6 +121,7 @@ public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeC
         await Cluster.CairnAsync("volume", "export", "vms/source@s4", "--from", "s3", file);
         ProcessResult refused = await Cluster.TryCairnAsync("volume", "import", file, "vms/copy");
         ErrorAssert.Printed(ErrorCode.DiffMismatch, refused.Error, "cairn volume restore vms/copy@s3");
+        await volumes.WaitUntilReleasedAsync("copy");
         await Cluster.CairnAsync("volume", "restore", "vms/copy@s3");
         await Cluster.CairnAsync("volume", "import", file, "vms/copy");
     }
@@ -213,6 +214,7 @@ public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeC
             "qemu-io", "-f", "raw", test, "-c", "read -P 5 0 64M", "-c", "write -P 7 1M 4k", "-c", "discard 8M 8M", "-c", "read -P 0 8M 8M",
             "-c", "read -P 7 1M 4k", "-c", "read -P 5 16M 48M", "-c", "read -P 6 200M 4M");
         ErrorAssert.Printed(ErrorCode.VolumeHasClones, (await Cluster.TryCairnAsync("volume", "rm", "vms/golden")).Error, "flatten");
+        await volumes.WaitUntilReleasedAsync("test");
         await Cluster.CairnAsync("volume", "flatten", "vms/test");
         await Cluster.CairnAsync("volume", "rm", "vms/golden", "--keep", "0s");
         await VolumeCluster.RunAsync(

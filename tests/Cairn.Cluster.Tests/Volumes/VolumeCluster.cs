@@ -47,6 +47,11 @@ public class VolumeCluster : IAsyncLifetime
     /// <summary>Waits until a client that was started in the background has begun to write.</summary>
     public Task WaitUntilWrittenAsync(string volume) => Hang.UntilAsync(async () => await BytesWrittenAsync(volume) > 0);
 
+    /// <summary>Waits until a volume's lock is free. A server releases it only after its last client has exited.</summary>
+    public Task WaitUntilReleasedAsync(string volume) => Hang.UntilAsync(
+        () => Cluster.CairnAsync("volume", "info", $"vms/{volume}", "--format", "json"),
+        static info => info.Contains("\"writer\":\"\"", StringComparison.Ordinal));
+
     public async Task<long> BytesWrittenAsync(string volume)
     {
         using JsonDocument info = JsonDocument.Parse(await Cluster.CairnAsync("volume", "info", $"vms/{volume}", "--format", "json"));
