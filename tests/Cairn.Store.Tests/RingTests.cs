@@ -48,7 +48,16 @@ public sealed class RingTests
             }
         };
         await Record.ExceptionAsync(() => Task.Run(() => CommitUntil(store, ring, sink, () => failed > 0)).WaitAsync(Limit));
+        (int acknowledged, int eventsBeforeClose) = (sink.Durable, disk.Events.Count);
         await store.DisposeAsync();
+
+        // The checkpoint of a clean shutdown would hide an incomplete write, so also cut the power before it.
+        for (int seed = 0; seed < 8; seed++)
+        {
+            await using ObjectStore recovered = ObjectStore.Open(
+                new PowerLossSimulator(disk.Events).CreateImageAt(eventsBeforeClose, seed), Options);
+            Assert.InRange(BitConverter.ToInt32(recovered.GetMeta(Pg, "n")), acknowledged, sink.Submitted);
+        }
 
         Assert.Equal(fault == InjectedFault.Error, store.Failed.IsCompleted);
         Assert.Equal(fault == InjectedFault.Error ? durableAtFailure : sink.Submitted, sink.Durable);
@@ -186,8 +195,9 @@ public sealed class RingTests
         }
     });
 
+    /// <summary>It fills more than half of a WAL block, so a short write always loses a part of it.</summary>
     private static StoreTransaction CreateSmallTransaction(int number) =>
-        new StoreTransaction().Add(new SetMeta("n", BitConverter.GetBytes(number)));
+        new StoreTransaction().Add(new SetMeta("n", BitConverter.GetBytes(number))).Add(new SetMeta("padding", Data[..3000]));
 
     private static Task<ObjectStore> OpenAsync(FaultStorage disk)
     {
