@@ -57,6 +57,21 @@ public sealed class QuorumTests
         Assert.Equal((CommandStatus.Ok, 1), (result.Status, result.Osd));
     }
 
+    [Fact]
+    public async Task A_follower_does_not_answer_from_its_own_state_while_it_knows_a_leader()
+    {
+        using TestQuorum quorum = await TestQuorum.StartAsync(3);
+        await quorum.SubmitAsync(TestQuorum.CreateOsd(Guid.NewGuid()));
+        string killed = await quorum.WaitForLeaderAsync();
+        string follower = quorum.Names.First(n => n != killed);
+        await quorum.WaitForMapAsync(follower);
+
+        quorum.Kill(killed);
+        MonStatReply stat = await quorum.GetClient(follower).MonStatAsync(new MonStatRequest(), deadline: DateTime.UtcNow + Hang.Limit);
+
+        Assert.NotEqual(killed, stat.Leader);
+    }
+
     /// <summary>If the leader hung, an election would wait much longer for a reply on such a connection than on a new one.</summary>
     [Fact]
     public async Task No_monitor_stays_connected_to_the_leader()

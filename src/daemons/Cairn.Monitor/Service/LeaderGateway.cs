@@ -34,7 +34,7 @@ internal sealed class LeaderGateway(
 
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(50);
 
-    private static readonly TimeSpan QueryTimeout = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(1);
 
     private readonly ConcurrentDictionary<HostPort, GrpcChannel> _channels = new();
 
@@ -128,32 +128,43 @@ internal sealed class LeaderGateway(
         {
             throw new RpcException(new Status(
                 StatusCode.Unavailable,
-                Advice() ?? $"no quorum: no leader among the {members.Members.Count} monitors responded within "
+                Advice() ?? $"no quorum: none of the {members.Members.Count} monitors responded as the leader within "
                     + $"{settings.ClientTimeout.TotalSeconds:0.#} s ({problem})"));
         }
     }
 
     /// <summary>
-    /// Forwards a query that the leader can answer more accurately. Returns null if this monitor is the leader or no reply arrives
-    /// promptly.
+    /// Forwards a query that the leader can answer more accurately, and waits for as long as the caller does and a leader is known.
+    /// Returns null if this monitor is the leader, there is no leader, or the leader rejects the query.
     /// </summary>
     public async Task<TReply?> TryQueryLeaderAsync<TReply>(
         ServerCallContext context, Func<MonitorService.MonitorServiceClient, CallOptions, AsyncUnaryCall<TReply>> remote)
         where TReply : class
     {
-        if (node.IsLeader || context.RequestHeaders.GetValue(OnBehalfOfHeader) is not null)
+        bool isForwarded = context.RequestHeaders.GetValue(OnBehalfOfHeader) is not null;
+        while (!isForwarded && node.Leader is { } leader && leader.Name != settings.Name)
         {
-            return null;
+            try
+            {
+                if (await TryForwardAsync(context, context.Deadline, context.CancellationToken, remote) is (true, var reply))
+                {
+                    return reply;
+                }
+            }
+            catch (RpcException e) when (PeerAuthInterceptor.IsPeerRejection(e) || e.StatusCode
+                is not (StatusCode.Unavailable or StatusCode.Cancelled or StatusCode.DeadlineExceeded or StatusCode.Internal))
+            {
+                return null;
+            }
+            catch (RpcException)
+            {
+                // The leader is slow or has failed. If it has failed, Raft notices within the election timeout.
+            }
+
+            await Task.Delay(RetryDelay, time, context.CancellationToken);
         }
 
-        try
-        {
-            return (await TryForwardAsync(context, time.GetUtcNow().UtcDateTime + QueryTimeout, context.CancellationToken, remote)).Reply;
-        }
-        catch (RpcException)
-        {
-            return null;
-        }
+        return null;
     }
 
     /// <summary>Returns a gRPC client for another monitor.</summary>
@@ -171,7 +182,7 @@ internal sealed class LeaderGateway(
         {
             return await GetClient(peer).ProbeAsync(
                 new ProbeRequest { Confirm = confirm },
-                deadline: (time.GetUtcNow() + QueryTimeout).UtcDateTime,
+                deadline: (time.GetUtcNow() + ProbeTimeout).UtcDateTime,
                 cancellationToken: cancellationToken);
         }
         catch (RpcException)
