@@ -11,18 +11,21 @@ namespace Cairn.App;
 internal static class GcSettings
 {
     /// <summary>Clients wait during a collection, so survivors are promoted in small steps. See docs/experiments/035.</summary>
-    public static void ApplyForOsd() => Apply(("DOTNET_GCGen0MaxBudget", "800000"), ("DOTNET_GCGen1MaxBudget", "100000"));
+    public static void ApplyForOsd(string[] args) =>
+        Apply(args, ("DOTNET_GCGen0MaxBudget", "800000"), ("DOTNET_GCGen1MaxBudget", "100000"));
 
     /// <summary>
     /// The heap is rarely collected, so a background thread would only cost memory. With thousands of OSDs the PG statistics take
     /// 300 MiB, and by default the heap would grow to three times that.
     /// </summary>
-    public static void ApplyForMonitor() => Apply(("DOTNET_gcConcurrent", "0"), ("DOTNET_GCConserveMemory", "6"));
+    public static void ApplyForMonitor(string[] args) => Apply(args, ("DOTNET_gcConcurrent", "0"), ("DOTNET_GCConserveMemory", "6"));
 
-    private static void Apply(params (string Name, string Value)[] settings)
+    private static void Apply(string[] args, params (string Name, string Value)[] settings)
     {
-        // The managed build is for development, where starting the runtime twice costs more than the settings gain.
-        if (RuntimeFeature.IsDynamicCodeSupported || settings.All(static s => Environment.GetEnvironmentVariable(s.Name) is not null))
+        // For short commands, and in the managed build for development, starting the runtime twice costs more than the settings gain.
+        bool isShortCommand = args is ["mkfs" or "disks" or "zap" or "--help" or "-h", ..] or ["store", "fsck", ..];
+        if (RuntimeFeature.IsDynamicCodeSupported || isShortCommand
+            || settings.All(static s => Environment.GetEnvironmentVariable(s.Name) is not null))
         {
             return;
         }

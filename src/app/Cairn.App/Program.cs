@@ -21,10 +21,10 @@ SystemTrustStore.Disable();
 switch (CurrentProcess.Name)
 {
     case "cairn-osd":
-        GcSettings.ApplyForOsd();
+        GcSettings.ApplyForOsd(args);
         return await RunDaemonAsync(OsdCommandLine.Build());
     case "cairn-mon":
-        GcSettings.ApplyForMonitor();
+        GcSettings.ApplyForMonitor(args);
         return await RunDaemonAsync(MonitorCommandLine.Build());
     case "cairn-nbd":
         return await RunDaemonAsync(NbdCommandLine.Build(), NbdCommandLine.ShutdownTimeout);
