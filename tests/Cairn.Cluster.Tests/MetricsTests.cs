@@ -23,30 +23,37 @@ public sealed partial class MetricsTests
         await cluster.CairnAsync("get", "-p", "data", "one", file);
 
         using HttpClient http = new();
-        Dictionary<string, string> pages = [];
-        string[]? all = null;
-        foreach (string name in (string[])["mon.a", "mon.b", "mon.c"])
+        string[] daemons = ["mon.a", "mon.b", "mon.c", "osd.0", "osd.1", "osd.2"];
+        string[] all = await Task.WhenAll(daemons.Select(d => GetMetricsAddressAsync(cluster, d)));
+        foreach (string monitor in all.Take(3))
         {
-            string address = await GetMetricsAddressAsync(cluster, name);
-            string list = await WaitForAsync(http, $"http://{address}/sd", static t => ParseTargets(t).Length == 6);
-            all ??= ParseTargets(list);
-            Assert.Equal(all, ParseTargets(list));
-        }
-
-        string leader = await GetMetricsAddressAsync(cluster, await cluster.GetLeaderAsync());
-        await WaitForAsync(
-            http, $"http://{leader}/metrics", static t => FindSample(t, "ceph_pool_objects") == 1 && FindSample(t, "ceph_pool_wr") > 0);
-        foreach (string target in all!)
-        {
-            pages[target] = await http.GetStringAsync($"http://{target}/metrics");
-            await CheckAsync(cluster, pages[target]);
+            // A monitor guesses the address of another that responds too slowly.
+            await WaitForAsync(http, $"http://{monitor}/sd", t => ParseTargets(t).SequenceEqual(all.Order(StringComparer.Ordinal)));
         }
 
         // Summing over all daemons must count everything exactly once.
-        Assert.Equal([leader], pages.Where(static p => FindSample(p.Value, "ceph_health_status") is not null).Select(static p => p.Key));
+        Dictionary<string, string> pages = await Hang.UntilAsync(
+            () => ScrapeAsync(http, all), static p => Sum(p, "ceph_osd_op_r_out_bytes") > 0 && Sum(p, "ceph_osd_op_w_in_bytes") > 0);
+        Assert.InRange(Sum(pages, "ceph_osd_op_r_out_bytes"), 20_000, 25_000);
+        Assert.InRange(Sum(pages, "ceph_osd_op_w_in_bytes"), 20_000, 25_000);
+
+        // There can be an election at any time, and a new leader counts only the writes that follow it.
+        string leader = "";
+        pages = await Hang.UntilAsync(
+            async () =>
+            {
+                await cluster.CairnAsync("put", "-p", "data", file, "one");
+                leader = await GetMetricsAddressAsync(cluster, await cluster.GetLeaderAsync());
+                return await ScrapeAsync(http, all);
+            },
+            p => all.All(target => (FindSample(p[target], "ceph_health_status") is not null) == (target == leader))
+                && FindSample(p[leader], "ceph_pool_objects") == 1 && FindSample(p[leader], "ceph_pool_wr") > 0);
+        foreach (string page in pages.Values)
+        {
+            await CheckAsync(cluster, page);
+        }
+
         Assert.Equal(3, Regex.Count(pages[leader], @"^ceph_osd_up\{.* 1$", RegexOptions.Multiline));
-        Assert.InRange(pages.Values.Sum(static p => FindSample(p, "ceph_osd_op_r_out_bytes") ?? 0), 20_000, 25_000);
-        Assert.InRange(pages.Values.Sum(static p => FindSample(p, "ceph_osd_op_w_in_bytes") ?? 0), 20_000, 25_000);
         Assert.Equal(HttpStatusCode.NotFound, (await http.GetAsync($"http://{leader}/")).StatusCode);
         Assert.Equal(HttpStatusCode.MethodNotAllowed, (await http.PostAsync($"http://{leader}/metrics", null)).StatusCode);
     }
@@ -60,7 +67,7 @@ public sealed partial class MetricsTests
         other.Start();
         string address = $"{other.LocalEndpoint}";
         await cluster.CairnAsync("config", "set", "osd.1", "metrics_addr", address);
-        await WaitForHealthAsync(cluster, static h => h.Contains("DAEMON_METRICS_CLOSED", StringComparison.Ordinal));
+        await WaitForHealthAsync(cluster, static h => h.Contains("DAEMON_METRICS_UNAVAILABLE", StringComparison.Ordinal));
         Assert.Contains($"osd.1: cannot listen on {address}", await cluster.CairnAsync("health", "detail"), StringComparison.Ordinal);
         await cluster.CairnAsync("put", "-p", "data", cluster.ConfPath, "one");
         await cluster.WaitForCleanAsync();
@@ -69,7 +76,7 @@ public sealed partial class MetricsTests
         using HttpClient http = new();
         string page = await WaitForAsync(http, $"http://{address}/metrics", static _ => true);
         Assert.Contains("cairn_daemon_info{ceph_daemon=\"osd.1\"", page, StringComparison.Ordinal);
-        await WaitForHealthAsync(cluster, static h => !h.Contains("DAEMON_METRICS_CLOSED", StringComparison.Ordinal));
+        await WaitForHealthAsync(cluster, static h => !h.Contains("DAEMON_METRICS_UNAVAILABLE", StringComparison.Ordinal));
 
         await cluster.CairnAsync("config", "set", "osd", "metrics", "false");
         await Hang.UntilAsync(() => TryGetAsync(http, $"http://{address}/metrics"), static body => body is null);
@@ -107,6 +114,11 @@ public sealed partial class MetricsTests
         await ClusterWaits.WaitForLogAsync(log, "/metrics");
         return ListenAddressRegex().Matches(await File.ReadAllTextAsync(log))[^1].Groups[1].Value;
     }
+
+    private static async Task<Dictionary<string, string>> ScrapeAsync(HttpClient http, string[] targets) =>
+        targets.Zip(await Task.WhenAll(targets.Select(t => http.GetStringAsync($"http://{t}/metrics")))).ToDictionary();
+
+    private static double Sum(Dictionary<string, string> pages, string name) => pages.Values.Sum(p => FindSample(p, name) ?? 0);
 
     private static async Task<string> WaitForAsync(HttpClient http, string url, Func<string, bool> condition) =>
         (await Hang.UntilAsync(() => TryGetAsync(http, url), body => body is not null && condition(body), url))!;

@@ -95,7 +95,8 @@ public sealed class PartitionTests
         await using NetworkCluster cluster = await NetworkCluster.StartAsync(
             hosts: 3, [$"cluster_network = {NetworkCluster.ClusterNetwork}", .. Timers.FailureDetection]);
         await cluster.CairnAsync("pool", "create", "data", "--pg-num", "4", "--size", "3");
-        await cluster.CairnAsync("wait", "clean"); // An undersized PG would send the data to only one replica.
+        // An undersized PG would send the data to only one replica.
+        await cluster.CairnAsync("wait", "clean", "--timeout", $"{Hang.Limit.TotalSeconds}s");
         await using CairnClient client = await cluster.ConnectAsync();
         PoolContext pool = await client.OpenPoolAsync("data");
         await pool.WriteFullAsync("large", new byte[4 << 20]);
@@ -111,7 +112,7 @@ public sealed class PartitionTests
         Assert.Equal(upFrom, client.Map.GetOsd(new OsdId(2))!.UpFrom);
 
         cluster.PlugClusterNetwork(2, isIn: true);
-        await cluster.CairnAsync("wait", "clean");
+        await cluster.CairnAsync("wait", "clean", "--timeout", $"{Hang.Limit.TotalSeconds}s");
     }
 
     private static Task<ProcessResult> ReadOnHost0Async(NetworkCluster cluster, string name, string timeout = "0") =>

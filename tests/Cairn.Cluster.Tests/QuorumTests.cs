@@ -20,6 +20,11 @@ public sealed class QuorumTests
         using Process status = Process.Start(start)!;
         Task<string> output = status.StandardOutput.ReadToEndAsync();
         string? notice = await status.StandardError.ReadLineAsync();
+        if (notice?.Contains("mon.b", StringComparison.Ordinal) == false)
+        {
+            notice = await status.StandardError.ReadLineAsync(); // mon.a was too slow for the first probe.
+        }
+
         Assert.Matches(
             @"^cairn: .*quorum.*mon\.a.*mon\.b \(127[.\d]+:\d+, .*\), mon\.c \(.*\)",
             notice);

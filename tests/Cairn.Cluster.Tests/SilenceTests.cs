@@ -33,6 +33,8 @@ public sealed class SilenceTests
     {
         // A report times out later than the 20 s of silence after which a monitor marks an OSD down.
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3, "rados_mon_op_timeout=25s");
+        // The OSDs have read the timeout. It must not apply to this test's own commands.
+        await File.AppendAllTextAsync(cluster.ConfPath, "\n[client]\nrados_mon_op_timeout = 4m\n");
         await cluster.CreatePoolAsync("data");
         string before = await cluster.CairnAsync("osd", "dump", "--format", "json");
         await cluster.DevAsync("freeze", "mon.a");

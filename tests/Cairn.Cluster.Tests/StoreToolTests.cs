@@ -45,7 +45,7 @@ public sealed class StoreToolTests
         (await StoreAsync(cluster, "remove-pg", pg, "--yes-i-really-mean-it")).EnsureSuccess();
         Assert.Equal("", (await StoreAsync(cluster, "list-pgs")).EnsureSuccess().Output);
         await cluster.DevAsync("start", "osd.0");
-        await cluster.CairnAsync("wait", "clean");
+        await cluster.CairnAsync("wait", "clean", "--timeout", $"{Hang.Limit.TotalSeconds}s");
         Assert.Contains(pg, await cluster.CairnAsync("pg", "dump", "--osd", "0"), StringComparison.Ordinal);
         await cluster.CairnAsync("scrub", "--deep", "osd.0");
         using JsonDocument query = JsonDocument.Parse(await cluster.CairnAsync("pg", "query", pg));

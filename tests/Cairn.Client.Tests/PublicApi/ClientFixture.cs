@@ -1,3 +1,5 @@
+using System.Net;
+using System.Net.Sockets;
 using Cairn.Client.Tests.Fakes;
 using Cairn.Common;
 using Cairn.Hosting.Certificates;
@@ -11,6 +13,9 @@ internal sealed class ClientFixture : IAsyncDisposable
 {
     private readonly EntityIdentity _identity;
 
+    // Bound but not listening: the monitor can share the port, and the kernel gives it to no other socket while the monitor is stopped.
+    private readonly Socket _portReservation = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
+
     public ClientFixture()
     {
         using (ClusterCa ca = ClusterCa.Open(Cluster.TlsDirectory))
@@ -19,7 +24,8 @@ internal sealed class ClientFixture : IAsyncDisposable
         }
 
         _identity = EntityIdentity.Load(Cluster.TlsDirectory, EntityName.Monitor("a"));
-        Monitor = new FakeMonitor(_identity) { Map = Cluster.Map };
+        _portReservation.Bind(new IPEndPoint(IPAddress.Loopback, 0));
+        Monitor = new FakeMonitor(_identity, ((IPEndPoint)_portReservation.LocalEndPoint!).Port) { Map = Cluster.Map };
     }
 
     public FakeCluster Cluster { get; } = new();
@@ -44,6 +50,7 @@ internal sealed class ClientFixture : IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         await Monitor.DisposeAsync();
+        _portReservation.Dispose();
         _identity.Dispose();
         await Cluster.DisposeAsync();
     }

@@ -20,7 +20,7 @@ public sealed class GrpcChannelFactoryTests : IDisposable
     [Fact]
     public async Task Every_channel_reconnects_to_a_monitor_that_was_down()
     {
-        // The socket is bound but not listening, so connections are refused.
+        // The socket is bound but not listening, so connections are refused. The monitor can share its port.
         using Socket unreachable = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
         unreachable.Bind(new IPEndPoint(IPAddress.Loopback, 0));
         int port = ((IPEndPoint)unreachable.LocalEndPoint!).Port;
@@ -35,7 +35,6 @@ public sealed class GrpcChannelFactoryTests : IDisposable
         Task<bool>[] callers = [.. channels.Select(channel => Task.Run(() => CallUntilAnsweredAsync(channel, outage.Token)))];
 
         await Task.WhenAny([Task.Delay(Timeout.Infinite, outage.Token), .. callers]);
-        unreachable.Dispose();
         await using FakeMonitor restarted = new(_cluster.IssueIdentity(EntityName.Monitor("a")), port);
 
         // One at a time: on a slow machine, concurrent handshakes could all miss the connect timeout indefinitely.

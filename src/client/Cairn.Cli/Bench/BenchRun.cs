@@ -76,16 +76,17 @@ internal sealed class BenchRun(BenchOptions options, TimeProvider time)
     {
         LatencyHistogram latencies = new();
         long done = 0;
+        bool isMeasured = false;
         while (true)
         {
             long began = time.GetTimestamp();
-            if (began >= end())
+            if (isMeasured && began >= end()) // A worker that starts late still performs one measured operation.
             {
                 break;
             }
 
             cancellationToken.ThrowIfCancellationRequested();
-            bool isMeasured = _measurementStarted.Task.IsCompleted;
+            isMeasured = _measurementStarted.Task.IsCompleted;
             long number = Interlocked.Increment(ref _next);
             if (number >= _last)
             {

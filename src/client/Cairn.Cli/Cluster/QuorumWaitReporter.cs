@@ -78,12 +78,17 @@ internal sealed class QuorumWaitReporter(CairnConfig config, TextWriter error, T
         try
         {
             // One probe is not enough: a leader reports a quorum until it notices that the others have failed.
-            while (_missing is null)
+            bool isReported = _missing is not null;
+            while (!isReported)
             {
                 await Task.Delay(NoticeDelay, time, responded);
-                if ((await ProbeWithRetryAsync(responded)).GetNoQuorumReason() is { } missing)
+                QuorumProbeResult probeResult = await ProbeWithRetryAsync(responded);
+                // The names are known once any monitor has responded. If it was too slow at first, a second notice corrects the first.
+                bool hasNames = probeResult.Monitors.All(static m => m.Name.Length > 0);
+                if (probeResult.GetNoQuorumReason() is { } missing && (_missing is null || hasNames))
                 {
                     _missing = missing;
+                    isReported = hasNames;
                     await error.WriteLineAsync($"cairn: {missing}; waiting for a quorum".AsMemory(), responded);
                 }
             }
