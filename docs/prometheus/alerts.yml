@@ -49,7 +49,7 @@ groups:
           command: "cairn pg dump --state recovery_unfound; cairn osd tree"
       - alert: CairnHistoryLost
         expr: >-
-          (ceph_health_detail{name=~"MON_HISTORY_LOST|OSD_FOREIGN_HISTORY|PG_ORPHANED"} == 1) unless on (cluster, name) cairn_health_muted
+          (ceph_health_detail{name=~"MON_HISTORY_LOST|OSD_DIVERGENT_HISTORY|PG_ORPHANED"} == 1) unless on (cluster, name) cairn_health_muted
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -189,14 +189,15 @@ groups:
           command: "cairn health detail; timedatectl set-ntp true"
       - alert: CairnCertificateExpiring
         expr: >-
-          (ceph_health_detail{name=~"DAEMON_CERTIFICATE_ENDS|CA_CERTIFICATE_ENDS"} == 1) unless on (cluster, name) cairn_health_muted
+          (ceph_health_detail{name=~"DAEMON_CERTIFICATE_EXPIRING|CA_CERTIFICATE_EXPIRING"} == 1)
+          unless on (cluster, name) cairn_health_muted
         for: 1h
         labels: { severity: warning }
         annotations:
           summary: "A certificate expires within 30 days; daemons with expired certificates cannot connect"
           command: "cairn health detail; cairn auth issue NAME"
       - alert: CairnCaRotationIncomplete
-        expr: (ceph_health_detail{name="CA_CHANGE_UNFINISHED"} == 1) unless on (cluster, name) cairn_health_muted
+        expr: (ceph_health_detail{name="CA_ROTATION_INCOMPLETE"} == 1) unless on (cluster, name) cairn_health_muted
         for: 1d
         labels: { severity: warning }
         annotations:
@@ -218,7 +219,7 @@ groups:
           command: "cairn host ls; cairn host maintenance exit HOST"
       - alert: CairnClientsRejected
         expr: >-
-          (ceph_health_detail{name=~"CLIENTS_KEPT_OUT"} == 1) unless on (cluster, name) cairn_health_muted
+          (ceph_health_detail{name=~"CLIENT_CONNECTIONS_REJECTED"} == 1) unless on (cluster, name) cairn_health_muted
         for: 2m
         labels: { severity: warning }
         annotations:
@@ -226,8 +227,9 @@ groups:
           command: "cairn health detail"
       - alert: CairnPersistentWarning
         expr: >-
-          (ceph_health_detail{name=~"DAEMON_METRICS_CLOSED|DAEMON_OLD_VERSION|MON_NOT_JOINED|OSDMAP_FLAGS"} == 1
-          or ceph_health_detail{name=~"POOL_NO_REDUNDANCY|SNAPSHOTS_MANY|TOO_FEW_OSDS"} == 1) unless on (cluster, name) cairn_health_muted
+          (ceph_health_detail{name=~"DAEMON_METRICS_UNAVAILABLE|DAEMON_OLD_VERSION|MON_NOT_JOINED|OSDMAP_FLAGS"} == 1
+          or ceph_health_detail{name=~"POOL_NO_REDUNDANCY|TOO_MANY_SNAPSHOTS|TOO_FEW_OSDS"} == 1)
+          unless on (cluster, name) cairn_health_muted
         for: 1d
         labels: { severity: warning }
         annotations:

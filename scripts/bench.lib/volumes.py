@@ -70,7 +70,7 @@ class Library:
         confirm = ["--yes-i-really-mean-it"] if work.kind == "write" else []
         report = json.loads(self.cairn.command(
             "volume", "bench", work.kind, "bench/v", "--op-size", work.size, "-t", work.in_flight, "--pattern", work.pattern,
-            "--seconds", f"{seconds}s", "--warm-up", f"{warm_up}s", "--format", "json", *confirm))
+            "--duration", f"{seconds}s", "--warm-up", f"{warm_up}s", "--format", "json", *confirm))
         if report["errors"]:
             raise BenchError(f"cairn volume bench: {report.get('first_error')}")
         return report["ops_per_second"]

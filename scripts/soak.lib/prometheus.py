@@ -151,7 +151,7 @@ def main(tools, work, own_alerts):
             "prometheus", f"--config.file={work}/prometheus.yml", f"--storage.tsdb.path={work}/tsdb",
             f"--web.listen-address={prometheus.address}")
         wait_for("all 7 daemons to be scraped", lambda: prometheus.query('count(up{job="ceph"} == 1) == 7'))
-        cairn("bench", "mixed", "-p", "data", "--size", "4KiB", "--in-flight", "2", "--seconds", "6s")
+        cairn("bench", "mixed", "-p", "data", "--size", "4KiB", "--in-flight", "2", "--duration", "6s")
         wait_for("the load to appear in the metrics", lambda: prometheus.query("rate(ceph_pool_rd[1m]) > 0 and rate(ceph_pool_wr[1m]) > 0"))
 
         alerts = [(rule["name"], rule["query"]) for rule in prometheus.rules(ceph_alerts) if rule["name"] != "PrometheusJobMissing"]

@@ -53,7 +53,7 @@ public sealed class AuthTests(SharedCluster shared)
         Assert.Equal(CairnStatus.PermissionDenied, denied.Status);
         Assert.Equal("data"u8.ToArray(), await pool.ReadAsync("more"));
 
-        await cluster.CairnAsync("osd", "blocklist", "add", "client.backup", "--for", "10m");
+        await cluster.CairnAsync("osd", "blocklist", "add", "client.backup", "--ttl", "10m");
         Assert.Contains("client.backup until", await cluster.CairnAsync("osd", "blocklist", "ls"), StringComparison.Ordinal);
         ErrorAssert.Printed(ErrorCode.Blocklisted, await GetErrorAsync(cluster, "get", "-p", "backups", "copy", "-"));
         await cluster.CairnAsync("osd", "blocklist", "rm", "client.backup");

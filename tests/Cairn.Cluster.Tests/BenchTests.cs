@@ -22,14 +22,15 @@ public sealed class BenchTests(SharedCluster shared)
             "12",
             "--pattern",
             "random",
-            "--seconds",
+            "--duration",
             "0.1s",
             "--keep",
             "--verify");
-        await BenchAsync(cluster, "read", "--seconds", "0.3s", "--verify");
-        await BenchAsync(cluster, "read", "--op-size", "512", "--pattern", "sequential", "--seconds", "0.3s", "--verify");
+        await BenchAsync(cluster, "read", "--duration", "0.3s", "--verify");
+        await BenchAsync(cluster, "read", "--op-size", "512", "--pattern", "sequential", "--duration", "0.3s", "--verify");
         await BenchAsync(
-            cluster, "mixed", "--size", "8KiB", "--op-size", "1KiB", "--objects", "20", "--seconds", "0.3s", "--name", "mixed", "--verify");
+            cluster, "mixed", "--size", "8KiB", "--op-size", "1KiB", "--objects", "20", "--duration", "0.3s", "--name", "mixed",
+            "--verify");
     }
 
     private static async Task BenchAsync(TestCluster cluster, string work, params string[] arguments)

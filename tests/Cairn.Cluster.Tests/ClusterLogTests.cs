@@ -12,7 +12,7 @@ public sealed class ClusterLogTests
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 3, osds: 3);
         await cluster.CairnAsync("osd", "set", "noout");
         await WaitForLogAsync(cluster, "OSDMAP_FLAGS", "WRN OSDMAP_FLAGS: ");
-        string commands = await cluster.CairnAsync("log", "--what", "command");
+        string commands = await cluster.CairnAsync("log", "--type", "command");
         Assert.Contains("client.admin (127.0.0.1): osd set noout", commands, StringComparison.Ordinal);
         string before = await cluster.CairnAsync("log", "--format", "json", "--until", "now");
         long since = await GetCheckStartAsync(cluster);

@@ -18,21 +18,21 @@ public sealed class CostTests
         // Five frames: to the primary, to two replicas, and back from them, plus the reply to the client. Each OSD's commit may wake its
         // loop.
         JsonElement small = await BenchAsync(
-            cluster, "write", "--size", "4KiB", "--objects", "3000", "--seconds", "0s", "-t", "16", "--keep", "--verify");
+            cluster, "write", "--size", "4KiB", "--objects", "3000", "--duration", "0s", "-t", "16", "--keep", "--verify");
         Assert.InRange(SumOverOsds(small, "sends_per_op"), double.Epsilon, 6);
         Assert.InRange(SumOverOsds(small, "receives_per_op"), double.Epsilon, 10);
         Assert.InRange(SumOverOsds(small, "wakes_per_op"), 0, 4);
         Assert.InRange(SumOverOsds(small, "allocated_bytes_per_op"), 1, 40_000);
         Assert.Equal(0, small.GetProperty("mismatches").GetInt64());
 
-        JsonElement read = await BenchAsync(cluster, "read", "--seconds", "0s", "-t", "16", "--verify");
+        JsonElement read = await BenchAsync(cluster, "read", "--duration", "0s", "-t", "16", "--verify");
         Assert.InRange(SumOverOsds(read, "sends_per_op"), double.Epsilon, 1.5);
         Assert.InRange(SumOverOsds(read, "wakes_per_op"), 0, 1);
         Assert.InRange(SumOverOsds(read, "allocated_bytes_per_op"), 1, 20_000);
 
         // No payload-sized allocation is made, although the data passes through three OSDs.
         JsonElement large = await BenchAsync(
-            cluster, "write", "--size", "1MiB", "--objects", "100", "--seconds", "0s", "-t", "8", "--verify", "--name", "large");
+            cluster, "write", "--size", "1MiB", "--objects", "100", "--duration", "0s", "-t", "8", "--verify", "--name", "large");
         Assert.InRange(SumOverOsds(large, "allocated_bytes_per_op"), 1, 1 << 20);
         Assert.All(GetOsdProcesses(large), static osd => Assert.InRange(osd.GetProperty("copies_per_byte").GetDouble(), 0, 0.5));
     }

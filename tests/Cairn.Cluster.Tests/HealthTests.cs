@@ -29,8 +29,8 @@ public sealed class HealthTests
         Directory.Move(store, store + ".away");
         await cluster.DevAsync("start", "osd.1");
         await cluster.DevAsync("start", "osd.2", "--no-wait");
-        await WaitForCheckAsync(cluster, "DAEMON_CERTIFICATE_ENDS", "osd.1: certificate expires in");
-        await WaitForCheckAsync(cluster, "CA_CERTIFICATE_ENDS", "osd.1: certificate expires in");
+        await WaitForCheckAsync(cluster, "DAEMON_CERTIFICATE_EXPIRING", "osd.1: certificate expires in");
+        await WaitForCheckAsync(cluster, "CA_CERTIFICATE_EXPIRING", "osd.1: certificate expires in");
         await WaitForCheckAsync(cluster, "FAILED_DAEMON", $"no store found in {store}");
 
         // The next leader also knows about it.
@@ -46,7 +46,7 @@ public sealed class HealthTests
         await cluster.DevAsync("stop", "osd.1");
         await cluster.DevAsync("start", "all");
         await cluster.WaitForAsync("all three checks to clear", static s => s.Health.Checks.All(
-            static c => c.Code is not ("FAILED_DAEMON" or "DAEMON_CERTIFICATE_ENDS" or "CA_CERTIFICATE_ENDS")));
+            static c => c.Code is not ("FAILED_DAEMON" or "DAEMON_CERTIFICATE_EXPIRING" or "CA_CERTIFICATE_EXPIRING")));
     }
 
     private static async Task WaitForCheckAsync(TestCluster cluster, string code, string detail)

@@ -81,7 +81,7 @@ public sealed class KeyTests
 
         // An OSD host can obtain certificates for the OSDs that it creates, and no others.
         await cluster.CairnAsync("auth", "add", "client.host", "mon", "profile osd-host");
-        await cluster.CairnAsync("auth", "issue", "client.host", "--into", Path.Combine(cluster.DataDirectory, "host", "tls"));
+        await cluster.CairnAsync("auth", "issue", "client.host", "--output-dir", Path.Combine(cluster.DataDirectory, "host", "tls"));
         string[] asHost = ["--conf", conf, "--id", "host"];
         await cluster.CairnAsync(["osd", "new", $"{Guid.NewGuid()}", .. asHost]);
         await cluster.CairnAsync(["auth", "issue", "osd.2", .. asHost]);

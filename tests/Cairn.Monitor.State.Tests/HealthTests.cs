@@ -201,7 +201,7 @@ public sealed class HealthTests
         Assert.Equal(severity, report.Status);
         string[] expected = severity == HealthSeverity.HealthOk
             ? []
-            : ["CA_CERTIFICATE_ENDS mon.b", "CLIENT_CERTIFICATE_ENDS client.x", "DAEMON_CERTIFICATE_ENDS osd.2"];
+            : ["CA_CERTIFICATE_EXPIRING mon.b", "CLIENT_CERTIFICATE_EXPIRING client.x", "DAEMON_CERTIFICATE_EXPIRING osd.2"];
         Assert.Equal(expected, report.Checks.Select(c => $"{c.Code} {c.Detail[0].Split(':')[0]}"));
     }
 
@@ -218,7 +218,7 @@ public sealed class HealthTests
         };
         OsdMap map = input.Map with { Revocations = input.Map.Revocations with { TrustedCas = trustedCas } };
         HealthReport report = HealthEvaluator.Evaluate(input with { Map = map });
-        Assert.Equal(steps is null ? [] : ["CA_CHANGE_UNFINISHED"], report.Checks.Select(static c => c.Code));
+        Assert.Equal(steps is null ? [] : ["CA_ROTATION_INCOMPLETE"], report.Checks.Select(static c => c.Code));
         Assert.All(report.Checks, check => Assert.Contains(steps!, check.Summary, StringComparison.Ordinal));
     }
 

@@ -8,7 +8,7 @@ public sealed class UpgradeTests
 {
     private const int NoRestartExitCode = 78; // RestartPreventExitStatus in the systemd unit.
 
-    private static readonly string OldReleaseOption = $"mon_debug_rules_max={FeatureLevel.Unannounced}";
+    private static readonly string OldReleaseOption = $"mon_debug_max_feature_level={FeatureLevel.Unannounced}";
 
     [Fact]
     public async Task An_older_monitor_never_receives_entries_it_cannot_apply_regardless_of_the_leader()

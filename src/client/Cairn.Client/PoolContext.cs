@@ -167,7 +167,7 @@ public sealed partial class PoolContext
         using OpResponse response = await SubmitAsync(name, [new StatOp()], cancellationToken).ConfigureAwait(false);
         return response.Reply.Results[0].Stat is { } stat
             ? new ObjectInfo(stat)
-            : throw new CairnException(CairnStatus.IoError, $"{DescribeObject(name)}: the OSD's reply to a stat contained no metadata");
+            : throw new CairnException(CairnStatus.IoError, $"{DescribeObject(name)}: the OSD's stat reply contained no metadata");
     }
 
     /// <summary>Applies a compound operation atomically.</summary>

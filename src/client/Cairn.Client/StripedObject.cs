@@ -89,7 +89,7 @@ public sealed class StripedObject(PoolContext pool, string name)
         {
             throw new CairnException(
                 CairnStatus.IoError,
-                $"the first stripe unit of '{name}' has {length} bytes instead of {layout.GetUnitLength(0)}; "
+                $"the first stripe unit of '{name}' is {length} bytes long instead of {layout.GetUnitLength(0)}; "
                 + "a client has modified it as if it were a plain object");
         }
 

@@ -156,7 +156,7 @@ public sealed class VolumePool
         {
             throw new VolumeException(
                 ErrorCode.InvalidArgument,
-                $"cannot share volume '{name}' because it is a clone; flatten it first with 'cairn volume flatten {Name}/{name}'");
+                $"cannot share volume '{name}' because it is a cloned volume; flatten it first with 'cairn volume flatten {Name}/{name}'");
         }
 
         Volume? volume = null;
@@ -343,7 +343,7 @@ public sealed class VolumePool
 
     /// <returns>The error message, or null if no other process is writing to the volume.</returns>
     internal string? DescribeLockConflict(string name, string id, string action) => Cluster.GetLockProvider(id).OtherOwner is { } other
-        ? $"volume '{name}' cannot be {action} because it is in use by {other}; run 'cairn volume release' to break the lock"
+        ? $"volume '{name}' cannot be {action} because it is in use by {other}; run 'cairn volume break-lock' to break the lock"
         : null;
 
     private static long ValidateAndAlignSize(long size) => size is > 0 and <= MaxSize

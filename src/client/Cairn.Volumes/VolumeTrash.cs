@@ -118,7 +118,7 @@ public sealed class VolumeTrash
             [] => throw new VolumeNotFoundException($"volume '{nameOrId}' is not in the trash of pool '{_pool.Name}'"),
             _ => throw new VolumeException(
                 ErrorCode.InvalidArgument,
-                $"several volumes in the trash are named '{nameOrId}'; "
+                $"multiple volumes in the trash are named '{nameOrId}'; "
                 + $"specify one by its ID ({string.Join(", ", found.Select(static r => r.Id))})"),
         };
     }

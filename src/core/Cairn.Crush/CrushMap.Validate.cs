@@ -184,7 +184,7 @@ public sealed partial record CrushMap
         }
 
         Require(
-            levels <= LevelLimit, $"bucket '{bucket.Name}' has more than {LevelLimit} levels below it", ErrorCode.CrushMapTooComplex);
+            levels <= LevelLimit, $"bucket '{bucket.Name}' is more than {LevelLimit} levels deep", ErrorCode.CrushMapTooComplex);
         return (levels, paths);
     }
 

@@ -33,7 +33,7 @@ public sealed partial record OsdMap
 
         if (incremental.Parent != 0 ? incremental.Parent != Digest : Parent != 0)
         {
-            throw new DivergentMapException($"incremental {incremental.Epoch} does not descend from the local map {Version}");
+            throw new DivergentMapException($"incremental {incremental.Epoch} is not based on the local map {Version}");
         }
 
         OsdMap next = MapFormatException.DecodeOrThrow("OSDMap incremental", incremental.Wire, Apply);

@@ -324,7 +324,7 @@ public sealed class PlacementGroup
             IsOrphan = true;
             _core.LogEvent(PgEventLevel.Error,
                 $"is orphaned: map epoch {map.Epoch} does not contain pool {Id.Pool} and does not record its removal; "
-                + "the data is kept but not served");
+                + "the data is retained but inaccessible");
         }
     }
 

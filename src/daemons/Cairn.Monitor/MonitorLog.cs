@@ -15,7 +15,7 @@ internal static partial class MonitorLog
     [LoggerMessage(2001, LogLevel.Information, "leader is mon.{Leader}, term {Term}")]
     public static partial void LeaderElected(ILogger logger, string leader, long term);
 
-    [LoggerMessage(2002, LogLevel.Warning, "no leader: a majority of the monitors is not reachable, or an election is in progress")]
+    [LoggerMessage(2002, LogLevel.Warning, "no leader: a majority of the monitors are unreachable, or an election is in progress")]
     public static partial void NoLeader(ILogger logger);
 
     [LoggerMessage(2003, LogLevel.Warning, "proposal of {Changes} change(s) failed: {Reason}")]
@@ -38,7 +38,7 @@ internal static partial class MonitorLog
     public static partial void Stopping(ILogger logger);
 
     [LoggerMessage(
-        2009, LogLevel.Debug, "cannot notify followers of the commit, so they will receive it with the next heartbeat: {Reason}")]
+        2009, LogLevel.Debug, "cannot notify followers of the commit; deferring to the next heartbeat: {Reason}")]
     public static partial void CommitNotificationFailed(ILogger logger, string reason);
 
     [LoggerMessage(2010, LogLevel.Error, "internal error while applying a change ({Kind}); the change was refused")]
@@ -93,7 +93,7 @@ internal static partial class MonitorLog
     public static partial void MembershipChanged(ILogger logger, string names, uint version);
 
     [LoggerMessage(
-        2031, LogLevel.Warning, "cannot resolve the address of {Names}; unresolved monitors are treated as down until a retry succeeds")]
+        2031, LogLevel.Warning, "cannot resolve the address of {Names}; treating as down and retrying")]
     public static partial void MembersUnresolved(ILogger logger, string names);
 
     [LoggerMessage(2032, LogLevel.Warning, "{Warning}")]

@@ -379,7 +379,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
             {
                 HungDiskHandler.KillProcess(
                     "cairn-osd",
-                    $"the disk that holds {_options.DataDirectory} has not completed a write for {_options.DiskTimeout.TotalSeconds:0} s; "
+                    $"the disk containing {_options.DataDirectory} has not completed a write for {_options.DiskTimeout.TotalSeconds:0} s; "
                     + "exiting so that other OSDs can take over",
                     _reportExitReason);
             }

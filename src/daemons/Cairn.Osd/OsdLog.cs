@@ -45,13 +45,13 @@ internal static partial class OsdLog
     public static partial void MapFetchFailed(this ILogger logger, string reason);
 
     [LoggerMessage(3009, LogLevel.Warning,
-        "the monitors are at map {Newest}, but this OSD has seen map {Needed}; waiting for an up-to-date monitor. If none is left, "
+        "the monitors' latest map is {Newest}, but this OSD has seen {Needed}; waiting for an up-to-date monitor. If none exists, "
         + "run 'cairn-mon promote' to continue from this OSD's map")]
     public static partial void MonitorMapsOutdated(this ILogger logger, Epoch newest, Epoch needed);
 
     [LoggerMessage(3018, LogLevel.Error,
         "the monitors have lost their map history or belong to another cluster: {Reason}. Waiting for a monitor with the correct history. "
-        + "If none is left, run 'cairn-mon promote' to continue from this OSD's map")]
+        + "If none exists, run 'cairn-mon promote' to continue from this OSD's map")]
     public static partial void MapHistoryDiverged(this ILogger logger, string reason);
 
     [LoggerMessage(3017, LogLevel.Warning, "{Reason}; restarting to reload the PGs")]

@@ -12,7 +12,7 @@ public sealed partial class OptionCatalog
             "ms_mode",
             OptionKind.Choice,
             "crc",
-            "Connection mode of the data plane. 'secure' encrypts all traffic with TLS 1.3. 'crc' authenticates peers with the same "
+            "Connection mode for the data plane. 'secure' encrypts all traffic with TLS 1.3. 'crc' authenticates peers with the same "
             + "certificates but sends checksummed frames unencrypted; use it only on trusted networks.")
         {
             Choices = ["crc", "secure"],
@@ -24,7 +24,7 @@ public sealed partial class OptionCatalog
             "Directory that contains the CA certificate (ca.crt), and the certificate and key (NAME.crt, "
             + "NAME.key) of each entity on this host."),
         new("log_level", OptionKind.Choice, "info",
-            "Minimum severity of the messages that are logged.")
+            "Minimum severity of messages to log.")
         {
             Choices = ["trace", "debug", "info", "warning", "error"],
         },
@@ -42,8 +42,8 @@ public sealed partial class OptionCatalog
             "ms_tcp_user_timeout",
             OptionKind.Duration,
             "10s",
-            "Time that sent data may remain unacknowledged before the peer's host is considered dead and the connection is closed "
-            + "(TCP_USER_TIMEOUT). Clients wait six times as long.")
+            "Time that transmitted data may remain unacknowledged before the peer's host is considered dead and the connection is closed "
+            + "(TCP_USER_TIMEOUT). Clients use six times this value.")
         {
             Min = 1, Max = 3600,
         },
@@ -54,7 +54,7 @@ public sealed partial class OptionCatalog
         },
         new("ms_max_connections", OptionKind.Number, "16384",
             "Maximum number of concurrent data-plane connections to a daemon. A quarter of them are reserved for OSDs. At the limit, "
-            + "new connections are rejected or displace those of the client with the most connections.")
+            + "a new connection is rejected, or one is dropped from the client with the most connections.")
         {
             Min = 8, Max = 1_000_000,
         },

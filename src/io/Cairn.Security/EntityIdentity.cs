@@ -249,7 +249,7 @@ public sealed class EntityIdentity : IDisposable
             $"the certificate is valid from {from:yyyy-MM-dd HH:mm} to {to:yyyy-MM-dd HH:mm} UTC, "
             + $"but this host's clock shows {now:yyyy-MM-dd HH:mm}");
         return now < from
-            ? $"{times}; the clock is probably wrong (check and set it with 'timedatectl')"
+            ? $"{times}; the clock is probably wrong (check it with 'timedatectl')"
             : $"{times}; if the clock is correct (check with 'timedatectl'), the certificate has expired; "
                 + "run 'cairn auth issue' to create a new one";
     }

@@ -17,7 +17,7 @@ public sealed partial class HealthPageTests
 
     [Fact]
     public void The_list_of_health_codes_matches_the_codes_that_are_raised() =>
-        Assert.Equal(GetCodesInSource().Where(static c => c != "CLIENT_CERTIFICATE_ENDS"), HealthCodes.All.Keys);
+        Assert.Equal(GetCodesInSource().Where(static c => c != "CLIENT_CERTIFICATE_EXPIRING"), HealthCodes.All.Keys);
 
     [Fact]
     public void Each_health_code_has_one_Prometheus_alert()

@@ -24,12 +24,12 @@ public sealed class BenchCommandsTests
             };
         }
 
-        using Process bench = world.Start("exec \"$0\" bench write -p data --size 4KiB --seconds 600s --conf \"$1\"");
+        using Process bench = world.Start("exec \"$0\" bench write -p data --size 4KiB --duration 600s --conf \"$1\"");
         await written.Task.WaitAsync(WaitTimeout);
         using Process kill = Process.Start("kill", [bench.Id.ToString(CultureInfo.InvariantCulture)]);
         await bench.WaitForExitAsync().WaitAsync(WaitTimeout);
         Assert.Equal(ExitCode.Interrupted, bench.ExitCode);
-        Assert.Equal(0, (await world.RunAsync("bench", "clean", "-p", "data")).Code);
+        Assert.Equal(0, (await world.RunAsync("bench", "cleanup", "-p", "data")).Code);
         Assert.Equal(0, world.Cluster.Objects.Count);
     }
 
@@ -37,7 +37,7 @@ public sealed class BenchCommandsTests
     public async Task A_zero_duration_accesses_every_chunk_once()
     {
         await using CliFixture world = new();
-        string[] once = ["-p", "data", "--seconds", "0s", "--format", "json"];
+        string[] once = ["-p", "data", "--duration", "0s", "--format", "json"];
         Assert.Equal(0, (await world.RunAsync(["bench", "write", "--size", "4KiB", "--objects", "20", "--keep", .. once])).Code);
         Assert.Contains("\"ops\":20,", (await world.RunAsync(["bench", "read", .. once]).WaitAsync(WaitTimeout)).Output);
         Assert.Contains("\"ops\":30,", (
@@ -57,7 +57,7 @@ public sealed class BenchCommandsTests
         }
 
         string[] overwrite =
-            ["bench", "write", "-p", "data", "--size", "4KiB", "--objects", "20", "--pattern", "overwrite", "--seconds", "0s", "--verify"];
+            ["bench", "write", "-p", "data", "--size", "4KiB", "--objects", "20", "--pattern", "overwrite", "--duration", "0s", "--verify"];
         Assert.Equal(ExitCode.Failed, (await world.RunAsync(overwrite)).Code);
     }
 
@@ -66,27 +66,27 @@ public sealed class BenchCommandsTests
     {
         await using CliFixture world = new();
         Assert.Equal(ExitCode.Usage, (
-            await world.RunAsync("bench", "write", "-p", "data", "--objects", "-5", "--pattern", "random", "--seconds", "10ms")).Code);
+            await world.RunAsync("bench", "write", "-p", "data", "--objects", "-5", "--pattern", "random", "--duration", "10ms")).Code);
     }
 
     [Fact]
     public async Task A_run_does_not_touch_the_objects_of_other_runs()
     {
         await using CliFixture world = new();
-        string[] write = ["bench", "write", "-p", "data", "--size", "4KiB", "--objects", "20", "--seconds", "0s"];
+        string[] write = ["bench", "write", "-p", "data", "--size", "4KiB", "--objects", "20", "--duration", "0s"];
         Assert.Equal(0, (await world.RunAsync([.. write, "--keep"])).Code);
         Assert.Equal(0, (await world.RunAsync(write)).Code);
-        Assert.Equal(0, (await world.RunAsync("bench", "read", "-p", "data", "--seconds", "100ms", "--verify")).Code);
+        Assert.Equal(0, (await world.RunAsync("bench", "read", "-p", "data", "--duration", "100ms", "--verify")).Code);
     }
 
     [Fact]
     public async Task A_run_with_keep_replaces_the_objects_of_the_previous_run()
     {
         await using CliFixture world = new();
-        string[] write = ["bench", "write", "-p", "data", "--size", "4KiB", "--seconds", "0s", "--keep"];
+        string[] write = ["bench", "write", "-p", "data", "--size", "4KiB", "--duration", "0s", "--keep"];
         Assert.Equal(0, (await world.RunAsync([.. write, "--objects", "20", "--namespaces", "2"])).Code);
         Assert.Equal(0, (await world.RunAsync([.. write, "--objects", "5"])).Code);
-        Assert.Equal(0, (await world.RunAsync("bench", "clean", "-p", "data")).Code);
+        Assert.Equal(0, (await world.RunAsync("bench", "cleanup", "-p", "data")).Code);
         Assert.Equal(0, world.Cluster.Objects.Count);
     }
 
@@ -94,7 +94,7 @@ public sealed class BenchCommandsTests
     public async Task A_run_with_keep_removes_only_the_old_objects_that_it_does_not_overwrite()
     {
         await using CliFixture world = new();
-        string[] write = ["bench", "write", "-p", "data", "--size", "4KiB", "--seconds", "0s", "--keep"];
+        string[] write = ["bench", "write", "-p", "data", "--size", "4KiB", "--duration", "0s", "--keep"];
         Assert.Equal(0, (await world.RunAsync([.. write, "--objects", "20"])).Code);
         int removed = 0;
         foreach (FakeOsd osd in world.Cluster.Osds)
@@ -108,7 +108,7 @@ public sealed class BenchCommandsTests
 
         Assert.Equal(0, (await world.RunAsync([.. write, "--objects", "15"])).Code);
         Assert.Equal(5, removed);
-        Assert.Equal(0, (await world.RunAsync("bench", "read", "-p", "data", "--seconds", "0s", "--verify")).Code);
+        Assert.Equal(0, (await world.RunAsync("bench", "read", "-p", "data", "--duration", "0s", "--verify")).Code);
     }
 
     [Fact]
@@ -135,7 +135,7 @@ public sealed class BenchCommandsTests
     public async Task A_warm_up_that_would_leave_nothing_to_measure_is_rejected()
     {
         await using CliFixture world = new();
-        string[] write = ["bench", "write", "-p", "data", "--size", "4KiB", "--objects", "20", "--seconds", "0s", "--warm-up", "100ms"];
+        string[] write = ["bench", "write", "-p", "data", "--size", "4KiB", "--objects", "20", "--duration", "0s", "--warm-up", "100ms"];
         Assert.Contains("--warm-up", (await world.RunAsync(write)).Error);
     }
     [Fact]

@@ -12,7 +12,7 @@ public sealed class LogCommandTests
         await using CliFixture world = new();
         long earliest = DateTimeOffset.Now.AddDays(-2).ToUnixTimeMilliseconds();
         (int code, _, string error) = await world.RunAsync(
-            "log", "osd", "set", "--since", "2 days ago", "--until", "now", "--who", "client.ops", "--what", "command", "-n", "5");
+            "log", "osd", "set", "--since", "2 days ago", "--until", "now", "--entity", "client.ops", "--type", "command", "-n", "5");
         Assert.Equal((ExitCode.Success, ""), (code, error));
         RecordFilter filter = world.Monitor.Filter!;
         Assert.Equal(
@@ -58,7 +58,7 @@ public sealed class LogCommandTests
 
     [Theory]
     [InlineData("--since", "someday")]
-    [InlineData("--what", "weather")]
+    [InlineData("--type", "weather")]
     [InlineData("--follow", "--until", "now")]
     public async Task Invalid_arguments_are_rejected(params string[] arguments)
     {

@@ -33,7 +33,7 @@ public sealed partial class CephAliasesTests
     [InlineData("tell osd.3 config set log_level debug", "cairn config set")]
     [InlineData("rados put name file -p a", "cairn put")]
     [InlineData("rbd create a/b --size 1024", "cairn volume create")]
-    [InlineData("rbd trash mv a/b", "--keep")]
+    [InlineData("rbd trash mv a/b", "--retention")]
     [InlineData("rbd export a/b file", "cairn volume export")]
     [InlineData("orch host rm a", "cairn host rm")]
     [InlineData("orch host maintenance enter a --force", "cairn host maintenance enter HOST --force")]

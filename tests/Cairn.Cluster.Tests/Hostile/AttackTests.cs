@@ -91,7 +91,8 @@ public sealed class AttackTests
         }
 
         RequireBoundedMemory(cluster, before);
-        await cluster.WaitForAsync("the warning to clear", static s => s.Health.Checks.All(static c => c.Code != "CLIENTS_KEPT_OUT"));
+        await cluster.WaitForAsync(
+            "the warning to clear", static s => s.Health.Checks.All(static c => c.Code != "CLIENT_CONNECTIONS_REJECTED"));
     }
 
     private static async Task<CairnClient> PrepareAsync(TestCluster cluster)

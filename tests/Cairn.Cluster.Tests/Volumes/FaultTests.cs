@@ -82,7 +82,7 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
         using Process writer = VolumeCluster.Start(
             "nbdsh", "-u", uri, "-c", HoldScript + "\ntry:\n  while True: h.pwrite(b'n' * 4096, 0)\nexcept nbd.Error:\n  print('fenced')");
         Assert.Equal("written", await writer.StandardOutput.ReadLineAsync());
-        await volumes.Cluster.CairnAsync("volume", "release", "vms/released");
+        await volumes.Cluster.CairnAsync("volume", "break-lock", "vms/released");
         writer.StandardInput.Close();
         Assert.Equal("fenced", await writer.StandardOutput.ReadLineAsync().WaitAsync(Hang.Limit));
         await writer.WaitForExitAsync();

@@ -183,7 +183,7 @@ public sealed class NbdClientsTests(VolumeClusterWithQuorum volumes) : IClassFix
                 "-c", "read -P 9 8M 1M");
             await volumes.CreateAsync("larger", "16M");
             ProcessResult refused = await volumes.Cluster.TryCairnAsync("volume", "export", "vms/larger", disk);
-            Assert.Contains($"{disk} is too small: it has 9437184 bytes", refused.Error, StringComparison.Ordinal);
+            Assert.Contains($"{disk} is too small: its size is 9437184 bytes", refused.Error, StringComparison.Ordinal);
         }
         finally
         {

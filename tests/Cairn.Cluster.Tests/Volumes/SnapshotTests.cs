@@ -216,7 +216,7 @@ public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeC
         ErrorAssert.Printed(ErrorCode.VolumeHasClones, (await Cluster.TryCairnAsync("volume", "rm", "vms/golden")).Error, "flatten");
         await volumes.WaitUntilReleasedAsync("test");
         await Cluster.CairnAsync("volume", "flatten", "vms/test");
-        await Cluster.CairnAsync("volume", "rm", "vms/golden", "--keep", "0s");
+        await Cluster.CairnAsync("volume", "rm", "vms/golden", "--retention", "0s");
         await VolumeCluster.RunAsync(
             "qemu-io", "-f", "raw", test, "-c", "read -P 5 0 1M", "-c", "read -P 7 1M 4k", "-c", "read -P 0 8M 8M",
             "-c", "read -P 6 200M 4M");
@@ -226,7 +226,7 @@ public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeC
     public async Task The_monitors_run_the_snapshot_schedule_without_any_client()
     {
         await volumes.CreateAsync("kept", "8M");
-        await Cluster.CairnAsync("volume", "snapshot", "keep", "vms/kept", "10s=2");
+        await Cluster.CairnAsync("volume", "snapshot", "schedule", "vms/kept", "10s=2");
         using CancellationTokenSource limit = new(Hang.Limit);
         using PeriodicTimer timer = new(TimeSpan.FromSeconds(1));
         long[] numbers = [];
@@ -241,7 +241,7 @@ public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeC
             Assert.InRange(numbers.Length, 0, 2);
         }
 
-        await Cluster.CairnAsync("volume", "snapshot", "keep", "vms/kept", "none");
+        await Cluster.CairnAsync("volume", "snapshot", "schedule", "vms/kept", "none");
         await Cluster.CairnAsync("volume", "restore", "vms/kept", "--at", "1s ago");
     }
 }

@@ -57,7 +57,7 @@ public sealed class DeviceManagerTests : IAsyncLifetime
         DeviceManager devices = Start(_cluster!);
         _cluster!.LockConflict = "is locked by client.b on b";
         AttachException error = await Assert.ThrowsAsync<AttachException>(() => AttachAsync(devices));
-        ErrorAssert.Is(ErrorCode.VolumeInUse, error, $"{Name}", "client.b", "--take");
+        ErrorAssert.Is(ErrorCode.VolumeInUse, error, $"{Name}", "client.b", "--break-lock");
         Assert.Equal((0, 1), (_driver.SocketsOffered, _cluster.CloseCount));
         await AttachAsync(devices, take: true);
         Assert.Equal(1, _driver.SocketsOffered);

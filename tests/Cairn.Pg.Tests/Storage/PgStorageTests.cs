@@ -88,7 +88,7 @@ public sealed class PgStorageTests
         Write(V(3, 2), tail: V(3, 0), objects: 2, bytes: 20);
         var transaction = new StoreTransaction();
         PgLog log = PgLog.From(new LogSegment(V(2, 7), V(2, 8), [CreateEntry(V(2, 8))], [new DupEntry(V(2, 7), new RequestId(1, 7))]));
-        PgStorage.AddFullLog(transaction, log, new MissingSet());
+        PgStorage.AddLogRewrite(transaction, log, new MissingSet());
         SaveInfo(log.Head, log.Tail, objects: 0, bytes: 0, transaction);
 
         AssertStored(head: V(2, 8), tail: V(2, 7), objects: 0, bytes: 0);
@@ -123,7 +123,7 @@ public sealed class PgStorageTests
     {
         Submit(new StoreTransaction().Add(new SetMeta("log.00000003.0000000000000001", new byte[] { 2 }))); // It is even truncated.
         var transaction = new StoreTransaction();
-        PgStorage.AddFullLog(transaction, PgLog.From(new LogSegment(V(3, 1), V(3, 2), [CreateEntry(V(3, 2))], [])), new MissingSet());
+        PgStorage.AddLogRewrite(transaction, PgLog.From(new LogSegment(V(3, 1), V(3, 2), [CreateEntry(V(3, 2))], [])), new MissingSet());
         SaveInfo(V(3, 2), V(3, 1), objects: 1, bytes: 10, transaction);
         Assert.Equal([V(3, 2)], ReadEntryVersions());
         Assert.Null(PgStorage.ConvertLegacyLog(_store, Pg));

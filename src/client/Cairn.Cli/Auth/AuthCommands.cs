@@ -71,7 +71,7 @@ internal static class AuthCommands
             {
                 throw new CliException(
                     ErrorCode.ConfirmationRequired,
-                    $"cannot revoke {name}: it is your own identity, so you would be locked out; pass --yes-i-really-mean-it to proceed, "
+                    $"cannot revoke {name}: you would lock yourself out; pass --yes-i-really-mean-it to proceed, "
                     + $"or replace its certificates with 'cairn auth issue {name}'");
             }
 

@@ -24,11 +24,11 @@ internal sealed class CertificateRequestOptions
     public Option<string[]> Hosts { get; } = new("--host")
     {
         Description =
-            "Host name or address to include in the certificate, for an entity that exports volumes over the network. Can be repeated.",
+            "Host name or address to include in the certificate, for an NBD server that uses TLS. Can be repeated.",
         HelpName = "NAME",
     };
 
-    public Option<bool> KeepOld { get; } = new("--keep-old") { Description = "Keep the entity's earlier certificates valid." };
+    public Option<bool> KeepOld { get; } = new("--keep-old") { Description = "Do not revoke the entity's existing certificates." };
 
     public Option<bool> Confirm { get; } = CreateConfirmOption();
 

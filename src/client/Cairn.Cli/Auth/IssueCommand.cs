@@ -28,7 +28,7 @@ internal sealed class IssueCommand
 
     private readonly CertificateRequestOptions _request = new();
 
-    private readonly Option<DirectoryInfo?> _into = new("--into")
+    private readonly Option<DirectoryInfo?> _outputDirectory = new("--output-dir")
     {
         Description = "Directory to write the new files to. Default: the directory that contains ca.crt.", HelpName = "DIR",
     };
@@ -47,10 +47,10 @@ internal sealed class IssueCommand
     {
         IssueCommand issue = new();
         CertificateRequestOptions request = issue._request;
-        return new Command("issue", "Issue a certificate and key to an entity, and revoke its earlier certificates.")
+        return new Command("issue", "Issue a certificate and key to an entity, and revoke its previous certificates.")
         {
-            request.Entity, AuthCommands.TlsDirectoryOption, issue._into, request.Hosts, request.KeepOld, request.Confirm, issue._offline,
-            issue._ifNeeded,
+            request.Entity, AuthCommands.TlsDirectoryOption, issue._outputDirectory, request.Hosts, request.KeepOld, request.Confirm,
+            issue._offline, issue._ifNeeded,
         }.WithAction(issue.RunAsync);
     }
 
@@ -58,7 +58,7 @@ internal sealed class IssueCommand
     {
         EntityName entity = cli.Get(_request.Entity);
         string tlsDirectory = AuthCommands.GetTlsDirectory(cli);
-        string target = cli.Get(_into)?.FullName ?? tlsDirectory;
+        string target = cli.Get(_outputDirectory)?.FullName ?? tlsDirectory;
         AuthView view = new(entity.ToString(), target);
         if (cli.Get(_ifNeeded)
             && HasValidCertificate(target, entity, cli.Get(_offline) ? null : await cli.Monitors.GetMapAsync(cancellationToken)))
@@ -109,7 +109,7 @@ internal sealed class IssueCommand
             {
                 generation = replies.Select(static r => r.Epoch).Append(generation).Max();
                 await cli.Error.WriteLineAsync(
-                    $"cairn: earlier certificates of {entity} were not revoked because "
+                    $"cairn: the previous certificates of {entity} were not revoked because "
                     + $"{(replies.Length == 0 ? "no monitor responded" : "the monitors have no quorum")}; "
                     + "if the new certificate is rejected as revoked, run this command again once the monitors are available");
             }
@@ -133,7 +133,7 @@ internal sealed class IssueCommand
         if (result.Status == CommandStatus.Invalid)
         {
             // The cluster still has daemons of an older release. New hosts must be able to join during an upgrade.
-            await cli.Error.WriteLineAsync($"cairn: earlier certificates of {revoke.Entity} were not revoked: {result.Message}");
+            await cli.Error.WriteLineAsync($"cairn: the previous certificates of {revoke.Entity} were not revoked: {result.Message}");
             return null;
         }
 

@@ -64,7 +64,7 @@ internal static class RotateCaCommand
         using ClusterCa next = ClusterCa.CreateSuccessor(cli.Config.TlsDirectory, cli.Config.Fsid, existing.Version + 1, cli.Time);
         return (
             new TrustedCaList { Current = ByteString.CopyFrom(current.RawData), Next = ByteString.CopyFrom(next.Certificate.RawData) },
-            $"Step 1 of 3 complete. Back up {cli.Config.TlsDirectory}/ca.key and copy it to the other monitors that have the old key. "
+            $"Step 1 of 3 complete. Back up {cli.Config.TlsDirectory}/ca.key and copy it to every monitor host that has the old key. "
             + "On hosts without a long-running client, run 'cairn auth renew'. Then run this command again.");
     }
 
@@ -99,7 +99,7 @@ internal static class RotateCaCommand
         }
 
         return (wanted,
-            "Step 3 of 3 complete. Any entity that has not renewed its certificate now needs 'cairn auth issue' or a join token.");
+            "Step 3 of 3 complete. Old certificates are now rejected; replace any that remain with 'cairn auth issue' or a join token.");
     }
 
     /// <summary>

@@ -26,7 +26,7 @@ internal static class TokenCommands
     public static Command CreateTokenCommand()
     {
         CertificateRequestOptions request = new();
-        Option<TimeSpan> duration = ArgumentFactory.CreateDurationOption("--for", "Lifetime of the token. Default: 1h.", "1h");
+        Option<TimeSpan> duration = ArgumentFactory.CreateDurationOption("--ttl", "Lifetime of the token. Default: 1h.", "1h");
         return new Command(
             "token", "Create a single-use join token, which 'cairn auth join' exchanges for the entity's certificate on another host.")
         {
@@ -115,7 +115,8 @@ internal static class TokenCommands
         }
         catch (Exception e) when (e is FormatException or InvalidProtocolBufferException or CryptographicException)
         {
-            throw new CliException(ErrorCode.Usage, $"invalid or incomplete token: expected a single word that starts with '{Prefix}'");
+            throw new CliException(
+                ErrorCode.Usage, $"invalid or incomplete token: expected a string without spaces that starts with '{Prefix}'");
         }
     }
 

@@ -23,7 +23,7 @@ internal sealed record BalancePlanView(
     public void Write(TextWriter output)
     {
         output.WriteLine(
-            $"maximum deviation from fair share: {UnitFormatter.FormatNumber(DeviationBefore, "0.0")} PGs before, "
+            $"maximum deviation from target: {UnitFormatter.FormatNumber(DeviationBefore, "0.0")} PGs before, "
             + $"{UnitFormatter.FormatNumber(DeviationAfter, "0.0")} after");
         if (Pgs.Count == 0)
         {

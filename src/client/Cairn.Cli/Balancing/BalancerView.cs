@@ -10,7 +10,7 @@ internal sealed record BalancerView(string Mode, string TargetMaxMisplacedRatio,
         output.WriteLine($"mode                        {Mode}");
         output.WriteLine($"target_max_misplaced_ratio  {TargetMaxMisplacedRatio}");
         output.WriteLine($"maximum deviation           {UnitFormatter.FormatNumber(Deviation, "0.0")} PGs");
-        output.WriteLine($"replicas still to move      {MovesLeft}");
-        output.WriteLine($"PGs with upmap items        {UpmapItems}");
+        output.WriteLine($"pending replica moves       {MovesLeft}");
+        output.WriteLine($"PGs with upmap entries      {UpmapItems}");
     }
 }

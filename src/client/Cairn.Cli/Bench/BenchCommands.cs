@@ -25,14 +25,14 @@ internal static class BenchCommands
         1, n => n is >= 1 and <= MaxThreads, $"1 to {MaxThreads}");
 
     private static readonly Option<TimeSpan> Seconds = ArgumentFactory.CreateDurationOption(
-        "--seconds", "Duration of the run; 0s makes a single pass over the data. Default: 10s.", "10s");
+        "--duration", "Duration of the run; 0s makes a single pass over the data. Default: 10s.", "10s");
     private static readonly Option<TimeSpan> WarmUp = ArgumentFactory.CreateDurationOption(
-        "--warm-up", "Run the workload for this long before measuring.");
+        "--warm-up", "Warm-up time before measurement starts.");
     private static readonly Option<string> Name = new("--name")
     {
         Description =
             "Object name prefix. Objects are named NAME.0, NAME.1 and so on. If omitted, "
-            + "a unique prefix is used unless the objects are kept.",
+            + "the prefix is 'bench' for objects that are kept, and unique to the run otherwise.",
         DefaultValueFactory = _ => "bench",
     };
     private static readonly Option<int> Namespaces = ArgumentFactory.CreateIntOption(
@@ -61,7 +61,8 @@ internal static class BenchCommands
             new("--keep")
                 { Description = "Keep the objects for 'cairn bench read'. Partially written objects are completed after the run." };
         Option<BenchPattern> pattern = CreatePatternOption(
-            BenchPattern.Sequential, "sequential, random (within --objects), or overwrite (random, after prefilling all objects).");
+            BenchPattern.Sequential,
+            "Access pattern: sequential, random (within --objects), or overwrite (random, after prefilling all objects).");
         Command command = new("write", "Run a write benchmark.")
         {
             PoolName, Size, OpSize, InFlight, Threads, Seconds, WarmUp, objects, pattern, Namespaces, Name, Verify, Histogram, keep,
@@ -74,7 +75,7 @@ internal static class BenchCommands
             if (options.Objects == 0 && (options.Pattern != BenchPattern.Sequential || options.Duration == TimeSpan.Zero))
             {
                 throw new CliException(
-                    ErrorCode.InvalidArgument, "--objects is required if --pattern is not sequential or --seconds is 0s");
+                    ErrorCode.InvalidArgument, "--objects is required if --pattern is not sequential or --duration is 0s");
             }
 
             await using BenchClientSet clients = await BenchClientSet.ConnectAsync(
@@ -114,7 +115,7 @@ internal static class BenchCommands
 
     private static Command CreateReadCommand()
     {
-        Option<BenchPattern> pattern = CreatePatternOption(BenchPattern.Random, "random or sequential.");
+        Option<BenchPattern> pattern = CreatePatternOption(BenchPattern.Random, "Access pattern: random or sequential.");
         Command command = new("read", "Run a read benchmark on the objects written by 'cairn bench write --keep'.")
         {
             PoolName, OpSize, InFlight, Threads, Seconds, WarmUp, pattern, Name, Verify, Histogram,
@@ -166,7 +167,7 @@ internal static class BenchCommands
     }
 
     private static Command CreateCleanupCommand() =>
-        new Command("clean", "Remove the objects left by 'cairn bench write --keep' or by an interrupted benchmark.")
+        new Command("cleanup", "Remove the objects left behind by 'cairn bench write --keep' or by an interrupted benchmark.")
         {
             PoolName, InFlight, Name,
         }.WithAction(async (cli, cancellationToken) =>
@@ -234,7 +235,7 @@ internal static class BenchCommands
         cli.IsSpecified(Name) ? cli.Get(Name)! : string.Create(CultureInfo.InvariantCulture, $"{cli.Get(Name)}.{Random.Shared.Next():x8}");
 
     /// <summary>
-    /// An interrupted command leaves its objects, and a record of them for <c>cairn bench clean</c>. Removing them could take as long as
+    /// An interrupted command leaves its objects, and a record of them for <c>cairn bench cleanup</c>. Removing them could take as long as
     /// writing them did.
     /// </summary>
     /// <param name="old">The number of objects from an earlier run that existed when this run began.</param>
@@ -256,13 +257,13 @@ internal static class BenchCommands
             {
                 throw new CliException(
                     ErrorCode.Interrupted,
-                    $"interrupted; the pool is not accepting writes, so remove the benchmark objects ('{name}.0' and so on) "
-                    + "manually later");
+                    $"interrupted; the benchmark objects ('{name}.0' and so on) could not be removed; remove them "
+                    + "manually once the pool accepts writes again");
             }
 
             throw new CliException(
                 ErrorCode.Interrupted,
-                $"interrupted; run 'cairn bench clean -p {cli.Get(PoolName)} --name {name}' to remove the benchmark objects");
+                $"interrupted; run 'cairn bench cleanup -p {cli.Get(PoolName)} --name {name}' to remove the benchmark objects");
         }
     }
 
@@ -276,7 +277,7 @@ internal static class BenchCommands
 
         if (cli.Get(WarmUp) > TimeSpan.Zero && cli.Get(Seconds) == TimeSpan.Zero)
         {
-            throw new CliException(ErrorCode.InvalidArgument, "--warm-up requires a nonzero --seconds");
+            throw new CliException(ErrorCode.InvalidArgument, "--warm-up requires a nonzero --duration");
         }
 
         // Every client needs at least one operation in flight.

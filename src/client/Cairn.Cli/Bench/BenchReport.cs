@@ -111,7 +111,7 @@ internal sealed record BenchReport
         static string Ms(double ms) => ms.ToString(ms < 10 ? "0.000" : "0.0", CultureInfo.InvariantCulture) + " ms";
         string opSizeText = OpSize == Size ? "" : $", {UnitFormatter.FormatBytes(OpSize)} per operation";
         output.WriteLine(
-            $"{Work}, {Pattern}, objects of {UnitFormatter.FormatBytes(Size)}{opSizeText}, {InFlight} in "
+            $"{Work}, {Pattern}, object size {UnitFormatter.FormatBytes(Size)}{opSizeText}, {InFlight} in "
             + $"flight{(Threads > 1 ? $" from {Threads} clients" : "")}, {UnitFormatter.FormatNumber(Seconds, "0.0")} s");
         output.WriteLine($"  ops        {Ops}{(Errors > 0 ? $", {Errors} failed: {FirstError}" : "")}");
         output.WriteLine(

@@ -49,7 +49,7 @@ internal static class OsdMapCliExtensions
     {
         if (!PgId.TryParse(text, out PgId pg))
         {
-            throw new CliException(ErrorCode.Usage, $"invalid PG ID '{text}': expected POOL-ID.SEED, such as 1.2f");
+            throw new CliException(ErrorCode.Usage, $"invalid PG ID '{text}': expected POOL-ID.PG-NUMBER, such as 1.2f");
         }
 
         return map.Pools.TryGetValue(pg.Pool, out Pool? pool) && pg.Seed < pool.PgNum

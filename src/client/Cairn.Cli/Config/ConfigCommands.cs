@@ -13,10 +13,10 @@ namespace Cairn.Cli.Config;
 internal static class ConfigCommands
 {
     private static readonly Argument<string> EntityArgument = new("who")
-        { Description = "Daemons that the option applies to: global, mon, osd, or a single daemon such as osd.3." };
+        { Description = "Configuration section: global, mon, osd, or a single daemon such as osd.3." };
     private static readonly Argument<string> Name = new("name") { Description = "Option name." };
 
-    public static Command Create() => new("config", "Manage the central configuration and show the options that daemons are using.")
+    public static Command Create() => new("config", "Manage the central configuration and show the running configuration of daemons.")
     {
         CreateSetCommand(), CreateRemoveCommand(), CreateGetCommand(), CreateDumpCommand(), CreateShowCommand(), CreateHelpCommand(),
     };
@@ -41,7 +41,7 @@ internal static class ConfigCommands
     {
         Argument<string> daemon = new("daemon") { Description = "Daemon name, for example osd.3 or mon.a." };
         Argument<string> part = new("name") { Description = "Option name, or part of one.", DefaultValueFactory = _ => "" };
-        Option<bool> all = new("--all") { Description = "Include options that have their default value." };
+        Option<bool> all = new("--all") { Description = "Include options that are set to their default value." };
         Command show = new("show", "Show the effective configuration of a running daemon and the source of each value.")
             { daemon, part, all };
         return show.WithAction(async (cli, cancellationToken) =>

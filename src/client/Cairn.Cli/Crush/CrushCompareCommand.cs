@@ -28,7 +28,7 @@ internal static class CrushCompareCommand
     private static readonly Option<long> Rate = ArgumentFactory.CreateBytesOption(
         "--rate", "Recovery throughput in bytes per second. Used to estimate the duration.", "0", long.MaxValue);
 
-    public static Command Create() => new Command("compare", "Estimate how much data moves if one CRUSH map replaces another.")
+    public static Command Create() => new Command("compare", "Estimate the data movement that a CRUSH map change would cause.")
     {
         Before, After, Rule, NumRep, Pgs, PoolId, BeforeWeight, AfterWeight, Bytes, Rate,
     }.WithAction((cli, _) =>

@@ -10,7 +10,7 @@ internal static class DevDownCommand
     {
         Option<bool> purge =
             new("--purge")
-                { Description = "Remove the cluster's directory and all its data. This is the default if 'dev up' chose the directory." };
+                { Description = "Remove the cluster's directory and all its data. This is the default unless 'dev up' was given --dir." };
         Option<bool> keep = new("--keep")
             { Description = "Keep the cluster's directory, so that 'cairn dev up' restarts the same cluster." };
         return new Command("down", "Stop the dev cluster.") { DevCommands.DirectoryOption, purge, keep }.WithAction(

@@ -17,7 +17,7 @@ internal static class HostCommands
         CreateListCommand(),
         HostDisksCommand.Create(),
         new Command(
-            "maintenance", "Manage maintenance mode, in which a host can be offline temporarily without triggering data movement.")
+            "maintenance", "Manage maintenance mode, which allows a host to be taken offline without triggering rebalancing.")
                 { CreateMaintenanceEnterCommand(), CreateMaintenanceExitCommand() },
         CreateRemoveCommand(),
     };
@@ -123,7 +123,7 @@ internal static class HostCommands
         {
             throw new CliException(
                 ErrorCode.InUse,
-                $"cannot remove {host}: {monitor} runs on it. Add a monitor on another host and run 'cairn mon rm "
+                $"cannot remove {host}: it hosts {monitor}. Add a monitor on another host and run 'cairn mon rm "
                 + $"{monitor["mon.".Length..]}' first, or remove only the OSDs with 'cairn osd retire {host}'. Nothing was changed");
         }
     }

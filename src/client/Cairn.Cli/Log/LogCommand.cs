@@ -25,20 +25,20 @@ internal static class LogCommand
         Option<DateTimeOffset?> since = CreateTimeOption(
             "--since", "Show entries from this time onward, for example \"2 days ago\", yesterday or \"2026-12-21 14:00\".");
         Option<DateTimeOffset?> until = CreateTimeOption("--until", "Show entries before this time.");
-        Option<string?> who = new("--who")
+        Option<string?> entity = new("--entity")
         {
             Description = "Show only commands from this client (such as client.admin) or address.", HelpName = "NAME",
         };
-        Option<string?> what = new("--what")
+        Option<string?> type = new("--type")
         {
             Description = "Show only entries of this type: commands or health changes.", HelpName = $"{Commands}|{Health}",
         };
-        what.AcceptOnlyFromAmong(Commands, Health);
-        Option<uint> last = new("--last", "-n") { Description = "Maximum number of entries to show, counting back from the most recent." };
+        type.AcceptOnlyFromAmong(Commands, Health);
+        Option<uint> last = new("--last", "-n") { Description = "Show only this many of the most recent entries." };
         Option<bool> follow = new("--follow") { Description = "Show new entries as they arrive, until interrupted." };
         return new Command("log", "Show the cluster log of administrative commands and health changes.")
         {
-            text, since, until, who, what, last, follow,
+            text, since, until, entity, type, last, follow,
         }.WithAction((cli, cancellationToken) =>
         {
             if (cli.Get(follow) && cli.Get(until) is not null)
@@ -50,8 +50,8 @@ internal static class LogCommand
             {
                 SinceUnixMs = cli.Get(since)?.ToUnixTimeMilliseconds() ?? 0,
                 UntilUnixMs = cli.Get(until)?.ToUnixTimeMilliseconds() ?? 0,
-                Sender = cli.Get(who) ?? "",
-                Kind = cli.Get(what) switch { Commands => RecordKind.Command, Health => RecordKind.Health, _ => RecordKind.Any },
+                Sender = cli.Get(entity) ?? "",
+                Kind = cli.Get(type) switch { Commands => RecordKind.Command, Health => RecordKind.Health, _ => RecordKind.Any },
                 Text = string.Join(' ', cli.Get(text)),
                 Last = cli.Get(last),
             };

@@ -16,7 +16,7 @@ internal static class GetCommand
         Option<bool> recursive =
             new("--recursive", "-r")
                 { Description = "Download all objects, or those whose names start with --prefix, into a directory tree." };
-        Command command = new("get", "Download an object to a file or standard output, or many objects to a directory.")
+        Command command = new("get", "Download an object to a file or standard output, or multiple objects to a directory.")
         {
             name, target, recursive, ObjectOptions.Pool, ObjectOptions.Namespace, ObjectOptions.Prefix, ObjectOptions.InFlight,
         };

@@ -37,7 +37,7 @@ internal static class DecommissionChecker
         Dictionary<PgId, PgStat> byPg = stats.ToDictionary(static s => new PgId(s.Pool, s.Seed));
         string[] dependent =
             [.. EnumeratePgs(map).Select(pg => GetDestroyBlocker(map, osd, pg, byPg.GetValueOrDefault(pg))).OfType<string>()];
-        return dependent.Length == 0 ? null : $"{dependent.Length} PG(s) may need data on {osd}, for example {dependent[0]}";
+        return dependent.Length == 0 ? null : $"{dependent.Length} PG(s) may still depend on {osd}, for example {dependent[0]}";
     }
 
     private static string? GetDestroyBlocker(OsdMap map, OsdId osd, PgId pg, PgStat? stat)
@@ -63,7 +63,7 @@ internal static class DecommissionChecker
         int completeCount = (stat.CompleteReplicas.Count == 0 && states.Contains("clean") ? stat.Acting : stat.CompleteReplicas).Count(
             o => o != osd.Value);
         int min = map.Pools[pg.Pool].MinSize;
-        return completeCount < min ? $"{pg}, which has {completeCount} complete replica(s) on other OSDs but a min_size of {min}" : null;
+        return completeCount < min ? $"{pg}, which has {completeCount} complete replica(s) on other OSDs (min_size is {min})" : null;
     }
 
     public static IEnumerable<PgId> EnumeratePgs(OsdMap map) =>

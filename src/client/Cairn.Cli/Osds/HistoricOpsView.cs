@@ -3,7 +3,7 @@ using Cairn.Hosting.Wire;
 
 namespace Cairn.Cli.Osds;
 
-/// <summary>The output of `cairn osd ops --past`: completed slow operations, slowest first.</summary>
+/// <summary>The output of `cairn osd ops --historic`: completed slow operations, slowest first.</summary>
 internal sealed record HistoricOpsView(ulong ThresholdMs, IReadOnlyList<HistoricOpsView.HistoricOp> Ops)
 {
     /// <param name="QueuedMs">The part of <paramref name="TookMs"/> that the operation spent queued before its PG started it.</param>

@@ -19,7 +19,7 @@ internal static class OsdBlocklistCommands
 
     private static Command CreateAddCommand()
     {
-        Option<TimeSpan> duration = ArgumentFactory.CreateDurationOption("--for", "Time until the blocklist entry expires.", "1h");
+        Option<TimeSpan> duration = ArgumentFactory.CreateDurationOption("--ttl", "Duration of the blocklist entry.", "1h");
         return new Command(
             "add", "Add a client to the blocklist. When the command succeeds, all running OSDs reject further operations from the client, "
                 + "including queued ones. An OSD that can reach other OSDs but no monitor may continue to serve the client until it is "
@@ -35,7 +35,7 @@ internal static class OsdBlocklistCommands
                 string names = string.Join(", ", unconfirmed.Select(static o => $"osd.{o.Value}"));
                 throw new CliException(
                     ErrorCode.OutcomeUnknown,
-                    $"{result.Message}, but {names} did not confirm the change and may still accept the client's operations; "
+                    $"{result.Message}, but {names} did not acknowledge the change and may still accept the client's operations; "
                     + "run this command again, or mark those OSDs down");
             }
 

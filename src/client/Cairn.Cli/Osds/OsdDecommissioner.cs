@@ -98,7 +98,8 @@ internal sealed class OsdDecommissioner(Invocation cli, TimeSpan timeout, Cancel
         SafetyReply reply = await cli.Monitors.CallAsync((m, options) => m.AskSafetyAsync(request, options), cancellationToken);
         // For this code the monitor's message recommends marking the OSDs out, which has already been done.
         return reply.Safe ? null
-            : reply.ErrorNumber == (uint)ErrorCode.OsdHasPgs ? $"{reply.DetailCount} PG(s) to move off {string.Join(", ", reply.Daemons)}"
+            : reply.ErrorNumber == (uint)ErrorCode.OsdHasPgs
+                ? $"{reply.DetailCount} PG(s) still mapped to {string.Join(", ", reply.Daemons)}"
             : reply.Reason;
     }
 
@@ -139,7 +140,7 @@ internal sealed class OsdDecommissioner(Invocation cli, TimeSpan timeout, Cancel
         // removed.
         foreach ((OsdId osd, OsdAdmin.OsdAdminClient admin) in stopping)
         {
-            await WaitUntilUnblockedAsync(async () => await IsRespondingAsync(admin) ? $"{osd} is still closing its store" : null);
+            await WaitUntilUnblockedAsync(async () => await IsRespondingAsync(admin) ? $"{osd} is still shutting down" : null);
         }
     }
 
@@ -177,7 +178,7 @@ internal sealed class OsdDecommissioner(Invocation cli, TimeSpan timeout, Cancel
                 nextReport = waited + ReportInterval;
             }
 
-            // Moving data takes hours, and each query makes the monitor leader examine all PGs.
+            // Moving data takes hours, and each query makes the lead monitor examine all PGs.
             await Task.Delay(TimeSpan.FromTicks(Math.Clamp(waited.Ticks / 10, MinPollInterval.Ticks, MaxPollInterval.Ticks)), cli.Time,
                 cancellationToken);
         }

@@ -23,7 +23,7 @@ internal static class OsdDrainCommand
         Argument<string[]> osds = OsdSelector.CreateArgument();
         Option<bool> force = new("--force")
             { Description = "Proceed even if the remaining OSDs do not have enough free space, or if PGs would become undersized." };
-        Command drain = new("drain", "Move all data off OSDs in preparation for removal. Removing them afterwards moves no further data.")
+        Command drain = new("drain", "Move all data off OSDs in preparation for removal. The removal then causes no rebalancing.")
         {
             osds, force,
         };
@@ -34,7 +34,7 @@ internal static class OsdDrainCommand
             if (!cli.Get(force) && GetDrainBlocker(map, drained, (await cli.Monitors.GetDfAsync(ct)).Osds) is { } reason)
             {
                 throw new CliException(
-                    ErrorCode.InsufficientCapacity, $"cannot drain: {reason}. Nothing was changed; use --force to drain anyway");
+                    ErrorCode.InsufficientCapacity, $"cannot drain the OSDs: {reason}. Nothing was changed; use --force to drain anyway");
             }
 
             await Task.WhenAll(drained.Select(osd => cli.Monitors.ExecuteCommandAsync(
@@ -46,7 +46,7 @@ internal static class OsdDrainCommand
                     $"draining {string.Join(", ", drained.Select(static o => $"osd.{o}"))}. "
                     + "Run 'cairn wait clean' to wait until all data has moved.");
                 output.WriteLine(
-                    "Alternatively, 'cairn osd retire' or 'cairn host rm' waits for the drain and then stops and removes the OSDs.");
+                    "To stop and remove the OSDs once they are drained, run 'cairn osd retire' or 'cairn host rm'.");
                 output.WriteLine("To undo the drain, run:");
                 foreach (DrainView.DrainedOsd osd in view.Osds)
                 {

@@ -46,7 +46,7 @@ internal static class OsdLifecycleCommands
     public static Command CreateRemoveCommand()
     {
         Argument<string[]> osds = OsdSelector.CreateArgument();
-        Option<bool> confirm = OsdMarkCommands.CreateConfirmOption("Proceed even if the OSDs may store the only copy of some data.");
+        Option<bool> confirm = OsdMarkCommands.CreateConfirmOption("Proceed even if the OSDs may hold the only copy of some objects.");
         Command remove = new(
             "rm", "Remove OSDs from the OSD map and the CRUSH map. The OSDs must be down. If a bucket is specified, it is removed as well.")
                 { osds, confirm };

@@ -15,7 +15,7 @@ internal static class OsdMarkCommands
     });
 
     public static Command CreateMarkInCommand() =>
-        CreateMarkCommand("in", "Mark OSDs in, so that data is placed on them again.", static osds => new()
+        CreateMarkCommand("in", "Mark OSDs in, so that PGs are mapped to them again.", static osds => new()
     {
         OsdIn = new Commands.OsdIn { Osds = { osds } },
     });
@@ -30,7 +30,7 @@ internal static class OsdMarkCommands
     {
         Argument<OsdId> osd = ArgumentFactory.CreateOsdArgument();
         Argument<double> weight = ArgumentFactory.CreateDecimalParameter("weight", "Override weight, from 0 (out) to 1.");
-        return new Command("reweight", "Set an OSD's override weight: the fraction of its CRUSH-assigned data that it keeps.") { osd,
+        return new Command("reweight", "Set an OSD's override weight. Values below 1 move some of its PGs to other OSDs.") { osd,
             weight }.WithAction((cli, ct) =>
             cli.ExecuteCommandAsync(
                 new Commands.Command { OsdReweight = new Commands.OsdReweight { Osd = cli.Get(osd).Value, Weight = cli.Get(weight) } },
@@ -55,7 +55,7 @@ internal static class OsdMarkCommands
     public static Command CreateMarkLostCommand()
     {
         Argument<OsdId> osd = ArgumentFactory.CreateOsdArgument();
-        Option<bool> confirm = CreateConfirmOption("Confirm that the OSD's most recent writes may be permanently lost.");
+        Option<bool> confirm = CreateConfirmOption("Confirm that writes stored only on this OSD may be permanently lost.");
         return new Command(
             "lost", "Mark an OSD as permanently lost, so that PGs stop waiting for data that may exist only on that OSD.") { osd,
             confirm }.WithAction((cli, ct) =>

@@ -15,17 +15,17 @@ internal static class OsdOpsCommand
         Argument<OsdId> osd = ArgumentFactory.CreateOsdArgument();
         Option<bool> slow = new("--slow")
             { Description = "Show only operations older than osd_op_complaint_time, which raise the SLOW_OPS health check." };
-        Option<bool> past = new("--past") { Description = "Show completed slow operations instead of operations in flight." };
+        Option<bool> historic = new("--historic") { Description = "Show completed slow operations instead of operations in flight." };
         return new Command("ops", "List the client operations in flight on an OSD, oldest first.")
         {
-            osd, slow, past,
+            osd, slow, historic,
         }.WithAction(async (cli, cancellationToken) =>
         {
             OsdMap map = await cli.Monitors.GetMapAsync(cancellationToken);
             using OsdAdminClients admins = new(cli.Config, cli.Time);
             ListOpsReply reply = await admins.GetClient(map, cli.Get(osd)).ListOpsAsync(
-                new ListOpsRequest { History = cli.Get(past) }, deadline: admins.Deadline, cancellationToken: cancellationToken);
-            if (cli.Get(past))
+                new ListOpsRequest { History = cli.Get(historic) }, deadline: admins.Deadline, cancellationToken: cancellationToken);
+            if (cli.Get(historic))
             {
                 HistoricOpsView history = HistoricOpsView.From(reply);
                 cli.Show(history, history.Write);

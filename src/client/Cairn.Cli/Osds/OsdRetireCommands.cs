@@ -38,7 +38,7 @@ internal static class OsdRetireCommands
         Argument<string[]> osds = OsdSelector.CreateArgument();
         Option<TimeSpan> timeout = CreateTimeoutOption();
         Command retire = new(
-            "retire", "Drain OSDs, then stop and remove them when it is safe to do so. The removal causes no further data movement.")
+            "retire", "Drain OSDs, then stop and remove them when it is safe to do so. Data is rebalanced only once.")
             { osds, timeout };
         return retire.WithAction(async (cli, cancellationToken) =>
         {

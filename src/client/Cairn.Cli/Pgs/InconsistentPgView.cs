@@ -37,7 +37,7 @@ internal sealed record InconsistentPgView(string Pgid, uint Errors, IReadOnlyLis
         if (unlisted > 0)
         {
             output.WriteLine(
-                $"the current primary has no details for {unlisted} more bad replica(s); run 'cairn scrub --deep {Pgid}' to list them");
+                $"details are unavailable for {unlisted} more inconsistent replica(s); run 'cairn scrub --deep {Pgid}' to list them");
         }
         else if (Objects.Count == 0)
         {

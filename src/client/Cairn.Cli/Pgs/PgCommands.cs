@@ -53,7 +53,7 @@ internal static class PgCommands
 
     private static Command CreateMapCommand()
     {
-        Argument<string> pg = new("pg") { Description = "PG ID in the form POOL-ID.SEED, for example 1.2f." };
+        Argument<string> pg = new("pg") { Description = "PG ID in the form POOL-ID.PG-NUMBER, for example 1.2f." };
         return new Command("map", "Show the OSDs that a PG maps to.") { pg }.WithAction(async (cli, cancellationToken) =>
         {
             OsdMap map = await cli.Monitors.GetMapAsync(cancellationToken);
@@ -70,7 +70,7 @@ internal static class PgCommands
 
     private static Command CreateQueryCommand()
     {
-        Argument<string> pg = new("pg") { Description = "PG ID in the form POOL-ID.SEED, for example 1.2f." };
+        Argument<string> pg = new("pg") { Description = "PG ID in the form POOL-ID.PG-NUMBER, for example 1.2f." };
         return new Command("query", "Show the detailed state of a PG as JSON, as reported by its primary.") { pg }.WithAction(
             async (cli, cancellationToken) =>
         {

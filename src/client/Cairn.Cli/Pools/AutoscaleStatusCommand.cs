@@ -8,7 +8,7 @@ namespace Cairn.Cli.Pools;
 internal static class AutoscaleStatusCommand
 {
     public static Command Create() =>
-        new Command("autoscale-status", "Show the PG autoscaler's target for each pool, and the reason for it.").WithAction(
+        new Command("autoscale-status", "Show the PG autoscaler's target PG count for each pool and how it was determined.").WithAction(
             async (cli, cancellationToken) =>
         {
             AutoscaleStatusReply reply = await cli.Monitors.CallAsync(
@@ -34,7 +34,7 @@ internal static class AutoscaleStatusCommand
         foreach (AutoscaleView pool in pools.Where(static p => p.Next > p.PgNum))
         {
             output.WriteLine(pool.BlockedBy.Length == 0
-                ? $"pool '{pool.Pool}' will be scaled to {pool.Next} PGs next"
+                ? $"pool '{pool.Pool}' will be scaled up to {pool.Next} PGs"
                 : $"pool '{pool.Pool}' cannot be scaled to {pool.Next} PGs yet: {pool.BlockedBy}");
         }
     }

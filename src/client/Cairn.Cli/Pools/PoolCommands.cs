@@ -91,7 +91,7 @@ internal static class PoolCommands
         };
         Argument<string> value = new("value") { Description = "New value. Sizes and durations can have units, such as 10GiB or 12h." };
         Option<bool> force = new("--force")
-            { Description = "Allow a size of 1, or a size that exceeds the number of replicas that CRUSH can place." };
+            { Description = "Allow a pool size of 1, or more replicas than CRUSH can place." };
         return new Command("set", "Change a pool setting.") { name, variable, value, force }.WithAction((cli, ct) =>
         {
             Commands.PoolSet set =

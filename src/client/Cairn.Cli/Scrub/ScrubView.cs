@@ -13,7 +13,7 @@ internal sealed record ScrubView(bool Deep, int Pgs, IReadOnlyList<string> Incon
         {
             output.WriteLine(
                 $"  {pg} is inconsistent: run 'cairn pg list-inconsistent {pg}' to list the objects, "
-                + $"or 'cairn scrub --repair {pg}' to rebuild the bad replicas from good ones");
+                + $"or 'cairn scrub --repair {pg}' to repair them from the authoritative copy");
         }
     }
 }

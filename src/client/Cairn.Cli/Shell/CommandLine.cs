@@ -10,7 +10,10 @@ internal static class CommandLine
     {
         string? hint = CephAliases.FindHint(args);
         args = hint is null ? CephAliases.Translate(args) ?? args : args;
-        ParseResult parsed = CreateRootCommand().Parse(args, new ParserConfiguration { ResponseFileTokenReplacer = null });
+        RootCommand root = CreateRootCommand();
+        ParserConfiguration configuration = new() { ResponseFileTokenReplacer = null };
+        args = DeprecatedNames.Translate(root, args, configuration);
+        ParseResult parsed = root.Parse(args, configuration);
         // The token is read directly, because reading the option's value throws if it is invalid.
         bool isJson = parsed.GetResult(GlobalOptions.Format)?.Tokens is [{ Value: "json" or "json-pretty" }];
         if (hint is not null)
@@ -55,7 +58,7 @@ internal static class CommandLine
 
     public static RootCommand CreateRootCommand()
     {
-        RootCommand root = new("Manage and use a Cairn distributed storage cluster.")
+        RootCommand root = new("Command-line interface for a Cairn distributed storage cluster.")
         {
             Status.StatusCommand.Create(),
             Status.HealthCommand.Create(),

@@ -27,7 +27,7 @@ internal static class HealthCommand
     {
         Argument<string> code = new("code") { Description = "Health check code, such as OSD_DOWN or PG_DEGRADED." };
         Option<TimeSpan> duration = ArgumentFactory.CreateDurationOption(
-            "--for", "Duration of the mute, such as 10m or 2h. Default: until the check is unmuted.");
+            "--ttl", "Duration of the mute, such as 10m or 2h. Default: no time limit.");
         Option<bool> sticky = new("--sticky") { Description = "Keep the check muted even if the condition worsens, or clears and recurs." };
         return new Command("mute", "Mute a health check, so that it does not affect the cluster's health status.") { code, duration,
             sticky }.WithAction(async (cli, ct) =>

@@ -15,7 +15,7 @@ internal static class MonBackupCommand
         {
             Description = "Destination file, or - for standard output. An existing file is replaced only after the new backup is complete.",
         };
-        Command command = new("backup", "Back up the monitors' state to a file. Use 'cairn-mon restore' to restore a monitor from it.")
+        Command command = new("backup", "Back up the monitor state to a file. Use 'cairn-mon restore' to restore a monitor from it.")
             { file };
         return command.WithAction(async (cli, cancellationToken) =>
         {

@@ -45,7 +45,8 @@ internal static class MonMemberCommands
         };
         Option<string?> raft = new("--raft")
         {
-            Description = "Address for Raft traffic between monitors. Default: the same host and the next port.", HelpName = "HOST:PORT",
+            Description = "Address for Raft traffic between monitors. Default: the monitor's address, with the port number plus 1.",
+            HelpName = "HOST:PORT",
         };
         return new Command(verb, description) { name, address, raft }.WithAction((cli, cancellationToken) =>
         {

@@ -13,7 +13,7 @@ internal static class VersionsCommand
     public static Command Create()
     {
         Command command = new(
-            "versions", "Show the version of each daemon, and the features that are waiting for older daemons to be upgraded.");
+            "versions", "Show the version of each daemon, and any features that remain disabled until older daemons are upgraded.");
         return command.WithAction(async (cli, cancellationToken) =>
         {
             VersionsReply reply = await QueryAsync(cli, cancellationToken);
@@ -41,7 +41,7 @@ internal static class VersionsCommand
         }
 
         table.Write(output);
-        output.WriteLine($"the monitors use feature level {view.FeatureLevel}; all OSDs support feature level {view.OsdFeatureLevel}");
+        output.WriteLine($"the monitors are at feature level {view.FeatureLevel}; all OSDs support feature level {view.OsdFeatureLevel}");
         foreach (string line in view.Waiting)
         {
             output.WriteLine(line);

@@ -38,7 +38,7 @@ internal static class SupportBundleCommand
             Description = "Output file. Default: cairn-support-TIME.tar.gz.", DefaultValueFactory = _ => "",
         };
         return new Command(
-            "support-bundle", "Collect the cluster's state and this host's logs into one archive. Keys and stored data are not included.")
+            "support-bundle", "Collect the cluster's state and this host's logs into one archive. Keys and user data are not included.")
         {
             file,
         }.WithAction(async (cli, cancellationToken) =>
@@ -155,7 +155,7 @@ internal sealed record SupportBundleView(string Path, int Files, IReadOnlyList<s
     public void Write(TextWriter output)
     {
         output.WriteLine(
-            $"wrote {Files} files to {Path}. The bundle contains no keys or stored data, but does contain the names of hosts, clients, "
+            $"wrote {Files} files to {Path}. The bundle contains no keys or user data, but does contain the names of hosts, clients, "
             + "pools and some objects.");
         foreach (string line in Missing)
         {

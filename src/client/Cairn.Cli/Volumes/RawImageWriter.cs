@@ -36,7 +36,8 @@ internal sealed class RawImageWriter : IAsyncDisposable
         if (isDisk && capacity < size)
         {
             file.Dispose();
-            throw new CliException(ErrorCode.InvalidArgument, $"{path} is too small: it has {capacity} bytes, but the volume has {size}");
+            throw new CliException(
+                ErrorCode.InvalidArgument, $"{path} is too small: its size is {capacity} bytes, but the volume requires {size} bytes");
         }
 
         return new RawImageWriter(file, isDisk ? file : null, size);

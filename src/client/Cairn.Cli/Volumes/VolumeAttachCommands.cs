@@ -18,7 +18,7 @@ internal static class VolumeAttachCommands
     {
         Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument();
         Option<bool> readOnly = new("--read-only") { Description = "Attach the volume read-only." };
-        Option<bool> takeOver = new("--take")
+        Option<bool> breakLock = new("--break-lock")
         {
             Description =
                 "Take over the exclusive lock if another client has the volume open for writing. "
@@ -36,12 +36,12 @@ internal static class VolumeAttachCommands
             + $"attached. To mount it at boot, add a line like this to /etc/fstab (escape names that contain '-' with 'systemd-escape'):\n "
             + $" {FstabLine}")
         {
-            path, readOnly, takeOver, shared,
+            path, readOnly, breakLock, shared,
         }.WithAction(async (cli, cancellationToken) =>
         {
             string volume = cli.Get(path).ToString();
             string name = cli.Get(shared) && !volume.EndsWith(Shared, StringComparison.Ordinal) ? volume + Shared : volume;
-            AttachRequest request = new() { Volume = name, ReadOnly = cli.Get(readOnly), TakeOver = cli.Get(takeOver) };
+            AttachRequest request = new() { Volume = name, ReadOnly = cli.Get(readOnly), TakeOver = cli.Get(breakLock) };
             Task<AttachedVolume> response = NbdDaemonClient.CallAsync(
                 daemon => daemon.AttachAsync(request, cancellationToken: cancellationToken), startIfNeeded: true, cancellationToken);
             if (await Task.WhenAny(response, Task.Delay(NoticeDelay, cli.Time, cancellationToken)) != response)

@@ -18,9 +18,9 @@ internal static class VolumeBenchCommands
     private static readonly Option<int> InFlight = ArgumentFactory.CreateIntOption(
         "--in-flight", "Number of concurrent operations.", 16, static n => n is >= 1 and <= MaxInFlight, $"1 to {MaxInFlight}", "-t");
     private static readonly Option<TimeSpan> Seconds = ArgumentFactory.CreateDurationOption(
-        "--seconds", "Duration of the run. Default: 10s.", "10s");
+        "--duration", "Duration of the run. Default: 10s.", "10s");
     private static readonly Option<TimeSpan> WarmUp = ArgumentFactory.CreateDurationOption(
-        "--warm-up", "Run the workload for this long before measuring.");
+        "--warm-up", "Warm-up time before measurement starts.");
     private static readonly Option<BenchPattern> Pattern = new("--pattern")
     {
         Description = "Access pattern: random or sequential. Default: random.",

@@ -17,7 +17,7 @@ internal static class VolumeCommands
     {
         CreateNewVolumeCommand(), CreateListCommand(), CreateInfoCommand(), CreateResizeCommand(), CreateRenameCommand(),
         CreateSetCommand(),
-        VolumeTrashCommands.CreateRemoveCommand(), VolumeTrashCommands.CreateTrashCommand(), VolumeTrashCommands.CreateReleaseLockCommand(),
+        VolumeTrashCommands.CreateRemoveCommand(), VolumeTrashCommands.CreateTrashCommand(), VolumeTrashCommands.CreateBreakLockCommand(),
         VolumeSnapshotCommands.Create(), SnapshotOperationCommands.CreateRestoreCommand(),
         SnapshotOperationCommands.CreateCloneCommand(), SnapshotOperationCommands.CreateFlattenCommand(),
         SnapshotOperationCommands.CreateDiffCommand(),
@@ -32,7 +32,7 @@ internal static class VolumeCommands
         Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument();
         Argument<VolumeSize> size = VolumeArguments.CreateSizeArgument(isChange: false);
         Option<long> objectSize = ArgumentFactory.CreateBytesOption(
-            "--object-size", "Size of the objects that store the volume; must be a power of two.", "4MiB", 32 << 20);
+            "--object-size", "Size of the volume's backing objects; must be a power of two.", "4MiB", 32 << 20);
         return new Command("create", "Create a volume. It uses no space until data is written.")
         {
             path, size, objectSize,
@@ -143,7 +143,7 @@ internal static class VolumeCommands
         }
         catch (TimeoutException)
         {
-            throw new CliException(ErrorCode.PgUnavailable, $"cannot read the volumes in pool '{pool}': {state}");
+            throw new CliException(ErrorCode.PgUnavailable, $"cannot list the volumes in pool '{pool}': {state}");
         }
     }
 

@@ -24,7 +24,7 @@ internal static class VolumeTransferCommands
                 + "which 'cairn volume import' and 'rbd import-diff' accept.",
             HelpName = "SNAPSHOT",
         };
-        Option<bool> diff = new("--diff") { Description = "Export the entire volume in diff format, as the start of a chain of diffs." };
+        Option<bool> diff = new("--diff") { Description = "Export the entire volume in diff format, as the base for incremental diffs." };
         return new Command("export", "Export a volume as a sparse raw image.")
         {
             path, file, from, diff,
@@ -111,7 +111,7 @@ internal static class VolumeTransferCommands
                     if (bytes < length)
                     {
                         throw new CliException(
-                            ErrorCode.InvalidArgument, $"{from} ({length} bytes) does not fit into a volume of {bytes} bytes");
+                            ErrorCode.InvalidArgument, $"{from} ({length} bytes) does not fit in a volume of {bytes} bytes");
                     }
 
                     await volumes.CreateAsync(name, bytes, cancellationToken: ct);

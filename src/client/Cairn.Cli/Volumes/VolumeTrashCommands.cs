@@ -4,39 +4,39 @@ using Cairn.Volumes;
 
 namespace Cairn.Cli.Volumes;
 
-/// <summary>`cairn volume rm`, `trash` and `release`: remove and restore volumes, and break their locks.</summary>
+/// <summary>`cairn volume rm`, `trash` and `break-lock`: remove and restore volumes, and break their locks.</summary>
 internal static class VolumeTrashCommands
 {
     public static Command CreateRemoveCommand()
     {
         Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument();
-        Option<TimeSpan> keep = ArgumentFactory.CreateDurationOption(
-            "--keep", "Time to keep the volume in the trash; 0s deletes it immediately. Default: 7d.", "7d");
+        Option<TimeSpan> retention = ArgumentFactory.CreateDurationOption(
+            "--retention", "Time to keep the volume in the trash; 0s deletes it immediately. Default: 7d.", "7d");
         return new Command("rm", "Move a volume to the trash. By default, it can be restored for 7 days.")
         {
-            path, keep,
+            path, retention,
         }.WithAction((cli, ct) =>
             VolumeCommands.WithVolumePoolAsync(
                 cli,
                 cli.Get(path),
                 async (volumes, name) =>
                 {
-                    await volumes.RemoveAsync(name, cli.Get(keep), ct);
-                    cli.Output.WriteLine(cli.Get(keep) > TimeSpan.Zero
+                    await volumes.RemoveAsync(name, cli.Get(retention), ct);
+                    cli.Output.WriteLine(cli.Get(retention) > TimeSpan.Zero
                         ? $"moved volume {cli.Get(path)} to the trash; run 'cairn volume trash restore {cli.Get(path)}' within "
-                            + $"{UnitFormatter.FormatDuration(cli.Get(keep))} to restore it"
+                            + $"{UnitFormatter.FormatDuration(cli.Get(retention))} to restore it"
                         : $"removed volume {cli.Get(path)}");
                 },
                 ct));
     }
 
-    public static Command CreateReleaseLockCommand()
+    public static Command CreateBreakLockCommand()
     {
         Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument();
         return new Command(
-            "release",
+            "break-lock",
             "Break a volume's exclusive lock, for example after the owner's host has failed. The owner is fenced, and the next writer "
-            + "acquires the lock. If the volume is not locked, this command instead readmits clients that were rejected because "
+            + "acquires the lock. If the volume is not locked, this command instead restores access for clients that were rejected because "
             + "another client wrote to the volume.")
         {
             path,
@@ -46,7 +46,7 @@ internal static class VolumeTrashCommands
             async (volumes, name) =>
             {
                 await volumes.ReleaseAsync(name, ct);
-                cli.Output.WriteLine($"released the lock on volume {cli.Get(path)}");
+                cli.Output.WriteLine($"broke the lock on volume {cli.Get(path)}");
             },
             ct));
     }
@@ -78,10 +78,10 @@ internal static class VolumeTrashCommands
     private static Command CreateRestoreCommand()
     {
         Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument(
-            "Former name of the volume, as POOL/NAME. If several volumes had that name, use POOL/ID.");
+            "Original name of the volume, as POOL/NAME. If the name is ambiguous, use POOL/ID.");
         Argument<string?> newName = new("new-name")
         {
-            Description = "Name of the restored volume. Default: its former name.",
+            Description = "Name of the restored volume. Default: its original name.",
             Arity = ArgumentArity.ZeroOrOne,
         };
         return new Command("restore", "Restore a volume from the trash.") { path, newName }.WithAction((cli, ct) =>
@@ -98,7 +98,7 @@ internal static class VolumeTrashCommands
 
     private static Command CreatePurgeCommand()
     {
-        Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument("Former name or ID of the volume, as POOL/NAME or POOL/ID.");
+        Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument("Original name or ID of the volume, as POOL/NAME or POOL/ID.");
         return new Command("purge", "Permanently delete a volume from the trash. This cannot be undone.") { path }.WithAction((cli, ct) =>
             VolumeCommands.WithVolumePoolAsync(
                 cli,

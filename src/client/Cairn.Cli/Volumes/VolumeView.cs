@@ -47,7 +47,7 @@ internal sealed record VolumeView(
         output.WriteLine($"volume   {Pool}/{Name}");
         output.WriteLine($"id       {Id}");
         output.WriteLine(
-            $"size     {UnitFormatter.FormatBytes(Size)} ({Size} bytes), in objects of {UnitFormatter.FormatBytes(ObjectSize)}");
+            $"size     {UnitFormatter.FormatBytes(Size)} ({Size} bytes), object size {UnitFormatter.FormatBytes(ObjectSize)}");
         output.WriteLine($"written  {(Written is { } written ? UnitFormatter.FormatBytes(written) : "-")}");
         output.WriteLine($"created  {UnitFormatter.FormatTimestamp(CreatedUnixMs)}");
         output.WriteLine($"limits   {(Limits.Length > 0 ? Limits : "none")}");
@@ -84,7 +84,7 @@ internal sealed record VolumeView(
             ? 0
             : TakeoverProtocol.GetBarrierPgs(map, found.Id).Count(pg => !IsPgAvailable(map.MapPg(pg), found));
         return map.Flags.HasFlag(OsdMapFlags.Pause) ? "I/O blocked: the cluster is paused"
-            : unavailablePgs > 0 ? $"I/O blocked: {unavailablePgs} of {found!.PgNum} PGs have too few OSDs (see 'cairn health detail')"
+            : unavailablePgs > 0 ? $"I/O blocked: {unavailablePgs} of {found!.PgNum} PGs are below min_size (see 'cairn health detail')"
             : found is not null && found.Flags.HasFlag(PoolFlags.Full) ? "writes blocked: the pool is full"
             : map.Flags.HasFlag(OsdMapFlags.Full) ? "writes blocked: the cluster is full"
             : OkState;

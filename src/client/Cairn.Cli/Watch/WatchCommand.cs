@@ -17,13 +17,14 @@ internal static class WatchCommand
 
     public static Command Create()
     {
-        Option<uint> past = new("--past", "-n") { Description = "Number of past events to show first.", DefaultValueFactory = _ => 10 };
+        Option<uint> last = new("--last", "-n")
+            { Description = "Number of recent events to show before streaming new ones.", DefaultValueFactory = _ => 10 };
         return new Command("watch", "Show cluster events as they happen, until interrupted.")
         {
-            past,
+            last,
         }.WithAction(async (cli, cancellationToken) =>
         {
-            uint missed = cli.Get(past);
+            uint missed = cli.Get(last);
             EventDeduplicator shown = new();
             while (true)
             {

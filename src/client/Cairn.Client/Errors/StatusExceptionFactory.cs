@@ -12,7 +12,7 @@ internal static class StatusExceptionFactory
         {
             OpStatus.NotFound => new ObjectNotFoundException($"{subject} does not exist"),
             OpStatus.Exists => new ObjectExistsException($"{subject} already exists"),
-            OpStatus.NoSuchPool => new PoolNotFoundException($"the pool of {subject} does not exist"),
+            OpStatus.NoSuchPool => new PoolNotFoundException($"cannot access {subject}: the pool does not exist"),
             OpStatus.NoData => new CairnException(status, $"{subject} has no such attribute or key{detail}"),
             OpStatus.CompareFailed => new ConditionFailedException($"comparison failed on {subject}{detail}", (CairnStatus)status),
             OpStatus.VersionMismatch => new ConditionFailedException($"version assertion failed on {subject}{detail}", (CairnStatus)status),
@@ -26,7 +26,7 @@ internal static class StatusExceptionFactory
             OpStatus.PermissionDenied => new CairnException(status, $"permission denied for {subject}{detail}"),
             OpStatus.TimedOut => new OperationTimeoutException($"operation on {subject} timed out{detail}"),
             OpStatus.ResultsLost => new CairnException(
-                status, $"the operation on {subject} was applied, but its read results were lost; retry the reads"),
+                status, $"the operation on {subject} was applied, but the data that it read was lost; retry only the reads"),
             OpStatus.OutcomeUnknown => new CairnException(status, $"the operation on {subject} may or may not have been applied{detail}"),
             OpStatus.InvalidArgument => new CairnException(status, $"invalid request for {subject}{detail}"),
             OpStatus.Striped => new StripedFileException(

@@ -494,7 +494,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
     {
         { Session.Osd: var osd } => osd.ToString(),
         { State: OpState.Queued } => "this client's earlier operations (see objecter_inflight_ops and objecter_inflight_op_bytes)",
-        _ when _map is null => "the first map from the monitors",
+        _ when _map is null => "the initial OSD map from the monitors",
         _ when (_map.Flags & OsdMapFlags.Pause) != 0 => "the cluster to be unpaused",
         _ => "the PG to have a primary OSD",
     };

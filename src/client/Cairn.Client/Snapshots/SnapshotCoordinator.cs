@@ -38,7 +38,7 @@ internal sealed class SnapshotCoordinator(IMonitorCommandClient monitors, OsdObj
 
         throw new CairnException(
             CairnStatus.TimedOut,
-            $"cannot create the snapshot: PGs or monitors did not respond in time in any of {MaxAttempts} attempts; "
+            $"cannot create the snapshot: timed out waiting for PGs or monitors after {MaxAttempts} attempts; "
             + "run 'cairn health' for details");
     }
 

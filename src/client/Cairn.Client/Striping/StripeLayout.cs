@@ -65,7 +65,7 @@ internal sealed record StripeLayout(long Size, int ObjectSize, ulong Generation)
                 ? layout
                 : throw new CairnException(
                     CairnStatus.InvalidArgument,
-                    $"'{name}' has the striping layout '{text}', which this release does not support")
+                    $"'{name}' uses the striping layout '{text}', which this release does not support")
                 {
                     ErrorCode = ErrorCode.UpgradeRequired,
                 };

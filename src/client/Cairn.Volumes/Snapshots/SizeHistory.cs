@@ -34,7 +34,7 @@ internal static class SizeHistory
         {
             throw new VolumeException(
                 ErrorCode.LimitExceeded,
-                $"cannot resize volume '{record.Name}': its snapshots already span {MaxEntries} size changes; "
+                $"cannot resize volume '{record.Name}': its snapshots record too many size changes (maximum {MaxEntries}); "
                 + "remove the oldest snapshots first");
         }
     }

@@ -34,7 +34,7 @@ internal sealed class VolumeMonitorClient(CairnClient client, PoolContext pool, 
                 throw new VolumeException(
                     ErrorCode.VolumeInUse,
                     $"volume '{volume.Record.Name}' is in use by {string.Join(", ", used.Writers)}; "
-                    + "run 'cairn volume release' to break the lock");
+                    + "run 'cairn volume break-lock' to break the lock");
             }
 
             try

@@ -316,7 +316,7 @@ public enum ErrorCode
     /// <summary>The store is corrupt, or its device has failed.</summary>
     StoreFailed = 1004,
 
-    /// <summary>The device that holds the store's WAL and index is missing.</summary>
+    /// <summary>The DB device, which holds the store's WAL and index, is missing.</summary>
     FastDeviceMissing = 1005,
 
     /// <summary>No development cluster exists in the directory.</summary>

@@ -27,7 +27,7 @@ internal sealed class ShadowTreeBuilder
         {
             throw new CrushException(
                 ErrorCode.CrushMapTooComplex,
-                $"too many shadow buckets: {map.Classes.Count} device classes times {map.Buckets.Count} buckets exceeds the limit of "
+                $"too many shadow buckets: {map.Classes.Count} device classes x {map.Buckets.Count} buckets exceeds the limit of "
                 + $"{CrushMap.ShadowLimit}");
         }
 

@@ -208,7 +208,7 @@ internal sealed partial class CrushCompiler
         uint weight = CrushWeightFormat.ParseWeight(text);
         return id < 0 || weight <= _maxDeviceWeight << 16
             ? weight
-            : throw text.CreateError($"device weight limited to {_maxDeviceWeight}, '{item.Name.Text}' has {text.Text}");
+            : throw text.CreateError($"device weight limited to {_maxDeviceWeight}, but '{item.Name.Text}' has {text.Text}");
     }
 
     private int AllocateId()

@@ -5,7 +5,7 @@ internal sealed partial class CrushParser
     private RuleSyntax ParseRule()
     {
         Expect("rule");
-        Token name = Next.Text == "{" ? Next with { Text = "" } : ExpectName("the rule's name");
+        Token name = Next.Text == "{" ? Next with { Text = "" } : ExpectName("a rule name");
         Expect("{");
         if (!TryConsume("id"))
         {

@@ -48,15 +48,15 @@ internal sealed partial class CrushParser(List<Token> tokens, CrushTextDialect d
         switch (Consume().Text)
         {
             case "tunable":
-                map.Tunables.Add((ExpectName("the name of a tunable"), ParseNonNegativeInteger("the tunable's value")));
+                map.Tunables.Add((ExpectName("a tunable name"), ParseNonNegativeInteger("a tunable value")));
                 break;
             case "device":
                 int device = ParseNonNegativeInteger("a device id");
-                Token name = ExpectName("the device's name");
+                Token name = ExpectName("a device name");
                 map.Devices.Add((device, name, TryConsume("class") ? ExpectName("a device class") : null));
                 break;
             default:
-                map.Types.Add((ParseNonNegativeInteger("a type id"), ExpectName("the type's name")));
+                map.Types.Add((ParseNonNegativeInteger("a type id"), ExpectName("a type name")));
                 break;
         }
     }
@@ -96,7 +96,7 @@ internal sealed partial class CrushParser(List<Token> tokens, CrushTextDialect d
         while (TryConsume("item"))
         {
             bucket.Items.Add(new ItemSyntax(
-                ExpectName("the name of an item"), TryConsume("weight") ? Consume() : null,
+                ExpectName("an item name"), TryConsume("weight") ? Consume() : null,
                 TryConsume("pos") ? ParseNonNegativeInteger("a position") : null));
         }
 

@@ -17,7 +17,7 @@ public static class MapLineage
     {
         if (!IsDescendant(current, offered, ancestor))
         {
-            throw new DivergentMapException($"map {offered.Version} does not descend from the local map {current.Version}");
+            throw new DivergentMapException($"map {offered.Version} is not a successor of the local map {current.Version}");
         }
     }
 

@@ -60,7 +60,7 @@ public static class FeatureGates
     /// <summary>Returns a short description of what a feature level added, for user-facing messages.</summary>
     public static string Describe(uint level) => level switch
     {
-        LinearHistory => "map history verification, adding and removing monitors by command, clock-independent blocklist expiry",
+        LinearHistory => "map history verification, online monitor membership changes, clock-independent blocklist expiry",
         NamespaceWriters => "volumes, exclusive locks, the volume trash",
         Snapshots => "snapshots",
         ClusterLog => "the cluster log",

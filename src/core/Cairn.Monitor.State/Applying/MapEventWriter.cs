@@ -147,7 +147,7 @@ internal static class MapEventWriter
         foreach (MonitorEntry joiner in after.Joining.Except(before.Joining))
         {
             AddEvent(draft, StateEventKind.Monitors, HealthSeverity.HealthOk,
-                $"mon.{joiner.Name} is pending addition to the monitor map at {joiner.Address}",
+                $"mon.{joiner.Name} is waiting to join the monitor map at {joiner.Address}",
                 OsdId.NoPrimary);
         }
     }

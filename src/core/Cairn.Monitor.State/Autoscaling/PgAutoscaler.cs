@@ -71,7 +71,7 @@ public static class PgAutoscaler
             ?? (pgs.FirstOrDefault(IsUncleanOrRemapped) is { } pg ? $"pg {pg.Pg} is {pg.State}"
                 : map.Pools.Values.FirstOrDefault(IsSplitting) is { } pool ? $"the new PGs of pool '{pool.Name}' have not been migrated yet"
                 : fullest.Used >= map.NearfullRatio
-                    ? $"{fullest.Osd} is nearly full, and migrating PGs temporarily requires additional space"
+                    ? $"{fullest.Osd} is nearly full, and PG migration needs additional temporary space"
                 : null);
     }
 

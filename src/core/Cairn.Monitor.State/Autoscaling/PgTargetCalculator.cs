@@ -70,7 +70,7 @@ internal sealed class PgTargetCalculator
         uint bySize = RoundDownToPowerOf2(bytes / _options.MinPgBytes);
         uint byShare = RoundDownToPowerOf2(share * weights.Count * _options.TargetPgsPerOsd / pool.Size);
         (uint target, string reason) = bySize <= byShare
-            ? (bySize, "the pool stores too little data for more PGs (mon_pg_autoscale_min_pg_size)")
+            ? (bySize, "the pool stores too little data to split its PGs (mon_pg_autoscale_min_pg_size)")
             : (byShare, FormattableString.Invariant($"the pool accounts for {100 * share:0}% of the data on its {weights.Count} OSDs"));
         if (target < pool.PgNum && !BitOperations.IsPow2(pool.PgNum))
         {

@@ -50,7 +50,7 @@ internal static partial class AuthHandler
         if (command.Entity == ClientCaps.Administrator)
         {
             return ChangeResult.Refused(
-                ErrorCode.Refused, $"cannot remove {command.Entity}: this client is required to manage the capabilities of other clients");
+                ErrorCode.Refused, $"cannot remove {command.Entity}: it is needed to manage other clients' capabilities");
         }
 
         bool found = draft.Map.Auth.ContainsKey(command.Entity);
@@ -102,7 +102,7 @@ internal static partial class AuthHandler
 
         return entity == ClientCaps.Administrator && !mon.Allows(Access.All)
             ? ChangeResult.Refused(
-                ErrorCode.Refused, $"{entity} must keep mon 'allow *', which is required to manage the capabilities of other clients")
+                ErrorCode.Refused, $"{entity} must keep mon 'allow *', which it needs to manage other clients' capabilities")
             : null;
     }
 

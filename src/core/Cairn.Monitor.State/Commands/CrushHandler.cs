@@ -68,7 +68,7 @@ internal static class CrushHandler
         : draft.FeatureLevel >= FeatureGates.PreservedWeights && draft.Map.Crush.Tree.FindItem(command.Item) < 0
             ? ChangeResult.Refused(
                 ErrorCode.InvalidArgument,
-                $"cannot reweight '{command.Item}': it is a bucket, whose weight is the sum of its items' weights; "
+                $"cannot reweight '{command.Item}': it is a bucket, so its weight is the sum of its items; "
                 + $"use 'cairn osd crush reweight-subtree {command.Item}' to reweight all of its OSDs")
         : CheckItemExists(draft, command.Item)
             ?? CrushEditApplier.Apply(
@@ -113,7 +113,7 @@ internal static class CrushHandler
         {
             return ChangeResult.Refused(
                 ErrorCode.InvalidArgument,
-                $"cannot rename '{command.Bucket}': it is a shadow bucket, whose name is derived from its bucket and device class");
+                $"cannot rename '{command.Bucket}': it is a shadow bucket, named after its original bucket and device class");
         }
 
         return CrushEditApplier.Apply(
@@ -136,7 +136,7 @@ internal static class CrushHandler
         {
             throw new CrushException(
                 ErrorCode.CrushLocationInvalid,
-                $"cannot move {item} to {level}: a lower-level bucket in the given location already exists under a different parent; "
+                $"cannot move {item} to {level}: a bucket in the specified location already exists under a different parent; "
                 + "move that bucket first");
         }
     }

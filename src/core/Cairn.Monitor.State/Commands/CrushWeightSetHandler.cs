@@ -15,7 +15,7 @@ internal static class CrushWeightSetHandler
         FindWeightSet(draft, command.Pool) is not { } set ? CreatePoolNotFoundError(command.Pool)
         : command.Positional
             && set.Pool is null
-            ? ChangeResult.Invalid("the compat weight set cannot be positional, because it applies to pools of any size")
+            ? ChangeResult.Invalid("the compat weight set cannot be positional, because it is shared by pools of different sizes")
         : set.Exists ? ChangeResult.Ok($"{set.Name} already exists")
         : CrushEditApplier.Apply(
             draft, force: false, $"created {set.Name}",

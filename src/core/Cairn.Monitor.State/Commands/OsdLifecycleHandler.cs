@@ -72,7 +72,7 @@ internal static class OsdLifecycleHandler
     {
         OsdId osd = new(command.Osd);
         if (CheckPreconditions(
-            draft, osd, command.Confirm, $"marking {osd} lost permanently discards any data that only this OSD stores") is { } problem)
+            draft, osd, command.Confirm, $"marking {osd} lost permanently discards any data stored only on this OSD") is { } problem)
         {
             return problem;
         }

@@ -47,7 +47,7 @@ internal static class OsdStateHandler
     {
         if (!(command.Weight is >= 0 and <= 1))
         {
-            return ChangeResult.Invalid("the override weight must be between 0 (out) and 1");
+            return ChangeResult.Invalid("the reweight value must be between 0 (out) and 1");
         }
 
         return ApplyToEach(draft, [command.Osd], $"reweight to {CrushHandler.FormatWeight(command.Weight)}", (osd, state) =>

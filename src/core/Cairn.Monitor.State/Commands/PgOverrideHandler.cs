@@ -46,7 +46,7 @@ internal static class PgOverrideHandler
         ImmutableArray<OsdId> osds = ToOsdIds(command.Osds);
         string? error = osds.IsEmpty ? "specify at least one OSD"
             : draft.FeatureLevel >= FeatureGates.ValidatedEdits
-                && osds.Length != pool.Size ? $"pool '{pool.Name}' has size {pool.Size}, but {osds.Length} OSD(s) were given"
+                && osds.Length != pool.Size ? $"pool '{pool.Name}' has size {pool.Size}, but {osds.Length} OSD(s) were specified"
             : ValidateOsds(draft, pool, osds, mustBeIn: true);
         if (error is not null)
         {
@@ -95,7 +95,7 @@ internal static class PgOverrideHandler
     {
         if (!PgId.TryParse(name, out PgId pg))
         {
-            return ChangeResult.Invalid($"invalid PG ID '{name}': expected POOL-ID.SEED, such as 1.2f");
+            return ChangeResult.Invalid($"invalid PG ID '{name}': expected POOL-ID.PG-NUMBER, such as 1.2f");
         }
 
         return draft.Map.Pools.TryGetValue(pg.Pool, out Pool? pool) && pg.Seed < pool.PgNum
@@ -109,7 +109,7 @@ internal static class PgOverrideHandler
         : ValidateOsds(draft.Map, pool, osds, mustBeIn);
 
     private static string? ValidateOsds(OsdMap map, Pool pool, ImmutableArray<OsdId> osds, bool mustBeIn) =>
-        osds.Length > pool.Size ? $"pool '{pool.Name}' has size {pool.Size}, but {osds.Length} OSD(s) were given"
+        osds.Length > pool.Size ? $"pool '{pool.Name}' has size {pool.Size}, but {osds.Length} OSD(s) were specified"
         : osds.Distinct().Count() != osds.Length ? "an OSD is listed more than once"
         : osds.FirstOrDefault(o => map.GetOsd(o) is null, OsdId.None) is { IsValid: true } missing ? $"{missing} does not exist"
         : mustBeIn && osds.FirstOrDefault(o => map.GetOsd(o) is not { In: true }, OsdId.None) is { IsValid: true } outside

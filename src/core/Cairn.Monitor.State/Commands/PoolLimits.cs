@@ -36,7 +36,7 @@ internal static class PoolLimits
         long copies = map.Pools.Values.Where(p => p.Id != replaced).Sum(p => (long)p.PgNum * p.Size) + ((long)pgNum * size);
         uint limit = draft.Limits.PgsPerOsdMax;
         return limit > 0 && copies > limit * osds
-            ? $"pool '{name}' would bring the cluster to {copies} PG replicas on {osds} OSD(s), which exceeds mon_max_pg_per_osd ({limit})"
+            ? $"pool '{name}' would result in {copies} PG replicas on {osds} OSD(s), which exceeds mon_max_pg_per_osd ({limit})"
             : null;
     }
 

@@ -33,7 +33,7 @@ internal static class PoolSetHandler
 
         // A typo must not look like a setting that took effect.
         string suffix = changed.Options.ContainsKey(command.Variable) && PoolOptions.Find(command.Variable, draft.FeatureLevel) is null
-            ? " (unknown option: it is stored, but has no effect)"
+            ? " (unknown option; stored, but ignored)"
             : command.Variable == "pg_num" && PoolOptions.IsAutoscaled(pool) && !PoolOptions.IsAutoscaled(changed)
             ? $" and disabled autoscaling; re-enable it with 'cairn pool set {pool.Name} pg_autoscale_mode on'"
             : "";
@@ -121,7 +121,7 @@ internal static class PoolSetHandler
         {
             return (null, ChangeResult.Refused(
                 ErrorCode.InvalidArgument,
-                $"cannot decrease pg_num below {pool.PgNum}: this release can split PGs but cannot merge them"));
+                $"cannot decrease pg_num below {pool.PgNum}: PG merging is not supported"));
         }
 
         if (draft.FeatureLevel >= FeatureGates.Operations)
@@ -185,7 +185,7 @@ internal static class PoolSetHandler
     /// <summary>Stores an option that this release does not know, for other software to use.</summary>
     private static (Pool?, ChangeResult?) SetCustomOption(Pool pool, PoolSet command) =>
         command.Variable.Length is 0 or > MaxOptionLength || command.Value.Length > MaxOptionLength
-            ? (null, ChangeResult.Invalid($"the name and value of an option must not be longer than {MaxOptionLength} characters"))
+            ? (null, ChangeResult.Invalid($"option names and values must not exceed {MaxOptionLength} characters"))
             : (pool with
             {
                 Options = command.Value.Length == 0 ? pool.Options.Remove(command.Variable)

@@ -44,7 +44,7 @@ internal static class OsdBootHandler
                 OsdDownHandler.MarkDown(draft, osd, state, DownCause.ProcessGone, "the daemon restarted");
             }
 
-            return ChangeResult.RetryLater($"{osd} is still marked up; waiting for its previous process to be marked down");
+            return ChangeResult.RetryLater($"{osd} is still marked up; waiting for its previous instance to be marked down");
         }
 
         if ((NamespaceValidator.GetBootRefusal(draft, osd, boot.FeatureLevel)

@@ -27,7 +27,7 @@ internal static class CertificateHealth
         AddExpiryCheck(
             checks,
             input.NowUnixMs,
-            "DAEMON_CERTIFICATE_ENDS",
+            "DAEMON_CERTIFICATE_EXPIRING",
             "daemon certificate(s) need renewal",
             [.. certificates.Select(k => (k.Name, k.Expiry))],
             static name =>
@@ -36,7 +36,7 @@ internal static class CertificateHealth
         AddExpiryCheck(
             checks,
             input.NowUnixMs,
-            "CA_CERTIFICATE_ENDS",
+            "CA_CERTIFICATE_EXPIRING",
             "daemon(s) have a CA certificate that needs renewal",
             [.. certificates.Select(k => (k.Name, k.CaExpiry))],
             static _ => "run 'cairn auth renew-ca' on the host with the CA key, copy ca.crt to the TLS directory of every host, "
@@ -52,12 +52,12 @@ internal static class CertificateHealth
         if (input.Map.Revocations.TrustedCas is { } trustedCas && !(trustedCas.Next.IsEmpty && trustedCas.Previous.IsEmpty))
         {
             checks.Add(
-                "CA_CHANGE_UNFINISHED",
+                "CA_ROTATION_INCOMPLETE",
                 HealthSeverity.HealthWarn,
                 $"CA rotation is incomplete ({(trustedCas.Next.IsEmpty ? 2 : 1)} of 3 steps completed); the old CA is still trusted",
                 1,
-                ["run 'cairn auth renew' for each client that does not run continuously, "
-                    + "then run 'cairn auth rotate-ca' for the next step"]);
+                ["run 'cairn auth renew' for each client that is not always running, "
+                    + "then run 'cairn auth rotate-ca' to continue the rotation"]);
         }
     }
 
@@ -67,7 +67,7 @@ internal static class CertificateHealth
         if (input.Caller is { } caller)
         {
             AddExpiryCheck(
-                checks, input.NowUnixMs, "CLIENT_CERTIFICATE_ENDS", "client certificate(s) need renewal", [caller], static name =>
+                checks, input.NowUnixMs, "CLIENT_CERTIFICATE_EXPIRING", "client certificate(s) need renewal", [caller], static name =>
                 $"automatic renewal has not succeeded. Give a monitor access to the CA key, or run 'cairn auth issue {name} --keep-old' on "
                 + $"the host with the CA key and copy {name}.crt and {name}.key to the hosts that use them");
         }

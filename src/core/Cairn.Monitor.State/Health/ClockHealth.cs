@@ -12,7 +12,7 @@ internal static class ClockHealth
 {
     private const string Advice =
         "on the affected host, check time synchronization with 'timedatectl', enable it with 'timedatectl set-ntp true', "
-        + "and correct the clock immediately with 'chronyc makestep'";
+        + "and step the clock with 'chronyc makestep'";
 
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {

@@ -48,7 +48,7 @@ internal static class DiskHealth
             "OSD_SLOW_DISK",
             HealthSeverity.HealthWarn,
             slow,
-            n => $"{n} OSD(s) have a disk that is much slower than comparable disks: {string.Join(", ", names)}");
+            n => $"{n} OSD(s) have much higher disk latency than their peers: {string.Join(", ", names)}");
     }
 
     /// <param name="all">The latencies of the OSD's device class in ascending order, including its own.</param>

@@ -11,23 +11,36 @@ public static class HealthCodes
 {
     private static readonly string[] Errors =
     [
-        "MON_DISK_CRIT", "MON_HISTORY_LOST", "OSD_FOREIGN_HISTORY", "OSD_FULL", "OSD_SCRUB_ERRORS", "PG_DAMAGED", "PG_ORPHANED",
+        "MON_DISK_CRIT", "MON_HISTORY_LOST", "OSD_DIVERGENT_HISTORY", "OSD_FULL", "OSD_SCRUB_ERRORS", "PG_DAMAGED", "PG_ORPHANED",
         "PG_RECOVERY_FULL",
     ];
 
     private static readonly string[] Warnings =
     [
-        "HOST_IN_MAINTENANCE", "OSD_FLAGS", "OSD_SLOW_PING_TIME_BACK", "OSD_SLOW_PING_TIME_FRONT", "PG_NOT_DEEP_SCRUBBED",
-        "PG_NOT_SCRUBBED",
-        "CA_CERTIFICATE_ENDS", "CLIENTS_KEPT_OUT", "DAEMON_CERTIFICATE_ENDS", "DAEMON_METRICS_CLOSED", "DAEMON_OLD_VERSION",
-        "FAILED_DAEMON", "MON_CLOCK_SKEW", "MON_DISK_LOW", "MON_DOWN", "MON_NOT_JOINED", "OBJECT_UNFOUND", "OSDMAP_FLAGS",
-        "OSD_BACKFILLFULL", "OSD_DOWN", "OSD_NEARFULL", "OSD_SLOW_DISK", "OSD_TOO_MANY_REPAIRS", "PG_AVAILABILITY", "PG_BACKFILL_FULL",
-        "PG_DEGRADED", "POOL_FULL", "POOL_NO_REDUNDANCY", "RECENT_CRASH", "SLOW_OPS", "SNAPSHOTS_MANY", "TOO_FEW_OSDS",
-        "OSD_HOST_DOWN", "POOL_BACKFILLFULL", "POOL_NEAR_FULL", "TOO_MANY_PGS", "CA_CHANGE_UNFINISHED",
+        "CA_CERTIFICATE_EXPIRING", "CA_ROTATION_INCOMPLETE", "CLIENT_CONNECTIONS_REJECTED", "DAEMON_CERTIFICATE_EXPIRING",
+        "DAEMON_METRICS_UNAVAILABLE", "DAEMON_OLD_VERSION", "FAILED_DAEMON", "HOST_IN_MAINTENANCE", "MON_CLOCK_SKEW", "MON_DISK_LOW",
+        "MON_DOWN", "MON_NOT_JOINED", "OBJECT_UNFOUND", "OSDMAP_FLAGS", "OSD_BACKFILLFULL", "OSD_DOWN", "OSD_FLAGS", "OSD_HOST_DOWN",
+        "OSD_NEARFULL", "OSD_SLOW_DISK", "OSD_SLOW_PING_TIME_BACK", "OSD_SLOW_PING_TIME_FRONT", "OSD_TOO_MANY_REPAIRS", "PG_AVAILABILITY",
+        "PG_BACKFILL_FULL", "PG_DEGRADED", "PG_NOT_DEEP_SCRUBBED", "PG_NOT_SCRUBBED", "POOL_BACKFILLFULL", "POOL_FULL", "POOL_NEAR_FULL",
+        "POOL_NO_REDUNDANCY", "RECENT_CRASH", "SLOW_OPS", "TOO_FEW_OSDS", "TOO_MANY_PGS", "TOO_MANY_SNAPSHOTS",
     ];
 
     public static ImmutableSortedDictionary<string, HealthSeverity> All { get; } =
         Errors.Select(static code => KeyValuePair.Create(code, HealthSeverity.HealthErr))
             .Concat(Warnings.Select(static code => KeyValuePair.Create(code, HealthSeverity.HealthWarn)))
             .ToImmutableSortedDictionary(StringComparer.Ordinal);
+
+    /// <summary>Maps the former name of a code, which a stored mute or an older monitor may use, to its current name.</summary>
+    public static string Normalize(string code) => code switch
+    {
+        "CA_CERTIFICATE_ENDS" => "CA_CERTIFICATE_EXPIRING",
+        "CA_CHANGE_UNFINISHED" => "CA_ROTATION_INCOMPLETE",
+        "CLIENT_CERTIFICATE_ENDS" => "CLIENT_CERTIFICATE_EXPIRING",
+        "CLIENTS_KEPT_OUT" => "CLIENT_CONNECTIONS_REJECTED",
+        "DAEMON_CERTIFICATE_ENDS" => "DAEMON_CERTIFICATE_EXPIRING",
+        "DAEMON_METRICS_CLOSED" => "DAEMON_METRICS_UNAVAILABLE",
+        "OSD_FOREIGN_HISTORY" => "OSD_DIVERGENT_HISTORY",
+        "SNAPSHOTS_MANY" => "TOO_MANY_SNAPSHOTS",
+        _ => code,
+    };
 }

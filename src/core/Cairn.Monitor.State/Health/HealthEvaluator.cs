@@ -32,7 +32,7 @@ public static class HealthEvaluator
         HealthReport report = new();
         foreach (HealthCheck check in checks.All.OrderByDescending(c => c.Severity).ThenBy(c => c.Code, StringComparer.Ordinal))
         {
-            check.Muted = input.State.Mutes.ContainsKey(check.Code);
+            check.Muted = input.State.Mutes.Keys.Any(code => HealthCodes.Normalize(code) == check.Code);
             report.Checks.Add(check);
             if (!check.Muted && check.Severity > report.Status)
             {

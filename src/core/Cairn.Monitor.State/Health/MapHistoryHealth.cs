@@ -17,8 +17,8 @@ internal static class MapHistoryHealth
             "PG_ORPHANED",
             HealthSeverity.HealthErr,
             [.. input.Stats.Osds.Where(static s => s.OrphanedPgs > 0).Select(static s =>
-                $"osd.{s.Osd} stores {s.OrphanedPgs} PG(s) of pools that are neither in the map nor recorded as removed; see its log")],
-            n => $"{n} OSD(s) store PGs of unknown pools");
+                $"osd.{s.Osd} stores {s.OrphanedPgs} PG(s) from pools missing from the OSD map with no record of removal; see its log")],
+            n => $"{n} OSD(s) have PGs from unknown pools");
     }
 
     private static void CheckLostHistory(LostHistory lost, HealthCheckCollector checks)
@@ -33,8 +33,8 @@ internal static class MapHistoryHealth
                 $"the monitors' map history was lost or rolled back: their latest map is {lost.Newest.Epoch}, but {lost.ReporterSummary}",
                 (ulong)lost.Reporters.Length,
                 [
-                    "all changes are refused, and OSDs and clients continue with their current maps; do not restart any OSD, "
-                    + "because it would not come back up until this is resolved",
+                    "all changes are rejected, and OSDs and clients keep using their current maps; do not restart any OSD, "
+                    + "because it cannot boot until this is resolved",
                     "to recover, stop all monitors, restore their most recent data directories, and start them again",
                     "if those directories are lost, run 'cairn-mon promote --id NAME' to rebuild one monitor from the OSDs' maps",
                     "alternatively, to discard the data on these OSDs (for example, after disaster recovery), stop them, "
@@ -45,7 +45,7 @@ internal static class MapHistoryHealth
         else
         {
             checks.Add(
-                "OSD_FOREIGN_HISTORY",
+                "OSD_DIVERGENT_HISTORY",
                 HealthSeverity.HealthErr,
                 $"divergent map history: {lost.ReporterSummary}, which is unknown to the monitors and not confirmed by other OSDs",
                 (ulong)lost.Reporters.Length,

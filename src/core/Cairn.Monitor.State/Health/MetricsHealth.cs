@@ -7,7 +7,7 @@ namespace Cairn.Monitor.State.Health;
 internal static class MetricsHealth
 {
     public static void Check(HealthInput input, HealthCheckCollector checks) => checks.AddIfAny(
-        "DAEMON_METRICS_CLOSED",
+        "DAEMON_METRICS_UNAVAILABLE",
         HealthSeverity.HealthWarn,
         [
             .. input.MonitorsInQuorum.Select(m => (Name: $"mon.{m}", Why: input.MonitorStats.GetValueOrDefault(m)?.MetricsProblem ?? ""))

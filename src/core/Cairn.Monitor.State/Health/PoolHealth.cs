@@ -19,7 +19,7 @@ internal static class PoolHealth
             n => $"{n} pool(s) have no replicas configured");
         checks.AddIfAny("POOL_FULL", HealthSeverity.HealthWarn, DescribeFullPools(input), n => $"{n} pool(s) full");
         checks.AddIfAny(
-            "POOL_NEAR_FULL", HealthSeverity.HealthWarn, [.. DescribePoolsNearQuota(input)], n => $"{n} pool(s) near their quota");
+            "POOL_NEAR_FULL", HealthSeverity.HealthWarn, [.. DescribePoolsNearQuota(input)], n => $"{n} pool(s) nearing quota");
         checks.AddIfAny("POOL_BACKFILLFULL", HealthSeverity.HealthWarn, DescribeBackfillfullPools(input), n => $"{n} pool(s) backfillfull");
         CheckPgCount(input, checks);
     }

@@ -10,7 +10,7 @@ internal static class RejectedClientHealth
     private const int MaxReasonLength = 200;
 
     public static void Check(HealthInput input, HealthCheckCollector checks) => checks.AddIfAny(
-        "CLIENTS_KEPT_OUT",
+        "CLIENT_CONNECTIONS_REJECTED",
         HealthSeverity.HealthWarn,
         [
             .. input.MonitorsInQuorum

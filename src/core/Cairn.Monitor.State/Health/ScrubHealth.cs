@@ -29,7 +29,7 @@ internal static class ScrubHealth
         if (attributed < errors)
         {
             IEnumerable<string> pending = bad.Where(v => v.Stat!.ScrubErrorsByOsd.Count == 0).Select(v => $"pg {v.Pg}");
-            detail.Add($"{errors - attributed} error(s) are not attributed to an OSD yet; a pending deep scrub will locate them: "
+            detail.Add($"{errors - attributed} error(s) not yet traced to an OSD; a deep scrub is pending for: "
                 + $"{string.Join(", ", pending)}");
         }
 
@@ -38,6 +38,6 @@ internal static class ScrubHealth
 
     private static string FormatOsdDetail(OsdMap map, int osd, ulong errors, PgId[] pgs) =>
         $"osd.{osd} ({OsdLocationFormatter.Format(map, osd)}) has {errors} bad replica(s) in {pgs.Length} PG(s), including "
-        + $"{pgs[0]}. Run " + $"'cairn scrub --repair {pgs[0]}' to repair that PG. If there are many errors or they recur, "
+        + $"{pgs[0]}. Run " + $"'cairn scrub --repair {pgs[0]}' to repair that PG. If errors are numerous or recurring, "
         + $"replace the disk with 'cairn osd replace {osd}' and 'cairn-bootstrap-osd --id {osd}'";
 }

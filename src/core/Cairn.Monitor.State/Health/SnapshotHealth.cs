@@ -20,7 +20,7 @@ internal static class SnapshotHealth
             IEnumerable<KeyValuePair<NamespaceId, SnapshotSet>> most =
                 input.Map.Snapshots.OrderByDescending(static s => s.Value.Count).Take(MaxListed);
             checks.Add(
-                "SNAPSHOTS_MANY",
+                "TOO_MANY_SNAPSHOTS",
                 HealthSeverity.HealthWarn,
                 $"too many snapshots ({count}); remove those that are no longer needed",
                 (ulong)count,

@@ -17,9 +17,9 @@ internal static class UpgradeHealth
             [
                 .. monitors.Joining.Select(m => monitors.FindMember(m.Name) is { } old
                     ? $"mon.{m.Name} has not yet moved from {old.Address} to {m.Address}: {GetPendingReason(m)}; "
-                        + $"cancel the move with 'cairn mon replace {m.Name} {old.Address}'"
+                        + $"to keep the old address, run 'cairn mon replace {m.Name} {old.Address}'"
                     : $"mon.{m.Name} has not yet joined at {m.Address}: {GetPendingReason(m)}; "
-                        + $"cancel the join with 'cairn mon rm {m.Name}'"),
+                        + $"to cancel, run 'cairn mon rm {m.Name}'"),
             ],
             n => $"{n} mon(s) have not joined yet");
         checks.AddIfAny(

@@ -121,7 +121,7 @@ public sealed record LostHistory(MapVersion Newest, ImmutableArray<(OsdId Osd, M
     /// <summary>The reason why changes are refused.</summary>
     public string RefusalReason =>
         $"the monitors' map history was lost or rolled back: their latest map is {Newest.Epoch}, but {ReporterSummary}. "
-        + "All changes are refused until their most recent data is restored; see 'cairn health detail'";
+        + "All changes are rejected until the latest monitor data is restored; see 'cairn health detail'";
 
     private bool IsReporter(int osd) => Reporters.Any(w => w.Osd.Value == osd);
 }

@@ -44,7 +44,7 @@ internal static class CaRotationHandler
         if (!isNextStep)
         {
             return ChangeResult.Refused(
-                ErrorCode.Refused, "this CA rotation step is out of order; run 'cairn auth rotate-ca' to continue the rotation");
+                ErrorCode.Refused, "this is not the next step of the CA rotation; run 'cairn auth rotate-ca' to continue the rotation");
         }
 
         draft.Map = draft.Map with { Revocations = draft.Map.Revocations with { TrustedCas = requested.Clone() } };

@@ -27,7 +27,7 @@ internal static class JoinTokenHandler
 
         if (command.DurationMs is 0 or > MaxDurationMs)
         {
-            return ChangeResult.Invalid("the lifetime of a join token must be greater than 0 and at most 30 days");
+            return ChangeResult.Invalid("join token lifetime must be positive and no more than 30 days");
         }
 
         if (requested.Hosts.Count > MaxHosts || !requested.Hosts.All(IsValidHost))
@@ -47,7 +47,7 @@ internal static class JoinTokenHandler
             return ChangeResult.Refused(
                 ErrorCode.LimitExceeded,
                 $"cannot create another join token: the limit of {MaxUnusedTokens} unused tokens has been reached; "
-                + "wait until some are used or expire");
+                + "wait for existing tokens to be used or to expire");
         }
 
         if (draft.Map.Revocations.JoinTokens.Any(i => i.TokenHash == requested.TokenHash))

@@ -21,7 +21,7 @@ public static class MembershipPolicy
         };
         return remaining == 0 ? $"mon.{name} is the only monitor and cannot be removed"
             : reachable > remaining / 2 ? null
-            : $"removing mon.{name} would cause a loss of quorum: of the other {remaining} monitor(s), "
+            : $"removing mon.{name} would break quorum: of the other {remaining} monitor(s), "
                 + $"{reachableText} reachable ({FormatUnreachable(monitors, name, inQuorum)})";
     }
 
@@ -32,7 +32,7 @@ public static class MembershipPolicy
         int reachable = monitors.Members.Count(m => inQuorum.Contains(m.Name)) + 1;
         return reachable > all / 2
             ? null
-            : $"adding a monitor while others are down would cause a loss of quorum ({FormatUnreachable(monitors, "", inQuorum)})";
+            : $"adding a monitor while others are down would break quorum ({FormatUnreachable(monitors, "", inQuorum)})";
     }
 
     private static string FormatUnreachable(MonitorMap monitors, string excluded, IReadOnlyCollection<string> inQuorum) =>

@@ -86,7 +86,7 @@ internal static class MonitorMembershipHandler
             return monitors.FindJoining(remove.Name) is null
                 ? ChangeResult.Ok($"mon.{remove.Name} does not exist")
                 : ChangeResult.Ok(
-                    $"canceled the pending join of mon.{remove.Name}{KeyRevocationHandler.RevokeOnRemoval(draft, $"mon.{remove.Name}")}");
+                    $"canceled the addition of mon.{remove.Name}{KeyRevocationHandler.RevokeOnRemoval(draft, $"mon.{remove.Name}")}");
         }
 
         if (remove.Version != monitors.Version)
@@ -102,7 +102,7 @@ internal static class MonitorMembershipHandler
         draft.Map = draft.Map with { Monitors = monitors.WithoutMember(remove.Name).WithoutJoining(remove.Name) };
         return ChangeResult.Ok(
             $"removed mon.{remove.Name}; "
-            + $"its process will exit automatically{KeyRevocationHandler.RevokeOnRemoval(draft, $"mon.{remove.Name}")}");
+            + $"the daemon will exit automatically{KeyRevocationHandler.RevokeOnRemoval(draft, $"mon.{remove.Name}")}");
     }
 
     public static ChangeResult PromoteToMember(Draft draft, MonitorReady change)
@@ -117,7 +117,8 @@ internal static class MonitorMembershipHandler
         if (moves && monitors.Members.Length == 1)
         {
             return ChangeResult.Refused(
-                ErrorCode.QuorumAtRisk, $"cannot move mon.{change.Name}: it is the only monitor; add another monitor first");
+                ErrorCode.QuorumAtRisk,
+                $"cannot change the address of mon.{change.Name}: it is the only monitor; add another monitor first");
         }
 
         draft.Map = draft.Map with { Monitors = moves ? monitors.WithoutMember(change.Name) : monitors.WithMember(joiner) };

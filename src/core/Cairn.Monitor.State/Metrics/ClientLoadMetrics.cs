@@ -14,7 +14,7 @@ internal static class ClientLoadMetrics
     public static void AddTo(MetricPage page, HealthInput input, long nowMs)
     {
         MetricFamily ops = page.AddGauge("cairn_client_ops_per_second",
-            "Operations per second of the busiest clients. The series without a client name covers all others.");
+            "Operations per second of the busiest clients. The series with no client name aggregates all other clients.");
         MetricFamily bytes = page.AddGauge("cairn_client_bytes_per_second", "Bytes per second read and written by the busiest clients.");
         foreach (ClientLoad load in ClientLoadAggregator.GetTopClients(
             input.Stats.GetClientLoads(input.Map, nowMs).SelectMany(static o => o.Load), MaxClients))

@@ -54,7 +54,7 @@ public static class ClusterMetrics
             (int)health.Status);
         MetricFamily detail = page.AddGauge("ceph_health_detail", "Whether a health check is active, including muted checks.");
         MetricFamily muted = page.AddGauge("cairn_health_muted", "Whether a health check is active but muted.");
-        Dictionary<string, HealthCheck> raised = health.Checks.ToDictionary(static c => c.Code, StringComparer.Ordinal);
+        Dictionary<string, HealthCheck> raised = health.Checks.ToDictionary(static c => HealthCodes.Normalize(c.Code));
         foreach ((string code, HealthSeverity severity) in HealthCodes.All)
         {
             HealthCheck? check = raised.GetValueOrDefault(code);
@@ -93,12 +93,12 @@ public static class ClusterMetrics
         PgSummary sum = PgSummary.Compute(input.Pgs);
         page.AddGauge("ceph_num_objects_degraded", "Number of degraded (missing) object replicas.").Add(sum.Degraded);
         page.AddGauge("ceph_num_objects_misplaced", "Number of misplaced object replicas.").Add(sum.Misplaced);
-        page.AddGauge("ceph_num_objects_unfound", "Number of objects whose latest version is not on any up OSD.").Add(sum.Unfound);
+        page.AddGauge("ceph_num_objects_unfound", "Number of unfound objects (no up OSD has the latest version).").Add(sum.Unfound);
     }
 
     private static void AddRecoveryMetrics(MetricPage page, RecoveryEstimate? estimate)
     {
-        page.AddGauge("cairn_recovery_remaining_bytes", "Estimated number of bytes that recovery and backfill still have to copy.").Add(
+        page.AddGauge("cairn_recovery_remaining_bytes", "Estimated bytes remaining to be recovered or backfilled.").Add(
             estimate?.Bytes ?? 0);
         MetricFamily time = page.AddGauge(
             "cairn_recovery_remaining_seconds", "Estimated time until recovery and backfill complete. Absent if no estimate is available.");

@@ -12,7 +12,7 @@ internal static class MonitorMetrics
         MetricFamily quorum = page.AddGauge("ceph_mon_quorum_status", "Whether a monitor is in the quorum.");
         MetricFamily metadata = page.AddGauge("ceph_mon_metadata", "Monitor metadata: host, address and version.");
         // In Ceph a separate manager daemon does this work, and dashboards and alerts check that one is running.
-        MetricFamily manager = page.AddGauge("ceph_mgr_status", "Whether a monitor is the leader, which exports the cluster metrics.");
+        MetricFamily manager = page.AddGauge("ceph_mgr_status", "Whether a monitor is the leader and therefore exports cluster metrics.");
         MetricFamily expiry = page.AddGauge("cairn_mon_certificate_expiry_timestamp_seconds", "Expiry time of a monitor's certificate.");
         foreach (string name in input.Monitors)
         {

@@ -53,15 +53,15 @@ internal static class PoolMetrics
 
         Gauge("ceph_pool_stored", "Bytes stored in a pool, before replication.", static p => p.Summary.Bytes);
         Gauge("ceph_pool_stored_raw", "Bytes stored in a pool, including all replicas.", static p => p.UsedBytes);
-        Gauge("ceph_pool_bytes_used", "Bytes that a pool uses across all OSDs.", static p => p.UsedBytes);
-        Gauge("ceph_pool_max_avail", "Bytes that can still be stored in a pool.", static p => p.AvailableBytes);
+        Gauge("ceph_pool_bytes_used", "Raw bytes used by a pool across all OSDs.", static p => p.UsedBytes);
+        Gauge("ceph_pool_max_avail", "Bytes available to a pool.", static p => p.AvailableBytes);
         Gauge(
             "ceph_pool_percent_used",
             "Fraction of a pool's usable capacity that is used, between 0 and 1.",
             static p => p.Summary.Bytes == 0 ? 0 : p.Summary.Bytes / ((double)p.Summary.Bytes + p.AvailableBytes));
         Gauge("ceph_pool_objects", "Number of objects in a pool.", static p => p.Summary.Objects);
-        Gauge("ceph_pool_quota_bytes", "Byte quota of a pool, or 0 if there is none.", static p => p.Pool.QuotaMaxBytes);
-        Gauge("ceph_pool_quota_objects", "Object quota of a pool, or 0 if there is none.", static p => p.Pool.QuotaMaxObjects);
+        Gauge("ceph_pool_quota_bytes", "Pool quota in bytes, or 0 if no quota is set.", static p => p.Pool.QuotaMaxBytes);
+        Gauge("ceph_pool_quota_objects", "Pool quota in objects, or 0 if no quota is set.", static p => p.Pool.QuotaMaxObjects);
     }
 
     private static void AddIoMetrics(MetricPage page, PoolView[] pools, long nowMs)

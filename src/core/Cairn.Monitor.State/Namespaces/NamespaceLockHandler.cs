@@ -25,7 +25,7 @@ internal static class NamespaceLockHandler
         if (command.Entity.Length is 0 or > MaxTextLength || command.Host.Length > MaxTextLength || command.Endpoint.Length > MaxTextLength
             || command.Incarnation == 0)
         {
-            return ChangeResult.Invalid("the writer must be identified by a valid entity name and a nonzero incarnation number");
+            return ChangeResult.Invalid("the lock owner must have a valid entity name and a nonzero incarnation number");
         }
 
         var id = new NamespaceId(command.Pool, command.Namespace);

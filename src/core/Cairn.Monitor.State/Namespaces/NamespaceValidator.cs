@@ -25,7 +25,7 @@ internal static class NamespaceValidator
 
         bool exceedsLimit = draft.Map.Namespaces.Count >= MaxNamespaces && draft.Map.FindNamespace(pool, name) is null;
         return ValidateName(draft, pool, name, minLength: 1) ?? (exceedsLimit
-            ? ChangeResult.Refused(ErrorCode.LimitExceeded, $"the limit of {MaxNamespaces} locked or trashed namespaces has been reached")
+            ? ChangeResult.Refused(ErrorCode.LimitExceeded, $"too many namespaces are locked or in the trash (maximum {MaxNamespaces})")
             : null);
     }
 

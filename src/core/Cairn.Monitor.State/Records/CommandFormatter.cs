@@ -42,13 +42,13 @@ public static class CommandFormatter
             $"pool set {step.Pool} {step.Variable} {step.Value} (autoscaler: {step.AutoscalerReason})",
         Action.PoolSet when command.PoolSet is var set => $"pool set {set.Pool} {set.Variable} {set.Value}{FormatForceFlag(set.Force)}",
 
-        Action.PgTempSet => $"pg temp {command.PgTempSet.Pg} {FormatList(command.PgTempSet.Acting)}",
-        Action.PrimaryTempSet => $"pg primary-temp {command.PrimaryTempSet.Pg} {command.PrimaryTempSet.Primary}",
-        Action.UpmapSet => $"pg upmap {command.UpmapSet.Pg} {FormatList(command.UpmapSet.Osds)}",
-        Action.UpmapRemove => $"pg rm-upmap {command.UpmapRemove.Pg}",
+        Action.PgTempSet => $"osd pg-temp {command.PgTempSet.Pg} {FormatList(command.PgTempSet.Acting)}",
+        Action.PrimaryTempSet => $"osd primary-temp {command.PrimaryTempSet.Pg} {command.PrimaryTempSet.Primary}",
+        Action.UpmapSet => $"osd pg-upmap {command.UpmapSet.Pg} {FormatList(command.UpmapSet.Osds)}",
+        Action.UpmapRemove => $"osd rm-pg-upmap {command.UpmapRemove.Pg}",
         Action.UpmapItemsSet when command.UpmapItemsSet is var set =>
-            $"pg upmap-items {set.Pg} {FormatList(set.Items.Select(static i => $"{i.From}>{i.To}"))}",
-        Action.UpmapItemsRemove => $"pg rm-upmap-items {command.UpmapItemsRemove.Pg}",
+            $"osd pg-upmap-items {set.Pg} {FormatList(set.Items.Select(static i => $"{i.From}>{i.To}"))}",
+        Action.UpmapItemsRemove => $"osd rm-pg-upmap-items {command.UpmapItemsRemove.Pg}",
         Action.UpmapPlan => $"osd balance --apply ({command.UpmapPlan.Changes.Count} PG(s))",
 
         Action.BlocklistAdd => $"osd blocklist add {command.BlocklistAdd.Entity}{FormatDuration(command.BlocklistAdd.DurationMs)}",

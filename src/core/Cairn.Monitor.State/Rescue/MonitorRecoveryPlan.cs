@@ -69,7 +69,7 @@ public sealed class MonitorRecoveryPlan
             if (!(isSavedNewer ? IsConsistentWith(saved, map) : newest.DescendsFrom(map)))
             {
                 throw new DivergentMapException(
-                    $"{where} has map {map}, which is not in the history of {newest.Source} (latest map {newest.Newest.Version})");
+                    $"{where} has map {map}, which diverges from the map history of {newest.Source} (latest map {newest.Newest.Version})");
             }
         }
 

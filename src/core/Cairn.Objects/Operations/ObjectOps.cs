@@ -56,7 +56,7 @@ public sealed record ListObjectsOp(ObjectId? After, int Max, string? Namespace) 
 
     public override IReadOnlyList<string> Names => Namespaces;
 
-    public override string? ValidationError => Max <= 0 ? $"the maximum number of entries must be positive, but is {Max}"
+    public override string? ValidationError => Max <= 0 ? $"the maximum number of entries must be positive, not {Max}"
         : Snapshot != ObjectId.Head && Namespace is null ? "listing the objects in a snapshot requires a namespace"
         : null;
 }
@@ -79,7 +79,7 @@ public sealed record ListChangedObjectsOp(ObjectId? After, int Max, string Names
 
     public override IReadOnlyList<string> Names => Namespaces;
 
-    public override string? ValidationError => Max <= 0 ? $"the maximum number of entries must be positive, but is {Max}"
+    public override string? ValidationError => Max <= 0 ? $"the maximum number of entries must be positive, not {Max}"
         : Since >= Snapshot ? $"snapshot {Since} is not older than snapshot {Snapshot}"
         : null;
 }

@@ -59,7 +59,7 @@ public sealed record OmapGetRangeOp(string? After, int Max) : ObjectOp
 
     public override IReadOnlyList<string> Names => After is { } key ? [key] : [];
 
-    public override string? ValidationError => Max > 0 ? null : $"the maximum number of entries must be positive, but is {Max}";
+    public override string? ValidationError => Max > 0 ? null : $"the maximum number of entries must be positive, not {Max}";
 }
 
 public sealed record OmapCompareOp(string Key, Comparison Comparison, ReadOnlyMemory<byte> Value) : ObjectOp

@@ -53,7 +53,7 @@ internal sealed class ClientWriteHandler(
                 op, id, lockState, full,
                 full == OpStatus.QuotaExceeded
                     ? "remove objects, or raise quota_max_bytes or quota_max_objects with 'cairn pool set'"
-                    : "the cluster, the pool or an OSD is full; objects can still be removed");
+                    : "the cluster, the pool or an OSD is full; deletes are still allowed");
             return true;
         }
 

@@ -57,7 +57,7 @@ internal sealed class PauseTracker(PgContext pg, ObjectLockTable locks, OpReplyS
     {
         if (_active.RemoveAll(p => p.Name == step.Pause && p.Entity == op.Client.Entity) == 0)
         {
-            replies.Send(op, OpStatus.NotFound, Eversion.Zero, [], "the write pause for the snapshot has already ended");
+            replies.Send(op, OpStatus.NotFound, Eversion.Zero, [], "writes are no longer paused for the snapshot");
             return;
         }
 

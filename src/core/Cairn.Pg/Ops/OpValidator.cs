@@ -95,7 +95,7 @@ public static class OpValidator
     {
         if (op.Steps.Count > 1 && op.Steps.Any(static s => s is RollbackOp))
         {
-            return CreateInvalidArgument("a restore must be the only step of its operation");
+            return CreateInvalidArgument("a restore cannot be combined with other steps");
         }
 
         if (op.Steps.Count > MaxOmapPages && op.Steps.Count(static s => s is OmapGetRangeOp) is > MaxOmapPages and int pages)

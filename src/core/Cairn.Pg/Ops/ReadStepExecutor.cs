@@ -74,7 +74,7 @@ internal static class ReadStepExecutor
     {
         if (context.Object.Mutations.Count > 0)
         {
-            return new(OpStatus.NotSupported, "cannot map the allocated ranges of an object that the same operation modifies");
+            return new(OpStatus.NotSupported, "cannot list allocated extents after modifying the object in the same operation");
         }
 
         byte[] ranges = StoredRange.Encode(context.Object.ListAllocatedRanges(step.Offset, step.Length));
@@ -86,7 +86,7 @@ internal static class ReadStepExecutor
     {
         if (context.Object.Mutations.Count > 0)
         {
-            return new(OpStatus.NotSupported, "cannot map the changed ranges of an object that the same operation modifies");
+            return new(OpStatus.NotSupported, "cannot list changed extents after modifying the object in the same operation");
         }
 
         ulong end = step.Length > ulong.MaxValue - step.Offset ? ulong.MaxValue : step.Offset + step.Length;

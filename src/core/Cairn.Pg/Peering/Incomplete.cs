@@ -8,7 +8,7 @@ namespace Cairn.Pg.Peering;
 internal sealed class Incomplete(PgCore pg, PriorSet prior) : PrimaryPeeringState(pg, prior)
 {
     public override void Enter() =>
-        Pg.LogEvent(Effects.PgEventLevel.Warning, "is incomplete: none of the OSDs that replied has a complete, up-to-date replica");
+        Pg.LogEvent(Effects.PgEventLevel.Warning, "is incomplete: no responding OSD has a complete, up-to-date replica");
 
     public override void OnNotify(OsdId from, PgNotify message)
     {

@@ -56,7 +56,7 @@ internal class Stray(PgCore pg) : PeeringState(pg)
         if (message.StartsBackfill)
         {
             Pg.ResetForBackfill(message.Log);
-            PgStorage.AddFullLog(transaction, Pg.Log, Pg.Missing);
+            PgStorage.AddLogRewrite(transaction, Pg.Log, Pg.Missing);
         }
         else
         {

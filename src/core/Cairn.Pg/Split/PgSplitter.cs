@@ -55,7 +55,7 @@ internal static class PgSplitter
             new MissingSet(parent.Missing.Items.Where(m => ObjectHash.StableMod(m.Object.Hash, pgNum, mask) == parent.Id.Seed)),
             counts.GetValueOrDefault(parent.Id.Seed),
             bytes.GetValueOrDefault(parent.Id.Seed));
-        PgStorage.AddFullLog(move, parent.Log, parent.Missing);
+        PgStorage.AddLogRewrite(move, parent.Log, parent.Missing);
         parent.SaveAcrossIntervals(move, () => parent.Effects.Add(new Effects.SplitCompleted([.. children])));
         return cores.ToImmutable();
     }
@@ -80,7 +80,7 @@ internal static class PgSplitter
     private static StoreTransaction BuildChildTransaction(PgCore parent, PgCore child)
     {
         var transaction = new StoreTransaction().Add(new CreateCollection());
-        PgStorage.AddFullLog(transaction, child.Log, child.Missing);
+        PgStorage.AddLogRewrite(transaction, child.Log, child.Missing);
         PgStorage.AddInfo(transaction, child.BuildInfo(), parent.Map.Epoch, parent.Pool.PgNum, child.PastIntervals);
         PgStorage.AddSplitOrigin(transaction, parent.Id.Seed, parent.Map.Epoch);
         return transaction;

@@ -122,7 +122,7 @@ internal static class PgStorage
     }
 
     /// <summary>Replaces the entire stored log and missing set.</summary>
-    public static void AddFullLog(StoreTransaction transaction, PgLog log, MissingSet missing)
+    public static void AddLogRewrite(StoreTransaction transaction, PgLog log, MissingSet missing)
     {
         transaction.Add(new ClearLog());
         transaction.Add(new RemoveMetaRange(LegacyLogKeys.All.From, LegacyLogKeys.All.To)); // Left by an older release's interrupted split.

@@ -173,7 +173,7 @@ internal sealed class CertificateIssuer(
             // Do not reveal paths to unauthenticated peers.
             throw CreateRpcException(
                 StatusCode.Unavailable,
-                $"mon.{settings.Name} cannot read the key of the current CA; copy the latest ca.key to the TLS directory of its host and "
+                $"mon.{settings.Name} cannot read the current CA key; copy the latest ca.key to the TLS directory of its host and "
                 + $"run 'cairn-bootstrap-mon --id {settings.Name}' there");
         }
     }

@@ -38,7 +38,7 @@ internal static class MonitorCommandLine
             return Task.CompletedTask;
         }));
         Command run = new("run", "Run the monitor (default command).");
-        RootCommand root = new("Run a Cairn monitor, which maintains the cluster map.") { id, conf, set, mkfs, run };
+        RootCommand root = new("Run the Cairn monitor daemon, which maintains the cluster map.") { id, conf, set, mkfs, run };
         foreach (Command recoveryCommand in MonitorRecoveryCommands.Create(LoadConfig, RunWithErrorHandlingAsync))
         {
             root.Subcommands.Add(recoveryCommand);

@@ -30,7 +30,7 @@ internal sealed class MonitorDiskWatchdog(MonitorSettings settings, Func<string,
             {
                 HungDiskHandler.KillProcess(
                     "cairn-mon",
-                    $"the disk that holds {settings.DataDirectory} has not responded for {settings.DiskTimeout.TotalSeconds:0.#} s; "
+                    $"the disk containing {settings.DataDirectory} has not responded for {settings.DiskTimeout.TotalSeconds:0.#} s; "
                     + "exiting so that another monitor can become the leader",
                     reportExit);
             }

@@ -72,7 +72,7 @@ internal sealed record MonitorSettings(
                 StatsTimeoutMs = GetMilliseconds(config, "mon_osd_report_timeout"),
                 MaxFlapCount = config.GetInt("mon_osd_max_markdown_count"),
                 FlapPeriodMs = GetMilliseconds(config, "mon_osd_max_markdown_period"),
-                FlapDelayMs = GetMilliseconds(config, "mon_osd_markdown_hold"),
+                FlapDelayMs = GetMilliseconds(config, "mon_osd_markdown_backoff"),
             },
             new PoolDefaults(
                 config.GetInt("osd_pool_default_size"),
@@ -82,7 +82,7 @@ internal sealed record MonitorSettings(
             (uint)config.GetInt64("mon_max_pg_per_osd"),
             config.GetBytes("mon_cluster_log_size"),
             GetMilliseconds(config, "mon_cluster_log_age"),
-            config.GetInt64("mon_debug_rules_max") is > 0 and var known ? (uint)known : FeatureGates.Latest,
+            config.GetInt64("mon_debug_max_feature_level") is > 0 and var known ? (uint)known : FeatureGates.Latest,
             config.GetDuration("mon_warn_older_version_delay"),
             AutoscaleSettings.From(config),
             BalancerSettings.From(config))

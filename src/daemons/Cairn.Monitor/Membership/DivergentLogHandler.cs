@@ -59,8 +59,8 @@ internal sealed class DivergentLogHandler(
         if (_logThrottle.ShouldLog(time))
         {
             MonitorLog.RaftLogDiverged(logger, leader.Name, reply?.HistoryLoss is { Length: > 0 } lost
-                ? $"Keeping this monitor's state, because the leader has lost map history: {lost}"
-                : "Cannot determine from the OSDs' maps which history is correct. To add this monitor again as a new member, stop it, "
+                ? $"Not resetting this monitor, because the leader's map history is incomplete: {lost}"
+                : "Cannot determine from the OSDs' maps which history is correct. To re-add this monitor as a new member, stop it, "
                     + "remove its data directory, and run 'cairn-bootstrap-mon'");
         }
     }

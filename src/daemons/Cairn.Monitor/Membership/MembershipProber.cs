@@ -78,7 +78,7 @@ internal sealed class MembershipProber(
                 ErrorCode.MonitorRemoved,
                 $"mon.{settings.Name} was removed from the cluster (current monitors: "
                 + $"{string.Join(", ", newest.Members.Select(static m => m.Name))}); delete its data directory {settings.DataDirectory}, "
-                + $"or add it again with 'cairn auth issue mon.{settings.Name}' and 'cairn mon add {settings.Name} {self.Address}'");
+                + $"or re-add it with 'cairn auth issue mon.{settings.Name}' and 'cairn mon add {settings.Name} {self.Address}'");
         }
         else
         {

@@ -77,7 +77,7 @@ internal sealed class MonitorJoinTask(
         await gateway.TryProbeAsync(joiner, confirm: false, stop) is not { } reply
             ? $"it is not responding at that address; start it with 'cairn-bootstrap-mon --id {joiner.Name}'"
         : reply.Name != joiner.Name ? $"a different monitor, mon.{PrintableText.Truncate(reply.Name, 64)}, is running at that address"
-        : WireGuid.Read(reply.Fsid) != settings.Fsid ? "a monitor of another cluster is running at that address"
+        : WireGuid.Read(reply.Fsid) != settings.Fsid ? "a monitor from another cluster is running at that address"
         : reply.FeatureLevel < feed.State.ActiveFeatureLevel ? "its release does not support the cluster's feature level; upgrade it"
         : reply.LastEntry == 0 || reply.LastEntry + MembershipProber.MaxLag < (ulong)node.CommitIndex ? "it is still synchronizing"
         : !await IsRaftReachableAsync(joiner, stop)

@@ -68,7 +68,7 @@ internal sealed class MonitorMembership(MonitorSettings settings, StateFeed feed
     /// </summary>
     public string? GetRejectionReason(Credential peer) => peer.Name.Type switch
     {
-        EntityType.Monitor when !IsKnownMonitor(peer.Name) => $"{peer.Name} is not a monitor of this cluster",
+        EntityType.Monitor when !IsKnownMonitor(peer.Name) => $"{peer.Name} is not a monitor in this cluster",
         EntityType.Osd when feed.State.Map is { } map && CertificateValidator.GetRefusalReason(peer.Name, map) is { } reason =>
             peer.GetRevocationReason(map) is null ? null : reason,
         _ => peer.GetRevocationReason(feed.State.Map),

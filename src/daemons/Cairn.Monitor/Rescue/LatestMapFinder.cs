@@ -116,7 +116,7 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
             e is InvalidProtocolBufferException or MapFormatException or OsdMapMismatchException or DivergentMapException)
         {
             throw new MonitorStartupException(
-                ErrorCode.FileCorrupt, $"{name} is not valid output of 'cairn-osd store get-osdmap': {e.Message}");
+                ErrorCode.FileCorrupt, $"{name} is not valid output from 'cairn-osd store get-osdmap': {e.Message}");
         }
     }
 
@@ -125,7 +125,7 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
         MapCollector maps = new();
         if (MapUpdateApplier.Apply(null, update, maps) is not { } newest || newest.Fsid != config.Fsid)
         {
-            throw new MonitorStartupException(ErrorCode.WrongCluster, $"{name} contains no map of cluster {config.Fsid}");
+            throw new MonitorStartupException(ErrorCode.WrongCluster, $"{name} contains no map for cluster {config.Fsid}");
         }
 
         _found[name] = newest.Version;

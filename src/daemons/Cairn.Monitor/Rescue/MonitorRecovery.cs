@@ -36,7 +36,7 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         {
             throw new MonitorStartupException(
                 ErrorCode.StoreExists,
-                $"mon.{_settings.Name} still has its state: {_dataDirectory} contains map epoch {map.Epoch}; "
+                $"mon.{_settings.Name} still has its data: {_dataDirectory} contains map epoch {map.Epoch}; "
                 + $"run 'cairn-mon promote --id {_settings.Name}' to make it the only monitor");
         }
 

@@ -46,7 +46,7 @@ internal static class MonitorRecoveryCommands
                 await recovery.RestoreAsync(BackupFile.Decode(await ReadFileOrStdinAsync(name, stop), name), stop);
             });
         yield return Configure(
-            new Command("promote", "Make a surviving monitor the only monitor after all others have been lost.") { confirm },
+            new Command("promote", "Promote a surviving monitor to sole monitor after all others have been lost.") { confirm },
             (recovery, parsed, stop) => recovery.PromoteAsync(parsed.GetValue(confirm), stop));
         yield return Configure(
             new Command("rebuild", "Rebuild a monitor from the OSDs' maps after all monitors have been lost."),

@@ -9,6 +9,7 @@ using Cairn.Monitor.Hosting;
 using Cairn.Monitor.Raft;
 using Cairn.Monitor.State;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Health;
 using Cairn.Monitor.State.Wire;
 using Cairn.Security;
 using Microsoft.Extensions.Logging;
@@ -30,20 +31,12 @@ internal sealed class CommandRpcHandler(
     /// <param name="address">The sender's address, or empty if it is unknown.</param>
     public async Task<CommandResult> SubmitAsync(Command command, EntityName caller, string address, CancellationToken cancellationToken)
     {
-        if (command.ConfigSet is { } set)
+        if (command.ConfigSet is { } set && ValidateOption(set) is { } error)
         {
-            if (ValidateOption(set) is { } error)
-            {
-                return ChangeResult.Invalid(error.Code, error.Message).ToWire();
-            }
-
-            set.Name = OptionCatalog.NormalizeName(set.Name); // Otherwise one option could be stored under two names.
-        }
-        else if (command.ConfigRemove is { } remove)
-        {
-            remove.Name = OptionCatalog.NormalizeName(remove.Name);
+            return ChangeResult.Invalid(error.Code, error.Message).ToWire();
         }
 
+        ResolveStoredNames(command);
         RecordCaller(command, caller);
 
         // The first leader creates the cluster immediately. An earlier caller waits for that.
@@ -110,7 +103,7 @@ internal sealed class CommandRpcHandler(
     }
 
     private async Task<bool> IsHealthCheckActiveAsync(string code, CancellationToken cancellationToken) =>
-        (await status.GetHealthAsync(detail: false, cancellationToken)).Checks.Any(c => c.Code == code);
+        (await status.GetHealthAsync(detail: false, cancellationToken)).Checks.Any(c => c.Code == HealthCodes.Normalize(code));
 
     // Validates an option before it enters the log. The state machine cannot do that, because the option table belongs to the daemons.
     private static (ErrorCode Code, string Message)? ValidateOption(ConfigSet set)
@@ -138,7 +131,7 @@ internal sealed class CommandRpcHandler(
         {
             return (
                 ErrorCode.OptionMisplaced,
-                $"{option.Name} cannot be set centrally, because monitors need it before they load the central configuration; "
+                $"{option.Name} cannot be set in the central configuration, because monitors need it at startup; "
                 + "set it in the configuration file on each monitor host");
         }
 
@@ -146,7 +139,7 @@ internal sealed class CommandRpcHandler(
         {
             return (
                 ErrorCode.OptionMisplaced,
-                $"{option.Name} cannot be set centrally, because a wrong value could disconnect daemons from the cluster; "
+                $"{option.Name} cannot be set in the central configuration, because an incorrect value could disconnect daemons; "
                 + "set it in the configuration file on each host");
         }
 
@@ -160,4 +153,34 @@ internal sealed class CommandRpcHandler(
             return (ErrorCode.OptionInvalid, $"invalid value '{set.Value}' for {option.Name}: {e.Message}");
         }
     }
+
+    /// <summary>Prevents one option or mute from being stored under two names.</summary>
+    private void ResolveStoredNames(Command command)
+    {
+        if (command.ConfigSet is { } set)
+        {
+            set.Name = GetStoredOptionName(set.Section, set.Name);
+        }
+        else if (command.ConfigRemove is { } remove)
+        {
+            remove.Name = GetStoredOptionName(remove.Section, remove.Name);
+        }
+        else if (command.HealthMute is { } mute)
+        {
+            mute.Code = GetStoredMuteCode(mute.Code);
+        }
+        else if (command.HealthUnmute is { } unmute)
+        {
+            unmute.Code = GetStoredMuteCode(unmute.Code);
+        }
+    }
+
+    /// <summary>An option that was set before it was renamed is still stored under its former name.</summary>
+    private string GetStoredOptionName(string section, string name) =>
+        feed.State.Config.Keys.Where(k => k.Section == section).Select(static k => k.Name)
+            .FirstOrDefault(n => OptionCatalog.NormalizeName(n) == OptionCatalog.NormalizeName(name)) ?? OptionCatalog.NormalizeName(name);
+
+    /// <summary>A mute that was set before its code was renamed is still stored under the former code.</summary>
+    private string GetStoredMuteCode(string code) =>
+        feed.State.Mutes.Keys.FirstOrDefault(c => HealthCodes.Normalize(c) == HealthCodes.Normalize(code)) ?? HealthCodes.Normalize(code);
 }

@@ -25,12 +25,12 @@ internal sealed class ExitReportRegistry(StateFeed feed, MonitorMembership membe
     /// <summary>The exit reports by daemon name, such as "osd.3".</summary>
     public IReadOnlyDictionary<string, ExitReport> Reports => Volatile.Read(ref _reports);
 
-    /// <exception cref="RpcException">PermissionDenied if the caller is not a daemon of this cluster.</exception>
+    /// <exception cref="RpcException">PermissionDenied if the caller is not a daemon in this cluster.</exception>
     public void Add(EntityName daemon, string reason)
     {
         if (!IsClusterDaemon(daemon))
         {
-            throw new RpcException(new Status(StatusCode.PermissionDenied, $"{daemon} is not a daemon of this cluster"));
+            throw new RpcException(new Status(StatusCode.PermissionDenied, $"{daemon} is not a daemon in this cluster"));
         }
 
         string truncated = reason.Length > MaxReasonLength ? reason[..MaxReasonLength] : reason;

@@ -49,9 +49,9 @@ internal sealed class MonitorMetricsHandler(
         MonitorStat stat = statCollector.Collect();
         if (stat.DataTotalBytes > 0)
         {
-            own.AddGauge("cairn_mon_data_size_bytes", "Size of the file system that holds a monitor's data.").Add(
+            own.AddGauge("cairn_mon_data_size_bytes", "Size of the file system containing a monitor's data directory.").Add(
                 stat.DataTotalBytes, daemon);
-            own.AddGauge("cairn_mon_data_avail_bytes", "Available space on the file system that holds a monitor's data.").Add(
+            own.AddGauge("cairn_mon_data_avail_bytes", "Available space on the file system containing a monitor's data directory.").Add(
                 stat.DataAvailableBytes, daemon);
         }
 

@@ -120,7 +120,7 @@ internal sealed class OsdRpcHandler(
             {
                 OsdMarkDown = new OsdMarkDown
                 {
-                    Osd = request.Osd, UpFrom = request.UpFrom, Cause = DownCause.Stopped, Reason = "it shut down",
+                    Osd = request.Osd, UpFrom = request.UpFrom, Cause = DownCause.Stopped, Reason = "clean shutdown",
                 },
             },
             cancellationToken);

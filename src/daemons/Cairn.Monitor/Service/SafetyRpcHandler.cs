@@ -108,7 +108,7 @@ internal sealed class SafetyRpcHandler(
         string[] byName = [.. request.Monitors.Where(members.Contains)];
         string[] byHost = [.. request.Monitors.Except(members).SelectMany(host => GetMonitorsOnHost(host) is { Length: > 0 } onHost
             ? onHost
-            : throw CreateNotFoundException(ErrorCode.MonitorNotFound, $"'{host}' is not a monitor or a host that runs one"))];
+            : throw CreateNotFoundException(ErrorCode.MonitorNotFound, $"'{host}' is neither a monitor nor a monitor host"))];
         IEnumerable<string> inBuckets = GetColocatedMonitors(map, ResolveOsds(new SafetyRequest { Buckets = { request.Buckets } }, map));
         return byName.Concat(byHost).Concat(request.Buckets.SelectMany(GetMonitorsOnHost)).Concat(inBuckets).Intersect(members);
     }

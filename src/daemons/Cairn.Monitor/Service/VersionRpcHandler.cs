@@ -39,7 +39,7 @@ internal sealed class VersionRpcHandler(MonitorMembership members, LeaderGateway
         string[] monitors = [.. behind.Where(static d => d.StartsWith("mon.", StringComparison.Ordinal))];
         if (reply.FeatureLevel < newest)
         {
-            string blockers = monitors.Length > 0 ? string.Join(", ", monitors) : "the leader, which will enable it within seconds";
+            string blockers = monitors.Length > 0 ? string.Join(", ", monitors) : "the leader to enable it, which takes a few seconds";
             reply.Waiting.Add($"monitor feature level {newest} ({State.Applying.FeatureGates.Describe(newest)}) is waiting for {blockers}");
         }
 

@@ -75,7 +75,7 @@ internal sealed class DeviceManager(
                 && await volumes.AcquireLockOrGetConflictAsync(export, takeOver, cancellationToken).ConfigureAwait(false) is { } other)
             {
                 throw new AttachException(
-                    ErrorCode.VolumeInUse, $"volume {volume} {other}; detach it on that host, or use --take to take over the lock");
+                    ErrorCode.VolumeInUse, $"volume {volume} {other}; detach it on that host, or use --break-lock to take over the lock");
             }
 
             await _attachGate.WaitAsync(cancellationToken).ConfigureAwait(false);

@@ -12,7 +12,7 @@ internal sealed class DeviceVolumeProvider(ExportManager exportManager, LocalCli
     public Task<Export> OpenAsync(string volume, CancellationToken cancellationToken) => volume.Contains('@')
         ? throw new AttachException(
             ErrorCode.InvalidArgument,
-            $"cannot attach {volume} because it is a snapshot; create a volume from it with 'cairn volume clone'")
+            $"cannot attach {volume} because it is a snapshot; clone it first with 'cairn volume clone'")
         : exportManager.OpenAsync(volume, caller: null, cancellationToken);
 
     public Task<Export> OpenAsync(DeviceBackendId backend, CancellationToken cancellationToken) =>

@@ -50,7 +50,7 @@ internal sealed partial class HostVolumesService
             all.AddRange(mounts.Count > 0
                 ? mounts
                 : throw new AttachException(
-                    ErrorCode.VolumeNotMounted, $"cannot freeze {volume}: no file system on it is mounted on this host"));
+                    ErrorCode.VolumeNotMounted, $"cannot freeze {volume}: it has no mounted file system on this host"));
         }
 
         return all;

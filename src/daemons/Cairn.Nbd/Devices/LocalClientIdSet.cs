@@ -35,7 +35,8 @@ internal sealed class LocalClientIdSet
         File.Move(temporaryPath, path, overwrite: true);
         return new LocalClientIdSet([.. all.Select(l => ulong.TryParse(l, CultureInfo.InvariantCulture, out ulong known)
             ? known
-            : throw new IOException($"{path} is corrupt: '{l}' is not a number. Delete the file and attach the volumes with --take"))]);
+            : throw new IOException(
+                $"{path} is corrupt: '{l}' is not a number. Delete the file and attach the volumes with --break-lock"))]);
     }
 
     public bool Contains(ulong id) => _ids.Contains(id);

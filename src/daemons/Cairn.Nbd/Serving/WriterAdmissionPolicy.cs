@@ -81,7 +81,7 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
         if (wasTakenOver && state.Writers.Any(w => !w.HasEndpoint(endpointId) && !(w.IsShared && volume.IsShared)))
         {
             return $"the volume was taken over by {ClusterLockProvider.FormatWriters(state.Writers)}; "
-                + "run 'cairn volume release' to break the lock";
+                + "run 'cairn volume break-lock' to break the lock";
         }
 
         TimeSpan[] stale = FindStaleProcesses(volume.Info.Id);
@@ -93,7 +93,7 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
         // A client that is older than this server may have had the volume open through the previous server.
         return wasTakenOver && !(client.StartTime > ClientProcess.OwnStartTime)
             ? "another client has written to the volume, so this client's cached data may be stale; restart this client, "
-                + "and if the error persists, run 'cairn volume release'"
+                + "and if the error persists, run 'cairn volume break-lock'"
             : null;
     }
 

@@ -101,7 +101,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
             daemon.Shards.GetShard(pg), s => s.PlacementGroups.FirstOrDefault(g => g.Id == pg && g.IsPrimary)?.Inconsistencies);
         return found is null
             ? throw new RpcException(
-                new Status(StatusCode.FailedPrecondition, $"osd.{daemon.Id.Value} is not the primary of pg {pg}"),
+                new Status(StatusCode.FailedPrecondition, $"osd.{daemon.Id.Value} is not the primary for pg {pg}"),
                 ErrorCode.PgUnavailable.ToTrailers())
             : new ListInconsistentReply { Objects = { found.Select(ToWire) }, Errors = (uint)(daemon.Stats.Find(pg)?.ScrubErrors ?? 0) };
     }
@@ -228,7 +228,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
         if (map.MapPg(pg).ActingPrimary != daemon.Id)
         {
             throw new RpcException(
-                new Status(StatusCode.FailedPrecondition, $"osd.{daemon.Id.Value} is not the primary of pg {pg} in map epoch {map.Epoch}"),
+                new Status(StatusCode.FailedPrecondition, $"osd.{daemon.Id.Value} is not the primary for pg {pg} in map epoch {map.Epoch}"),
                 ErrorCode.PgUnavailable.ToTrailers());
         }
 

@@ -23,10 +23,10 @@ internal static class DiskCommands
     /// <param name="guard">Runs a command, and converts its exceptions into an error message and an exit code.</param>
     public static Command CreateListCommand(Option<string> conf, Func<Func<Task<int>>, Task<int>> guard)
     {
-        Option<bool> free = new("--free") { Description = "Print only the paths of disks that are available for a new OSD." };
+        Option<bool> free = new("--free") { Description = "Print only the paths of disks available for new OSDs." };
         Option<bool> encoded = new("--encoded")
             { Description = "Write the list in the binary format that OSDs read from cairn-disks.socket.", Hidden = true };
-        Command list = new("disks", "List the disks of this host and their contents.") { conf, free, encoded };
+        Command list = new("disks", "List the disks on this host and their contents.") { conf, free, encoded };
         list.SetAction((parsed, _) => guard(() =>
         {
             Guid fsid = KnownOptions.LoadConfig(parsed.GetValue(conf), ClientName).Fsid;

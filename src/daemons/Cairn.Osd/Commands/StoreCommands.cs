@@ -33,7 +33,7 @@ internal static class StoreCommands
         Add(
             new Command(
                 "fsck",
-                "Check the store for errors. The only change made is to delete orphaned files, which also happens at every startup."),
+                "Check the store for errors. Makes no changes other than deleting orphaned files, as a normal startup does."),
             (parsed, _) => Task.FromResult(RunFsck(directory(parsed))));
         Add(new Command("list-pgs", "List the PGs in the store."), (parsed, stopping) => ListPgsAsync(directory(parsed), stopping));
         Add(
@@ -167,7 +167,7 @@ internal static class StoreCommands
         {
             throw new OsdStartException(
                 ErrorCode.ConfirmationRequired,
-                $"removing pg {pg} permanently discards any writes that only this OSD has. Check that the PG is active without this OSD, "
+                $"removing pg {pg} permanently discards any writes stored only on this OSD. Check that the PG is active without this OSD, "
                 + "or export it first; pass --yes-i-really-mean-it to proceed");
         }
 
@@ -193,8 +193,8 @@ internal static class StoreCommands
             StoreTool.BenchAsync(directory, bytes, writers, TimeSpan.FromSeconds(seconds), stopping), ErrorCode.AlreadyExists);
         Console.WriteLine(string.Create(
             CultureInfo.InvariantCulture,
-            $"{result.Writes} durable writes of {bytes} bytes in {result.Elapsed.TotalSeconds:F1} s, {result.Writers} at a time: "
-            + $"{result.Writes / result.Elapsed.TotalSeconds:F0}/s, {result.Bytes / result.Elapsed.TotalSeconds / 1e6:F1} MB/s, "
+            $"{result.Writes} durable writes of {bytes} bytes in {result.Elapsed.TotalSeconds:F1} s, queue depth {result.Writers}: "
+            + $"{result.Writes / result.Elapsed.TotalSeconds:F0} IOPS, {result.Bytes / result.Elapsed.TotalSeconds / 1e6:F1} MB/s, "
             + $"median {result.Median.TotalMicroseconds:F0} us, p99 {result.Percentile99.TotalMicroseconds:F0} us"));
         return 0;
     }
@@ -246,5 +246,5 @@ internal static class StoreCommands
     private static PgId ParsePg(string text) =>
         PgId.TryParse(text, out PgId pg)
             ? pg
-            : throw new ConfigException(ErrorCode.InvalidArgument, $"invalid PG ID '{text}': expected POOL-ID.SEED, such as 1.2f");
+            : throw new ConfigException(ErrorCode.InvalidArgument, $"invalid PG ID '{text}': expected POOL-ID.PG-NUMBER, such as 1.2f");
 }

@@ -20,9 +20,9 @@ internal sealed class OsdMetrics(string name)
         page.AddGauge("ceph_osd_stat_bytes_used", "Used capacity of the OSD in bytes.").Add(usage.UsedBytes, Daemon);
         page.AddGauge("ceph_osd_numpg", "Number of PGs on the OSD.").Add(shards.Sum(static s => s.Pgs), Daemon);
         AddOpMetrics(page, [.. opCounters.Select(static a => a.Reads)], [.. opCounters.Select(static a => a.Writes)]);
-        page.AddCounter("ceph_osd_recovery_ops", "Number of objects that the OSD has recovered as a primary.")
+        page.AddCounter("ceph_osd_recovery_ops", "Number of objects recovered by the OSD as primary.")
             .Add(recovered.Objects, Daemon);
-        page.AddCounter("ceph_osd_recovery_bytes", "Number of bytes that the OSD has recovered as a primary.").Add(recovered.Bytes, Daemon);
+        page.AddCounter("ceph_osd_recovery_bytes", "Number of bytes recovered by the OSD as primary.").Add(recovered.Bytes, Daemon);
         page.AddGauge("cairn_osd_ops_in_flight", "Number of client operations in flight.")
             .Add(shards.Sum(static s => s.OpsInFlight), Daemon);
         page.AddGauge("cairn_osd_ops_queued", "Number of client operations waiting in the disk scheduler's queue.")

@@ -58,8 +58,8 @@ public static partial class KnownOptions
             Min = 1, Max = 1000,
         },
         new("mon_osd_max_markdown_period", OptionKind.Duration, "600s",
-            "Time window in which an OSD's mark-down events count toward mon_osd_max_markdown_count.") { Min = 1, Max = 86400 },
-        new("mon_osd_markdown_hold", OptionKind.Duration, "10s",
+            "Period over which the times an OSD is marked down count toward mon_osd_max_markdown_count.") { Min = 1, Max = 86400 },
+        new("mon_osd_markdown_backoff", OptionKind.Duration, "10s",
             "Initial delay before a flapping OSD is allowed to boot. The delay doubles each time the OSD is marked down again, "
             + "up to 32 times this value.")
         {
@@ -86,12 +86,12 @@ public static partial class KnownOptions
             Min = 3600, Max = 3650L * 86400,
         },
         new("mon_clock_drift_allowed", OptionKind.Duration, "50ms",
-            "Maximum difference between a host's clock and the monitor leader's clock before the MON_CLOCK_SKEW health warning is raised.")
+            "Maximum difference between a host's clock and the leader's clock before the MON_CLOCK_SKEW health warning is raised.")
         {
             Min = 0.001, Max = 3600,
         },
         new("mon_pg_stale_after", OptionKind.Duration, "20s",
-            "Time without a report from a PG's primary OSD after which the PG is shown as stale.")
+            "Time after which a PG is marked stale if its primary OSD has not reported.")
         {
             Min = 1, Max = 3600,
         },
@@ -118,13 +118,13 @@ public static partial class KnownOptions
             Min = 0.05, Max = 30,
         },
         new("mon_warn_older_version_delay", OptionKind.Duration, "1w",
-            "Time that daemons may run different versions before a health warning is raised.")
+            "How long daemons may run mixed versions before a health warning is raised.")
         {
             Min = 0, Max = 365 * 86400,
         },
-        new("mon_debug_rules_max", OptionKind.Number, "0",
+        new("mon_debug_max_feature_level", OptionKind.Number, "0",
             "For upgrade testing only. Makes the monitor behave like an older release that supports feature levels only up to this value. "
-            + "0 uses the actual feature level.")
+            + "0 disables the override.")
         {
             Min = 0, Max = 1000,
         },
@@ -133,7 +133,7 @@ public static partial class KnownOptions
     private static IEnumerable<ConfigOption> DefineBalancerAndPoolOptions() =>
     [
         new("balancer_mode", OptionKind.Choice, "upmap",
-            "Mode of the balancer, which runs on the monitor leader. 'upmap' moves PGs to distribute them evenly across OSDs; "
+            "Mode of the balancer, which runs on the leader. 'upmap' moves PGs to distribute them evenly across OSDs; "
             + "'off' disables the balancer.")
         {
             Choices = ["off", "upmap"],
@@ -176,7 +176,7 @@ public static partial class KnownOptions
         {
             Min = 1024, Max = 1L << 50,
         },
-        new("mon_pg_autoscale_interval", OptionKind.Duration, "60s", "Minimum interval between two adjustments by the PG autoscaler.")
+        new("mon_pg_autoscale_interval", OptionKind.Duration, "60s", "Minimum interval between PG autoscaler adjustments.")
         {
             Min = 0.1, Max = 86400,
         },

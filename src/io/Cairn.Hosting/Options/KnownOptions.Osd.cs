@@ -14,7 +14,7 @@ public static partial class KnownOptions
         new("osd_store_size", OptionKind.Bytes, "10GiB", "Maximum size of the OSD's object store.") { Min = 64L << 20, Max = 1L << 50 },
         new("osd_memory_target", OptionKind.Bytes, "512MiB",
             "Target memory usage of the OSD. 70% of it is budgeted for the index, buffers and data cache: the index and buffers have "
-            + "fixed shares, and the cache uses the remainder. Below 256MiB, almost no memory is left for the cache.")
+            + "fixed shares, and the cache uses the remainder. Values below 256MiB leave almost no memory for the cache.")
         {
             Min = 128L << 20, Max = 1L << 40,
         },
@@ -22,8 +22,8 @@ public static partial class KnownOptions
             "Block device on which mkfs creates the object store. The entire device is used. If empty, "
             + "the store is a sparse file of up to osd_store_size in osd_data."),
         new("osd_store_db", OptionKind.Text, "",
-            "Fast block device on which mkfs places the store's write-ahead log and index. The entire device is used. If empty, "
-            + "they are stored with the data."),
+            "DB device on which mkfs places the store's write-ahead log and index. The entire device is used. If empty, "
+            + "they are stored on the data device."),
         new("osd_store_separate_files", OptionKind.Flag, "false",
             "Create separate files for the write-ahead log, data segments and index when mkfs is run without a block device. "
             + "Large writes then require two disk syncs instead of one."),
@@ -40,7 +40,7 @@ public static partial class KnownOptions
         new("osd_heartbeat_interval", OptionKind.Duration, "1s",
             "Interval between heartbeats that an OSD sends to each peer.") { Min = 0.05, Max = 60 },
         new("osd_heartbeat_grace", OptionKind.Duration, "5s",
-            "Time without a heartbeat reply after which an OSD reports its peer to the monitors as failed. "
+            "Time an OSD waits for a heartbeat reply before reporting the peer to the monitors as failed. "
             + "The effective value is at least three times osd_heartbeat_interval.")
         {
             Min = 0.2, Max = 3600,
@@ -52,7 +52,7 @@ public static partial class KnownOptions
             Min = 0.1, Max = 10,
         },
         new("osd_max_object_size", OptionKind.Bytes, "128MiB", "Maximum size of an object.") { Min = 4096, Max = 1L << 32 },
-        new("osd_max_object_name_len", OptionKind.Number, "2048", "Maximum length of the name of a new object, in UTF-8 bytes.")
+        new("osd_max_object_name_len", OptionKind.Number, "2048", "Maximum name length for new objects, in UTF-8 bytes.")
         {
             Min = 64, Max = 2048,
         },
@@ -150,7 +150,7 @@ public static partial class KnownOptions
             Min = 0.01, Max = 86400,
         },
         new("osd_op_history_slow_op_threshold", OptionKind.Duration, "1s",
-            "Minimum duration for a client operation to be recorded in the history shown by 'cairn osd ops --past'.")
+            "Minimum duration for a client operation to be recorded in the history shown by 'cairn osd ops --historic'.")
         {
             Min = 0.001, Max = 86400,
         },

@@ -122,7 +122,7 @@ internal static class BlockStorageFactory
             int osd = label.Identity.OsdId;
             throw new StoreFormatException(
                 ErrorCode.FastDeviceMissing,
-                $"cannot open the fast device {new FileInfo(link).LinkTarget ?? $"for {link}"}, which holds the WAL and index of "
+                $"cannot open the DB device {new FileInfo(link).LinkTarget ?? $"for {link}"}, which holds the WAL and index of "
                 + $"osd.{osd}: it is missing or is a different disk ({e.Message}). If the device is lost, the OSD cannot be recovered; "
                 + $"run 'cairn osd replace {osd}'",
                 e);
@@ -148,7 +148,7 @@ internal static class BlockStorageFactory
     {
         if (options is { BlockDevice: null, SeparateFiles: true })
         {
-            throw new StoreFormatException(ErrorCode.InvalidArgument, "a store that uses separate files cannot have a fast device");
+            throw new StoreFormatException(ErrorCode.InvalidArgument, "the multi-file store layout does not support a DB device");
         }
 
         var raw = new RawDevice(fastDevice);

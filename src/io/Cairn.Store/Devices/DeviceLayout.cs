@@ -65,7 +65,7 @@ internal sealed record DeviceLayout(int UnitBytes, int Units, int SlotBytes)
             BinaryPrimitives.ReadInt32LittleEndian(label[24..]));
         return layout.GetUnitOffset(layout.Units) <= device.Length
             ? layout
-            : throw new StoreFailedException($"{device.Name} is smaller than when the store was created: it now has {device.Length} bytes");
+            : throw new StoreFailedException($"{device.Name} has shrunk to {device.Length} bytes since the store was created");
     }
 
     public void Write(IBlockFile device)

@@ -39,7 +39,7 @@ internal sealed class DeviceStorage : IBlockStorage
             if (!Array.TrueForAll(inode.Runs, _free.TryMarkUsed) || inode.Length > (long)inode.Units * _layout.UnitBytes)
             {
                 throw new StoreFailedException(
-                    $"{device.Name}: the allocation units of {name} overlap those of another file or are too few for the file's length");
+                    $"{device.Name}: the allocation units of {name} overlap another file or do not cover its length");
             }
         }
 

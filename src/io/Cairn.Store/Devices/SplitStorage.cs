@@ -88,14 +88,14 @@ internal sealed class SplitStorage : IBlockStorage
         (data, fast) switch
     {
         (null, _) =>
-            $"the store on {dataName} was created without a fast device, but {fastName} exists; check that these are the right devices",
+            $"the store on {dataName} was created without a DB device, but {fastName} exists; check that these are the right devices",
         ({ IsFast: true }, _) =>
-            $"{dataName} contains the WAL and index of osd.{data.Identity.OsdId}, not its data; check whether two devices were swapped",
+            $"{dataName} contains the WAL and index of osd.{data.Identity.OsdId}, not its data; check whether the devices were swapped",
         (_, null or { IsFast: false }) =>
             $"{fastName} does not contain the WAL and index of osd.{data.Identity.OsdId}; check that this is the right device",
         _ when fast.Identity != data.Identity =>
             $"{fastName} contains the WAL and index of osd.{fast.Identity.OsdId} ({fast.Identity.OsdUuid}), but {dataName} contains the "
-            + $"data of osd.{data.Identity.OsdId} ({data.Identity.OsdUuid}); check whether two devices were swapped",
+            + $"data of osd.{data.Identity.OsdId} ({data.Identity.OsdUuid}); check whether the devices were swapped",
         _ when data.Token != fast.Token && data.Token != fast.NextToken =>
             $"{fastName} and {dataName} both belong to osd.{data.Identity.OsdId}, but one of them is an outdated copy; "
             + "check that these are the right devices",

@@ -124,7 +124,7 @@ internal sealed class IndexRunCompactor(EngineContext engine, IndexRunIdAllocato
             newer += runs[i].Bytes;
         }
 
-        // Tombstones free the space of older records only when merged with them. On a nearly full fast device, that cannot wait.
+        // Tombstones free the space of older records only when merged with them. On a nearly full DB device, that cannot wait.
         if (engine.IsIndexNearlyFull && runs.Skip(1).Sum(static run => run.Entries) * NearlyFullMergeRatio >= runs[0].Entries)
         {
             first = 0;

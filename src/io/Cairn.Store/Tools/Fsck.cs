@@ -211,7 +211,7 @@ internal sealed class Fsck(EngineContext engine)
 
         _notes.Add($"{unused} segment file(s) contain no live data and will be reused");
         _notes.Add($"{WalFormat.List(engine.Storage).Count} WAL file(s), {engine.Manifest.Runs.Count} index run(s) totaling "
-            + $"{engine.Manifest.RunBytes} bytes, {engine.Staging.Count} small write(s) not yet moved to segments");
+            + $"{engine.Manifest.RunBytes} bytes, {engine.Staging.Count} small write(s) not yet flushed to segments");
         foreach (IndexRun run in engine.Manifest.Runs)
         {
             if (!engine.Storage.Exists(IndexRunFormat.GetFileName(run.Id)))

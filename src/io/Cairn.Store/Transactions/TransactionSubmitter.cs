@@ -181,7 +181,7 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
             if (AvailableBytes < transaction.DataBytes)
             {
                 throw new StoreFullException(
-                    engine.IndexUsage >= 1 ? $"the fast device is full: the index uses {engine.Manifest.RunBytes} bytes"
+                    engine.IndexUsage >= 1 ? $"the DB device is full: the index uses {engine.Manifest.RunBytes} bytes"
                     : $"the store is full: {UsedBytes} of {SpaceLimit} bytes are used, and the write needs {transaction.DataBytes} more");
             }
         }

@@ -37,7 +37,7 @@ internal static class TransactionValidator
                 continue;
             }
 
-            Invariant.Require(exists, $"pg {pg} has no collection for {op.GetType().Name}");
+            Invariant.Require(exists, $"cannot apply {op.GetType().Name}: the collection of pg {pg} does not exist");
             if (op is PerObjectStoreOp objectOp)
             {
                 Invariant.Require(objectOp.Object.Pool == pg.Pool, $"{objectOp.Object} does not belong to the pool of pg {pg}");

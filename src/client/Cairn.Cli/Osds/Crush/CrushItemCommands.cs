@@ -111,7 +111,7 @@ internal static class CrushItemCommands
 
     public static Command CreateSwapBucketCommand()
     {
-        Argument<string> source = CreateArgument("source", "Source bucket, such as the host that the disks were moved to.");
+        Argument<string> source = CreateArgument("source", "Source bucket, such as a replacement host.");
         Argument<string> target = CreateArgument("target", "Bucket to swap with the source bucket.");
         return new Command("swap-bucket", "Swap the contents and names of two buckets.") { source, target, Force }.WithAction((cli, ct) =>
         {

@@ -19,7 +19,7 @@ internal static class CrushWeightSetCommands
 
     public static Command Create() => new(
         "weight-set",
-        "Manage weight sets, which override the CRUSH weights for one pool. The compat weight set applies to pools without their own.")
+        "Manage weight sets, which override the CRUSH weights for one pool. Other pools use the compat weight set.")
     {
         CreateListCommand(), CreateDumpCommand(), CreateNewWeightSetCommand(), CreateNewCompatWeightSetCommand(), CreateReweightCommand(),
         CreateReweightCompatCommand(), CreateRemoveCommand(), CreateRemoveCompatCommand(),

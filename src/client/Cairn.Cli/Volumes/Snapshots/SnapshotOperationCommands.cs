@@ -20,13 +20,15 @@ internal static class SnapshotOperationCommands
                 + "\"2026-12-21 14:00\" or \"2h ago\".",
             HelpName = "TIME",
         };
-        return new Command(
+        Command restore = new(
             "restore",
             "Restore a volume to a snapshot. The volume must not be in use. Its current contents are saved as a new snapshot, "
             + "so that the restore can be undone.")
         {
             path, at,
-        }.WithAction((cli, ct) =>
+        };
+        restore.Aliases.Add("rollback");
+        return restore.WithAction((cli, ct) =>
         {
             SnapshotPath source = cli.Get(path);
             DateTimeOffset? time = cli.Get(at) is { } text
@@ -99,7 +101,7 @@ internal static class SnapshotOperationCommands
         Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument("Cloned volume, as POOL/NAME.");
         return new Command(
             "flatten",
-            "Flatten a cloned volume by copying the remaining data from its parent. Only idle clones need this; "
+            "Flatten a cloned volume by copying the remaining data from its parent. This is needed only for idle clones; "
             + "clones that are in use are flattened automatically.")
         {
             path,
@@ -125,7 +127,7 @@ internal static class SnapshotOperationCommands
             Arity = ArgumentArity.ZeroOrOne,
             CustomParser = static result => SnapshotPath.ParseAll(result, needsSnapshot: false).FirstOrDefault(),
         };
-        return new Command("diff", "List the ranges of a volume that changed since a snapshot, with 4 KiB granularity. No data is read.")
+        return new Command("diff", "List the extents of a volume that changed since a snapshot, at 4 KiB granularity. No data is read.")
         {
             from, to,
         }.WithAction((cli, ct) =>

@@ -36,7 +36,7 @@ internal static class VolumeSnapshotCommands
             if (all.Skip(1).FirstOrDefault(v => v.Snapshot is not null && v.Snapshot != all[0].Snapshot) is { } other)
             {
                 throw new CliException(
-                    ErrorCode.Usage, $"snapshots that are created together must have the same name, but {other} differs");
+                    ErrorCode.Usage, $"snapshots that are created together must have the same name, but {other} has a different name");
             }
 
             await using CairnClient client = await cli.Quorum.AwaitWithQuorumWarningAsync(CairnClient.ConnectAsync(cli.ClientOptions, ct));
@@ -114,7 +114,7 @@ internal static class VolumeSnapshotCommands
             Arity = ArgumentArity.ZeroOrMore,
         };
         return new Command(
-            "keep",
+            "schedule",
             "Set or show a volume's snapshot schedule. The cluster creates snapshots automatically and removes them as they expire.")
         {
             path, rules,

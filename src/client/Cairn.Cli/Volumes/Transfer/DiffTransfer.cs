@@ -112,7 +112,7 @@ internal static class DiffTransfer
             throw new CliException(
                 ErrorCode.DiffMismatch,
                 $"the diff is based on snapshot '{header.From}', which volume {existing} does not have; import the earlier diffs first, "
-                + "starting with a full one from 'cairn volume export --diff'");
+                + "starting with a full export from 'cairn volume export --diff'");
         }
 
         if (!await IsUnchangedAsync(volumes, name, from, cancellationToken))

@@ -54,7 +54,7 @@ internal sealed class RbdDiffReader(Stream input)
             long length = await ReadInt64Async(cancellationToken);
             if (offset > long.MaxValue - length)
             {
-                throw CreateCorruptionError($"a range of {length} bytes at offset {offset} is out of bounds");
+                throw CreateCorruptionError($"the extent of {length} bytes at offset {offset} is out of bounds");
             }
 
             if (_next == RbdDiff.Tag.Zero)
@@ -110,5 +110,5 @@ internal sealed class RbdDiffReader(Stream input)
     }
 
     private CliException CreateCorruptionError(string reason) =>
-        new(ErrorCode.FileCorrupt, $"the diff is corrupt before byte {_position}: {reason}");
+        new(ErrorCode.FileCorrupt, $"the diff is corrupt near byte {_position}: {reason}");
 }

@@ -20,14 +20,14 @@ internal static class Banner
         {
             throw new HandshakeException(
                 HandshakeFailure.WrongVersion,
-                $"protocol version mismatch: the peer uses version {banner[5]}, this process uses version {ProtocolVersion}");
+                $"protocol version mismatch: the peer uses version {banner[5]}, but this process uses version {ProtocolVersion}");
         }
 
         if (banner[6] != (byte)mode)
         {
             throw new HandshakeException(
                 HandshakeFailure.WrongMode,
-                $"ms_mode mismatch: the peer uses {FormatMode(banner[6])}, this process uses {FormatMode((byte)mode)}");
+                $"ms_mode mismatch: the peer uses {FormatMode(banner[6])}, but this process uses {FormatMode((byte)mode)}");
         }
     }
 

@@ -183,7 +183,7 @@ internal sealed class Handshaker(Socket socket, IByteChannel plain, HostPort rem
         {
             string peerFsid = hello.Fsid.Length == 16 ? new Guid(hello.Fsid.Span, bigEndian: true).ToString() : "(malformed)";
             throw new HandshakeException(HandshakeFailure.WrongFsid,
-                $"fsid mismatch: the peer belongs to cluster {peerFsid}, this process to cluster {options.Fsid}");
+                $"fsid mismatch: the peer belongs to cluster {peerFsid}, but this process belongs to {options.Fsid}");
         }
 
         if (hello.Version != Banner.ProtocolVersion || hello.Mode != (uint)options.Mode || hello.Nonce.Length != NonceBytes)

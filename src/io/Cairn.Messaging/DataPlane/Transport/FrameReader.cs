@@ -348,6 +348,6 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
             return true;
         }
 
-        return isNeeded ? throw new FrameFormatException("the client has too many large headers in flight across its connections") : false;
+        return isNeeded ? throw new FrameFormatException("the client has too many large frame headers in flight") : false;
     }
 }
