@@ -36,7 +36,7 @@ public sealed partial class ErrorCodeTests
         | `cairn` and the daemons | at the end of the message on standard error: `cairn: ... [POOL_NOT_FOUND]` |
         | `cairn`, with `--format json` | as a line on standard error: `{"code":"POOL_NOT_FOUND","message":"..."}` |
         | client library | `CairnException.Code` and `VolumeException.Code` |
-        | gRPC | in the `cairn-error-code` trailer, if more specific than the status; some replies have an `error_number` field |
+        | gRPC | in the `cairn-error-code` trailer, if it is more specific than the status code; some replies have its number |
 
         New releases may add codes. Errors from an older daemon have a general code, such as `REFUSED` or `NOT_FOUND`.
         The third column of the following table is the exit status of the `cairn` command.
