@@ -82,17 +82,17 @@ public sealed class HostileClientTests(SharedCluster shared)
         await pool.WriteFullAsync("before", "data"u8.ToArray());
         await cluster.DevAsync("kill", "osd.1", "osd.2");
         await cluster.WaitForAsync("two OSDs down", static s => s.OsdsUp == 1);
-        // With an older map the write would go to a failed primary first. The outcome of a resend is in doubt, so it is not rejected.
         await old.RefreshAsync(CancellationToken.None);
         Task late = pool.WriteFullAsync("late", "data"u8.ToArray());
         await Hang.UntilAsync(
             () => cluster.CairnAsync("osd", "ops", "0"), ops => late.IsCompleted || ops.Contains("late", StringComparison.Ordinal));
         Assert.False(late.IsCompleted);
 
+        // A write that had to be resent is rejected only when its PG is active again. FenceTests covers the immediate rejection.
         await cluster.CairnAsync("osd", "blocklist", "add", "client.old");
+        await cluster.DevAsync("start", "osd.1", "osd.2");
         CairnException refused = await Assert.ThrowsAsync<CairnException>(() => late.WaitAsync(Hang.Limit));
         Assert.Equal(CairnStatus.Blocklisted, refused.Status);
-        await cluster.DevAsync("start", "osd.1", "osd.2");
         await cluster.WaitForCleanAsync();
         Assert.Equal("before", (await cluster.CairnAsync("ls", "-p", "disks")).Trim());
     }
