@@ -31,7 +31,7 @@ public static class BlockingWait
         if (!operation.IsCompleted && !Thread.CurrentThread.IsThreadPoolThread)
         {
             ThreadSemaphore gate = ThreadSemaphore.Current;
-            operation.ConfigureAwait(false).GetAwaiter().UnsafeOnCompleted(gate.Open);
+            operation.NoContext().GetAwaiter().UnsafeOnCompleted(gate.Open);
             gate.Wait();
         }
     }

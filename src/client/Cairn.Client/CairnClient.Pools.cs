@@ -22,8 +22,8 @@ public sealed partial class CairnClient
     {
         ArgumentNullException.ThrowIfNull(name);
         PoolCreate create = new() { Name = name, Size = copies ?? 0, PgNum = (uint)ObjectOperation.RequireNonNegative(pgNum ?? 0) };
-        await ExecuteCommandAsync(new Command { PoolCreate = create }, cancellationToken).ConfigureAwait(false);
-        return await OpenPoolAsync(name, cancellationToken).ConfigureAwait(false);
+        await ExecuteCommandAsync(new Command { PoolCreate = create }, cancellationToken).NoContext();
+        return await OpenPoolAsync(name, cancellationToken).NoContext();
     }
 
     /// <summary>Removes a pool and all its data.</summary>
@@ -45,7 +45,7 @@ public sealed partial class CairnClient
     public async Task<ClusterUsage> GetUsageAsync(CancellationToken cancellationToken = default)
     {
         DfReply df = await AwaitMonitorCallAsync(
-            Monitors.CallAsync(static (monitor, call) => monitor.DfAsync(new DfRequest(), call), cancellationToken)).ConfigureAwait(false);
+            Monitors.CallAsync(static (monitor, call) => monitor.DfAsync(new DfRequest(), call), cancellationToken)).NoContext();
         return new ClusterUsage(
             (long)df.CapacityBytes,
             (long)df.UsedBytes,

@@ -36,6 +36,6 @@ public sealed partial class CairnClient
         ArgumentOutOfRangeException.ThrowIfZero(ids.Length, nameof(namespaces));
         ArgumentOutOfRangeException.ThrowIfGreaterThan(ids.Length, PauseOp.MaxNamespaces, nameof(namespaces));
         return PoolContext.ToSnapshotInfo(
-            await new SnapshotCoordinator(monitors, objecter, ids).CreateSnapshotAsync(cancellationToken).ConfigureAwait(false));
+            await new SnapshotCoordinator(monitors, objecter, ids).CreateSnapshotAsync(cancellationToken).NoContext());
     }
 }

@@ -81,12 +81,12 @@ public sealed partial class CairnClient : IMonitorCommandClient, IAsyncDisposabl
         CairnClient client = new(options);
         try
         {
-            await client.ConnectAsync(cancellationToken).ConfigureAwait(false);
+            await client.ConnectAsync(cancellationToken).NoContext();
             return client;
         }
         catch
         {
-            await client.DisposeAsync().ConfigureAwait(false);
+            await client.DisposeAsync().NoContext();
             throw;
         }
     }
@@ -111,11 +111,11 @@ public sealed partial class CairnClient : IMonitorCommandClient, IAsyncDisposabl
     public async Task<PoolContext> OpenPoolAsync(string name, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(name);
-        await ConnectAsync(cancellationToken).ConfigureAwait(false);
+        await ConnectAsync(cancellationToken).NoContext();
         Pool? pool = Map.FindPool(name);
         if (pool is null)
         {
-            await RefreshAsync(cancellationToken).ConfigureAwait(false);
+            await RefreshAsync(cancellationToken).NoContext();
             pool = Map.FindPool(name);
         }
 
@@ -133,8 +133,8 @@ public sealed partial class CairnClient : IMonitorCommandClient, IAsyncDisposabl
         }
 
         _metrics.Dispose();
-        await Monitors.DisposeAsync().ConfigureAwait(false);
-        await _objecter.DisposeAsync().ConfigureAwait(false);
+        await Monitors.DisposeAsync().NoContext();
+        await _objecter.DisposeAsync().NoContext();
         _identity.Dispose();
     }
 
@@ -148,8 +148,8 @@ public sealed partial class CairnClient : IMonitorCommandClient, IAsyncDisposabl
     /// <inheritdoc cref="IMonitorCommandClient.RefreshAsync"/>
     internal async Task RefreshAsync(CancellationToken cancellationToken) =>
         await WaitForMapAsync(
-            await AwaitMonitorCallAsync(Monitors.GetLatestEpochAsync(cancellationToken)).ConfigureAwait(false), cancellationToken)
-            .ConfigureAwait(false);
+            await AwaitMonitorCallAsync(Monitors.GetLatestEpochAsync(cancellationToken)).NoContext(), cancellationToken)
+            .NoContext();
 
     Task IMonitorCommandClient.RefreshAsync(CancellationToken cancellationToken) => RefreshAsync(cancellationToken);
 
@@ -162,16 +162,15 @@ public sealed partial class CairnClient : IMonitorCommandClient, IAsyncDisposabl
     /// <exception cref="OperationTimeoutException">The monitors had no quorum within <c>rados_mon_op_timeout</c>.</exception>
     internal async Task<CommandResult> ExecuteCommandAsync(Command command, CancellationToken cancellationToken = default)
     {
-        await ConnectAsync(cancellationToken).ConfigureAwait(false);
+        await ConnectAsync(cancellationToken).NoContext();
         CommandResult result =
-            await AwaitMonitorCallAsync(Monitors.SubmitCommandAsync(command, cancellationToken), isChange: true).ConfigureAwait(
-            false);
+            await AwaitMonitorCallAsync(Monitors.SubmitCommandAsync(command, cancellationToken), isChange: true).NoContext();
         if (result.Status != CommandStatus.Ok)
         {
             throw new CommandRefusedException(result);
         }
 
-        await WaitForMapAsync(new Epoch(result.Epoch), cancellationToken).ConfigureAwait(false);
+        await WaitForMapAsync(new Epoch(result.Epoch), cancellationToken).NoContext();
         return result;
     }
 
@@ -181,7 +180,7 @@ public sealed partial class CairnClient : IMonitorCommandClient, IAsyncDisposabl
     {
         try
         {
-            return await call.ConfigureAwait(false);
+            return await call.NoContext();
         }
         catch (MonitorException e) when (isChange && e.Status == StatusCode.Unavailable)
         {
@@ -195,7 +194,7 @@ public sealed partial class CairnClient : IMonitorCommandClient, IAsyncDisposabl
 
     private async Task WaitForFirstMapAsync(CancellationToken cancellationToken)
     {
-        await SubscribeToMapsAsync().ConfigureAwait(false);
+        await SubscribeToMapsAsync().NoContext();
         TimeSpan limit = Config.GetDuration("client_mount_timeout");
         using CancellationTokenSource abort = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         Task<OsdMap> first = WaitForMapAsync(new Epoch(1), abort.Token);
@@ -203,12 +202,12 @@ public sealed partial class CairnClient : IMonitorCommandClient, IAsyncDisposabl
         // Poll at short intervals to detect a rejected subscription promptly.
         while (!first.IsCompleted && Monitors.Fault is null && Time.GetElapsedTime(started) < limit)
         {
-            await Task.WhenAny(first, Task.Delay(TimeSpan.FromMilliseconds(50), Time, cancellationToken)).ConfigureAwait(false);
+            await Task.WhenAny(first, Task.Delay(TimeSpan.FromMilliseconds(50), Time, cancellationToken)).NoContext();
         }
 
         if (!first.IsCompleted)
         {
-            await abort.CancelAsync().ConfigureAwait(false); // Cancel the wait, which is being abandoned.
+            await abort.CancelAsync().NoContext(); // Cancel the wait, which is being abandoned.
             throw Monitors.Fault is { } fault
                 ? MonitorErrorTranslator.Translate(fault)
                 : new CairnException(
@@ -217,7 +216,7 @@ public sealed partial class CairnClient : IMonitorCommandClient, IAsyncDisposabl
                     + $"{string.Join(", ", Config.MonitorHosts)}");
         }
 
-        await first.ConfigureAwait(false);
+        await first.NoContext();
     }
 
     /// <summary>
@@ -245,7 +244,7 @@ public sealed partial class CairnClient : IMonitorCommandClient, IAsyncDisposabl
 
         if (refused is not null)
         {
-            await refused.DisposeAsync().ConfigureAwait(false);
+            await refused.DisposeAsync().NoContext();
         }
     }
 }

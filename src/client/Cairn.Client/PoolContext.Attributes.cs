@@ -36,7 +36,7 @@ public sealed partial class PoolContext
     public async Task<byte[]> GetXattrAsync(string name, string xattr, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(xattr);
-        using OpResponse response = await SubmitAsync(name, [new GetXattrOp(xattr)], cancellationToken).ConfigureAwait(false);
+        using OpResponse response = await SubmitAsync(name, [new GetXattrOp(xattr)], cancellationToken).NoContext();
         return response.Reply.Results[0].Data.ToArray();
     }
 
@@ -44,7 +44,7 @@ public sealed partial class PoolContext
     /// <returns>The values, keyed by name.</returns>
     public async Task<IReadOnlyDictionary<string, byte[]>> GetXattrsAsync(string name, CancellationToken cancellationToken = default)
     {
-        using OpResponse response = await SubmitAsync(name, [new GetXattrsOp()], cancellationToken).ConfigureAwait(false);
+        using OpResponse response = await SubmitAsync(name, [new GetXattrsOp()], cancellationToken).NoContext();
         return response.Reply.Results[0].Values.ToDictionary(v => v.Key, v => v.Value.ToArray(), StringComparer.Ordinal);
     }
 
@@ -77,7 +77,7 @@ public sealed partial class PoolContext
     {
         ArgumentNullException.ThrowIfNull(keys);
         using OpResponse response = await SubmitAsync(
-            name, [new OmapGetKeysOp([.. keys.Distinct(StringComparer.Ordinal)])], cancellationToken).ConfigureAwait(false);
+            name, [new OmapGetKeysOp([.. keys.Distinct(StringComparer.Ordinal)])], cancellationToken).NoContext();
         return response.Reply.Results[0].Values.ToDictionary(v => v.Key, v => v.Value.ToArray(), StringComparer.Ordinal);
     }
 
@@ -89,7 +89,7 @@ public sealed partial class PoolContext
     /// <returns>A page of entries.</returns>
     public async Task<OmapPage> GetOmapRangeAsync(string name, string? after, int max, CancellationToken cancellationToken = default)
     {
-        using OpResponse response = await SubmitAsync(name, [new OmapGetRangeOp(after, max)], cancellationToken).ConfigureAwait(false);
+        using OpResponse response = await SubmitAsync(name, [new OmapGetRangeOp(after, max)], cancellationToken).NoContext();
         StepResult result = response.Reply.Results[0];
         return new OmapPage([.. result.Values.Select(v => new KeyValuePair<string, byte[]>(v.Key, v.Value.ToArray()))], result.More);
     }
@@ -103,7 +103,7 @@ public sealed partial class PoolContext
         OmapPage page;
         do
         {
-            page = await GetOmapRangeAsync(name, after, OmapPageEntries, cancellationToken).ConfigureAwait(false);
+            page = await GetOmapRangeAsync(name, after, OmapPageEntries, cancellationToken).NoContext();
             foreach (KeyValuePair<string, byte[]> entry in page.Entries)
             {
                 yield return entry;

@@ -55,7 +55,7 @@ public sealed partial class PoolContext
         {
             SnapshotRemove remove = new() { Namespace = WireName };
             remove.Snapshots.AddRange(batch.Select(static s => (ulong)s));
-            await Monitors.SubmitCommandAsync(new Command { SnapshotRemove = remove }, cancellationToken).ConfigureAwait(false);
+            await Monitors.SubmitCommandAsync(new Command { SnapshotRemove = remove }, cancellationToken).NoContext();
         }
     }
 
@@ -84,7 +84,7 @@ public sealed partial class PoolContext
     {
         ulong from = (ulong)(since ?? 0);
         await foreach (ObjectId found in Scanner.ListAsync(
-            after => new ListChangedObjectsOp(after, ListPageObjects, Namespace, from, _snapshot), cancellationToken).ConfigureAwait(false))
+            after => new ListChangedObjectsOp(after, ListPageObjects, Namespace, from, _snapshot), cancellationToken).NoContext())
         {
             yield return found.Name;
         }
@@ -99,8 +99,7 @@ public sealed partial class PoolContext
         string name, ulong since, ulong offset, ulong length, CancellationToken cancellationToken)
     {
         using OpResponse response =
-            await SubmitAsync(name, [new MapChangedExtentsOp(since, offset, length)], cancellationToken).ConfigureAwait(
-            false);
+            await SubmitAsync(name, [new MapChangedExtentsOp(since, offset, length)], cancellationToken).NoContext();
         return StoredRange.Decode(response.Reply.Results[0].Data.Span);
     }
 

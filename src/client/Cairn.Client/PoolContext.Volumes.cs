@@ -19,7 +19,7 @@ public sealed partial class PoolContext
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
     internal async ValueTask ApplyAsync(string name, IReadOnlyList<ObjectOp> steps, Epoch startEpoch, CancellationToken cancellationToken)
     {
-        using OpResponse response = await SubmitAsync(name, steps, cancellationToken, startEpoch).ConfigureAwait(false);
+        using OpResponse response = await SubmitAsync(name, steps, cancellationToken, startEpoch).NoContext();
     }
 
     /// <inheritdoc cref="PoolScanner.FindObjectsAsync"/>
@@ -31,7 +31,7 @@ public sealed partial class PoolContext
     internal async Task<IReadOnlyList<StoredRange>> GetAllocatedRangesAsync(
         string name, ulong offset, ulong length, CancellationToken cancellationToken)
     {
-        using OpResponse response = await SubmitAsync(name, [new MapExtentsOp(offset, length)], cancellationToken).ConfigureAwait(false);
+        using OpResponse response = await SubmitAsync(name, [new MapExtentsOp(offset, length)], cancellationToken).NoContext();
         return StoredRange.Decode(response.Reply.Results[0].Data.Span);
     }
 }

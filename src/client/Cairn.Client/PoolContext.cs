@@ -110,7 +110,7 @@ public sealed partial class PoolContext
     public async Task<byte[]> ReadAsync(string name, long offset = 0, long? length = null, CancellationToken cancellationToken = default)
     {
         using OpResponse response = await SubmitAsync(
-            name, [ObjectOperation.CreateReadStep(offset, length)], cancellationToken).ConfigureAwait(false);
+            name, [ObjectOperation.CreateReadStep(offset, length)], cancellationToken).NoContext();
         return response.Reply.Results[0].Data.ToArray();
     }
 
@@ -125,7 +125,7 @@ public sealed partial class PoolContext
     public async ValueTask<int> ReadAsync(string name, long offset, Memory<byte> destination, CancellationToken cancellationToken = default)
     {
         using OpResponse response = await SubmitAsync(
-            name, [ObjectOperation.CreateReadStep(offset, destination.Length)], cancellationToken).ConfigureAwait(false);
+            name, [ObjectOperation.CreateReadStep(offset, destination.Length)], cancellationToken).NoContext();
         ReadOnlyMemory<byte> data = response.Reply.Results[0].Data;
         data.CopyTo(destination);
         return data.Length;
@@ -142,8 +142,7 @@ public sealed partial class PoolContext
     public async ValueTask<ReadBuffer> ReadBufferAsync(
         string name, long offset = 0, long? length = null, CancellationToken cancellationToken = default)
     {
-        OpResponse response = await SubmitAsync(name, [ObjectOperation.CreateReadStep(offset, length)], cancellationToken).ConfigureAwait(
-            false);
+        OpResponse response = await SubmitAsync(name, [ObjectOperation.CreateReadStep(offset, length)], cancellationToken).NoContext();
         return new ReadBuffer(response.Payload, response.Reply.Results[0].Data);
     }
 
@@ -153,7 +152,7 @@ public sealed partial class PoolContext
         string name, ObjectOp check, long offset, long length, CancellationToken cancellationToken)
     {
         OpResponse response = await SubmitAsync(
-            name, [check, ObjectOperation.CreateReadStep(offset, length)], cancellationToken).ConfigureAwait(false);
+            name, [check, ObjectOperation.CreateReadStep(offset, length)], cancellationToken).NoContext();
         return new ReadBuffer(response.Payload, response.Reply.Results[1].Data);
     }
 
@@ -164,7 +163,7 @@ public sealed partial class PoolContext
     /// <exception cref="ObjectNotFoundException">The object does not exist.</exception>
     public async Task<ObjectInfo> StatAsync(string name, CancellationToken cancellationToken = default)
     {
-        using OpResponse response = await SubmitAsync(name, [new StatOp()], cancellationToken).ConfigureAwait(false);
+        using OpResponse response = await SubmitAsync(name, [new StatOp()], cancellationToken).NoContext();
         return response.Reply.Results[0].Stat is { } stat
             ? new ObjectInfo(stat)
             : throw new CairnException(CairnStatus.IoError, $"{DescribeObject(name)}: the OSD's stat reply contained no metadata");
@@ -183,20 +182,20 @@ public sealed partial class PoolContext
     {
         ArgumentNullException.ThrowIfNull(operation);
         // Copy the steps: they may be sent later, after the caller has added more for another call.
-        OsdOpReply reply = await ApplyAsync(name, [.. operation.Steps], cancellationToken).ConfigureAwait(false);
+        OsdOpReply reply = await ApplyAsync(name, [.. operation.Steps], cancellationToken).NoContext();
         return new OperationResult(new(reply.Version), [.. reply.Results.Select(static r => new StepOutput(r))]);
     }
 
     /// <summary>Applies steps and returns the OSD's raw reply, with its data copied.</summary>
     internal async Task<OsdOpReply> ApplyAsync(string name, IReadOnlyList<ObjectOp> steps, CancellationToken cancellationToken)
     {
-        using OpResponse response = await SubmitAsync(name, steps, cancellationToken).ConfigureAwait(false);
+        using OpResponse response = await SubmitAsync(name, steps, cancellationToken).NoContext();
         return response.Reply with { Results = [.. response.Reply.Results.Select(CopyResult)] };
     }
 
     private async Task<ObjectVersion> ModifyAsync(string name, ObjectOp step, CancellationToken cancellationToken)
     {
-        using OpResponse response = await SubmitAsync(name, [step], cancellationToken).ConfigureAwait(false);
+        using OpResponse response = await SubmitAsync(name, [step], cancellationToken).NoContext();
         return new(response.Reply.Version);
     }
 

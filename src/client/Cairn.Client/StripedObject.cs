@@ -68,7 +68,7 @@ public sealed class StripedObject(PoolContext pool, string name)
         }
 
         StripedWriter writer = new(pool, _stripes, name, PlainBytesMax, progress);
-        return await WriteAndCleanUpAsync(writer, source, xattrs ?? NoXattrs, cancellationToken).ConfigureAwait(false);
+        return await WriteAndCleanUpAsync(writer, source, xattrs ?? NoXattrs, cancellationToken).NoContext();
     }
 
     /// <summary>Downloads the entire object to a stream.</summary>
@@ -82,7 +82,7 @@ public sealed class StripedObject(PoolContext pool, string name)
     {
         ArgumentNullException.ThrowIfNull(destination);
         OperationResult head = await pool.OperateAsync(
-            name, new ObjectOperation().Stat().GetXattrs().Read(0, ObjectSize), cancellationToken).ConfigureAwait(false);
+            name, new ObjectOperation().Stat().GetXattrs().Read(0, ObjectSize), cancellationToken).NoContext();
         StripedInfo info = BuildInfo(head, out StripeLayout? layout);
         ReadOnlyMemory<byte> first = head.Steps[2].Data;
         if (layout is not null && head.Steps[0].Info!.Value.Size is var length && length != layout.GetUnitLength(0))
@@ -93,10 +93,10 @@ public sealed class StripedObject(PoolContext pool, string name)
                 + "a client has modified it as if it were a plain object");
         }
 
-        await destination.WriteAsync(first, cancellationToken).ConfigureAwait(false);
+        await destination.WriteAsync(first, cancellationToken).NoContext();
         progress?.Report(first.Length);
         StripeUnitCopier remaining = new(new StripedObjectReader(pool, _stripes, name, info, layout));
-        await remaining.CopyToAsync(destination, progress, cancellationToken).ConfigureAwait(false);
+        await remaining.CopyToAsync(destination, progress, cancellationToken).NoContext();
         return info;
     }
 
@@ -110,7 +110,7 @@ public sealed class StripedObject(PoolContext pool, string name)
     public async Task<Stream> OpenReadAsync(CancellationToken cancellationToken = default)
     {
         OperationResult head = await pool.OperateAsync(
-            name, new ObjectOperation().Stat().GetXattrs(), cancellationToken).ConfigureAwait(false);
+            name, new ObjectOperation().Stat().GetXattrs(), cancellationToken).NoContext();
         StripedInfo info = BuildInfo(head, out StripeLayout? layout);
         return new StripedReadStream(new StripedObjectReader(pool, _stripes, name, info, layout));
     }
@@ -122,7 +122,7 @@ public sealed class StripedObject(PoolContext pool, string name)
     public async Task<StripedInfo> StatAsync(CancellationToken cancellationToken = default)
     {
         OperationResult head = await pool.OperateAsync(name, new ObjectOperation().Stat().GetXattrs(), cancellationToken)
-            .ConfigureAwait(false);
+            .NoContext();
         return BuildInfo(head, out _);
     }
 
@@ -137,16 +137,16 @@ public sealed class StripedObject(PoolContext pool, string name)
         while (true)
         {
             // Remove the first object last, so that a retry after a failure can still find the others through it.
-            StripeLayout? layout = await StripeLayout.FindAsync(pool, name, cancellationToken).ConfigureAwait(false);
+            StripeLayout? layout = await StripeLayout.FindAsync(pool, name, cancellationToken).NoContext();
             if (layout is not null)
             {
-                await StripedWriter.RemoveUnitsAsync(_stripes, name, layout, null, cancellationToken).ConfigureAwait(false);
+                await StripedWriter.RemoveUnitsAsync(_stripes, name, layout, null, cancellationToken).NoContext();
             }
 
             try
             {
                 await pool.OperateAsync(name, StripeLayout.AddLayoutAssertion(new ObjectOperation(), layout).Remove(), cancellationToken)
-                    .ConfigureAwait(false);
+                    .NoContext();
                 return;
             }
             catch (ConditionFailedException)
@@ -166,16 +166,16 @@ public sealed class StripedObject(PoolContext pool, string name)
         StripedObject snapshotObject = new(pool.AtSnapshot(snapshot), name);
         try
         {
-            StripedInfo info = await snapshotObject.StatAsync(cancellationToken).ConfigureAwait(false);
-            await using Stream content = await snapshotObject.OpenReadAsync(cancellationToken).ConfigureAwait(false);
+            StripedInfo info = await snapshotObject.StatAsync(cancellationToken).NoContext();
+            await using Stream content = await snapshotObject.OpenReadAsync(cancellationToken).NoContext();
             StripedWriter writer = new(pool, _stripes, name, PlainBytesMax, progress: null) { ReplacesXattrs = true };
-            await WriteAndCleanUpAsync(writer, content, info.Xattrs, cancellationToken).ConfigureAwait(false);
+            await WriteAndCleanUpAsync(writer, content, info.Xattrs, cancellationToken).NoContext();
         }
         catch (ObjectNotFoundException)
         {
             try
             {
-                await RemoveAsync(cancellationToken).ConfigureAwait(false);
+                await RemoveAsync(cancellationToken).NoContext();
             }
             catch (ObjectNotFoundException)
             {
@@ -191,17 +191,17 @@ public sealed class StripedObject(PoolContext pool, string name)
         long size;
         try
         {
-            size = await writer.WriteAsync(source, xattrs, cancellationToken).ConfigureAwait(false);
+            size = await writer.WriteAsync(source, xattrs, cancellationToken).NoContext();
         }
         catch
         {
-            await writer.RemoveWrittenUnitsAsync(cancellationToken.IsCancellationRequested).ConfigureAwait(false);
+            await writer.RemoveWrittenUnitsAsync(cancellationToken.IsCancellationRequested).NoContext();
             throw;
         }
 
         if (writer.Replaced is { } replaced)
         {
-            await StripedWriter.RemoveUnitsAsync(_stripes, name, replaced, null, cancellationToken).ConfigureAwait(false);
+            await StripedWriter.RemoveUnitsAsync(_stripes, name, replaced, null, cancellationToken).NoContext();
         }
 
         return size;

@@ -26,18 +26,18 @@ public sealed partial class Volume
         long overlap = Parent?.Size ?? 0;
         if (_exclusiveLock.IsObjectAbsent(number))
         {
-            return await ReadFromParentAsync(offset, length, overlap).ConfigureAwait(false);
+            return await ReadFromParentAsync(offset, length, overlap).NoContext();
         }
 
         try
         {
             return new ObjectChunk(
-                await _data.ReadBufferAsync(VolumeNames.GetObjectName(number), GetOffsetInObject(offset), length).ConfigureAwait(false),
+                await _data.ReadBufferAsync(VolumeNames.GetObjectName(number), GetOffsetInObject(offset), length).NoContext(),
                 length);
         }
         catch (ObjectNotFoundException)
         {
-            return await ReadFromParentAsync(offset, length, overlap).ConfigureAwait(false);
+            return await ReadFromParentAsync(offset, length, overlap).NoContext();
         }
     }
 
@@ -61,7 +61,7 @@ public sealed partial class Volume
 
         try
         {
-            ObjectChunk chunk = await parent.ReadAsync(offset, length).ConfigureAwait(false);
+            ObjectChunk chunk = await parent.ReadAsync(offset, length).NoContext();
             if (parent.Size == overlap)
             {
                 return chunk;
@@ -72,13 +72,13 @@ public sealed partial class Volume
         catch (SnapshotNotFoundException)
         {
             // The parent snapshot may be removed as soon as the clone has been flattened.
-            if (parent.Size == overlap && !await CloneLayer.HasObjectAsync(offset >> _shift).ConfigureAwait(false))
+            if (parent.Size == overlap && !await CloneLayer.HasObjectAsync(offset >> _shift).NoContext())
             {
                 throw;
             }
         }
 
-        return await ReadChunkAsync(offset, length).ConfigureAwait(false);
+        return await ReadChunkAsync(offset, length).NoContext();
     }
 
     internal long GetOffsetInObject(long offset) => offset & ((1L << _shift) - 1);
@@ -88,10 +88,10 @@ public sealed partial class Volume
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<int> ReadCoreAsync(long offset, Memory<byte> destination)
     {
-        await ThrottleAsync(destination.Length).ConfigureAwait(false);
+        await ThrottleAsync(destination.Length).NoContext();
         if (GetLengthInObject(offset, destination.Length) == destination.Length)
         {
-            using ObjectChunk chunk = await ReadChunkAsync(offset, destination.Length).ConfigureAwait(false);
+            using ObjectChunk chunk = await ReadChunkAsync(offset, destination.Length).NoContext();
             chunk.CopyTo(destination.Span);
             return destination.Length;
         }
@@ -104,13 +104,13 @@ public sealed partial class Volume
             at += length;
         }
 
-        await Task.WhenAll(tasks).ConfigureAwait(false);
+        await Task.WhenAll(tasks).NoContext();
         return destination.Length;
     }
 
     private async Task ReadChunkIntoAsync(long offset, Memory<byte> destination)
     {
-        using ObjectChunk chunk = await ReadChunkAsync(offset, destination.Length).ConfigureAwait(false);
+        using ObjectChunk chunk = await ReadChunkAsync(offset, destination.Length).NoContext();
         chunk.CopyTo(destination.Span);
     }
 
@@ -120,12 +120,12 @@ public sealed partial class Volume
         Writing.WriteSequencer.Ticket ticket = _writeSequencer.Enter(offset, data.Length);
         try
         {
-            await ticket.Ready.ConfigureAwait(false);
-            await ThrottleAsync(data.Length).ConfigureAwait(false);
-            await _exclusiveLock.EnsureAcquiredAsync(offset >> _shift, (offset + data.Length - 1) >> _shift).ConfigureAwait(false);
+            await ticket.Ready.NoContext();
+            await ThrottleAsync(data.Length).NoContext();
+            await _exclusiveLock.EnsureAcquiredAsync(offset >> _shift, (offset + data.Length - 1) >> _shift).NoContext();
             if (GetLengthInObject(offset, data.Length) == data.Length)
             {
-                await WriteChunkAsync(offset, data).ConfigureAwait(false);
+                await WriteChunkAsync(offset, data).NoContext();
                 return;
             }
 
@@ -137,7 +137,7 @@ public sealed partial class Volume
                 at += length;
             }
 
-            await Task.WhenAll(tasks).ConfigureAwait(false);
+            await Task.WhenAll(tasks).NoContext();
         }
         finally
         {
@@ -150,7 +150,7 @@ public sealed partial class Volume
         for (long end = offset + length; offset < end;)
         {
             int chunk = (int)Math.Min(ZeroBytes - (offset & (ZeroBytes - 1)), end - offset);
-            await WriteCoreAsync(offset, Zeroes.Value.AsMemory(0, chunk)).ConfigureAwait(false);
+            await WriteCoreAsync(offset, Zeroes.Value.AsMemory(0, chunk)).NoContext();
             offset += chunk;
         }
     }
@@ -169,16 +169,16 @@ public sealed partial class Volume
         Writing.WriteSequencer.Ticket ticket = _writeSequencer.Enter(offset, (reachesEnd ? objectEnd : end) - offset);
         try
         {
-            await ticket.Ready.ConfigureAwait(false);
+            await ticket.Ready.NoContext();
             end = reachesEnd && end >= Size ? objectEnd : end; // If the volume has already grown, there may be data beyond that end.
-            await ThrottleAsync(0).ConfigureAwait(false);
-            await _exclusiveLock.EnsureAcquiredAsync(offset >> _shift, (end - 1) >> _shift).ConfigureAwait(false);
+            await ThrottleAsync(0).NoContext();
+            await _exclusiveLock.EnsureAcquiredAsync(offset >> _shift, (end - 1) >> _shift).NoContext();
             await Parallel.ForEachAsync(
                 Parent is null
                     ? _exclusiveLock.ListExistingObjectsAsync(offset >> _shift, CountObjects(end))
                     : CloneLayer.ListOwnOrInheritedObjectsAsync(Parent, offset, end),
                 new ParallelOptions { MaxDegreeOfParallelism = ObjectConcurrency },
-                (number, _) => PunchObjectHoleAsync(number, offset, end, isHint)).ConfigureAwait(false);
+                (number, _) => PunchObjectHoleAsync(number, offset, end, isHint)).NoContext();
         }
         finally
         {
@@ -194,7 +194,7 @@ public sealed partial class Volume
     {
         try
         {
-            await PunchObjectHoleCoreAsync(number, from, to, isHint).ConfigureAwait(false);
+            await PunchObjectHoleCoreAsync(number, from, to, isHint).NoContext();
         }
         catch (NoSpaceException) when (isHint)
         {
@@ -204,7 +204,7 @@ public sealed partial class Volume
 
     private async ValueTask PunchObjectHoleCoreAsync(long number, long from, long to, bool isHint)
     {
-        if (await CloneLayer.TryZeroInheritedRangeAsync(number, from, to, isHint).ConfigureAwait(false))
+        if (await CloneLayer.TryZeroInheritedRangeAsync(number, from, to, isHint).NoContext())
         {
             return;
         }
@@ -213,13 +213,13 @@ public sealed partial class Volume
         long end = start + Info.ObjectSize;
         if (from <= start && to >= end)
         {
-            await ModifyObjectAsync(number, new RemoveOp()).ConfigureAwait(false);
+            await ModifyObjectAsync(number, new RemoveOp()).NoContext();
             _exclusiveLock.MarkObjectRemoved(number);
             return;
         }
 
         from = Math.Max(from, start);
-        await ModifyObjectAsync(number, new ZeroOp((ulong)(from - start), (ulong)(Math.Min(to, end) - from)), isHint).ConfigureAwait(false);
+        await ModifyObjectAsync(number, new ZeroOp((ulong)(from - start), (ulong)(Math.Min(to, end) - from)), isHint).NoContext();
     }
 
     private ValueTask WriteChunkAsync(long offset, ReadOnlyMemory<byte> data)
@@ -247,7 +247,7 @@ public sealed partial class Volume
             try
             {
                 await _data.ApplyAsync(
-                    VolumeNames.GetObjectName(number), steps, _exclusiveLock.AcquiredEpoch, _exclusiveLock.LostToken).ConfigureAwait(false);
+                    VolumeNames.GetObjectName(number), steps, _exclusiveLock.AcquiredEpoch, _exclusiveLock.LostToken).NoContext();
                 return;
             }
             catch (ObjectNotFoundException)
@@ -262,7 +262,7 @@ public sealed partial class Volume
             }
             catch (CairnException error) when (Writing.RetryPolicy.IsRetryable(error) && !(isHint && error is NoSpaceException))
             {
-                await _retryPolicy.WaitAsync(error).ConfigureAwait(false);
+                await _retryPolicy.WaitAsync(error).NoContext();
             }
         }
     }

@@ -201,9 +201,9 @@ public sealed partial class Volume : IAsyncDisposable
         }
 
         _retryPolicy.Cancel();
-        await _writeSequencer.WhenIdleAsync().ConfigureAwait(false);
-        await CloseParentAsync().ConfigureAwait(false);
-        await _exclusiveLock.ReleaseAsync(ClientsMayReconnect).ConfigureAwait(false);
+        await _writeSequencer.WhenIdleAsync().NoContext();
+        await CloseParentAsync().NoContext();
+        await _exclusiveLock.ReleaseAsync(ClientsMayReconnect).NoContext();
         _onClosed(this);
     }
 
@@ -220,8 +220,8 @@ public sealed partial class Volume : IAsyncDisposable
     /// <summary>Stops background flattening and closes the parent. All writes must have completed.</summary>
     private async ValueTask CloseParentAsync()
     {
-        await (Flattener?.StopAsync() ?? Task.CompletedTask).ConfigureAwait(false);
-        await (Parent?.DisposeAsync() ?? ValueTask.CompletedTask).ConfigureAwait(false);
+        await (Flattener?.StopAsync() ?? Task.CompletedTask).NoContext();
+        await (Parent?.DisposeAsync() ?? ValueTask.CompletedTask).NoContext();
     }
 
     private void ValidateWrite(long offset, long length)

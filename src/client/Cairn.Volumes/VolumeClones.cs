@@ -32,9 +32,9 @@ public sealed class VolumeClones
     {
         into ??= _pool;
         VolumeNames.Validate(newName);
-        StoredVolume parent = await _pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false);
+        StoredVolume parent = await _pool.Directory.GetAsync(volume, cancellationToken).NoContext();
         parent.EnsureUsable(isAtSnapshot: true);
-        VolumeSnapshot origin = await _pool.Snapshots.FindAsync(parent, snapshot, cancellationToken).ConfigureAwait(false);
+        VolumeSnapshot origin = await _pool.Snapshots.FindAsync(parent, snapshot, cancellationToken).NoContext();
         SizeHistoryEntry sizes = SizeHistory.GetAtSnapshot(parent.Record, (ulong)origin.Id);
         VolumeRecord record = new()
         {
@@ -58,12 +58,12 @@ public sealed class VolumeClones
                 snapshotRecord.Children.Add(child);
                 return snapshotRecord.Removing ? throw VolumeSnapshots.CreateBeingRemovedException(origin) : Task.CompletedTask;
             },
-            cancellationToken).ConfigureAwait(false);
+            cancellationToken).NoContext();
         try
         {
-            await VolumeSnapshots.DetachFromScheduleAsync(_pool.GetDataContext(parent), origin, cancellationToken).ConfigureAwait(false);
-            await into.Directory.AddAsync(record, cancellationToken).ConfigureAwait(false);
-            await _pool.GetByIdAsync(parent.Record.Id, cancellationToken).ConfigureAwait(false);
+            await VolumeSnapshots.DetachFromScheduleAsync(_pool.GetDataContext(parent), origin, cancellationToken).NoContext();
+            await into.Directory.AddAsync(record, cancellationToken).NoContext();
+            await _pool.GetByIdAsync(parent.Record.Id, cancellationToken).NoContext();
             await _pool.SnapshotRecords.UpdateAsync(
                 parent.Record.Id,
                 (ulong)origin.Id,
@@ -74,12 +74,12 @@ public sealed class VolumeClones
                         ? throw VolumeSnapshots.CreateBeingRemovedException(origin)
                         : Task.CompletedTask;
                 },
-                cancellationToken).ConfigureAwait(false);
+                cancellationToken).NoContext();
         }
         catch (Exception e) when (e is VolumeException or CairnException { MayBeApplied: false })
         {
-            await into.Clones.RemoveIncompleteCloneAsync(record.Id).ConfigureAwait(false);
-            await RemoveChildAsync(record.Parent, child).ConfigureAwait(false);
+            await into.Clones.RemoveIncompleteCloneAsync(record.Id).NoContext();
+            await RemoveChildAsync(record.Parent, child).NoContext();
             throw;
         }
 
@@ -89,8 +89,8 @@ public sealed class VolumeClones
     /// <summary>Removes an incomplete clone from the directory. Its creation has not been reported to the caller yet.</summary>
     private async Task RemoveIncompleteCloneAsync(string id)
     {
-        while (await _pool.Directory.FindAsync(id, CancellationToken.None).ConfigureAwait(false) is { } created
-            && !await _pool.Directory.TryRemoveAsync(created, CancellationToken.None).ConfigureAwait(false))
+        while (await _pool.Directory.FindAsync(id, CancellationToken.None).NoContext() is { } created
+            && !await _pool.Directory.TryRemoveAsync(created, CancellationToken.None).NoContext())
         {
             // Another client has just changed its record; retry.
         }
@@ -106,23 +106,23 @@ public sealed class VolumeClones
     /// <exception cref="VolumeException">Another client is writing to the volume.</exception>
     public async Task FlattenAsync(string name, IProgress<long>? progress = null, CancellationToken cancellationToken = default)
     {
-        StoredVolume stored = await _pool.Directory.GetAsync(name, cancellationToken).ConfigureAwait(false);
+        StoredVolume stored = await _pool.Directory.GetAsync(name, cancellationToken).NoContext();
         _pool.RequireNotInUse(name, stored.Record.Id, "flattened");
-        await using Volume volume = await _pool.OpenAsync(name, readOnly: false, cancellationToken).ConfigureAwait(false);
+        await using Volume volume = await _pool.OpenAsync(name, readOnly: false, cancellationToken).NoContext();
         if (volume.Parent is { } parent)
         {
-            await volume.AcquireLockAsync(_ => _pool.DescribeLockConflict(name, stored.Record.Id, "flattened")).ConfigureAwait(false);
+            await volume.AcquireLockAsync(_ => _pool.DescribeLockConflict(name, stored.Record.Id, "flattened")).NoContext();
             await Parallel.ForEachAsync(
                 parent.ListObjectsAsync(0, long.MaxValue, cancellationToken),
                 new ParallelOptions { MaxDegreeOfParallelism = CopyUpConcurrency, CancellationToken = cancellationToken },
                 async (number, _) =>
                 {
-                    await volume.CloneLayer.CopyUpAsync(number).ConfigureAwait(false);
+                    await volume.CloneLayer.CopyUpAsync(number).NoContext();
                     progress?.Report(volume.Info.ObjectSize);
-                }).ConfigureAwait(false);
+                }).NoContext();
         }
 
-        await DetachParentAsync(volume, cancellationToken).ConfigureAwait(false);
+        await DetachParentAsync(volume, cancellationToken).NoContext();
     }
 
     /// <summary>
@@ -132,14 +132,14 @@ public sealed class VolumeClones
     public async Task<string?> FindOriginAsync(VolumeInfo clone, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(clone);
-        if ((await _pool.Directory.FindAsync(clone.Id, cancellationToken).ConfigureAwait(false))?.Record.Parent is not { } parent)
+        if ((await _pool.Directory.FindAsync(clone.Id, cancellationToken).NoContext())?.Record.Parent is not { } parent)
         {
             return null;
         }
 
         VolumePool pool = _pool.OpenPoolById(parent.Pool);
-        return await pool.Directory.FindAsync(parent.Id, cancellationToken).ConfigureAwait(false) is { } volume
-            ? $"{await pool.Snapshots.FindAsync(volume, $"{parent.Snapshot}", cancellationToken).ConfigureAwait(false)}"
+        return await pool.Directory.FindAsync(parent.Id, cancellationToken).NoContext() is { } volume
+            ? $"{await pool.Snapshots.FindAsync(volume, $"{parent.Snapshot}", cancellationToken).NoContext()}"
             : null;
     }
 
@@ -152,19 +152,19 @@ public sealed class VolumeClones
         }
 
         VolumePool pool = _pool.OpenPoolById(parent.Pool);
-        StoredVolume stored = await pool.Directory.FindAsync(parent.Id, cancellationToken).ConfigureAwait(false)
+        StoredVolume stored = await pool.Directory.FindAsync(parent.Id, cancellationToken).NoContext()
             ?? throw new VolumeException(
                 ErrorCode.DataCorrupt,
                 $"the parent of cloned volume '{record.Name}' (ID {parent.Id}) no longer exists in pool '{pool.Name}'");
-        VolumeSnapshot snapshot = await pool.Snapshots.FindAsync(stored, $"{parent.Snapshot}", cancellationToken).ConfigureAwait(false);
+        VolumeSnapshot snapshot = await pool.Snapshots.FindAsync(stored, $"{parent.Snapshot}", cancellationToken).NoContext();
         return new ParentLayer(
-            await pool.Snapshots.OpenAtSnapshotAsync(stored, snapshot, cancellationToken).ConfigureAwait(false), (long)size);
+            await pool.Snapshots.OpenAtSnapshotAsync(stored, snapshot, cancellationToken).NoContext(), (long)size);
     }
 
     internal async Task<ParentLayer?> OpenParentAtSnapshotAsync(string id, long snapshot, CancellationToken cancellationToken) =>
-        (await _pool.Directory.FindAsync(id, cancellationToken).ConfigureAwait(false))?.Record is { } record
+        (await _pool.Directory.FindAsync(id, cancellationToken).NoContext())?.Record is { } record
             ? await OpenParentAsync(
-                record, SizeHistory.GetAtSnapshot(record, (ulong)snapshot).ParentSize, cancellationToken).ConfigureAwait(false)
+                record, SizeHistory.GetAtSnapshot(record, (ulong)snapshot).ParentSize, cancellationToken).NoContext()
             : null;
 
     /// <summary>Records that a clone has been flattened and no longer needs its parent's data.</summary>
@@ -181,10 +181,10 @@ public sealed class VolumeClones
                     record.Parent.Size = 0;
                 }
             },
-            cancellationToken).ConfigureAwait(false);
+            cancellationToken).NoContext();
         if (parent is not null && after.Parent is null)
         {
-            await RemoveChildAsync(parent, new SnapshotChild { Pool = _pool.Id, Id = after.Id }).ConfigureAwait(false);
+            await RemoveChildAsync(parent, new SnapshotChild { Pool = _pool.Id, Id = after.Id }).NoContext();
         }
     }
 
@@ -221,7 +221,7 @@ public sealed class VolumeClones
                 continue;
             }
 
-            StoredVolume? stored = await pool.Directory.FindAsync(child.Id, cancellationToken).ConfigureAwait(false);
+            StoredVolume? stored = await pool.Directory.FindAsync(child.Id, cancellationToken).NoContext();
             string trashSuffix = stored is null ? " (in the trash)" : "";
             stored ??= pool.Cluster.Trash.FirstOrDefault(t => t.Volume.Record.Id == child.Id && !t.IsBeingDeleted)?.Volume;
             VolumeRecord? clone = stored?.Record.Clone();
@@ -257,11 +257,11 @@ public sealed class VolumeClones
     internal async Task RequireNoClonesAsync(StoredVolume volume, CancellationToken cancellationToken)
     {
         foreach (SnapshotRecord snapshot in (await _pool.SnapshotRecords.ListAsync(
-            volume.Record.Id, cancellationToken).ConfigureAwait(false)).Values)
+            volume.Record.Id, cancellationToken).NoContext()).Values)
         {
             if (snapshot.Children.Count > 0)
             {
-                await RequireNoClonesAsync(volume, snapshot, "removed with its volume", cancellationToken).ConfigureAwait(false);
+                await RequireNoClonesAsync(volume, snapshot, "removed with its volume", cancellationToken).NoContext();
             }
         }
     }

@@ -72,7 +72,7 @@ public sealed class VolumePool
     internal static async Task<VolumePool> OpenAsync(
         CairnClient client, string pool, string serverAddress, CancellationToken cancellationToken)
     {
-        PoolContext context = await client.OpenPoolAsync(pool, cancellationToken).ConfigureAwait(false);
+        PoolContext context = await client.OpenPoolAsync(pool, cancellationToken).NoContext();
         return new VolumePool(context, new VolumeMonitorClient(client, context, serverAddress), client.Time);
     }
 
@@ -101,7 +101,7 @@ public sealed class VolumePool
             ObjectSize = (uint)objectSize,
             CreatedUnixMs = Time.GetUtcNow().ToUnixTimeMilliseconds(),
         };
-        await Directory.AddAsync(record, cancellationToken).ConfigureAwait(false);
+        await Directory.AddAsync(record, cancellationToken).NoContext();
         return StoredVolume.ToInfo(record, Name);
     }
 
@@ -109,7 +109,7 @@ public sealed class VolumePool
     public async IAsyncEnumerable<VolumeInfo> ListAsync(
         [System.Runtime.CompilerServices.EnumeratorCancellation] CancellationToken cancellationToken = default)
     {
-        await foreach (StoredVolume volume in Directory.ListAsync(cancellationToken).ConfigureAwait(false))
+        await foreach (StoredVolume volume in Directory.ListAsync(cancellationToken).NoContext())
         {
             yield return volume.ToInfo(Name);
         }
@@ -118,11 +118,11 @@ public sealed class VolumePool
     /// <summary>Returns a volume's metadata.</summary>
     /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
     public async Task<VolumeInfo> GetAsync(string name, CancellationToken cancellationToken = default) =>
-        (await Directory.GetAsync(name, cancellationToken).ConfigureAwait(false)).ToInfo(Name);
+        (await Directory.GetAsync(name, cancellationToken).NoContext()).ToInfo(Name);
 
     /// <inheritdoc cref="GetAsync"/>
     internal async Task<VolumeInfo> GetByIdAsync(string id, CancellationToken cancellationToken) =>
-        (await Directory.ReadAsync([id], cancellationToken).ConfigureAwait(false)).GetValueOrDefault(id)?.ToInfo(Name)
+        (await Directory.ReadAsync([id], cancellationToken).NoContext()).GetValueOrDefault(id)?.ToInfo(Name)
         ?? throw new VolumeNotFoundException($"volume {id} no longer exists in pool '{Name}'");
 
     /// <summary>
@@ -147,11 +147,11 @@ public sealed class VolumePool
 
     internal async Task<Volume> OpenAsync(string name, bool readOnly, bool isShared, CancellationToken cancellationToken)
     {
-        StoredVolume stored = await Directory.GetAsync(name, cancellationToken).ConfigureAwait(false);
+        StoredVolume stored = await Directory.GetAsync(name, cancellationToken).NoContext();
         stored.EnsureUsable();
         string id = stored.Record.Id;
         ParentLayer? parent = await Clones.OpenParentAsync(
-            stored.Record, stored.Record.Parent?.Size ?? 0, cancellationToken).ConfigureAwait(false);
+            stored.Record, stored.Record.Parent?.Size ?? 0, cancellationToken).NoContext();
         if (parent is not null && isShared)
         {
             throw new VolumeException(
@@ -199,7 +199,7 @@ public sealed class VolumePool
                 record.OperationsPerSecond = (ulong)limits.OperationsPerSecond;
                 record.BytesPerSecond = (ulong)limits.BytesPerSecond;
             },
-            cancellationToken).ConfigureAwait(false);
+            cancellationToken).NoContext();
         return StoredVolume.ToInfo(changed, Name);
     }
 
@@ -215,7 +215,7 @@ public sealed class VolumePool
         string name, long size, bool allowShrink = false, CancellationToken cancellationToken = default)
     {
         size = ValidateAndAlignSize(size);
-        VolumeRecord current = (await Directory.GetAsync(name, cancellationToken).ConfigureAwait(false)).Record;
+        VolumeRecord current = (await Directory.GetAsync(name, cancellationToken).NoContext()).Record;
         if (size < (long)current.Size && !allowShrink)
         {
             throw new VolumeException(
@@ -226,11 +226,11 @@ public sealed class VolumePool
 
         if (size < (long)current.Size || current.PreviousSize > 0)
         {
-            await ShrinkAsync(name, Math.Min(size, (long)current.Size), cancellationToken).ConfigureAwait(false);
+            await ShrinkAsync(name, Math.Min(size, (long)current.Size), cancellationToken).NoContext();
         }
 
         VolumeRecord changed = await UpdateSizeAsync(
-            name, record => record.Size = Math.Max(record.Size, (ulong)size), cancellationToken).ConfigureAwait(false);
+            name, record => record.Size = Math.Max(record.Size, (ulong)size), cancellationToken).NoContext();
         return StoredVolume.ToInfo(changed, Name);
     }
 
@@ -255,7 +255,7 @@ public sealed class VolumePool
     /// </summary>
     public async Task ReleaseAsync(string name, CancellationToken cancellationToken = default) =>
         await Cluster.BreakLockAsync(
-            (await Directory.GetAsync(name, cancellationToken).ConfigureAwait(false)).Record.Id, cancellationToken).ConfigureAwait(false);
+            (await Directory.GetAsync(name, cancellationToken).NoContext()).Record.Id, cancellationToken).NoContext();
 
     /// <summary>Refreshes the open volumes immediately. Otherwise they pick up changes within a second.</summary>
     internal Task RefreshOpenVolumesAsync() => _openVolumes.RefreshAsync(CancellationToken.None);
@@ -263,7 +263,7 @@ public sealed class VolumePool
     /// <summary>Updates a volume's size in its record. Existing snapshots keep their sizes.</summary>
     internal async Task<VolumeRecord> UpdateSizeAsync(string name, Action<VolumeRecord> change, CancellationToken cancellationToken)
     {
-        await Directory.Pool.RefreshMapAsync(cancellationToken).ConfigureAwait(false);
+        await Directory.Pool.RefreshMapAsync(cancellationToken).NoContext();
         return await Directory.UpdateAsync(
             name,
             record => SizeHistory.Update(record, GetSnapshotIds(record.Id), r =>
@@ -274,7 +274,7 @@ public sealed class VolumePool
                     parent.Size = Math.Min(parent.Size, r.Size); // Parent data that is cut off does not reappear when the volume grows.
                 }
             }),
-            cancellationToken).ConfigureAwait(false);
+            cancellationToken).NoContext();
     }
 
     internal PoolContext GetDataContext(StoredVolume volume) => VolumeNames.GetDataContext(Directory.Pool, volume.Record.Id);
@@ -292,13 +292,13 @@ public sealed class VolumePool
     /// </summary>
     private async Task ShrinkAsync(string name, long size, CancellationToken cancellationToken)
     {
-        StoredVolume stored = await Directory.GetAsync(name, cancellationToken).ConfigureAwait(false);
+        StoredVolume stored = await Directory.GetAsync(name, cancellationToken).NoContext();
         stored.EnsureUsable();
         RequireNotInUse(name, stored.Record.Id, "shrunk");
         await using Volume volume = new(
             stored.ToInfo(Name), GetDataContext(stored), Cluster.GetLockProvider(stored.Record.Id), Time, isReadOnly: false,
             static _ => { });
-        await volume.AcquireLockAsync(_ => DescribeLockConflict(name, stored.Record.Id, "shrunk")).ConfigureAwait(false);
+        await volume.AcquireLockAsync(_ => DescribeLockConflict(name, stored.Record.Id, "shrunk")).NoContext();
         VolumeRecord shrunk = await UpdateSizeAsync(
             name,
             record =>
@@ -306,18 +306,18 @@ public sealed class VolumePool
                 record.PreviousSize = Math.Max(record.PreviousSize, record.Size);
                 record.Size = (ulong)size;
             },
-            cancellationToken).ConfigureAwait(false);
+            cancellationToken).NoContext();
         volume.Update(StoredVolume.ToInfo(shrunk, Name));
         // No parent data is visible in that range any more.
-        await volume.TrimBeyondEndAsync((long)shrunk.PreviousSize).ConfigureAwait(false);
-        await UpdateSizeAsync(name, static record => record.PreviousSize = 0, cancellationToken).ConfigureAwait(false);
+        await volume.TrimBeyondEndAsync((long)shrunk.PreviousSize).NoContext();
+        await UpdateSizeAsync(name, static record => record.PreviousSize = 0, cancellationToken).NoContext();
     }
 
     /// <param name="parent">The parent as it was opened with that record.</param>
     /// <returns>The reason why a process that opened the volume with this record must not start writing to it, or null if it may.</returns>
     private async Task<string?> GetReopenReasonAsync(VolumeRecord opened, ParentLayer? parent)
     {
-        VolumeRecord? current = (await Directory.FindAsync(opened.Id, CancellationToken.None).ConfigureAwait(false))?.Record;
+        VolumeRecord? current = (await Directory.FindAsync(opened.Id, CancellationToken.None).NoContext())?.Record;
         if (current is not null && GetActiveParent(current) is null && current.RestoreCount == opened.RestoreCount)
         {
             parent?.Detach(); // It was flattened, for example by the previous host of a virtual machine that migrated during the flatten.

@@ -25,15 +25,15 @@ public sealed partial class VolumeSnapshots
     public async Task<VolumeSnapshot> RestoreAsync(
         string volume, string snapshot, IProgress<long>? progress = null, CancellationToken cancellationToken = default)
     {
-        StoredVolume stored = await _pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false);
-        VolumeSnapshot target = await FindAsync(stored, snapshot, cancellationToken).ConfigureAwait(false);
+        StoredVolume stored = await _pool.Directory.GetAsync(volume, cancellationToken).NoContext();
+        VolumeSnapshot target = await FindAsync(stored, snapshot, cancellationToken).NoContext();
         await using Volume current = new(
             stored.ToInfo(_pool.Name), _pool.GetDataContext(stored), _pool.Cluster.GetLockProvider(stored.Record.Id), _pool.Time,
             isReadOnly: false, static _ => { });
-        await current.AcquireLockAsync(_ => _pool.DescribeLockConflict(volume, stored.Record.Id, "restored")).ConfigureAwait(false);
+        await current.AcquireLockAsync(_ => _pool.DescribeLockConflict(volume, stored.Record.Id, "restored")).NoContext();
         // Another process may have started restoring the volume before we acquired the lock.
-        stored = await _pool.Directory.FindAsync(stored.Record.Id, cancellationToken).ConfigureAwait(false) ?? stored;
-        VolumeSnapshot before = await EnsurePreRestoreSnapshotAsync(stored, cancellationToken).ConfigureAwait(false);
+        stored = await _pool.Directory.FindAsync(stored.Record.Id, cancellationToken).NoContext() ?? stored;
+        VolumeSnapshot before = await EnsurePreRestoreSnapshotAsync(stored, cancellationToken).NoContext();
         if (target.Id > before.Id)
         {
             throw new VolumeException(
@@ -44,30 +44,29 @@ public sealed partial class VolumeSnapshots
         // From here on, no client can open the volume or remove the snapshot. A removal first marks the snapshot and then checks this
         // record.
         await _pool.Directory.UpdateAsync(
-            volume, record => SetRestoringSnapshot(record, (ulong)target.Id), cancellationToken).ConfigureAwait(false);
+            volume, record => SetRestoringSnapshot(record, (ulong)target.Id), cancellationToken).NoContext();
         try
         {
             // A process that has just started writing could not have known about the restore, and takes precedence.
-            await _pool.Directory.Pool.RefreshMapAsync(cancellationToken).ConfigureAwait(false);
+            await _pool.Directory.Pool.RefreshMapAsync(cancellationToken).NoContext();
             _pool.RequireNotInUse(volume, stored.Record.Id, "restored");
-            if (await _pool.SnapshotRecords.GetAsync(stored.Record.Id, (ulong)target.Id, cancellationToken).ConfigureAwait(false)
+            if (await _pool.SnapshotRecords.GetAsync(stored.Record.Id, (ulong)target.Id, cancellationToken).NoContext()
                 is { Removing: true })
             {
                 throw CreateBeingRemovedException(target);
             }
 
-            await DetachFromScheduleAsync(_pool.GetDataContext(stored), target, cancellationToken).ConfigureAwait(false);
+            await DetachFromScheduleAsync(_pool.GetDataContext(stored), target, cancellationToken).NoContext();
         }
         catch
         {
             await _pool.Directory.UpdateAsync(
-                volume, record => SetRestoringSnapshot(record, stored.Record.RestoringSnapshot), CancellationToken.None).ConfigureAwait(
-                    false);
+                volume, record => SetRestoringSnapshot(record, stored.Record.RestoringSnapshot), CancellationToken.None).NoContext();
             throw;
         }
 
-        await current.Changes.RestoreObjectsAsync(target.Id, progress, cancellationToken).ConfigureAwait(false);
-        await RemoveInconsistentSnapshotsAsync(stored, before, cancellationToken).ConfigureAwait(false);
+        await current.Changes.RestoreObjectsAsync(target.Id, progress, cancellationToken).NoContext();
+        await RemoveInconsistentSnapshotsAsync(stored, before, cancellationToken).NoContext();
         await _pool.UpdateSizeAsync(
             volume,
             record =>
@@ -82,7 +81,7 @@ public sealed partial class VolumeSnapshots
                 SetRestoringSnapshot(record, 0);
                 record.RestoreCount++;
             },
-            cancellationToken).ConfigureAwait(false);
+            cancellationToken).NoContext();
         return before;
     }
 
@@ -90,7 +89,7 @@ public sealed partial class VolumeSnapshots
     /// <exception cref="VolumeNotFoundException">No snapshot is that old.</exception>
     public async Task<VolumeSnapshot> FindAsync(string volume, DateTimeOffset at, CancellationToken cancellationToken = default)
     {
-        IReadOnlyList<VolumeSnapshot> all = await ListAsync(volume, cancellationToken).ConfigureAwait(false);
+        IReadOnlyList<VolumeSnapshot> all = await ListAsync(volume, cancellationToken).NoContext();
         return all.LastOrDefault(s => s.Created <= at) ?? throw new VolumeNotFoundException(
             $"volume '{volume}' has no snapshot taken at or before {at.ToLocalTime():yyyy-MM-ddTHH:mm:sszzz}"
             + (all.Count > 0 ? $"; the oldest was created at {all[0].Created.ToLocalTime():yyyy-MM-ddTHH:mm:sszzz}" : ""),
@@ -100,7 +99,7 @@ public sealed partial class VolumeSnapshots
     /// <summary>Removes the scheduled snapshots that were created during the restore, because they mix old and restored data.</summary>
     private async Task RemoveInconsistentSnapshotsAsync(StoredVolume volume, VolumeSnapshot before, CancellationToken cancellationToken)
     {
-        await _pool.Directory.Pool.RefreshMapAsync(cancellationToken).ConfigureAwait(false);
+        await _pool.Directory.Pool.RefreshMapAsync(cancellationToken).NoContext();
         string[] inconsistent =
         [
             .. _pool.GetSnapshotIds(volume.Record.Id).Where(s => s > (ulong)before.Id)
@@ -108,7 +107,7 @@ public sealed partial class VolumeSnapshots
         ];
         if (inconsistent.Length > 0)
         {
-            await RemoveAsync(volume.Record.Name, inconsistent, cancellationToken).ConfigureAwait(false);
+            await RemoveAsync(volume.Record.Name, inconsistent, cancellationToken).NoContext();
         }
     }
 
@@ -116,21 +115,21 @@ public sealed partial class VolumeSnapshots
     private async Task<VolumeSnapshot> EnsurePreRestoreSnapshotAsync(StoredVolume volume, CancellationToken cancellationToken)
     {
         if (volume.Record.RestoringSnapshot > 0
-            && (await ListAsync(volume.Record.Name, cancellationToken).ConfigureAwait(false))
+            && (await ListAsync(volume.Record.Name, cancellationToken).NoContext())
                 .LastOrDefault(static s => s.Name.StartsWith(BeforeRestorePrefix, StringComparison.Ordinal)) is { } existing)
         {
             return existing;
         }
 
         string time = _pool.Time.GetLocalNow().ToString("yyyy-MM-dd'T'HH.mm.ss.fff", CultureInfo.InvariantCulture);
-        return await CreateAsync(volume.Record.Name, BeforeRestorePrefix + time, cancellationToken).ConfigureAwait(false);
+        return await CreateAsync(volume.Record.Name, BeforeRestorePrefix + time, cancellationToken).NoContext();
     }
 
     internal static async Task DetachFromScheduleAsync(PoolContext data, VolumeSnapshot snapshot, CancellationToken cancellationToken)
     {
         try
         {
-            await data.AdoptSnapshotAsync(snapshot.Id, cancellationToken).ConfigureAwait(false);
+            await data.AdoptSnapshotAsync(snapshot.Id, cancellationToken).NoContext();
         }
         catch (CommandRefusedException e) when (e.Status == CairnStatus.NotFound)
         {

@@ -20,8 +20,8 @@ public sealed partial class VolumeSnapshots
     /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
     public async Task<IReadOnlyList<SnapshotUsage>> GetUsageAsync(string volume, CancellationToken cancellationToken = default)
     {
-        StoredVolume stored = await _pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false);
-        IReadOnlyList<VolumeSnapshot> snapshots = await ListAsync(volume, cancellationToken).ConfigureAwait(false);
+        StoredVolume stored = await _pool.Directory.GetAsync(volume, cancellationToken).NoContext();
+        IReadOnlyList<VolumeSnapshot> snapshots = await ListAsync(volume, cancellationToken).NoContext();
         SnapshotUsage[] usage = new SnapshotUsage[snapshots.Count];
         await Parallel.ForAsync(
             0,
@@ -33,8 +33,8 @@ public sealed partial class VolumeSnapshots
                 await using Volume next = OpenAt(i + 1 < snapshots.Count ? snapshots[i + 1] : null);
                 long? before = i > 0 ? snapshots[i - 1].Id : null;
                 usage[i] = new SnapshotUsage(
-                    snapshots[i], await SumExclusiveBytesAsync(current, next, snapshots[i].Id, before, ct).ConfigureAwait(false));
-            }).ConfigureAwait(false);
+                    snapshots[i], await SumExclusiveBytesAsync(current, next, snapshots[i].Id, before, ct).NoContext());
+            }).NoContext();
         return usage;
 
         Volume OpenAt(VolumeSnapshot? snapshot)
@@ -51,17 +51,17 @@ public sealed partial class VolumeSnapshots
     {
         long exclusiveBytes = 0;
         await Parallel.ForEachAsync(
-            await next.Changes.ListChangedObjectsAsync(id, cancellationToken).ConfigureAwait(false),
+            await next.Changes.ListChangedObjectsAsync(id, cancellationToken).NoContext(),
             new ParallelOptions { MaxDegreeOfParallelism = MapConcurrency, CancellationToken = cancellationToken },
             async (number, _) =>
             {
-                RangeSet data = await current.Changes.GetAllocatedRangesAsync(number).ConfigureAwait(false);
-                data = data.IsEmpty ? data : data.Intersect(await next.Changes.GetChangedRangesAsync(number, id).ConfigureAwait(false));
+                RangeSet data = await current.Changes.GetAllocatedRangesAsync(number).NoContext();
+                data = data.IsEmpty ? data : data.Intersect(await next.Changes.GetChangedRangesAsync(number, id).NoContext());
                 data = data.IsEmpty || before is not { } since
                     ? data
-                    : data.Intersect(await current.Changes.GetChangedRangesAsync(number, since).ConfigureAwait(false));
+                    : data.Intersect(await current.Changes.GetChangedRangesAsync(number, since).NoContext());
                 Interlocked.Add(ref exclusiveBytes, data.Length);
-            }).ConfigureAwait(false);
+            }).NoContext();
         return exclusiveBytes;
     }
 }

@@ -46,7 +46,7 @@ public sealed partial class VolumeSnapshots
         List<(VolumePool Pool, StoredVolume Volume)> all = [];
         foreach ((VolumePool pool, string volume) in volumes.Distinct())
         {
-            StoredVolume stored = await pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false);
+            StoredVolume stored = await pool.Directory.GetAsync(volume, cancellationToken).NoContext();
             if (stored.Record.RestoringSnapshot > 0 && name?.StartsWith(BeforeRestorePrefix, StringComparison.Ordinal) != true)
             {
                 throw new VolumeException(
@@ -55,20 +55,20 @@ public sealed partial class VolumeSnapshots
                     + "and its data is inconsistent until the restore completes");
             }
 
-            await pool.Snapshots.RequireUnusedNameAsync(stored, name, cancellationToken).ConfigureAwait(false);
+            await pool.Snapshots.RequireUnusedNameAsync(stored, name, cancellationToken).NoContext();
             all.Add((pool, stored));
         }
 
         SnapshotInfo created = await all[0].Pool.Directory.Pool.CreateSnapshotAsync(
-            [.. all.Select(static v => v.Pool.GetDataContext(v.Volume))], cancellationToken).ConfigureAwait(false);
+            [.. all.Select(static v => v.Pool.GetDataContext(v.Volume))], cancellationToken).NoContext();
         await Task.WhenAll(
             all.DistinctBy(static v => v.Pool.Id).Select(v => v.Pool.Snapshots.WaitForPrimariesAsync(v.Volume, cancellationToken)))
-            .ConfigureAwait(false);
+            .NoContext();
         foreach ((VolumePool pool, StoredVolume volume) in all)
         {
             if (name is not null
                 && !await pool.SnapshotRecords.TrySetNameAsync(
-                    volume.Record.Id, (ulong)created.Id, name, cancellationToken).ConfigureAwait(false))
+                    volume.Record.Id, (ulong)created.Id, name, cancellationToken).NoContext())
             {
                 throw new VolumeExistsException(
                     $"another client concurrently created snapshot '{name}' of volume '{volume.Record.Name}'; "
@@ -84,16 +84,16 @@ public sealed partial class VolumeSnapshots
     /// <inheritdoc cref="CreateGroupAsync" path="/exception"/>
     public async Task<VolumeSnapshot> CreateAsync(
         string volume, string? name = null, CancellationToken cancellationToken = default) =>
-        (await CreateGroupAsync([(_pool, volume)], name, cancellationToken).ConfigureAwait(false))[0];
+        (await CreateGroupAsync([(_pool, volume)], name, cancellationToken).NoContext())[0];
 
     /// <summary>Lists the snapshots of a volume, oldest first.</summary>
     /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
     public async Task<IReadOnlyList<VolumeSnapshot>> ListAsync(string volume, CancellationToken cancellationToken = default)
     {
-        StoredVolume stored = await _pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false);
-        await _pool.Directory.Pool.RefreshMapAsync(cancellationToken).ConfigureAwait(false);
+        StoredVolume stored = await _pool.Directory.GetAsync(volume, cancellationToken).NoContext();
+        await _pool.Directory.Pool.RefreshMapAsync(cancellationToken).NoContext();
         IReadOnlyDictionary<ulong, SnapshotRecord> records = await _pool.SnapshotRecords.ListAsync(
-            stored.Record.Id, cancellationToken).ConfigureAwait(false);
+            stored.Record.Id, cancellationToken).NoContext();
         return [.. _pool.GetDataContext(stored).GetSnapshots().Select(
             s => ToVolumeSnapshot(stored, s, records.GetValueOrDefault((ulong)s.Id)))];
     }
@@ -102,16 +102,16 @@ public sealed partial class VolumeSnapshots
     /// <exception cref="VolumeNotFoundException">The volume or the snapshot does not exist.</exception>
     public async Task<VolumeSnapshot> GetAsync(string volume, string snapshot, CancellationToken cancellationToken = default) =>
         await FindAsync(
-            await _pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false),
-            snapshot, cancellationToken).ConfigureAwait(false);
+            await _pool.Directory.GetAsync(volume, cancellationToken).NoContext(),
+            snapshot, cancellationToken).NoContext();
 
     /// <summary>Opens a snapshot of a volume for reading.</summary>
     /// <inheritdoc cref="GetAsync" path="/exception"/>
     public async Task<Volume> OpenAsync(string volume, string snapshot, CancellationToken cancellationToken = default)
     {
-        StoredVolume stored = await _pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false);
-        VolumeSnapshot found = await FindAsync(stored, snapshot, cancellationToken).ConfigureAwait(false);
-        return await OpenAtSnapshotAsync(stored, found, cancellationToken).ConfigureAwait(false);
+        StoredVolume stored = await _pool.Directory.GetAsync(volume, cancellationToken).NoContext();
+        VolumeSnapshot found = await FindAsync(stored, snapshot, cancellationToken).NoContext();
+        return await OpenAtSnapshotAsync(stored, found, cancellationToken).NoContext();
     }
 
     /// <summary>Removes snapshots. It returns immediately, and the cluster trims the unreferenced data in the background.</summary>
@@ -123,11 +123,11 @@ public sealed partial class VolumeSnapshots
     public async Task RemoveAsync(
         string volume, IReadOnlyCollection<string> snapshots, CancellationToken cancellationToken = default)
     {
-        StoredVolume stored = await _pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false);
+        StoredVolume stored = await _pool.Directory.GetAsync(volume, cancellationToken).NoContext();
         List<VolumeSnapshot> all = [];
         foreach (string snapshot in snapshots)
         {
-            all.Add(await FindAsync(stored, snapshot, cancellationToken).ConfigureAwait(false));
+            all.Add(await FindAsync(stored, snapshot, cancellationToken).NoContext());
         }
 
         List<SnapshotRecord> markedRecords = [];
@@ -141,13 +141,13 @@ public sealed partial class VolumeSnapshots
                 async (snapshot, _) =>
                 {
                     // This must not be canceled when another snapshot cannot be removed, or it would be unknown whether this one is marked.
-                    SnapshotRecord marked = await MarkRemovingAsync(stored, snapshot, cancellationToken).ConfigureAwait(false);
+                    SnapshotRecord marked = await MarkRemovingAsync(stored, snapshot, cancellationToken).NoContext();
                     lock (markedRecords)
                     {
                         markedRecords.Add(marked);
                     }
-                }).ConfigureAwait(false);
-            StoredVolume current = await _pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false);
+                }).NoContext();
+            StoredVolume current = await _pool.Directory.GetAsync(volume, cancellationToken).NoContext();
             if (current.Record.RestoringSnapshot > 0 && all.Any(s => (ulong)s.Id == current.Record.RestoringSnapshot))
             {
                 throw new VolumeException(
@@ -155,16 +155,16 @@ public sealed partial class VolumeSnapshots
             }
 
             isSent = true;
-            await _pool.GetDataContext(stored).RemoveSnapshotsAsync(all.Select(static s => s.Id), cancellationToken).ConfigureAwait(false);
+            await _pool.GetDataContext(stored).RemoveSnapshotsAsync(all.Select(static s => s.Id), cancellationToken).NoContext();
         }
         catch (Exception e) when (!isSent || e is CairnException { IsTransient: false })
         {
             // If there was no reply, the snapshots may still be removed, so they stay marked. Retrying the removal completes it.
-            await UnmarkRemovingAsync(stored, markedRecords).ConfigureAwait(false);
+            await UnmarkRemovingAsync(stored, markedRecords).NoContext();
             throw;
         }
 
-        await _pool.SnapshotRecords.RemoveRecordsAsync(stored.Record.Id, markedRecords, cancellationToken).ConfigureAwait(false);
+        await _pool.SnapshotRecords.RemoveRecordsAsync(stored.Record.Id, markedRecords, cancellationToken).NoContext();
     }
 
     /// <summary>
@@ -172,15 +172,15 @@ public sealed partial class VolumeSnapshots
     /// </summary>
     /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
     public async Task<IReadOnlyList<SnapshotRule>> GetRulesAsync(string volume, CancellationToken cancellationToken = default) =>
-        _pool.GetDataContext(await _pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false)).GetSnapshotRules();
+        _pool.GetDataContext(await _pool.Directory.GetAsync(volume, cancellationToken).NoContext()).GetSnapshotRules();
 
     /// <inheritdoc cref="PoolContext.SetSnapshotRulesAsync"/>
     /// <param name="volume">The volume's name.</param>
     /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
     public async Task SetRulesAsync(
         string volume, IEnumerable<SnapshotRule> rules, CancellationToken cancellationToken = default) =>
-        await _pool.GetDataContext(await _pool.Directory.GetAsync(volume, cancellationToken).ConfigureAwait(false))
-            .SetSnapshotRulesAsync(rules, cancellationToken).ConfigureAwait(false);
+        await _pool.GetDataContext(await _pool.Directory.GetAsync(volume, cancellationToken).NoContext())
+            .SetSnapshotRulesAsync(rules, cancellationToken).NoContext();
 
     /// <summary>
     /// Waits until every primary of the pool knows about the newest snapshot, so that no later write is included in it. A PG that does not
@@ -191,7 +191,7 @@ public sealed partial class VolumeSnapshots
         using TimeoutSource timeout = new(PropagationTimeout, _pool.Time, cancellationToken);
         try
         {
-            await _pool.GetDataContext(volume).FindObjectsAsync([], timeout.Token).ConfigureAwait(false);
+            await _pool.GetDataContext(volume).FindObjectsAsync([], timeout.Token).NoContext();
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {
@@ -206,8 +206,7 @@ public sealed partial class VolumeSnapshots
         return new Volume(snapshot.Volume, data, new ReadOnlyLockProvider(data), _pool.Time, isReadOnly: true, static _ => { })
         {
             Parent = await _pool.Clones.OpenParentAsync(
-                stored.Record, SizeHistory.GetAtSnapshot(stored.Record, (ulong)snapshot.Id).ParentSize, cancellationToken).ConfigureAwait(
-                    false),
+                stored.Record, SizeHistory.GetAtSnapshot(stored.Record, (ulong)snapshot.Id).ParentSize, cancellationToken).NoContext(),
             OpenParentAt = stored.Record.Parent is null ? null : (earlier, ct) =>
                 _pool.Clones.OpenParentAtSnapshotAsync(stored.Record.Id, earlier, ct),
         };
@@ -217,12 +216,12 @@ public sealed partial class VolumeSnapshots
     {
         ulong? id = ulong.TryParse(snapshot, NumberStyles.None, CultureInfo.InvariantCulture, out ulong number)
             ? number
-            : await _pool.SnapshotRecords.FindAsync(volume.Record.Id, snapshot, cancellationToken).ConfigureAwait(false);
+            : await _pool.SnapshotRecords.FindAsync(volume.Record.Id, snapshot, cancellationToken).NoContext();
         SnapshotInfo? found = FindInMap();
         if (found is null)
         {
             // Another client may have just created it.
-            await _pool.Directory.Pool.RefreshMapAsync(cancellationToken).ConfigureAwait(false);
+            await _pool.Directory.Pool.RefreshMapAsync(cancellationToken).NoContext();
             found = FindInMap();
         }
 
@@ -231,20 +230,20 @@ public sealed partial class VolumeSnapshots
             : ToVolumeSnapshot(
                 volume,
                 found,
-                await _pool.SnapshotRecords.GetAsync(volume.Record.Id, (ulong)found.Id, cancellationToken).ConfigureAwait(false));
+                await _pool.SnapshotRecords.GetAsync(volume.Record.Id, (ulong)found.Id, cancellationToken).NoContext());
 
         SnapshotInfo? FindInMap() => id is null ? null : _pool.GetDataContext(volume).GetSnapshots().FirstOrDefault(s => (ulong)s.Id == id);
     }
 
     private async Task RequireUnusedNameAsync(StoredVolume volume, string? name, CancellationToken cancellationToken)
     {
-        if (name is null || await _pool.SnapshotRecords.FindAsync(volume.Record.Id, name, cancellationToken).ConfigureAwait(false)
+        if (name is null || await _pool.SnapshotRecords.FindAsync(volume.Record.Id, name, cancellationToken).NoContext()
             is not { } existingId)
         {
             return;
         }
 
-        await _pool.Directory.Pool.RefreshMapAsync(cancellationToken).ConfigureAwait(false);
+        await _pool.Directory.Pool.RefreshMapAsync(cancellationToken).NoContext();
         if (_pool.GetSnapshotIds(volume.Record.Id).Contains(existingId))
         {
             throw new VolumeExistsException($"snapshot '{name}' of volume '{volume.Record.Name}' already exists", ErrorCode.SnapshotExists);
@@ -252,7 +251,7 @@ public sealed partial class VolumeSnapshots
 
         // An earlier removal of that snapshot was interrupted, and left its name behind.
         await _pool.SnapshotRecords.RemoveRecordsAsync(
-            volume.Record.Id, [new SnapshotRecord { Snapshot = existingId, Name = name }], cancellationToken).ConfigureAwait(false);
+            volume.Record.Id, [new SnapshotRecord { Snapshot = existingId, Name = name }], cancellationToken).NoContext();
     }
 
     private VolumeSnapshot ToVolumeSnapshot(StoredVolume volume, SnapshotInfo snapshot, SnapshotRecord? record)
@@ -282,14 +281,14 @@ public sealed partial class VolumeSnapshots
     /// </summary>
     internal async Task RemoveOrphanedRecordsAsync(CancellationToken cancellationToken)
     {
-        await foreach (string id in _pool.SnapshotRecords.ListVolumesAsync(cancellationToken).ConfigureAwait(false))
+        await foreach (string id in _pool.SnapshotRecords.ListVolumesAsync(cancellationToken).NoContext())
         {
             if (!_pool.Cluster.Trash.Any(t => t.Volume.Record.Id == id && !t.IsBeingDeleted)
-                && await _pool.Directory.FindAsync(id, cancellationToken).ConfigureAwait(false) is null)
+                && await _pool.Directory.FindAsync(id, cancellationToken).NoContext() is null)
             {
                 IReadOnlyDictionary<ulong, SnapshotRecord> all =
-                    await _pool.SnapshotRecords.ListAsync(id, cancellationToken).ConfigureAwait(false);
-                await _pool.SnapshotRecords.RemoveRecordsAsync(id, all.Values, cancellationToken).ConfigureAwait(false);
+                    await _pool.SnapshotRecords.ListAsync(id, cancellationToken).NoContext();
+                await _pool.SnapshotRecords.RemoveRecordsAsync(id, all.Values, cancellationToken).NoContext();
             }
         }
     }
@@ -307,11 +306,11 @@ public sealed partial class VolumeSnapshots
             (ulong)snapshot.Id,
             async record =>
             {
-                await _pool.Clones.RequireNoClonesAsync(volume, record, "removed", cancellationToken).ConfigureAwait(false);
+                await _pool.Clones.RequireNoClonesAsync(volume, record, "removed", cancellationToken).NoContext();
                 record.Removing = true;
                 marked = record;
             },
-            cancellationToken).ConfigureAwait(false);
+            cancellationToken).NoContext();
         return marked;
     }
 
@@ -327,7 +326,7 @@ public sealed partial class VolumeSnapshots
                     record.Removing = false;
                     return Task.CompletedTask;
                 },
-                CancellationToken.None).ConfigureAwait(false);
+                CancellationToken.None).NoContext();
         }
     }
 }

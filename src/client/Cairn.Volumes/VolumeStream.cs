@@ -23,14 +23,14 @@ internal sealed class VolumeStream(Volume volume) : Stream
 
     public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
     {
-        int read = await volume.ReadAsync(_position, buffer, cancellationToken).ConfigureAwait(false);
+        int read = await volume.ReadAsync(_position, buffer, cancellationToken).NoContext();
         _position += read;
         return read;
     }
 
     public override async ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default)
     {
-        await volume.WriteAsync(_position, buffer, cancellationToken).ConfigureAwait(false);
+        await volume.WriteAsync(_position, buffer, cancellationToken).NoContext();
         _position += buffer.Length;
     }
 

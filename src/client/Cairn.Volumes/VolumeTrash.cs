@@ -27,24 +27,24 @@ public sealed class VolumeTrash
     /// <inheritdoc cref="VolumePool.RemoveAsync"/>
     internal async Task AddAsync(string name, TimeSpan? retention, CancellationToken cancellationToken)
     {
-        StoredVolume volume = await _pool.Directory.GetAsync(name, cancellationToken).ConfigureAwait(false);
-        await _pool.Clones.RequireNoClonesAsync(volume, cancellationToken).ConfigureAwait(false);
+        StoredVolume volume = await _pool.Directory.GetAsync(name, cancellationToken).NoContext();
+        await _pool.Clones.RequireNoClonesAsync(volume, cancellationToken).NoContext();
         bool isPermanent = retention == TimeSpan.Zero;
         volume = await MoveToTrashAsync(
-            volume, isPermanent ? DefaultRetention : retention ?? DefaultRetention, cancellationToken).ConfigureAwait(false);
+            volume, isPermanent ? DefaultRetention : retention ?? DefaultRetention, cancellationToken).NoContext();
         try
         {
             // A clone may have been created since the first check.
-            await _pool.Clones.RequireNoClonesAsync(volume, cancellationToken).ConfigureAwait(false);
+            await _pool.Clones.RequireNoClonesAsync(volume, cancellationToken).NoContext();
         }
         catch (VolumeException)
         {
-            await RestoreAsync(volume.Record.Id, cancellationToken: cancellationToken).ConfigureAwait(false);
+            await RestoreAsync(volume.Record.Id, cancellationToken: cancellationToken).NoContext();
             throw;
         }
 
-        await (isPermanent ? _pool.Cluster.PurgeAsync(volume.Record.Id, cancellationToken) : Task.CompletedTask).ConfigureAwait(false);
-        await _pool.Snapshots.RemoveOrphanedRecordsAsync(cancellationToken).ConfigureAwait(false);
+        await (isPermanent ? _pool.Cluster.PurgeAsync(volume.Record.Id, cancellationToken) : Task.CompletedTask).NoContext();
+        await _pool.Snapshots.RemoveOrphanedRecordsAsync(cancellationToken).NoContext();
     }
 
     /// <summary>Restores a volume from the trash.</summary>
@@ -59,21 +59,21 @@ public sealed class VolumeTrash
         record.Name = newName ?? record.Name;
         VolumeNames.Validate(record.Name);
         // Add the directory entry first. If the name is in use or we are interrupted, the volume is still in the trash.
-        if (!(await _pool.Directory.ReadAsync([record.Id], cancellationToken).ConfigureAwait(false)).ContainsKey(record.Id))
+        if (!(await _pool.Directory.ReadAsync([record.Id], cancellationToken).NoContext()).ContainsKey(record.Id))
         {
-            await _pool.Directory.AddAsync(record, cancellationToken).ConfigureAwait(false);
+            await _pool.Directory.AddAsync(record, cancellationToken).NoContext();
         }
 
         try
         {
-            await _pool.Cluster.RestoreAsync(record.Id, cancellationToken).ConfigureAwait(false);
+            await _pool.Cluster.RestoreAsync(record.Id, cancellationToken).NoContext();
         }
         catch (CommandRefusedException)
         {
             // The data is being deleted, so the entry would refer to a volume that no longer exists.
             await _pool.Directory.TryRemoveAsync(
-                await _pool.Directory.GetAsync(record.Name, cancellationToken).ConfigureAwait(false),
-                cancellationToken).ConfigureAwait(false);
+                await _pool.Directory.GetAsync(record.Name, cancellationToken).NoContext(),
+                cancellationToken).NoContext();
             throw;
         }
 
@@ -93,17 +93,17 @@ public sealed class VolumeTrash
         {
             if (!_pool.Cluster.Trash.Any(t => t.Volume.Record.Id == id)) // Otherwise an earlier removal was interrupted here.
             {
-                await _pool.Cluster.MoveToTrashAsync(volume, retention, cancellationToken).ConfigureAwait(false);
+                await _pool.Cluster.MoveToTrashAsync(volume, retention, cancellationToken).NoContext();
             }
 
-            if (await _pool.Directory.TryRemoveAsync(volume, cancellationToken).ConfigureAwait(false)
-                || await _pool.Directory.FindAsync(id, cancellationToken).ConfigureAwait(false) is not { } changed)
+            if (await _pool.Directory.TryRemoveAsync(volume, cancellationToken).NoContext()
+                || await _pool.Directory.FindAsync(id, cancellationToken).NoContext() is not { } changed)
             {
                 return volume;
             }
 
             // The volume has just been resized or renamed. The trash has its older record, which a restore would bring back.
-            await _pool.Cluster.RestoreAsync(id, cancellationToken).ConfigureAwait(false);
+            await _pool.Cluster.RestoreAsync(id, cancellationToken).NoContext();
             volume = changed;
         }
     }

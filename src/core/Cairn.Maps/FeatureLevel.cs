@@ -22,6 +22,9 @@ public static class FeatureLevel
     /// <summary>The map records which certificates are valid, which OSDs are in maintenance, and which pools are autoscaled.</summary>
     public const uint Operations = 8;
 
+    /// <summary>The monitors own the volume catalog, and pools have identities that are never reused.</summary>
+    public const uint VolumeCatalog = 9;
+
     /// <summary>The level that this release supports.</summary>
-    public const uint Latest = Operations;
+    public const uint Latest = VolumeCatalog;
 }

@@ -39,8 +39,8 @@ internal sealed class NamespaceManager(CairnClient client, PoolContext pool, str
     {
         Command command = TakeoverProtocol.CreateAcquireCommand(
             _id, observedEpoch, Entity, client.Id, Environment.MachineName, share, endpoint, shares);
-        Epoch since = await SubmitChangeAsync(command, cancellationToken).ConfigureAwait(false);
-        return (since, await pool.FindObjectsAsync(names, cancellationToken).ConfigureAwait(false));
+        Epoch since = await SubmitChangeAsync(command, cancellationToken).NoContext();
+        return (since, await pool.FindObjectsAsync(names, cancellationToken).NoContext());
     }
 
     /// <summary>Releases write access. Call this after all writes have completed. It is never required for safety.</summary>
@@ -71,12 +71,12 @@ internal sealed class NamespaceManager(CairnClient client, PoolContext pool, str
 
         foreach (NamespaceWriter writer in state.Writers)
         {
-            await FenceAsync(writer.Entity, writer.Incarnation, cancellationToken).ConfigureAwait(false);
+            await FenceAsync(writer.Entity, writer.Incarnation, cancellationToken).NoContext();
         }
 
         foreach (PreviousServer previous in state.Writers.IsEmpty ? state.PreviousServers : [])
         {
-            await RemoveWriterAsync("", 0, previous.Name, isForced: false, cancellationToken).ConfigureAwait(false);
+            await RemoveWriterAsync("", 0, previous.Name, isForced: false, cancellationToken).NoContext();
         }
     }
 
@@ -88,7 +88,7 @@ internal sealed class NamespaceManager(CairnClient client, PoolContext pool, str
     {
         for (OsdMap map = client.Map; map.Namespaces.GetValueOrDefault(_id)?.FindWriter(Entity, client.Id)?.Since == since;)
         {
-            map = await client.WaitForMapAsync(map.Epoch.Next, cancellationToken).ConfigureAwait(false);
+            map = await client.WaitForMapAsync(map.Epoch.Next, cancellationToken).NoContext();
         }
     }
 
@@ -150,8 +150,8 @@ internal sealed class NamespaceManager(CairnClient client, PoolContext pool, str
     private async Task<Epoch> SubmitChangeAsync(Command command, CancellationToken cancellationToken)
     {
         CommandResult result =
-            await CairnClient.AwaitMonitorCallAsync(client.Monitors.SubmitCommandAsync(command, cancellationToken)).ConfigureAwait(false);
-        await client.WaitForMapAsync(new Epoch(result.Epoch), cancellationToken).ConfigureAwait(false); // A retry needs this map, too.
+            await CairnClient.AwaitMonitorCallAsync(client.Monitors.SubmitCommandAsync(command, cancellationToken)).NoContext();
+        await client.WaitForMapAsync(new Epoch(result.Epoch), cancellationToken).NoContext(); // A retry needs this map, too.
         if (result.Status != CommandStatus.Ok)
         {
             throw result.Status == CommandStatus.Exists

@@ -104,7 +104,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
                 next = _nextMap.Task;
             }
 
-            await next.WaitAsync(cancellationToken).ConfigureAwait(false);
+            await next.WaitAsync(cancellationToken).NoContext();
         }
     }
 
@@ -309,10 +309,10 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
             _nextMap.SetResult();
         }
 
-        await _timer.DisposeAsync().ConfigureAwait(false);
+        await _timer.DisposeAsync().NoContext();
         Task closed = _sessions.CloseAsync(connections);
         FailAll(pending, static _ => new ObjectDisposedException(nameof(CairnClient)));
-        await closed.ConfigureAwait(false);
+        await closed.NoContext();
     }
 
     private static TaskCompletionSource CreateMapSignal() => new(TaskCreationOptions.RunContinuationsAsynchronously);

@@ -22,7 +22,7 @@ internal sealed class PoolScanner(OsdObjecter objecter, long poolId, string pool
             bool more;
             do
             {
-                StepResult page = await ListPageAsync(new PgId(poolId, seed), createStep(after), cancellationToken).ConfigureAwait(false);
+                StepResult page = await ListPageAsync(new PgId(poolId, seed), createStep(after), cancellationToken).NoContext();
                 foreach (ObjectId found in page.Objects)
                 {
                     yield return found;
@@ -50,7 +50,7 @@ internal sealed class PoolScanner(OsdObjecter objecter, long poolId, string pool
             var exists = new BitArray(names.Count);
             ILookup<PgId, int> byPg = Enumerable.Range(0, pgs.Length > 0 ? names.Count : 0)
                 .ToLookup(i => map.ObjectToPg(poolId, nspace, names[i]));
-            await Task.WhenAll(pgs.Select(pg => FindInPgAsync(pg, names, [.. byPg[pg]], exists, cancellationToken))).ConfigureAwait(false);
+            await Task.WhenAll(pgs.Select(pg => FindInPgAsync(pg, names, [.. byPg[pg]], exists, cancellationToken))).NoContext();
             if (GetPgCount() == pgs.Length)
             {
                 return exists;
@@ -72,7 +72,7 @@ internal sealed class PoolScanner(OsdObjecter objecter, long poolId, string pool
                 pg,
                 [new FindObjectsOp(nspace, [.. batch.Select(i => names[i])]) { Snapshot = snapshot }],
                 op => $"pg {op.FixedPg} of pool '{poolName}'",
-                cancellationToken).ConfigureAwait(false);
+                cancellationToken).NoContext();
             ReadOnlyMemory<byte> bits = response.Reply.Results[0].Data;
             lock (exists)
             {
@@ -90,7 +90,7 @@ internal sealed class PoolScanner(OsdObjecter objecter, long poolId, string pool
     private async Task<StepResult> ListPageAsync(PgId pg, ObjectOp list, CancellationToken cancellationToken)
     {
         using OpResponse response = await objecter.SubmitAsync(
-            pg, [list], op => $"pg {op.FixedPg} of pool '{poolName}'", cancellationToken).ConfigureAwait(false);
+            pg, [list], op => $"pg {op.FixedPg} of pool '{poolName}'", cancellationToken).NoContext();
         return response.Reply.Results[0];
     }
 

@@ -60,13 +60,13 @@ internal sealed class SessionTable(OsdObjecter objecter, DataConnector connector
     /// <summary>Closes the connections and stops connecting. Must not be called under the lock.</summary>
     public async Task CloseAsync(IReadOnlyList<DataConnection> connections)
     {
-        await _stopping.CancelAsync().ConfigureAwait(false);
+        await _stopping.CancelAsync().NoContext();
         foreach (DataConnection connection in connections)
         {
             connection.Close();
         }
 
-        await Task.WhenAll(connections.Select(static c => c.Closed)).ConfigureAwait(false);
+        await Task.WhenAll(connections.Select(static c => c.Closed)).NoContext();
     }
 
     private async Task ConnectAsync(OsdSession session)
@@ -78,7 +78,7 @@ internal sealed class SessionTable(OsdObjecter objecter, DataConnector connector
             try
             {
                 objecter.OnConnected(session, await connector.ConnectAsync(
-                    session.Address, EntityName.Osd(session.Osd.Value), session, _stopping.Token).ConfigureAwait(false));
+                    session.Address, EntityName.Osd(session.Osd.Value), session, _stopping.Token).NoContext());
                 return;
             }
             catch (HandshakeException e) when (e.Reason is HandshakeFailure.WrongMode or HandshakeFailure.WrongVersion)
@@ -106,7 +106,7 @@ internal sealed class SessionTable(OsdObjecter objecter, DataConnector connector
                 return;
             }
 
-            await Task.Delay(TimeSpan.FromMilliseconds(session.GetNextReconnectDelayMs()), connector.Time).ConfigureAwait(false);
+            await Task.Delay(TimeSpan.FromMilliseconds(session.GetNextReconnectDelayMs()), connector.Time).NoContext();
         }
     }
 }

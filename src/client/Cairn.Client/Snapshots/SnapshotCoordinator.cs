@@ -25,15 +25,15 @@ internal sealed class SnapshotCoordinator(IMonitorCommandClient monitors, OsdObj
         {
             OsdMap before = objecter.Map!;
             (ulong id, bool isConsistent) = attempt > 0 || SnapshotBarrier.NeedsPause(before, namespaces)
-                ? await CreateWithPgsPausedAsync(before, cancellationToken).ConfigureAwait(false)
-                : (await SubmitCreateCommandAsync(cancellationToken).ConfigureAwait(false),
+                ? await CreateWithPgsPausedAsync(before, cancellationToken).NoContext()
+                : (await SubmitCreateCommandAsync(cancellationToken).NoContext(),
                     SnapshotBarrier.WasSafeWithoutPause(objecter.Map!, namespaces, before.Epoch));
             if (isConsistent)
             {
                 return GetSnapshot(id);
             }
 
-            await RemoveSnapshotAsync(id, cancellationToken).ConfigureAwait(false);
+            await RemoveSnapshotAsync(id, cancellationToken).NoContext();
         }
 
         throw new CairnException(
@@ -63,8 +63,8 @@ internal sealed class SnapshotCoordinator(IMonitorCommandClient monitors, OsdObj
         try
         {
             Task all = Task.WhenAll(paused);
-            await all.WaitAsync(MaxPauseWait, objecter.Time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            id = all.IsCompletedSuccessfully ? await SubmitCreateCommandAsync(cancellationToken).ConfigureAwait(false) : 0;
+            await all.WaitAsync(MaxPauseWait, objecter.Time, cancellationToken).NoContext(ConfigureAwaitOptions.SuppressThrowing);
+            id = all.IsCompletedSuccessfully ? await SubmitCreateCommandAsync(cancellationToken).NoContext() : 0;
         }
         finally
         {
@@ -74,13 +74,13 @@ internal sealed class SnapshotCoordinator(IMonitorCommandClient monitors, OsdObj
         try
         {
             // This waits for any PG that is not serving, while the others resume.
-            bool[] stayedPaused = await Task.WhenAll(resumed).WaitAsync(cancellationToken).ConfigureAwait(false);
+            bool[] stayedPaused = await Task.WhenAll(resumed).WaitAsync(cancellationToken).NoContext();
             return (id,
                 id != 0 && stayedPaused.All(static s => s) && namespaces.All(n => GetPgCount(objecter.Map!, n) == GetPgCount(before, n)));
         }
         catch (CairnException)
         {
-            await RemoveSnapshotAsync(id, cancellationToken).ConfigureAwait(false);
+            await RemoveSnapshotAsync(id, cancellationToken).NoContext();
             throw;
         }
     }
@@ -88,13 +88,13 @@ internal sealed class SnapshotCoordinator(IMonitorCommandClient monitors, OsdObj
     /// <returns>False if the pause had already ended.</returns>
     private async Task<bool> ResumePgAsync(PgId pg, string[] names, Task<Eversion> pause, Task finished)
     {
-        Eversion pauseVersion = await pause.ConfigureAwait(false);
-        await finished.ConfigureAwait(false);
+        Eversion pauseVersion = await pause.NoContext();
+        await finished.NoContext();
         try
         {
             // The request carries the snapshot's epoch, so that the PG has that map before any client continues. It is sent even if the
             // caller has canceled, because other clients are waiting.
-            await SubmitToPgAsync(pg, new ResumeOp(names, pauseVersion), CancellationToken.None).ConfigureAwait(false);
+            await SubmitToPgAsync(pg, new ResumeOp(names, pauseVersion), CancellationToken.None).NoContext();
             return true;
         }
         catch (ObjectNotFoundException)
@@ -106,14 +106,14 @@ internal sealed class SnapshotCoordinator(IMonitorCommandClient monitors, OsdObj
     private async Task<Eversion> SubmitToPgAsync(PgId pg, ObjectOp step, CancellationToken cancellationToken)
     {
         using OpResponse response = await objecter.SubmitAsync(
-            pg, [step], static op => $"snapshot operation on pg {op.FixedPg}", cancellationToken).ConfigureAwait(false);
+            pg, [step], static op => $"snapshot operation on pg {op.FixedPg}", cancellationToken).NoContext();
         return response.Reply.Version;
     }
 
     private async Task<ulong> SubmitCreateCommandAsync(CancellationToken cancellationToken)
     {
         Command create = new() { SnapshotCreate = new SnapshotCreate { Namespaces = { namespaces.Select(ToWire) } } };
-        return (await monitors.SubmitCommandAsync(create, cancellationToken).ConfigureAwait(false)).Snapshot;
+        return (await monitors.SubmitCommandAsync(create, cancellationToken).NoContext()).Snapshot;
     }
 
     private async Task RemoveSnapshotAsync(ulong id, CancellationToken cancellationToken)
@@ -121,7 +121,7 @@ internal sealed class SnapshotCoordinator(IMonitorCommandClient monitors, OsdObj
         foreach (NamespaceId namespaceId in id == 0 ? [] : namespaces)
         {
             Command remove = new() { SnapshotRemove = new SnapshotRemove { Namespace = ToWire(namespaceId), Snapshots = { id } } };
-            await monitors.SubmitCommandAsync(remove, cancellationToken).ConfigureAwait(false);
+            await monitors.SubmitCommandAsync(remove, cancellationToken).NoContext();
         }
     }
 

@@ -38,7 +38,7 @@ internal sealed record StripeLayout(long Size, int ObjectSize, ulong Generation)
     {
         try
         {
-            return Decode(await pool.GetXattrAsync(name, Xattr, cancellationToken).ConfigureAwait(false), name);
+            return Decode(await pool.GetXattrAsync(name, Xattr, cancellationToken).NoContext(), name);
         }
         catch (CairnException e) when (e.Status is CairnStatus.NotFound or CairnStatus.NoData)
         {

@@ -20,8 +20,8 @@ internal sealed class StripeUnitCopier(StripedObjectReader content)
                         content.ReadAsync(offset, (int)Math.Min(content.StripeUnitBytes, content.Size - offset), cancellationToken));
                 }
 
-                using ReadBuffer unit = await reads.Dequeue().ConfigureAwait(false);
-                await destination.WriteAsync(unit.Memory, cancellationToken).ConfigureAwait(false);
+                using ReadBuffer unit = await reads.Dequeue().NoContext();
+                await destination.WriteAsync(unit.Memory, cancellationToken).NoContext();
                 progress?.Report(unit.Memory.Length);
             }
         }
@@ -37,10 +37,10 @@ internal sealed class StripeUnitCopier(StripedObjectReader content)
 
     private static async Task DisposeWhenCompleteAsync(Task<ReadBuffer> read)
     {
-        await ((Task)read).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await ((Task)read).NoContext(ConfigureAwaitOptions.SuppressThrowing);
         if (read.IsCompletedSuccessfully)
         {
-            (await read.ConfigureAwait(false)).Dispose();
+            (await read.NoContext()).Dispose();
         }
     }
 }

@@ -30,7 +30,7 @@ internal sealed class StripeUnitReader(Stream source)
         byte[] buffer = ArrayPool<byte>.Shared.Rent(
             (int)Math.Clamp(source.CanSeek ? RemainingBytes + 1 : FullUnitBytes, 1, FullUnitBytes));
         int capacity = Math.Min(buffer.Length, FullUnitBytes);
-        int length = await source.ReadAtLeastAsync(buffer.AsMemory(0, capacity), capacity, false, cancellationToken).ConfigureAwait(false);
+        int length = await source.ReadAtLeastAsync(buffer.AsMemory(0, capacity), capacity, false, cancellationToken).NoContext();
         if (length == capacity && capacity < FullUnitBytes)
         {
             byte[] larger = ArrayPool<byte>.Shared.Rent(FullUnitBytes);
@@ -38,7 +38,7 @@ internal sealed class StripeUnitReader(Stream source)
             ArrayPool<byte>.Shared.Return(buffer);
             buffer = larger;
             Memory<byte> rest = buffer.AsMemory(length, FullUnitBytes - length);
-            length += await source.ReadAtLeastAsync(rest, rest.Length, false, cancellationToken).ConfigureAwait(false);
+            length += await source.ReadAtLeastAsync(rest, rest.Length, false, cancellationToken).NoContext();
         }
 
         HasEnded = length < FullUnitBytes;

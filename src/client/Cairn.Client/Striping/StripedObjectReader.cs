@@ -20,7 +20,7 @@ internal sealed class StripedObjectReader(PoolContext pool, PoolContext stripes,
         ReadBuffer read;
         try
         {
-            read = await ReadCoreAsync(offset, length, cancellationToken).ConfigureAwait(false);
+            read = await ReadCoreAsync(offset, length, cancellationToken).NoContext();
         }
         catch (CairnException e) when (e is ObjectNotFoundException or ConditionFailedException)
         {

@@ -42,7 +42,7 @@ internal sealed class StripedReadStream(StripedObjectReader content) : Stream
 
         if (_position < _partStart || _position >= PartEnd)
         {
-            await FetchAsync(buffer.Length, cancellationToken).ConfigureAwait(false);
+            await FetchAsync(buffer.Length, cancellationToken).NoContext();
         }
 
         ReadOnlyMemory<byte> available = _part!.Memory[(int)(_position - _partStart)..];
@@ -87,7 +87,7 @@ internal sealed class StripedReadStream(StripedObjectReader content) : Stream
         _readAheadBytes = isSequential ? Math.Min(_readAheadBytes * 2, content.StripeUnitBytes) : MinReadAheadBytes;
         long remainingInUnit = content.StripeUnitBytes - (_position % content.StripeUnitBytes);
         int length = (int)Math.Min(Math.Max(_readAheadBytes, requested), Math.Min(remainingInUnit, Length - _position));
-        ReadBuffer part = await content.ReadAsync(_position, length, cancellationToken).ConfigureAwait(false);
+        ReadBuffer part = await content.ReadAsync(_position, length, cancellationToken).NoContext();
         _part?.Dispose();
         (_part, _partStart) = (part, _position);
     }

@@ -35,16 +35,16 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext stripes, strin
     {
         StripeUnitReader reader = new(source);
         long maxPlain = Math.Min(maxPlainBytes, ObjectLimits.MaxOperationBytes - xattrs.Sum(static x => (long)x.Value.Length));
-        List<StripeUnit> start = await ReadLeadingUnitsAsync(reader, maxPlain, cancellationToken).ConfigureAwait(false);
+        List<StripeUnit> start = await ReadLeadingUnitsAsync(reader, maxPlain, cancellationToken).NoContext();
         long length = start.Sum(static p => (long)p.Length);
-        if (!reader.HasEnded || length > maxPlain || !await TryWriteUnstripedAsync(start, xattrs, cancellationToken).ConfigureAwait(false))
+        if (!reader.HasEnded || length > maxPlain || !await TryWriteUnstripedAsync(start, xattrs, cancellationToken).NoContext())
         {
             // If the object cannot be replaced, fail before much data is sent.
-            _ = await StripeLayout.FindAsync(pool, name, cancellationToken).ConfigureAwait(false);
-            await WriteUnitsAsync(start.Skip(1), reader, cancellationToken).ConfigureAwait(false);
+            _ = await StripeLayout.FindAsync(pool, name, cancellationToken).NoContext();
+            await WriteUnitsAsync(start.Skip(1), reader, cancellationToken).NoContext();
             length = _layout.Size;
             start.RemoveRange(1, start.Count - 1);
-            await ReplaceFirstObjectAsync(start, xattrs, cancellationToken).ConfigureAwait(false);
+            await ReplaceFirstObjectAsync(start, xattrs, cancellationToken).NoContext();
         }
 
         // Buffers are returned only after success, because an abandoned operation may still be sent from them.
@@ -58,10 +58,10 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext stripes, strin
         StripeUnitReader reader, long maxPlain, CancellationToken cancellationToken)
     {
         bool mayBePlain = reader.RemainingBytes <= maxPlain;
-        List<StripeUnit> start = [await reader.ReadNextAsync(cancellationToken).ConfigureAwait(false)];
+        List<StripeUnit> start = [await reader.ReadNextAsync(cancellationToken).NoContext()];
         for (long length = start[0].Length; mayBePlain && !reader.HasEnded && length <= maxPlain; length += start[^1].Length)
         {
-            start.Add(await reader.ReadNextAsync(cancellationToken).ConfigureAwait(false));
+            start.Add(await reader.ReadNextAsync(cancellationToken).NoContext());
         }
 
         if (start.Count > 1 && start[^1].Length == 0)
@@ -81,7 +81,7 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext stripes, strin
     {
         try
         {
-            await ReplaceFirstObjectAsync(file, xattrs, cancellationToken).ConfigureAwait(false);
+            await ReplaceFirstObjectAsync(file, xattrs, cancellationToken).NoContext();
             return true;
         }
         catch (CairnException e) when (e.Status == CairnStatus.TooLarge && file.Count > 1)
@@ -94,7 +94,7 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext stripes, strin
     private async Task ReplaceFirstObjectAsync(
         List<StripeUnit> content, IReadOnlyDictionary<string, byte[]> xattrs, CancellationToken cancellationToken)
     {
-        while (!await TryReplaceFirstObjectAsync(content, xattrs, cancellationToken).ConfigureAwait(false))
+        while (!await TryReplaceFirstObjectAsync(content, xattrs, cancellationToken).NoContext())
         {
             // Another writer got there first. This write now replaces that writer's version.
         }
@@ -104,7 +104,7 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext stripes, strin
     private async Task<bool> TryReplaceFirstObjectAsync(
         List<StripeUnit> content, IReadOnlyDictionary<string, byte[]> xattrs, CancellationToken cancellationToken)
     {
-        StripeLayout? found = await StripeLayout.FindAsync(pool, name, cancellationToken).ConfigureAwait(false);
+        StripeLayout? found = await StripeLayout.FindAsync(pool, name, cancellationToken).NoContext();
         if (found?.Generation == _layout.Generation)
         {
             return true; // An earlier attempt was applied, but its reply was lost. The retry then failed because it found our own layout.
@@ -132,7 +132,7 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext stripes, strin
             operation.SetXattr(key, value);
         }
 
-        foreach (string key in ReplacesXattrs ? await ListXattrNamesAsync(cancellationToken).ConfigureAwait(false) : [])
+        foreach (string key in ReplacesXattrs ? await ListXattrNamesAsync(cancellationToken).NoContext() : [])
         {
             if (key != StripeLayout.Xattr && !xattrs.ContainsKey(key))
             {
@@ -143,7 +143,7 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext stripes, strin
         _mayBeCommitted = true;
         try
         {
-            await pool.OperateAsync(name, operation, cancellationToken).ConfigureAwait(false);
+            await pool.OperateAsync(name, operation, cancellationToken).NoContext();
             return true;
         }
         catch (ConditionFailedException)
@@ -161,7 +161,7 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext stripes, strin
     {
         try
         {
-            return (await pool.GetXattrsAsync(name, cancellationToken).ConfigureAwait(false)).Keys;
+            return (await pool.GetXattrsAsync(name, cancellationToken).NoContext()).Keys;
         }
         catch (ObjectNotFoundException)
         {
@@ -188,7 +188,7 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext stripes, strin
         Action? onRemoved = isCancelled ? null : () => limit.Restart(CleanupTimeout); // Extend the timeout as long as there is progress.
         try
         {
-            await RemoveUnitsAsync(stripes, name, _layout, onRemoved, limit.Token).ConfigureAwait(false);
+            await RemoveUnitsAsync(stripes, name, _layout, onRemoved, limit.Token).NoContext();
         }
         catch (Exception e) when (e is IOException or OperationCanceledException)
         {
@@ -204,7 +204,7 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext stripes, strin
         {
             try
             {
-                await stripes.RemoveAsync(layout.GetUnitObjectName(name, index), token).ConfigureAwait(false);
+                await stripes.RemoveAsync(layout.GetUnitObjectName(name, index), token).NoContext();
             }
             catch (ObjectNotFoundException)
             {
@@ -212,7 +212,7 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext stripes, strin
             }
 
             onRemoved?.Invoke();
-        }).ConfigureAwait(false);
+        }).NoContext();
     }
 
     /// <summary>
@@ -229,7 +229,7 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext stripes, strin
             (int index, StripeUnit unit) = numbered;
             try
             {
-                await stripes.WriteFullAsync(_layout.GetUnitObjectName(name, index), unit.Data, abort.Token).ConfigureAwait(false);
+                await stripes.WriteFullAsync(_layout.GetUnitObjectName(name, index), unit.Data, abort.Token).NoContext();
                 unit.ReturnBuffer();
                 progress?.Report(unit.Length);
             }
@@ -238,7 +238,7 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext stripes, strin
                 AbortOtherWrites(abort);
                 throw;
             }
-        }).ConfigureAwait(false);
+        }).NoContext();
     }
 
     private void AbortOtherWrites(TimeoutSource abort)
@@ -263,7 +263,7 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext stripes, strin
             {
                 try
                 {
-                    unit = await reader.ReadNextAsync(cancellationToken).ConfigureAwait(false);
+                    unit = await reader.ReadNextAsync(cancellationToken).NoContext();
                 }
                 catch
                 {

@@ -38,10 +38,10 @@ internal sealed class CloneLayer(Volume volume, PoolContext objects, ExclusiveLo
     /// <summary>Determines which of these objects exist in the volume itself or are inherited from its parent.</summary>
     public async Task<BitArray> FindOwnOrInheritedObjectsAsync(long first, int count)
     {
-        BitArray found = await exclusiveLock.FindObjectsAsync(first, count).ConfigureAwait(false);
+        BitArray found = await exclusiveLock.FindObjectsAsync(first, count).NoContext();
         if (volume.Parent is { } parent)
         {
-            await foreach (long number in parent.ListObjectsAsync(first, first + count).ConfigureAwait(false))
+            await foreach (long number in parent.ListObjectsAsync(first, first + count).NoContext())
             {
                 found[(int)(number - first)] = true;
             }
@@ -56,20 +56,20 @@ internal sealed class CloneLayer(Volume volume, PoolContext objects, ExclusiveLo
     public async ValueTask<bool> CopyUpAsync(long number, bool isHint = false)
     {
         bool didCopy = false;
-        await exclusiveLock.EnsureAcquiredAsync(number, number).ConfigureAwait(false);
-        while (!IsCopiedUp(number) && await volume.Parent!.HasObjectAsync(number).ConfigureAwait(false))
+        await exclusiveLock.EnsureAcquiredAsync(number, number).NoContext();
+        while (!IsCopiedUp(number) && await volume.Parent!.HasObjectAsync(number).NoContext())
         {
             TaskCompletionSource completion = new(TaskCreationOptions.RunContinuationsAsynchronously);
             Task first = _pendingCopyUps.GetOrAdd(number, completion.Task);
             if (first != completion.Task)
             {
-                await first.ConfigureAwait(false);
+                await first.NoContext();
                 continue; // If that copy-up failed, this call has to retry it.
             }
 
             try
             {
-                didCopy = await CopyUpCoreAsync(number, isHint).ConfigureAwait(false);
+                didCopy = await CopyUpCoreAsync(number, isHint).NoContext();
             }
             finally
             {
@@ -90,10 +90,10 @@ internal sealed class CloneLayer(Volume volume, PoolContext objects, ExclusiveLo
             && offset + data.Length >= Math.Min((number + 1) << _shift, volume.Parent!.Size);
         if (!coversObject)
         {
-            await CopyUpAsync(number).ConfigureAwait(false);
+            await CopyUpAsync(number).NoContext();
         }
 
-        await volume.ModifyObjectAsync(number, new WriteOp((ulong)volume.GetOffsetInObject(offset), data)).ConfigureAwait(false);
+        await volume.ModifyObjectAsync(number, new WriteOp((ulong)volume.GetOffsetInObject(offset), data)).NoContext();
         MarkCopiedUp(number); // Only after success: if the write had failed, the parent's data would still need a copy-up.
     }
 
@@ -101,7 +101,7 @@ internal sealed class CloneLayer(Volume volume, PoolContext objects, ExclusiveLo
     public async IAsyncEnumerable<long> ListOwnOrInheritedObjectsAsync(ParentLayer parent, long offset, long end)
     {
         (long next, long to) = (offset >> _shift, volume.CountObjects(end));
-        await foreach (long parentObject in parent.ListObjectsAsync(next, to).ConfigureAwait(false))
+        await foreach (long parentObject in parent.ListObjectsAsync(next, to).NoContext())
         {
             for (; (next = exclusiveLock.Objects.FindNext(next, parentObject)) < parentObject; next++)
             {
@@ -126,7 +126,7 @@ internal sealed class CloneLayer(Volume volume, PoolContext objects, ExclusiveLo
     /// <returns>False if the parent has no data there. The caller then clears the object as in any other volume.</returns>
     public async ValueTask<bool> TryZeroInheritedRangeAsync(long number, long from, long to, bool isHint)
     {
-        if (volume.Parent is not { } parent || !await parent.HasObjectAsync(number).ConfigureAwait(false))
+        if (volume.Parent is not { } parent || !await parent.HasObjectAsync(number).NoContext())
         {
             return false;
         }
@@ -136,15 +136,15 @@ internal sealed class CloneLayer(Volume volume, PoolContext objects, ExclusiveLo
         bool coversObject = from <= start && to >= start + volume.Info.ObjectSize;
         if (coversObject)
         {
-            await volume.ModifyObjectAsync(number, new WriteFullOp(default), isHint).ConfigureAwait(false);
+            await volume.ModifyObjectAsync(number, new WriteFullOp(default), isHint).NoContext();
             MarkCopiedUp(number);
         }
         else
         {
-            await CopyUpAsync(number, isHint).ConfigureAwait(false);
+            await CopyUpAsync(number, isHint).NoContext();
             from = Math.Max(from, start);
             to = Math.Min(to, start + volume.Info.ObjectSize);
-            await volume.ModifyObjectAsync(number, new ZeroOp((ulong)(from - start), (ulong)(to - from)), isHint).ConfigureAwait(false);
+            await volume.ModifyObjectAsync(number, new ZeroOp((ulong)(from - start), (ulong)(to - from)), isHint).NoContext();
         }
 
         return true;
@@ -171,7 +171,7 @@ internal sealed class CloneLayer(Volume volume, PoolContext objects, ExclusiveLo
     {
         try
         {
-            await objects.StatAsync(VolumeNames.GetObjectName(number)).ConfigureAwait(false);
+            await objects.StatAsync(VolumeNames.GetObjectName(number)).NoContext();
             return true;
         }
         catch (ObjectNotFoundException)
@@ -183,22 +183,22 @@ internal sealed class CloneLayer(Volume volume, PoolContext objects, ExclusiveLo
     /// <returns>False if the clone already had the object.</returns>
     private async Task<bool> CopyUpCoreAsync(long number, bool isHint)
     {
-        if (exclusiveLock.Objects.MayExist(number) && await HasObjectAsync(number).ConfigureAwait(false))
+        if (exclusiveLock.Objects.MayExist(number) && await HasObjectAsync(number).NoContext())
         {
             MarkCopiedUp(number);
             return false;
         }
 
-        await _copyUpSlots.WaitAsync().ConfigureAwait(false);
+        await _copyUpSlots.WaitAsync().NoContext();
         try
         {
             // The buffer is returned to its pool only after it has been sent. After an error, it may still be in use.
-            ObjectChunk chunk = await volume.Parent!.ReadAsync(number << _shift, volume.Info.ObjectSize).ConfigureAwait(false);
+            ObjectChunk chunk = await volume.Parent!.ReadAsync(number << _shift, volume.Info.ObjectSize).NoContext();
             try
             {
                 // An earlier attempt, or a full-object write, may be in flight. In that case this copy-up must have no effect.
                 await volume.ModifyObjectAsync(
-                    number, [new CreateOp(Exclusive: true), .. BuildSparseWrites(chunk.Data)], isHint).ConfigureAwait(false);
+                    number, [new CreateOp(Exclusive: true), .. BuildSparseWrites(chunk.Data)], isHint).NoContext();
             }
             catch (ObjectExistsException)
             {

@@ -30,10 +30,10 @@ internal sealed class Flattener(TimeProvider time, Func<CancellationToken, Task>
     /// <summary>Stops flattening and waits until it has stopped. Flattening resumes the next time the volume is opened.</summary>
     public async Task StopAsync()
     {
-        await _stopping.CancelAsync().ConfigureAwait(false);
+        await _stopping.CancelAsync().NoContext();
         if (Interlocked.Exchange(ref _hasStarted, 1) == 1)
         {
-            await _stopped.Task.ConfigureAwait(false);
+            await _stopped.Task.NoContext();
         }
     }
 
@@ -42,9 +42,9 @@ internal sealed class Flattener(TimeProvider time, Func<CancellationToken, Task>
         await Task.Yield();
         try
         {
-            while (!await TryFlattenAsync(volume).ConfigureAwait(false))
+            while (!await TryFlattenAsync(volume).NoContext())
             {
-                await Task.Delay(RetryDelay, time, _stopping.Token).ConfigureAwait(false);
+                await Task.Delay(RetryDelay, time, _stopping.Token).NoContext();
             }
         }
         catch (Exception e) when (e is OperationCanceledException or ObjectDisposedException or VolumeException)
@@ -62,17 +62,17 @@ internal sealed class Flattener(TimeProvider time, Func<CancellationToken, Task>
     {
         try
         {
-            await foreach (long number in volume.Parent!.ListObjectsAsync(0, long.MaxValue, _stopping.Token).ConfigureAwait(false))
+            await foreach (long number in volume.Parent!.ListObjectsAsync(0, long.MaxValue, _stopping.Token).NoContext())
             {
                 long start = time.GetTimestamp();
-                if (await volume.CloneLayer.CopyUpAsync(number).ConfigureAwait(false))
+                if (await volume.CloneLayer.CopyUpAsync(number).NoContext())
                 {
                     TimeSpan pause = time.GetElapsedTime(start) * PauseFactor;
-                    await Task.Delay(pause > MinPause ? pause : MinPause, time, _stopping.Token).ConfigureAwait(false);
+                    await Task.Delay(pause > MinPause ? pause : MinPause, time, _stopping.Token).NoContext();
                 }
             }
 
-            await detachParent(_stopping.Token).ConfigureAwait(false);
+            await detachParent(_stopping.Token).NoContext();
             return true;
         }
         catch (CairnException)

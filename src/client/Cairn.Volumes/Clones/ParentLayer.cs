@@ -39,8 +39,8 @@ internal sealed class ParentLayer(Volume parent, long overlap) : IAsyncDisposabl
     public async ValueTask<ObjectChunk> ReadAsync(long offset, int length)
     {
         int inOverlap = (int)Math.Clamp(Size - offset, 0, length);
-        return inOverlap > 0 && await HasObjectAsync(offset >> _shift).ConfigureAwait(false)
-            ? new ObjectChunk((await parent.ReadChunkAsync(offset, inOverlap).ConfigureAwait(false)).Stored, length)
+        return inOverlap > 0 && await HasObjectAsync(offset >> _shift).NoContext()
+            ? new ObjectChunk((await parent.ReadChunkAsync(offset, inOverlap).NoContext()).Stored, length)
             : new ObjectChunk(null, length);
     }
 
@@ -49,10 +49,10 @@ internal sealed class ParentLayer(Volume parent, long overlap) : IAsyncDisposabl
     {
         List<VolumeExtent> extents = [];
         long inOverlap = Math.Clamp(Size - offset, 0, length);
-        inOverlap = inOverlap > 0 && await HasObjectAsync(offset >> _shift).ConfigureAwait(false) ? inOverlap : 0;
+        inOverlap = inOverlap > 0 && await HasObjectAsync(offset >> _shift).NoContext() ? inOverlap : 0;
         if (inOverlap > 0)
         {
-            await foreach (VolumeExtent extent in parent.MapAsync(offset, inOverlap).ConfigureAwait(false))
+            await foreach (VolumeExtent extent in parent.MapAsync(offset, inOverlap).NoContext())
             {
                 extents.Add(extent);
             }
@@ -75,7 +75,7 @@ internal sealed class ParentLayer(Volume parent, long overlap) : IAsyncDisposabl
         while (from < to)
         {
             cancellationToken.ThrowIfCancellationRequested();
-            if (await HasObjectAsync(from).ConfigureAwait(false))
+            if (await HasObjectAsync(from).NoContext())
             {
                 yield return from;
             }
@@ -88,7 +88,7 @@ internal sealed class ParentLayer(Volume parent, long overlap) : IAsyncDisposabl
 
     private async Task<bool> QueryObjectAsync(long number)
     {
-        await _queryLock.WaitAsync().ConfigureAwait(false);
+        await _queryLock.WaitAsync().NoContext();
         try
         {
             if (!_objects.IsLoaded(number))
@@ -96,7 +96,7 @@ internal sealed class ParentLayer(Volume parent, long overlap) : IAsyncDisposabl
                 int chunk = ObjectBitmap.GetChunkIndex(number);
                 long start = (long)chunk * ObjectBitmap.ChunkObjects;
                 int count = (int)Math.Min(Objects - start, ObjectBitmap.ChunkObjects);
-                _objects.LoadChunk(chunk, await parent.CloneLayer.FindOwnOrInheritedObjectsAsync(start, count).ConfigureAwait(false));
+                _objects.LoadChunk(chunk, await parent.CloneLayer.FindOwnOrInheritedObjectsAsync(start, count).NoContext());
             }
 
             return _objects.MayExist(number);

@@ -55,7 +55,7 @@ internal sealed class OpenVolumeTracker(VolumeDirectory directory, TimeProvider 
         foreach (Volume[] batch in volumes.Chunk(BatchSize))
         {
             IReadOnlyDictionary<string, StoredVolume> stored = await directory.ReadAsync(
-                batch.Select(static v => v.Info.Id).Distinct(), cancellationToken).ConfigureAwait(false);
+                batch.Select(static v => v.Info.Id).Distinct(), cancellationToken).NoContext();
             foreach (Volume volume in batch)
             {
                 if (stored.TryGetValue(volume.Info.Id, out StoredVolume? current)
@@ -72,11 +72,11 @@ internal sealed class OpenVolumeTracker(VolumeDirectory directory, TimeProvider 
         using PeriodicTimer timer = new(Interval, time);
         try
         {
-            while (await timer.WaitForNextTickAsync(cancellationToken).ConfigureAwait(false))
+            while (await timer.WaitForNextTickAsync(cancellationToken).NoContext())
             {
                 try
                 {
-                    await RefreshAsync(cancellationToken).ConfigureAwait(false);
+                    await RefreshAsync(cancellationToken).NoContext();
                 }
                 catch (CairnException)
                 {

@@ -25,7 +25,7 @@ internal sealed class SnapshotDirectory(VolumeDirectory volumes)
         bool more = true;
         while (more)
         {
-            OmapPage page = await volumes.GetOmapRangeAsync(after, PageEntries, cancellationToken).ConfigureAwait(false);
+            OmapPage page = await volumes.GetOmapRangeAsync(after, PageEntries, cancellationToken).NoContext();
             more = page.More;
             foreach ((string key, byte[] value) in page.Entries)
             {
@@ -47,7 +47,7 @@ internal sealed class SnapshotDirectory(VolumeDirectory volumes)
     public async IAsyncEnumerable<string> ListVolumesAsync([EnumeratorCancellation] CancellationToken cancellationToken)
     {
         string after = RecordPrefix;
-        while ((await volumes.GetOmapRangeAsync(after, 1, cancellationToken).ConfigureAwait(false)).Entries is [var (key, _)]
+        while ((await volumes.GetOmapRangeAsync(after, 1, cancellationToken).NoContext()).Entries is [var (key, _)]
             && key.StartsWith(RecordPrefix, StringComparison.Ordinal))
         {
             string id = key[RecordPrefix.Length..].Split('/')[0];
@@ -58,13 +58,12 @@ internal sealed class SnapshotDirectory(VolumeDirectory volumes)
 
     /// <returns>The snapshot's record, or null if it has none.</returns>
     public async Task<SnapshotRecord?> GetAsync(string volume, ulong snapshot, CancellationToken cancellationToken) =>
-        (await volumes.GetOmapAsync([GetRecordKey(volume, snapshot)], cancellationToken).ConfigureAwait(false))
+        (await volumes.GetOmapAsync([GetRecordKey(volume, snapshot)], cancellationToken).NoContext())
             .Values.Select(SnapshotRecord.Parser.ParseFrom).FirstOrDefault();
 
     /// <returns>The ID of the snapshot with this name, or null if there is none.</returns>
     public async Task<ulong?> FindAsync(string volume, string name, CancellationToken cancellationToken) =>
-        (await volumes.GetOmapAsync([GetNameKey(volume, name)], cancellationToken).ConfigureAwait(
-            false)).Values.FirstOrDefault() is { } number
+        (await volumes.GetOmapAsync([GetNameKey(volume, name)], cancellationToken).NoContext()).Values.FirstOrDefault() is { } number
             ? ulong.Parse(Encoding.UTF8.GetString(number), NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture)
             : null;
 
@@ -91,15 +90,15 @@ internal sealed class SnapshotDirectory(VolumeDirectory volumes)
         string key = GetRecordKey(volume, snapshot);
         while (true)
         {
-            byte[] before = (await volumes.GetOmapAsync([key], cancellationToken).ConfigureAwait(false)).Values.FirstOrDefault() ?? [];
+            byte[] before = (await volumes.GetOmapAsync([key], cancellationToken).NoContext()).Values.FirstOrDefault() ?? [];
             SnapshotRecord record = SnapshotRecord.Parser.ParseFrom(before);
             record.Snapshot = snapshot;
-            await change(record).ConfigureAwait(false);
+            await change(record).NoContext();
             if (await volumes.TryOperateAsync(
                 new ObjectOperation()
                     .CompareOmap(key, ValueComparison.Equal, before)
                     .SetOmapForReclaim([VolumeDirectory.CreateEntry(key, record.ToByteArray())]),
-                cancellationToken).ConfigureAwait(false))
+                cancellationToken).NoContext())
             {
                 return;
             }
@@ -112,7 +111,7 @@ internal sealed class SnapshotDirectory(VolumeDirectory volumes)
         foreach (SnapshotRecord[] batch in removed.Chunk(PageEntries))
         {
             IEnumerable<string> keys = batch.SelectMany(r => new[] { GetRecordKey(volume, r.Snapshot), GetNameKey(volume, r.Name) });
-            await volumes.TryOperateAsync(new ObjectOperation().RemoveOmapKeys(keys), cancellationToken).ConfigureAwait(false);
+            await volumes.TryOperateAsync(new ObjectOperation().RemoveOmapKeys(keys), cancellationToken).NoContext();
         }
     }
 

@@ -21,20 +21,20 @@ internal sealed class VolumeDirectory(PoolContext pool)
     /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
     public async Task<StoredVolume> GetAsync(string name, CancellationToken cancellationToken)
     {
-        string? id = await FindIdAsync(name, cancellationToken).ConfigureAwait(false);
-        StoredVolume? found = id is null ? null : (await ReadAsync([id], cancellationToken).ConfigureAwait(false)).GetValueOrDefault(id);
+        string? id = await FindIdAsync(name, cancellationToken).NoContext();
+        StoredVolume? found = id is null ? null : (await ReadAsync([id], cancellationToken).NoContext()).GetValueOrDefault(id);
         return found ?? throw new VolumeNotFoundException($"volume '{name}' does not exist in pool '{pool.PoolName}'");
     }
 
     /// <returns>The volume, or null if there is none with this ID.</returns>
     public async Task<StoredVolume?> FindAsync(string id, CancellationToken cancellationToken) =>
-        (await ReadAsync([id], cancellationToken).ConfigureAwait(false)).GetValueOrDefault(id);
+        (await ReadAsync([id], cancellationToken).NoContext()).GetValueOrDefault(id);
 
     /// <returns>The volumes that exist, by ID.</returns>
     public async Task<IReadOnlyDictionary<string, StoredVolume>> ReadAsync(IEnumerable<string> ids, CancellationToken cancellationToken)
     {
         IReadOnlyDictionary<string, byte[]> found = await GetOmapAsync(
-            [.. ids.Select(static id => RecordPrefix + id)], cancellationToken).ConfigureAwait(false);
+            [.. ids.Select(static id => RecordPrefix + id)], cancellationToken).NoContext();
         return found.Values.Select(static v => new StoredVolume(v)).ToDictionary(static v => v.Record.Id, StringComparer.Ordinal);
     }
 
@@ -45,7 +45,7 @@ internal sealed class VolumeDirectory(PoolContext pool)
         bool more = true;
         while (more)
         {
-            OmapPage page = await GetOmapRangeAsync(after, PageEntries, cancellationToken).ConfigureAwait(false);
+            OmapPage page = await GetOmapRangeAsync(after, PageEntries, cancellationToken).NoContext();
             foreach ((string key, byte[] value) in page.Entries)
             {
                 if (!key.StartsWith(RecordPrefix, StringComparison.Ordinal))
@@ -72,7 +72,7 @@ internal sealed class VolumeDirectory(PoolContext pool)
                 CreateEntry(NamePrefix + record.Name, Encoding.UTF8.GetBytes(record.Id)),
                 CreateEntry(RecordPrefix + record.Id, record.ToByteArray()),
             ]);
-        if (!await TryOperateAsync(add, cancellationToken).ConfigureAwait(false))
+        if (!await TryOperateAsync(add, cancellationToken).NoContext())
         {
             throw CreateExistsException(record.Name);
         }
@@ -86,10 +86,10 @@ internal sealed class VolumeDirectory(PoolContext pool)
     {
         while (true)
         {
-            StoredVolume before = await GetAsync(name, cancellationToken).ConfigureAwait(false);
+            StoredVolume before = await GetAsync(name, cancellationToken).NoContext();
             VolumeRecord after = before.Record.Clone();
             change(after);
-            if (await TryOperateAsync(BuildReplaceOperation(before, after), cancellationToken).ConfigureAwait(false))
+            if (await TryOperateAsync(BuildReplaceOperation(before, after), cancellationToken).NoContext())
             {
                 return after;
             }
@@ -101,19 +101,19 @@ internal sealed class VolumeDirectory(PoolContext pool)
     {
         while (true)
         {
-            StoredVolume before = await GetAsync(name, cancellationToken).ConfigureAwait(false);
+            StoredVolume before = await GetAsync(name, cancellationToken).NoContext();
             VolumeRecord after = before.Record.Clone();
             after.Name = newName;
             ObjectOperation rename = BuildReplaceOperation(before, after)
                 .RemoveOmapKeys([NamePrefix + name])
                 .CompareOmap(NamePrefix + newName, ValueComparison.Equal, default)
                 .SetOmap([CreateEntry(NamePrefix + newName, Encoding.UTF8.GetBytes(after.Id))]);
-            if (await TryOperateAsync(rename, cancellationToken).ConfigureAwait(false))
+            if (await TryOperateAsync(rename, cancellationToken).NoContext())
             {
                 return;
             }
 
-            if (await FindIdAsync(newName, cancellationToken).ConfigureAwait(false) is not null)
+            if (await FindIdAsync(newName, cancellationToken).NoContext() is not null)
             {
                 throw CreateExistsException(newName);
             }
@@ -137,7 +137,7 @@ internal sealed class VolumeDirectory(PoolContext pool)
             .SetOmap([CreateEntry(RecordPrefix + after.Id, after.ToByteArray())]);
 
     private async Task<string?> FindIdAsync(string name, CancellationToken cancellationToken) =>
-        (await GetOmapAsync([NamePrefix + name], cancellationToken).ConfigureAwait(false)).Values.FirstOrDefault() is { } id
+        (await GetOmapAsync([NamePrefix + name], cancellationToken).NoContext()).Values.FirstOrDefault() is { } id
             ? Encoding.UTF8.GetString(id)
             : null;
 
@@ -145,7 +145,7 @@ internal sealed class VolumeDirectory(PoolContext pool)
     {
         try
         {
-            return await pool.GetOmapRangeAsync(ObjectName, after, max, cancellationToken).ConfigureAwait(false);
+            return await pool.GetOmapRangeAsync(ObjectName, after, max, cancellationToken).NoContext();
         }
         catch (ObjectNotFoundException)
         {
@@ -157,7 +157,7 @@ internal sealed class VolumeDirectory(PoolContext pool)
     {
         try
         {
-            return await pool.GetOmapAsync(ObjectName, keys, cancellationToken).ConfigureAwait(false);
+            return await pool.GetOmapAsync(ObjectName, keys, cancellationToken).NoContext();
         }
         catch (ObjectNotFoundException)
         {
@@ -170,7 +170,7 @@ internal sealed class VolumeDirectory(PoolContext pool)
     {
         try
         {
-            await pool.OperateAsync(ObjectName, operation, cancellationToken).ConfigureAwait(false);
+            await pool.OperateAsync(ObjectName, operation, cancellationToken).NoContext();
             return true;
         }
         catch (ConditionFailedException)

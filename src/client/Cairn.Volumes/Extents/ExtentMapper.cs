@@ -39,10 +39,10 @@ internal sealed class ExtentMapper(Volume volume, PoolContext data, ExclusiveLoc
             {
                 first = offset >> _shift;
                 found = Math.Min(((end - 1) >> _shift) + 1, first + FindBatchSize);
-                exists = await exclusiveLock.FindObjectsAsync(first, (int)(found - first)).ConfigureAwait(false);
+                exists = await exclusiveLock.FindObjectsAsync(first, (int)(found - first)).NoContext();
             }
 
-            foreach (VolumeExtent extent in await GetBatchExtentsAsync(offset, next, exists, first).ConfigureAwait(false))
+            foreach (VolumeExtent extent in await GetBatchExtentsAsync(offset, next, exists, first).NoContext())
             {
                 if (extent.IsData == last.IsData || last.Length == 0)
                 {
@@ -74,7 +74,7 @@ internal sealed class ExtentMapper(Volume volume, PoolContext data, ExclusiveLoc
                 : GetParentExtentsAsync(start, end));
         }
 
-        return (await Task.WhenAll(maps).ConfigureAwait(false)).SelectMany(static m => m);
+        return (await Task.WhenAll(maps).NoContext()).SelectMany(static m => m);
     }
 
     public async Task<IEnumerable<VolumeExtent>> GetObjectExtentsAsync(long start, long end)
@@ -86,7 +86,7 @@ internal sealed class ExtentMapper(Volume volume, PoolContext data, ExclusiveLoc
             long origin = start - volume.GetOffsetInObject(start);
             foreach (StoredRange stored in await data.GetAllocatedRangesAsync(
                 VolumeNames.GetObjectName(start >> _shift), (ulong)volume.GetOffsetInObject(start), (ulong)(end - start),
-                CancellationToken.None).ConfigureAwait(false))
+                CancellationToken.None).NoContext())
             {
                 (long from, long to) = (Math.Max(at, origin + (long)stored.Offset), Math.Min(end, origin + (long)stored.End));
                 if (from < to)
@@ -99,7 +99,7 @@ internal sealed class ExtentMapper(Volume volume, PoolContext data, ExclusiveLoc
         }
         catch (ObjectNotFoundException)
         {
-            return await GetParentExtentsAsync(start, end).ConfigureAwait(false); // The object was removed concurrently.
+            return await GetParentExtentsAsync(start, end).NoContext(); // The object was removed concurrently.
         }
         catch (CairnException e) when (e.Status == CairnStatus.NotSupported)
         {
@@ -120,6 +120,6 @@ internal sealed class ExtentMapper(Volume volume, PoolContext data, ExclusiveLoc
     }
 
     private async Task<IEnumerable<VolumeExtent>> GetParentExtentsAsync(long start, long end) => volume.Parent is { } parent
-        ? await parent.GetExtentsAsync(start, end - start).ConfigureAwait(false)
+        ? await parent.GetExtentsAsync(start, end - start).NoContext()
         : [new VolumeExtent(start, end - start, false)];
 }

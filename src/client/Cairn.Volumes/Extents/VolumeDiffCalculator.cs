@@ -26,7 +26,7 @@ internal sealed class VolumeDiffCalculator(Volume volume, PoolContext data, Excl
         ArgumentOutOfRangeException.ThrowIfNegative(length);
         if (since is not { } from)
         {
-            await foreach (VolumeExtent extent in volume.MapAsync(offset, length, cancellationToken).ConfigureAwait(false))
+            await foreach (VolumeExtent extent in volume.MapAsync(offset, length, cancellationToken).NoContext())
             {
                 if (extent.IsData)
                 {
@@ -39,12 +39,11 @@ internal sealed class VolumeDiffCalculator(Volume volume, PoolContext data, Excl
 
         long end = Math.Min(offset + length, volume.Size);
         VolumeExtent last = default;
-        long[] changed = await ListChangedObjectsAsync(from, cancellationToken).ConfigureAwait(false);
+        long[] changed = await ListChangedObjectsAsync(from, cancellationToken).NoContext();
         foreach (long[] batch in changed.Where(n => (n + 1) << _shift > offset && n << _shift < end).Chunk(ExtentMapper.MapBatchSize))
         {
             cancellationToken.ThrowIfCancellationRequested();
-            foreach (VolumeExtent extent in (await Task.WhenAll(batch.Select(n => GetChangedObjectExtentsAsync(n, from))).ConfigureAwait(
-                false))
+            foreach (VolumeExtent extent in (await Task.WhenAll(batch.Select(n => GetChangedObjectExtentsAsync(n, from))).NoContext())
                 .SelectMany(static e => e).Select(e => Clip(e, offset, end)).Where(static e => e.Length > 0))
             {
                 if (extent.IsData == last.IsData && extent.Offset == last.Offset + last.Length)
@@ -77,7 +76,7 @@ internal sealed class VolumeDiffCalculator(Volume volume, PoolContext data, Excl
         }
 
         HashSet<long> numbers = [];
-        await foreach (string name in data.ListChangesAsync(since, cancellationToken).ConfigureAwait(false))
+        await foreach (string name in data.ListChangesAsync(since, cancellationToken).NoContext())
         {
             if (long.TryParse(name, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out long number))
             {
@@ -85,7 +84,7 @@ internal sealed class VolumeDiffCalculator(Volume volume, PoolContext data, Excl
             }
         }
 
-        await AddParentOverlapChangesAsync(numbers, since, cancellationToken).ConfigureAwait(false);
+        await AddParentOverlapChangesAsync(numbers, since, cancellationToken).NoContext();
         long[] changed = [.. numbers.Order()];
         if (volume.Info.Snapshot.Length > 0)
         {
@@ -106,13 +105,13 @@ internal sealed class VolumeDiffCalculator(Volume volume, PoolContext data, Excl
             return;
         }
 
-        await using ParentLayer? previous = await volume.OpenParentAt(since, cancellationToken).ConfigureAwait(false);
+        await using ParentLayer? previous = await volume.OpenParentAt(since, cancellationToken).NoContext();
         (long previousOverlap, long currentOverlap) = (previous?.Size ?? 0, volume.Parent?.Size ?? 0);
         if (previousOverlap != currentOverlap)
         {
             ParentLayer larger = previousOverlap > currentOverlap ? previous! : volume.Parent!;
             long first = Math.Min(previousOverlap, currentOverlap) >> _shift;
-            await foreach (long number in larger.ListObjectsAsync(first, larger.Objects, cancellationToken).ConfigureAwait(false))
+            await foreach (long number in larger.ListObjectsAsync(first, larger.Objects, cancellationToken).NoContext())
             {
                 numbers.Add(number);
             }
@@ -122,15 +121,15 @@ internal sealed class VolumeDiffCalculator(Volume volume, PoolContext data, Excl
     /// <summary>Rolls back every object to a snapshot. The exclusive lock is held, and no client is writing to the volume.</summary>
     public async Task RestoreObjectsAsync(long snapshot, IProgress<long>? progress, CancellationToken cancellationToken)
     {
-        await exclusiveLock.EnsureAcquiredAsync(0, 0).ConfigureAwait(false);
+        await exclusiveLock.EnsureAcquiredAsync(0, 0).NoContext();
         await Parallel.ForEachAsync(
-            await ListChangedObjectsAsync(snapshot, cancellationToken).ConfigureAwait(false),
+            await ListChangedObjectsAsync(snapshot, cancellationToken).NoContext(),
             new ParallelOptions { MaxDegreeOfParallelism = Volume.ObjectConcurrency, CancellationToken = cancellationToken },
             async (number, _) =>
             {
-                await volume.ModifyObjectAsync(number, new RollbackOp((ulong)snapshot)).ConfigureAwait(false);
+                await volume.ModifyObjectAsync(number, new RollbackOp((ulong)snapshot)).NoContext();
                 progress?.Report(volume.Info.ObjectSize);
-            }).ConfigureAwait(false);
+            }).NoContext();
     }
 
     /// <summary>Returns the ranges of the volume in which an object has data, excluding data inherited from a parent.</summary>
@@ -140,7 +139,7 @@ internal sealed class VolumeDiffCalculator(Volume volume, PoolContext data, Excl
         try
         {
             return new RangeSet((await data.GetAllocatedRangesAsync(
-                VolumeNames.GetObjectName(number), 0, (ulong)volume.Info.ObjectSize, CancellationToken.None).ConfigureAwait(false))
+                VolumeNames.GetObjectName(number), 0, (ulong)volume.Info.ObjectSize, CancellationToken.None).NoContext())
                 .Select(r => (start + (long)r.Offset, start + (long)r.End)));
         }
         catch (ObjectNotFoundException)
@@ -158,9 +157,9 @@ internal sealed class VolumeDiffCalculator(Volume volume, PoolContext data, Excl
         IReadOnlyList<StoredRange> changed;
         try
         {
-            size = (await data.StatAsync(name).ConfigureAwait(false)).Size;
+            size = (await data.StatAsync(name).NoContext()).Size;
             changed = await data.GetChangedRangesAsync(
-                name, (ulong)since, 0, (ulong)volume.Info.ObjectSize, CancellationToken.None).ConfigureAwait(false);
+                name, (ulong)since, 0, (ulong)volume.Info.ObjectSize, CancellationToken.None).NoContext();
         }
         catch (ObjectNotFoundException)
         {
@@ -168,7 +167,7 @@ internal sealed class VolumeDiffCalculator(Volume volume, PoolContext data, Excl
         }
 
         List<(long, long)> ranges = [.. changed.Select(r => (start + (long)r.Offset, start + (long)r.End))];
-        if (size < volume.Info.ObjectSize && await GetSizeAtSnapshotAsync(name, since).ConfigureAwait(false) is var before && before > size)
+        if (size < volume.Info.ObjectSize && await GetSizeAtSnapshotAsync(name, since).NoContext() is var before && before > size)
         {
             ranges.Add((start + size, start + before)); // The object has been truncated since, so the range beyond its new end is now zero.
         }
@@ -184,7 +183,7 @@ internal sealed class VolumeDiffCalculator(Volume volume, PoolContext data, Excl
     {
         try
         {
-            return (await data.AtSnapshot(snapshot).StatAsync(name).ConfigureAwait(false)).Size;
+            return (await data.AtSnapshot(snapshot).StatAsync(name).NoContext()).Size;
         }
         catch (ObjectNotFoundException)
         {
@@ -194,14 +193,14 @@ internal sealed class VolumeDiffCalculator(Volume volume, PoolContext data, Excl
 
     private async Task<IEnumerable<VolumeExtent>> GetChangedObjectExtentsAsync(long number, long since)
     {
-        RangeSet changed = await GetChangedRangesAsync(number, since).ConfigureAwait(false);
+        RangeSet changed = await GetChangedRangesAsync(number, since).NoContext();
         if (changed.IsEmpty)
         {
             return [];
         }
 
         long start = number << _shift;
-        RangeSet allocated = new((await volume.Extents.GetObjectExtentsAsync(start, start + volume.Info.ObjectSize).ConfigureAwait(false))
+        RangeSet allocated = new((await volume.Extents.GetObjectExtentsAsync(start, start + volume.Info.ObjectSize).NoContext())
             .Where(static e => e.IsData).Select(static e => (e.Offset, e.Offset + e.Length)));
         return changed.Intersect(allocated).Ranges.Select(static r => new VolumeExtent(r.Start, r.End - r.Start, true))
             .Concat(changed.Except(allocated).Ranges.Select(static r => new VolumeExtent(r.Start, r.End - r.Start, false)))

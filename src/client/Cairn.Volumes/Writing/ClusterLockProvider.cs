@@ -32,7 +32,7 @@ internal sealed class ClusterLockProvider(CairnClient client, PoolContext data, 
 
         try
         {
-            return await AcquireCoreAsync(names, getRefusalReason).ConfigureAwait(false);
+            return await AcquireCoreAsync(names, getRefusalReason).NoContext();
         }
         catch
         {
@@ -57,7 +57,7 @@ internal sealed class ClusterLockProvider(CairnClient client, PoolContext data, 
             await (isHeld
                 ? _namespaceManager.ReleaseAsync(CancellationToken.None, mayReconnect)
                 : _namespaceManager.ClearPreviousServerAsync(CancellationToken.None))
-                .ConfigureAwait(false);
+                .NoContext();
         }
         catch (IOException)
         {
@@ -71,7 +71,7 @@ internal sealed class ClusterLockProvider(CairnClient client, PoolContext data, 
 
     public async Task WaitUntilLostAsync(Epoch since, CancellationToken cancellationToken)
     {
-        await _namespaceManager.WaitForLockLossAsync(since, cancellationToken).ConfigureAwait(false);
+        await _namespaceManager.WaitForLockLossAsync(since, cancellationToken).NoContext();
         Unregister();
     }
 
@@ -103,7 +103,7 @@ internal sealed class ClusterLockProvider(CairnClient client, PoolContext data, 
             {
                 // An exclusive writer relies on being the only one, and would not see our writes.
                 bool share = isShared && GetOtherWriters(state).All(static w => w.IsShared);
-                return await _namespaceManager.AcquireAsync(seen, share, names, CancellationToken.None, isShared).ConfigureAwait(false);
+                return await _namespaceManager.AcquireAsync(seen, share, names, CancellationToken.None, isShared).NoContext();
             }
             catch (NamespaceChangedException)
             {

@@ -71,7 +71,7 @@ internal sealed class ExclusiveLock(IVolumeLockProvider provider, Func<long> cou
         {
             long start = first - (first % ObjectBitmap.ChunkObjects);
             end = Math.Min(to, start + ObjectBitmap.ChunkObjects);
-            ObjectBitmap objects = isShared ? await QueryObjectMapChunkAsync(start).ConfigureAwait(false) : Objects;
+            ObjectBitmap objects = isShared ? await QueryObjectMapChunkAsync(start).NoContext() : Objects;
             for (long number = objects.FindNext(first, end); number < end; number = objects.FindNext(number + 1, end))
             {
                 yield return number;
@@ -108,13 +108,13 @@ internal sealed class ExclusiveLock(IVolumeLockProvider provider, Func<long> cou
     /// <param name="mayReconnect">See <see cref="IVolumeLockProvider.ReleaseAsync"/>.</param>
     public async Task ReleaseAsync(bool mayReconnect)
     {
-        await _closing.CancelAsync().ConfigureAwait(false);
+        await _closing.CancelAsync().NoContext();
         // An acquisition may still succeed even if its caller is no longer waiting. Attempts queued after it are canceled.
-        await _acquireGate.WaitAsync().ConfigureAwait(false);
+        await _acquireGate.WaitAsync().NoContext();
         if (_wasOwner || provider.HasOrphanedLock)
         {
             _isOwner = false;
-            await provider.ReleaseAsync(mayReconnect).ConfigureAwait(false);
+            await provider.ReleaseAsync(mayReconnect).NoContext();
         }
     }
 
@@ -126,7 +126,7 @@ internal sealed class ExclusiveLock(IVolumeLockProvider provider, Func<long> cou
             return new BitArray([.. Enumerable.Range(0, count).Select(i => Objects.MayExist(first + i))]);
         }
 
-        return await provider.FindObjectsAsync(GetObjectNames(first, count)).ConfigureAwait(false);
+        return await provider.FindObjectsAsync(GetObjectNames(first, count)).NoContext();
     }
 
     /// <summary>
@@ -136,7 +136,7 @@ internal sealed class ExclusiveLock(IVolumeLockProvider provider, Func<long> cou
     {
         ObjectBitmap objects = new();
         objects.LoadChunk(ObjectBitmap.GetChunkIndex(chunkStart),
-            await QueryWithRetryAsync(GetChunkObjectNames(chunkStart), provider.FindObjectsAsync).ConfigureAwait(false));
+            await QueryWithRetryAsync(GetChunkObjectNames(chunkStart), provider.FindObjectsAsync).NoContext());
         return objects;
     }
 
@@ -155,7 +155,7 @@ internal sealed class ExclusiveLock(IVolumeLockProvider provider, Func<long> cou
 
     private async Task AcquireAsync(long first, long last, Func<NamespaceState, string?>? getRefusalReason)
     {
-        await _acquireGate.WaitAsync(_closing.Token).ConfigureAwait(false);
+        await _acquireGate.WaitAsync(_closing.Token).NoContext();
         try
         {
             for (int chunk = ObjectBitmap.GetChunkIndex(first); chunk <= ObjectBitmap.GetChunkIndex(last); chunk++)
@@ -174,8 +174,8 @@ internal sealed class ExclusiveLock(IVolumeLockProvider provider, Func<long> cou
                 // The lock is acquired only once. If it has just been lost, it stays with its new owner.
                 string[] names = isShared ? [] : GetChunkObjectNames(start);
                 (Epoch since, BitArray exist) = _wasOwner
-                    ? (AcquiredEpoch, await QueryWithRetryAsync(names, provider.FindObjectsAsync).ConfigureAwait(false))
-                    : await QueryWithRetryAsync(names, n => provider.AcquireAsync(n, getRefusalReason)).ConfigureAwait(false);
+                    ? (AcquiredEpoch, await QueryWithRetryAsync(names, provider.FindObjectsAsync).NoContext())
+                    : await QueryWithRetryAsync(names, n => provider.AcquireAsync(n, getRefusalReason)).NoContext();
                 if (!isShared)
                 {
                     Objects.LoadChunk(chunk, exist);
@@ -202,11 +202,11 @@ internal sealed class ExclusiveLock(IVolumeLockProvider provider, Func<long> cou
         {
             try
             {
-                return await query(names).ConfigureAwait(false);
+                return await query(names).NoContext();
             }
             catch (CairnException error) when (RetryPolicy.IsRetryable(error))
             {
-                await retryPolicy.WaitAsync(error).ConfigureAwait(false);
+                await retryPolicy.WaitAsync(error).NoContext();
             }
         }
     }
@@ -215,7 +215,7 @@ internal sealed class ExclusiveLock(IVolumeLockProvider provider, Func<long> cou
     {
         try
         {
-            await provider.WaitUntilLostAsync(AcquiredEpoch, _closing.Token).ConfigureAwait(false);
+            await provider.WaitUntilLostAsync(AcquiredEpoch, _closing.Token).NoContext();
             MarkLost();
         }
         catch (OperationCanceledException)

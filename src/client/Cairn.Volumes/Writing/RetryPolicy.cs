@@ -40,7 +40,7 @@ internal sealed class RetryPolicy(TimeProvider time)
         Interlocked.Increment(ref _waiting);
         try
         {
-            await Task.Delay(RetryDelay, time, _closing.Token).ConfigureAwait(false);
+            await Task.Delay(RetryDelay, time, _closing.Token).NoContext();
         }
         finally
         {

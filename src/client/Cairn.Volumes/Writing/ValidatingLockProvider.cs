@@ -25,20 +25,20 @@ internal sealed class ValidatingLockProvider(IVolumeLockProvider inner, Func<Tas
     {
         // Check first, so that the lock is not taken from its owner needlessly. Check again after acquiring it, because a restore may have
         // started in between.
-        string? reason = await findStaleReason().ConfigureAwait(false);
+        string? reason = await findStaleReason().NoContext();
         (Epoch, BitArray) acquired = default;
         if (reason is null)
         {
-            acquired = await inner.AcquireAsync(names, getRefusalReason).ConfigureAwait(false);
+            acquired = await inner.AcquireAsync(names, getRefusalReason).NoContext();
             bool isValid = false;
             try
             {
-                reason = await findStaleReason().ConfigureAwait(false);
+                reason = await findStaleReason().NoContext();
                 isValid = reason is null;
             }
             finally
             {
-                await (isValid ? Task.CompletedTask : inner.ReleaseAsync(mayReconnect: true)).ConfigureAwait(false);
+                await (isValid ? Task.CompletedTask : inner.ReleaseAsync(mayReconnect: true)).NoContext();
             }
         }
 

@@ -39,7 +39,7 @@ internal sealed class VolumeMonitorClient(CairnClient client, PoolContext pool, 
 
             try
             {
-                await control.MoveToTrashAsync(seen, retention, volume.Record.Name, volume.Bytes, cancellationToken).ConfigureAwait(false);
+                await control.MoveToTrashAsync(seen, retention, volume.Record.Name, volume.Bytes, cancellationToken).NoContext();
                 return;
             }
             catch (NamespaceChangedException)

@@ -24,7 +24,7 @@ internal sealed class VolumeThrottle(TimeProvider time)
 
     public async ValueTask WaitAsync(long bytes)
     {
-        await _queue.WaitAsync().ConfigureAwait(false);
+        await _queue.WaitAsync().NoContext();
         try
         {
             while (true)
@@ -36,7 +36,7 @@ internal sealed class VolumeThrottle(TimeProvider time)
                     return;
                 }
 
-                await Task.Delay(delay, time, changed).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await Task.Delay(delay, time, changed).NoContext(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
         finally

@@ -54,6 +54,12 @@ public static class FeatureGates
     /// </summary>
     public const uint Operations = FeatureLevel.Operations;
 
+    /// <summary>
+    /// The monitors own the volume catalog and know who has a volume open. Once a pool has a catalog, an OSD whose release would not fence
+    /// stale volume handles can no longer come up.
+    /// </summary>
+    public const uint VolumeCatalog = FeatureLevel.VolumeCatalog;
+
     /// <summary>The highest feature level that this release can apply.</summary>
     public const uint Latest = FeatureLevel.Latest;
 
@@ -65,6 +71,7 @@ public static class FeatureGates
         Snapshots => "snapshots",
         ClusterLog => "the cluster log",
         Operations => "host maintenance, the PG autoscaler, certificate revocation",
+        VolumeCatalog => "the volume catalog",
         _ => $"the features of level {level}",
     };
 
