@@ -16,11 +16,18 @@ prepare_host() {
     exec 9>/etc/cairn/.lock
     flock 9
     getent passwd cairn >/dev/null || useradd --system --home-dir /var/lib/cairn --no-create-home --shell /usr/sbin/nologin cairn
-    install -d -o cairn -g cairn -m 0750 /var/lib/cairn /var/lib/cairn/mon /var/lib/cairn/osd
+    getent group cairn-mon >/dev/null || groupadd --system cairn-mon
+    install -d -o cairn -g cairn -m 0750 /var/lib/cairn
+    # A compromised OSD can replace these directories with links, which root must not follow.
+    mkdir -p /var/lib/cairn/mon /var/lib/cairn/osd
+    chown -h cairn:cairn-mon /var/lib/cairn/mon
+    chown -h cairn:cairn /var/lib/cairn/osd
+    as_cairn chmod 0750 /var/lib/cairn/mon /var/lib/cairn/osd
 }
 
 # The daemons can read their configuration and their own keys, but only root can write them. All other keys are private to their owner.
-# The CA key belongs to root; on a monitor host, the monitor can read it too.
+# The CA key belongs to root; on a monitor host, the monitor can read it too. OSDs are not in the group cairn-mon, because with a
+# monitor's key, a compromised OSD could gain administrator access.
 set_conf_permissions() {
     local key
     chmod 0644 "$CONF" "$TLS"/*.crt
@@ -29,13 +36,17 @@ set_conf_permissions() {
     for key in "$TLS"/*.key; do
         [ -e "$key" ] || continue
         case ${key##*/} in
-        mon.* | osd.*)
+        mon.*)
+            chown root:cairn-mon "$key"
+            chmod 0640 "$key"
+            ;;
+        osd.*)
             chown root:cairn "$key"
             chmod 0640 "$key"
             ;;
         ca.key)
             if compgen -G '/var/lib/cairn/mon/mon.*' >/dev/null; then
-                chown root:cairn "$key"
+                chown root:cairn-mon "$key"
                 chmod 0640 "$key"
             else
                 chown root:root "$key"
@@ -47,22 +58,11 @@ set_conf_permissions() {
             ;;
         esac
     done
-    hide_monitor_keys
-}
-
-# OSDs run as the same user as monitors. With a monitor's key, a compromised OSD could gain administrator access.
-hide_monitor_keys() {
-    local key unit=/etc/systemd/system/cairn-osd@.service.d/monitor-keys.conf
-    compgen -G "$TLS/mon.*.key" >/dev/null || return 0
-    install -d "$(dirname "$unit")"
-    {
-        echo '[Service]'
-        for key in "$TLS"/mon.*.key; do echo "InaccessiblePaths=-$key"; done
-    } >"$unit"
 }
 
 # Runs a command as the daemons' user. Like their units, adds the group 'disk', which owns block devices.
 as_cairn() { runuser -u cairn -g cairn -G disk -- "$@"; }
+as_monitor() { runuser -u cairn -g cairn-mon -G cairn -- "$@"; }
 
 # get_option NAME OPTION: prints an option from the daemon's section of the configuration file.
 get_option() {

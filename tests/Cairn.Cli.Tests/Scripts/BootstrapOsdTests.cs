@@ -247,6 +247,30 @@ public sealed class BootstrapOsdTests : IDisposable
     }
 
     [Fact]
+    public void Monitor_keys_belong_to_a_group_that_OSDs_are_not_in()
+    {
+        WriteStub("bin/chown", "echo \"$1 ${2##*/}\" >>\"$LOG\"");
+        Directory.CreateDirectory(GetPath("var/lib/cairn/mon/mon.a"));
+        _host.Write("etc/cairn/tls/mon.a.key", "");
+        _host.Write("etc/cairn/tls/osd.7.key", "");
+        Assert.Equal((0, ""), Run("--data", _data));
+        ErrorAssert.Mentions(ReadLog(), "root:cairn-mon ca.key", "root:cairn-mon mon.a.key", "root:cairn osd.7.key");
+    }
+
+    /// <summary>The OSDs' user owns the parent directory.</summary>
+    [Fact]
+    public void A_link_in_place_of_a_data_directory_is_not_followed_as_root()
+    {
+        WriteStub("bin/runuser", "");
+        DirectoryInfo victim = Directory.CreateDirectory(GetPath("victim"));
+        UnixFileMode mode = victim.UnixFileMode = (UnixFileMode)0b111_000_000;
+        Directory.CreateDirectory(GetPath("var/lib/cairn"));
+        Directory.CreateSymbolicLink(GetPath("var/lib/cairn/mon"), victim.FullName);
+        Assert.Equal((0, ""), Run("--data", _data));
+        Assert.Equal(mode, File.GetUnixFileMode(victim.FullName));
+    }
+
+    [Fact]
     public void The_address_is_required_if_it_cannot_be_detected()
     {
         WriteStub("bin/ip", "exit 1");
